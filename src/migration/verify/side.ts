@@ -74,10 +74,13 @@ export function storeReader({ reader }: ReadableStore): ReadMessages {
       isBulk: true,
       isPeek: true,
       tagHashes: null,
-      repairTimeoutMs: REPAIR_TIMEOUT_MS
+      repairTimeoutMs: REPAIR_TIMEOUT_MS,
+      holdsChunks: true
     })
-    // The chunks are valid in this tick only.
-    return Buffer.concat((result instanceof Promise ? await result : result).chunks)
+    const { chunks } = result instanceof Promise ? await result : result
+    const bytes = Buffer.concat(chunks)
+    reader.release(chunks)
+    return bytes
   }
 }
 

@@ -86,6 +86,11 @@ export class Reader {
     }
   }
 
+  /** Releases the chunks of a pull with `holdsChunks`. */
+  release(chunks: readonly Buffer[]): void {
+    for (const chunk of chunks) this.#host.blocks.release(chunk)
+  }
+
   /** Retries the pull once the damaged units are rebuilt, within the request's repair timeout. */
   async #retry(request: PullRequest, error: unknown): Promise<PullResult> {
     const { repairTimeoutMs: timeoutMs } = request
