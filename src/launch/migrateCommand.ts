@@ -118,7 +118,7 @@ async function check(context: CommandContext, rateLimit: number): Promise<void> 
   if (args.has('m') !== args.has('o')) throw new UsageError('specify both -m and -o, or neither')
   const members = args.has('m') ? parseMembers(args.required('m')) : []
   const directory = resolve(args.get('o') ?? '.')
-  const { checkMigration } = await loadMigration()
+  const { checkMigration, USERS_FILE } = await loadMigration()
   const { RemotingClient } = await import('../remoting/index.ts')
   const client = new RemotingClient({ clock, network, logger: silentLogger })
   const { report, files } = await checkMigration({
@@ -135,7 +135,8 @@ async function check(context: CommandContext, rateLimit: number): Promise<void> 
   for (const [name, text] of files) {
     const path = join(directory, name)
     // The operator may have edited it, and a later run would save RocketMQ's changed settings.
-    if (await disk.exists(path)) {
+    // The users must be current, however: an import would bring back a revoked one.
+    if (name !== USERS_FILE && (await disk.exists(path))) {
       context.warn(`${path} exists and is kept`)
       continue
     }

@@ -146,13 +146,19 @@ const importStoreCommand: Command = {
     const { openBrokerConfig } = await import('./brokerConfig.ts')
     const configFile = args.required('c')
     const environment = readEnvironment()
-    const { settings } = await openBrokerConfig(configFile, undefined, environment, platform)
+    const { settings, values } = await openBrokerConfig(
+      configFile,
+      undefined,
+      environment,
+      platform
+    )
     const { selfId, peers, segmentBytes, rootDirectory: directory } = settings
     const self = peers.find(({ id }) => id === selfId)!
     const source = {
       platform,
       root,
       logDirectory: args.get('l') ?? undefined,
+      access: { home: values.rocketmqHome, needsUsers: values.authenticationEnabled },
       progress: (part: ImportPart, percent: number) => context.progress(IMPORT_PARTS[part], percent)
     }
     const { assertNoStore } = await loadStore()
@@ -170,7 +176,7 @@ const importStoreCommand: Command = {
     context.show({ verification }, () => verifyText(verification))
     if (verification.differenceCount > 0)
       throw new CommandError(
-        `${directory} differs from what RocketMQ would serve: delete it and import the store of another replica, unless you accept these differences`
+        `${directory} differs from what RocketMQ would serve: delete it and resolve the cause, for example with the store of another replica, unless you accept these differences`
       )
     context.write(
       `Imported everything into ${directory}. Start this broker${settings.part === 'member' ? ', then add the others with empty stores: mqadmin raftAddMember' : ''}.\n`

@@ -156,13 +156,15 @@ function describeState({ log, state, derived }: StoreReport, lines: string[]): v
 }
 
 /** Describes what an import would copy. */
-export function importPlanText({ settings, scan, missingBytes }: ImportPlan): string {
+export function importPlanText(plan: ImportPlan): string {
+  const { settings, scan, missingBytes, users, usersProblem } = plan
   const { messages, unknown, halves, timers, popped, firstTimeMs, lastTimeMs } = scan
   const dates = [firstTimeMs, lastTimeMs].map(ms => new Date(ms).toISOString()).join(' to ')
   const found: [what: string, count: number][] = [
     ['topics', settings.topics.size],
     ['groups', settings.groups.length],
     ['consumer offsets', settings.offsets.length],
+    [`users, as of ${users?.time}`, users?.commands.size ?? 0],
     ['messages', messages],
     ['delayed messages that are not due yet', timers.size],
     ['open transactions, to be checked with their producers', halves.size],
@@ -175,6 +177,7 @@ export function importPlanText({ settings, scan, missingBytes }: ImportPlan): st
   ]
   if (settings.offsets.length === 0 && messages > 0)
     lines.push('No consumer offsets were found: groups will begin where new ones do.')
+  if (usersProblem !== null) lines.push(`Users and policies ${usersProblem}.`)
   if (missingBytes > 0)
     lines.push(
       `The last ${missingBytes} bytes of the log are missing. That can happen in a power loss. If the log is on several disks, name all directories with -l.`

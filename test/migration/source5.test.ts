@@ -1,15 +1,39 @@
-import { readFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
-import { propertiesText, RequestCode, response } from '../../src/protocol/index.ts'
-import { halt, newDirectory, platform, TestClient } from '../broker/helpers.ts'
+import {
+  propertiesText,
+  RequestCode,
+  response,
+  writePropertiesFile
+} from '../../src/protocol/index.ts'
+import {
+  halt,
+  newDirectory,
+  platform,
+  serving,
+  small,
+  startBroker,
+  TestClient
+} from '../broker/helpers.ts'
 import { json } from './controlledGroup.ts'
 import { attempt, caughtUp, copyOf } from './copies.ts'
+import { recorded } from './imports.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
 
 const HOUR_MS = 3_600_000
+const secured = { authenticationEnabled: 'true', authorizationEnabled: 'true' }
+const user = (username: string, userType = 'Normal') => ({
+  username,
+  password: `secret-of-${username}`,
+  userType
+})
+const aclOf = (name: string, resource: string) => {
+  const entries = [{ resource, actions: ['Pub'], sourceIps: [], decision: 'Allow' }]
+  return { subject: `User:${name}`, policies: [{ policyType: 'Custom', entries }] }
+}
 
 t.test('POP messages in flight are not skipped, also after a restart of the copy', async t => {
   const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')
@@ -46,17 +70,7 @@ t.test('POP messages in flight are not skipped, also after a restart of the copy
 
 t.test('users and policies are copied, and their changes are rolled back', async t => {
   const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')
-  const secured = { authenticationEnabled: 'true', authorizationEnabled: 'true' }
   for (const [key, value] of Object.entries(secured)) master.settings.set(key, value)
-  const user = (username: string, userType = 'Normal') => ({
-    username,
-    password: `secret-of-${username}`,
-    userType
-  })
-  const aclOf = (name: string, resource: string) => {
-    const entries = [{ resource, actions: ['Pub'], sourceIps: [], decision: 'Allow' }]
-    return { subject: `User:${name}`, policies: [{ policyType: 'Custom', entries }] }
-  }
   const users = [user('root', 'Super'), user('kept'), user('revoked')]
   master.handle(RequestCode.AUTH_LIST_USER, () => json(users))
   master.handle(RequestCode.AUTH_LIST_ACL, () => json([aclOf('kept', 'Topic:Plain')]))
@@ -98,6 +112,48 @@ t.test('users and policies are copied, and their changes are rolled back', async
     'DELETE_USER revoked'
   ])
 })
+
+t.test(
+  'an import gets the users that the last check has read, or reports that it lacks them',
+  async t => {
+    const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')
+    for (const [key, value] of Object.entries(secured)) master.settings.set(key, value)
+    const users = [user('root', 'Super'), user('kept'), user('revoked')]
+    master.handle(RequestCode.AUTH_LIST_USER, () => json(users))
+    master.handle(RequestCode.AUTH_LIST_ACL, () => json([aclOf('kept', 'Topic:Plain')]))
+    const [home, source] = [newDirectory(), recorded(t, 'master-5.3.3.tgz')]
+    mkdirSync(`${source}/config/users`)
+    mkdirSync(home, { recursive: true })
+    const importInto = (storePathRootDir: string) => {
+      const settings = { ...small, ...secured, storePathRootDir, rocketmqHome: home }
+      writeFileSync(`${home}/new.conf`, writePropertiesFile(Object.entries(settings)))
+      return attempt('importStore', '-s', source, '-c', `${home}/new.conf`, '-y')
+    }
+    const text = /DIFFERENCE: account users and policies: are in RocksDB.+migrate check writes it/
+    t.match(await importInto(newDirectory()), { status: 1, text })
+
+    const check = () => attempt('migrate', 'check', '-b', master.address, '-m', 'a', '-o', home)
+    await check()
+    users.pop()
+    t.match(await check(), { status: 0 })
+    const storePathRootDir = newDirectory()
+    t.match(await importInto(storePathRootDir), { status: 0, text: /accounts +2\n/ })
+    const broker = await startBroker(t, { ...secured, storePathRootDir })
+    await serving(broker)
+    const { auth } = broker
+    t.strictSame(auth.users(''), [
+      { username: 'kept', password: 'secret-of-kept', isSuper: false, enabled: true },
+      { username: 'root', password: 'secret-of-root', isSuper: true, enabled: true }
+    ])
+    t.equal(auth.acl('User:kept')?.policies[0]?.entries[0]?.resource, 'Topic:Plain')
+
+    writeFileSync(`${home}/rocketmq/users.json`, '{"password": secret')
+    t.match(await importInto(newDirectory()), {
+      status: 1,
+      text: /users.json is invalid .it is not JSON/
+    })
+  }
+)
 
 t.test("the check gives a new name server the old one's KV file", async t => {
   const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')

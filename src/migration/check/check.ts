@@ -4,6 +4,7 @@ import { type Platform, reasonOf } from '../../platform/index.ts'
 import { type Credentials, topicKindOf, writePropertiesFile } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
 import { SPACE_FACTOR } from '../files/importStore.ts'
+import { USERS_FILE, usersFile } from '../files/savedUsers.ts'
 import { SourceError } from '../files/sourceLog.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import {
@@ -11,6 +12,7 @@ import {
   hasUsers,
   type PlainAcl,
   readPlainAcl,
+  readUsers,
   SAMPLE_SECRET_KEY
 } from '../live/accounts.ts'
 import { epochProblem, hasController, readEpochs } from '../live/controller.ts'
@@ -107,6 +109,12 @@ export async function checkMigration(
     problems.push(
       `${credentials?.accessKey ?? 'a client without an account'} is not an admin of RocketMQ: set LEDGERMQ_ACCESS_KEY and LEDGERMQ_SECRET_KEY to an account with admin: true`
     )
+  const users = !hasUsers(settings)
+    ? null
+    : await readUsers(remote, settings).catch((error: unknown) => {
+        problems.push(`the users cannot be read: ${reasonOf(error)}`)
+        return null
+      })
   const clients = shared === null ? null : await findClients(remote, shared)
   const warnings = [
     ...settingWarnings(settings),
@@ -161,6 +169,7 @@ export async function checkMigration(
   if (problems.length > 0 || members.length === 0) return { report, files }
   for (const member of members) files.set(`broker-${member.id}.conf`, memberFile(plan, member))
   if (acl !== null) files.set(ACL_FILE, aclFile(acl))
+  if (users !== null) files.set(USERS_FILE, usersFile(users, platform.clock.wallMs()))
   for (const [name, text] of nameServerFiles) files.set(name, text)
   // RocketMQ rewrites its file at the cutover.
   for (const { remote, settings } of brokers)

@@ -1,6 +1,7 @@
 import type { Logger, Platform } from '../../platform/index.ts'
 import type { VerifyDepth } from '../../protocol/index.ts'
 import type { LogScan } from './logScan.ts'
+import type { SavedUsers } from './savedUsers.ts'
 import type { QueueStarts } from './servedQueues.ts'
 import type { SourceSettings } from './sourceSettings.ts'
 
@@ -12,6 +13,8 @@ export interface ImportSource {
   readonly root: string
   /** See `paths` of `SourceLog.open`. */
   readonly logDirectory?: string | undefined
+  /** [rocketmqHome] and [authenticationEnabled] of the new broker. */
+  readonly access?: { readonly home: string; readonly needsUsers: boolean }
   /** Reports progress of a part, 0 to 100. */
   progress(part: ImportPart, percent: number): void
 }
@@ -22,6 +25,9 @@ export interface ImportPlan {
   readonly queueStarts: QueueStarts
   /** Bytes beyond the end of the log that the queues refer to. */
   readonly missingBytes: number
+  readonly users: SavedUsers | null
+  /** Why the store's users are not imported; null if they are, or if it has none. */
+  readonly usersProblem: string | null
 }
 
 export interface ImportOptions extends ImportSource {

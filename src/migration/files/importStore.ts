@@ -19,6 +19,7 @@ import { commandEntries, EntryBuilder, NO_PAIR, propertyPair } from './entries.t
 import type { ImportOptions, ImportPlan, ImportSource } from './importOptions.ts'
 import { LightPlacements } from './lightPlacements.ts'
 import { isQueued, isRocketMqStateTopic, scanLog } from './logScan.ts'
+import { hasUserDatabase, readSavedUsers, USERS_FILE } from './savedUsers.ts'
 import { readQueueStarts, ServedQueues } from './servedQueues.ts'
 import { SourceError, SourceLog } from './sourceLog.ts'
 import { readSettings } from './sourceSettings.ts'
@@ -35,6 +36,12 @@ const MIB = 1024 * 1024
 export async function planImport(source: ImportSource): Promise<ImportPlan> {
   const { disk } = source.platform
   const settings = await readSettings(disk, source.root)
+  const home = source.access?.home ?? ''
+  const users = home === '' ? null : await readSavedUsers(disk, home)
+  const lacksUsers = users === null && (await hasUserDatabase(disk, source.root))
+  const usersProblem = lacksUsers
+    ? `are in RocksDB, and ${join(home, USERS_FILE)} is missing: mqadmin migrate check writes it while RocketMQ runs`
+    : null
   const log = await SourceLog.open(disk, source.root, source.logDirectory)
   const queueStarts = await readQueueStarts(disk, source.root, log, settings)
   const scan = await scanLog(log, settings, queueStarts, bytes =>
@@ -47,7 +54,7 @@ export async function planImport(source: ImportSource): Promise<ImportPlan> {
     throw new SourceError(
       `the log ends at ${end}, but the queues have messages up to ${settings.queuedTo}: specify all directories of the log with -l`
     )
-  return { settings, scan, queueStarts, missingBytes }
+  return { settings, scan, queueStarts, missingBytes, users, usersProblem }
 }
 
 /**
@@ -131,7 +138,7 @@ function queueStartOffsets({ settings, scan }: ImportPlan): QueueStartOffsets {
 }
 
 function* settingsCommands(
-  { settings, scan }: ImportPlan,
+  { settings, scan, users }: ImportPlan,
   begins: QueueStartOffsets
 ): Iterable<Command> {
   if (scan.hasLightQueues) yield { type: 'beginLight' }
@@ -139,6 +146,7 @@ function* settingsCommands(
     if (!isRocketMqStateTopic(topic.topicName)) yield { type: 'putTopic', topic }
   for (const group of settings.groups) yield { type: 'putGroup', group }
   for (const [key, value] of settings.modes) yield REQUEST_MODES.put(key, value)
+  for (const commands of users?.commands.values() ?? []) yield* commands
   const queues = [...begins].flatMap(([topic, offsets]) =>
     [...offsets].map(([queueId, offset]) => ({ topic, queueId, offset }))
   )

@@ -10,6 +10,7 @@ import {
   UserInfo,
   UserInfos
 } from '../../protocol/index.ts'
+import type { Users } from '../files/savedUsers.ts'
 import type { Findings } from '../verify/findings.ts'
 import { forEachConcurrently } from '../workers.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
@@ -53,12 +54,6 @@ export async function readPlainAcl(broker: RemoteBroker): Promise<PlainAcl | nul
   ) as { globalWhiteAddrs?: string[]; plainAccessConfigs?: PlainAccount[] }
   if (accounts.some(({ secretKey }) => secretKey === undefined)) return null
   return { globalWhiteRemoteAddresses: globalWhiteAddrs, accounts }
-}
-
-interface Users {
-  readonly users: Map<string, UserInfo>
-  /** By subject. */
-  readonly acls: Map<string, AclInfo>
 }
 
 /** Reads the users of a broker with `authenticationEnabled`, and their policies. */

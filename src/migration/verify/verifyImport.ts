@@ -1,4 +1,5 @@
 import type { VerifyReport } from '../../protocol/index.ts'
+import { isApplied } from '../../store/index.ts'
 import type { ImportOptions } from '../files/importOptions.ts'
 import { QueueFiles } from '../files/queueFiles.ts'
 import { SourceLog } from '../files/sourceLog.ts'
@@ -51,6 +52,7 @@ export async function verifyImport(
     findings.counts.openTransactions = scan.halves.size
     if (size !== scan.halves.size)
       findings.differ('pending', 'transactions', `the copy has ${size}, not ${scan.halves.size}`)
+    compareUsers(options, store, findings)
     if (scan.timers.size > 0) findings.note(TIMERS_NOTE)
     await compareMessages(spans, {
       source: (topic, queueId, offset, count) => files.read(topic, queueId, offset, count),
@@ -63,4 +65,20 @@ export async function verifyImport(
     await files.close()
   }
   return findings.report(clock.wallMs())
+}
+
+function compareUsers(
+  { plan: { users, usersProblem }, access }: ImportOptions,
+  { tables }: ReadableStore,
+  findings: Findings
+): void {
+  if (usersProblem !== null && access?.needsUsers === true)
+    findings.differ('account', 'users and policies', usersProblem)
+  else if (usersProblem !== null) findings.note(`Users and policies ${usersProblem}`)
+  if (users === null) return
+  findings.counts.accounts = users.commands.size
+  findings.note(`Users and policies are those of ${users.time}, from ${users.path}`)
+  for (const [name, commands] of users.commands)
+    if (!commands.every(command => isApplied(tables, command)))
+      findings.differ('account', name, 'differs in the copy')
 }

@@ -1,2 +1,2 @@
 export { keyIdOf, NO_KEYS, readKeyFile } from './keyFile.ts'
-export { Secrets } from './secrets.ts'
+export { clearSecret, Secrets } from './secrets.ts'

@@ -1,5 +1,5 @@
 import { BoundedMap, Mutex, type Random } from '../../../platform/index.ts'
-import { type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
+import { type PutValue, type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
 import { decrypt, encrypt, type KeyFile, keyIdOf } from './keyFile.ts'
 
 /** The namespaces of the log's values that contain secrets. */
@@ -11,6 +11,11 @@ const MAPS = new Map(NAMESPACES.map(name => [name, new ValueMap(name, TEXT_VALUE
 const ENCRYPTION = new ValueMap('secretsKey', TEXT_VALUES)
 const ACTIVE = 'active'
 const DECRYPTED_MAX = 1_000
+
+/** Returns the command that stores a secret in a new log, which has no active key yet. */
+export function clearSecret(namespace: SecretNamespace, name: string, text: string): PutValue {
+  return MAPS.get(namespace)!.put(name, text)
+}
 
 /**
  * The secrets in the log. They are encrypted once the group has activated a key of

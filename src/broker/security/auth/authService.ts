@@ -20,7 +20,7 @@ import {
   ValueMap
 } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
-import type { Secrets } from '../../core/secrets/index.ts'
+import { clearSecret, type Secrets } from '../../core/secrets/index.ts'
 
 /** `UserInfo` by name. */
 const USERS = 'authUsers'
@@ -252,6 +252,16 @@ export class AuthService implements Accounts {
   async #put(command: PutValue): Promise<void> {
     if (!isApplied(this.#store.tables, command)) await this.#store.execute(command)
   }
+}
+
+/** Returns the commands that put a user with its policies into a new log. Throws AuthError. */
+export function userCommands(info: UserInfo, acl: AclInfo | undefined): PutValue[] {
+  const user = userInfo(parseUser(info))
+  const commands = [clearSecret(USERS, user.username, String(UserInfo.write(user)))]
+  if (acl === undefined || acl.policies.length === 0) return commands
+  const subject = subjectOf(user.username)
+  const policies = checkedAcl(acl).policies.reduce(mergePolicy, [])
+  return [...commands, ACLS.put(subject, { subject, policies })]
 }
 
 function mergePolicy(all: PolicyInfo[], { policyType, entries }: PolicyInfo): PolicyInfo[] {
