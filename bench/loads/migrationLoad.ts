@@ -79,6 +79,8 @@ export async function measureCopy(
     brokerClusterName: source.clusterName,
     brokerName: source.brokerName
   }
+  // The last turn's writes and deletions must not slow this one down.
+  await promisify(execFile)('sync')
   const brokers = await Brokers.start({ name: 'copy', members: 3, settings, checkout: o.checkout })
   const admin = new Admin({ nameServers: source.nameServer })
   try {

@@ -16,6 +16,7 @@ import { runLoad, until } from '../harness/system.ts'
 import { type CopySource, measureCopy, type Phase } from '../loads/migrationLoad.ts'
 import { LEDGER_CLUSTER, LEDGER_NAME, RocketMq, VERSION } from '../peers/rocketmq.ts'
 import { MASTER_CLUSTER, MASTER_NAME, RocketMqMaster } from '../peers/rocketmqMaster.ts'
+import { median } from '../report/figures.ts'
 
 const { values: options } = parseArgs({
   options: {
@@ -98,6 +99,21 @@ function print(name: string, { mebibytes, mibPerSecond, cpuMs, memoryMb }: Phase
   process.stdout.write(`| ${cells.join(' | ')} |\n`)
 }
 
+function ratesOf(phases: readonly Phase[]): number[] {
+  return phases.map(({ mibPerSecond }) => mibPerSecond)
+}
+
+/** Prints the median rate, its range and its ratio to the median of `other`, and the peak memory. */
+function summarize(name: string, phases: readonly Phase[], other: readonly Phase[]): void {
+  if (phases.length === 0) return
+  const rates = ratesOf(phases)
+  const range = `${Math.min(...rates).toFixed(1)} to ${Math.max(...rates).toFixed(1)}`
+  const ratio = other.length === 0 ? '' : (median(rates) / median(ratesOf(other))).toFixed(2)
+  const peaks = [0, 1].map(half => Math.max(...phases.map(({ memoryMb }) => memoryMb[half]!)))
+  const cells = [name, `${median(rates).toFixed(1)} (${range})`, ratio, peaks.join(', ')]
+  process.stdout.write(`| ${cells.join(' | ')} |\n`)
+}
+
 const source = await (options.source === 'master' ? startMaster() : startGroup())
 try {
   await fill(source)
@@ -105,16 +121,27 @@ try {
     "| | MiB | MiB/s | CPU, ms per MiB: RocketMQ, leader, follower | leader's memory in each half, MiB |\n" +
       '|---|---|---|---|---|\n'
   )
+  const [others, copies, verifications]: [Phase[], Phase[], Phase[]] = [[], [], []]
   for (let round = 0; round < Number(options.rounds); round++) {
-    if (options.against !== undefined) {
-      const other = { checkout: resolve(options.against), seconds: Number(options.seconds) }
-      print('copy, other build', (await measureCopy(source, { ...other, verifies: false })).copy)
-    }
+    // This build goes first, and so meets the cold JVM and page cache.
     const own = { checkout: resolve('.'), seconds: Number.POSITIVE_INFINITY, verifies: true }
     const { copy, verify } = await measureCopy(source, own)
+    copies.push(copy)
+    verifications.push(verify!)
     print('copy', copy)
     print('verify', verify!)
+    if (options.against === undefined) continue
+    const other = { checkout: resolve(options.against), seconds: Number(options.seconds) }
+    others.push((await measureCopy(source, { ...other, verifies: false })).copy)
+    print('copy, other build', others.at(-1)!)
   }
+  process.stdout.write(
+    "\n| | MiB/s, median (range) | times the row above | leader's peak memory in each half, MiB |\n" +
+      '|---|---|---|---|\n'
+  )
+  summarize('copy, other build', others, [])
+  summarize('copy', copies, others)
+  summarize('verify', verifications, copies)
 } finally {
   await source.stop()
 }
