@@ -1,7 +1,10 @@
 import { readdirSync } from 'node:fs'
+import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'
-import { type AuditEvent, RequestCode, ResponseCode } from '../../src/protocol/index.ts'
-import { newDirectory, startBroker, TestClient, until } from '../broker/helpers.ts'
+import { changedSettings, recordChanged } from '../../src/migration/live/state.ts'
+import { pause } from '../../src/platform/index.ts'
+import { type AuditEvent, RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
+import { newDirectory, platform, startBroker, TestClient, until } from '../broker/helpers.ts'
 import { thorough } from '../helpers/needs.ts'
 import { attempt, caughtUp, copyOf, copySettings, mqadmin } from './copies.ts'
 import { DLedgerGroup } from './dledgerGroup.ts'
@@ -58,6 +61,42 @@ t.test('a message that differs fails the verification, and prevents the cutover'
     events.find(({ action }) => action === 'MIGRATION_CUTOVER'),
     { outcome: 'failed' }
   )
+})
+
+t.test('messages that the master withholds do not count as expired', async t => {
+  const { master, migrate } = await copied(t)
+  // As a slave does without slaveReadEnable.
+  master.handle(RequestCode.PULL_MESSAGE, () => response(ResponseCode.PULL_RETRY_IMMEDIATELY))
+  t.match(await migrate('verify'), { status: 1, text: /but does not return it/ })
+})
+
+t.test('the recovery from an earlier cutover does not undo the next one', thorough, async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  const broker = await copyOf(t, master.address, { shutdownGraceSeconds: '1' })
+  await caughtUp(broker)
+  const { store } = broker
+  const port = master.settings.get('listenPort')
+  const settings = { brokerPermission: '6' }
+  await store.execute(recordChanged({ master: master.address, settings, names: {} }))
+  // The first recovery stalls before its last write, until the cutover has announced itself.
+  const announced = new Promise<void>(resolve => {
+    master.configured = () => master.settings.get('listenPort') !== port && resolve()
+  })
+  let isStalled = false
+  const execute = store.execute.bind(store)
+  store.execute = async command => {
+    if (!isStalled && isDeepStrictEqual(command, recordChanged(null))) {
+      isStalled = true
+      await Promise.race([announced, pause(platform.clock, 4_000)])
+    }
+    return execute(command)
+  }
+  broker.migration!.lead()
+  await until(() => isStalled)
+  broker.migration!.lead()
+  t.match(await attempt('migrate', 'cutover', '-b', broker.address), { status: 0 })
+  await until(() => changedSettings(store) === null)
+  t.equal(master.settings.get('brokerName'), 'broker-a-replaced')
 })
 
 t.test('a queue that the master has and its log does not show prevents the cutover', async t => {

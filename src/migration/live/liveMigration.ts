@@ -8,7 +8,7 @@ import type {
   StepResult,
   Submit
 } from '../../broker/index.ts'
-import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
+import { LogOnce, Mutex, pause, reasonOf } from '../../platform/index.ts'
 import type {
   CopyProgress,
   MigrationStatus,
@@ -56,6 +56,7 @@ class LiveMigration implements Migration {
   #follower: Follower | null = null
   /** Completes or undoes what an earlier leader or step has left half done. */
   #recovery: Promise<void> = Promise.resolve()
+  readonly #recovering = new Mutex()
   /** Opened for the first client. */
   #relay: MasterRelay | null = null
   /** The last step that this node has started. */
@@ -82,11 +83,13 @@ class LiveMigration implements Migration {
     const [broker, masters] = [this.#broker, this.#masters]
     if (this.isCopying) this.#follower = new Follower(broker, masters)
     // A cutover is aborted when the leadership ends.
-    this.#recovery = this.#retryWhileLeader(async () => {
+    const recover = async (): Promise<void> => {
       if (this.isCopying) return restoreSettings(broker, masters)
       await retire(broker, masters)
       await settleRollback(broker, masters)
-    })
+    }
+    // An earlier recovery that is still retrying would otherwise undo the next step.
+    this.#recovery = this.#recovering.run(() => this.#retryWhileLeader(recover))
   }
 
   stop(): void {

@@ -95,9 +95,9 @@ export class Cutover {
     this.#run.assertEqual(findings.report(clock.wallMs()))
 
     progress('the master is being reconfigured')
-    await this.#assertLeader()
     const settings = await master.settings()
     const bootTime = await master.bootTime()
+    await this.#assertLeader()
     const own = Object.fromEntries(CHANGED.map(key => [key, settings.get(key) ?? '']))
     const original = { master: master.address, settings: own, names }
     await store.execute(recordChanged(original))
@@ -199,10 +199,11 @@ export class Cutover {
    */
   async #assertLeader(): Promise<void> {
     const { store } = this.#broker
+    // First, because it may take longer than an election here.
+    await this.#assertMasterIsLeader()
     // Only a leader can commit it.
     await store.execute({ type: 'commitOffsets', offsets: [] })
     if (!this.#term.isActive) throw new NotLeaderError(store.raft.leaderId)
-    await this.#assertMasterIsLeader()
   }
 
   async #assertMasterIsLeader(): Promise<void> {

@@ -113,7 +113,9 @@ export function remoteReader(broker: RemoteBroker, { topics }: SharedSettings): 
   return async (topic, queueId, offset, count) => {
     if (queueId >= (topics.get(topic)?.readQueueNums ?? 0)) return null
     try {
-      return (await broker.pull(topic, queueId, offset, count)).bytes
+      const { bytes } = await broker.pull(topic, queueId, offset, count)
+      if (bytes.length === 0) await assertExpired(broker, topic, queueId, offset)
+      return bytes
     } catch (error) {
       const isForbidden =
         error instanceof BrokerRejection &&
@@ -122,4 +124,18 @@ export function remoteReader(broker: RemoteBroker, { topics }: SharedSettings): 
       throw error
     }
   }
+}
+
+/** A broker also returns nothing when it has become a slave, for example after an election. */
+async function assertExpired(
+  broker: RemoteBroker,
+  topic: string,
+  queueId: number,
+  offset: number
+): Promise<void> {
+  const position = await broker.positionAt(topic, queueId, offset)
+  if (position !== null && position >= (await broker.log()).start)
+    throw new Error(
+      `${broker.address} has offset ${offset} of ${topic}/${queueId}, but does not return it. If it is no longer the master, try again`
+    )
 }
