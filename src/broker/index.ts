@@ -2,11 +2,10 @@ export { handleProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
 export type { ClusterContext } from './cluster/context.ts'
 export type { CopyStatus, StepResult } from './cluster/copiedMaster.ts'
-export {
-  type Migration,
-  MigrationValue,
-  type OpenMigration,
-  type Submit
+export type {
+  Migration,
+  OpenMigration,
+  Submit
 } from './cluster/migration.ts'
 export { recordRestore } from './cluster/sites/index.ts'
 export {
@@ -20,6 +19,7 @@ export {
 export type { Caller, Handler } from './core/handler.ts'
 export type { LeaderTerm } from './core/leaderTerm.ts'
 export { memberKeyOf } from './core/members/keys.ts'
+export { MigrationValue } from './core/migrationState.ts'
 export { openBroker } from './open.ts'
 export { jobCount } from './schedule/cron/jobTable.ts'
 export { userCommands } from './security/auth/index.ts'

@@ -1,4 +1,5 @@
 import type { RaftStatus } from '../../raft/index.ts'
+import { ROLLED_BACK } from '../core/migrationState.ts'
 
 /**
  * Returns why a node serves no clients, or null if it does. `copies` means that its group copies a
@@ -16,6 +17,6 @@ export function rejectionReasonOf(
     return 'this slave serves no clients until it has the log of its master'
   if (copies)
     return 'this group copies a RocketMQ master, and serves clients once it has replaced that master'
-  if (rollsBack) return 'this group is rolled back to RocketMQ and serves no clients'
+  if (rollsBack) return ROLLED_BACK
   return null
 }

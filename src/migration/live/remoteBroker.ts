@@ -69,6 +69,7 @@ export class RemoteBroker {
   readonly address: string
   readonly #client: RemotingClient
   readonly #credentials: Credentials | null
+  #check = (): void => {}
   #hasModes = true
   #lastLog: Promise<unknown> = Promise.resolve()
   #nextLog: Promise<LogState> | null = null
@@ -78,6 +79,13 @@ export class RemoteBroker {
     this.address = address
     this.#client = client
     this.#credentials = credentials
+  }
+
+  /** Returns a client whose requests fail when `check` throws. */
+  guardedBy(check: () => void): RemoteBroker {
+    const guarded = new RemoteBroker(this.address, this.#client, this.#credentials)
+    guarded.#check = check
+    return guarded
   }
 
   get host(): string {
@@ -290,10 +298,11 @@ export class RemoteBroker {
   }
 
   /** Resolves to the response, whatever its code. */
-  call(code: number, fields: Fields, body: Buffer | null = null): Promise<RemotingCommand> {
+  async call(code: number, fields: Fields, body: Buffer | null = null): Promise<RemotingCommand> {
+    this.#check()
     const texts = Object.entries(fields).map(([name, value]) => [name, String(value)])
     const command = request(code, Object.fromEntries(texts), body)
     if (this.#credentials !== null) signRequest(command, this.#credentials)
-    return this.#client.invoke(this.address, command, TIMEOUT_MS)
+    return await this.#client.invoke(this.address, command, TIMEOUT_MS)
   }
 }

@@ -10,6 +10,7 @@ const CUTOVER = 'cutover'
 const RATE_LIMIT = 'rateLimit'
 const TERM = 'term'
 const POPS_FROM = 'popsFrom'
+const EXPOSED = 'exposed'
 const ANNOUNCED = 'announced'
 /** Id of a master that was replaced, so that no client finds it. */
 export const REPLACED_ID = '99'
@@ -132,4 +133,13 @@ export function rollbackOf({ tables }: Store): RollbackState | null {
 
 export function recordRollback(state: RollbackState | null): Command {
   return ROLLBACKS.put(ROLLBACK, state)
+}
+
+/** Whether RocketMQ's brokers may still have the permission that a failed rollback gave them. */
+export function isExposed({ tables }: Store): boolean {
+  return NUMBERS.has(tables, EXPOSED)
+}
+
+export function recordExposed(exposed: boolean): Command {
+  return NUMBERS.put(EXPOSED, exposed ? 1 : null)
 }

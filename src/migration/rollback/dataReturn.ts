@@ -79,13 +79,17 @@ export async function returnData(
   let [messages, renumberedQueues] = [0, 0]
   await forEachConcurrently(plans, async plan => {
     const { topic, queueId, first, end } = plan
-    const later = plan.offsets.map(({ offset }) => offset).filter(offset => offset >= first)
+    // A group whose next message has expired here continues at the first one that is left.
+    const nextOf = (offset: number): number => (plan.isContinued ? offset : Math.max(offset, first))
+    const later = plan.offsets.map(({ offset }) => nextOf(offset)).filter(offset => offset >= first)
     const isNeeded = first < end || (later.length > 0 && settings.isReadable(topic, queueId))
     const queue = isNeeded ? await returnQueue(plan, later, context) : null
     messages += queue?.messages ?? 0
     if (queue?.isRenumbered) renumberedQueues += 1
-    for (const own of plan.offsets)
-      offsets.push({ ...own, offset: queue?.offsets.get(own.offset) ?? own.offset })
+    for (const own of plan.offsets) {
+      const offset = queue?.offsets.get(nextOf(own.offset)) ?? own.offset
+      offsets.push({ ...own, offset: own.offset < first ? Math.min(own.offset, offset) : offset })
+    }
   })
 
   progress('sending pending messages and consumer offsets')
@@ -94,6 +98,8 @@ export async function returnData(
   const topics = await settings.putTopics(snapshot)
   await putOffsets(master, offsets)
   const notes = [
+    store.tables.trim.position > cutover.position &&
+      'The first messages since the cutover have expired, and were not returned',
     recreated.size > 0 &&
       `RocketMQ keeps the messages from before these topics were recreated; the existing groups skip them: ${namesText([...recreated])}`,
     renumberedQueues > 0 &&
@@ -118,8 +124,10 @@ export async function returnData(
 function takeSnapshot({ store, config }: ClusterContext): Snapshot {
   const snapshot = storeSnapshot(store, config.settings.delayLevelsMs.length)
   const offsets = snapshot.offsets.map(own => {
-    const [inFlight] = store.tables.pops.ranges(own)
-    return { ...own, offset: Math.min(own.offset, inFlight?.[0] ?? own.offset) }
+    let { offset } = own
+    for (const popped of store.tables.pops.of(own))
+      offset = Math.min(offset, ...popped.remainingOffsets())
+    return { ...own, offset }
   })
   return { ...snapshot, offsets }
 }

@@ -22,7 +22,9 @@ import { rename } from '../live/rename.ts'
 import {
   type CutoverRecord,
   cutoverOf,
+  isExposed,
   REPLACED_ID,
+  recordExposed,
   recordRollback,
   rollbackOf
 } from '../live/state.ts'
@@ -44,12 +46,19 @@ export async function rollBack(
   if (cutover === null)
     throw new Error('version 0.2.0 made this cutover, and recorded too little: use exportStore')
   assertReturnable(broker)
-  const master = await findMaster(masters, cutover)
+  const assertLeader = (): void => {
+    if (!term.isActive) throw new NotLeaderError(store.raft.leaderId)
+  }
+  // The next leader starts over, and a former one must not overwrite what it sends.
+  const found = await findMaster(masters, cutover)
+  const master = { ...found, broker: found.broker.guardedBy(assertLeader) }
 
   progress('the group leaves the routes')
   await store.execute(recordRollback({ stage: 'sending' }))
   // Sends that were accepted before that took effect are applied after this.
   await store.execute({ type: 'commitOffsets', offsets: [] })
+  // A consumer may have connected in the meantime, or a topic may have been created.
+  assertReturnable(broker)
   // Producers do not send to a broker without write permission, but it accepts their messages.
   await master.broker.configure({
     brokerPermission: String(TopicPerm.read),
@@ -64,13 +73,14 @@ export async function rollBack(
     throw new Error(
       `${master.broker.address} would wait for a slave that is not connected: set its allAckInSyncStateSet to false with RocketMQ's mqadmin updateBrokerConfig`
     )
-  for (const address of addressesOf(cutover)) await returnUsers(broker, masters.at(address))
+  for (const address of addressesOf(cutover))
+    await returnUsers(broker, masters.at(address).guardedBy(assertLeader))
   const report = await returnData(broker, master, cutover, progress)
-  if (!(await masters.leads(master.broker)))
+  if (!(await masters.leads(found.broker)))
     throw new Error(`${master.broker.address} is no longer the leader of its group`)
 
   progress("RocketMQ's brokers get their settings back")
-  if (!term.isActive) throw new NotLeaderError(store.raft.leaderId)
+  assertLeader()
   await store.execute(recordRollback({ stage: 'switching', report }))
   await settleRollback(broker, masters)
   logger.info('This group was rolled back to RocketMQ', {
@@ -83,25 +93,16 @@ export async function rollBack(
 export async function settleRollback(broker: ClusterContext, masters: Masters): Promise<void> {
   const { store } = broker
   const state = rollbackOf(store)
-  if (state === null || state.stage === 'done') return
+  if (state?.stage === 'sending') {
+    // RocketMQ may be down, which must not keep this group out of service.
+    await store.execute(recordExposed(true))
+    await store.execute(recordRollback(null))
+  }
+  if (isExposed(store)) await hide(broker, masters)
+  if (state?.stage !== 'switching') return
   const { master: address, settings, names } = cutoverOf(store)!.original
   const { brokerName = '', brokerPermission = '', brokerId = '', brokerRole = '' } = settings
   const members = Object.entries({ ...names, [address]: brokerName })
-  if (state.stage === 'sending') {
-    // RocketMQ may be down, which must not keep this group out of service.
-    await Promise.allSettled(
-      members.map(async ([member]) => {
-        const remote = masters.at(member)
-        const hasOwnRole = (await remote.settings()).get('brokerId') !== REPLACED_ID
-        await change(remote, {
-          brokerPermission: NO_PERMISSION,
-          ...(hasOwnRole ? {} : { brokerRole: 'SLAVE' })
-        })
-      })
-    )
-    await store.execute(recordRollback(null))
-    return
-  }
   const restore = async ([member, name]: readonly [string, string]): Promise<void> => {
     const remote = masters.at(member)
     await rename(broker, remote, name)
@@ -124,6 +125,21 @@ export async function settleRollback(broker: ClusterContext, masters: Masters): 
   await store.execute(recordRollback({ ...state, stage: 'done' }))
 }
 
+/** Removes RocketMQ's brokers from the routes again: consumers would get their messages twice. */
+async function hide({ store }: ClusterContext, masters: Masters): Promise<void> {
+  await all(
+    addressesOf(cutoverOf(store)!).map(async address => {
+      const remote = masters.at(address)
+      const hasOwnRole = (await remote.settings()).get('brokerId') !== REPLACED_ID
+      await change(remote, {
+        brokerPermission: NO_PERMISSION,
+        ...(hasOwnRole ? {} : { brokerRole: 'SLAVE' })
+      })
+    })
+  )
+  await store.execute(recordExposed(false))
+}
+
 function addressesOf({ original }: CutoverRecord): string[] {
   return [original.master, ...Object.keys(original.names)]
 }
@@ -139,17 +155,19 @@ function assertReturnable({ store, consumers }: ClusterContext): void {
   const connected = consumers.groups().filter(({ members }) => members.size > 0)
   if (connected.length > 0)
     throw new Error(
-      `stop the consumers first, because offsets may change. Connected groups: ${namesText(connected.map(({ name }) => name))}`
+      `stop the consumers first: they would continue at their offsets in this group, and could skip messages where RocketMQ's differ. Connected groups: ${namesText(connected.map(({ name }) => name))}`
     )
   const special = [...tables.topics.values()]
     .filter(topic => !['ordinary', 'internal'].includes(topicKindOf(topic)))
     .map(topic => `${topic.topicName} (${topicKindOf(topic)})`)
   if (special.length > 0)
     throw new Error(
-      `only ordinary topics can be rolled back: delete ${namesText(special)}, or use exportStore`
+      `only ordinary topics can be rolled back: drain and delete ${namesText(special)}. A single master can get them with exportStore instead`
     )
-  if (tables.light.isOn)
-    throw new Error('light message queues cannot be rolled back this way: use exportStore')
+  if (tables.light.count > 0)
+    throw new Error(
+      `${tables.light.count} light message queues cannot be rolled back: drain and delete them. A single master can get them with exportStore instead`
+    )
   if (jobCount(tables) > 0)
     throw new Error('RocketMQ has no recurring jobs: remove them with mqadmin removeRepeatingJob')
 }

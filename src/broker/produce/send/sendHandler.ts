@@ -15,6 +15,7 @@ import type { TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
+import { isRollingBack, ROLLED_BACK } from '../../core/migrationState.ts'
 import {
   ForwardDeduplicator,
   forwardedMessageOf,
@@ -208,6 +209,9 @@ class GeneralSend {
   }
 
   #finish(topic: TopicSettings, queueId: number, atOnce: boolean): HandlerResult {
+    // The send may have waited since it was admitted. RocketMQ would not get it any more.
+    if (isRollingBack(this.#broker.store))
+      return this.#rejected({ code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: ROLLED_BACK })
     const header = this.#header
     const body = this.#request.body ?? EMPTY
     const { connection, hostBytes } = this.#caller
