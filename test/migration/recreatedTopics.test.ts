@@ -1,6 +1,7 @@
 import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { ServedQueues } from '../../src/migration/files/servedQueues.ts'
+import { RequestCode, response } from '../../src/protocol/index.ts'
 import { halt, newDirectory, TestClient } from '../broker/helpers.ts'
 import { thorough } from '../helpers/needs.ts'
 import { caughtUp, copyOf, mqadmin } from './copies.ts'
@@ -99,6 +100,24 @@ t.test('messages that such a queue has ignored are not copied after older ones e
   const broker = await copyOf(t, master.address)
   await cutOver(t, broker)
   t.equal(broker.store.queues.minOffset(TOPIC, 0), 51)
+})
+
+t.test('an elected replica may have a queue that only a consumer offset names', async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  const settings = { storePathRootDir: newDirectory() }
+  master.log.deleteQueues(TOPIC)
+  master.add(TOPIC, 7, Buffer.from('kept by the replica'), '')
+  master.log.deleteQueues(TOPIC)
+  const expected = adder(master)(0, 1)
+  const before = await copyOf(t, master.address, settings)
+  await caughtUp(before)
+  await halt(before)
+  master.log.dispatchAsReplica(TOPIC, 7)
+  const offsets = Buffer.from(`{"offsetTable":{"${TOPIC}@Readers":{7:0}}}`)
+  master.handle(RequestCode.GET_ALL_CONSUMER_OFFSET, () => response(0, null, null, offsets))
+  const broker = await copyOf(t, master.address, settings)
+  t.strictSame(await cutOver(t, broker), expected)
+  t.equal(broker.store.queues.maxOffset(TOPIC, 7), 1)
 })
 
 for (const [count, isExpired, isCopiedBefore] of [

@@ -253,17 +253,14 @@ export class RocketMqMaster {
     const { brokerName } = SETTINGS
     const { topicConfigTable } = TopicConfigSerializeWrapper.decode(this.#config('topics.json')!)
     const length = topicConfigTable.get(topic)?.writeQueueNums ?? 0
-    const empty = Array.from({ length }, (_, queueId) => [`${topic}/${queueId}`, 0] as const)
-    const offsetTable = [...new Map([...empty, ...this.ends])]
-      .filter(([name]) => name.startsWith(`${topic}/`))
-      .map(([name, maxOffset]) => {
-        const queueId = Number(name.slice(topic.length + 1))
-        const queued = Math.max(0, maxOffset - (this.notQueued > 0 ? 1 : 0))
-        // RocketMQ 4 does not advance it if all messages of the queue have expired.
-        const minOffset = this.#queue(topic, queueId)[0]?.queueOffset ?? 0
-        const ends = { minOffset, maxOffset: queued, lastUpdateTimestamp: 0 }
-        return [{ topic, brokerName, queueId }, ends] as [MessageQueue, typeof ends]
-      })
+    const offsetTable = Array.from({ length }, (_, queueId) => {
+      const maxOffset = this.ends.get(`${topic}/${queueId}`) ?? 0
+      const queued = Math.max(0, maxOffset - (this.notQueued > 0 ? 1 : 0))
+      // RocketMQ 4 does not advance it if all messages of the queue have expired.
+      const minOffset = this.#queue(topic, queueId)[0]?.queueOffset ?? 0
+      const ends = { minOffset, maxOffset: queued, lastUpdateTimestamp: 0 }
+      return [{ topic, brokerName, queueId }, ends] as [MessageQueue, typeof ends]
+    })
     return respond(TopicStatsTable.encode({ offsetTable, topicPutTps: 0 }))
   }
 

@@ -199,7 +199,7 @@ export class MasterLogCopy {
       if (!tables.topics.has(topic)) continue
       if (await this.#differs(topic, ofTopic)) {
         // One rewind serves all topics.
-        await this.#restart(topic, this.position, null).catch((error: unknown) => {
+        await this.#restart(topic, this.position, null, ofTopic.keys()).catch((error: unknown) => {
           rewind ??= error
         })
         if (this.#restarts.isRepeated(topic, this.position)) continue
@@ -299,9 +299,14 @@ export class MasterLogCopy {
     await this.#addOrdinary(topic)
   }
 
-  async #restart(topic: string, position: number, queueId: number | null): Promise<void> {
+  async #restart(
+    topic: string,
+    position: number,
+    queueId: number | null,
+    more: Iterable<number> = []
+  ): Promise<void> {
     this.#ends.delete(topic)
-    await this.#restarts.restart(topic, position, queueId)
+    await this.#restarts.restart(topic, position, queueId, more)
   }
 
   #next(topic: string, queueId: number): number {

@@ -92,18 +92,26 @@ export class TopicRestarts {
 
   /**
    * Empties a topic. `position` is where the copy has got to, and `queueId` a queue whose earlier
-   * messages are obsolete. Rejects with RewindSignal if current messages lie before `position`.
+   * messages are obsolete. `more` are queues that the master may have beyond the topic's number.
+   * Rejects with RewindSignal if current messages lie before `position`.
    */
-  async restart(topic: string, position: number, queueId: number | null): Promise<void> {
+  async restart(
+    topic: string,
+    position: number,
+    queueId: number | null,
+    more: Iterable<number>
+  ): Promise<void> {
     const { tables, queues } = this.#store
     const settings = tables.topics.get(topic)!
     const known = this.#restarts.get(topic)
     const since = { ...known?.since }
     // A queue that is empty after this has lost the messages that were dispatched before.
     const dispatched = await this.#master.awaitDispatched(position, this.#clock)
-    const ranges = await this.#master.ranges(settings, queues.queueIds(topic))
+    // An earlier restart may have emptied queues that are not copied again yet.
+    const ids = [...queues.queueIds(topic), ...Object.keys(since).map(Number), ...more]
+    const ranges = await this.#master.ranges(settings, ids)
     let first = position
-    await forEachConcurrently(new Set([...ranges.keys(), ...queues.queueIds(topic)]), async id => {
+    await forEachConcurrently(new Set([...ranges.keys(), ...ids]), async id => {
       const range = ranges.get(id)
       const isEmpty = range !== undefined && range.first >= range.end
       const found = isEmpty ? dispatched : await this.#master.queueStart(topic, id)
