@@ -65,7 +65,7 @@ t.test('a master of 5.3.3: timers, pops, deleted topics', async t => {
     'made anew after its deletion: nothing of before'
   )
   t.notOk(store.queues.topics().includes('Gone'))
-  t.equal(plan.scan.unknown, 10)
+  t.equal(plan.scan.unknown, 20, 'of Gone, and of Again before its deletion')
   // The recalled one is not among them.
   const timers = await store.lookups.timers({ dueMs: 0, position: 0 }, Number.MAX_SAFE_INTEGER, 10)
   const waiting = await Promise.all(

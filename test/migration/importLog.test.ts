@@ -13,7 +13,7 @@ import { gunzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import { planImport } from '../../src/migration/index.ts'
 import { putQueueOffset } from '../../src/protocol/index.ts'
-import { RecordedLog } from '../broker/recordedLog.ts'
+import { RecordedLog, SEGMENT_BYTES } from '../broker/recordedLog.ts'
 import { imported, platform, recorded, VECTORS } from './imports.ts'
 
 const progress = (): void => {}
@@ -66,6 +66,21 @@ t.test('a gap in a queue is rejected, unless its topic was recreated later', asy
   }
   await t.rejects(plan(1_000, 1_001), { message: /queue 0: the log has no messages \d+ to 999/ })
   t.match((await plan(1_000, 0)).scan.queues.get('CapTopic')?.get(0), { first: 0, next: 1 })
+})
+
+t.test('a former slave is imported as it serves the queue of a recreated topic', async t => {
+  const root = recorded(t, 'master-4.9.7.tgz')
+  const names = readdirSync(join(root, 'commitlog')).sort()
+  const files = names.map(name => readFileSync(join(root, 'commitlog', name)))
+  const { records } = new RecordedLog(files)
+  const queue = records.filter(({ topic, queueId }) => topic === 'Fill1' && queueId === 0)
+  // The master's queue began again here. The slave appended the message to its old queue.
+  const { at } = queue.at(-2)!
+  const number = Math.floor(at / SEGMENT_BYTES)
+  putQueueOffset(files[number]!, at % SEGMENT_BYTES, 0)
+  writeFileSync(join(root, 'commitlog', names[number]!), files[number]!)
+  const { scan } = await planImport({ platform, root, progress })
+  t.match(scan.queues.get('Fill1')?.get(0), { first: 0, next: queue.length })
 })
 
 t.test('a log on two disks', async t => {

@@ -1,5 +1,5 @@
 /**
- * A DLedger member that was a follower when a topic was deleted has kept its queues. They show
+ * A broker that was a slave or follower when a topic was deleted has kept its queues. They show
  * which messages of the log it serves, and at which offsets (see live/staleQueues.ts).
  */
 import type { Disk } from '../../platform/index.ts'
@@ -12,7 +12,7 @@ import type { SourceSettings } from './sourceSettings.ts'
 /** By topic and queue id. */
 export type QueueStarts = ReadonlyMap<string, ReadonlyMap<number, QueueStart>>
 
-/** Returns where each queue begins; nothing unless the log is DLedger's. */
+/** Returns where each queue begins. */
 export async function readQueueStarts(
   disk: Disk,
   root: string,
@@ -21,7 +21,7 @@ export async function readQueueStarts(
 ): Promise<QueueStarts> {
   const starts = new Map<string, Map<number, QueueStart>>()
   const files = new QueueFiles(disk, root, log)
-  await forEachConcurrently(log.isLedger ? queueEnds : [], async ([topic, ends]) => {
+  await forEachConcurrently(queueEnds, async ([topic, ends]) => {
     if (isSystemTopic(topic)) return
     starts.set(topic, new Map())
     for (const [queueId, end] of ends) {
