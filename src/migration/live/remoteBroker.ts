@@ -42,7 +42,7 @@ const ACCOUNT_PROBLEM = /AclException|accessKey|authentica|authoriz|signature|cr
 
 type Fields = Readonly<Record<string, string | number | boolean>>
 
-interface LogState {
+export interface LogState {
   readonly start: number
   readonly end: number
   readonly notQueued: number
@@ -129,12 +129,14 @@ export class RemoteBroker {
 
   /**
    * Resolves when the messages before a log position are in their queues, to the position up to
-   * which they are. Until then, a queue could be mistaken for that of a recreated topic.
+   * which they are. Until then, a queue could be mistaken for that of a recreated topic. Null
+   * stands for the current end of the log.
    */
-  async awaitDispatched(position: number, clock: Clock): Promise<number> {
+  async awaitDispatched(position: number | null, clock: Clock): Promise<number> {
     const deadlineMs = clock.monotonicMs() + TIMEOUT_MS
     for (;;) {
       const { end, notQueued } = await this.log()
+      position ??= end
       if (end - notQueued >= position) return end - notQueued
       if (clock.monotonicMs() > deadlineMs)
         throw new Error(`the master still has ${notQueued} bytes to dispatch to its queues`)

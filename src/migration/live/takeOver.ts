@@ -11,7 +11,7 @@ import { type Follower, hasTimers } from './follower.ts'
 import { popProblem } from './loggedPops.ts'
 import type { MasterRelay } from './masterRelay.ts'
 import type { Masters } from './masters.ts'
-import type { RemoteBroker } from './remoteBroker.ts'
+import type { LogState, RemoteBroker } from './remoteBroker.ts'
 import { rename } from './rename.ts'
 import { HalfMessages, readOverduePops } from './sourceQueues.ts'
 import {
@@ -148,10 +148,10 @@ export class Cutover {
     const { clock } = platform
     const master = this.#master
     const { original, halves, findings, bootTime } = o
-    const end = await this.#endOfLog()
-    const copy = await this.#follower.awaitCopiedTo(end, clock.monotonicMs() + LAST_BYTES_MS)
+    const log = await this.#finalLog()
+    const copy = await this.#follower.awaitCopiedTo(log.end, clock.monotonicMs() + LAST_BYTES_MS)
     await this.#assertMasterIsLeader()
-    const source = await remoteSnapshot(master, store)
+    const source = await remoteSnapshot(master, store, log)
     const [stored, overdue] = await Promise.all([
       halves.poll(source),
       readOverduePops(source, master.messages.bind(master), clock.wallMs())
@@ -225,19 +225,21 @@ export class Cutover {
   }
 
   /**
-   * Returns the end of the master's log once writes have stopped and all of it is dispatched. A
+   * Returns the state of the master's log once writes have stopped and all of it is dispatched. A
    * queue that ends too early would be mistaken for that of a recreated topic.
    */
-  async #endOfLog(): Promise<number> {
+  async #finalLog(): Promise<LogState> {
     const { clock } = this.#broker.platform
     const deadlineMs = clock.monotonicMs() + LAST_BYTES_MS
-    for (let before = -1; ; ) {
-      const { end, notQueued } = await this.#master.log()
-      if (end === before && notQueued <= 0) return end
+    // The request is slow on RocketMQ 5, and clients wait. The copy usually has the end already.
+    for (let before = this.#follower.position; ; ) {
+      await pause(clock, WRITE_QUIESCE_MS)
+      const log = await this.#master.log()
+      const { end, notQueued } = log
+      if (end === before && notQueued <= 0) return log
       if (clock.monotonicMs() > deadlineMs)
         throw new Error(`the master still has ${notQueued} bytes to dispatch to its queues`)
       before = end
-      await pause(clock, WRITE_QUIESCE_MS)
     }
   }
 }

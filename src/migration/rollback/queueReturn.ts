@@ -97,7 +97,7 @@ export async function returnQueue(
     await resender.send(message, { [ORIGIN]: `${prefix}${message.queueOffset}` })
     context.step()
   }
-  if (next < end) await master.awaitDispatched((await master.log()).end, resender.clock)
+  if (next < end) await master.awaitDispatched(null, resender.clock)
 
   const own = storedMessages(store, queue, first, end)
   let expected = (await own.next()).value

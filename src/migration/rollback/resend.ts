@@ -110,7 +110,7 @@ export class Resender {
   /** A DLedger leader also reports that it is busy if its followers confirm a message too late. */
   async #lastOrigin(topic: string, queueId: number): Promise<string | undefined> {
     const master = this.#master
-    await master.awaitDispatched((await master.log()).end, this.clock)
+    await master.awaitDispatched(null, this.clock)
     const { end = 0 } = (await master.range(topic, queueId)) ?? {}
     const { bytes } = await master.pull(topic, queueId, Math.max(0, end - 1), 1)
     return decodeStoredMessages(bytes)[0]?.properties.get(ORIGIN)

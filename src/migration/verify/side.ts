@@ -7,7 +7,7 @@ import {
   type TopicSettings
 } from '../../store/index.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
-import { BrokerRejection, type RemoteBroker } from '../live/remoteBroker.ts'
+import { BrokerRejection, type LogState, type RemoteBroker } from '../live/remoteBroker.ts'
 import { queueIdsOf, type TopicRanges } from '../queueRanges.ts'
 import { forEachConcurrently } from '../workers.ts'
 
@@ -84,12 +84,16 @@ export function storeReader({ reader }: ReadableStore): ReadMessages {
   }
 }
 
-/** The `copy` may know queues that the broker no longer lists. */
+/**
+ * The copy may know queues that the broker no longer lists. `known` is the state of its log, if
+ * that was just read.
+ */
 export async function remoteSnapshot(
   broker: RemoteBroker,
-  { queues }: Pick<ReadableStore, 'queues'>
+  { queues }: Pick<ReadableStore, 'queues'>,
+  known?: LogState
 ): Promise<Snapshot> {
-  const [settings, log] = await Promise.all([broker.shared(), broker.log()])
+  const [settings, log] = await Promise.all([broker.shared(), known ?? broker.log()])
   const ranges = new Map<string, TopicRanges>()
   const idsByTopic = queueIdsOf(settings, topic => queues.queueIds(topic))
   await forEachConcurrently(idsByTopic, async ([topic, ids]) => {
