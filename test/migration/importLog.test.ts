@@ -83,6 +83,20 @@ t.test('a former slave is imported as it serves the queue of a recreated topic',
   t.match(scan.queues.get('Fill1')?.get(0), { first: 0, next: queue.length })
 })
 
+t.test(
+  'after a clean shutdown, a queue without files is deleted, whatever the checkpoint',
+  async t => {
+    const root = recorded(t, 'master-4.9.7.tgz')
+    rmSync(join(root, 'consumequeue/Fill1/0'), { recursive: true })
+    writeFileSync(join(root, 'checkpoint'), Buffer.alloc(24))
+    const hasQueue = async () =>
+      (await planImport({ platform, root, progress })).scan.queues.get('Fill1')!.has(0)
+    t.ok(await hasQueue(), 'after a crash, it may not have been flushed')
+    rmSync(join(root, 'abort'))
+    t.notOk(await hasQueue())
+  }
+)
+
 t.test('a log on two disks', async t => {
   const root = recorded(t, 'master-4.9.7.tgz')
   rmSync(join(root, 'abort'))

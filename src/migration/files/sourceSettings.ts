@@ -81,14 +81,19 @@ export async function readSettings(disk: Disk, root: string): Promise<SourceSett
     ends.set(topic, new Map([...queues].map(([queueId, { offset }]) => [queueId, offset])))
     for (const end of queues.values()) queuedTo = Math.max(queuedTo, end.position)
   }
+  const wasAborted = await disk.exists(join(root, 'abort'))
+  // A clean shutdown dispatches and flushes everything, but 5.5.0 keeps an older checkpoint.
+  const flushedMs = wasAborted
+    ? longAt(await read(join(root, 'checkpoint')), 8)
+    : Number.POSITIVE_INFINITY
   return {
     ...shared,
     offsetsName: files.offsetsName,
     queueEnds: ends,
     queuedTo,
-    queuedUntilMs: queuedTo > 0 ? longAt(await read(join(root, 'checkpoint')), 8) : 0,
+    queuedUntilMs: queuedTo > 0 ? flushedMs : 0,
     timersReadMs: longAt(await read(join(config, 'timercheck')), 0),
-    wasAborted: await disk.exists(join(root, 'abort'))
+    wasAborted
   }
 }
 
