@@ -1,6 +1,7 @@
 import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { ServedQueues } from '../../src/migration/files/servedQueues.ts'
+import { storeOffsets } from '../../src/migration/verify/side.ts'
 import { RequestCode, response } from '../../src/protocol/index.ts'
 import { halt, newDirectory, TestClient } from '../broker/helpers.ts'
 import { thorough } from '../helpers/needs.ts'
@@ -118,6 +119,22 @@ t.test('an elected replica may have a queue that only a consumer offset names', 
   const broker = await copyOf(t, master.address, settings)
   t.strictSame(await cutOver(t, broker), expected)
   t.equal(broker.store.queues.maxOffset(TOPIC, 7), 1)
+})
+
+t.test('consumer offsets that the master has lost are deleted in the copy', async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  let table = `"${TOPIC}@Readers":{0:3,1:4},"${TOPIC}@Others":{0:5}`
+  master.handle(RequestCode.GET_ALL_CONSUMER_OFFSET, () =>
+    response(0, null, null, Buffer.from(`{"offsetTable":{${table}}}`))
+  )
+  const broker = await copyOf(t, master.address)
+  await caughtUp(broker)
+  t.equal(storeOffsets(broker.store).length, 3)
+  table = `"${TOPIC}@Readers":{1:4}`
+  await cutOver(t, broker)
+  t.strictSame(storeOffsets(broker.store), [
+    { group: 'Readers', topic: TOPIC, queueId: 1, offset: 4 }
+  ])
 })
 
 for (const [count, isExpired, isCopiedBefore] of [

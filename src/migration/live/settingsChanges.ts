@@ -9,6 +9,7 @@ import {
 import { SCHEDULE_TOPIC } from '../../store/parts.ts'
 import { isRocketMqStateTopic } from '../files/logScan.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
+import { storeOffsets } from '../verify/side.ts'
 
 const OFFSETS_PER_COMMAND = 5_000
 
@@ -26,13 +27,11 @@ export function clientGroupOffsets(
   popped: readonly ConsumerOffset[]
 ): ConsumerOffset[] {
   const own = new Map<string, ConsumerOffset>()
-  const keyOf = ({ group, topic, queueId }: ConsumerOffset): string =>
-    [group, topic, queueId].join('\0')
   for (const offset of offsets)
-    if (!offset.group.startsWith(SYSTEM_GROUP_PREFIX)) own.set(keyOf(offset), offset)
+    if (!offset.group.startsWith(SYSTEM_GROUP_PREFIX)) own.set(offsetKey(offset), offset)
   for (const first of popped) {
-    const known = own.get(keyOf(first))
-    if (known !== undefined && known.offset > first.offset) own.set(keyOf(first), first)
+    const known = own.get(offsetKey(first))
+    if (known !== undefined && known.offset > first.offset) own.set(offsetKey(first), first)
   }
   return [...own.values()]
 }
@@ -61,10 +60,21 @@ export function* settingsChanges(
   /** Light message queues have offsets only while they contain messages. */
   const hasOffsets = (topic: string): boolean =>
     !light.isOn || !isLightQueue(topic) || (light.find(topic)?.maxOffset ?? 0) > 0
+  // The master loses offsets with their topic or group, which may exist again, and in an election.
+  const listed = new Set(offsets.map(offsetKey))
+  const deleted = new Set<string>()
+  for (const own of storeOffsets({ tables })) {
+    const { group, topic } = own
+    if (listed.has(offsetKey(own)) || deleted.has(`${topic}@${group}`)) continue
+    deleted.add(`${topic}@${group}`)
+    yield { type: 'deleteOffsets', group, topic }
+  }
   yield* offsetCommands(
     offsets.filter(
       ({ group, topic, queueId, offset }) =>
-        tables.consumerOffset(group, topic, queueId) !== offset && hasOffsets(topic)
+        (deleted.has(`${topic}@${group}`) ||
+          tables.consumerOffset(group, topic, queueId) !== offset) &&
+        hasOffsets(topic)
     )
   )
   for (const [level, delivered] of delays) {
@@ -75,6 +85,10 @@ export function* settingsChanges(
     const command = REQUEST_MODES.put(key, modes.get(key) ?? null)
     if (!isApplied(tables, command)) yield command
   }
+}
+
+function offsetKey({ group, topic, queueId }: ConsumerOffset): string {
+  return `${group}\0${topic}\0${queueId}`
 }
 
 function isSame(a: object, b: object | undefined): boolean {

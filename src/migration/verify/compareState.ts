@@ -72,7 +72,7 @@ function offsetName({ group, topic, queueId }: ConsumerOffset): string {
 function compareOffsets({ before, target, after }: Snapshots, findings: Findings): number {
   const read = ({ offsets }: Snapshot): Map<string, number> =>
     new Map(offsets.map(offset => [offsetName(offset), offset.offset]))
-  const [own, later] = [read(target), read(after)]
+  const [earlier, own, later] = [read(before), read(target), read(after)]
   let count = 0
   for (const source of before.offsets) {
     const { group, topic, offset } = source
@@ -87,6 +87,9 @@ function compareOffsets({ before, target, after }: Snapshots, findings: Findings
     if (found === undefined || !isBetween(found, offset, later.get(name)!))
       findings.differ('offset', name, `is ${found ?? 'missing'} in the copy, not ${offset}`)
   }
+  for (const name of own.keys())
+    if (!earlier.has(name) && !later.has(name))
+      findings.differ('offset', name, 'exists only in the copy')
   return count
 }
 
