@@ -127,6 +127,7 @@ t.test('a rollback returns each new message once, also after a failed attempt', 
   const original = new Map(master.settings)
   t.match(await migrate('rollback'), { status: 1, text: /has not replaced/ })
   await migrate('cutover')
+  t.ok(Number(master.settings.get('transactionTimeOut')) > 1e11, 'it checks no transaction')
   const client = new TestClient(t, broker.address)
   const send = async (body: string) => (await client.send('Fill1', body)).code
   for (const body of ['a', 'b', 'c']) await send(body)

@@ -64,8 +64,8 @@ export interface ChangedSettings {
   readonly names: Readonly<Record<string, string>>
 }
 
-/** Settings that a broker needs in order to start at its own address. */
-const STARTED_WITH = ['brokerIP1', 'listenPort', 'brokerRole'] as const
+/** Settings that a broker needs in order to serve at its own address. */
+const STARTED_WITH = ['brokerIP1', 'listenPort', 'brokerRole', 'transactionTimeOut'] as const
 
 /**
  * Returns instructions for starting a master that died while its settings were changed. RocketMQ

@@ -33,6 +33,11 @@ const LAST_BYTES_MS = 5_000
 const WRITE_QUIESCE_MS = 50
 /** Value of `brokerPermission` that denies reads and writes. */
 export const NO_PERMISSION = '0'
+/**
+ * Makes the master reject writes. It goes on checking its open transactions, and would retry the
+ * write of each check without a pause, logging an error each time. So none is due for ten years.
+ */
+const FENCED = { brokerRole: 'SLAVE', slaveReadEnable: 'true', transactionTimeOut: '315360000000' }
 /** Settings of the master that change. */
 const CHANGED = [
   'brokerIP1',
@@ -41,6 +46,7 @@ const CHANGED = [
   'brokerName',
   'brokerRole',
   'slaveReadEnable',
+  'transactionTimeOut',
   'brokerPermission'
 ]
 
@@ -127,7 +133,7 @@ export class Cutover {
     while (this.#relay.isBusy && clock.monotonicMs() - heldMs < RESPONSES_MS) await pause(clock, 1)
     await this.#assertLeader()
     follower.isFenced = true
-    await master.configure({ brokerRole: 'SLAVE', slaveReadEnable: 'true' })
+    await master.configure(FENCED)
     await this.#finish({ original, halves, findings, settings, bootTime })
     logger.info('This group has replaced a RocketMQ master', {
       master: master.address,

@@ -102,6 +102,7 @@ export async function settleRollback(broker: ClusterContext, masters: Masters): 
   if (state?.stage !== 'switching') return
   const { master: address, settings, names } = cutoverOf(store)!.original
   const { brokerName = '', brokerPermission = '', brokerId = '', brokerRole = '' } = settings
+  const { slaveReadEnable = '', transactionTimeOut = '' } = settings
   const members = Object.entries({ ...names, [address]: brokerName })
   const restore = async ([member, name]: readonly [string, string]): Promise<void> => {
     const remote = masters.at(member)
@@ -110,7 +111,7 @@ export async function settleRollback(broker: ClusterContext, masters: Masters): 
     const hasOwnRole = (await remote.settings()).get('brokerId') !== REPLACED_ID
     await change(remote, {
       ...(hasOwnRole ? {} : { brokerId, brokerRole }),
-      ...(member === address ? { slaveReadEnable: settings['slaveReadEnable']! } : {}),
+      ...(member === address ? { slaveReadEnable, transactionTimeOut } : {}),
       brokerPermission
     })
   }
