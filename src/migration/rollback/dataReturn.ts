@@ -57,6 +57,7 @@ export async function returnData(
   const groups = await settings.putGroups(snapshot)
   // Pending messages need their topics too.
   await settings.putTopics(snapshot)
+  const kept = await pending.recallTimers(master, masterSettings.get('brokerName') ?? '', clock)
   for (const { topic, queueId, first, end } of plans) {
     const known = snapshot.topics.get(topic)!
     if (first < end || recreated.has(topic) || known.order)
@@ -102,6 +103,8 @@ export async function returnData(
       'The first messages since the cutover have expired, and were not returned',
     recreated.size > 0 &&
       `RocketMQ keeps the messages from before these topics were recreated; the existing groups skip them: ${namesText([...recreated])}`,
+    kept.length > 0 &&
+      `RocketMQ did not recall these timer messages, and may deliver them (see its recallMessageEnable): ${namesText(kept)}`,
     renumberedQueues > 0 &&
       'Some offsets have changed: reset those that broadcasting consumers or applications store themselves'
   ].filter(note => note !== false)

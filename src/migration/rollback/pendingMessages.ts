@@ -1,13 +1,16 @@
+import { recallHandle } from '../../broker/index.ts'
+import type { Clock } from '../../platform/index.ts'
 import {
   COPYING_GROUP,
   decodeStoredMessage,
   MessageProperty,
   RequestCode,
+  ResponseCode,
   type StoredMessage,
   SystemTopic
 } from '../../protocol/index.ts'
 import { isCancelled, type Store, type TimerRef } from '../../store/index.ts'
-import { SCHEDULE_TOPIC } from '../../store/parts.ts'
+import { SCHEDULE_TOPIC, TIMER_TOPIC } from '../../store/parts.ts'
 import { pendingTimers } from '../live/copiedTimers.ts'
 import type { RemoteBroker } from '../live/remoteBroker.ts'
 import type { Snapshot } from '../verify/side.ts'
@@ -27,6 +30,8 @@ export class PendingMessages {
   readonly #timers: TimerRef[] = []
   /** Topic and UNIQ_KEY of the pending messages from before the cutover. */
   readonly #earlier = new Set<string>()
+  /** The same of all timer messages that the group would deliver. */
+  readonly #waiting = new Set<string>()
   #halves: number[] = []
   #snapshot: Snapshot | null = null
 
@@ -45,8 +50,10 @@ export class PendingMessages {
    */
   async find(takeSnapshot: () => Snapshot): Promise<Snapshot> {
     for await (const [timer, bytes] of pendingTimers(this.#store, Number.MAX_SAFE_INTEGER)) {
+      const message = decodeStoredMessage(bytes)
+      if (this.#isDeliverable(message)) this.#waiting.add(nameOf(message))
       if (timer.position >= this.#cutoverPosition) this.#timers.push(timer)
-      else this.#earlier.add(nameOf(decodeStoredMessage(bytes)))
+      else this.#earlier.add(nameOf(message))
     }
     const snapshot = takeSnapshot()
     this.#snapshot = snapshot
@@ -80,6 +87,37 @@ export class PendingMessages {
       count += 1
     })
     return count
+  }
+
+  /**
+   * Recalls RocketMQ's copies of the timer messages that were recalled or cancelled in the group,
+   * unless they are due already. Resolves to the UNIQ_KEYs of those that RocketMQ keeps.
+   */
+  async recallTimers(master: RemoteBroker, brokerName: string, clock: Clock): Promise<string[]> {
+    const { queues, lookups } = this.#store
+    const queue = { topic: TIMER_TOPIC, queueId: 0 }
+    const end = await lookups.offsetByPosition(TIMER_TOPIC, 0, this.#cutoverPosition)
+    const kept: string[] = []
+    for await (const timer of storedMessages(
+      this.#store,
+      queue,
+      queues.minOffset(TIMER_TOPIC, 0),
+      end
+    )) {
+      const { properties } = timer
+      // A recall must name the slot of RocketMQ's timer wheel.
+      const dueMs = Number(properties.get(MessageProperty.TIMER_OUT_MS) ?? 0) + 1
+      if (dueMs <= clock.wallMs() || this.#waiting.has(nameOf(timer))) continue
+      const topic = properties.get(MessageProperty.REAL_TOPIC) ?? ''
+      const uniqueKey = properties.get(MessageProperty.UNIQ_KEY) ?? ''
+      const { code } = await master.call(RequestCode.RECALL_MESSAGE, {
+        topic,
+        recallHandle: recallHandle({ topic, brokerName, dueMs, uniqueKey })
+      })
+      const isGone = code === ResponseCode.SUCCESS || code === ResponseCode.TOPIC_NOT_EXIST
+      if (!isGone) kept.push(uniqueKey)
+    }
+    return kept
   }
 
   /** Replaces RocketMQ's open transactions with the group's. Resolves to their number. */

@@ -1,5 +1,6 @@
 import { mayUseMessage, type Sender } from '../../../access/index.ts'
 import {
+  MessageProperty,
   optionalText,
   type RemotingCommand,
   RequestCode,
@@ -119,5 +120,9 @@ async function findWaiting(
   { topic, uniqueKey, dueMs }: RecallHandle
 ): ReturnType<typeof findTimers> {
   const found = await findTimers(store.lookups, topic, uniqueKey)
-  return found?.filter(timer => timer.dueMs === dueMs) ?? null
+  // RocketMQ's handle for a message that was migrated names the start of its slot, plus 1 ms.
+  const slot = String(dueMs - 1)
+  const isNamed = (timer: { dueMs: number; properties: ReadonlyMap<string, string> }): boolean =>
+    timer.dueMs === dueMs || timer.properties.get(MessageProperty.TIMER_OUT_MS) === slot
+  return found?.filter(isNamed) ?? null
 }
