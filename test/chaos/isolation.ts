@@ -62,8 +62,10 @@ export function runInside(
     { stdio: 'inherit', env: { ...process.env, ...env, [INSIDE]: '1' } }
   )
   // unshare itself takes no notice of these; with it all that runs inside is killed.
+  const kill = () => child.kill('SIGKILL')
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
-    process.on(signal, () => child.kill('SIGKILL'))
+    process.on(signal, kill)
+    child.once('exit', () => process.off(signal, kill))
   }
   return new Promise((resolve, reject) => {
     child.once('error', reject)

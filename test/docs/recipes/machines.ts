@@ -9,6 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 /** Paths that differ between machines. */
 const OWN_PATHS = /(?<![\w.-])\/(?:etc|var\/lib)\/ledgermq/g
 const TIMEOUT_MS = 120_000
+const [POLL_STEP_MS, POLL_MS_MAX] = [25, 500]
 
 export interface Outcome {
   readonly status: number
@@ -18,14 +19,15 @@ export interface Outcome {
 /** Resolves to the first truthy result; a rejection counts as not yet. */
 export async function until<T>(what: string, check: () => Promise<T>): Promise<NonNullable<T>> {
   const endMs = performance.now() + TIMEOUT_MS
-  for (let cause: unknown; performance.now() < endMs; await pause(500)) {
+  let cause: unknown
+  for (let attempt = 1; performance.now() < endMs; attempt++) {
     const result = await check().catch(error => {
       cause = error
     })
     if (result) return result
-    if (performance.now() + 500 >= endMs) throw new Error(`timed out: ${what}`, { cause })
+    await pause(Math.min(attempt * POLL_STEP_MS, POLL_MS_MAX))
   }
-  throw new Error(`timed out: ${what}`)
+  throw new Error(`timed out: ${what}`, { cause })
 }
 
 /** Whether a process group has a live process. Orphans stay zombies here: no init reaps them. */

@@ -4,11 +4,12 @@ import {
   decodeStoredMessage,
   propertiesText,
   type RemotingCommand,
-  RequestCode
+  RequestCode,
+  SystemTopic
 } from '../../../src/protocol/index.ts'
 import type { Dice } from '../../differential/dice.ts'
 import { until } from '../../docs/recipes/machines.ts'
-import { LEVELS_SECONDS, SEGMENT_BYTES } from './source.ts'
+import { LEVELS_SECONDS, SEGMENT_BYTES, type Source } from './source.ts'
 import { readQueue, readView } from './views.ts'
 import type { Wire } from './wire.ts'
 
@@ -20,12 +21,23 @@ const PRODUCERS = 'Writers'
 const HEARTBEAT_MS = 20_000
 const [COMPRESSED, PREPARED, COMMIT, ROLLBACK] = [1, 4, 8, 12]
 
+/** The delay of a timer message that is recalled, and the margin for recalling or delivering it. */
+const [RECALLED_SECONDS, RECALL_MS] = [35, 4_000]
+
+interface Timer {
+  readonly id: string
+  readonly dueMs: number
+  readonly recallHandle: string
+  /** The broker that has stored it. */
+  readonly address: string
+}
+
 export class History {
   /** How often each kind of step was taken. */
   readonly counts = new Map<string, number>()
   readonly #wire: Wire
   readonly #dice: Dice
-  readonly #hasTimers: boolean
+  readonly #source: Source
   /** Numbers of queues by topic. */
   readonly #topics = new Map<string, number>()
   /** Ids of the messages that must arrive in PENDING, and of those that must not. */
@@ -33,13 +45,19 @@ export class History {
   readonly #cancelled = new Set<string>()
   /** The stage from which a check of each open transaction is answered. */
   readonly #open = new Map<string, number>()
+  /** Timer messages that are recalled in the next stage. */
+  readonly #toRecall: Timer[] = []
+  /** Timer messages that RocketMQ has stored, and that were recalled in the new group. */
+  readonly #recalledAcross: Timer[] = []
+  #recalledUntilMs = 0
   #stage = 0
   #sent = 0
+  #hasHalves = false
 
-  constructor(wire: Wire, dice: Dice, hasTimers: boolean) {
+  constructor(wire: Wire, dice: Dice, source: Source) {
     this.#wire = wire
     this.#dice = dice
-    this.#hasTimers = hasTimers
+    this.#source = source
     wire.client.onRequest(RequestCode.CHECK_TRANSACTION_STATE, check => this.#check(check))
     // RocketMQ disconnects a producer that has sent no heartbeat for two minutes.
     setInterval(() => this.heartbeat().catch(() => {}), HEARTBEAT_MS).unref()
@@ -70,6 +88,7 @@ export class History {
     const dice = this.#dice
     const later = mayPend ? 1 : 0
     this.#stage += 1
+    for (const timer of this.#toRecall.splice(0)) await this.#recall(timer)
     for (let step = 0; step < steps; step++) {
       const topic = dice.pick(TOPICS)
       const queues = this.#topics.get(topic)
@@ -86,14 +105,21 @@ export class History {
         [1, ['dead letter', () => this.#sendBack(topic, queueId, -1)]],
         [2 * later, ['retry', () => this.#sendBack(topic, queueId, 0)]],
         [2 * later, ['delayed', () => this.#delay()]],
-        [this.#hasTimers ? 2 * later : 0, ['timer', () => this.#timer()]],
+        [this.#source.is4 ? 0 : 2 * later, ['timer', () => this.#timer()]],
         [3 * later, ['transaction', () => this.#transaction()]]
       ]
       const create = () => this.createTopic(topic, dice.int(1, 6))
       const [name, act] = queues === undefined ? ['created', create] : dice.weighted(choices)
-      this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
+      this.#count(name)
       await act()
     }
+  }
+
+  /** Allows RocketMQ to deliver the recalled messages that were due before a rollback ended. */
+  rolledBack(): void {
+    for (const { id, dueMs } of this.#recalledAcross.splice(0))
+      if (dueMs < Date.now() + RECALL_MS) this.#cancelled.delete(id)
+      else this.#count('recalled by the rollback')
   }
 
   /** Fills the current file of the log. */
@@ -116,7 +142,7 @@ export class History {
         ...missing.map(id => `${id} was never delivered`),
         ...[...this.#cancelled].filter(id => ids.has(id)).map(id => `${id} was cancelled`)
       ]
-      return missing.length === 0
+      return missing.length === 0 && Date.now() > this.#recalledUntilMs + RECALL_MS
     }).catch((error: Error) => wrong.push(`${error.message}: ${error.cause}`))
     return wrong
   }
@@ -134,6 +160,14 @@ export class History {
     await until('the dispatch', async () => {
       const { body } = await this.#wire.call(RequestCode.GET_BROKER_RUNTIME_INFO)
       return !/"dispatchBehindBytes":"[1-9]/.test(String(body))
+    })
+    // With any topic, 4.9 deletes its open transactions, unless their queue has a topic too. A new
+    // master creates that at its first transaction check.
+    await until('the topic of half messages', async () => {
+      if (!this.#hasHalves || !this.#source.is4 || !this.#source.machineOf(this.#wire.address))
+        return true
+      const { body } = await this.#wire.call(RequestCode.GET_ALL_TOPIC_CONFIG)
+      return String(body).includes(SystemTopic.TRANS_HALF)
     })
     await this.#wire.call(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
     this.#topics.delete(topic)
@@ -199,21 +233,38 @@ export class History {
   }
 
   async #timer(): Promise<void> {
-    const isRecalled = this.#dice.chance(0.3)
-    const TIMER_DELAY_SEC = String(isRecalled ? 30 : this.#dice.pick(LEVELS_SECONDS))
-    const { id, fields } = await this.#sendPending('D', { TIMER_DELAY_SEC })
-    if (!isRecalled) return void this.#promised.add(id)
-    const recall = { producerGroup: PRODUCERS, topic: PENDING }
-    await this.#wire.call(RequestCode.RECALL_MESSAGE, {
-      ...recall,
-      recallHandle: fields['recallHandle']!
-    })
+    const isRecalled = this.#dice.chance(0.5)
+    const seconds = isRecalled ? RECALLED_SECONDS : this.#dice.pick(LEVELS_SECONDS)
+    const dueMs = Date.now() + seconds * 1000
+    const { id, fields } = await this.#sendPending('D', { TIMER_DELAY_SEC: String(seconds) })
+    this.#promised.add(id)
+    if (!isRecalled) return
+    const timer = { id, dueMs, recallHandle: fields['recallHandle']!, address: this.#wire.address }
+    if (this.#dice.chance(0.4)) await this.#recall(timer)
+    else this.#toRecall.push(timer)
+  }
+
+  async #recall(timer: Timer): Promise<void> {
+    const { id, dueMs, recallHandle, address } = timer
+    if (dueMs - Date.now() < RECALL_MS) return
+    const fields = { producerGroup: PRODUCERS, topic: PENDING, recallHandle }
+    await this.#wire.call(RequestCode.RECALL_MESSAGE, fields)
+    this.#promised.delete(id)
     this.#cancelled.add(id)
+    this.#recalledUntilMs = Math.max(this.#recalledUntilMs, dueMs)
+    const isAcross = this.#source.machineOf(address) && !this.#source.machineOf(this.#wire.address)
+    if (isAcross) this.#recalledAcross.push(timer)
+    this.#count(isAcross ? 'recalled after the cutover' : 'recalled')
+  }
+
+  #count(name: string): void {
+    this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
   }
 
   async #transaction(): Promise<void> {
     const outcome = this.#dice.pick([COMMIT, ROLLBACK, null, null])
     const stage = this.#stage + this.#dice.int(0, 2)
+    this.#hasHalves = true
     const half = { TRAN_MSG: 'true', PGROUP: PRODUCERS }
     const { id, fields } = await this.#sendPending('T', half, PREPARED)
     ;(outcome === ROLLBACK ? this.#cancelled : this.#promised).add(id)

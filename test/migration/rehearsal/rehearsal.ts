@@ -5,9 +5,17 @@ import { Dice } from '../../differential/dice.ts'
 import { until } from '../../docs/recipes/machines.ts'
 import { DefaultClients, topicsOf } from '../../interop/defaultClients.ts'
 import { History } from './history.ts'
+import { log } from './log.ts'
 import { POPPED, Pops } from './pops.ts'
 import type { Runbook } from './runbook.ts'
-import { APPLICATION, BROKER_NAME, NAME_SERVER, SEGMENT_BYTES, type Source } from './source.ts'
+import {
+  APPLICATION,
+  BROKER_NAME,
+  NAME_SERVER,
+  SEGMENT_BYTES,
+  type Source,
+  TRANSACTION_TIMEOUT_MS
+} from './source.ts'
 import { TRAFFIC, Traffic } from './traffic.ts'
 import { assertUser, createApplication, createUser } from './users.ts'
 import {
@@ -18,10 +26,11 @@ import {
   since,
   type View
 } from './views.ts'
-import { Wire } from './wire.ts'
+import { configure, Wire } from './wire.ts'
 
 export const JAVA_CLIENT = '4.9.8'
 const STEPS = 60
+const DAY_MS = 86_400_000
 /** Keeps the new members small, and their cutover short. */
 const SMALL = 'mappedFileSizeCommitLog=8388608\n'
 const SHORT_CUTOVER = 'shutdownGraceSeconds=4\n'
@@ -45,7 +54,7 @@ export class Rehearsal {
     this.#source = source
     this.#dice = new Dice(seed)
     this.#hasJava = hasJava
-    this.#history = new History(this.#wire, this.#dice, !source.is4)
+    this.#history = new History(this.#wire, this.#dice, source)
     this.#pops = source.is4 ? null : new Pops(this.#wire, this.#dice)
     runbook.settings = SMALL + (hasJava ? '' : SHORT_CUTOVER)
   }
@@ -74,7 +83,7 @@ export class Rehearsal {
   }
 
   async #makeHistory(): Promise<void> {
-    const [wire, source, history] = [this.#wire, this.#source, this.#history]
+    const [source, history] = [this.#source, this.#history]
     await this.#attachToRocketMq()
     await this.#allRegistered()
     log('RocketMQ runs')
@@ -95,10 +104,6 @@ export class Rehearsal {
       )
       log('segments have expired')
     }
-    // When 4.9 deletes a topic, it drops the queue of half messages too unless that has a topic.
-    await until('the first transaction check', async () =>
-      String((await wire.call(RequestCode.GET_ALL_TOPIC_CONFIG)).body).includes('TRANS_HALF')
-    )
     await history.run(STEPS)
     if (source.machines.length > 1 && this.#dice.chance(0.5)) await this.#elect()
     await history.run(STEPS / 2)
@@ -108,9 +113,14 @@ export class Rehearsal {
 
   async #elect(): Promise<void> {
     const { address } = this.#wire
+    log(`${address} is suspended`)
+    const checkAfter = (ms: number) => configure(address, `transactionTimeOut=${ms}`)
+    // A transaction check of the deposed leader would spin for a minute, because its writes fail.
+    await checkAfter(DAY_MS)
     await this.#source.suspend(address, () => this.#attachToRocketMq(address))
     await this.#allRegistered()
     await this.#attachToRocketMq()
+    await checkAfter(TRANSACTION_TIMEOUT_MS)
     log(`${this.#wire.address} was elected`)
   }
 
@@ -120,6 +130,8 @@ export class Rehearsal {
       'all brokers',
       async () => new Set((await this.#wire.brokers()).values()).size === length
     )
+    if (this.#source.kind === 'controller')
+      await until('the in-sync slave', async () => (await this.#wire.inSync()) === length)
   }
 
   async #runtime(key: string): Promise<number> {
@@ -135,11 +147,13 @@ export class Rehearsal {
       this.#history,
       this.#traffic
     ]
+    log('clients run')
     const java = await this.#startJava()
     assert.match(await runbook.prepare(), /Nothing prevents/)
     await this.#pops?.run()
     await runbook.start(0, 1, 2)
-    await runbook.run('migrate copy')
+    log('the members run')
+    log(await runbook.run('migrate copy'))
     await history.run(STEPS / 2)
     await this.#disturbCopy()
     log(await runbook.run('migrate verify'))
@@ -148,7 +162,8 @@ export class Rehearsal {
     await this.#pops?.run()
     const before = await readView(wire)
     const failed = traffic.failures.length
-    log(await runbook.run('migrate cutover'))
+    log(await traffic.busy(() => runbook.run('migrate cutover')))
+    log(`the slowest send took ${traffic.slowestMs} ms`)
     await wire.find(address => !this.#source.machineOf(address))
     assert.deepEqual(copyDifferences(before, await readView(wire)), [], 'after the cutover')
     await this.#checkAccounts()
@@ -158,6 +173,7 @@ export class Rehearsal {
     await history.attach()
     await history.run(STEPS)
     await checkJava(java)
+    log('the copy is equal')
     return before
   }
 
@@ -218,15 +234,18 @@ export class Rehearsal {
     const repeated = traffic.repeated.length
     // Another leader may serve older messages differently: it has the queues of deleted topics.
     const before = isRestarted ? since(cutover, await readView(wire)) : await readView(wire)
-    log(await runbook.run('migrate rollback'))
+    log(await traffic.busy(() => runbook.run('migrate rollback')))
+    this.#history.rolledBack()
     assert.match(await runbook.run('migrate status'), /is rolled back/)
     await wire.find(address => this.#source.machineOf(address))
+    log(`the routes list ${[...(await wire.brokers())].join(' ')}`)
     const after = await readView(wire)
     assert.deepEqual(rollbackDifferences(cutover, before, after), [], 'after the rollback')
     await runbook.wipe()
     if (!this.#source.is4) await assertUser(wire, user)
     await this.#pops?.drain()
     await traffic.startConsumer()
+    log('the consumer runs')
     await traffic.flows()
     assert.deepEqual(traffic.repeated.slice(repeated), [], 'delivered again after the rollback')
     log(`${traffic.acknowledged.size} sends were acknowledged and delivered`)
@@ -295,9 +314,4 @@ async function checkJava(java: DefaultClients | null): Promise<void> {
 
 function isMigration(line: string): boolean {
   return /mqadmin (migrate|importStore)/.test(line)
-}
-
-function log(text: string): void {
-  const seconds = String(Math.round(performance.now() / 1000)).padStart(3)
-  console.log(text.trimEnd().replace(/^/gm, `# ${seconds} s  `))
 }

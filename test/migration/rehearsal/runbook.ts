@@ -63,7 +63,9 @@ export class Runbook {
       const machine = this.members[n]!
       await machine.run('touch broker.log; cat broker.log >>earlier.log; rm broker.log')
       await machine.run(`${line.replace(/#.*/, '')} >broker.log 2>&1 &`)
-      await until(`n${n} starts`, () => machine.run('grep "boot success" broker.log'))
+      await until(`n${n} starts`, async () =>
+        machine.read(`${machine.root}/broker.log`).includes('boot success')
+      )
     }
     await Promise.all(numbers.map(start))
   }

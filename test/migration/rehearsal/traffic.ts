@@ -6,7 +6,8 @@ import { until } from '../../docs/recipes/machines.ts'
 import { APPLICATION, NAME_SERVER } from './source.ts'
 
 export const TRAFFIC = 'Traffic'
-const SEND_PAUSE_MS = 40
+/** Pauses between sends: while `busy` runs, and at other times. */
+const [BUSY_PAUSE_MS, PAUSE_MS] = [40, 250]
 const CLIENT = {
   ...APPLICATION,
   nameServers: NAME_SERVER,
@@ -23,11 +24,14 @@ export class Traffic {
   readonly acknowledged = new Set<number>()
   /** Numbers of the messages that were delivered again. */
   readonly repeated: number[] = []
+  /** Duration of the slowest send since `busy` was last called, ms. */
+  slowestMs = 0
   readonly #received = new Set<number>()
   readonly #producer = new Producer({ ...CLIENT, group: 'TrafficProducer' })
   #consumer: PushConsumer | null = null
   #sending: Promise<void> | null = null
   #isSending = true
+  #isBusy = false
 
   async start(): Promise<void> {
     await this.#producer.start()
@@ -60,12 +64,23 @@ export class Traffic {
     this.#consumer = null
   }
 
+  /** Sends at the full rate until `act` has settled. */
+  busy<T>(act: () => Promise<T>): Promise<T> {
+    this.#isBusy = true
+    this.slowestMs = 0
+    return act().finally(() => {
+      this.#isBusy = false
+    })
+  }
+
   /** Waits until some more messages are acknowledged, and all so far have arrived. */
   async flows(): Promise<void> {
     const count = this.acknowledged.size
-    await until('sends', async () => this.acknowledged.size > count + 5).catch(() => {
-      throw new Error(`no send succeeds: ${this.failures.at(-1)}`)
-    })
+    await this.busy(() => until('sends', async () => this.acknowledged.size > count + 5)).catch(
+      () => {
+        throw new Error(`no send succeeds: ${this.failures.at(-1)}`)
+      }
+    )
     const sent = [...this.acknowledged]
     const missing = () => sent.filter(number => !this.#received.has(number))
     await until('deliveries', async () => missing().length === 0).catch(() => {
@@ -81,11 +96,13 @@ export class Traffic {
 
   async #send(): Promise<void> {
     for (let number = 0; this.#isSending; number++) {
+      const beganMs = performance.now()
       await this.#producer.send({ topic: TRAFFIC, body: String(number) }).then(
         () => this.acknowledged.add(number),
         (error: Error) => this.failures.push(error.message)
       )
-      await pause(SEND_PAUSE_MS)
+      this.slowestMs = Math.max(this.slowestMs, Math.round(performance.now() - beganMs))
+      await pause(this.#isBusy ? BUSY_PAUSE_MS : PAUSE_MS)
     }
   }
 }

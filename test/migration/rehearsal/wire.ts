@@ -9,7 +9,7 @@ import {
 } from '../../../src/protocol/index.ts'
 import { newClient } from '../../differential/servers.ts'
 import { until } from '../../docs/recipes/machines.ts'
-import { ADMIN, BROKER_NAME, NAME_SERVER } from './source.ts'
+import { ADMIN, BROKER_NAME, CONTROLLER_ADDRESS, NAME_SERVER } from './source.ts'
 
 const TIMEOUT_MS = 20_000
 
@@ -25,6 +25,14 @@ export class Wire {
     const query = request(RequestCode.GET_BROKER_CLUSTER_INFO, {})
     const { body } = await this.client.invoke(NAME_SERVER, query, TIMEOUT_MS)
     return ClusterInfo.decode(body).brokerAddrTable.get(name)?.brokerAddrs ?? new Map()
+  }
+
+  /** Returns the number of brokers that the controller may elect. */
+  async inSync(): Promise<number> {
+    const names = Buffer.from(JSON.stringify([BROKER_NAME]))
+    const query = request(RequestCode.CONTROLLER_GET_SYNC_STATE_DATA, {}, names)
+    const { body } = await this.client.invoke(CONTROLLER_ADDRESS, query, TIMEOUT_MS)
+    return JSON.parse(String(body)).replicasInfoTable[BROKER_NAME].inSyncReplicas.length
   }
 
   /** Waits until the name server lists a master that is accepted, and uses it from then on. */
@@ -57,6 +65,15 @@ export class Wire {
   oneway(code: number, fields: Fields): Promise<void> {
     return this.client.oneway(this.address, signed(code, fields, null, ADMIN))
   }
+}
+
+/** Changes a setting of any broker. `line` has the form `key=value`. */
+export async function configure(address: string, line: string): Promise<void> {
+  const wire = new Wire()
+  wire.address = address
+  await wire
+    .call(RequestCode.UPDATE_BROKER_CONFIG, {}, Buffer.from(line))
+    .finally(() => wire.client.close())
 }
 
 function signed(code: number, fields: Fields, body: Buffer | null, account: Credentials) {
