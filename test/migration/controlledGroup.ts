@@ -25,6 +25,8 @@ export class ControlledGroup {
   readonly epochs = [{ epoch: 1, startOffset: 0 }]
   /** End of the slave's log; null if it has everything. */
   replicated: number | null = null
+  /** Who has removed the slave from the in-sync set. */
+  removedBy: 'nobody' | 'master' | 'both' = 'nobody'
   /** Whether the controller has a master for the name. */
   hasMaster = true
   /** Further brokers that the controller knows. */
@@ -87,18 +89,21 @@ export class ControlledGroup {
     const list = (addresses: string[]) => addresses.map(brokerAddress => ({ brokerAddress }))
     const info = {
       masterAddress: this.hasMaster ? this.master.address : null,
-      inSyncReplicas: list(this.addresses.split(';')),
+      masterEpoch: this.epochs.length,
+      inSyncReplicas: list(this.addresses.split(';').slice(0, this.removedBy === 'both' ? 1 : 2)),
       notInSyncReplicas: list(this.lost)
     }
     return json({ replicasInfoTable: { 'broker-a': info } })
   }
 
   #status({ settings, log }: RocketMqMaster): RemotingCommand {
+    const slave = { inSync: true, slaveAckOffset: this.replicated ?? log.end }
+    const slaves = this.removedBy === 'nobody' ? [slave] : []
     return json({
       master: settings.get('brokerRole') !== 'SLAVE',
       masterCommitLogMaxOffset: log.end,
-      inSyncSlaveNums: 1,
-      haConnectionInfo: [{ inSync: true, slaveAckOffset: this.replicated ?? log.end }]
+      inSyncSlaveNums: slaves.length,
+      haConnectionInfo: slaves
     })
   }
 

@@ -45,6 +45,21 @@ t.test('a group replaces brokers in controller mode, and is rolled back', async 
   t.strictSame([slave.settings, master.settings], original)
 })
 
+t.test('the copy waits for a slave until the controller has removed it too', async t => {
+  const group = await ControlledGroup.start(t)
+  const broker = await copyOf(t, group.addresses)
+  const end = () => broker.store.queues.maxOffset('Plain', 0)
+  await caughtUp(broker)
+  group.removedBy = 'master'
+  group.master.add('Plain', 0, Buffer.from('on the master only'), '')
+  const polls = () => group.master.asked.filter(code => code === RequestCode.GET_BROKER_HA_STATUS)
+  const { length } = polls()
+  await until(() => polls().length > length + 2 || end() > 150)
+  t.equal(end(), 150)
+  group.removedBy = 'both'
+  await until(() => end() === 151)
+})
+
 t.test('the copy stops if an election has lost messages that it has', async t => {
   const group = await ControlledGroup.start(t)
   const broker = await copyOf(t, group.addresses)

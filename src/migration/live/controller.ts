@@ -19,6 +19,7 @@ const ELECTION_POLL_MS = 200
 /** `BrokerReplicasInfo.ReplicasInfo` */
 interface ReplicasInfo {
   readonly masterAddress?: string | null
+  readonly masterEpoch?: number
   readonly inSyncReplicas?: readonly { brokerAddress: string }[]
   readonly notInSyncReplicas?: readonly { brokerAddress: string }[]
 }
@@ -27,6 +28,9 @@ interface ReplicasInfo {
 export interface Replicas {
   /** Null if none is elected. */
   readonly master: string | null
+  readonly epoch: number
+  /** Number of brokers in the in-sync set, with the master. */
+  readonly inSync: number
   /** All brokers that it could elect, running or not. */
   readonly addresses: readonly string[]
 }
@@ -54,10 +58,20 @@ export async function readReplicas(settings: Settings, at: Connect): Promise<Rep
         replicasInfoTable?: Record<string, ReplicasInfo>
       }
       const info = replicasInfoTable?.[name] ?? {}
-      const { masterAddress, inSyncReplicas = [], notInSyncReplicas = [] } = info
+      const {
+        masterAddress,
+        masterEpoch: epoch = 0,
+        inSyncReplicas = [],
+        notInSyncReplicas = []
+      } = info
       const replicas = [...inSyncReplicas, ...notInSyncReplicas].map(each => each.brokerAddress)
       if (replicas.length > 0)
-        return { master: masterAddress || null, addresses: [...new Set(replicas)].sort() }
+        return {
+          master: masterAddress || null,
+          epoch,
+          inSync: inSyncReplicas.length,
+          addresses: [...new Set(replicas)].sort()
+        }
       problems.push(`${leader.address} does not know it`)
     } catch (error) {
       problems.push(`${address}: ${reasonOf(error)}`)
@@ -96,12 +110,16 @@ export async function readEpochs(broker: RemoteBroker): Promise<EpochEntryCache[
 
 /**
  * Returns the end of the log that the master and all its in-sync slaves have; null if one of those
- * is not connected. Rejects if the broker is a slave.
+ * is not connected. Rejects if the broker is a slave. `agrees` may dispute the master's number of
+ * in-sync slaves, for which the result is null too.
  */
-export async function readReplicatedEnd(broker: RemoteBroker): Promise<number | null> {
+export async function readReplicatedEnd(
+  broker: RemoteBroker,
+  agrees = async (_slaves: number) => true
+): Promise<number | null> {
   const status = HARuntimeInfo.decode(await broker.request(RequestCode.GET_BROKER_HA_STATUS))
   if (!status.master) throw new Error('the controller has elected another master')
   const ends = status.haConnectionInfo.flatMap(each => (each.inSync ? [each.slaveAckOffset] : []))
-  if (ends.length < status.inSyncSlaveNums) return null
+  if (ends.length < status.inSyncSlaveNums || !(await agrees(status.inSyncSlaveNums))) return null
   return Math.min(status.masterCommitLogMaxOffset, ...ends)
 }

@@ -3,7 +3,7 @@ import { endOfTick, pause, reasonOf } from '../../platform/index.ts'
 import { getPhysicalOffset } from '../../protocol/index.ts'
 import { remoteSnapshot } from '../verify/side.ts'
 import { copyUsers } from './accounts.ts'
-import { hasController } from './controller.ts'
+import { hasController, readReplicas } from './controller.ts'
 import { HaLink } from './haLink.ts'
 import { LedgerLink } from './ledgerLink.ts'
 import { type LogLink, START_OVER } from './logLink.ts'
@@ -250,7 +250,14 @@ export class Follower {
     const port = Number(settings.get('haListenPort'))
     const options = { clock, network, host: broker.host, port, position }
     if (!hasController(settings)) return new HaLink({ ...options, isLearner: false })
-    return ReplicaLink.open({ ...options, broker, copied, isFenced: () => this.isFenced })
+    return ReplicaLink.open({
+      ...options,
+      broker,
+      copied,
+      slaves: this.#masters.brokers.length - 1,
+      replicas: () => readReplicas(settings, address => this.#masters.at(address)),
+      isFenced: () => this.isFenced
+    })
   }
 
   /** Returns the position in the master's log at which the copy continues. */

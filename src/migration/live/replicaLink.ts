@@ -1,17 +1,23 @@
 import { type Clock, pause } from '../../platform/index.ts'
-import { epochProblem, readEpochs, readReplicatedEnd } from './controller.ts'
+import { epochProblem, type Replicas, readEpochs, readReplicatedEnd } from './controller.ts'
 import { HaLink, type HaLinkOptions } from './haLink.ts'
 import { type LogLink, START_OVER } from './logLink.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
 /** Poll interval while the slaves lack what the master has sent, ms. */
 const POLL_MS = 20
+/** Time for which the controller's confirmation of a reduced in-sync set is used, ms. */
+const CONFIRMED_MS = 1_000
 const NOTHING = Buffer.alloc(0)
 
 export interface ReplicaLinkOptions extends Omit<HaLinkOptions, 'isLearner'> {
   readonly broker: RemoteBroker
   /** End of the copy, and the master's epoch when it was made; 0 if nothing is copied. */
   readonly copied: { readonly position: number; readonly term: number }
+  /** Number of the master's slaves, in sync or not. */
+  readonly slaves: number
+  /** Asks the controller. */
+  replicas(): Promise<Replicas>
   /** Whether a cutover has made the master a slave in name. */
   isFenced(): boolean
 }
@@ -28,6 +34,9 @@ export class ReplicaLink implements LogLink {
   readonly #clock: Clock
   readonly #broker: RemoteBroker
   readonly #isFenced: () => boolean
+  readonly #slaves: number
+  readonly #replicas: () => Promise<Replicas>
+  #confirmed = { slaves: -1, untilMs: 0 }
   /** Bytes that have arrived, from `#position` on. */
   #held: Buffer = NOTHING
   #position: number
@@ -38,6 +47,8 @@ export class ReplicaLink implements LogLink {
     this.#clock = o.clock
     this.#broker = o.broker
     this.#isFenced = o.isFenced
+    this.#slaves = o.slaves
+    this.#replicas = o.replicas
     this.start = o.position
     this.#position = o.position
     this.term = term
@@ -74,8 +85,23 @@ export class ReplicaLink implements LogLink {
     return bytes
   }
 
+  /**
+   * Whether the controller has accepted the master's in-sync set. A master of 5.5.0 removes a slave
+   * from it as soon as its connection closes, even if that slave has been elected.
+   */
+  async #isConfirmed(slaves: number): Promise<boolean> {
+    if (slaves >= this.#slaves) return true
+    const nowMs = this.#clock.monotonicMs()
+    if (slaves === this.#confirmed.slaves && nowMs < this.#confirmed.untilMs) return true
+    const { epoch, inSync } = await this.#replicas()
+    if (epoch !== this.term) throw new Error('the controller has held an election')
+    if (inSync > slaves + 1) return false
+    this.#confirmed = { slaves, untilMs: nowMs + CONFIRMED_MS }
+    return true
+  }
+
   async #poll(): Promise<void> {
-    const end = await readReplicatedEnd(this.#broker)
+    const end = await readReplicatedEnd(this.#broker, slaves => this.#isConfirmed(slaves))
     // If it was a slave in between, it may have truncated the bytes that are held here.
     const epoch = (await readEpochs(this.#broker)).at(-1)?.epoch ?? 0
     if (epoch !== this.term) throw new Error('the controller has held an election')
