@@ -1,6 +1,7 @@
 import { inflateSync } from 'node:zlib'
 import t from 'tap'
 import { Producer, type ProducerOptions, PushConsumer } from '../../src/client/index.ts'
+import { pause, silentLogger } from '../../src/platform/index.ts'
 import {
   BatchReader,
   decodeProperties,
@@ -402,6 +403,30 @@ t.test('close() waits for sends in flight and unregisters', async t => {
   t.match(goodbye?.extFields, { clientID: producer.clientId, producerGroup: 'PG' })
   await t.rejects(producer.send({ topic: 'T', body: 'x' }), { code: 'CLOSED' })
   await producer.close()
+})
+
+t.test('a consumer unregisters only after the response to its last heartbeat', async t => {
+  const { nameServer, brokers } = await scripted(t, 1)
+  const { server, requests } = brokers[0]!
+  const consumer = new PushConsumer({
+    nameServers: nameServer.address,
+    group: 'G',
+    heartbeatIntervalMs: 100,
+    logger: silentLogger,
+    listener: () => {}
+  })
+  consumer.subscribe('T')
+  await consumer.start()
+  const held = await new Promise<(response: RemotingCommand) => void>(entered =>
+    server.handle(RequestCode.HEART_BEAT, () => new Promise(entered))
+  )
+  const hasLeft = () => requests.some(({ code }) => code === RequestCode.UNREGISTER_CLIENT)
+  const closing = consumer.close()
+  await Promise.race([closing, pause(platform.clock, 200)])
+  t.notOk(hasLeft())
+  held(response(0))
+  await closing
+  t.ok(hasLeft())
 })
 
 t.test('wrong arguments are rejected before anything is sent', async t => {

@@ -203,14 +203,20 @@ export class ClientInstance {
       { producerGroup: producerGroups[0], consumerGroup: consumer?.group },
       ...producerGroups.slice(1).map(producerGroup => ({ producerGroup }))
     ].map(groups => ({ clientID: this.clientId, ...groups }))
-    await Promise.all(
-      [...this.#registered.keys()].flatMap(address =>
+    const unregister = async (address: string): Promise<void> => {
+      // RocketMQ may process a heartbeat in flight last. It would then keep the consumer in its
+      // group for two minutes, during which nobody reads that consumer's queues.
+      if (consumer !== null) await this.#registering.get(address)?.done
+      if (!this.#registered.has(address)) return
+      await Promise.all(
         unregistrations.map(fields =>
           // A broker that is down has already dropped this client.
           this.caller.call(address, RequestCode.UNREGISTER_CLIENT, fields).catch(() => {})
         )
       )
-    )
+    }
+    const addresses = new Set([...this.#registered.keys(), ...this.#registering.keys()])
+    await Promise.all([...addresses].map(unregister))
     await this.caller.close()
   }
 
