@@ -89,19 +89,24 @@ t.test('a queue whose messages have all expired continues at its next offset', a
   t.equal(broker.store.queues.minOffset(TOPIC, 3), master.ends.get(`${TOPIC}/3`))
 })
 
-t.test('messages that such a queue has ignored are not copied after older ones expire', async t => {
-  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
-  const add = adder(master)
-  master.log.deleteQueues(TOPIC, 0)
-  add(0)
-  master.minOffset = master.log.end
-  add(0, 0)
-  master.log.dispatchAsReplica(TOPIC, 0)
-  add(0)
-  const broker = await copyOf(t, master.address)
-  await cutOver(t, broker)
-  t.equal(broker.store.queues.minOffset(TOPIC, 0), 51)
-})
+for (const release of [4, 5])
+  t.test(
+    `messages that such a queue has ignored are not copied after older ones expire: ${release}.x`,
+    async t => {
+      const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+      master.listsExpired = release === 4
+      const add = adder(master)
+      master.log.deleteQueues(TOPIC, 0)
+      add(0)
+      master.minOffset = master.log.end
+      add(0, 0)
+      master.log.dispatchAsReplica(TOPIC, 0)
+      add(0)
+      const broker = await copyOf(t, master.address)
+      await cutOver(t, broker)
+      t.equal(broker.store.queues.minOffset(TOPIC, 0), 51)
+    }
+  )
 
 t.test('an elected replica may have a queue that only a consumer offset names', async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')

@@ -69,6 +69,8 @@ export class RocketMqMaster {
   #ha: Listener | null = null
   /** Start of the log that is left. */
   minOffset = 0
+  /** Whether it still lists expired messages and their positions, as RocketMQ 4 does. */
+  listsExpired = true
   /** Bytes of the log that are not in the queues yet: the last message of each. */
   notQueued = 0
   /** End of what is committed; null if everything is. */
@@ -258,7 +260,8 @@ export class RocketMqMaster {
       const maxOffset = this.ends.get(`${topic}/${queueId}`) ?? 0
       const queued = Math.max(0, maxOffset - (this.notQueued > 0 ? 1 : 0))
       // RocketMQ 4 does not advance it if all messages of the queue have expired.
-      const minOffset = this.#queue(topic, queueId)[0]?.queueOffset ?? 0
+      const minOffset =
+        this.#queue(topic, queueId)[0]?.queueOffset ?? (this.listsExpired ? 0 : maxOffset)
       const ends = { minOffset, maxOffset: queued, lastUpdateTimestamp: 0 }
       return [{ topic, brokerName, queueId }, ends] as [MessageQueue, typeof ends]
     })
@@ -275,7 +278,8 @@ export class RocketMqMaster {
   #offset({ extFields }: RemotingCommand, which: 'first' | 'end'): RemotingCommand {
     const { topic = '', queueId } = extFields ?? {}
     const end = this.ends.get(`${topic}/${queueId}`) ?? 0
-    const first = this.#queue(topic, Number(queueId))[0]?.queueOffset ?? 0
+    const first =
+      this.#queue(topic, Number(queueId))[0]?.queueOffset ?? (this.listsExpired ? 0 : end)
     return response(ResponseCode.SUCCESS, null, texts({ offset: { first, end }[which] }))
   }
 
@@ -284,6 +288,7 @@ export class RocketMqMaster {
     const units = this.log.records
       .filter(each => each.topic === topic && each.queueId === Number(queueId) && !each.isDeleted)
       .filter(({ queueOffset }) => queueOffset === Number(index))
+      .filter(({ at }) => this.listsExpired || at >= this.minOffset)
     return respond(JSON.stringify({ queueData: units.map(({ at }) => ({ physicOffset: at })) }))
   }
 

@@ -64,6 +64,8 @@ export class StaleQueues {
     if (there === physicalOffset) return queueOffset
     if (there !== null && there < physicalOffset && queueOffset > 0) return null
     let { first = 0, end = 0 } = (await this.#master.range(topic, queueId)) ?? {}
+    // RocketMQ 5 does not return the positions of expired messages.
+    const isBeforeQueue = queueOffset < first
     while (first < end) {
       const middle = Math.floor((first + end) / 2)
       const position = await this.#positionAt(topic, message, middle)
@@ -71,7 +73,7 @@ export class StaleQueues {
       if (position === null || position < physicalOffset) first = middle + 1
       else end = middle
     }
-    return queueOffset
+    return isBeforeQueue ? null : queueOffset
   }
 
   /** Reads the queue of a message, once the master has dispatched that message. */
