@@ -280,8 +280,7 @@ export class Rehearsal {
     await wire.find(address => !source.machineOf(address))
     await runbook.members[0]!.run(runbook.page.block('raftAddMember'))
     assert.deepEqual(copyDifferences(before, await readView(wire)), [], 'after the import')
-    // The users of 5.x are in RocksDB, which the import does not read.
-    if (source.is4) await this.#checkAccounts()
+    await this.#checkAccounts()
     assert.deepEqual(await this.#history.settle(), [], 'delayed messages and transactions')
   }
 
