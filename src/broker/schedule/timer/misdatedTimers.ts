@@ -13,6 +13,40 @@ const TIMERS_MAX = 256
 /** Maximum time between reading the clock for a delay and its message's store time, in ms. */
 const INTAKE_MS = 5_000
 
+/** `due`: misdated, and its delay is over. `later`: misdated, and its delay may not be over yet. */
+type Verdict = 'due' | 'later' | 'correct'
+
+/** Judges a stored timer message. `correctedMs` is the wall-clock time of the correction. */
+type Judge = (stored: Buffer, dueMs: number, correctedMs: number, storeMs: number) => Verdict
+
+/** Judges the messages that were sent with a delay in seconds or milliseconds. */
+export const judgeTimerDelay: Judge = (stored, dueMs, correctedMs) => {
+  const { properties, storeTimestamp } = decodeStoredMessage(stored)
+  const { TIMER_DELAY_SEC, TIMER_DELAY_MS } = MessageProperty
+  if (!properties.has(TIMER_DELAY_SEC) && !properties.has(TIMER_DELAY_MS)) return 'correct'
+  const beganMs = dueMs - (dueTime(properties, 0) ?? 0)
+  // Delays from before the error began in the past; those after it, long before their store time.
+  const isMisdated = beganMs > correctedMs && Math.abs(storeTimestamp - beganMs) <= INTAKE_MS
+  return isMisdated ? 'due' : 'correct'
+}
+
+/**
+ * Judges the messages that retention has moved out of their delay levels. When such a delay began
+ * is unknown, but it is over a whole delay after the move.
+ */
+export function judgeDelayLevel(levelsMs: readonly number[]): Judge {
+  return (stored, _dueMs, correctedMs, storeMs) => {
+    const range = new ByteRange()
+    getPropertiesRange(stored, 0, range)
+    if (withoutLevelTime(stored.subarray(range.start, range.end)) === null) return 'correct'
+    const { properties, storeTimestamp } = decodeStoredMessage(stored)
+    const level = Number(properties.get(MessageProperty.DELAY) ?? 0)
+    if (level < 1 || storeTimestamp <= correctedMs) return 'correct'
+    const delayMs = levelsMs[level - 1] ?? levelsMs.at(-1) ?? 0
+    return storeTimestamp + delayMs <= storeMs ? 'due' : 'later'
+  }
+}
+
 /**
  * Finds messages whose delay began while the clocks were ahead. After a correction their due times
  * are too late by the error. Store times continued from the wrong clock, so these messages are due
@@ -20,15 +54,15 @@ const INTAKE_MS = 5_000
  */
 export class MisdatedTimers {
   readonly #store: Store
-  readonly #delayLevelsMs: readonly number[]
+  readonly #judge: Judge
   /** The correction that `#from` belongs to. */
   #correction: object | null = null
   /** The first timer that has not been inspected. */
   #from: TimerRef = { dueMs: 0, position: 0 }
 
-  constructor(store: Store, delayLevelsMs: readonly number[]) {
-    this.#delayLevelsMs = delayLevelsMs
+  constructor(store: Store, judge: Judge) {
     this.#store = store
+    this.#judge = judge
   }
 
   /**
@@ -45,7 +79,12 @@ export class MisdatedTimers {
     const due: TimerRef[] = []
     let last: TimerRef | undefined
     for (const timer of timers) {
-      const verdict = await this.#verdict(timer)
+      const stored = await lookups.messageAt(timer.position)
+      if (storeClock.correction() !== correction) return false
+      const verdict =
+        stored === null
+          ? 'correct'
+          : this.#judge(stored, timer.dueMs, correction.wallMs, storeClock.storeMs())
       if (verdict === 'later') break
       if (verdict === 'due') due.push(timer)
       last = timer
@@ -54,34 +93,4 @@ export class MisdatedTimers {
     if (last !== undefined) this.#from = { dueMs: last.dueMs, position: last.position + 1 }
     return timers.length === TIMERS_MAX && last === timers.at(-1)
   }
-
-  /** Resolves to `due` if the timer is misdated and its delay is over, and to `later` if unknown. */
-  async #verdict({ dueMs, position }: TimerRef): Promise<'due' | 'correct' | 'later'> {
-    const { storeClock, lookups } = this.#store
-    const correction = storeClock.correction()
-    if (correction === null || dueMs > storeClock.storeMs()) return 'correct'
-    const bytes = await lookups.messageAt(position)
-    if (bytes === null) return 'correct'
-    const { properties, storeTimestamp } = decodeStoredMessage(bytes)
-    const { DELAY, TIMER_DELAY_SEC, TIMER_DELAY_MS } = MessageProperty
-    if (hasLeftLevel(bytes)) {
-      // Its delay began before it was relocated, so it is over a whole delay after that.
-      const levels = this.#delayLevelsMs
-      const delayMs = levels[Number(properties.get(DELAY)) - 1] ?? levels.at(-1) ?? 0
-      if (storeTimestamp + delayMs <= storeClock.storeMs()) return 'due'
-      return delayMs < correction.aheadMs ? 'later' : 'correct'
-    }
-    if (!properties.has(TIMER_DELAY_SEC) && !properties.has(TIMER_DELAY_MS)) return 'correct'
-    const beganMs = dueMs - (dueTime(properties, 0) ?? 0)
-    // Delays from before the error began in the past; those after it, long before their store time.
-    const isMisdated =
-      beganMs > correction.wallMs && Math.abs(storeTimestamp - beganMs) <= INTAKE_MS
-    return isMisdated ? 'due' : 'correct'
-  }
-}
-
-function hasLeftLevel(stored: Buffer): boolean {
-  const range = new ByteRange()
-  getPropertiesRange(stored, 0, range)
-  return withoutLevelTime(stored.subarray(range.start, range.end)) !== null
 }

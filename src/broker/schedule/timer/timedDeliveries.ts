@@ -14,7 +14,7 @@ import {
 } from '../../produce/validation/delivery.ts'
 import { pairText } from '../../produce/validation/propertyScan.ts'
 import type { ScheduleContext } from '../context.ts'
-import { MisdatedTimers } from './misdatedTimers.ts'
+import { judgeDelayLevel, judgeTimerDelay, MisdatedTimers } from './misdatedTimers.ts'
 import { TimerCursor } from './timerCursor.ts'
 
 type Needs = Pick<
@@ -37,12 +37,15 @@ export class TimedDeliveries {
   readonly #broker: Needs
   readonly #work: DueWork<TimerRef>
   readonly #cursor: TimerCursor
-  readonly #misdated: MisdatedTimers
+  /** Each has its own cursor, so that a long delay level holds up no other delay. */
+  readonly #misdated: readonly MisdatedTimers[]
 
   constructor(broker: Needs, term: LeaderTerm) {
     const { store } = broker
     this.#broker = broker
-    this.#misdated = new MisdatedTimers(store, broker.config.settings.delayLevelsMs)
+    this.#misdated = [judgeTimerDelay, judgeDelayLevel(broker.config.settings.delayLevelsMs)].map(
+      judge => new MisdatedTimers(store, judge)
+    )
     this.#work = new DueWork(broker, term, {
       name: 'timer messages',
       timeMs: () => store.storeClock.wallMs(),
@@ -112,7 +115,10 @@ export class TimedDeliveries {
 
   async #round(): Promise<number> {
     const isCorrected = this.#broker.store.storeClock.correction() !== null
-    const hasMore = isCorrected && (await this.#misdated.deliverDue(this.#deliverMisdated))
+    let hasMore = false
+    if (isCorrected)
+      for (const misdated of this.#misdated)
+        if (await misdated.deliverDue(this.#deliverMisdated)) hasMore = true
     const due = await this.#cursor.due()
     if (due.length === 0) return hasMore ? AT_ONCE : this.#cursor.nextMs
     const taken = await this.#work.deliver(this.#delivery, due)
