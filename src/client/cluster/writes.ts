@@ -1,4 +1,10 @@
-import { JobRequestCode, PUT_QUOTAS, RequestCode } from '../../protocol/index.ts'
+import {
+  CHANGE_KEY,
+  JobRequestCode,
+  PUT_QUOTAS,
+  RaftRequestCode,
+  RequestCode
+} from '../../protocol/index.ts'
 
 /** Longer than the minute after which a broker gives up on a commit and says so, ms. */
 export const WRITE_TIMEOUT_MS = 65_000
@@ -30,5 +36,9 @@ export const WRITES: ReadonlySet<number> = new Set([
   JobRequestCode.CANCEL_MESSAGES,
   JobRequestCode.CHANGE_RETRY,
   JobRequestCode.REMOVE_REPEATING_JOB,
+  RequestCode.CLEAN_UNUSED_TOPIC,
+  RaftRequestCode.RAFT_CHANGE_MEMBER,
+  RaftRequestCode.RAFT_BACKUP_DONE,
+  CHANGE_KEY,
   PUT_QUOTAS
 ])
