@@ -212,9 +212,7 @@ async function checkBroker(context: CommandContext, address: string): Promise<Fi
     info = await context.admin.brokers.runtimeInfo(address)
   } catch (error) {
     const reason = reasonOf(error)
-    const text = reason.includes(address)
-      ? `no response from ${reason}`
-      : `${address} rejected the request: ${reason}`
+    const text = reason.includes(address) ? reason : `${address} rejected the request: ${reason}`
     return [{ level: 1, text }]
   }
   const findings: Finding[] = []
