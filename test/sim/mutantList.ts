@@ -65,6 +65,11 @@ const CONSTANT_TIMEOUT: Edit = {
   from: 'this.#gaps.length < 2 ?',
   to: 'true ?'
 }
+const NO_PADDING: Edit = {
+  file: `${CORE}/votes.js`,
+  from: 'const padded = pre &&',
+  to: 'const padded = false &&'
+}
 
 export const MUTANTS: readonly Mutant[] = [
   one(
@@ -714,22 +719,18 @@ export const MUTANTS: readonly Mutant[] = [
     'false ?'
   ),
   { id: 'L6', bug: 'the election timeout never grows', by: 'core', edits: [CONSTANT_TIMEOUT] },
-  one(
-    'L7',
-    'a leader that committed nothing campaigns again at once',
-    'core',
-    `${CORE}/roles.js`,
-    'if (failures === 0)',
-    'if (true)'
-  ),
-  one(
-    'L8',
-    'a former leader whose links drop large packets wins again',
-    'golden',
-    `${CORE}/votes.js`,
-    'const padded = pre &&',
-    'const padded = false &&'
-  ),
+  {
+    id: 'L7',
+    bug: 'a leader that committed nothing campaigns again at once (with L8)',
+    by: 'core',
+    edits: [{ file: `${CORE}/roles.js`, from: 'if (failures === 0)', to: 'if (true)' }, NO_PADDING]
+  },
+  {
+    id: 'L8',
+    bug: 'a former leader whose links drop large packets wins again',
+    by: 'golden',
+    edits: [NO_PADDING]
+  },
   one(
     'L9',
     'a leader whose disk hangs stays if no follower has caught up',

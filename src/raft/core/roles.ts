@@ -55,8 +55,8 @@ export function becomeFollower(s: RaftState, term: number, leaderId: NodeId | nu
     s.term = term
     s.provedIndex = 0
     s.vote = null
-    s.electionTimeout.interruptGap()
     s.saveHardState()
+    s.electionTimeout.interruptGap()
   }
   s.role = followerRole(leaderId)
   if (leaderId !== null) s.backoff.elected(leaderId, term, s.nowTick)
