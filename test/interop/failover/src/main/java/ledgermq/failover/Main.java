@@ -64,7 +64,7 @@ public final class Main {
     }
 
     private static Flow plain(String nameServers, String topic) throws Exception {
-        DefaultMQProducer producer = started(new DefaultMQProducer(null, topic + "Producer", account), nameServers, topic);
+        DefaultMQProducer producer = started(new DefaultMQProducer(topic + "Producer", account), nameServers, topic);
         return new Flow(topic, false, PAUSE_MS, number -> {
             Message message = new Message(topic, String.valueOf(number).getBytes());
             return producer.send(message).getSendStatus() == SendStatus.SEND_OK;
@@ -73,7 +73,7 @@ public final class Main {
 
     /** All messages go to one queue. A send to a chosen queue has one attempt; the application repeats it. */
     private static Flow ordered(String nameServers, String topic) throws Exception {
-        DefaultMQProducer producer = started(new DefaultMQProducer(null, topic + "Producer", account), nameServers, topic);
+        DefaultMQProducer producer = started(new DefaultMQProducer(topic + "Producer", account), nameServers, topic);
         return new Flow(topic, true, PAUSE_MS * 2, number -> {
             Message message = new Message(topic, String.valueOf(number).getBytes());
             return producer.send(message, (queues, body, key) -> smallest(queues), null).getSendStatus() == SendStatus.SEND_OK;
@@ -85,7 +85,7 @@ public final class Main {
     }
 
     private static Flow transactions(String nameServers, String topic) throws Exception {
-        TransactionMQProducer producer = new TransactionMQProducer(null, topic + "Producer", account);
+        TransactionMQProducer producer = new TransactionMQProducer(topic + "Producer", account);
         producer.setTransactionListener(new TransactionListener() {
             @Override
             public LocalTransactionState executeLocalTransaction(Message message, Object number) {
