@@ -104,6 +104,7 @@ class Stage {
       store,
       platform: { clock: this.clock },
       storeHost: HOST,
+      config: { settings: { delayLevelsMs: [] } },
       topics: {
         presentQueue: (_topic: string, queueId: number) => queueId,
         isQueueClosed: () => false
