@@ -25,7 +25,7 @@ export class ControlledGroup {
   readonly epochs = [{ epoch: 1, startOffset: 0 }]
   /** End of the slave's log; null if it has everything. */
   replicated: number | null = null
-  /** Who has removed the slave from the in-sync set. */
+  /** The party that has removed the slave from the in-sync set. */
   removedBy: 'nobody' | 'master' | 'both' = 'nobody'
   /** Whether the controller has a master for the name. */
   hasMaster = true

@@ -13,7 +13,7 @@ export const MigrationValue = {
 } as const
 
 /**
- * Returns whether the group is still the slave of a RocketMQ master. `isNamed` is whether its
+ * Returns whether the group is still the slave of a RocketMQ master. `isConfigured` is whether its
  * configuration names one. If that setting is lost, a group that has begun to copy must not serve
  * its partial data.
  */
