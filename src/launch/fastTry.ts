@@ -1,10 +1,10 @@
 import process from 'node:process'
 import { readToolCredentials, runMqadmin } from '../admin/index.ts'
-import { commandIo, localPlatform } from './environment.ts'
 import { run, VERBS, type Verb } from './fastTry/commands.ts'
 import { CONFS, GROUPS_CONF, parsePortOffset, readLayout } from './fastTry/layout.ts'
 import { Processes } from './fastTry/processes.ts'
-import { main } from './lifetime.ts'
+import { commandIo, localPlatform } from './startup/environment.ts'
+import { main } from './startup/lifetime.ts'
 
 const USAGE = `Usage: scripts/fast-try.sh [${VERBS.join('|')}] [namesrv|n0|n1|n2|n3|n4|proxy|mqtt|amqp|dashboard|s3|leader]
        scripts/fast-try.sh --conf ${CONFS.join('|')}

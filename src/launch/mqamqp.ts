@@ -1,5 +1,5 @@
 import { AmqpGateway, parseAmqpSettings } from '../amqp/index.ts'
-import { runGateway } from './gatewayStart.ts'
+import { runGateway } from './startup/gatewayStart.ts'
 
 await runGateway({
   name: 'mqamqp',

@@ -10,15 +10,15 @@ import {
 } from '../platform/index.ts'
 import type { ProxyServer } from '../proxy/index.ts'
 import { storeNames } from '../store/index.ts'
-import { openBrokerConfig } from './brokerConfig.ts'
-import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
-import { exemptMembers } from './exemptMembers.ts'
-import { reportFallbackBrokers } from './fallbackBrokers.ts'
-import { main, STOP_LIMIT_MS, serve } from './lifetime.ts'
-import { startMetrics } from './metricsStart.ts'
-import { startProbes } from './probeStart.ts'
-import { programOptions } from './programOptions.ts'
-import { assertPortsFree, recordSettingOrigin } from './settingOrigins.ts'
+import { openBrokerConfig } from './startup/brokerConfig.ts'
+import { openLogging, readEnvironment, serverPlatform } from './startup/environment.ts'
+import { exemptMembers } from './startup/exemptMembers.ts'
+import { reportFallbackBrokers } from './startup/fallbackBrokers.ts'
+import { main, STOP_LIMIT_MS, serve } from './startup/lifetime.ts'
+import { startMetrics } from './startup/metricsStart.ts'
+import { startProbes } from './startup/probeStart.ts'
+import { programOptions } from './startup/programOptions.ts'
+import { assertPortsFree, recordSettingOrigin } from './startup/settingOrigins.ts'
 
 /** RocketMQ's exit statuses: -3 for a rejected start, -1 for a later failure. */
 const START_FAILED = 253
@@ -93,7 +93,7 @@ await main(async () => {
         mode: 'LOCAL' as const,
         ownPorts
       }
-      const { openProxy } = await import('./proxyStart.ts')
+      const { openProxy } = await import('./startup/proxyStart.ts')
       const proxyLogger = logging.logger('proxy')
       proxy = await openProxy(start, platform, proxyLogger)
       logs.push(proxyLogger)

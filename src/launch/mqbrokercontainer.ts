@@ -15,12 +15,12 @@ import {
   stringKey
 } from '../protocol/index.ts'
 import { RemotingServer, serverLimitsOn } from '../remoting/index.ts'
-import { openBrokerConfig } from './brokerConfig.ts'
 import { BrokerContainer } from './container/brokerContainer.ts'
-import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
-import { main, serve } from './lifetime.ts'
-import { programOptions } from './programOptions.ts'
-import { recordSettingOrigin } from './settingOrigins.ts'
+import { openBrokerConfig } from './startup/brokerConfig.ts'
+import { openLogging, readEnvironment, serverPlatform } from './startup/environment.ts'
+import { main, serve } from './startup/lifetime.ts'
+import { programOptions } from './startup/programOptions.ts'
+import { recordSettingOrigin } from './startup/settingOrigins.ts'
 
 /** RocketMQ's exit status for a rejected start, -3. */
 const START_FAILED = 253

@@ -10,10 +10,10 @@ import {
   openLogging,
   readEnvironment,
   tlsOfEnvironment
-} from './environment.ts'
-import { main, serve } from './lifetime.ts'
-import { programOptions } from './programOptions.ts'
-import { recordSettingOrigin } from './settingOrigins.ts'
+} from './startup/environment.ts'
+import { main, serve } from './startup/lifetime.ts'
+import { programOptions } from './startup/programOptions.ts'
+import { recordSettingOrigin } from './startup/settingOrigins.ts'
 
 const START_FAILED = 255
 /** Port of RocketMQ's own dashboard 2.x. */

@@ -1,7 +1,7 @@
 import { MqttGateway, parseMqttSettings } from '../mqtt/index.ts'
 import { checkTls, createRealPlatform } from '../platform/index.ts'
-import { tlsOfEnvironment } from './environment.ts'
-import { runGateway } from './gatewayStart.ts'
+import { tlsOfEnvironment } from './startup/environment.ts'
+import { runGateway } from './startup/gatewayStart.ts'
 
 await runGateway({
   name: 'mqmqtt',

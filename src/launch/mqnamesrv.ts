@@ -1,10 +1,10 @@
 import { Command } from 'commander'
 import { NameServer, NamesrvConfig } from '../namesrv/index.ts'
 import { parsePropertiesFile } from '../protocol/index.ts'
-import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
-import { main, serve } from './lifetime.ts'
-import { programOptions } from './programOptions.ts'
-import { recordSettingOrigin } from './settingOrigins.ts'
+import { openLogging, readEnvironment, serverPlatform } from './startup/environment.ts'
+import { main, serve } from './startup/lifetime.ts'
+import { programOptions } from './startup/programOptions.ts'
+import { recordSettingOrigin } from './startup/settingOrigins.ts'
 
 /** RocketMQ's exit status for a failed start, -3. */
 const START_FAILED = 253

@@ -1,10 +1,10 @@
 import process from 'node:process'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { allowGarbage, createRealPlatform } from '../platform/index.ts'
-import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
-import { main, serve } from './lifetime.ts'
-import { programOptions } from './programOptions.ts'
-import { modeOfFile, openProxy } from './proxyStart.ts'
+import { openLogging, readEnvironment, serverPlatform } from './startup/environment.ts'
+import { main, serve } from './startup/lifetime.ts'
+import { programOptions } from './startup/programOptions.ts'
+import { modeOfFile, openProxy } from './startup/proxyStart.ts'
 
 /** RocketMQ's exit status for a failed start, -1. */
 const START_FAILED = 255

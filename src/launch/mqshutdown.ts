@@ -1,7 +1,7 @@
 import process from 'node:process'
-import { main } from './lifetime.ts'
 import { listProcesses } from './processList.ts'
 import { shutdown } from './shutdown.ts'
+import { main } from './startup/lifetime.ts'
 
 await main(async () => {
   process.exitCode = shutdown(process.argv.slice(2), {

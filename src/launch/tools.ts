@@ -1,7 +1,7 @@
 import process from 'node:process'
 import { runQuickstart } from '../admin/index.ts'
-import { commandIo } from './environment.ts'
-import { main } from './lifetime.ts'
+import { commandIo } from './startup/environment.ts'
+import { main } from './startup/lifetime.ts'
 
 await main(async () => {
   const [className = '', ...rest] = process.argv.slice(2)

@@ -4,10 +4,10 @@ import { pause } from '../client/parts.ts'
 import type { AccessCheck, AccessWatcher } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
 import { Account } from './account.ts'
+import type { ReadAccess } from './delivery/router.ts'
 import { rocketTopicOf } from './names.ts'
-import type { ReadAccess } from './router.ts'
-import type { MqttSession } from './session.ts'
-import type { Will } from './will.ts'
+import type { MqttSession } from './sessions/session.ts'
+import type { Will } from './sessions/will.ts'
 
 const rules = protocolRules.mqtt
 /** Maximum number of cached decisions per client, for reading and for publishing each. */

@@ -1,11 +1,11 @@
 import type { IPublishPacket, QoS } from 'mqtt-packet'
 import type { Clock } from '../platform/index.ts'
-import { encodePacket, type Version } from './codec.ts'
 import type { MqttConnection } from './connection.ts'
-import type { MqttMessage, PublishProperties } from './message.ts'
-import type { Grant } from './outbox.ts'
-import { Reason } from './reasons.ts'
-import type { SessionLink } from './session.ts'
+import type { Grant } from './delivery/outbox.ts'
+import { encodePacket, type Version } from './packets/codec.ts'
+import type { MqttMessage, PublishProperties } from './packets/message.ts'
+import { Reason } from './packets/reasons.ts'
+import type { SessionLink } from './sessions/session.ts'
 
 /** Topic aliases that this server uses, if the client allows as many. */
 const ALIASES_MAX = 32

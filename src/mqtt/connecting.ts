@@ -3,12 +3,12 @@ import type { Account } from './account.ts'
 import { Client } from './client.ts'
 import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
-import { areStorable, isStorable } from './message.ts'
 import { isSupported, isTopicName, NOT_UTF8 } from './names.ts'
-import { Reason, returnCode } from './reasons.ts'
-import type { MqttSession } from './session.ts'
-import { expiryOf } from './sessions.ts'
-import { willOf } from './will.ts'
+import { areStorable, isStorable } from './packets/message.ts'
+import { Reason, returnCode } from './packets/reasons.ts'
+import type { MqttSession } from './sessions/session.ts'
+import { expiryOf } from './sessions/sessions.ts'
+import { willOf } from './sessions/will.ts'
 
 const CLIENT_ID_BYTES_MAX = 1_024
 const RECEIVE_MAXIMUM_DEFAULT = 65_535

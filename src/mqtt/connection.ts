@@ -7,9 +7,9 @@ import {
   reasonOf,
   type Socket
 } from '../platform/index.ts'
-import type { PacketReader, PacketReceiver, Version } from './codec.ts'
-import { encodePacket, type PacketParser, PacketTooLargeError } from './codec.ts'
-import { Reason } from './reasons.ts'
+import type { PacketReader, PacketReceiver, Version } from './packets/codec.ts'
+import { encodePacket, type PacketParser, PacketTooLargeError } from './packets/codec.ts'
+import { Reason } from './packets/reasons.ts'
 
 const RECEIVE_BUFFER_BYTES = 64 * 1024
 /** Number of packets waiting for an earlier one, above which the connection is paused. */

@@ -4,8 +4,8 @@ import { isAllowedPacket } from './access.ts'
 import { type Connected, connect } from './connecting.ts'
 import type { MqttConnection, PacketHandler } from './connection.ts'
 import type { GatewayContext } from './context.ts'
+import { Reason } from './packets/reasons.ts'
 import { Publishing } from './publishing.ts'
-import { Reason } from './reasons.ts'
 import { subscribe, unsubscribe } from './subscribing.ts'
 
 /** Handles the packets of a client in the order that MQTT prescribes. */

@@ -15,20 +15,20 @@ import {
   type TlsSettings
 } from '../platform/index.ts'
 import { Access } from './access.ts'
-import { PacketReader } from './codec.ts'
 import { MqttConnection, OutputFlusher } from './connection.ts'
 import type { GatewayContext } from './context.ts'
 import { ProtocolHandler } from './conversation.ts'
-import { storedProperties } from './message.ts'
+import { ReadTopics } from './delivery/readTopics.ts'
+import { Router } from './delivery/router.ts'
+import { SharedSubscriptions } from './delivery/sharedSubscriptions.ts'
 import { GATEWAY_TOPIC, NOTICE_TOPIC } from './names.ts'
+import { PacketReader } from './packets/codec.ts'
+import { storedProperties } from './packets/message.ts'
+import { Reason } from './packets/reasons.ts'
 import { Publisher } from './publisher.ts'
-import { ReadTopics } from './readTopics.ts'
-import { Reason } from './reasons.ts'
-import { Router } from './router.ts'
-import type { MqttSession } from './session.ts'
-import { Sessions } from './sessions.ts'
+import type { MqttSession } from './sessions/session.ts'
+import { Sessions } from './sessions/sessions.ts'
 import type { MqttSettings } from './settings.ts'
-import { SharedSubscriptions } from './sharedSubscriptions.ts'
 
 /** Interval at which keep alive timeouts are checked, ms. */
 const CHECK_MS = 1_000

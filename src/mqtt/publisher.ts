@@ -8,8 +8,8 @@ import type {
 } from '../gateway/index.ts'
 import { BoundedMap } from '../platform/index.ts'
 import { GATEWAY_SPACE, type GatewayChange, javaHash, retainedSpace } from '../protocol/index.ts'
-import { storedProperties } from './message.ts'
 import { rocketTopicOf } from './names.ts'
+import { storedProperties } from './packets/message.ts'
 import { retainedChange } from './retained.ts'
 
 /** Namespace of the QoS 2 messages that clients have not released, by client id. */

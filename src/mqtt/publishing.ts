@@ -5,13 +5,13 @@ import type { GatewayChange } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
 import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
-import { RecentTopics } from './merge.ts'
-import { areStorable } from './message.ts'
+import { RecentTopics } from './delivery/merge.ts'
 import { isTopicName, LOGGED_LENGTH, unsupportedReason } from './names.ts'
-import { idsText } from './packetIds.ts'
+import { areStorable } from './packets/message.ts'
+import { idsText } from './packets/packetIds.ts'
+import { Reason, reasonOfRejection } from './packets/reasons.ts'
 import { type Destination, destinationOf, type Origin, RECEIVED_SPACE } from './publisher.ts'
-import { Reason, reasonOfRejection } from './reasons.ts'
-import type { MqttSession } from './session.ts'
+import type { MqttSession } from './sessions/session.ts'
 
 /** Stores what one client publishes. A PUBACK or PUBREC follows the commit. */
 export class Publishing {

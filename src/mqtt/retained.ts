@@ -1,6 +1,6 @@
 import { decodeProperties, type GatewayChange, retainedSpace } from '../protocol/index.ts'
-import { LevelTree } from './levelTree.ts'
-import { type MqttMessage, readMessage } from './message.ts'
+import { LevelTree } from './delivery/levelTree.ts'
+import { type MqttMessage, readMessage } from './packets/message.ts'
 
 /** Form of a retained message in the log, besides the message in its queue. */
 interface StoredRetained {

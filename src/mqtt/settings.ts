@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { gatewaySettingsSchema, parseSettings, portSetting } from '../gateway/index.ts'
-import { NEVER_SECONDS } from './session.ts'
+import { NEVER_SECONDS } from './sessions/session.ts'
 
 const intSetting = (min: number, max: number) => z.coerce.number().int().min(min).max(max)
 

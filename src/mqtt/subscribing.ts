@@ -2,6 +2,8 @@ import type { ISubscribePacket, ISubscription, IUnsubscribePacket } from 'mqtt-p
 import type { Connected } from './connecting.ts'
 import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
+import { beginsWithWildcard } from './delivery/readTopics.ts'
+import type { Subscription } from './delivery/subscription.ts'
 import {
   isShared,
   isSupported,
@@ -11,10 +13,8 @@ import {
   splitShare,
   unsupportedReason
 } from './names.ts'
-import { beginsWithWildcard } from './readTopics.ts'
-import { Reason } from './reasons.ts'
-import { sourcesOf } from './restore.ts'
-import type { Subscription } from './subscription.ts'
+import { Reason } from './packets/reasons.ts'
+import { sourcesOf } from './sessions/restore.ts'
 
 const SUBSCRIPTIONS_MAX = 1_000
 

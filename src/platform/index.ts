@@ -1,14 +1,8 @@
-export { AnonymousConnections } from './anonymousConnections.ts'
-export { afterUptime, withUptimeTimeout } from './awake.ts'
-export { type Blocks, collectedBlocks, ReusedBlocks } from './blocks.ts'
-export { BoundedLogger } from './boundedLogger.ts'
-export { BoundedMap } from './boundedMap.ts'
 export type { Clock, Timer } from './clock.ts'
-export {
-  addressList,
-  limitConnectionsByAddress,
-  trustLoadBalancers
-} from './connectionsByAddress.ts'
+export { type Blocks, collectedBlocks, ReusedBlocks } from './collections/blocks.ts'
+export { BoundedMap } from './collections/boundedMap.ts'
+export { extended } from './collections/extended.ts'
+export { Link, LinkedSet } from './collections/linkedSet.ts'
 export {
   APPEND_BLOCK_BYTES,
   appendBlockEnd,
@@ -17,27 +11,33 @@ export {
   type DiskSpace,
   type FileInfo
 } from './disk.ts'
-export { checkTls } from './encryption.ts'
-export { endProcess } from './endProcess.ts'
-export { environment, setEnvironmentDefault } from './environment.ts'
-export { extended } from './extended.ts'
-export { fetchJson } from './fetchJson.ts'
-export { chownAdvice, keepingOwner } from './fileOwner.ts'
-export { fileProblem } from './fileProblem.ts'
-export { allowGarbage, disableParallelScavenge } from './garbage.ts'
+export { chownAdvice, keepingOwner } from './files/fileOwner.ts'
+export { fileProblem } from './files/fileProblem.ts'
+export { keepFilesPrivate, restrictToOwner } from './files/privateFiles.ts'
+export { readOnlyDisk } from './files/readOnlyDisk.ts'
+export { replaceFile } from './files/replaceFile.ts'
 export { clientConnectionsMax, type Host, QUEUE_FILES_SHARE } from './host.ts'
-export type { Http2Connection } from './http2Connection.ts'
-export { type Http2Listener, type Http2ListenOptions, listenForHttp2 } from './http2Server.ts'
-export type { Http2Stream, Http2StreamListener } from './http2Stream.ts'
-export { HttpClient, type HttpRequest, type HttpResponse, streamOf } from './httpClient.ts'
-export { serveHttp } from './httpServer.ts'
-export { Link, LinkedSet } from './linkedSet.ts'
+export { fetchJson } from './http/fetchJson.ts'
+export type { Http2Connection } from './http/http2Connection.ts'
+export { type Http2Listener, type Http2ListenOptions, listenForHttp2 } from './http/http2Server.ts'
+export type { Http2Stream, Http2StreamListener } from './http/http2Stream.ts'
+export { HttpClient, type HttpRequest, type HttpResponse, streamOf } from './http/httpClient.ts'
+export { serveHttp } from './http/httpServer.ts'
+export { type MetricFamily, type MetricValue, serveMetrics } from './http/metricsServer.ts'
+export { serveText, type TextResponse } from './http/textServer.ts'
+export { listenForWebSockets } from './http/webSockets.ts'
 export { type LogFields, type Logger, silentLogger } from './logger.ts'
-export { LOG_FORMATS, LOG_LEVELS, type LogFormat, Logging, type LogLevel } from './logging.ts'
-export { LogOnce, LogThrottle } from './logOnce.ts'
-export { expiryOf, writeMemberCertificates } from './memberCertificates.ts'
-export { type MetricFamily, type MetricValue, serveMetrics } from './metricsServer.ts'
-export { KeyedMutex, Mutex } from './mutex.ts'
+export { BoundedLogger } from './logging/boundedLogger.ts'
+export {
+  LOG_FORMATS,
+  LOG_LEVELS,
+  type LogFormat,
+  Logging,
+  type LogLevel
+} from './logging/logging.ts'
+export { LogOnce, LogThrottle } from './logging/logOnce.ts'
+export { isConnectionReset, reasonOf } from './logging/reasonOf.ts'
+export { mapStackTraces } from './logging/stackTraces.ts'
 export {
   type ConnectOptions,
   type Listener,
@@ -46,42 +46,48 @@ export {
   type Socket,
   withTls
 } from './network.ts'
-export { networkOf } from './networkOf.ts'
-export { OwnPorts } from './ownPorts.ts'
-export { ownVersion } from './ownVersion.ts'
-export { endOfTick, pause } from './pause.ts'
-export { PeriodicTask, type PeriodicWork } from './periodicTask.ts'
 export {
   createBackgroundPlatform,
   createRealPlatform,
   inForeground,
   type Platform
 } from './platform.ts'
-export { keepFilesPrivate, restrictToOwner } from './privateFiles.ts'
-export type { Random } from './random.ts'
-export { Rate } from './rate.ts'
-export { readOnlyDisk } from './readOnlyDisk.ts'
-export { isConnectionReset, reasonOf } from './reasonOf.ts'
-export { fill, type ReceiveBuffer } from './receiveBuffer.ts'
-export { releaseExecutablePagesLater } from './releaseProgram.ts'
-export { replaceFile } from './replaceFile.ts'
-export { mapStackTraces } from './stackTraces.ts'
-export { Stalls } from './stalls.ts'
-export { OPENING_MIN } from './streams.ts'
+export { endProcess } from './process/endProcess.ts'
+export { environment, setEnvironmentDefault } from './process/environment.ts'
+export { allowGarbage, disableParallelScavenge } from './process/garbage.ts'
+export { ownVersion } from './process/ownVersion.ts'
+export { releaseExecutablePagesLater } from './process/releaseProgram.ts'
 export {
   type FallbackBrokers,
   findSupervisor,
   RESTART_STATUS,
   type Supervisor
-} from './supervision.ts'
-export { serveText, type TextResponse } from './textServer.ts'
+} from './process/supervision.ts'
+export type { Random } from './random.ts'
+export { AnonymousConnections } from './sockets/anonymousConnections.ts'
+export {
+  addressList,
+  limitConnectionsByAddress,
+  trustLoadBalancers
+} from './sockets/connectionsByAddress.ts'
+export { networkOf } from './sockets/networkOf.ts'
+export { OwnPorts } from './sockets/ownPorts.ts'
+export { fill, type ReceiveBuffer } from './sockets/receiveBuffer.ts'
+export { OPENING_MIN } from './sockets/streams.ts'
+export { afterUptime, withUptimeTimeout } from './time/awake.ts'
+export { KeyedMutex, Mutex } from './time/mutex.ts'
+export { endOfTick, pause } from './time/pause.ts'
+export { PeriodicTask, type PeriodicWork } from './time/periodicTask.ts'
+export { Rate } from './time/rate.ts'
+export { Stalls } from './time/stalls.ts'
+export { TooMuchWorkError, withCpuLimit } from './time/within.ts'
+export { checkTls } from './tls/encryption.ts'
+export { expiryOf, writeMemberCertificates } from './tls/memberCertificates.ts'
 export {
   type MemberTls,
   memberTlsSettings,
   TLS_DEFAULTS,
   type TlsFiles,
   type TlsSettings
-} from './tls.ts'
-export { isTlsError } from './tlsError.ts'
-export { listenForWebSockets } from './webSockets.ts'
-export { TooMuchWorkError, withCpuLimit } from './within.ts'
+} from './tls/tls.ts'
+export { isTlsError } from './tls/tlsError.ts'

@@ -1,5 +1,5 @@
-import type { ReceiveBuffer } from './receiveBuffer.ts'
-import type { TlsSettings } from './tls.ts'
+import type { ReceiveBuffer } from './sockets/receiveBuffer.ts'
+import type { TlsSettings } from './tls/tls.ts'
 
 /** A TCP connection. All callbacks are set once, right after the socket was received. */
 export interface Socket {

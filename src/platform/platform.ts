@@ -1,16 +1,16 @@
-import { type Blocks, ReusedBlocks } from './blocks.ts'
 import type { Clock } from './clock.ts'
+import { type Blocks, ReusedBlocks } from './collections/blocks.ts'
 import type { Disk } from './disk.ts'
 import type { Host } from './host.ts'
 import type { Logger } from './logger.ts'
 import type { Network } from './network.ts'
 import type { Random } from './random.ts'
-import { backgroundClock, realClock } from './realClock.ts'
-import { realDisk } from './realDisk.ts'
-import { realHost } from './realHost.ts'
-import { createRealNetwork } from './realNetwork.ts'
-import { realRandom } from './realRandom.ts'
-import type { TlsSettings } from './tls.ts'
+import { backgroundClock, realClock } from './real/realClock.ts'
+import { realDisk } from './real/realDisk.ts'
+import { realHost } from './real/realHost.ts'
+import { createRealNetwork } from './real/realNetwork.ts'
+import { realRandom } from './real/realRandom.ts'
+import type { TlsSettings } from './tls/tls.ts'
 
 /** Access to everything outside of the program. */
 export interface Platform {

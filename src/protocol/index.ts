@@ -12,29 +12,8 @@ export {
   setInt64,
   viewInt64
 } from './bytes.ts'
-export {
-  CommandFlag,
-  isOneway,
-  OWN_LANGUAGE,
-  OWN_VERSION,
-  type RemotingCommand,
-  request,
-  response,
-  SerializeType
-} from './command.ts'
-export {
-  decodeCommand,
-  encodeCommand,
-  peekCode
-} from './commandCodec.ts'
 export { CLEANUP_POLICY, isCompacted, TOMBSTONE } from './compaction.ts'
 export { compareText } from './compareText.ts'
-export {
-  COMPRESS_BODY_OVER_BYTES,
-  COMPRESSED_SYS_FLAG,
-  compressBody,
-  inflateLimited
-} from './compression.ts'
 export {
   booleanKey,
   doubleKey,
@@ -48,27 +27,41 @@ export {
   numberedKey,
   stringKey,
   type ValuesOf
-} from './configKeys.ts'
+} from './config/configKeys.ts'
 export {
   ConfigError,
   isWithoutEffect,
   type ParsedConfig,
   parseEntries,
   parseValue
-} from './configParser.ts'
-export { configText, readConfigText } from './configText.ts'
+} from './config/configParser.ts'
+export { configText, readConfigText } from './config/configText.ts'
+export { nearestName } from './config/nearestName.ts'
+export { nettyKeys } from './config/nettyKeys.ts'
+export { withLongNames } from './config/optionNames.ts'
+export {
+  changePropertiesFile,
+  parsePropertiesFile,
+  writePropertiesFile
+} from './config/propertiesFile.ts'
+export { renamedProblem } from './config/renamed.ts'
+export { loadYaml, type Yaml, YamlError } from './config/yaml.ts'
 export { ProtocolError } from './errors.ts'
 export {
-  boundedFailure,
-  DEAD_LETTER_REASON,
-  FAILURE_PROPERTIES,
-  FAILURE_STACK,
-  type Failure,
-  failureIn,
-  RATE_LIMITED,
-  RETRY_REASON,
-  setFailure
-} from './failure.ts'
+  CommandFlag,
+  isOneway,
+  OWN_LANGUAGE,
+  OWN_VERSION,
+  type RemotingCommand,
+  request,
+  response,
+  SerializeType
+} from './frames/command.ts'
+export {
+  decodeCommand,
+  encodeCommand,
+  peekCode
+} from './frames/commandCodec.ts'
 export {
   type ExtFields,
   optionalBoolean,
@@ -78,8 +71,9 @@ export {
   requiredInt,
   requiredLong,
   requiredText
-} from './fields.ts'
-export { FRAME_BYTES_MAX, Frame, FrameReader } from './frame.ts'
+} from './frames/fields.ts'
+export { FRAME_BYTES_MAX, Frame, FrameReader } from './frames/frame.ts'
+export { LanguageCode, languageCode, languageName } from './frames/languageCodes.ts'
 export {
   decodeHost,
   encodeAddress,
@@ -116,7 +110,6 @@ export { javaDouble } from './json/javaDouble.ts'
 export { parseLenientJson } from './json/lenientJson.ts'
 export type { JsonCodec } from './json/schema.ts'
 export { type JsonObject, type JsonValue, ObjectKeyed } from './json/value.ts'
-export { LanguageCode, languageCode, languageName } from './languageCodes.ts'
 export {
   hasLogicalOffset,
   isLogicalBrokerName,
@@ -130,13 +123,30 @@ export {
 } from './logicalQueues.ts'
 export { POP_CODES, PULL_CODES } from './longPolls.ts'
 export { membershipProof } from './membershipProof.ts'
-export { BatchReader, encodeBatch } from './messageBatch.ts'
+export {
+  COMPRESS_BODY_OVER_BYTES,
+  COMPRESSED_SYS_FLAG,
+  compressBody,
+  inflateLimited
+} from './messages/compression.ts'
+export {
+  boundedFailure,
+  DEAD_LETTER_REASON,
+  FAILURE_PROPERTIES,
+  FAILURE_STACK,
+  type Failure,
+  failureIn,
+  RATE_LIMITED,
+  RETRY_REASON,
+  setFailure
+} from './messages/failure.ts'
+export { BatchReader, encodeBatch } from './messages/messageBatch.ts'
 export {
   offsetIdOf,
   offsetMessageId,
   parseOffsetMessageId,
   UniqueKeyGenerator
-} from './messageIds.ts'
+} from './messages/messageIds.ts'
 export {
   MESSAGE_TYPE_NAMES,
   MESSAGE_TYPES,
@@ -147,7 +157,24 @@ export {
   type TopicType,
   TYPE_ATTRIBUTE,
   topicTypeOf
-} from './messageTypes.ts'
+} from './messages/messageTypes.ts'
+export {
+  ByteRange,
+  decodeProperties,
+  encodeProperties,
+  findProperty,
+  internedProperty,
+  javaHash,
+  javaHashOfBytes,
+  MessageProperty,
+  ORIGIN_MQTT_TOPIC,
+  orderKeyOf,
+  PROPERTIES_BYTES_MAX,
+  PropertyFinder,
+  propertiesText
+} from './messages/properties.ts'
+export { keptProperties, type StoreReason } from './messages/storedAgain.ts'
+export { MessageSysFlag, TopicPerm, TopicSysFlag } from './messages/sysFlags.ts'
 export {
   BUILT_IN_GROUPS,
   COPYING_GROUP,
@@ -181,9 +208,6 @@ export {
   topicProblem,
   topicProblemText
 } from './names.ts'
-export { nearestName } from './nearestName.ts'
-export { nettyKeys } from './nettyKeys.ts'
-export { withLongNames } from './optionNames.ts'
 export {
   ACK_LITE_MESSAGES,
   BULK_POP_MESSAGES_MAX,
@@ -206,22 +230,6 @@ export {
   retryMarkOf,
   startOffsetInfo
 } from './popInfo.ts'
-export {
-  ByteRange,
-  decodeProperties,
-  encodeProperties,
-  findProperty,
-  internedProperty,
-  javaHash,
-  javaHashOfBytes,
-  MessageProperty,
-  ORIGIN_MQTT_TOPIC,
-  orderKeyOf,
-  PROPERTIES_BYTES_MAX,
-  PropertyFinder,
-  propertiesText
-} from './properties.ts'
-export { changePropertiesFile, parsePropertiesFile, writePropertiesFile } from './propertiesFile.ts'
 export { MEMBER_LAGS, pullAgain } from './pullAgain.ts'
 export { type Gap, gapsOf, NO_GAPS, QueueGaps } from './queueGaps.ts'
 export {
@@ -232,7 +240,6 @@ export {
   SLOW_MS,
   TRANSIENT_REJECTIONS
 } from './raftCodes.ts'
-export { renamedProblem } from './renamed.ts'
 export { RequestCode } from './requestCodes.ts'
 export { NOT_COMMITTED_REMARK, ResponseCode } from './responseCodes.ts'
 export {
@@ -246,7 +253,6 @@ export {
   signRequest,
   withoutCredentials
 } from './signature.ts'
-export { keptProperties, type StoreReason } from './storedAgain.ts'
 export {
   bodyCrcOf,
   decodeStoredMessage,
@@ -294,7 +300,6 @@ export {
   storeHostBytes,
   storeTimestampAt
 } from './storedMessageBytes.ts'
-export { MessageSysFlag, TopicPerm, TopicSysFlag } from './sysFlags.ts'
 export {
   featureProblem,
   hasPriorities,
@@ -305,4 +310,3 @@ export {
   topicKindOf
 } from './topicKinds.ts'
 export { Version, versionName } from './versions.ts'
-export { loadYaml, type Yaml, YamlError } from './yaml.ts'

@@ -1,4 +1,4 @@
-import { type RemotingCommand, request } from './command.ts'
+import { type RemotingCommand, request } from './frames/command.ts'
 
 /**
  * The handshake on a connection between members of a group, which no client uses. Its two requests

@@ -1,4 +1,4 @@
-import { type RemotingCommand, response } from './command.ts'
+import { type RemotingCommand, response } from './frames/command.ts'
 import { ResponseCode } from './responseCodes.ts'
 
 /**

@@ -1,7 +1,7 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
-import { ACTOR } from './bodies/audit.ts'
-import type { RemotingCommand } from './command.ts'
+import { ACTOR } from './bodies/extensions/audit.ts'
 import { compareText } from './compareText.ts'
+import type { RemotingCommand } from './frames/command.ts'
 
 /** Header fields that identify the caller (`SessionCredentials`). */
 export const AccessField = {

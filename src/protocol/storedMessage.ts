@@ -8,7 +8,8 @@ import {
   decodeProperties,
   internedProperty,
   PROPERTIES_BYTES_MAX
-} from './properties.ts'
+} from './messages/properties.ts'
+import { MessageSysFlag } from './messages/sysFlags.ts'
 import {
   BORN_HOST_AT,
   BORN_TIMESTAMP_AT,
@@ -35,7 +36,6 @@ import {
   storeTimestampAt,
   TOPIC_BYTES_MAX
 } from './storedMessageBytes.ts'
-import { MessageSysFlag } from './sysFlags.ts'
 
 /** A stored message, decoded; layout in storedMessageBytes.ts. */
 export interface StoredMessage {

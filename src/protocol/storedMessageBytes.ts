@@ -1,7 +1,7 @@
 import { getInt32, getInt64, getUint16, putInt64 } from './bytes.ts'
 import { IPV4_HOST_BYTES, IPV6_HOST_BYTES } from './hosts.ts'
-import type { ByteRange } from './properties.ts'
-import { MessageSysFlag } from './sysFlags.ts'
+import type { ByteRange } from './messages/properties.ts'
+import { MessageSysFlag } from './messages/sysFlags.ts'
 
 /**
  * A stored message (`MessageDecoder`), big-endian. Offsets are for IPv4 hosts; an IPv6 host shifts

@@ -2,9 +2,9 @@
  * The kinds of topics, and the features that each kind supports. Brokers and tools take their
  * rejections from these tables, and docs/reference/topic-kinds.md is generated from them.
  */
-import { isOrderedByKey, ORDER_BY } from './bodies/keyed.ts'
+import { isOrderedByKey, ORDER_BY } from './bodies/extensions/keyed.ts'
 import { CLEANUP_POLICY, isCompacted } from './compaction.ts'
-import { TYPE_ATTRIBUTE, topicTypeOf } from './messageTypes.ts'
+import { TYPE_ATTRIBUTE, topicTypeOf } from './messages/messageTypes.ts'
 import { isGroupTopic, isSystemTopic } from './names.ts'
 
 /** The settings that determine a topic's kind. */

@@ -25,14 +25,14 @@ export {
   pendingInstall,
   STATE_NAME
 } from './log/index.ts'
+export type { RaftLog } from './log/raftLog.ts'
 export {
   inspectLog,
   type LogInspection,
   openForReading,
   readHardState,
   type SegmentReport
-} from './log/inspect.ts'
-export type { RaftLog } from './log/raftLog.ts'
+} from './log/recovery/inspect.ts'
 export type { Fault } from './log/types.ts'
 export { makeNewGroup, type NewGroup } from './node/newGroup.ts'
 export { copyNewLog, type DatedProposal, writeNewLog } from './node/newLog.ts'

@@ -8,12 +8,12 @@ import { join, resolve } from 'node:path'
 import process from 'node:process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Admin, Producer } from '../../src/client/index.ts'
-import { makeCertificate } from '../../src/platform/certificate.ts'
 import {
   createRealPlatform,
   silentLogger,
   writeMemberCertificates
 } from '../../src/platform/index.ts'
+import { makeCertificate } from '../../src/platform/tls/certificate.ts'
 import type { InjectOrder } from '../chaos/inject.ts'
 import { ObjectStore, tieredKeys } from '../helpers/objectStores.ts'
 

@@ -5,8 +5,8 @@ import { X509Certificate } from 'node:crypto'
 import { cpSync, readFileSync, renameSync, rmSync, statfsSync, statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, DeadLetter } from '../../src/client/index.ts'
-import { makeCertificate } from '../../src/platform/certificate.ts'
 import { silentLogger } from '../../src/platform/index.ts'
+import { makeCertificate } from '../../src/platform/tls/certificate.ts'
 import { type Cluster, DISK_MIB, IDS, type Labels, NAME_SERVERS, until } from './cluster.ts'
 
 const HOUR_MS = 3_600_000

@@ -181,6 +181,14 @@ t.test('a file holds one idea', async t => {
   }
 })
 
+t.test('a folder has at most 25 files, besides its folders', async t => {
+  const crowded = [...new Set(sources.map(file => dirname(file.path)))].filter(
+    folder => sources.filter(file => dirname(file.path) === folder).length > 25
+  )
+  // The core is one state machine, and each of its files is a group of rules.
+  t.strictSame(crowded, [join('src', 'raft', 'core')])
+})
+
 t.test('comments are wrapped at 100 columns', async t => {
   const long = sources.flatMap(({ path, text }) =>
     text

@@ -2,7 +2,7 @@
 import type { Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { Admin, connect } from '../../src/client/index.ts'
-import { commandIo } from '../../src/launch/environment.ts'
+import { commandIo } from '../../src/launch/startup/environment.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import { newDirectory, TIMEOUT_MS } from '../broker/helpers.ts'

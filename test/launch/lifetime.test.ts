@@ -14,7 +14,7 @@ function server(t: Test, start: string): Program {
     import { spawnSync } from 'node:child_process'
     import { open } from 'node:fs'
     import { createRealPlatform, Logging } from ${JSON.stringify(`${src}/platform/index.js`)}
-    import { main, serve } from ${JSON.stringify(`${src}/launch/lifetime.js`)}
+    import { main, serve } from ${JSON.stringify(`${src}/launch/startup/lifetime.js`)}
     const logging = new Logging({ directory: process.env.LEDGERMQ_LOG_DIR, level: 'info', console: true })
     const { clock } = createRealPlatform()
     const logger = logging.logger('server')

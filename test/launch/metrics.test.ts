@@ -1,5 +1,5 @@
 import t from 'tap'
-import { startMetrics } from '../../src/launch/metricsStart.ts'
+import { startMetrics } from '../../src/launch/startup/metricsStart.ts'
 import { type Settings, startBroker } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'

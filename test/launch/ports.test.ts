@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import t from 'tap'
-import { assertPortsFree } from '../../src/launch/settingOrigins.ts'
+import { assertPortsFree } from '../../src/launch/startup/settingOrigins.ts'
 import type { Network } from '../../src/platform/index.ts'
 import { platform } from '../broker/helpers.ts'
 

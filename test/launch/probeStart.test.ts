@@ -1,7 +1,7 @@
 import { get } from 'node:http'
 import t from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
-import { startProbes } from '../../src/launch/probeStart.ts'
+import { startProbes } from '../../src/launch/startup/probeStart.ts'
 import { serving, startBroker } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'

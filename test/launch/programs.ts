@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import process from 'node:process'
 import type { Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
-import { commandIo } from '../../src/launch/environment.ts'
-import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
+import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
+import { commandIo } from '../../src/launch/startup/environment.ts'
 
 /** The repository, or a folder that looks like it. */
 export const root = process.cwd()

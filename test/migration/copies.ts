@@ -1,7 +1,7 @@
 import type { Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
-import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
+import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { pause } from '../../src/platform/index.ts'
 import { platform, type Settings, startBroker, until } from '../broker/helpers.ts'
 

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { recordAt } from '../../src/migration/files/records.ts'
-import { ReceiveQueue } from '../../src/migration/live/receiveQueue.ts'
-import { RecordBuffer } from '../../src/migration/live/recordBuffer.ts'
+import { ReceiveQueue } from '../../src/migration/live/links/receiveQueue.ts'
+import { RecordBuffer } from '../../src/migration/live/links/recordBuffer.ts'
 import { getTotalSize } from '../../src/protocol/index.ts'
 import { RecordedLog } from '../broker/recordedLog.ts'
 

@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
-import { STORE_COMMANDS } from '../../src/launch/storeCommands.ts'
+import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
 import {
   propertiesText,

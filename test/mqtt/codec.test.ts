@@ -1,6 +1,6 @@
 import { type Packet, parser } from 'mqtt-packet'
 import t from 'tap'
-import { encodePacket, PacketReader, type Version } from '../../src/mqtt/codec.ts'
+import { encodePacket, PacketReader, type Version } from '../../src/mqtt/packets/codec.ts'
 
 /** Returns the command of each packet, or `malformed`. */
 function read(version: Version | null, hex: string): string[] {

@@ -1,6 +1,6 @@
 /** Subscribers get their messages, whether they or the topic were there first. */
 import t from 'tap'
-import { groupOfShare } from '../../src/mqtt/sharedSubscriptions.ts'
+import { groupOfShare } from '../../src/mqtt/delivery/sharedSubscriptions.ts'
 import { createRealPlatform, type Network } from '../../src/platform/index.ts'
 import { SHARED_SUBSCRIPTIONS_NAMESPACE } from '../../src/protocol/index.ts'
 import { type Cluster, producerOf, startCluster } from '../client/cluster.ts'

@@ -1,11 +1,11 @@
 /** The work for a fleet's messages does not grow with its sessions that are away. */
 import t from 'tap'
-import { CatchUp } from '../../src/mqtt/catchUp.ts'
-import type { MqttMessage } from '../../src/mqtt/message.ts'
-import { Router } from '../../src/mqtt/router.ts'
-import type { MqttSession } from '../../src/mqtt/session.ts'
-import { Source, type SourceHost } from '../../src/mqtt/source.ts'
-import type { Subscription } from '../../src/mqtt/subscription.ts'
+import { CatchUp } from '../../src/mqtt/delivery/catchUp.ts'
+import { Router } from '../../src/mqtt/delivery/router.ts'
+import { Source, type SourceHost } from '../../src/mqtt/delivery/source.ts'
+import type { Subscription } from '../../src/mqtt/delivery/subscription.ts'
+import type { MqttMessage } from '../../src/mqtt/packets/message.ts'
+import type { MqttSession } from '../../src/mqtt/sessions/session.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 const MESSAGE = { topic: 'Fleet/all' } as MqttMessage

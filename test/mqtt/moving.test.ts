@@ -1,8 +1,8 @@
 /** A session that moves to another gateway loses no message, and gets none twice. */
 import t, { type Test } from 'tap'
 import { GatewayStorages } from '../../src/gateway/index.ts'
-import type { SessionRecord } from '../../src/mqtt/sessionRecord.ts'
-import { Source } from '../../src/mqtt/source.ts'
+import { Source } from '../../src/mqtt/delivery/source.ts'
+import type { SessionRecord } from '../../src/mqtt/sessions/sessionRecord.ts'
 import type { Clock } from '../../src/platform/index.ts'
 import { GATEWAY_SPACE } from '../../src/protocol/index.ts'
 import { backendOf, type Cluster, producerOf, startCluster } from '../client/cluster.ts'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { LevelTree, matches } from '../../src/mqtt/levelTree.ts'
+import { LevelTree, matches } from '../../src/mqtt/delivery/levelTree.ts'
 import {
   GATEWAY_TOPIC,
   isSupported,
@@ -10,7 +10,7 @@ import {
   splitShare,
   tagOf
 } from '../../src/mqtt/names.ts'
-import { idsText, readIds } from '../../src/mqtt/packetIds.ts'
+import { idsText, readIds } from '../../src/mqtt/packets/packetIds.ts'
 
 t.test('filters match topics as MQTT 4.7 specifies', async t => {
   const cases: [filter: string, topic: string, isMatch: boolean][] = [

@@ -1,7 +1,7 @@
 import t from 'tap'
-import type { MqttMessage } from '../../src/mqtt/message.ts'
-import { Outbox, type OutboxHost } from '../../src/mqtt/outbox.ts'
-import type { Source } from '../../src/mqtt/source.ts'
+import { Outbox, type OutboxHost } from '../../src/mqtt/delivery/outbox.ts'
+import type { Source } from '../../src/mqtt/delivery/source.ts'
+import type { MqttMessage } from '../../src/mqtt/packets/message.ts'
 
 const source = {} as Source<object>
 

@@ -1,10 +1,10 @@
 import t from 'tap'
 import type { Peers } from '../../src/gateway/index.ts'
 import type { Account } from '../../src/mqtt/account.ts'
-import type { MqttMessage } from '../../src/mqtt/message.ts'
-import type { ReadTopics } from '../../src/mqtt/readTopics.ts'
-import { MqttSession } from '../../src/mqtt/session.ts'
-import { SessionLog, type SessionLogHost } from '../../src/mqtt/sessionLog.ts'
+import type { ReadTopics } from '../../src/mqtt/delivery/readTopics.ts'
+import type { MqttMessage } from '../../src/mqtt/packets/message.ts'
+import { MqttSession } from '../../src/mqtt/sessions/session.ts'
+import { SessionLog, type SessionLogHost } from '../../src/mqtt/sessions/sessionLog.ts'
 
 /** Sessions in the brokers' log, and all owners that the device's one has had. */
 class Brokers {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { Source, type SourceHost } from '../../src/mqtt/source.ts'
+import { Source, type SourceHost } from '../../src/mqtt/delivery/source.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))

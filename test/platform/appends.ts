@@ -3,7 +3,7 @@
  * append, and `done` after it.
  */
 import process from 'node:process'
-import { realDisk } from '../../src/platform/realDisk.ts'
+import { realDisk } from '../../src/platform/real/realDisk.ts'
 import { generator } from '../helpers/generator.ts'
 import { appended } from './appended.ts'
 

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import net from 'node:net'
 import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
-import { exemptMembers } from '../../src/launch/exemptMembers.ts'
+import { exemptMembers } from '../../src/launch/startup/exemptMembers.ts'
 import { Ports } from '../../src/launch/supervisor/ports.ts'
 import {
   addressList,
@@ -14,7 +14,7 @@ import {
   silentLogger,
   TLS_DEFAULTS
 } from '../../src/platform/index.ts'
-import type { FromBroker } from '../../src/platform/supervision.ts'
+import type { FromBroker } from '../../src/platform/process/supervision.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 const position = { host: '127.0.0.1', port: 0 }

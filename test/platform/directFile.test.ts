@@ -2,9 +2,9 @@ import fs from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
 import t from 'tap'
-import { DirectFile, NoDirectWrites, type WriteCall } from '../../src/platform/directFile.ts'
 import { APPEND_BLOCK_BYTES, type DiskFile } from '../../src/platform/index.ts'
-import { realDisk } from '../../src/platform/realDisk.ts'
+import { DirectFile, NoDirectWrites, type WriteCall } from '../../src/platform/real/directFile.ts'
+import { realDisk } from '../../src/platform/real/realDisk.ts'
 import { generator } from '../helpers/generator.ts'
 
 const BLOCK = APPEND_BLOCK_BYTES

@@ -1,8 +1,8 @@
 import fs from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { describeError } from '../../src/launch/lifetime.ts'
-import { recordSettingOrigin } from '../../src/launch/settingOrigins.ts'
+import { describeError } from '../../src/launch/startup/lifetime.ts'
+import { recordSettingOrigin } from '../../src/launch/startup/settingOrigins.ts'
 import { keepingOwner } from '../../src/platform/index.ts'
 
 const SERVICE = 1234

@@ -7,7 +7,7 @@ import { mock } from 'node:test'
 import { connect } from 'node:tls'
 import t from 'tap'
 import { createRealPlatform, TLS_DEFAULTS } from '../../src/platform/index.ts'
-import { SelfSignedIdentity } from '../../src/platform/tlsIdentity.ts'
+import { SelfSignedIdentity } from '../../src/platform/tls/tlsIdentity.ts'
 import { useQuickKeys } from '../helpers/quickKeys.ts'
 
 const { cache } = createRequire(import.meta.url)

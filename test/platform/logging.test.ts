@@ -14,7 +14,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import t from 'tap'
 import { Logging } from '../../src/platform/index.ts'
-import { LogWriter } from '../../src/platform/logWriter.ts'
+import { LogWriter } from '../../src/platform/logging/logWriter.ts'
 
 const WAIT_MS = 120_000
 

@@ -8,9 +8,9 @@ import {
   silentLogger,
   trustLoadBalancers
 } from '../../src/platform/index.ts'
-import { parseProxyHeader } from '../../src/platform/proxyProtocol.ts'
-import { listenForStreams } from '../../src/platform/streams.ts'
-import { TLS_DEFAULTS } from '../../src/platform/tls.ts'
+import { parseProxyHeader } from '../../src/platform/sockets/proxyProtocol.ts'
+import { listenForStreams } from '../../src/platform/sockets/streams.ts'
+import { TLS_DEFAULTS } from '../../src/platform/tls/tls.ts'
 
 const SIGNATURE = '0d0a0d0a000d0a515549540a'
 const TEXT = Buffer.from('PROXY TCP4 203.0.113.7 10.0.0.1 4000 10911\r\n')

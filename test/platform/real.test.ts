@@ -12,8 +12,8 @@ import {
   type ReceiveBuffer,
   type Socket
 } from '../../src/platform/index.ts'
-import { spaceOf } from '../../src/platform/realDisk.ts'
-import { orderAddresses } from '../../src/platform/realNetwork.ts'
+import { spaceOf } from '../../src/platform/real/realDisk.ts'
+import { orderAddresses } from '../../src/platform/real/realNetwork.ts'
 import { diskSuite } from '../helpers/diskSuite.ts'
 
 const platform = createRealPlatform()

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'node:tls'
 import t, { type Test } from 'tap'
-import { makeCertificate } from '../../src/platform/certificate.ts'
 import {
   createRealPlatform,
   type Logger,
@@ -16,6 +15,7 @@ import {
   type TlsFiles,
   type TlsSettings
 } from '../../src/platform/index.ts'
+import { makeCertificate } from '../../src/platform/tls/certificate.ts'
 import { useQuickKeys } from '../helpers/quickKeys.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 

@@ -3,7 +3,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import t from 'tap'
 import { TLS_DEFAULTS } from '../../src/platform/index.ts'
-import { FileIdentity } from '../../src/platform/tlsIdentity.ts'
+import { FileIdentity } from '../../src/platform/tls/tlsIdentity.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 
 t.test('a slow read of the files does not replace a later one', async t => {

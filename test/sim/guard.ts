@@ -1,4 +1,4 @@
-import { realClock } from '../../src/platform/realClock.ts'
+import { realClock } from '../../src/platform/real/realClock.ts'
 
 /**
  * During a run nothing may reach the real clock, timers or chance: who does is named, once. The simulator itself has

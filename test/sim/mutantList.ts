@@ -55,7 +55,7 @@ const NO_TERM_BEFORE: Edit = {
 }
 
 const CUTS_AT_BAD_RECORD: Edit = {
-  file: 'raft/log/scanner.js',
+  file: 'raft/log/recovery/scanner.js',
   from: 'if (!(await this.#mayBeAcknowledged(record, unit)))',
   to: 'if (record !== null)'
 }
@@ -272,17 +272,17 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       CUTS_AT_BAD_RECORD,
       {
-        file: 'raft/log/open.js',
+        file: 'raft/log/recovery/open.js',
         from: 'if (lastIndex < acknowledged) {',
         to: 'if (lastIndex < 0) {'
       },
       {
-        file: 'raft/log/open.js',
+        file: 'raft/log/recovery/open.js',
         from: 'if (state.commit > lastIndex) {',
         to: 'if (lastIndex < 0) {'
       },
       {
-        file: 'raft/log/open.js',
+        file: 'raft/log/recovery/open.js',
         from: 'if (lastIndex < state.watermark) {',
         to: 'if (lastIndex < 0) {'
       }
@@ -359,7 +359,7 @@ export const MUTANTS: readonly Mutant[] = [
     flush: 'async',
     edits: [
       {
-        file: 'raft/log/open.js',
+        file: 'raft/log/recovery/open.js',
         from: "recovering: recovering !== null,\n        bootId: recovering !== null || damaged ? '' : options.bootId,",
         to: 'recovering: false,\n        bootId: options.bootId,'
       }
@@ -434,7 +434,7 @@ export const MUTANTS: readonly Mutant[] = [
     'M25',
     'a snapshot is installed without moving the start of the log and its term',
     'test',
-    'raft/log/switchLog.js',
+    'raft/log/snapshots/switchLog.js',
     'start: manifest.start,',
     '',
     { test: 'raft/log/copy.test.js' }
@@ -769,7 +769,7 @@ export const MUTANTS: readonly Mutant[] = [
     'S4',
     'the copy of the hard state is written and not read',
     'cluster',
-    'raft/log/slotFile.js',
+    'raft/log/metadata/slotFile.js',
     'slots.push(...(await readSlots(file, format.slotBytes)));',
     'if (slots.length === 0) slots.push(...(await readSlots(file, format.slotBytes)));',
     { with: ['bitRot', 'kill'] }
@@ -778,7 +778,7 @@ export const MUTANTS: readonly Mutant[] = [
     'S5',
     'memory is used again that the socket to a peer still sends from',
     'cluster',
-    'raft/node/sentBytes.js',
+    'raft/node/transport/sentBytes.js',
     'const takenBytes = this.#writtenBytes - bytes;',
     'const takenBytes = this.#writtenBytes;',
     { with: ['slowLink', 'isolate', 'stall'] }
@@ -796,7 +796,7 @@ export const MUTANTS: readonly Mutant[] = [
     'S7',
     'a start takes away a bad end of the log before it says that it recovers',
     'test',
-    'raft/log/open.js',
+    'raft/log/recovery/open.js',
     'if (recovering !== null && torn && !fresh)',
     'if (false)',
     { test: 'raft/log/recovery.test.js' }

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { encodeManifest, type Manifest } from '../../src/raft/log/manifest.ts'
+import { encodeManifest, type Manifest } from '../../src/raft/log/snapshots/manifest.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import {
   type BackupSource,

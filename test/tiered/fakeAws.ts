@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import type { Test } from 'tap'
-import type { KeyAndCertificate } from '../../src/platform/certificate.ts'
+import type { KeyAndCertificate } from '../../src/platform/tls/certificate.ts'
 
 const HOUR_MS = 3_600_000
 

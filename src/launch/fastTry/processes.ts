@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { type Platform, pause } from '../../platform/index.ts'
 import { brokerOf } from '../processList.ts'
-import { isListening } from '../settingOrigins.ts'
+import { isListening } from '../startup/settingOrigins.ts'
 import { writeCopy } from './configCopy.ts'
 import type { Member } from './layout.ts'
 

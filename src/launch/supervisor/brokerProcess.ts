@@ -1,13 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import process from 'node:process'
-import { releaseExecutablePagesLater } from '../../platform/releaseProgram.ts'
+import { releaseExecutablePagesLater } from '../../platform/process/releaseProgram.ts'
 import {
   type FromBroker,
   type FromSupervisor,
   RESTART_STATUS,
   START_CONTEXT_VARIABLE,
   type StartContext
-} from '../../platform/supervision.ts'
+} from '../../platform/process/supervision.ts'
 import { Ports } from './ports.ts'
 
 /** Restart backoff for a broker that does not stay up for `STEADY_MS`, ms. */

@@ -1,13 +1,17 @@
 import net from 'node:net'
 import process from 'node:process'
+import { type Logger, silentLogger } from '../../platform/logger.ts'
+import { LogOnce } from '../../platform/logging/logOnce.ts'
+import type {
+  FallbackBrokers,
+  FromBroker,
+  FromSupervisor
+} from '../../platform/process/supervision.ts'
 import {
   ConnectionsByAddress,
   limitConnectionsByAddress,
   trustLoadBalancers
-} from '../../platform/connectionsByAddress.ts'
-import { type Logger, silentLogger } from '../../platform/logger.ts'
-import { LogOnce } from '../../platform/logOnce.ts'
-import type { FallbackBrokers, FromBroker, FromSupervisor } from '../../platform/supervision.ts'
+} from '../../platform/sockets/connectionsByAddress.ts'
 import { SupervisorRelay } from './relay.ts'
 
 const BACKLOG = 4096

@@ -1,11 +1,16 @@
 import net from 'node:net'
-import { isLoadBalancer } from '../../platform/connectionsByAddress.ts'
-import { parseProxyHeader, setClient } from '../../platform/proxyProtocol.ts'
-import type { FallbackBrokers } from '../../platform/supervision.ts'
-import type { TlsSettings } from '../../platform/tls.ts'
-import { CommandFlag, type RemotingCommand, request, response } from '../../protocol/command.ts'
-import { decodeCommand, encodeCommand } from '../../protocol/commandCodec.ts'
-import { FRAME_PREFIX_BYTES, type Frame, FrameReader } from '../../protocol/frame.ts'
+import type { FallbackBrokers } from '../../platform/process/supervision.ts'
+import { isLoadBalancer } from '../../platform/sockets/connectionsByAddress.ts'
+import { parseProxyHeader, setClient } from '../../platform/sockets/proxyProtocol.ts'
+import type { TlsSettings } from '../../platform/tls/tls.ts'
+import {
+  CommandFlag,
+  type RemotingCommand,
+  request,
+  response
+} from '../../protocol/frames/command.ts'
+import { decodeCommand, encodeCommand } from '../../protocol/frames/commandCodec.ts'
+import { FRAME_PREFIX_BYTES, type Frame, FrameReader } from '../../protocol/frames/frame.ts'
 import { parseHostText } from '../../protocol/hosts.ts'
 import {
   CHALLENGE,
@@ -274,7 +279,7 @@ export class SupervisorRelay {
 }
 
 async function encrypted(plain: net.Socket, tls: TlsSettings): Promise<net.Socket> {
-  const { Encryption } = await import('../../platform/encryption.ts')
+  const { Encryption } = await import('../../platform/tls/encryption.ts')
   const secure = await new Encryption(tls).connect(plain)
   return secure.on('error', () => {})
 }

@@ -16,7 +16,7 @@ import {
   SAMPLE_SECRET_KEY
 } from '../live/accounts.ts'
 import { epochProblem, hasController, readEpochs } from '../live/controller.ts'
-import { LedgerMember, peersOf } from '../live/ledgerMember.ts'
+import { LedgerMember, peersOf } from '../live/links/ledgerMember.ts'
 import { popProblem } from '../live/loggedPops.ts'
 import { namesText } from '../verify/findings.ts'
 import {

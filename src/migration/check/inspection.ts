@@ -14,7 +14,7 @@ import {
 import type { RemotingClient } from '../../remoting/index.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import { hasController, readReplicas } from '../live/controller.ts'
-import { LedgerMember, peersOf } from '../live/ledgerMember.ts'
+import { LedgerMember, peersOf } from '../live/links/ledgerMember.ts'
 import { RemoteBroker } from '../live/remoteBroker.ts'
 import { forEachConcurrently } from '../workers.ts'
 

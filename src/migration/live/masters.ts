@@ -1,7 +1,7 @@
 import type { ClusterContext } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { hasController, readReplicas } from './controller.ts'
-import { LedgerMember, peersOf } from './ledgerMember.ts'
+import { LedgerMember, peersOf } from './links/ledgerMember.ts'
 import { BrokerRejection, RemoteBroker } from './remoteBroker.ts'
 import { changedSettings, REPLACED_ID } from './state.ts'
 

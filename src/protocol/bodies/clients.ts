@@ -1,3 +1,4 @@
+import { languageCode, languageName } from '../frames/languageCodes.ts'
 import { type Bean, type BeanOf, bean } from '../json/bean.ts'
 import {
   absent,
@@ -11,7 +12,6 @@ import {
   optional,
   text
 } from '../json/schema.ts'
-import { languageCode, languageName } from '../languageCodes.ts'
 import { SubscriptionData } from './groups.ts'
 import { MessageQueue } from './messageQueue.ts'
 

@@ -1,13 +1,5 @@
 /** All JSON bodies. Each name is both a type and a codec with `of`, `encode` and `decode`. */
-export { AccessQuery, AccessUpdates, CHECK_ACCESS, CLIENT_OWNER, Enforcement } from './access.ts'
-export {
-  ACTOR,
-  type AuditEvent,
-  AuditEvents,
-  GET_AUDIT_TRAIL,
-  REPORT_AUDIT_EVENTS,
-  WITH_PASSWORDS
-} from './audit.ts'
+
 export {
   AclInfo,
   AclInfos,
@@ -52,7 +44,6 @@ export {
   QueryAssignmentResponseBody,
   SetMessageRequestModeRequestBody
 } from './clients.ts'
-export { type ClusterTrack, currentCopy, type LocatedCopy, mergeTracks } from './clusterTrack.ts'
 export {
   ConsumeMessageDirectlyResult,
   ConsumeQueueData,
@@ -81,6 +72,27 @@ export {
   sameDataVersion
 } from './dataVersion.ts'
 export {
+  AccessQuery,
+  AccessUpdates,
+  CHECK_ACCESS,
+  CLIENT_OWNER,
+  Enforcement
+} from './extensions/access.ts'
+export {
+  ACTOR,
+  type AuditEvent,
+  AuditEvents,
+  GET_AUDIT_TRAIL,
+  REPORT_AUDIT_EVENTS,
+  WITH_PASSWORDS
+} from './extensions/audit.ts'
+export {
+  type ClusterTrack,
+  currentCopy,
+  type LocatedCopy,
+  mergeTracks
+} from './extensions/clusterTrack.ts'
+export {
   decodeGatewayStore,
   encodeGatewayStore,
   FIRST_POSITION,
@@ -97,7 +109,111 @@ export {
   RETAINED_SPACES,
   retainedSpace,
   SHARED_SUBSCRIPTIONS_NAMESPACE
-} from './gateway.ts'
+} from './extensions/gateway.ts'
+export {
+  DELIVER_NOW,
+  GET_JOB_SUMMARY,
+  GET_PREFETCHED,
+  JobSummary,
+  PENDING_LIST_MAX,
+  type PendingEntry,
+  Prefetched,
+  type PrefetchedQueue,
+  type PrefetchedState
+} from './extensions/jobStates.ts'
+export {
+  CancelList,
+  COMPLETION_SENDS_MAX,
+  JobRequestCode,
+  MISSED_TICKS,
+  REPEATING_JOB,
+  ReadOffsets,
+  RepeatingJobList,
+  SCHEDULED_AT_MS,
+  SENT_BY,
+  SENT_FOR,
+  WaitingList
+} from './extensions/jobs.ts'
+export {
+  CHANGE_KEY,
+  GET_KEY_PROGRESS,
+  isOrderedByKey,
+  KEYLESS_ORDER,
+  KeyInfo,
+  KeyProgress,
+  ORDER_BY,
+  ordersKeylessByQueue
+} from './extensions/keyed.ts'
+export type {
+  CopyProgress,
+  Difference,
+  MigrationStatus,
+  MigrationStep,
+  RollbackReport,
+  StepStatus,
+  VerifyDepth,
+  VerifyReport
+} from './extensions/migration.ts'
+export {
+  type AccountQuotas,
+  GET_QUOTAS,
+  ON_BEHALF_OF,
+  PUT_QUOTAS,
+  QUOTA_KINDS,
+  QuotaChange,
+  type QuotaKind,
+  type QuotaLimits,
+  type QuotaList,
+  QuotaListBean,
+  type QuotaValues,
+  quotaProblem,
+  UNLIMITED
+} from './extensions/quotas.ts'
+export { RaftMemberInfo, RaftResponseBody, RaftStatusBody } from './extensions/raft.ts'
+export {
+  GET_SECRETS_STATUS,
+  KEEP_OLD_SECONDS,
+  RENEW_MEMBER_KEY,
+  SecretsStatus
+} from './extensions/secrets.ts'
+export {
+  type Fork,
+  type QuarantinedStore,
+  quarantinedText,
+  SiteFileBody,
+  SiteStatusBody
+} from './extensions/sites.ts'
+export {
+  BODY_CORRECTED,
+  DISCARD_DEAD_LETTERS,
+  DISCARDED_MAX,
+  FIND_MESSAGES,
+  type FoundMessage,
+  FoundMessages,
+  GET_OPEN_MESSAGES,
+  MessageCopy,
+  OpenMessages,
+  OpenOfGroup,
+  TRACK_MESSAGE,
+  type TrackedEvent,
+  type TrackedGroup,
+  TrackedMessage
+} from './extensions/tracking.ts'
+export {
+  type CallReport,
+  CallReports,
+  GET_REPORTS,
+  type HandlerReport,
+  HandlerReports,
+  PermitKeys,
+  PROGRESS_CHARACTERS_MAX,
+  PUT_REPORTS,
+  RATE_MAX,
+  RATE_MIN,
+  TAKE_PERMITS,
+  TAKE_SLOTS,
+  WORKER_BATCH_MAX
+} from './extensions/workers.ts'
 export {
   DeleteSubscriptionGroupListRequestBody,
   GROUP_FIELDS,
@@ -113,40 +229,6 @@ export {
   SubscriptionGroupWrapper
 } from './groups.ts'
 export {
-  DELIVER_NOW,
-  GET_JOB_SUMMARY,
-  GET_PREFETCHED,
-  JobSummary,
-  PENDING_LIST_MAX,
-  type PendingEntry,
-  Prefetched,
-  type PrefetchedQueue,
-  type PrefetchedState
-} from './jobStates.ts'
-export {
-  CancelList,
-  COMPLETION_SENDS_MAX,
-  JobRequestCode,
-  MISSED_TICKS,
-  REPEATING_JOB,
-  ReadOffsets,
-  RepeatingJobList,
-  SCHEDULED_AT_MS,
-  SENT_BY,
-  SENT_FOR,
-  WaitingList
-} from './jobs.ts'
-export {
-  CHANGE_KEY,
-  GET_KEY_PROGRESS,
-  isOrderedByKey,
-  KEYLESS_ORDER,
-  KeyInfo,
-  KeyProgress,
-  ORDER_BY,
-  ordersKeylessByQueue
-} from './keyed.ts'
-export {
   BrokerLiteInfo,
   LiteClientInfo,
   LiteGroupInfo,
@@ -161,33 +243,7 @@ export {
   type QueueTable,
   queueTableOf
 } from './messageQueue.ts'
-export type {
-  CopyProgress,
-  Difference,
-  MigrationStatus,
-  MigrationStep,
-  RollbackReport,
-  StepStatus,
-  VerifyDepth,
-  VerifyReport
-} from './migration.ts'
 export { BatchAck, BatchAckMessageRequestBody } from './pop.ts'
-export {
-  type AccountQuotas,
-  GET_QUOTAS,
-  ON_BEHALF_OF,
-  PUT_QUOTAS,
-  QUOTA_KINDS,
-  QuotaChange,
-  type QuotaKind,
-  type QuotaLimits,
-  type QuotaList,
-  QuotaListBean,
-  type QuotaValues,
-  quotaProblem,
-  UNLIMITED
-} from './quotas.ts'
-export { RaftMemberInfo, RaftResponseBody, RaftStatusBody } from './raft.ts'
 export {
   decodeRegisterBrokerBody,
   encodePackedRegisterBrokerBody,
@@ -211,14 +267,6 @@ export {
   PopProcessQueueInfo,
   ProcessQueueInfo
 } from './runningInfo.ts'
-export { GET_SECRETS_STATUS, KEEP_OLD_SECONDS, RENEW_MEMBER_KEY, SecretsStatus } from './secrets.ts'
-export {
-  type Fork,
-  type QuarantinedStore,
-  quarantinedText,
-  SiteFileBody,
-  SiteStatusBody
-} from './sites.ts'
 export {
   CreateTopicListRequestBody,
   LogicQueueMappingItem,
@@ -232,34 +280,3 @@ export {
   TopicRemappingDetailWrapper,
   topicFilterTypes
 } from './topics.ts'
-export {
-  BODY_CORRECTED,
-  DISCARD_DEAD_LETTERS,
-  DISCARDED_MAX,
-  FIND_MESSAGES,
-  type FoundMessage,
-  FoundMessages,
-  GET_OPEN_MESSAGES,
-  MessageCopy,
-  OpenMessages,
-  OpenOfGroup,
-  TRACK_MESSAGE,
-  type TrackedEvent,
-  type TrackedGroup,
-  TrackedMessage
-} from './tracking.ts'
-export {
-  type CallReport,
-  CallReports,
-  GET_REPORTS,
-  type HandlerReport,
-  HandlerReports,
-  PermitKeys,
-  PROGRESS_CHARACTERS_MAX,
-  PUT_REPORTS,
-  RATE_MAX,
-  RATE_MIN,
-  TAKE_PERMITS,
-  TAKE_SLOTS,
-  WORKER_BATCH_MAX
-} from './workers.ts'

@@ -1,10 +1,10 @@
 import { constants, deflateSync } from 'node:zlib'
 import { getInt32, putInt32 } from '../bytes.ts'
-import { inflateLimited } from '../compression.ts'
 import { ProtocolError } from '../errors.ts'
-import { FRAME_BYTES_MAX } from '../frame.ts'
+import { FRAME_BYTES_MAX } from '../frames/frame.ts'
 import { bean, parseJson } from '../json/bean.ts'
 import { list, mapOf, type Of, text } from '../json/schema.ts'
+import { inflateLimited } from '../messages/compression.ts'
 import { Version } from '../versions.ts'
 import { DataVersion } from './dataVersion.ts'
 import {

@@ -4,7 +4,7 @@
  * between those values are unchanged, the other values are too, and are not parsed again.
  */
 import { DataViewCache } from '../bytes.ts'
-import type { Frame } from '../frame.ts'
+import type { Frame } from '../frames/frame.ts'
 import { RequestCode } from '../requestCodes.ts'
 import { AccessField } from '../signature.ts'
 import { scanText, stringEnd, text } from './scanJson.ts'

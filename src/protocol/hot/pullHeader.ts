@@ -1,4 +1,4 @@
-import type { RemotingCommand } from '../command.ts'
+import type { RemotingCommand } from '../frames/command.ts'
 import {
   optionalInt,
   optionalLong,
@@ -6,8 +6,8 @@ import {
   requiredInt,
   requiredLong,
   requiredText
-} from '../fields.ts'
-import type { Frame } from '../frame.ts'
+} from '../frames/fields.ts'
+import type { Frame } from '../frames/frame.ts'
 import { readInt, readLong } from './decimal.ts'
 import { HotHeader } from './hotHeader.ts'
 import { names } from './names.ts'

@@ -1,6 +1,6 @@
 import { putInt16, putInt32 } from '../bytes.ts'
-import { CommandFlag, SerializeType } from '../command.ts'
-import { languageName } from '../languageCodes.ts'
+import { CommandFlag, SerializeType } from '../frames/command.ts'
+import { languageName } from '../frames/languageCodes.ts'
 import { writeDecimal } from './decimal.ts'
 import { binaryKey, numberEntry, putBytes } from './responseTemplate.ts'
 

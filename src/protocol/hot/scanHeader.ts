@@ -1,7 +1,7 @@
-import { BINARY_HEADER_FIXED_BYTES } from '../binaryHeader.ts'
 import { getInt16, getInt32, getUint16 } from '../bytes.ts'
-import { SerializeType } from '../command.ts'
-import type { Frame } from '../frame.ts'
+import { BINARY_HEADER_FIXED_BYTES } from '../frames/binaryHeader.ts'
+import { SerializeType } from '../frames/command.ts'
+import type { Frame } from '../frames/frame.ts'
 import type { HotHeader } from './hotHeader.ts'
 import { scanJsonHeader } from './scanJson.ts'
 

@@ -1,5 +1,5 @@
 import { getInt32 } from '../bytes.ts'
-import { LanguageCode, languageCode } from '../languageCodes.ts'
+import { LanguageCode, languageCode } from '../frames/languageCodes.ts'
 import type { HotHeader } from './hotHeader.ts'
 import { names } from './names.ts'
 

@@ -1,5 +1,5 @@
-import { SerializeType } from '../command.ts'
-import type { Frame } from '../frame.ts'
+import { SerializeType } from '../frames/command.ts'
+import type { Frame } from '../frames/frame.ts'
 import { cacheSendHeader, matchKnownSend } from './knownSends.ts'
 import { scanHeader } from './scanHeader.ts'
 import type { SendHeader } from './sendHeader.ts'

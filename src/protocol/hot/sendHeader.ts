@@ -1,4 +1,4 @@
-import type { RemotingCommand } from '../command.ts'
+import type { RemotingCommand } from '../frames/command.ts'
 import {
   optionalBoolean,
   optionalInt,
@@ -6,7 +6,7 @@ import {
   requiredInt,
   requiredLong,
   requiredText
-} from '../fields.ts'
+} from '../frames/fields.ts'
 import { RequestCode } from '../requestCodes.ts'
 import { readBoolean, readInt, readLong } from './decimal.ts'
 import { HotHeader } from './hotHeader.ts'

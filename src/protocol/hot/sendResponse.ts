@@ -1,6 +1,6 @@
 import { putInt16, putInt32 } from '../bytes.ts'
-import { CommandFlag, SerializeType } from '../command.ts'
-import { languageName } from '../languageCodes.ts'
+import { CommandFlag, SerializeType } from '../frames/command.ts'
+import { languageName } from '../frames/languageCodes.ts'
 import { decimalBytes, writeDecimal, writeHex, writeHexLong } from './decimal.ts'
 import { binaryEntry, binaryKey, numberEntry, putBytes } from './responseTemplate.ts'
 

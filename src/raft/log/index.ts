@@ -1,4 +1,3 @@
-export { CopyDamagedError, LogCopy, type MissingPart, removeCopy, STATE_NAME } from './copy.ts'
 export {
   BLANK_HEADER_BYTES,
   decodeEntry,
@@ -23,6 +22,16 @@ export {
   TrimmedError,
   UnusableLogError
 } from './errors.ts'
+export type { RaftLog } from './raftLog.ts'
+export { openLog, UNITS_PER_INDEX_FILE } from './recovery/open.ts'
+export { isShortage } from './shortage.ts'
+export {
+  CopyDamagedError,
+  LogCopy,
+  type MissingPart,
+  removeCopy,
+  STATE_NAME
+} from './snapshots/copy.ts'
 export {
   type CopiedSegment,
   decodeManifest,
@@ -30,11 +39,13 @@ export {
   logPart,
   type Manifest,
   manifestBytes
-} from './manifest.ts'
-export { openLog, UNITS_PER_INDEX_FILE } from './open.ts'
-export type { RaftLog } from './raftLog.ts'
-export { isShortage } from './shortage.ts'
-export { type OldTail, type PendingInstall, pendingInstall, switchToCopy } from './switchLog.ts'
+} from './snapshots/manifest.ts'
+export {
+  type OldTail,
+  type PendingInstall,
+  pendingInstall,
+  switchToCopy
+} from './snapshots/switchLog.ts'
 export { ENTRY_OVERHEAD_BYTES } from './tailCache.ts'
 export type {
   Fault,

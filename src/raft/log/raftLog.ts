@@ -1,7 +1,7 @@
 import type { Fault, Faults, LogIndex, Truncation } from '../core/index.ts'
-import type { KnownConfigurations } from './configurations.ts'
 import type { Entry } from './entry.ts'
-import type { SnapshotAccess } from './shipping.ts'
+import type { KnownConfigurations } from './metadata/configurations.ts'
+import type { SnapshotAccess } from './snapshots/shipping.ts'
 import type {
   HardState,
   HardStatePatch,

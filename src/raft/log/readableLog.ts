@@ -1,15 +1,16 @@
 import { collectedBlocks } from '../../platform/index.ts'
 import type { Faults, LogIndex } from '../core/index.ts'
-import type { KnownConfigurations } from './configurations.ts'
 import type { Entry } from './entry.ts'
 import { LogError } from './errors.ts'
-import type { StoredState } from './hardState.ts'
 import type { IndexFile } from './indexFile.ts'
 import { LOG_DEFAULTS, type LogFiles, type LogParts } from './logParts.ts'
+import type { KnownConfigurations } from './metadata/configurations.ts'
+import type { StoredState } from './metadata/hardState.ts'
 import { EntryReader } from './reader.ts'
-import { RepairWaits } from './repairWaits.ts'
+import { RepairWaits } from './repair/repairWaits.ts'
+import { verifyRange } from './repair/verify.ts'
 import type { Segments } from './segments.ts'
-import { SnapshotAccess } from './shipping.ts'
+import { SnapshotAccess } from './snapshots/shipping.ts'
 import { TailCache } from './tailCache.ts'
 import type {
   Fault,
@@ -20,7 +21,6 @@ import type {
   SizeOf,
   VerifiedRange
 } from './types.ts'
-import { verifyRange } from './verify.ts'
 
 /** The read side of a log, from memory or disk. RaftLog documents the members. */
 export abstract class ReadableLog {

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../platform/index.ts'
-import type { AcknowledgedMark } from './acknowledgedMark.ts'
 import type { Entry } from './entry.ts'
+import type { AcknowledgedMark } from './metadata/acknowledgedMark.ts'
 import type { SegmentWriter } from './segmentWriter.ts'
 import { isShortage, RETRY_SHORTAGE_MS } from './shortage.ts'
 import type { FlushMode, WriteDone } from './types.ts'

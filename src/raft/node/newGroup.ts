@@ -5,7 +5,6 @@
  * on; new ones join with empty disks (R-D7).
  */
 import type { Clock, Disk, Logger, Random } from '../../platform/index.ts'
-import { HardStateFile } from '../log/hardState.ts'
 import {
   ENTRY_HEADER_BYTES,
   EntryKind,
@@ -16,6 +15,7 @@ import {
   sealEntry,
   UnusableLogError
 } from '../log/index.ts'
+import { HardStateFile } from '../log/metadata/hardState.ts'
 import { decodeConfiguration, encodeConfiguration } from '../wire/index.ts'
 import { Writes } from './writes.ts'
 

@@ -16,8 +16,8 @@ import {
   type StateMachine
 } from '../types.ts'
 import { decodeConfiguration, encodeConfiguration } from '../wire/index.ts'
-import { logPeerMismatches } from './peers.ts'
 import { Node } from './raftNode.ts'
+import { logPeerMismatches } from './transport/peers.ts'
 
 const CLUSTER_ID_BYTES = 16
 const SEED_LIMIT = 2 ** 32

@@ -3,7 +3,7 @@ import type { AppendMessage, Effect } from '../core/index.ts'
 import type { Entry, RaftLog } from '../log/index.ts'
 import type { CatchUp } from './catchUp.ts'
 import { CommitNotices } from './commitNotices.ts'
-import type { Transport } from './transport.ts'
+import type { Transport } from './transport/transport.ts'
 
 const NO_ENTRIES: readonly Entry[] = []
 

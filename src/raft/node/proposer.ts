@@ -11,7 +11,7 @@ import {
 } from '../log/index.ts'
 import type { Proposal, ProposalSource } from '../types.ts'
 import { encodeConfiguration } from '../wire/index.ts'
-import type { EntryClock } from './entryClock.ts'
+import type { EntryClock } from './clocks/entryClock.ts'
 
 /** Bytes taken from the source in one round; the rest waits for the write. */
 const PULL_BYTES = 4 * 1024 * 1024

@@ -1,7 +1,7 @@
 import type { RaftCore } from '../core/index.ts'
 import { LogError, type RaftLog } from '../log/index.ts'
 import type { FollowerProgress, MemberStatus, Replication, TermPosition } from '../types.ts'
-import type { Transport } from './transport.ts'
+import type { Transport } from './transport/transport.ts'
 
 /** Newest terms that are reported; each may cost a read from the disk. */
 const TERMS_MAX = 1000

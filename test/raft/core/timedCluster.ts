@@ -6,7 +6,7 @@ import type { TestEntry } from './invariants.ts'
 import type { TestNode } from './testNode.ts'
 
 const { tickMs } = DEFAULT_TIMINGS
-/** Ticks that count after a stall, as in src/raft/node/ticker.ts. */
+/** Ticks that count after a stall, as in src/raft/node/clocks/ticker.ts. */
 const TICKS_MAX = 2
 /** A connection on which nothing arrives is closed after this time or the election timeout. */
 const SILENCE_MS = 3_000

@@ -5,7 +5,6 @@ import {
   type Random,
   silentLogger
 } from '../../../src/platform/index.ts'
-import { AcknowledgedMark } from '../../../src/raft/log/acknowledgedMark.ts'
 import { findHeader } from '../../../src/raft/log/entry.ts'
 import {
   ENTRY_HEADER_BYTES,
@@ -19,6 +18,7 @@ import {
   sealEntry,
   type WriteDone
 } from '../../../src/raft/log/index.ts'
+import { AcknowledgedMark } from '../../../src/raft/log/metadata/acknowledgedMark.ts'
 import { fileName } from '../../../src/raft/log/names.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { generator } from '../../helpers/generator.ts'

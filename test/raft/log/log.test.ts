@@ -1,6 +1,5 @@
 import t, { type Test } from 'tap'
 import { ReusedBlocks } from '../../../src/platform/index.ts'
-import { HARD_STATE_NAME } from '../../../src/raft/log/hardState.ts'
 import {
   DamagedEntryError,
   decodeEntry,
@@ -14,6 +13,7 @@ import {
   UnusableLogError
 } from '../../../src/raft/log/index.ts'
 import { UNIT_BYTES } from '../../../src/raft/log/indexFile.ts'
+import { HARD_STATE_NAME } from '../../../src/raft/log/metadata/hardState.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
 import { DATA, DIRECTORY, flip, INDEX, Process, readAll, SEGMENT_BYTES } from './harness.ts'
 

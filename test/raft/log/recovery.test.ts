@@ -1,5 +1,4 @@
 import t, { type Test } from 'tap'
-import { ACKNOWLEDGED_NAME } from '../../../src/raft/log/acknowledgedMark.ts'
 import {
   ENTRY_HEADER_BYTES,
   type Entry,
@@ -9,6 +8,7 @@ import {
   sealEntry,
   UnusableLogError
 } from '../../../src/raft/log/index.ts'
+import { ACKNOWLEDGED_NAME } from '../../../src/raft/log/metadata/acknowledgedMark.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
 import { sized } from '../../helpers/needs.ts'

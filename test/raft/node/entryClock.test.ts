@@ -1,6 +1,6 @@
 import t from 'tap'
-import { EntryClock } from '../../../src/raft/node/entryClock.ts'
-import { GroupClock } from '../../../src/raft/node/groupClock.ts'
+import { EntryClock } from '../../../src/raft/node/clocks/entryClock.ts'
+import { GroupClock } from '../../../src/raft/node/clocks/groupClock.ts'
 import { HandClock } from '../../helpers/manualClock.ts'
 
 t.test('the time in entries', async t => {

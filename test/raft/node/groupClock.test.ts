@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type ClockReading, GroupClock } from '../../../src/raft/node/groupClock.ts'
+import { type ClockReading, GroupClock } from '../../../src/raft/node/clocks/groupClock.ts'
 import { HandClock } from '../../helpers/manualClock.ts'
 
 const HOUR_MS = 3_600_000

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { ReusedBlocks } from '../../../src/platform/index.ts'
-import { SentBytes } from '../../../src/raft/node/sentBytes.ts'
+import { SentBytes } from '../../../src/raft/node/transport/sentBytes.ts'
 
 t.test('bytes passed to a socket are retained until the socket has written them', async t => {
   const blocks = new ReusedBlocks()

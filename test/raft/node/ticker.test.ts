@@ -1,5 +1,5 @@
 import t from 'tap'
-import { Ticker } from '../../../src/raft/node/ticker.ts'
+import { Ticker } from '../../../src/raft/node/clocks/ticker.ts'
 import { HandClock } from '../../helpers/manualClock.ts'
 
 t.test('ticks', async t => {

@@ -9,7 +9,7 @@ import {
   silentLogger
 } from '../../../src/platform/index.ts'
 import { DEFAULT_TIMINGS } from '../../../src/raft/core/index.ts'
-import { PeerStream } from '../../../src/raft/node/peerStream.ts'
+import { PeerStream } from '../../../src/raft/node/transport/peerStream.ts'
 import {
   encodeFrameHead,
   encodeMessage,

@@ -1,0 +1,111 @@
+/** The results of `mqadmin migrate` as text. */
+import { durationText } from '../../admin/index.ts'
+import type { CheckReport } from '../../migration/index.ts'
+import type { MigrationStatus, RollbackReport, VerifyReport } from '../../protocol/index.ts'
+
+type Row = readonly [name: string, value: string | number]
+
+const SOURCES = { master: 'a master', dledger: 'a DLedger group', controller: 'controller mode' }
+
+function table(rows: readonly Row[]): string[] {
+  const width = Math.max(...rows.map(([name]) => name.length))
+  return rows.map(([name, value]) => `  ${name.padEnd(width)}  ${value}`)
+}
+
+function joined(lines: readonly string[]): string {
+  return lines.map(line => `${line}\n`).join('')
+}
+
+function mib(bytes: number): string {
+  return `${(bytes / 1024 / 1024).toFixed(1)} MiB`
+}
+
+export function checkText(report: CheckReport, files: readonly string[]): string {
+  const { brokers, clients, expectedSeconds, expectedRate, problems, warnings } = report
+  return joined([
+    `${report.brokerName} in ${report.clusterName}: ${SOURCES[report.kind]}`,
+    ...table([
+      ...brokers.map(
+        ({ address, version, isMaster }): Row => [
+          isMaster ? 'master' : 'replica',
+          `${address}, ${version}`
+        ]
+      ),
+      ['name servers', report.nameServers],
+      ['ports to open', brokers.flatMap(each => [each.address, each.logAddress]).join(', ')],
+      ['account', report.account ?? 'none needed'],
+      ['topics', report.topics],
+      ['groups', report.groups],
+      ...clients.map(
+        ({ language, version, producerGroups, consumerGroups }): Row => [
+          'clients',
+          `${language} ${version}: ${producerGroups.length} producer and ${consumerGroups.length} consumer groups`
+        ]
+      ),
+      ['log', mib(report.logBytes)],
+      ['disk per member', `${mib(report.neededBytes)}, and what arrives until messages expire`],
+      ['copy', `about ${durationText(expectedSeconds)} at ${expectedRate} MiB/s`]
+    ]),
+    ...warnings.map(text => `WARNING: ${text}`),
+    ...problems.map(text => `PROBLEM: ${text}`),
+    ...files.map(path => `Wrote ${path}`),
+    ...(problems.length === 0 ? ['Nothing prevents a live migration.'] : [])
+  ])
+}
+
+export function statusText({ phase, master, copy, run }: MigrationStatus): string {
+  const state = {
+    copying: `This group copies ${master}, which serves the clients.`,
+    replaced: `This group has replaced ${master}.`,
+    rollingBack: `This group is being rolled back to ${master}, and serves no clients.`,
+    rolledBack: `This group is rolled back: ${master} serves the clients.`
+  }[phase]
+  const rows: Row[] = []
+  if (copy !== null) {
+    const { start, position, end, rateLimit, isCaughtUp, problem } = copy
+    const size = end === 0 ? '' : `${mib(Math.max(0, position - start))} of ${mib(end - start)}, `
+    rows.push(['copied', size + (problem ?? (isCaughtUp ? 'caught up' : 'not caught up yet'))])
+    rows.push(['rate limit', rateLimit === 0 ? 'none' : `${rateLimit} MiB/s`])
+  }
+  if (run !== null) rows.push([run.step, `${run.state}: ${run.text}`])
+  return joined([state, ...table(rows)])
+}
+
+export function verifyText(report: VerifyReport): string {
+  const { differences, differenceCount: count, sourceChecksum, targetChecksum } = report
+  const scope = report.depth === 'all' ? 'all' : 'a sample of each queue'
+  return joined([
+    `Compared ${report.source} with ${report.target} at ${new Date(report.timeMs).toISOString()}, in ${durationText(report.durationMs / 1000)}`,
+    ...table([
+      ['topics', report.topics],
+      ['groups', report.groups],
+      ['accounts', report.accounts],
+      ['consumer offsets', report.consumerOffsets],
+      ['queues', report.queues],
+      ['messages', `${report.messages} (${scope}), ${mib(report.bytes)}`],
+      ['checksums', `${sourceChecksum} and ${targetChecksum}`],
+      ['delayed messages', report.delayedMessages],
+      ['open transactions', report.openTransactions]
+    ]),
+    ...report.notes.map(text => `NOTE: ${text}`),
+    ...differences.map(({ kind, subject, text }) => `DIFFERENCE: ${kind} ${subject}: ${text}`),
+    count === 0 ? 'No differences.' : `Differences: ${count}.`
+  ])
+}
+
+export function rollbackText(report: RollbackReport): string {
+  return joined([
+    `Sent to ${report.master} at ${new Date(report.timeMs).toISOString()}, in ${durationText(report.durationMs / 1000)}`,
+    ...table([
+      ['messages', `${report.messages}, all read back and compared`],
+      ['renumbered queues', report.renumberedQueues],
+      ['consumer offsets', report.consumerOffsets],
+      ['changed topics', report.topics],
+      ['changed groups', report.groups],
+      ['delayed messages', report.delayedMessages],
+      ['open transactions', report.openTransactions]
+    ]),
+    ...report.notes.map(text => `NOTE: ${text}`),
+    'RocketMQ serves the clients again. Start the consumers, and stop this group.'
+  ])
+}

@@ -1,0 +1,24 @@
+/** Code shared by all store and backup commands. */
+import { type CommandContext, CommandError } from '../../admin/index.ts'
+import { keepFilesPrivate, type Logger, silentLogger } from '../../platform/index.ts'
+
+/** Loaded on demand, because it takes longer to load than the rest of mqadmin. */
+export function loadStore(): Promise<typeof import('../../store/index.ts')> {
+  keepFilesPrivate()
+  return import('../../store/index.ts')
+}
+
+/** Loaded on demand, as the store is. */
+export function loadMigration(): Promise<typeof import('../../migration/index.ts')> {
+  keepFilesPrivate()
+  return import('../../migration/index.ts')
+}
+
+/** Returns a logger that prints only warnings and errors. */
+export function stderrLogger({ io }: CommandContext): Logger {
+  return { ...silentLogger, error: text => io.stderr(`${text}\n`) }
+}
+
+export function assertConfirmed({ args }: CommandContext): void {
+  if (!args.has('y')) throw new CommandError('nothing was changed: add -y to proceed')
+}

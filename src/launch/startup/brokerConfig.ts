@@ -1,0 +1,68 @@
+import { LiveConfig } from '../../broker/index.ts'
+import type { Platform } from '../../platform/index.ts'
+import { parsePropertiesFile } from '../../protocol/index.ts'
+import type { Environment } from './environment.ts'
+
+/** RocketMQ's Java system properties for a broker that are configuration keys here. */
+const JAVA_KEYS: Readonly<Record<string, string>> = {
+  'rocketmq.broker.diskSpaceWarningLevelRatio': 'diskSpaceWarningLevelRatio',
+  'rocketmq.broker.diskSpaceCleanForciblyRatio': 'diskSpaceCleanForciblyRatio',
+  'rocketmq.acl.plain.file': 'aclPlainFile'
+}
+
+/** The user's home directory at the beginning of a path. */
+const HOME = /^(~|\$\{user\.home\})(?=\/|$)/
+
+/** Properties that take effect elsewhere, or are not expected to have one in a broker. */
+const OTHER_PROPERTIES = /^rocketmq\.(home\.dir|namesrv\.addr|client\..*)$/
+
+/**
+ * Returns RocketMQ's Java properties as entries of the file. Those without effect keep their names,
+ * so that they are reported like unknown keys.
+ */
+function javaEntries(properties: ReadonlyMap<string, string>): [string, string][] {
+  return [...properties]
+    .filter(([name]) => /^(com\.)?rocketmq\./.test(name) && !OTHER_PROPERTIES.test(name))
+    .map(([name, value]) => {
+      const key = JAVA_KEYS[name]
+      if (key === undefined) return [`-D${name}`, value]
+      // Java properties give ratios from 0 to 1; the file uses percent.
+      return [key, /Ratio$/.test(key) ? String(Math.round(Number(value) * 100)) : value]
+    })
+}
+
+/**
+ * Reads a broker's settings from its file, if any. `nameServers` from the command line take
+ * precedence over the file's, and those over the environment's. Java's properties take precedence
+ * over the file.
+ * @throws ConfigError with every problem of the file.
+ */
+export async function openBrokerConfig(
+  configFile: string | undefined,
+  nameServers: string | undefined,
+  environment: Environment,
+  platform: Platform
+): Promise<LiveConfig> {
+  const entries = new Map<string, string>()
+  if (configFile !== undefined) {
+    const file = parsePropertiesFile(await platform.disk.readFile(configFile))
+    // Without this, the data would be in a directory named "~" below the current one.
+    for (const [key, value] of file.entries)
+      entries.set(
+        key,
+        value.replace(HOME, () => environment.userHome)
+      )
+  }
+  for (const [key, value] of javaEntries(environment.javaProperties)) entries.set(key, value)
+  const namesrvAddr = nameServers ?? entries.get('namesrvAddr') ?? environment.namesrvAddress
+  if (namesrvAddr !== undefined) entries.set('namesrvAddr', namesrvAddr)
+  return new LiveConfig(
+    entries,
+    {
+      rocketmqHome: environment.rocketmqHome,
+      storePathRootDir: `${environment.userHome}/store`,
+      ...(configFile === undefined ? {} : { brokerConfigPath: configFile })
+    },
+    platform
+  )
+}

@@ -1,0 +1,64 @@
+import { type Broker, memberKeyOf } from '../../broker/index.ts'
+import type {
+  Clock,
+  FallbackBrokers,
+  Supervisor,
+  Timer,
+  TlsSettings
+} from '../../platform/index.ts'
+import { tlsOfEnvironment } from './environment.ts'
+
+/** Intervals for polling the group, ms: before the broker is ready for clients, and afterwards. */
+const STARTING_POLL_MS = 50
+const POLL_MS = 1_000
+/**
+ * Timeout after which the broker receives clients regardless, ms. Without a leader no other member
+ * could serve them either.
+ */
+const READY_TIMEOUT_MS = 30_000
+
+/**
+ * Reports the fallback brokers to the supervisor, and reports once when this broker can serve
+ * clients as well as they can.
+ */
+export function reportFallbackBrokers(broker: Broker, clock: Clock, supervisor: Supervisor): void {
+  const tls = tlsOfEnvironment()
+  const startedMs = clock.monotonicMs()
+  let reported = ''
+  const poll = (): void => {
+    const fallbacks = fallbackBrokersOf(broker, tls)
+    const text = JSON.stringify(fallbacks)
+    if (text !== reported) supervisor.send({ type: 'standIns', standIns: fallbacks })
+    reported = text
+  }
+  const starting: Timer = clock.every(STARTING_POLL_MS, () => {
+    if (!isReady(broker) && clock.monotonicMs() - startedMs < READY_TIMEOUT_MS) return
+    starting.cancel()
+    poll()
+    supervisor.send({ type: 'ready' })
+    clock.every(POLL_MS, poll)
+  })
+}
+
+/**
+ * Returns the leader first, then the other voters to which this member is connected; none if
+ * clients use TLS, because only this broker can continue their handshakes.
+ */
+function fallbackBrokersOf({ store, secrets }: Broker, tls: TlsSettings): FallbackBrokers {
+  if (tls.mode === 'enforcing') return { members: [], key: '', tls: null }
+  const { selfId, leaderId, members } = store.raft.status()
+  const others = members
+    .filter(({ id, role, connected }) => id !== selfId && role === 'voter' && connected)
+    .sort((a, b) => Number(b.id === leaderId) - Number(a.id === leaderId))
+  const addresses = others.map(({ brokerAddress }) => brokerAddress).filter(text => text !== '')
+  return { members: addresses, key: memberKeyOf(secrets), tls: tls.connects ? tls : null }
+}
+
+/**
+ * Returns whether the broker is the leader or can forward to one, and has caught up. A slave
+ * without its master serves on its own.
+ */
+function isReady(broker: Broker): boolean {
+  const { leaderId, lacksState, appliedIndex, commitIndex } = broker.store.raft.status()
+  return (leaderId !== null || broker.lacksMaster()) && !lacksState && appliedIndex >= commitIndex
+}

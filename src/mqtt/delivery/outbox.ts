@@ -1,0 +1,403 @@
+import type { QoS } from 'mqtt-packet'
+import { rocketTopicOf } from '../names.ts'
+import type { MqttMessage } from '../packets/message.ts'
+import type { Source } from './source.ts'
+
+/** Maximum number of packet identifiers in use, whatever the client allows. */
+const WINDOW_MAX = 1_000
+const ID_MAX = 65_535
+/** Packet identifiers after which the Map of messages in flight is replaced. */
+const RENEW_IDS = 2_048
+/** Maximum number of backlog positions. Further messages are read from the queue again later. */
+const BACKLOG_MAX = 256
+/** The same limit for a connected client, which needs them soon. */
+const CONNECTED_BACKLOG_MAX = 1_024
+/**
+ * Number of backlog messages that are kept in memory regardless of size, rather than only as
+ * positions.
+ */
+const HELD_MAX = 32
+/** Size up to which the others are kept too, bytes. */
+const HELD_BYTES_MAX = 1_024
+
+/** Options of a client's subscriptions for a message. */
+export interface Grant {
+  readonly qos: QoS
+  readonly retainAsPublished: boolean
+  readonly identifiers: readonly number[]
+}
+
+/** A message on its way to a client with QoS 1 or 2. */
+export interface Delivery<Reader> {
+  /** Queue and offset of the message; null for a retained message. */
+  readonly source: Source<Reader> | null
+  readonly offset: number
+  /** null to read it again. */
+  message: MqttMessage | null
+  /**
+   * Whether the present connection may read `message`. Permissions can change between connections.
+   */
+  isAllowed?: boolean
+  /** Null to derive it from the subscriptions. */
+  grant: Grant | null
+  qos: QoS
+  /** Whether the client has confirmed a QoS 2 message (PUBREC). */
+  isReceived: boolean
+  /** Packet identifier with which another gateway has sent it, see `Outbox.reserve`. */
+  readonly id?: number
+  /**
+   * Called once for a message of a shared subscription, with whether the client acknowledged it. If
+   * not, it is redelivered to another client.
+   */
+  readonly settled?: (isAcknowledged: boolean) => void
+}
+
+/** Connection of the client. */
+export interface Link {
+  /** Receive Maximum of MQTT 5. */
+  readonly receiveMaximum: number
+  /** Whether the client reads more slowly than messages are sent to it. */
+  readonly isBackpressured: boolean
+  /** Sends a message. Returns false if it has expired or is too large for the client. */
+  publish(
+    message: MqttMessage,
+    how: { grant: Grant; qos: QoS; id: number; dup: boolean; retain: boolean }
+  ): boolean
+  release(id: number): void
+}
+
+export interface OutboxHost {
+  /**
+   * A lower limit than `BACKLOG_MAX` while the client is offline, because many sessions share the
+   * memory.
+   */
+  readonly offlinePositionsMax?: number | undefined
+  /** null if the client has no subscription for the message any more. */
+  grantOf(message: MqttMessage): Grant | null
+  /** Resolves when the state of QoS 2 messages is stored; null if it need not be. */
+  save(): Promise<void> | null
+  /** Resolves to whether the client may read a RocketMQ topic. */
+  mayRead(rocketTopic: string): Promise<boolean>
+  /** Called when something was acknowledged. */
+  changed(): void
+  /** Called when there is capacity again after `offer` returned false. */
+  onCapacity(): void
+}
+
+/** The messages for one client: those in flight, and the positions of the following ones. */
+export class Outbox<Reader> {
+  readonly #host: OutboxHost
+  inFlight = new Map<number, Delivery<Reader>>()
+  backlog: Delivery<Reader>[] = []
+  /** Retained messages in `backlog`. */
+  #retained: Set<MqttMessage> | null = null
+  /**
+   * Resolves when the last message that waits for its session to be stored is sent; null if none
+   * does.
+   */
+  #deferred: Promise<void> | null = null
+  #link: Link | null = null
+  #lastId = 0
+  #reserved: Set<number> | null = null
+  #isPumping: boolean = false
+  #wasFull: boolean = false
+
+  constructor(host: OutboxHost) {
+    this.#host = host
+  }
+
+  /** Accepts a message from a queue. Returns false if the backlog is full. */
+  offer(source: Source<Reader>, offset: number, message: MqttMessage, grant: Grant): boolean {
+    const qos = Math.min(message.qos, grant.qos) as QoS
+    const link = this.#link
+    if (qos === 0 && (link === null || this.#isIdle)) {
+      if (link?.isBackpressured === false) this.#publish(link, message, grant, 0, false, false)
+      return true
+    }
+    const backlogMax =
+      link === null
+        ? Math.min(BACKLOG_MAX, this.#host.offlinePositionsMax ?? BACKLOG_MAX)
+        : CONNECTED_BACKLOG_MAX
+    if (this.backlog.length >= backlogMax) {
+      this.#wasFull = true
+      return false
+    }
+    const isSmall = message.payload.length <= HELD_BYTES_MAX
+    const isHeld = link !== null && (isSmall || this.backlog.length < HELD_MAX)
+    if (isHeld && this.backlog.length > 0) message.detach?.()
+    this.#enqueue({
+      source,
+      offset,
+      message: isHeld ? message : null,
+      isAllowed: isHeld,
+      grant: isHeld ? grant : null,
+      qos,
+      isReceived: false
+    })
+    return true
+  }
+
+  /** Whether a message can be sent now without overtaking another. */
+  get #isIdle(): boolean {
+    return this.backlog.length === 0 && !this.#isPumping && this.#deferred === null
+  }
+
+  /**
+   * Reserves a packet identifier for a message that is retransmitted later, when its queue is read.
+   */
+  reserve(id: number): void {
+    this.#reserved ??= new Set()
+    this.#reserved.add(id)
+  }
+
+  #enqueue(delivery: Delivery<Reader>): void {
+    this.backlog.push(delivery)
+    this.pump()
+  }
+
+  /** Number of messages that could be sent immediately. */
+  get capacity(): number {
+    if (this.backlog.length > 0 || this.#isPumping) return 0
+    return Math.max(0, this.#window)
+  }
+
+  /**
+   * Sends a message of a shared subscription, with QoS 1 at most. Returns false if the client
+   * cannot take it now.
+   */
+  offerShared(
+    message: MqttMessage,
+    grant: Grant,
+    settled: (isAcknowledged: boolean) => void
+  ): boolean {
+    const link = this.#link
+    if (link === null || this.capacity === 0) return false
+    const qos = message.qos === 0 || grant.qos === 0 ? 0 : 1
+    const id = qos === 0 ? 0 : this.#newId()
+    const retain = grant.retainAsPublished && message.retain
+    const isSent = link.publish(message, { grant, qos, id, dup: false, retain })
+    const delivery = { source: null, offset: 0, message, grant, qos, isReceived: false, settled }
+    if (isSent && qos === 1) this.inFlight.set(id, delivery as Delivery<Reader>)
+    else settled(true)
+    return true
+  }
+
+  /** Accepts a retained message for a new subscription. */
+  offerRetained(message: MqttMessage, grant: Grant): void {
+    const qos = Math.min(message.qos, grant.qos) as QoS
+    const link = this.#link
+    if (qos === 0 && (link === null || (this.#isIdle && !link.isBackpressured))) {
+      if (link !== null) this.#publish(link, message, grant, 0, false, true)
+      return
+    }
+    // Deduplicate, because a client may subscribe repeatedly without reading anything.
+    this.#retained ??= new Set()
+    if (this.#retained.has(message)) return
+    this.#retained.add(message)
+    const isAllowed = link !== null
+    this.#enqueue({ source: null, offset: 0, message, isAllowed, grant, qos, isReceived: false })
+  }
+
+  /** Retransmits the unacknowledged messages, then continues. */
+  attach(link: Link): void {
+    this.#link = link
+    void this.#retransmit(link)
+  }
+
+  detach(): void {
+    this.#link = null
+    // Messages of QoS 0 are for this connection only.
+    this.backlog = this.backlog.filter(({ qos }) => qos > 0)
+    // The next connection may have different permissions, so the messages are read again.
+    for (const delivery of [...this.backlog, ...this.inFlight.values()]) {
+      delivery.isAllowed = false
+      if (delivery.source !== null) delivery.message = null
+    }
+    if (this.#retained !== null) {
+      const waiting = this.backlog.filter(({ source }) => source === null)
+      this.#retained = new Set(waiting.map(({ message }) => message!))
+    }
+    for (const [id, { settled }] of this.inFlight) {
+      if (settled === undefined) continue
+      this.inFlight.delete(id)
+      settled(false)
+    }
+  }
+
+  /** PUBACK or PUBCOMP, or a PUBREC with an error. Returns false for an unknown identifier. */
+  acknowledged(id: number): boolean {
+    const delivery = this.inFlight.get(id)
+    if (delivery === undefined) return false
+    this.inFlight.delete(id)
+    delivery.settled?.(true)
+    this.#host.changed()
+    this.pump()
+    return true
+  }
+
+  /** PUBREC. Returns false for an unknown identifier. */
+  received(id: number): boolean {
+    const delivery = this.inFlight.get(id)
+    if (delivery === undefined) return false
+    delivery.isReceived = true
+    delivery.message = null
+    this.#whenSaved(() => this.#link?.release(id))
+    return true
+  }
+
+  /** Sends as much as the client can receive. */
+  pump(): void {
+    if (!this.#isPumping && this.#hasCapacity && this.backlog.length > 0) {
+      this.#isPumping = true
+      this.#pump()
+    }
+  }
+
+  /** Whether the client can receive the next message. QoS 0 needs no acknowledgement. */
+  get #hasCapacity(): boolean {
+    return this.#window > 0 || (this.backlog[0]?.qos === 0 && this.#link?.isBackpressured === false)
+  }
+
+  /** Number of messages that the client can receive before it must acknowledge one. */
+  get #window(): number {
+    const link = this.#link
+    if (link === null || link.isBackpressured) return 0
+    return Math.min(link.receiveMaximum, WINDOW_MAX) - this.inFlight.size
+  }
+
+  #pump(): void {
+    const link = this.#link
+    while (this.#hasCapacity) {
+      const next = this.backlog[0]
+      if (next === undefined) break
+      if (next.message === null || next.isAllowed !== true) {
+        // Messages that are read together are sent with one write.
+        const some = this.backlog
+          .slice(0, Math.max(1, Math.min(this.#window, HELD_MAX)))
+          .filter(({ source, isAllowed }) => source === next.source && isAllowed !== true)
+        const fetched = Promise.all(Array.from(new Set([next, ...some]), each => this.#fetch(each)))
+        // A new connection starts with the unacknowledged messages.
+        void fetched.then(() => (this.#link === link ? this.#pump() : undefined))
+        return
+      }
+      this.backlog.shift()
+      if (next.source === null) this.#retained?.delete(next.message)
+      this.#send(next, next.message)
+    }
+    this.#isPumping = false
+    if (!this.#wasFull || this.backlog.length > BACKLOG_MAX / 2) return
+    this.#wasFull = false
+    this.#host.onCapacity()
+  }
+
+  /** Reads a message again. Returns null if it was deleted, or the client may no longer read it. */
+  async #read({ source, offset, message }: Delivery<Reader>): Promise<MqttMessage | null> {
+    if (source !== null)
+      return (await this.#host.mayRead(source.queue.topic)) ? source.messageAt(offset) : null
+    const may = message !== null && (await this.#host.mayRead(rocketTopicOf(message.topic)))
+    return may ? message : null
+  }
+
+  async #fetch(delivery: Delivery<Reader>): Promise<void> {
+    const link = this.#link
+    const message = await this.#read(delivery)
+    // The result only applies to the connection that requested it.
+    if (this.#link !== link) return
+    if (message === null) {
+      this.backlog = this.backlog.filter(each => each !== delivery)
+      if (delivery.message !== null) this.#retained?.delete(delivery.message)
+    } else {
+      delivery.message = message
+      delivery.isAllowed = true
+    }
+  }
+
+  #send(delivery: Delivery<Reader>, message: MqttMessage): void {
+    const grant = delivery.grant ?? this.#host.grantOf(message)
+    if (grant === null) return
+    if (delivery.qos === 0) {
+      const isRetained = delivery.source === null
+      this.#inOrder(null, () => {
+        if (this.#link !== null) this.#publish(this.#link, message, grant, 0, false, isRetained)
+      })
+      return
+    }
+    const id = delivery.id ?? this.#newId()
+    const isRepeated = this.#reserved?.delete(id) === true
+    delivery.grant = grant
+    this.inFlight.set(id, delivery)
+    const transmit = (): void => {
+      const link = this.#link
+      // A new connection retransmits it.
+      if (link === null || delivery.isAllowed !== true || this.inFlight.get(id) !== delivery) return
+      const isSent = this.#publish(link, message, grant, id, isRepeated, delivery.source === null)
+      if (!isSent) {
+        this.inFlight.delete(id)
+        this.pump()
+      } else if (delivery.source !== null) delivery.message = null
+    }
+    this.#inOrder(delivery.qos === 2 ? this.#host.save() : null, transmit)
+  }
+
+  /** Calls `transmit` when `saved` has resolved, and after those of earlier messages. */
+  #inOrder(saved: Promise<void> | null, transmit: () => void): void {
+    if (saved === null && this.#deferred === null) {
+      transmit()
+      return
+    }
+    const deferred = Promise.all([this.#deferred, saved]).then(() => {
+      if (this.#deferred === deferred) this.#deferred = null
+      transmit()
+    })
+    this.#deferred = deferred
+  }
+
+  #publish(
+    link: Link,
+    message: MqttMessage,
+    grant: Grant,
+    id: number,
+    dup: boolean,
+    isRetained: boolean
+  ): boolean {
+    const qos = id === 0 ? 0 : (Math.min(message.qos, grant.qos) as QoS)
+    const retain = isRetained || (grant.retainAsPublished && message.retain)
+    return link.publish(message, { grant, qos, id, dup, retain })
+  }
+
+  #whenSaved(then: () => void): void {
+    const saved = this.#host.save()
+    if (saved === null) then()
+    else void saved.then(then)
+  }
+
+  async #retransmit(link: Link): Promise<void> {
+    this.#isPumping = true
+    for (const [id, delivery] of [...this.inFlight]) {
+      if (delivery.isReceived) {
+        link.release(id)
+        continue
+      }
+      const message = await this.#read(delivery)
+      if (this.#link !== link) return
+      if (!this.inFlight.has(id)) continue
+      const grant = message === null ? null : (delivery.grant ?? this.#host.grantOf(message))
+      const isSent =
+        message !== null &&
+        grant !== null &&
+        this.#publish(link, message, grant, id, true, delivery.source === null)
+      if (!isSent) this.inFlight.delete(id)
+    }
+    this.#pump()
+  }
+
+  #newId(): number {
+    // After a full garbage collection, V8 permanently allocates a Map's tables in the old
+    // generation. Even discarded tables then retain their deliveries, and each young collection has
+    // to copy them.
+    if (this.#lastId % RENEW_IDS === RENEW_IDS - 1) this.inFlight = new Map(this.inFlight)
+    do this.#lastId = (this.#lastId % ID_MAX) + 1
+    while (this.inFlight.has(this.#lastId) || this.#reserved?.has(this.#lastId))
+    return this.#lastId
+  }
+}

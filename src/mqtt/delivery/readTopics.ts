@@ -1,0 +1,241 @@
+import { NameServerAdmin } from '../../client/index.ts'
+import { PeriodicTask, reasonOf, type Timer } from '../../platform/index.ts'
+import { replyTopic, retainedSpace } from '../../protocol/index.ts'
+import { firstLevelOf, rocketTopicOf } from '../names.ts'
+import type { MqttMessage } from '../packets/message.ts'
+import { CatchUp } from './catchUp.ts'
+import { Merge } from './merge.ts'
+import { ReadTopic, type ReadTopicHost } from './readTopic.ts'
+import type { GroupLog, Source } from './source.ts'
+
+/** Interval at which new topics are polled, ms. Gateways also notify each other. */
+const POLL_MS = 1_000
+/** Interval at which unused topics are closed and expired messages removed, ms. */
+const SWEEP_MS = 60_000
+/**
+ * Maximum number of RocketMQ topics that a gateway reads for wildcards and for clients without an
+ * account. Accounts share as many again, and none may use more of them than remain free.
+ */
+const TOPICS_MAX = 10_000
+
+/** The RocketMQ topics that this gateway's subscribers need, each read once. */
+export class ReadTopics<Reader> {
+  readonly #host: ReadTopicHost<Reader>
+  readonly #byName = new Map<string, ReadTopic<Reader>>()
+  /** By topic, the account whose filter opened it; and the number of such topics by account. */
+  readonly #openedBy = new Map<string, string>()
+  readonly #countByAccount = new Map<string, number>()
+  /** By broker group. */
+  readonly #groupLogs = new Map<string, GroupLog<Reader>>()
+  /** Number of filters that begin with a wildcard: they need all topics. */
+  #wildcards = 0
+  /**
+   * Settles when all topics that existed at the time are being read for those filters. Null if
+   * there are no such filters.
+   */
+  #all: Promise<void> | null = null
+  readonly #timers: readonly Timer[]
+  /** Wall-clock time of the last list of topics, ms. Topics that were missing there are new. */
+  #polledMs: number
+
+  constructor(host: ReadTopicHost<Reader>) {
+    this.#host = host
+    const { clock } = host.backend.platform
+    this.#polledMs = clock.wallMs()
+    this.#timers = [
+      new PeriodicTask(clock, () => this.#poll()).every(POLL_MS),
+      clock.every(SWEEP_MS, () => this.#sweep())
+    ]
+  }
+
+  close(): void {
+    for (const timer of this.#timers) timer.cancel()
+    for (const read of this.#byName.values()) read.close()
+  }
+
+  get all(): Iterable<ReadTopic<Reader>> {
+    return this.#byName.values()
+  }
+
+  /** Returns the topics with messages for the filter. */
+  *of(filter: string): Iterable<ReadTopic<Reader>> {
+    if (beginsWithWildcard(filter)) yield* this.#byName.values()
+    else {
+      const read = this.#byName.get(rocketTopicOf(filter))
+      if (read !== undefined) yield read
+    }
+  }
+
+  /** Returns the queues with messages for the filter. */
+  *sourcesOf(filter: string): Iterable<Source<Reader>> {
+    for (const read of this.of(filter)) yield* read.sources
+  }
+
+  /** Keeps a retained message that was read from a RocketMQ topic. */
+  keep(rocketTopic: string, message: MqttMessage): void {
+    this.#byName.get(rocketTopic)?.retained.put(message)
+  }
+
+  /** Returns the retained message of an MQTT topic that is read; null if there is none. */
+  retained(topic: string): MqttMessage | null {
+    return this.#byName.get(rocketTopicOf(topic))?.retained.get(topic) ?? null
+  }
+
+  /**
+   * Reads what the filter needs. Resolves when subscribers get what is published from then on; to
+   * false if this gateway reads too many topics already.
+   */
+  async add(filter: string, account = ''): Promise<boolean> {
+    if (beginsWithWildcard(filter)) {
+      this.#wildcards += 1
+      if (this.#all === null) this.#polledMs = this.#host.backend.platform.clock.wallMs()
+      this.#all ??= this.#topics().then(topics => this.#addAll(topics, null))
+      try {
+        await this.#all
+      } catch (error) {
+        this.remove(filter)
+        this.#all = null
+        throw error
+      }
+    } else {
+      const known = this.#byName.get(rocketTopicOf(filter))
+      const read = known ?? this.#open(rocketTopicOf(filter), null, account)
+      if (read === null) return false
+      read.users += 1
+      // The topic may exist by now. Its old messages are for earlier subscribers only.
+      await known?.followed.lookUp()
+    }
+    await Promise.all([...this.of(filter)].map(({ followed }) => followed.ready()))
+    return true
+  }
+
+  /** Resolves when subscribers were offered everything that was stored before the call. */
+  async caughtUp(filters: readonly string[]): Promise<void> {
+    const readTopics = new Set(filters.flatMap(filter => [...this.of(filter)]))
+    await Promise.all([...readTopics].map(read => read.caughtUp()))
+  }
+
+  /**
+   * Removes a filter. Its topics stay open for a while, because other subscribers may need them.
+   */
+  remove(filter: string): void {
+    if (!beginsWithWildcard(filter)) {
+      const read = this.#byName.get(rocketTopicOf(filter))
+      if (read === undefined) return
+      read.users -= 1
+      // Once the topic exists, it would be read from the time of this subscription on.
+      if (read.users === 0 && !read.followed.exists) this.#close(read)
+      return
+    }
+    this.#wildcards -= 1
+    if (this.#wildcards === 0) this.#all = null
+  }
+
+  /** Reads a topic that a message has just created, if wildcards need it. */
+  created(topic: string): void {
+    if (this.#wildcards > 0 && !this.#byName.has(topic)) this.#open(topic, this.#polledMs)
+  }
+
+  /** Returns null if too many topics are read. */
+  #open(topic: string, createdMs: number | null, account = ''): ReadTopic<Reader> | null {
+    if (this.#isFull(account)) this.#closeUnused()
+    if (this.#isFull(account)) {
+      this.#host.backend.logger.error('LMQ6204: Too many topics: one is not read', { topic })
+      return null
+    }
+    const read = new ReadTopic(topic, this.#host, createdMs, name => this.#groupLogOf(name))
+    this.#byName.set(topic, read)
+    if (account !== '') {
+      this.#openedBy.set(topic, account)
+      this.#countByAccount.set(account, (this.#countByAccount.get(account) ?? 0) + 1)
+    }
+    return read
+  }
+
+  #isFull(account: string): boolean {
+    const ofAccounts = this.#openedBy.size
+    if (account === '') return this.#byName.size - ofAccounts >= TOPICS_MAX
+    return (this.#countByAccount.get(account) ?? 0) >= TOPICS_MAX - ofAccounts
+  }
+
+  #groupLogOf(brokerName: string): GroupLog<Reader> {
+    let groupLog = this.#groupLogs.get(brokerName)
+    if (groupLog === undefined) {
+      const { clock } = this.#host.backend.platform
+      const merge = new Merge(clock, topic => this.#sourcesAt(topic, brokerName))
+      groupLog = { merge, catchUp: new CatchUp(clock) }
+      this.#groupLogs.set(brokerName, groupLog)
+    }
+    return groupLog
+  }
+
+  /** Resolves to the queues of a topic that subscribers need, even if it was just created. */
+  async #sourcesAt(topic: string, brokerName: string): Promise<readonly Source<Reader>[]> {
+    if (this.#wildcards > 0 && !this.#byName.has(topic)) {
+      const route = await this.#host.backend.routes.refresh(topic).catch(() => null)
+      if (route !== null) this.#addAll([topic], this.#polledMs)
+    }
+    return (await this.#byName.get(topic)?.sourcesAt(brokerName)) ?? []
+  }
+
+  #sweep(): void {
+    this.#closeUnused()
+    const { backend, storages } = this.#host
+    const nowMs = backend.platform.clock.wallMs()
+    for (const { topic, retained } of this.#byName.values())
+      for (const { topic: key, bornMs } of retained.takeExpired(nowMs))
+        for (const storage of storages.hosting(topic))
+          storage.remove(retainedSpace(topic), key, String(bornMs))
+  }
+
+  #closeUnused(): void {
+    if (this.#wildcards > 0) return
+    for (const read of this.#byName.values()) if (read.users === 0) this.#close(read)
+  }
+
+  #close(read: ReadTopic<Reader>): void {
+    read.close()
+    this.#byName.delete(read.topic)
+    const account = this.#openedBy.get(read.topic)
+    if (account === undefined) return
+    this.#openedBy.delete(read.topic)
+    const count = this.#countByAccount.get(account)! - 1
+    if (count > 0) this.#countByAccount.set(account, count)
+    else this.#countByAccount.delete(account)
+  }
+
+  /** Reads all topics that a filter with a wildcard at its beginning includes. */
+  #addAll(topics: readonly string[], createdMs: number | null): void {
+    const ofSystem = new Set(
+      this.#host.backend.routes
+        .brokers()
+        .flatMap(({ brokerName, cluster }) => [brokerName, cluster, replyTopic(cluster)])
+    )
+    const shouldRead = (topic: string): boolean =>
+      !this.#byName.has(topic) && !ofSystem.has(topic) && rocketTopicOf(topic) === topic
+    for (const topic of topics) if (shouldRead(topic)) this.#open(topic, createdMs)
+  }
+
+  #topics(): Promise<readonly string[]> {
+    return new NameServerAdmin(this.#host.backend).topics()
+  }
+
+  /** Polls for new topics, which filters that begin with a wildcard need. */
+  async #poll(): Promise<void> {
+    if (this.#wildcards === 0) return
+    try {
+      const polledMs = this.#host.backend.platform.clock.wallMs()
+      const topics = await this.#topics()
+      if (this.#wildcards > 0) this.#addAll(topics, this.#polledMs)
+      this.#polledMs = polledMs
+    } catch (error) {
+      const reason = reasonOf(error)
+      this.#host.backend.logger.warn('LMQ6205: Topics could not be listed, retrying', { reason })
+    }
+  }
+}
+
+export function beginsWithWildcard(filter: string): boolean {
+  const first = firstLevelOf(filter)
+  return first === '+' || first === '#'
+}

@@ -1,0 +1,101 @@
+import type { GatewayStorages } from '../../gateway/index.ts'
+import type { ReadTopics } from '../delivery/readTopics.ts'
+import type { Router } from '../delivery/router.ts'
+import type { Source } from '../delivery/source.ts'
+import type { Subscription } from '../delivery/subscription.ts'
+import { readIds } from '../packets/packetIds.ts'
+import { RECEIVED_SPACE } from '../publisher.ts'
+import { deliveryAt, ParkedState } from './parked.ts'
+import type { MqttSession } from './session.ts'
+import type { SessionRecord } from './sessionRecord.ts'
+
+export interface RestoreHost {
+  readonly readTopics: ReadTopics<MqttSession>
+  readonly router: Router
+  readonly storages: GatewayStorages
+}
+
+/** Returns the queues with messages for a session. */
+export function sourcesOf(
+  readTopics: ReadTopics<MqttSession>,
+  session: MqttSession
+): Set<Source<MqttSession>> {
+  const found = new Set<Source<MqttSession>>()
+  for (const { filter, share } of session.subscriptions.values())
+    if (share === null) for (const source of readTopics.sourcesOf(filter)) found.add(source)
+  return found
+}
+
+/**
+ * Resumes a stored session on this gateway. In queues that the session does not know, it starts
+ * with the messages stored since `sinceMs` (wall clock). Its state in queues that this gateway does
+ * not know is kept in `session.parked`, and the session is added to `waiting`.
+ */
+export async function restore(
+  { readTopics, router, storages }: RestoreHost,
+  session: MqttSession,
+  record: SessionRecord,
+  sinceMs: number,
+  waiting: Set<MqttSession>
+): Promise<void> {
+  for (const subscription of record.subscriptions)
+    session.subscriptions.set(textOf(subscription), subscription)
+  const own = record.subscriptions.filter(({ share }) => share === null)
+  const added = await Promise.all(own.map(({ filter }) => readTopics.add(filter, session.user)))
+  if (added.includes(false)) {
+    for (const [at, { filter }] of own.entries()) if (added[at]) readTopics.remove(filter)
+    session.subscriptions.clear()
+    throw new Error('this gateway reads too many topics for the subscriptions of the session')
+  }
+  for (const storage of storages.all()) {
+    const marks = await storage.read(RECEIVED_SPACE, session.clientId)
+    if (marks === undefined) continue
+    for (const id of readIds(marks)) session.received.set(id, { storage, isStored: true })
+  }
+  const offsets = new Map<Source<MqttSession>, number>()
+  // More queues may appear while the brokers are being queried.
+  for (;;) {
+    const unknown: Source<MqttSession>[] = []
+    for (const source of sourcesOf(readTopics, session)) {
+      const known = offsets.get(source) ?? record.late[source.key]
+      if (known === undefined || (known > source.position && !offsets.has(source)))
+        unknown.push(source)
+      else offsets.set(source, known)
+    }
+    if (unknown.length === 0) break
+    await Promise.all(
+      unknown.map(async source => {
+        const stored = record.late[source.key]
+        const offset =
+          stored === undefined ? source.offsetAt(sinceMs) : source.validateOffset(stored)
+        offsets.set(source, await offset)
+      })
+    )
+  }
+  // No await from here on: messages that pass before the router knows the session would be lost.
+  const sources = new Map([...offsets.keys()].map(source => [source.key, source] as const))
+  const parked = new ParkedState(readTopics, own, sinceMs)
+  for (const [key, offset] of Object.entries(record.late))
+    if (!sources.has(key)) parked.keepOffset(key, offset)
+  for (const [id, isReceived, position] of record.inFlight) {
+    const delivery = deliveryAt(readTopics, sources, position, isReceived)
+    if (delivery !== null) session.outbox.inFlight.set(id, delivery)
+    else if (parked.keepDelivery(position, id)) session.outbox.reserve(id)
+  }
+  for (const position of record.backlog) {
+    const delivery = deliveryAt(readTopics, sources, position, false)
+    if (delivery !== null) session.outbox.backlog.push(delivery)
+    else parked.keepDelivery(position, null)
+  }
+  session.parked = parked.isEmpty ? null : parked
+  if (!parked.isEmpty) waiting.add(session)
+  for (const [source, offset] of offsets) source.continueAt(session, offset, false)
+  for (const subscription of own) router.add(session, subscription)
+  session.restored = null
+  session.changed()
+}
+
+/** Returns the topic filter as the client wrote it. */
+function textOf({ share, filter }: Subscription): string {
+  return share === null ? filter : `$share/${share}/${filter}`
+}

@@ -1,0 +1,157 @@
+import type { GatewayStorages, Peers } from '../../gateway/index.ts'
+import { GATEWAY_SPACE, javaHash } from '../../protocol/index.ts'
+import type { ReadTopics } from '../delivery/readTopics.ts'
+import { RECEIVED_SPACE } from '../publisher.ts'
+import { recordOf } from './recordOf.ts'
+import { sourcesOf } from './restore.ts'
+import type { MqttSession } from './session.ts'
+import { SessionQuota } from './sessionQuota.ts'
+import type { SessionRecord } from './sessionRecord.ts'
+
+const SESSIONS_SPACE = `${GATEWAY_SPACE}sessions`
+
+export interface SessionLogHost {
+  readonly storages: GatewayStorages
+  readonly readTopics: ReadTopics<MqttSession>
+  readonly gateways: Peers
+  /** Called when another gateway has taken over the session. */
+  lost(session: MqttSession): void
+  /** The session is too large for the log, and ends. */
+  tooLarge(session: MqttSession): void
+}
+
+export interface StoredSession {
+  readonly version: string
+  readonly record: SessionRecord
+}
+
+/** Stores sessions in the log. Every change increments a session's version. */
+export class SessionLog {
+  readonly quota: SessionQuota
+  readonly #host: SessionLogHost
+  readonly #saving = new Map<MqttSession, { running: Promise<void>; next: Promise<void> | null }>()
+  /** Sessions that were released to another gateway. */
+  readonly #released = new WeakSet<MqttSession>()
+
+  constructor(host: SessionLogHost) {
+    this.#host = host
+    this.quota = new SessionQuota(host.storages.home)
+  }
+
+  /** Resolves to null if the client has no session. */
+  async read(clientId: string): Promise<StoredSession | null> {
+    return parse(await this.#host.storages.home.read(SESSIONS_SPACE, clientId))
+  }
+
+  /** Resolves to the ids of the clients whose sessions a gateway has. */
+  async clientsOf(gateway: string): Promise<readonly string[]> {
+    const clientIds: string[] = []
+    await this.#host.storages.home.readAll(SESSIONS_SPACE, (clientId, value) => {
+      if (parse(value)?.record.owner === gateway) clientIds.push(clientId)
+    })
+    return clientIds
+  }
+
+  /** Stores a session. Resolves when its current state is in the log. */
+  save(session: MqttSession): Promise<void> {
+    const known = this.#saving.get(session)
+    if (known === undefined) {
+      const running = this.#store(session)
+      this.#saving.set(session, { running, next: null })
+      return running
+    }
+    known.next ??= known.running.then(() => {
+      const running = this.#store(session)
+      this.#saving.set(session, { running, next: null })
+      return running
+    })
+    return known.next
+  }
+
+  async #store(session: MqttSession): Promise<void> {
+    session.isChanged = false
+    // Do not store a session that was replaced on this gateway.
+    const isLost =
+      this.#released.has(session) || (!session.isOver && (await this.put(session)) !== null)
+    if (this.#saving.get(session)?.next === null) this.#saving.delete(session)
+    if (isLost) this.#host.lost(session)
+  }
+
+  /**
+   * Stores a session for the gateway that takes it over. Later saves are ignored, because they
+   * would make this gateway the owner again although it no longer delivers anything.
+   */
+  async release(session: MqttSession): Promise<void> {
+    this.#released.add(session)
+    await this.put(session, '')
+  }
+
+  /**
+   * Stores the session under its next version. Resolves to null on success. On a conflict,
+   * `present` is the stored session, or null if it was removed, as an oversized one is.
+   */
+  async put(
+    session: MqttSession,
+    owner = this.#host.gateways.id
+  ): Promise<{ readonly present: StoredSession | null } | null> {
+    const { gateways, readTopics, storages } = this.#host
+    const record = recordOf(
+      session,
+      { owner, round: gateways.round },
+      sourcesOf(readTopics, session)
+    )
+    const { version } = session
+    session.version = this.#versionAfter(version)
+    const key = session.clientId
+    const value = `${session.version} ${JSON.stringify(record)}`
+    try {
+      const storing = storages.home.change({ space: SESSIONS_SPACE, key, version, value })
+      const conflict = await this.quota.count(session, key.length + value.length, storing)
+      if (conflict === null) return null
+      this.quota.remove(session)
+      return { present: parse(conflict.value) }
+    } catch (error) {
+      this.quota.remove(session)
+      if (!(error instanceof RangeError)) throw error
+      // An older state would skip messages. With no stored state, the client learns that its
+      // session starts over.
+      await storages.home.change({ space: SESSIONS_SPACE, key, version })
+      this.#host.tooLarge(session)
+      return { present: null }
+    }
+  }
+
+  /**
+   * Returns a version that no other gateway generates. Otherwise the next save of a session that
+   * another gateway has taken over could overwrite it.
+   */
+  #versionAfter(version: string): string {
+    const writer = (javaHash(this.#host.gateways.id) >>> 0).toString(36)
+    return `${Number.parseInt(version || '0', 10) + 1}-${writer}`
+  }
+
+  async remove(session: MqttSession): Promise<void> {
+    await this.#saving.get(session)?.running
+    const { clientId, version } = session
+    await this.#host.storages.home.change({ space: SESSIONS_SPACE, key: clientId, version })
+    if (session.received.size > 0) this.clearReceived(clientId)
+  }
+
+  /**
+   * Removes the markers of a client's unreleased QoS 2 messages. Otherwise a later message with the
+   * same identifier would be mistaken for a duplicate.
+   */
+  clearReceived(clientId: string): void {
+    for (const storage of this.#host.storages.all())
+      storage.send(null, [{ space: RECEIVED_SPACE, key: clientId }], null)
+  }
+}
+
+function parse(value: string | undefined): StoredSession | null {
+  if (value === undefined) return null
+  const end = value.indexOf(' ')
+  return {
+    version: value.slice(0, end),
+    record: JSON.parse(value.slice(end + 1)) as SessionRecord
+  }
+}

@@ -1,0 +1,139 @@
+import { readFile } from 'node:fs/promises'
+import http from 'node:http'
+import { Readable } from 'node:stream'
+import { buffersDropped } from '../process/garbage.ts'
+
+/** Idle timeout of a connection, ms. */
+const IDLE_TIMEOUT_MS = 15_000
+/** Limit of a whole request, for servers that trickle, ms. */
+const REQUEST_MS = 300_000
+const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
+/** A proxy would resolve these hosts to its own machine. */
+const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/
+
+export interface HttpRequest {
+  readonly method: string
+  readonly url: URL
+  readonly headers: Readonly<Record<string, string>>
+  readonly body?: Uint8Array | string | undefined
+  /**
+   * Receives the body of a successful response as it arrives, if its content length is exactly
+   * `bytes`. The response's `body` is then empty. `take` is not called after the request has
+   * failed.
+   */
+  readonly sink?: { readonly bytes: number; take(chunk: Buffer, at: number): void } | undefined
+}
+
+export interface HttpResponse {
+  readonly status: number
+  /** By names in lower case. */
+  readonly headers: Record<string, string>
+  readonly body: Buffer
+}
+
+/** Returns a stream of these bytes. */
+export function streamOf(bytes: Buffer): Readable {
+  return Readable.from([bytes], { objectMode: false })
+}
+
+/**
+ * Sends HTTP and HTTPS requests with large bodies, which `fetch` would copy several times. Follows
+ * HTTPS_PROXY, HTTP_PROXY and NO_PROXY.
+ */
+export class HttpClient {
+  /** By protocol and proxy. */
+  readonly #agents = new Map<string, http.Agent>()
+  readonly #caFile: string | undefined
+  #ca: Buffer | undefined
+  #isClosed = false
+
+  /** `caFile`: PEM certificates that replace the authorities of Node.js. */
+  constructor(caFile?: string) {
+    this.#caFile = caFile
+  }
+
+  /** Rejects if no complete response arrives. */
+  async request({ method, url, headers, body, sink }: HttpRequest): Promise<HttpResponse> {
+    const protocol = url.protocol === 'https:' ? (await import('node:https')).default : http
+    if (this.#caFile) this.#ca ??= await readFile(this.#caFile)
+    const agent = await this.#agentFor(url, protocol.Agent)
+    if (this.#isClosed) throw new Error('the client is closed')
+    let deadline: NodeJS.Timeout | undefined
+    let tunnel: NodeJS.Timeout | undefined
+    return await new Promise<HttpResponse>((resolve, reject) => {
+      const options = { method, headers, agent, ca: this.#ca, timeout: IDLE_TIMEOUT_MS }
+      const request = protocol.request(url, options)
+      let hasFailed = false
+      const fail = (error: Error): void => {
+        hasFailed = true
+        reject(error)
+        request.destroy()
+      }
+      deadline = setTimeout(
+        () => fail(new Error(`request timed out after ${REQUEST_MS} ms`)),
+        REQUEST_MS
+      )
+      // The socket's timeout begins only when a proxy has made the connection.
+      tunnel = setTimeout(
+        () => fail(new Error(`no connection after ${IDLE_TIMEOUT_MS} ms`)),
+        IDLE_TIMEOUT_MS
+      )
+      request.on('socket', () => clearTimeout(tunnel))
+      request.on('timeout', () => fail(new Error(`no response for ${IDLE_TIMEOUT_MS} ms`)))
+      request.on('error', fail)
+      request.on('response', response => {
+        const chunks: Buffer[] = []
+        const status = response.statusCode ?? 0
+        const fits = status < 300 && Number(response.headers['content-length']) === sink?.bytes
+        let bytes = 0
+        response.on('error', fail)
+        response.on('data', (chunk: Buffer) => {
+          if (hasFailed) return
+          if (fits) sink.take(chunk, bytes)
+          else chunks.push(chunk)
+          bytes += chunk.length
+          // The socket allocated one buffer, and the parser another.
+          buffersDropped(2 * chunk.length)
+          if (bytes > RESPONSE_BYTES_MAX) fail(new Error(`the response exceeds ${bytes} bytes`))
+        })
+        response.on('end', () => {
+          resolve({
+            status,
+            headers: response.headers as Record<string, string>,
+            body: Buffer.concat(chunks)
+          })
+          // A rejection may come before the body is sent. The server need not read the rest.
+          if (!request.writableFinished) request.destroy()
+        })
+      })
+      request.end(body)
+    }).finally(() => {
+      clearTimeout(deadline)
+      clearTimeout(tunnel)
+    })
+  }
+
+  async #agentFor(url: URL, Direct: typeof http.Agent): Promise<http.Agent> {
+    const { getProxyForUrl } = await import('proxy-from-env')
+    const proxy = LOOPBACK.test(url.hostname) ? '' : getProxyForUrl(url.href)
+    const Proxied =
+      proxy === ''
+        ? null
+        : url.protocol === 'https:'
+          ? (await import('https-proxy-agent')).HttpsProxyAgent
+          : (await import('http-proxy-agent')).HttpProxyAgent
+    const key = `${url.protocol} ${proxy}`
+    const options = { keepAlive: true, ca: this.#ca }
+    const agent =
+      this.#agents.get(key) ??
+      (Proxied === null ? new Direct(options) : new Proxied(proxy, options))
+    this.#agents.set(key, agent)
+    return agent
+  }
+
+  /** Rejects the requests in flight and all later ones. */
+  close(): void {
+    this.#isClosed = true
+    for (const agent of this.#agents.values()) agent.destroy()
+  }
+}

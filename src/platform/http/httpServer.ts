@@ -1,0 +1,43 @@
+import http from 'node:http'
+import { reasonOf } from '../logging/reasonOf.ts'
+import type { Listener } from '../network.ts'
+import { unmapIpv4 } from '../network.ts'
+import { openPort } from '../sockets/openPort.ts'
+
+export interface HttpServerOptions {
+  /** IP address or host name; undefined for all. */
+  readonly host: string | undefined
+  /** Port; 0 for any free one. */
+  readonly port: number
+  /** Further connections are closed at once. */
+  readonly connectionsMax: number
+  /** Handles a request from an IP address. An exception becomes a 500 response with its message. */
+  readonly handle: (request: Request, address: string) => Response | Promise<Response>
+}
+
+/**
+ * Serves HTTP with the requests and responses of `fetch`. Rejects with the system error
+ * (EADDRINUSE, EACCES …).
+ */
+export async function serveHttp(options: HttpServerOptions): Promise<Listener> {
+  const { getRequestListener } = await import('@hono/node-server')
+  const handle = (
+    request: Request,
+    { socket }: Pick<http.IncomingMessage, 'socket'>
+  ): Response | Promise<Response> => options.handle(request, unmapIpv4(socket.remoteAddress))
+  const server = http.createServer(
+    getRequestListener((request, { incoming }) => handle(request, incoming), {
+      overrideGlobalObjects: false,
+      errorHandler: error => new Response(reasonOf(error), { status: 500 })
+    })
+  )
+  server.maxConnections = options.connectionsMax
+  const listener = await openPort(server, options, null)
+  return {
+    port: listener.port,
+    close: () => {
+      server.closeAllConnections()
+      return listener.close()
+    }
+  }
+}

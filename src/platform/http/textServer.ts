@@ -1,0 +1,70 @@
+import http from 'node:http'
+import { promisify } from 'node:util'
+import { gzip } from 'node:zlib'
+import { reasonOf } from '../logging/reasonOf.ts'
+import type { Listener } from '../network.ts'
+import { openPort } from '../sockets/openPort.ts'
+
+const gzipped = promisify(gzip)
+/** Further connections are closed at once. */
+const CONNECTIONS_MAX = 256
+/** Limit for a request to arrive, ms. */
+const REQUEST_TIMEOUT_MS = 5_000
+
+export interface TextResponse {
+  readonly status: number
+  readonly body: string
+  /** Default: plain text. */
+  readonly type?: string
+}
+
+export interface TextServerOptions {
+  /** IP address or host name; undefined for all. */
+  readonly host: string | undefined
+  /** Port; 0 for any free one. */
+  readonly port: number
+  /** Returns null for an unknown path. An exception becomes a 500 response with its message. */
+  readonly handle: (path: string) => Promise<TextResponse | null>
+}
+
+const NOT_FOUND: TextResponse = { status: 404, body: '' }
+
+/**
+ * Serves texts over HTTP to monitoring. It takes a tenth of the memory of `serveHttp`. Rejects with
+ * the system error (EADDRINUSE, EACCES …).
+ */
+export async function serveText(options: TextServerOptions): Promise<Listener> {
+  const server = http.createServer((request, response) => {
+    const path = (request.url ?? '/').split('?', 1)[0]!
+    options
+      .handle(path)
+      .catch((error: unknown) => ({ status: 500, body: reasonOf(error) }))
+      .then(result => send(request, response, result ?? NOT_FOUND))
+      .catch(() => response.destroy())
+  })
+  server.maxConnections = CONNECTIONS_MAX
+  server.requestTimeout = REQUEST_TIMEOUT_MS
+  const listener = await openPort(server, options, null)
+  return {
+    port: listener.port,
+    close: () => {
+      server.closeAllConnections()
+      return listener.close()
+    }
+  }
+}
+
+async function send(
+  request: http.IncomingMessage,
+  response: http.ServerResponse,
+  { status, body, type = 'text/plain; charset=utf-8' }: TextResponse
+): Promise<void> {
+  response.statusCode = status
+  response.setHeader('content-type', type)
+  if (!/\bgzip\b/.test(request.headers['accept-encoding']?.toString() ?? '')) {
+    response.end(body)
+    return
+  }
+  response.setHeader('content-encoding', 'gzip')
+  response.end(await gzipped(body))
+}

@@ -1,0 +1,171 @@
+/**
+ * Messages between a broker and its supervisor, the parent process that owns the ports of the
+ * broker's clients, so that they outlive the broker (docs/operating/failover.md). The supervisor
+ * starts with every broker and imports few modules.
+ */
+import type net from 'node:net'
+import type { TlsSettings } from '../tls/tls.ts'
+import { systemFunction } from './systemFunction.ts'
+
+/** Environment variable with a `StartContext` as JSON. */
+export const START_CONTEXT_VARIABLE = 'LEDGERMQ_SUPERVISOR'
+
+/** Exit status with which a broker requests an immediate restart (EX_TEMPFAIL). */
+export const RESTART_STATUS = 75
+
+/** Context passed to a starting broker. */
+export interface StartContext {
+  /** Ports that are open already, because an earlier process served them. */
+  readonly heldPorts: readonly number[]
+  /** How the previous process exited, such as `by SIGKILL`; null for the first one. */
+  readonly lastEnd: string | null
+}
+
+/** Members that take a broker's connections while it is down. */
+export interface FallbackBrokers {
+  /** Addresses for clients, `host:port`; empty if clients have to wait for the broker. */
+  readonly members: readonly string[]
+  /** The group's key, with which the supervisor introduces a client to them. */
+  readonly key: string
+  /** Settings for connections to them; null if they are not encrypted. */
+  readonly tls: TlsSettings | null
+}
+
+export type FromBroker =
+  | { type: 'listen'; id: number; port: number; host: string | undefined }
+  | { type: 'close'; id: number }
+  /** The broker has its own copy of a connection. */
+  | { type: 'taken'; connection: number }
+  /** From now on, signals must be forwarded as messages. */
+  | { type: 'obedient' }
+  /** The broker or its supervisor received a stop signal, so it must not be restarted. */
+  | { type: 'ending' }
+  /** The broker serves clients as well as any other member. */
+  | { type: 'ready' }
+  | { type: 'standIns'; standIns: FallbackBrokers }
+  /** The per-address connection limit, which also applies while the broker is down. */
+  | { type: 'addressLimit'; max: number; exempt: readonly string[] }
+  /** The addresses that may use the PROXY protocol. */
+  | { type: 'loadBalancers'; addresses: readonly string[] }
+
+export type FromSupervisor =
+  | { type: 'listening'; id: number; port: number }
+  | { type: 'refused'; id: number; message: string; code: string | undefined; port: number }
+  /** Sent with a socket. `received` is the Base64 of the bytes already read from it. */
+  | { type: 'connection'; connection: number; listener: number; received: string }
+  /** `count`: how many of these the supervisor has received. */
+  | { type: 'signal'; signal: NodeJS.Signals; count: number }
+
+export type TakeSocket = (socket: net.Socket, received: Buffer) => void
+
+interface Pending {
+  resolve(port: number): void
+  reject(error: Error): void
+}
+
+/** The broker's side. */
+export class Supervisor {
+  readonly startContext: StartContext
+  readonly #listeners = new Map<number, TakeSocket>()
+  readonly #pending = new Map<number, Pending>()
+  #onSignal: (signal: NodeJS.Signals, count: number) => void = () => {}
+  #lastId = 0
+
+  constructor(startContext: StartContext) {
+    this.startContext = startContext
+    process.on('message', (message: FromSupervisor, socket?: net.Socket) =>
+      this.#onMessage(message, socket)
+    )
+    // The ports closed with the supervisor, and another broker may start on this store immediately.
+    process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
+    void dieWithParent()
+  }
+
+  /**
+   * Opens a port in the supervisor, or takes over an open one. Resolves to its number; rejects with
+   * the system error.
+   */
+  listen(port: number, host: string | undefined, take: TakeSocket): Promise<Listening> {
+    const id = ++this.#lastId
+    this.#listeners.set(id, take)
+    return new Promise<number>((resolve, reject) => {
+      this.#pending.set(id, { resolve, reject })
+      this.send({ type: 'listen', id, port, host })
+    }).then(
+      open => ({ port: open, close: () => this.send({ type: 'close', id }) }),
+      error => {
+        this.#listeners.delete(id)
+        throw error
+      }
+    )
+  }
+
+  send(message: FromBroker): void {
+    if (process.connected) process.send?.(message)
+  }
+
+  /** Calls back with each signal that the supervisor receives, and its count so far. */
+  onSignal(callback: (signal: NodeJS.Signals, count: number) => void): void {
+    this.#onSignal = callback
+    this.send({ type: 'obedient' })
+  }
+
+  #onMessage(message: FromSupervisor, socket: net.Socket | undefined): void {
+    switch (message.type) {
+      case 'signal':
+        this.#onSignal(message.signal, message.count)
+        break
+      case 'connection':
+        this.send({ type: 'taken', connection: message.connection })
+        // Undefined if its client has reset it meanwhile.
+        if (socket !== undefined)
+          this.#listeners.get(message.listener)?.(socket, Buffer.from(message.received, 'base64'))
+        break
+      case 'listening':
+        this.#settled(message.id)?.resolve(message.port)
+        break
+      case 'refused': {
+        const { code, port } = message
+        const error = Object.assign(new Error(message.message), { code, port, syscall: 'listen' })
+        this.#settled(message.id)?.reject(error)
+        break
+      }
+    }
+  }
+
+  #settled(id: number): Pending | undefined {
+    const pending = this.#pending.get(id)
+    this.#pending.delete(id)
+    return pending
+  }
+}
+
+/** Linux: PR_SET_PDEATHSIG and SIGKILL. */
+const PARENT_DEATH_SIGNAL = 1
+const KILL = 9
+
+/** Lets Linux end this process with its parent, even if it is busy or suspended. */
+async function dieWithParent(): Promise<void> {
+  if (process.platform !== 'linux') return
+  const set = await systemFunction<(option: number, signal: number) => number>(
+    'int prctl(int option, unsigned long signal)'
+  )
+  set?.(PARENT_DEATH_SIGNAL, KILL)
+}
+
+interface Listening {
+  readonly port: number
+  close(): void
+}
+
+let found: Supervisor | null | undefined
+
+/** Returns this process' supervisor; null if it runs without one. */
+export function findSupervisor(): Supervisor | null {
+  if (found === undefined) {
+    const text = process.env[START_CONTEXT_VARIABLE]
+    const isSupervised = process.send !== undefined && text !== undefined
+    found = isSupervised ? new Supervisor(JSON.parse(text) as StartContext) : null
+  }
+  return found
+}

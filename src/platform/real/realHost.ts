@@ -1,0 +1,46 @@
+import fs from 'node:fs'
+import os from 'node:os'
+import type { Host } from '../host.ts'
+
+/** Linux: a new uuid at each boot. */
+const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id'
+
+/** Linux: limits of the process. Node.js has raised its soft limits to the hard ones. */
+const LIMITS_FILE = '/proc/self/limits'
+/** Assumed if the limit is unknown. */
+const OPEN_FILES = 2_048
+
+/** Set by power loss tests, so that a restarted process believes that its machine has rebooted. */
+const BOOT_ID_VARIABLE = 'LEDGERMQ_BOOT_ID'
+
+export const realHost: Host = {
+  name: os.hostname,
+
+  async bootId(): Promise<string> {
+    const override = process.env[BOOT_ID_VARIABLE]
+    if (override !== undefined && override !== '') return override
+    // Only Linux has this file. Elsewhere the boot is unknown, which never means "the same boot".
+    return fs.promises.readFile(BOOT_ID_FILE, 'utf8').then(
+      text => text.trim(),
+      () => ''
+    )
+  },
+
+  memoryBytes(): number {
+    const limit = process.constrainedMemory()
+    const total = os.totalmem()
+    // Without a limit the value is 0 or larger than all memory.
+    return limit !== undefined && limit > 0 && limit < total ? limit : total
+  },
+
+  openFilesMax(): number {
+    try {
+      const soft = /^Max open files +(\d+|unlimited)/m.exec(
+        fs.readFileSync(LIMITS_FILE, 'utf8')
+      )?.[1]
+      return soft === 'unlimited' ? Number.MAX_SAFE_INTEGER : Number(soft ?? OPEN_FILES)
+    } catch {
+      return OPEN_FILES
+    }
+  }
+}

@@ -1,0 +1,206 @@
+import { lookup } from 'node:dns/promises'
+import { existsSync } from 'node:fs'
+import net from 'node:net'
+import os from 'node:os'
+import type { Timer } from '../clock.ts'
+import type { Logger } from '../logger.ts'
+import type { ConnectOptions, Listener, ListenOptions, Network, Socket } from '../network.ts'
+import { findSupervisor, type Supervisor } from '../process/supervision.ts'
+import { ConnectionsByAddress, isLoadBalancer } from '../sockets/connectionsByAddress.ts'
+import { prepareLingerReset } from '../sockets/lingerReset.ts'
+import { openPort, watchTlsFiles } from '../sockets/openPort.ts'
+import { afterUptime } from '../time/awake.ts'
+import { pause } from '../time/pause.ts'
+import { Encryption } from '../tls/encryption.ts'
+import { TLS_DEFAULTS, type TlsSettings } from '../tls/tls.ts'
+import { realClock } from './realClock.ts'
+import { RealSocket } from './realSocket.ts'
+
+const LISTEN_RETRY_MS = 100
+const NOTHING = Buffer.alloc(0)
+
+interface DenoPermissions {
+  readonly permissions: { querySync(requested: object): { readonly state: string } }
+}
+
+function connectTimeout({ host, port, timeoutMs }: ConnectOptions): NodeJS.ErrnoException {
+  const error: NodeJS.ErrnoException = new Error(
+    `no connection to ${host}:${port} within ${timeoutMs} ms`
+  )
+  error.code = 'ETIMEDOUT'
+  return error
+}
+
+async function listenOnce(
+  options: ListenOptions,
+  encryption: Encryption | null,
+  isBackground: boolean,
+  onConnection: (socket: Socket) => void
+): Promise<Listener> {
+  const offered = encryption?.settings.mode === 'disabled' ? null : encryption
+  const listening = options.resetOnDeath === true ? await prepareLingerReset() : () => {}
+  const supervisor = options.supervised === true ? findSupervisor() : null
+  const connections = new ConnectionsByAddress()
+  const accept = (socket: net.Socket, received: Buffer): void => {
+    // Members connect to each other directly.
+    if (options.tls !== true || !isLoadBalancer(socket))
+      onConnection(new RealSocket(socket, offered, received))
+    else
+      connections.identify(socket, received, rest => {
+        socket.resume()
+        onConnection(new RealSocket(socket, offered, rest))
+      })
+  }
+  if (supervisor !== null) {
+    const take = (socket: net.Socket, received: Buffer): void => {
+      connections.admit(socket)
+      if (socket.destroyed) return
+      listening(socket)
+      accept(socket, received)
+    }
+    return listenViaSupervisor(supervisor, options, offered, take)
+  }
+  const server = net.createServer({ noDelay: true }, socket => {
+    if (isBackground) socket.unref()
+    if (!socket.destroyed) accept(socket, NOTHING)
+  })
+  if (isBackground) server.unref()
+  const listener = await openPort(server, options, offered, connections)
+  listening(server)
+  return listener
+}
+
+/** Lets the supervisor listen, which passes each connection on. */
+async function listenViaSupervisor(
+  supervisor: Supervisor,
+  { port, host }: ListenOptions,
+  offered: Encryption | null,
+  take: (socket: net.Socket, received: Buffer) => void
+): Promise<Listener> {
+  const listening = await supervisor.listen(port, host, take)
+  const ended = offered === null ? () => {} : watchTlsFiles(offered)
+  return {
+    port: listening.port,
+    close: async () => {
+      ended()
+      listening.close()
+    }
+  }
+}
+
+/**
+ * Returns the machine's TCP, with TLS on ports and connections for RocketMQ's clients. With
+ * `isBackground`, they do not keep the process alive.
+ */
+export function createRealNetwork(
+  tls: TlsSettings = TLS_DEFAULTS,
+  logger?: Logger,
+  isBackground = false
+): Network {
+  const clientEncryption = new Encryption(tls, [], logger)
+  const others = new WeakMap<TlsSettings, Encryption>()
+  const encryptionOf = (requested: boolean | TlsSettings | undefined): Encryption | null => {
+    if (typeof requested !== 'object') return requested === true ? clientEncryption : null
+    const known = others.get(requested) ?? new Encryption(requested, [], logger)
+    others.set(requested, known)
+    return known
+  }
+  /** Servers that failed the last handshake: the next connection is without TLS. */
+  const plaintextServers = new Set<string>()
+  return {
+    async listen(options: ListenOptions, onConnection): Promise<Listener> {
+      const offered = encryptionOf(options.tls)
+      const deadlineMs = realClock.monotonicMs() + (options.bindRetryMs ?? 0)
+      for (;;) {
+        try {
+          return await listenOnce(options, offered, isBackground, onConnection)
+        } catch (error) {
+          const taken = (error as NodeJS.ErrnoException).code === 'EADDRINUSE'
+          if (!taken || realClock.monotonicMs() >= deadlineMs) throw error
+          await pause(realClock, LISTEN_RETRY_MS)
+        }
+      }
+    },
+
+    connect(options: ConnectOptions): Socket {
+      const raw = net.connect({ host: options.host, port: options.port, noDelay: true })
+      if (isBackground) raw.unref()
+      const server = `${options.host}:${options.port}`
+      const encryption = encryptionOf(options.tls)
+      const encrypts = encryption?.settings.connects === true && !plaintextServers.delete(server)
+      let isEncrypting = false
+      const socket = new RealSocket(raw, null, undefined, encrypts)
+      const limit = (timeoutMs: number): Timer =>
+        afterUptime(realClock, timeoutMs, () =>
+          socket.destroy(connectTimeout({ ...options, timeoutMs }))
+        )
+      let deadline = limit(options.timeoutMs)
+      socket.onceSettled(isConnected => {
+        deadline.cancel()
+        if (isEncrypting && !isConnected && encryption?.settings.fallsBack === true)
+          plaintextServers.add(server)
+      })
+      raw.once('connect', () => {
+        // If no server is listening, the system may connect a socket to itself by assigning it the
+        // requested port. That would also prevent the server from binding again.
+        if (raw.localPort === raw.remotePort && raw.localAddress === raw.remoteAddress)
+          raw.resetAndDestroy()
+        else if (encrypts) {
+          isEncrypting = true
+          if (options.handshakeTimeoutMs !== undefined) {
+            deadline.cancel()
+            deadline = limit(options.handshakeTimeoutMs)
+          }
+          socket.encrypt(encryption)
+        } else socket.connected()
+      })
+      return socket
+    },
+
+    hostAddresses,
+
+    async addressOf(host: string): Promise<string> {
+      const found = await lookup(host, { all: true })
+      return (found.find(({ family }) => family === 4) ?? found[0]!).address
+    }
+  }
+}
+
+/**
+ * Returns no addresses if Deno would have to prompt for permission; a client does not need them.
+ */
+function hostAddresses(): string[] {
+  const { Deno } = globalThis as { Deno?: DenoPermissions }
+  const state = Deno?.permissions.querySync({ name: 'sys', kind: 'networkInterfaces' }).state
+  return (state ?? 'granted') === 'granted' ? orderAddresses(os.networkInterfaces(), isBridge) : []
+}
+
+function isBridge(name: string): boolean {
+  try {
+    return existsSync(`/sys/class/net/${name}/bridge`)
+  } catch {
+    // Deno opens /sys only with all permissions.
+    return false
+  }
+}
+
+/**
+ * Returns the addresses of these interfaces, IPv4 first, loopback last. Bridges, such as Docker's,
+ * lead to containers on this machine only: they are omitted unless nothing else leads outside.
+ */
+export function orderAddresses(
+  interfaces: NodeJS.Dict<os.NetworkInterfaceInfo[]>,
+  isBridge: (name: string) => boolean
+): string[] {
+  const names = Object.keys(interfaces)
+  const without = names.filter(name => !isBridge(name))
+  const leadsOutside = without.some(name => interfaces[name]!.some(({ internal }) => !internal))
+  const rank = (info: os.NetworkInterfaceInfo): number =>
+    (info.internal ? 4 : 0) +
+    (info.family === 'IPv6' ? 2 : 0) +
+    (info.address.startsWith('fe80:') ? 1 : 0)
+  return (leadsOutside ? without : names)
+    .flatMap(name => interfaces[name]!)
+    .sort((a, b) => rank(a) - rank(b))
+    .map(info => info.address)
+}

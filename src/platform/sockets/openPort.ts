@@ -1,0 +1,42 @@
+import type net from 'node:net'
+import type { Listener } from '../network.ts'
+import type { Encryption } from '../tls/encryption.ts'
+import { ConnectionsByAddress } from './connectionsByAddress.ts'
+
+/** Delay before the first check of the TLS files, ms: a starting server has more urgent work. */
+const FIRST_CHECK_MS = 1000
+/** Interval between checks of the TLS files, which may be renewed while no client connects, ms. */
+const CHECK_INTERVAL_MS = 60_000
+
+/** Checks a port's TLS files periodically. Returns a function that ends it. */
+export function watchTlsFiles(encryption: Encryption): () => void {
+  const check = (): void => encryption.checkFiles()
+  const timers = [setTimeout(check, FIRST_CHECK_MS), setInterval(check, CHECK_INTERVAL_MS)]
+  for (const timer of timers) timer.unref()
+  return () => timers.forEach(clearTimeout)
+}
+
+/**
+ * Makes a server listen. `encryption` serves its TLS clients; null for none. Rejects with the
+ * system error (EADDRINUSE, EACCES …).
+ */
+export function openPort(
+  server: net.Server,
+  { host, port }: { readonly host?: string | undefined; readonly port: number },
+  encryption: Encryption | null,
+  connections = new ConnectionsByAddress()
+): Promise<Listener> {
+  server.prependListener('connection', (socket: net.Socket) => connections.admit(socket))
+  return new Promise((resolve, reject) => {
+    server.once('error', reject)
+    server.listen({ port, host, backlog: 4096 }, () => {
+      server.off('error', reject)
+      server.on('error', () => {}) // A failed accept (EMFILE) loses only that connection.
+      if (encryption !== null) server.once('close', watchTlsFiles(encryption))
+      resolve({
+        port: (server.address() as net.AddressInfo).port,
+        close: () => new Promise(closed => server.close(() => closed()))
+      })
+    })
+  })
+}

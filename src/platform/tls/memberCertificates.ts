@@ -1,0 +1,88 @@
+/**
+ * Certificates with which the members of a group authenticate each other, signed by the group's own
+ * authority.
+ */
+import { X509Certificate } from 'node:crypto'
+import { join } from 'node:path'
+import type { Disk } from '../disk.ts'
+
+const AUTHORITY_DAYS = 3650
+const MEMBER_DAYS = 825
+const DAY_MS = 86_400_000
+/**
+ * Number of authorities trusted at a time: the current one, and the previous one during rotation.
+ */
+const AUTHORITIES_MAX = 2
+const SECRET_MODE = 0o600
+const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g
+
+export interface MemberCertificates {
+  /** Whether the authority is new; its certificate must reach all members first. */
+  readonly isNewAuthority: boolean
+  /** Expiry of the members' certificates, ms since 1970. */
+  readonly expiresMs: number
+}
+
+/**
+ * Writes `<id>.key` and `<id>.pem` for each member, and creates or reads the authority's `ca.key`
+ * and `ca.pem`. With `renewsAuthority`, a new authority signs, and `ca.pem` also contains the
+ * previous one. Without it, rejects if only one of these files exists, because running members
+ * would reject the result.
+ */
+export async function writeMemberCertificates(
+  disk: Disk,
+  directory: string,
+  ids: readonly string[],
+  renewsAuthority: boolean
+): Promise<MemberCertificates> {
+  const { makeCertificate } = await import('./certificate.ts')
+  const keyPath = join(directory, 'ca.key')
+  const certPath = join(directory, 'ca.pem')
+  await disk.makeDirectory(directory)
+  const exists = await disk.exists(certPath)
+  if (!renewsAuthority && exists !== (await disk.exists(keyPath)))
+    throw new Error(
+      `${exists ? keyPath : certPath} is missing: restore it, or create a new authority with -a, for all members`
+    )
+  const isNewAuthority = renewsAuthority || !exists
+  if (isNewAuthority) {
+    const before = exists ? ((await disk.readFile(certPath)).toString().match(PEM) ?? []) : []
+    // Each one needs a name of its own, or the wrong one is tried for a certificate.
+    const name = `LedgerMQ members ${new Date().toISOString()}`
+    const created = await makeCertificate({ name, days: AUTHORITY_DAYS, isAuthority: true })
+    const trusted = [created.cert, ...before].slice(0, AUTHORITIES_MAX)
+    await disk.writeFileAtomic(certPath, Buffer.from(trusted.join('')))
+    await disk.writeFileAtomic(keyPath, Buffer.from(created.key), SECRET_MODE)
+  }
+  const [authority] = (await disk.readFile(certPath)).toString().match(PEM) ?? []
+  if (authority === undefined) throw new Error(`${certPath} has no certificate`)
+  const { subject, validTo } = new X509Certificate(authority)
+  const daysLeft = Math.floor((Date.parse(validTo) - Date.now()) / DAY_MS)
+  const days = Math.min(MEMBER_DAYS, daysLeft)
+  if (days < 1) throw new Error(`${certPath} has expired: create a new authority`)
+  const issuer = {
+    name: subject.replace(/^CN=/, ''),
+    key: (await disk.readFile(keyPath)).toString()
+  }
+  for (const id of ids) {
+    const { key, cert } = await makeCertificate({ name: id, days, issuer })
+    await disk.writeFileAtomic(join(directory, `${id}.key`), Buffer.from(key), SECRET_MODE)
+    await disk.writeFileAtomic(join(directory, `${id}.pem`), Buffer.from(cert))
+  }
+  return { isNewAuthority, expiresMs: Date.now() + days * DAY_MS }
+}
+
+/**
+ * Returns when the certificates of a PEM file expire, ms since 1970: a chain with its earliest one,
+ * a list of authorities with its latest one. Rejects if the file has none.
+ */
+export async function expiryOf(
+  disk: Disk,
+  path: string,
+  kind: 'chain' | 'authorities' = 'chain'
+): Promise<number> {
+  const certificates = (await disk.readFile(path)).toString().match(PEM)
+  if (certificates === null) throw new Error('it has no certificate')
+  const ends = certificates.map(pem => Date.parse(new X509Certificate(pem).validTo))
+  return kind === 'chain' ? Math.min(...ends) : Math.max(...ends)
+}

@@ -1,0 +1,268 @@
+/**
+ * LedgerMQ's requests for gateways to other protocols, such as MQTT. A gateway keeps its state as
+ * values in the replicated log, and stores messages together with their related values.
+ */
+import {
+  getInt32,
+  getInt64,
+  getUint16,
+  getUint32,
+  putInt16,
+  putInt32,
+  putInt64
+} from '../../bytes.ts'
+import { ProtocolError } from '../../errors.ts'
+import { bean } from '../../json/bean.ts'
+import { boolean, integer, list, type Of, optional, text } from '../../json/schema.ts'
+import { BatchAck } from '../pop.ts'
+
+/**
+ * Stores messages and values. The request is idempotent for a given `sequence`. The response is
+ * `GatewayStored`. Sent with JSON headers only.
+ */
+export const GATEWAY_STORE = 710_020
+/** Reads values. The response is `GatewayValues`. */
+export const GATEWAY_READ = 710_021
+
+/** Prefix of the namespaces that gateways may read and change. */
+export const GATEWAY_SPACE = 'gateway:'
+/** Prefix of the namespaces with retained messages. */
+export const RETAINED_SPACES = `${GATEWAY_SPACE}retained:`
+/** Namespace with the time at which each shared subscription of MQTT began, by consumer group. */
+export const SHARED_SUBSCRIPTIONS_NAMESPACE = `${GATEWAY_SPACE}shares`
+/**
+ * Returns the namespace of the retained messages that MQTT clients published to a RocketMQ topic.
+ */
+export function retainedSpace(rocketTopic: string): string {
+  return `${RETAINED_SPACES}${rocketTopic}`
+}
+
+/**
+ * Property of a message that a gateway had popped and that is redelivered: its original store time
+ * and log position, separated by a space. They determine its position in the order.
+ */
+export const FIRST_POSITION = 'GATEWAY_FIRST_PLACE'
+
+/** Maximum number of changes in one request. */
+export const GATEWAY_CHANGES_MAX = 1_000
+
+/** A change of a value. A value is text: its version, a space, and the gateway's own data. */
+export const GatewayChange = bean('GatewayChange', {
+  /** Namespace; begins with `GATEWAY_SPACE`. */
+  space: text(),
+  key: text(),
+  /** Missing to remove the value. */
+  value: optional(text()),
+  /**
+   * Expected version of the current value: empty if there must be none, missing for any. Only in
+   * requests without messages.
+   */
+  version: optional(text()),
+  /** Index of a message that must be stored for the change to apply. */
+  message: optional(integer())
+})
+export type GatewayChange = Of<typeof GatewayChange>
+
+/** First part of the body of GATEWAY_STORE. */
+export const GatewayHead = bean('GatewayHead', {
+  gateway: text(),
+  /** Sequence number of the gateway's requests that contain messages. */
+  sequence: integer(),
+  changes: list(GatewayChange),
+  /** Popped messages that are acknowledged in the same entry. */
+  acks: list(BatchAck),
+  /**
+   * Indexes of messages that another gateway may have stored. Each has a unique id as its first
+   * key, and is not stored again if its topic contains that id.
+   */
+  repeated: list(integer()),
+  /**
+   * Whether the request is atomic: one rejected message fails the others, and so does an
+   * acknowledgement of a message that was already redelivered.
+   */
+  isTransaction: boolean(),
+  /** Whether the gateway is about to release all messages that it has popped. */
+  isStopping: boolean(),
+  /** The accounts that sent the messages, each from an index on. Derived from the messages. */
+  accounts: list(bean('GatewayAccount', { from: integer(), account: text() }))
+})
+export type GatewayHead = Of<typeof GatewayHead>
+
+/** Body of the response to GATEWAY_STORE. */
+export const GatewayStored = bean('GatewayStored', {
+  /** The reason why a transaction was rolled back; missing if it was stored. */
+  rolledBack: optional(text()),
+  /**
+   * Messages that were not stored, by their position in the request; all others were. In a request
+   * without messages: changes that are too large.
+   */
+  refused: list(bean('GatewayRefusal', { at: integer(), code: integer(), reason: text() })),
+  /** Changes that did not apply, by their index, with the current value. */
+  conflicts: list(bean('GatewayConflict', { at: integer(), value: optional(text()) })),
+  /** Number of trailing changes that must be sent again because the response was full. */
+  left: integer(),
+  /** Whether sessions take so much memory that gateways should add no more. */
+  full: boolean(),
+  /** Free capacity for sessions, in characters; missing from older brokers. */
+  free: optional(integer()),
+  /** Accounts that exceed a quota, and how long the gateway should accept nothing from them. */
+  slowed: list(bean('GatewaySlowed', { account: text(), ms: integer() }))
+})
+export type GatewayStored = Of<typeof GatewayStored>
+
+/** Body of GATEWAY_READ. */
+export const GatewayQuery = bean('GatewayQuestion', {
+  space: text(),
+  /** Keys to read. If there are none, all values are read, in pages. */
+  keys: list(text()),
+  /** Last key of the previous page; missing for the first. */
+  after: optional(text()),
+  /** Names of gateways, as in `GatewayHead`. The response lists the dead ones among them. */
+  gateways: list(text())
+})
+export type GatewayQuery = Of<typeof GatewayQuery>
+
+/**
+ * Body of the response to GATEWAY_READ, in the order of the keys. Values that do not exist are
+ * missing.
+ */
+export const GatewayValues = bean('GatewayValues', {
+  values: list(bean('GatewayValue', { key: text(), value: text() })),
+  /** Whether more values follow that did not fit into the response. */
+  more: boolean(),
+  /** Term of the responding leader. Each leader has its own order. */
+  term: integer(),
+  /** The queried gateways that have not contacted this leader for ten seconds. */
+  dead: list(text())
+})
+export type GatewayValues = Of<typeof GatewayValues>
+
+/** A message of a gateway's client. */
+export interface GatewayMessage {
+  /** RocketMQ topic, which the first message creates if the brokers allow it. */
+  readonly topic: string
+  /** Chooses the queue, at least 0: messages with the same number stay in order. */
+  readonly spread: number
+  /** ms since 1970. */
+  readonly bornTimestamp: number
+  /** Address of the client, see `encodeHost`. */
+  readonly bornHost: Buffer
+  /** Encoded properties. */
+  readonly properties: Buffer
+  readonly body: Buffer
+  /** The account whose quotas apply; empty or missing if there is none. */
+  readonly account?: string | undefined
+}
+
+/** Bytes of a message without its variable parts. */
+const MESSAGE_BYTES = 2 + 4 + 8 + 1 + 2 + 4
+
+/** Returns the number of bytes that `putGatewayMessage` writes. */
+export function gatewayMessageBytes(message: GatewayMessage, topicBytes: number): number {
+  const { bornHost, properties, body } = message
+  return MESSAGE_BYTES + topicBytes + bornHost.length + properties.length + body.length
+}
+
+/**
+ * Encodes the body of GATEWAY_STORE:
+ *
+ *   u32 length, head in JSON · for each message:
+ *   u16 length, topic · u32 spread · i64 born time · u8 length, born host ·
+ *   u16 length, properties · u32 length, body
+ */
+export function encodeGatewayStore(head: GatewayHead, messages: readonly GatewayMessage[]): Buffer {
+  const accounts: GatewayHead['accounts'] = []
+  const topics: Buffer[] = []
+  for (let at = 0; at < messages.length; at++) {
+    const { topic, account = '' } = messages[at]!
+    if (account !== (accounts.at(-1)?.account ?? '')) accounts.push({ from: at, account })
+    topics.push(at > 0 && topic === messages[at - 1]!.topic ? topics[at - 1]! : Buffer.from(topic))
+  }
+  const headBytes = GatewayHead.encode({ ...head, accounts })
+  let size = 4 + headBytes.length
+  for (const [at, message] of messages.entries())
+    size += gatewayMessageBytes(message, topics[at]!.length)
+  const bytes = Buffer.allocUnsafe(size)
+  putInt32(bytes, 0, headBytes.length)
+  bytes.set(headBytes, 4)
+  let at = 4 + headBytes.length
+  for (const [i, message] of messages.entries()) {
+    const topic = topics[i]!
+    const { bornHost, properties, body } = message
+    putInt16(bytes, at, topic.length)
+    bytes.set(topic, at + 2)
+    at += 2 + topic.length
+    putInt32(bytes, at, message.spread)
+    putInt64(bytes, at + 4, message.bornTimestamp)
+    bytes[at + 12] = bornHost.length
+    bytes.set(bornHost, at + 13)
+    at += 13 + bornHost.length
+    putInt16(bytes, at, properties.length)
+    bytes.set(properties, at + 2)
+    at += 2 + properties.length
+    putInt32(bytes, at, body.length)
+    bytes.set(body, at + 4)
+    at += 4 + body.length
+  }
+  return bytes
+}
+
+/** Decodes it; messages are views of `bytes`. Throws ProtocolError LMQ_BAD_BODY. */
+export function decodeGatewayStore(bytes: Buffer | null): {
+  head: GatewayHead
+  messages: GatewayMessage[]
+} {
+  if (bytes === null || bytes.length < 4) throw tooShort()
+  const end = bytes.length
+  let at = 0
+  const take = (length: number): number => {
+    const start = at
+    if (length < 0 || length > end - at) throw tooShort()
+    at += length
+    return start
+  }
+  const part = (length: number): Buffer => {
+    const start = take(length)
+    return bytes.subarray(start, start + length)
+  }
+  /**
+   * Returns `last` if the next bytes equal it: consecutive messages usually share topic and host.
+   */
+  const partOrPrevious = (last: Buffer, length: number): Buffer => {
+    let same = 0
+    if (length === last.length) while (same < length && bytes[at + same] === last[same]) same++
+    if (same === 0 || same < length) return part(length)
+    take(length)
+    return last
+  }
+  const head = GatewayHead.decode(part(getUint32(bytes, take(4))))
+  const messages: GatewayMessage[] = []
+  let topicBytes = part(0)
+  let bornHost = topicBytes
+  let topic = ''
+  let run = -1
+  while (at < end) {
+    if (head.accounts[run + 1]?.from === messages.length) run += 1
+    const before = topicBytes
+    topicBytes = partOrPrevious(before, getUint16(bytes, take(2)))
+    if (topicBytes !== before) topic = topicBytes.toString('utf8')
+    const numbersAt = take(13)
+    const spread = getInt32(bytes, numbersAt)
+    if (spread < 0) throw new ProtocolError('LMQ_BAD_BODY', 'the spread of a message is negative')
+    bornHost = partOrPrevious(bornHost, bytes[numbersAt + 12]!)
+    messages.push({
+      topic,
+      spread,
+      bornTimestamp: getInt64(bytes, numbersAt + 4),
+      bornHost,
+      properties: part(getUint16(bytes, take(2))),
+      body: part(getUint32(bytes, take(4))),
+      account: run < 0 ? undefined : head.accounts[run]!.account
+    })
+  }
+  return { head, messages }
+}
+
+function tooShort(): ProtocolError {
+  return new ProtocolError('LMQ_BAD_BODY', 'the body of a gateway request is truncated')
+}

@@ -1,0 +1,93 @@
+/** Requests about the states of a topic's messages (docs/guides/node/jobs.md). */
+import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
+import { boolean, enumeration, integer, list, text } from '../../json/schema.ts'
+
+/**
+ * Fields: `topic`, and optionally `group`, `limit` and `dueFromMs`. Counts the topic's messages by
+ * state, and lists up to `limit` retries of the group, or delayed messages if there is no group.
+ * Leader only. Responds with `JobSummary`.
+ */
+export const GET_JOB_SUMMARY = 710_093
+/**
+ * Delivers delayed messages and pending retries now. Fields: `topic` and a selector, as in
+ * CANCEL_MESSAGES. Leader only. The response contains `changed`.
+ */
+export const DELIVER_NOW = 710_094
+/**
+ * Sent by a leader to a consumer: only the consumer knows which of its prefetched
+ * messages are being processed. Fields: `consumerGroup`, `topic`, `bname`, and `messages` as
+ * `queueId:offset`, separated by spaces. With `revoke=true`, the consumer drops those that have not
+ * begun. Responds with `Prefetched`.
+ */
+export const GET_PREFETCHED = 710_095
+
+/** Maximum `limit` of GET_JOB_SUMMARY. */
+export const PENDING_LIST_MAX = 1_000
+
+const pendingFields = {
+  messageId: text(),
+  offsetMessageId: text(),
+  dueAtMs: integer(),
+  /** Failed deliveries so far. */
+  failures: integer(),
+  reason: text(),
+  /** The stored message in Base64; empty if it does not fit into the response. */
+  stored: text()
+}
+/** @internal */
+export interface PendingEntry extends BeanOf<typeof pendingFields> {}
+
+const summaryFields = {
+  waiting: integer(),
+  delayed: integer(),
+  running: integer(),
+  retrying: integer(),
+  dead: integer(),
+  /** Earliest due first. */
+  messages: list(bean('PendingEntry', pendingFields)),
+  /** Number of pending messages that were not read yet. The next request continues with them. */
+  unread: integer(),
+  /** False if the broker has more pending messages than it inspects. */
+  isComplete: boolean()
+}
+/** @internal */
+export interface JobSummary extends BeanOf<typeof summaryFields> {}
+/** @internal */
+export const JobSummary: Bean<JobSummary> = bean('JobSummary', summaryFields)
+
+const queueFields = {
+  queueId: integer(),
+  /** The offset that the consumer would commit now. */
+  offset: integer(),
+  /** Numbers of messages from that offset on. */
+  running: integer(),
+  done: integer()
+}
+/** @internal */
+export interface PrefetchedQueue extends BeanOf<typeof queueFields> {}
+
+const retryFields = {
+  queueId: integer(),
+  offset: integer(),
+  /** Time until its next attempt, ms. */
+  dueInMs: integer(),
+  failures: integer(),
+  reason: text()
+}
+
+const prefetchedFields = {
+  /** Failed messages that block their queues, and wait for a retry in place. */
+  retries: list(bean('PrefetchedRetry', retryFields)),
+  /** The topic's queues that the consumer reads. */
+  queues: list(bean('PrefetchedQueue', queueFields)),
+  /** Number of popped messages that wait for an earlier one of their key. */
+  poppedWaiting: integer(),
+  /** One for each requested message. NONE: the consumer does not read its queue. */
+  states: list(enumeration(['NONE', 'WAITING', 'RETRYING', 'RUNNING', 'DONE'], 'NONE'))
+}
+/** @internal */
+export interface Prefetched extends BeanOf<typeof prefetchedFields> {}
+/** @internal */
+export const Prefetched: Bean<Prefetched> = bean('Prefetched', prefetchedFields)
+/** @internal */
+export type PrefetchedState = Prefetched['states'][number]

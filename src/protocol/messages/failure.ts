@@ -1,0 +1,71 @@
+/** The reason for a failed delivery, as stored in retries and dead letters. */
+import { type ExtFields, optionalText } from '../frames/fields.ts'
+import { PROPERTIES_BYTES_MAX, propertiesText } from './properties.ts'
+
+/** Property of a dead letter: the reason of its last failure. */
+export const DEAD_LETTER_REASON = 'DEAD_LETTER_REASON'
+/** Property of a retry: the reason for the preceding failure. */
+export const RETRY_REASON = 'RETRY_REASON'
+/** Property of both: the stack of that failure. */
+export const FAILURE_STACK = 'FAILURE_STACK'
+/** Marks a copy in the retry topic that did not fail, but waits for the rate limit of its key. */
+export const RATE_LIMITED = 'RATE_LIMITED'
+/** Properties about earlier deliveries, which are removed when a message is resent. */
+export const FAILURE_PROPERTIES: readonly string[] = [
+  DEAD_LETTER_REASON,
+  RETRY_REASON,
+  FAILURE_STACK,
+  RATE_LIMITED
+]
+
+const REASON_CHARACTERS_MAX = 1_000
+const STACK_CHARACTERS_MAX = 4_000
+/** Space reserved for the properties that brokers add to a retry, bytes. */
+const RESERVE_BYTES = 1_024
+
+export interface Failure {
+  readonly reason: string
+  /** Empty if there is none. */
+  readonly stack: string
+}
+
+/** Truncates both texts, and removes the two property separators. */
+export function boundedFailure(reason: string, stack = ''): Failure {
+  return {
+    reason: truncate(reason, REASON_CHARACTERS_MAX),
+    stack: truncate(stack, STACK_CHARACTERS_MAX)
+  }
+}
+
+/** Reads the fields `reason` and `stack` of a request; null if it has no reason. */
+export function failureIn(fields: ExtFields): Failure | null {
+  const reason = optionalText(fields, 'reason')
+  return reason ? boundedFailure(reason, optionalText(fields, 'stack') ?? '') : null
+}
+
+/** Replaces the properties about earlier deliveries. Leaves out texts that do not fit. */
+export function setFailure(
+  properties: Map<string, string>,
+  failure: Failure | null,
+  isDead: boolean
+): void {
+  for (const name of FAILURE_PROPERTIES) properties.delete(name)
+  if (failure === null) return
+  let freeBytes =
+    PROPERTIES_BYTES_MAX - RESERVE_BYTES - Buffer.byteLength(propertiesText(properties))
+  for (const [name, text] of [
+    [isDead ? DEAD_LETTER_REASON : RETRY_REASON, failure.reason],
+    [FAILURE_STACK, failure.stack]
+  ] as const) {
+    freeBytes -= Buffer.byteLength(text)
+    if (text !== '' && freeBytes >= 0) properties.set(name, text)
+  }
+}
+
+function truncate(text: string, charactersMax: number): string {
+  if (text === '') return text
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: these two are what must not occur
+  const start = text.slice(0, charactersMax).replace(/[\u0001\u0002]/g, ' ')
+  // The copy repairs a split surrogate pair, and lets the long text be garbage-collected.
+  return Buffer.from(start).toString()
+}

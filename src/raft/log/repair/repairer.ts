@@ -1,0 +1,137 @@
+import type { Clock, Logger } from '../../../platform/index.ts'
+import type { EntryLocation, Faults } from '../../core/index.ts'
+import {
+  decodeEntry,
+  entryHeaderCrc,
+  entryIndex,
+  entryPosition,
+  entryPrevCrc,
+  isEntryValid,
+  locationOf
+} from '../entry.ts'
+import { RepairError } from '../errors.ts'
+import { type IndexFile, unitOf } from '../indexFile.ts'
+import type { Segment, Segments } from '../segments.ts'
+import { isShortage, RETRY_SHORTAGE_MS } from '../shortage.ts'
+import type { Fault } from '../types.ts'
+
+/** The parts of the log that the repairer changes. */
+export interface RepairHost {
+  readonly segmentFiles: Segments
+  readonly units: IndexFile
+  readonly faults: Faults
+  readonly firstIndex: number
+  headerCrcAt(index: number): Promise<number | null>
+  assertWritable(): void
+  fail(operation: 'write', error: Error): void
+  /** Called when the entry is repaired. */
+  repaired(location: EntryLocation, prevCrc: number): void
+}
+
+/** Writes damaged entries back in place, one at a time. */
+export class Repairer {
+  readonly #host: RepairHost
+  readonly #clock: Clock
+  readonly #logger: Logger
+  #last: Promise<unknown> = Promise.resolve()
+
+  constructor(host: RepairHost, clock: Clock, logger: Logger) {
+    this.#clock = clock
+    this.#logger = logger
+    this.#host = host
+  }
+
+  write(index: number, bytes: Buffer): Promise<void> {
+    // The entry was trimmed while the bytes were in flight.
+    if (index < this.#host.firstIndex) return Promise.resolve()
+    if (!this.#host.faults.has(index))
+      return Promise.reject(new RepairError(index, 'it is not damaged'))
+    const repair = this.#last.then(() => this.#repair(index, bytes))
+    this.#last = repair.catch(() => {})
+    return repair
+  }
+
+  async idle(): Promise<void> {
+    await this.#last
+  }
+
+  async #repair(index: number, bytes: Buffer): Promise<void> {
+    this.#host.assertWritable()
+    const fault = this.#host.faults.get(index)
+    if (fault === null) return // It was truncated or trimmed while this repair was queued.
+    try {
+      await this.#assertMatchesFault(fault, bytes)
+    } catch (error) {
+      if (!this.#wasRemoved(fault)) throw error
+    }
+    let isLogged = false
+    while (!this.#wasRemoved(fault)) {
+      this.#host.assertWritable()
+      try {
+        await this.#put(fault, bytes)
+        return
+      } catch (error) {
+        if (!isShortage(error)) throw error
+      }
+      if (!isLogged)
+        this.#logger.error('LMQ1035: A repair is waiting for disk space or a file descriptor', {
+          index
+        })
+      isLogged = true
+      await new Promise<void>(resolve => this.#clock.after(RETRY_SHORTAGE_MS, resolve))
+    }
+  }
+
+  /** Writes the entry at its position, and its index unit. */
+  async #put(fault: Fault, bytes: Buffer): Promise<void> {
+    const { index } = fault
+    const position = entryPosition(bytes)
+    const segment = this.#host.segmentFiles.at(position) as Segment
+    const file = await this.#host.segmentFiles.acquire(segment)
+    try {
+      await file.write([bytes], position - segment.firstPosition)
+      await file.datasync()
+      segment.preparedBytes = Math.max(
+        segment.preparedBytes,
+        position - segment.firstPosition + bytes.length
+      )
+    } catch (error) {
+      if (!isShortage(error)) this.#host.fail('write', error as Error)
+      throw error
+    } finally {
+      this.#host.segmentFiles.release(segment)
+    }
+    if (this.#wasRemoved(fault)) return
+    const entry = decodeEntry(bytes)
+    await this.#host.units.rewrite(index, unitOf(entry))
+    if (position === segment.firstPosition) segment.firstIndex = index
+    this.#host.repaired(locationOf(entry), entryPrevCrc(bytes))
+    this.#logger.info('Repaired a damaged entry', { index, left: this.#host.faults.size })
+  }
+
+  /**
+   * Whether the entry was truncated or trimmed in the meantime, so that checks against the log
+   * prove nothing.
+   */
+  #wasRemoved(fault: Fault): boolean {
+    const { faults, firstIndex } = this.#host
+    return faults.get(fault.index) !== fault || fault.index < firstIndex
+  }
+
+  /** Throws unless `bytes` are the damaged entry. */
+  async #assertMatchesFault({ index, headerCrc }: Fault, bytes: Buffer): Promise<void> {
+    if (!isEntryValid(bytes) || entryIndex(bytes) !== index)
+      throw new RepairError(index, 'they are not a valid entry of that index')
+    if (this.#host.segmentFiles.at(entryPosition(bytes)) === null)
+      throw new RepairError(index, `they belong to ${entryPosition(bytes)}, outside of this log`)
+    if (headerCrc !== null) {
+      const theirs = entryHeaderCrc(bytes)
+      if (theirs === headerCrc) return
+      throw new RepairError(index, `its header has CRC ${headerCrc}, theirs ${theirs}`)
+    }
+    if (this.#host.faults.has(index - 1)) return
+    const prevCrc = await this.#host.headerCrcAt(index - 1)
+    if (prevCrc !== null && prevCrc !== entryPrevCrc(bytes))
+      throw new RepairError(index, `they do not continue entry ${index - 1}`)
+  }
+}

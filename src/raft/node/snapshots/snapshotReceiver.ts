@@ -1,0 +1,297 @@
+import { crc32 } from 'node:zlib'
+import type { Clock, Disk, Logger, Platform, Timer } from '../../../platform/index.ts'
+import type { Member, SnapshotFacts } from '../../core/index.ts'
+import {
+  CopyDamagedError,
+  decodeManifest,
+  LogCopy,
+  type Manifest,
+  type MissingPart,
+  manifestBytes,
+  removeCopy,
+  UNITS_PER_INDEX_FILE
+} from '../../log/index.ts'
+import type { SnapshotProgress } from '../../types.ts'
+import type { FileRange, FileRangeReply } from '../../wire/index.ts'
+
+/** Size of a request, and the part of a copy that is in memory. */
+const CHUNK_BYTES = 1024 * 1024
+/**
+ * A chunk is requested again after this time, or twice as long as the last one took, because the
+ * connection may have been lost. On a thin link, each early repetition would delay the next chunk.
+ */
+const CHUNK_TIMEOUT_MIN_MS = 3000
+/** The timeout doubles with each repetition, up to this. */
+const CHUNK_TIMEOUT_MAX_MS = 24_000
+const PROGRESS_MS = 10_000
+/** Maximum attempts to fetch a file that fails verification. */
+const VERIFY_FAILURES_MAX = 3
+/** Space left free on disk beside the copy. */
+const RESERVE_BYTES = 256 * 1024 * 1024
+const ABANDONED = Symbol('abandoned')
+
+export interface ReceiverHost {
+  /** Requests a chunk from the source. The request may be lost. */
+  requestChunk(source: string, range: FileRange): void
+  copied(snapshot: SnapshotFacts): void
+  abandoned(snapshotId: string, reason: string): void
+}
+
+interface Fetch {
+  readonly manifest: Manifest
+  source: string
+  copy: LogCopy | null
+}
+
+interface PendingChunk {
+  readonly part: MissingPart
+  resolve(bytes: Buffer | typeof ABANDONED): void
+  readonly requestedMs: number
+  timer: Timer | null
+}
+
+/**
+ * Fetches a snapshot chunk by chunk into a copy next to the log. One at a time; a newer offer
+ * resumes from the existing copy.
+ */
+export class SnapshotReceiver {
+  readonly #clock: Clock
+  readonly #disk: Disk
+  readonly #logger: Logger
+  readonly #directory: string
+  readonly #segmentBytes: number
+  readonly #host: ReceiverHost
+  #current: Fetch | null = null
+  #pendingChunk: PendingChunk | null = null
+  #lastChunkMs = 0
+  /** Fetches run one after another, because two must not write into one directory. */
+  #run: Promise<void> = Promise.resolve()
+  #stopped = false
+
+  constructor(
+    platform: Platform,
+    logger: Logger,
+    options: { directory: string; segmentBytes: number },
+    host: ReceiverHost
+  ) {
+    this.#clock = platform.clock
+    this.#disk = platform.disk
+    this.#logger = logger
+    this.#directory = options.directory
+    this.#segmentBytes = options.segmentBytes
+    this.#host = host
+  }
+
+  /** Starts to fetch a snapshot that the core needs; `payload` came with the offer. */
+  begin(source: string, facts: SnapshotFacts, payload: Buffer): void {
+    if (this.#stopped) return
+    const { snapshotId } = facts
+    if (this.#current?.manifest.snapshotId === snapshotId) {
+      this.#current.source = source
+      return
+    }
+    const manifest = decodeManifest(payload)
+    if (manifest === null || manifest.snapshotId !== snapshotId || manifest.index !== facts.index) {
+      this.#host.abandoned(snapshotId, 'its manifest cannot be understood')
+      return
+    }
+    if (manifest.segmentBytes !== this.#segmentBytes) {
+      const text = `its segments have ${manifest.segmentBytes} bytes, but ${this.#segmentBytes} are configured`
+      this.#host.abandoned(snapshotId, text)
+      return
+    }
+    this.#cancel()
+    const current: Fetch = { manifest, source, copy: null }
+    this.#current = current
+    this.#run = this.#run.then(() => this.#fetch(current)).catch(() => {})
+  }
+
+  get progress(): SnapshotProgress[] {
+    if (this.#current === null) return []
+    const { manifest, source, copy } = this.#current
+    const { snapshotId, index } = manifest
+    const doneBytes = copy?.doneBytes ?? 0
+    const totalBytes = manifestBytes(manifest)
+    return [{ direction: 'receiving', peerId: source, snapshotId, index, doneBytes, totalBytes }]
+  }
+
+  get sourceMember(): Member | null {
+    if (this.#current === null) return null
+    const { source, manifest } = this.#current
+    return manifest.configuration.members.find(member => member.id === source) ?? null
+  }
+
+  /** Manifest of the copy that was reported as complete. */
+  get manifest(): Manifest | null {
+    return this.#current?.manifest ?? null
+  }
+
+  async #fetch(current: Fetch): Promise<void> {
+    if (this.#current !== current) return
+    const { manifest } = current
+    const { snapshotId, indexTerm, index, headerCrc } = manifest
+    let reason: string | null = null
+    try {
+      reason = await this.#fetchAll(current)
+    } catch (error) {
+      reason = (error as Error).message
+    } finally {
+      await current.copy?.close().catch(() => {})
+    }
+    if (this.#current !== current || this.#stopped) return
+    if (reason === null) {
+      this.#host.copied({ snapshotId, index, indexTerm, headerCrc })
+      return
+    }
+    this.#current = null
+    this.#logger.warn(`LMQ1052: Copying snapshot ${snapshotId} failed: ${reason}`)
+    this.#host.abandoned(snapshotId, reason)
+  }
+
+  /** Resolves to null if the copy is complete, else to the reason why it is not. */
+  async #fetchAll(current: Fetch): Promise<string | null> {
+    const { manifest } = current
+    const { snapshotId, index, start } = manifest
+    const copy = await LogCopy.open(
+      this.#disk,
+      this.#clock,
+      this.#directory,
+      manifest,
+      UNITS_PER_INDEX_FILE
+    )
+    current.copy = copy
+    const missingBytes = copy.totalBytes - copy.doneBytes
+    const { totalBytes, freeBytes } = await this.#disk.space(this.#directory)
+    if (totalBytes > 0 && freeBytes < missingBytes + Math.min(RESERVE_BYTES, totalBytes / 20))
+      return `${missingBytes} bytes are missing, the disk has ${freeBytes} left`
+    this.#logger.info(
+      copy.doneBytes === 0
+        ? `Started copying snapshot ${snapshotId} from ${current.source}`
+        : `Resumed a copy as snapshot ${snapshotId} from ${current.source}`,
+      { firstIndex: start.index + 1, index, bytes: copy.totalBytes, haveBytes: copy.doneBytes }
+    )
+    const beganMs = this.#clock.monotonicMs()
+    let loggedMs = beganMs
+    let loggedBytes = copy.doneBytes
+    let verifyFailures = 0
+    while (this.#current === current && !this.#stopped) {
+      let part: MissingPart | null
+      try {
+        part = await copy.nextMissing(CHUNK_BYTES)
+      } catch (error) {
+        if (!(error instanceof CopyDamagedError)) throw error
+        verifyFailures += 1
+        this.#logger.warn('LMQ1053: A snapshot part differs from the offer; fetching it again', {
+          snapshotId,
+          cause: error.message
+        })
+        if (verifyFailures >= VERIFY_FAILURES_MAX) return error.message
+        continue
+      }
+      if (part === null) {
+        const seconds = Math.round((this.#clock.monotonicMs() - beganMs) / 1000)
+        this.#logger.info(`Snapshot ${snapshotId} copied and verified`, { seconds, index })
+        return null
+      }
+      const bytes = await this.#pull(current, part)
+      if (this.#current !== current || this.#stopped) break
+      if (bytes === ABANDONED) return `${current.source} no longer keeps it`
+      await copy.write(part, bytes)
+      const nowMs = this.#clock.monotonicMs()
+      if (nowMs - loggedMs < PROGRESS_MS) continue
+      const { doneBytes } = copy
+      const bytesPerSecond = Math.round(((doneBytes - loggedBytes) * 1000) / (nowMs - loggedMs))
+      const percent = Math.floor((doneBytes * 100) / copy.totalBytes)
+      this.#logger.info(`Copying snapshot ${snapshotId}: ${percent} %`, {
+        doneBytes,
+        bytes: copy.totalBytes,
+        bytesPerSecond
+      })
+      loggedMs = nowMs
+      loggedBytes = doneBytes
+    }
+    return 'another one is copied instead'
+  }
+
+  #pull(current: Fetch, part: MissingPart): Promise<Buffer | typeof ABANDONED> {
+    const { snapshotId } = current.manifest
+    const { file: name, offset, bytes: length } = part
+    return new Promise(resolve => {
+      const requestedMs = this.#clock.monotonicMs()
+      const pending: PendingChunk = { part, resolve, requestedMs, timer: null }
+      const request = (timeoutMs: number): void => {
+        const waitMs = Math.min(timeoutMs, CHUNK_TIMEOUT_MAX_MS)
+        pending.timer = this.#clock.after(waitMs, () => request(2 * waitMs))
+        this.#host.requestChunk(current.source, { snapshotId, name, offset, length })
+      }
+      this.#pendingChunk = pending
+      request(Math.max(CHUNK_TIMEOUT_MIN_MS, 2 * this.#lastChunkMs))
+    })
+  }
+
+  /** Accepts a chunk, or drops it if it is not awaited. */
+  reply(source: string, reply: FileRangeReply, payload: Buffer): void {
+    const awaited = this.#pendingChunk
+    const current = this.#current
+    if (awaited === null || current === null || source !== current.source) return
+    if (reply.snapshotId !== current.manifest.snapshotId) return
+    const { part } = awaited
+    if (reply.name !== part.file || reply.offset !== part.offset) return
+    if (reply.gone) {
+      this.#resolveChunk(ABANDONED)
+      return
+    }
+    const hasValidLength = payload.length > 0 && payload.length <= part.bytes
+    if (!hasValidLength || crc32(payload) !== reply.crc) {
+      this.#logger.warn('LMQ1054: Received a damaged chunk of a snapshot; requesting it again', {
+        snapshotId: reply.snapshotId,
+        file: reply.name,
+        offset: reply.offset
+      })
+      return
+    }
+    this.#lastChunkMs = this.#clock.monotonicMs() - awaited.requestedMs
+    // The payload is a view of the socket's buffer.
+    this.#resolveChunk(Buffer.from(payload))
+  }
+
+  #resolveChunk(bytes: Buffer | typeof ABANDONED): void {
+    const awaited = this.#pendingChunk
+    this.#pendingChunk = null
+    awaited?.timer?.cancel()
+    awaited?.resolve(bytes)
+  }
+
+  #cancel(): void {
+    this.#current = null
+    this.#resolveChunk(ABANDONED)
+  }
+
+  /** Removes a copy that is no longer needed. */
+  drop(snapshotId: string): void {
+    if (this.#current?.manifest.snapshotId !== snapshotId) return
+    this.#cancel()
+    this.#run = this.#run
+      .then(() => removeCopy(this.#disk, this.#directory))
+      .catch((error: Error) => {
+        this.#logger.warn('LMQ1055: Could not remove an unneeded snapshot copy', {
+          cause: error.message
+        })
+      })
+  }
+
+  /** Drops a copy that ends before `index`, because everything up to there is committed here. */
+  committed(index: number): void {
+    const manifest = this.#current?.manifest
+    if (manifest === undefined || index < manifest.index) return
+    this.#logger.info(`Snapshot ${manifest.snapshotId} is no longer needed`, { index })
+    this.drop(manifest.snapshotId)
+  }
+
+  /** Resolves when nothing is being written any more. */
+  async stop(): Promise<void> {
+    this.#stopped = true
+    this.#resolveChunk(ABANDONED)
+    await this.#run
+  }
+}

@@ -1,0 +1,405 @@
+import { crc32 } from 'node:zlib'
+import {
+  type Clock,
+  type Disk,
+  type Logger,
+  type Platform,
+  pause,
+  type Timer
+} from '../../../platform/index.ts'
+import type { Configuration, SnapshotFacts } from '../../core/index.ts'
+import {
+  encodeManifest,
+  logPart,
+  type Manifest,
+  manifestBytes,
+  type RaftLog,
+  STATE_NAME
+} from '../../log/index.ts'
+import type { SavedState, SnapshotProgress } from '../../types.ts'
+import type { FileRange } from '../../wire/index.ts'
+
+/** Subdirectory of the log directory with the derived states being offered. */
+const OFFERS_NAME = 'offers'
+/**
+ * An unused offer is cancelled after this time, so that a dead follower does not block trimming.
+ */
+const IDLE_MS = 60_000
+const SWEEP_MS = 5000
+/**
+ * After this time a new follower gets a fresh snapshot, so that fewer entries remain to be
+ * appended.
+ */
+const REUSE_MAX_AGE_MS = 600_000
+/** Number of offers to members that are kept, newest first. Backups have one more. */
+const OFFERS_MAX = 2
+/** Fraction of the configured rate used while commits are slow. */
+const SLOW_FRACTION = 0.25
+const RANGE_BYTES_MAX = 1024 * 1024
+/**
+ * Maximum pending requests. A follower requests one chunk at a time, and again if it seems lost.
+ */
+const WAITING_MAX = 4
+/** Used instead of a member id when the snapshot is for a backup. No member can have this name. */
+const BACKUP = 'a backup'
+
+export interface SenderHost {
+  /** Returns the members as of an entry. */
+  configurationAt(index: number): { index: number; configuration: Configuration } | null
+  /** Writes the derived state to a file. */
+  saveState(path: string): Promise<SavedState>
+  ready(peer: string, snapshot: SnapshotFacts): void
+  failed(peer: string, reason: string): void
+  /** Sends a chunk to a follower; null if the snapshot is no longer kept. */
+  reply(peer: string, range: FileRange, crc: number, bytes: Buffer | null): void
+  commitsAreSlow(): boolean
+}
+
+interface Offer {
+  readonly manifest: Manifest
+  readonly bytes: Buffer
+  readonly statePath: string
+  readonly forBackup: boolean
+  readonly createdMs: number
+  /** Time of the last request, or of the offer itself. */
+  usedMs: number
+  /**
+   * Progress of each follower: the first byte of the log that it may still request, and the bytes
+   * sent.
+   */
+  readonly pullers: Map<string, { position: number; doneBytes: number }>
+}
+
+/**
+ * Creates snapshots of this node, keeps their files for a while, and sends chunks at a limited
+ * rate.
+ */
+export class SnapshotSender {
+  readonly #clock: Clock
+  readonly #disk: Disk
+  readonly #logger: Logger
+  readonly #log: RaftLog
+  readonly #directory: string
+  readonly #segmentBytes: number
+  readonly #bytesPerSecond: number
+  readonly #name: string
+  readonly #host: SenderHost
+  readonly #offers: Offer[] = []
+  readonly #waitingPeers = new Set<string>()
+  readonly #waitingRanges = new Map<string, number>()
+  /**
+   * Whether the last offer was never used. The next one then does not block trimming until it is
+   * used.
+   */
+  #lastWasIdle = false
+  #isCreating = false
+  /** Backups whose state is being saved. */
+  #backups = 0
+  #sequence = 0
+  #leftoversRemoved: Promise<void> | null = null
+  #nextMs = 0
+  #timer: Timer | null = null
+  #stopped = false
+
+  constructor(
+    platform: Platform,
+    logger: Logger,
+    log: RaftLog,
+    options: { directory: string; segmentBytes: number; bytesPerSecond: number; name: string },
+    host: SenderHost
+  ) {
+    this.#clock = platform.clock
+    this.#disk = platform.disk
+    this.#logger = logger
+    this.#log = log
+    this.#directory = `${options.directory}/${OFFERS_NAME}`
+    this.#segmentBytes = options.segmentBytes
+    this.#bytesPerSecond = options.bytesPerSecond
+    this.#name = options.name
+    this.#host = host
+  }
+
+  /** Prepares a snapshot for this peer, or reuses a recent one. */
+  request(peer: string): void {
+    const offer = this.#offers.findLast(known => this.#isUsable(known, peer))
+    if (offer !== undefined) {
+      this.#host.ready(peer, offer.manifest)
+      return
+    }
+    this.#waitingPeers.add(peer)
+    if (this.#isCreating) return
+    this.#isCreating = true
+    this.#createOffer(false).then(
+      offer => this.#onCreated(offer, null),
+      (error: Error) => this.#onCreated(null, error)
+    )
+  }
+
+  /**
+   * Creates a snapshot of everything applied before the call, replacing the previous backup
+   * snapshot.
+   */
+  async forBackup(): Promise<Buffer> {
+    this.#backups += 1
+    let offer: Offer
+    try {
+      offer = await this.#createForBackup()
+    } finally {
+      this.#backups -= 1
+    }
+    if (this.#stopped) throw new Error('the node is stopping')
+    this.#keep(offer, [BACKUP])
+    return offer.bytes
+  }
+
+  /**
+   * A state from before a trim may refer to messages that the log no longer contains. A follower
+   * gets their relocated copies with later entries; a backup does not. A trim may be in progress
+   * during the first attempt.
+   */
+  async #createForBackup(): Promise<Offer> {
+    for (let tries = 0; tries < 2; tries++) {
+      const { startPosition } = this.#log
+      const offer = await this.#createOffer(true)
+      if (offer.manifest.start.position <= startPosition) return offer
+      await this.#disk.remove(offer.statePath)
+    }
+    throw new Error('its log was trimmed concurrently')
+  }
+
+  /** Resolves to a chunk for a backup, or null if the snapshot is no longer kept. */
+  async readForBackup(range: FileRange): Promise<Buffer | null> {
+    const bytes = await this.#readThrottled(BACKUP, range)
+    if (bytes === 'refused') throw new Error('too many requests at a time, or the node is stopping')
+    return bytes
+  }
+
+  #isUsable(offer: Offer, peer: string): boolean {
+    if (offer.forBackup) return false
+    const progress = offer.pullers.get(peer)
+    const needed = progress?.position ?? offer.manifest.start.position
+    if (needed < this.#log.startPosition) return false
+    return progress !== undefined || this.#clock.monotonicMs() - offer.createdMs < REUSE_MAX_AGE_MS
+  }
+
+  async #createOffer(forBackup: boolean): Promise<Offer> {
+    this.#sequence += 1
+    const snapshotId = `${this.#name}-${this.#sequence}`
+    const statePath = `${this.#directory}/${snapshotId}`
+    // Remove leftovers of earlier processes here, where they delay no start.
+    this.#leftoversRemoved ??= this.#disk.remove(this.#directory).catch(() => {})
+    await this.#leftoversRemoved
+    await this.#disk.makeDirectory(this.#directory)
+    const manifest = await this.describe(snapshotId, await this.#host.saveState(statePath))
+    const createdMs = this.#clock.monotonicMs()
+    const bytes = encodeManifest(manifest)
+    return {
+      manifest,
+      bytes,
+      statePath,
+      forBackup,
+      createdMs,
+      usedMs: createdMs,
+      pullers: new Map()
+    }
+  }
+
+  /** Returns the manifest of this state and the log up to it. */
+  async describe(snapshotId: string, state: SavedState): Promise<Manifest> {
+    const part = await logPart(this.#log, state.index, this.#segmentBytes)
+    const members = this.#host.configurationAt(state.index)
+    if (members === null) throw new Error('it does not know the members of the group yet')
+    return {
+      version: 1,
+      snapshotId,
+      index: state.index,
+      segmentBytes: this.#segmentBytes,
+      stateBytes: state.bytes,
+      stateCrc: state.crc,
+      configurationIndex: members.index,
+      configuration: members.configuration,
+      ...part
+    }
+  }
+
+  #onCreated(offer: Offer | null, error: Error | null): void {
+    this.#isCreating = false
+    const peers = [...this.#waitingPeers]
+    this.#waitingPeers.clear()
+    if (this.#stopped) return
+    if (offer === null) {
+      for (const peer of peers) this.#host.failed(peer, error!.message)
+      return
+    }
+    this.#keep(offer, peers)
+    for (const peer of peers) this.#host.ready(peer, offer.manifest)
+  }
+
+  #keep(offer: Offer, peers: readonly string[]): void {
+    const sameKind = this.#offers.filter(({ forBackup }) => forBackup === offer.forBackup)
+    if (sameKind.length >= (offer.forBackup ? 1 : OFFERS_MAX)) this.#drop(sameKind[0]!)
+    this.#offers.push(offer)
+    this.#timer ??= this.#clock.every(SWEEP_MS, () => this.#sweep())
+    const { snapshotId, index, start } = offer.manifest
+    this.#logger.info('Snapshot ready', {
+      snapshotId,
+      peers,
+      firstIndex: start.index + 1,
+      index,
+      bytes: manifestBytes(offer.manifest)
+    })
+  }
+
+  /** Returns the manifest to send with the offer; null if the snapshot is no longer kept. */
+  manifestOf(snapshotId: string): Buffer | null {
+    return this.#offers.find(offer => offer.manifest.snapshotId === snapshotId)?.bytes ?? null
+  }
+
+  /**
+   * First byte of the log that an active offer still needs: the log is not trimmed beyond it.
+   * Infinite if there is none.
+   */
+  get floor(): number {
+    let floor = this.#backups > 0 ? this.#log.startPosition : Number.POSITIVE_INFINITY
+    for (const { manifest, pullers } of this.#offers) {
+      for (const { position } of pullers.values()) floor = Math.min(floor, position)
+      if (pullers.size === 0 && !this.#lastWasIdle) floor = Math.min(floor, manifest.start.position)
+    }
+    return floor
+  }
+
+  get progress(): SnapshotProgress[] {
+    return this.#offers.flatMap(({ manifest, pullers }) =>
+      [...pullers].map(([peerId, { doneBytes }]) => ({
+        direction: 'sending' as const,
+        peerId,
+        snapshotId: manifest.snapshotId,
+        index: manifest.index,
+        doneBytes,
+        totalBytes: manifestBytes(manifest)
+      }))
+    )
+  }
+
+  /** Responds to a follower's request as soon as the rate limit allows. */
+  pull(peer: string, range: FileRange): void {
+    void this.#readThrottled(peer, range).then(bytes => {
+      if (bytes === 'refused') return
+      this.#host.reply(peer, range, bytes === null ? 0 : crc32(bytes), bytes)
+    })
+  }
+
+  /**
+   * Reads a chunk as soon as the rate limit allows. Resolves to null if it is no longer kept, and
+   * to `refused` if too many requests are pending or this node is stopping.
+   */
+  async #readThrottled(peer: string, range: FileRange): Promise<Buffer | null | 'refused'> {
+    const waiting = this.#waitingRanges.get(peer) ?? 0
+    if (this.#stopped || waiting >= WAITING_MAX) return 'refused'
+    this.#waitingRanges.set(peer, waiting + 1)
+    const nowMs = this.#clock.monotonicMs()
+    const atMs = Math.max(nowMs, this.#nextMs)
+    const fraction = this.#host.commitsAreSlow() ? SLOW_FRACTION : 1
+    const length = Math.min(range.length, RANGE_BYTES_MAX)
+    this.#nextMs = atMs + (length * 1000) / (this.#bytesPerSecond * fraction)
+    try {
+      if (atMs - nowMs > 1) await pause(this.#clock, atMs - nowMs)
+      return await this.#chunk(peer, range, length)
+    } finally {
+      const left = (this.#waitingRanges.get(peer) ?? 1) - 1
+      if (left === 0) this.#waitingRanges.delete(peer)
+      else this.#waitingRanges.set(peer, left)
+    }
+  }
+
+  async #chunk(peer: string, range: FileRange, length: number): Promise<Buffer | null | 'refused'> {
+    if (this.#stopped) return 'refused'
+    const offer = this.#offers.find(known => known.manifest.snapshotId === range.snapshotId)
+    let bytes: Buffer | null = null
+    try {
+      if (offer !== undefined) bytes = await this.#read(offer, peer, range, length)
+    } catch (error) {
+      this.#logger.warn('LMQ1056: Could not read a chunk of a snapshot', {
+        snapshotId: range.snapshotId,
+        file: range.name,
+        cause: (error as Error).message
+      })
+    }
+    if (this.#stopped) return 'refused'
+    // It may have restarted with another disk and need trimmed segments, so its earlier progress is
+    // meaningless.
+    if (bytes === null) offer?.pullers.delete(peer)
+    return bytes
+  }
+
+  async #read(
+    offer: Offer,
+    peer: string,
+    range: FileRange,
+    length: number
+  ): Promise<Buffer | null> {
+    const { manifest } = offer
+    const isState = range.name === STATE_NAME
+    const position = Number(range.name)
+    const segment = manifest.segments.find(known => !isState && known.firstPosition === position)
+    const fileBytes = isState ? manifest.stateBytes : (segment?.bytes ?? 0)
+    const count = Math.min(length, fileBytes - range.offset)
+    if (count <= 0) return null
+    const bytes = isState
+      ? await this.#readState(offer, range.offset, count)
+      : await this.#log.shipping.read(position + range.offset, count)
+    if (bytes === null || bytes.length === 0) return null
+    offer.usedMs = this.#clock.monotonicMs()
+    this.#lastWasIdle = false
+    let before = 0
+    for (const { firstPosition, bytes: size } of manifest.segments)
+      if (isState || firstPosition < position) before += size
+    offer.pullers.set(peer, {
+      position: isState ? manifest.endPosition : position,
+      doneBytes: before + range.offset + bytes.length
+    })
+    return bytes
+  }
+
+  async #readState(offer: Offer, offset: number, length: number): Promise<Buffer> {
+    const file = await this.#disk.open(offer.statePath)
+    try {
+      const target = Buffer.allocUnsafeSlow(length)
+      return target.subarray(0, await file.read(target, 0, length, offset))
+    } finally {
+      await file.close()
+    }
+  }
+
+  #sweep(): void {
+    const nowMs = this.#clock.monotonicMs()
+    for (const offer of [...this.#offers]) {
+      if (nowMs - offer.usedMs < IDLE_MS) continue
+      const { snapshotId } = offer.manifest
+      this.#lastWasIdle = offer.pullers.size === 0
+      if (this.#lastWasIdle)
+        this.#logger.warn('LMQ1057: Removed an unused snapshot', { snapshotId })
+      this.#drop(offer)
+    }
+  }
+
+  #drop(offer: Offer): void {
+    const at = this.#offers.indexOf(offer)
+    if (at >= 0) this.#offers.splice(at, 1)
+    if (this.#offers.length === 0) {
+      this.#timer?.cancel()
+      this.#timer = null
+    }
+    this.#disk.remove(offer.statePath).catch((error: Error) => {
+      this.#logger.warn('LMQ1058: Could not remove the state of an old snapshot', {
+        path: offer.statePath,
+        cause: error.message
+      })
+    })
+  }
+
+  stop(): void {
+    this.#stopped = true
+    for (const offer of [...this.#offers]) this.#drop(offer)
+  }
+}

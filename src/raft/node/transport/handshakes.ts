@@ -1,0 +1,195 @@
+import { type Event, type HelloFacts, type RaftCore, RejectCode } from '../../core/index.ts'
+import type { RaftOptions } from '../../types.ts'
+import {
+  type HandshakeRejection,
+  type Hello,
+  type HelloReply,
+  OWN_CAPABILITIES,
+  STRING_CHARS_MAX,
+  WIRE_PROTOCOL,
+  WireRejectCode
+} from '../../wire/index.ts'
+
+const PROCESS_ID_BYTES = 8
+/** How long a node with another log is remembered, ms. It retries twice a second. */
+const FOREIGN_NODE_MS = 5_000
+const FOREIGN_NODES_MAX = 16
+
+/** Composes this node's Hello, and validates those of others. */
+export class Handshakes {
+  /** Size of this node's disk; 0 if unknown. */
+  diskBytes = 0
+  readonly #options: RaftOptions
+  readonly #core: RaftCore
+  readonly #submitHello: (event: Event) => HandshakeRejection | null
+  readonly #addressChanged: (peerId: string) => void
+  readonly #brokerAddresses = new Map<string, string>()
+  readonly #capabilities = new Map<string, number>()
+  readonly #disks = new Map<string, number>()
+  /** Monotonic time of the last Hello of nodes with another log, by their address for clients. */
+  readonly #foreignNodes = new Map<string, number>()
+  readonly #processId: string
+  readonly #startedMs: number
+  readonly #settings: string
+  /** Latest logged difference in each peer's settings. */
+  readonly #loggedSettings = new Map<string, string>()
+
+  /** `submitHello` passes a Hello to the core and returns its rejection; null if it is accepted. */
+  constructor(
+    options: RaftOptions,
+    core: RaftCore,
+    submitHello: (event: Event) => HandshakeRejection | null,
+    addressChanged: (peerId: string) => void
+  ) {
+    this.#options = options
+    this.#core = core
+    this.#submitHello = submitHello
+    this.#addressChanged = addressChanged
+    this.#brokerAddresses.set(options.selfId, options.brokerAddress)
+    const { clock, random } = options.platform
+    this.#processId = random.bytes(PROCESS_ID_BYTES).toString('hex')
+    this.#startedMs = clock.monotonicMs()
+    const settings = Object.entries(options.settings ?? {}).map(setting => setting.join('='))
+    const text = settings.join('\n')
+    // Peers reject a Hello with longer strings.
+    this.#settings = text.length > STRING_CHARS_MAX ? '' : text
+  }
+
+  /** Returns a member's advertised client address, or null before its Hello. */
+  addressOf(id: string): string | null {
+    return this.#brokerAddresses.get(id) ?? null
+  }
+
+  /** Returns the bits of `Capability` that a member's version has; null before its Hello. */
+  capabilitiesOf(id: string): number | null {
+    return this.#capabilities.get(id) ?? null
+  }
+
+  /** Returns the size of a member's disk in bytes; 0 if it has not reported one. */
+  diskBytesOf(id: string): number {
+    return this.#disks.get(id) ?? 0
+  }
+
+  /** See `RaftStatus.strangers`. */
+  get foreignNodes(): string[] {
+    for (const [address, seenMs] of this.#foreignNodes)
+      if (this.#options.platform.clock.monotonicMs() - seenMs > FOREIGN_NODE_MS)
+        this.#foreignNodes.delete(address)
+    return [...this.#foreignNodes.keys()]
+  }
+
+  hello(): Hello {
+    const { group, segmentBytes, platform } = this.#options
+    const facts = this.#core.hello()
+    return {
+      ...facts,
+      memberRole: ROLE_NAMES.indexOf(facts.memberRole),
+      protocol: WIRE_PROTOCOL,
+      group,
+      capabilities: OWN_CAPABILITIES,
+      segmentBytes,
+      diskBytes: this.diskBytes,
+      processId: this.#processId,
+      aliveMs: Math.floor(platform.clock.monotonicMs() - this.#startedMs),
+      settings: this.#settings,
+      nonce: '',
+      proof: ''
+    }
+  }
+
+  checkHello(hello: Hello): HandshakeRejection | null {
+    const rejection =
+      this.#submitHello({ kind: 'hello', peer: hello.nodeId, hello: factsOf(hello) }) ??
+      // Checked after the core, which counts it among the bootstrap members, so that the others can
+      // bootstrap the group without it.
+      this.#checkSegments(hello)
+    if (rejection === null) this.#remember(hello)
+    else if (
+      rejection.code === RejectCode.clusterId &&
+      this.foreignNodes.length < FOREIGN_NODES_MAX
+    )
+      this.#foreignNodes.set(hello.brokerAddress, this.#options.platform.clock.monotonicMs())
+    return rejection
+  }
+
+  checkReply(peer: string, reply: HelloReply): HandshakeRejection | null {
+    const rejection =
+      this.#checkSegments(reply) ??
+      this.#submitHello({ kind: 'linkUp', peer, hello: factsOf(reply) })
+    if (rejection === null) this.#remember(reply)
+    return rejection
+  }
+
+  /** Rejects members of other groups and other protocols. Comes before all other checks. */
+  checkGroup(hello: Hello): HandshakeRejection | null {
+    if (hello.protocol !== WIRE_PROTOCOL) {
+      const remark = `${hello.nodeId} speaks protocol ${hello.protocol}, expected ${WIRE_PROTOCOL}`
+      return { code: WireRejectCode.protocol, remark }
+    }
+    if (hello.group === this.#options.group) return null
+    const remark = `${hello.nodeId} belongs to group ${hello.group}, not to ${this.#options.group}`
+    return { code: WireRejectCode.group, remark }
+  }
+
+  /**
+   * Rejects other segment sizes. Entries never straddle two segments, so the logs would diverge at
+   * the end of the first one.
+   */
+  #checkSegments({ nodeId, segmentBytes }: Hello): HandshakeRejection | null {
+    const own = this.#options.segmentBytes
+    if (segmentBytes === 0 || segmentBytes === own) return null
+    const remark = `mappedFileSizeCommitLog is ${segmentBytes} at ${nodeId} and ${own} at ${this.#options.selfId}, and must be the same at all members: start the one that differs with the others' value and an empty store`
+    return { code: WireRejectCode.setting, remark }
+  }
+
+  /** Logs settings that differ. A difference is harmless until the leader changes. */
+  #compareSettings({ nodeId, settings }: Hello): void {
+    if (settings === '' || this.#loggedSettings.get(nodeId) === settings) return
+    this.#loggedSettings.set(nodeId, settings)
+    const { selfId, logger } = this.#options
+    const own = this.#options.settings ?? {}
+    for (const line of settings.split('\n')) {
+      const at = line.indexOf('=')
+      const name = line.slice(0, at)
+      const value = line.slice(at + 1)
+      if (own[name] === undefined || own[name] === value) continue
+      logger.error(
+        `LMQ1042: ${name} is "${value}" at ${nodeId} and "${own[name]}" at ${selfId}: all members need the same value, because any of them may become leader`
+      )
+    }
+  }
+
+  #remember(hello: Hello): void {
+    this.#compareSettings(hello)
+    this.#capabilities.set(hello.nodeId, hello.capabilities)
+    this.#disks.set(hello.nodeId, hello.diskBytes)
+    if (this.#brokerAddresses.get(hello.nodeId) === hello.brokerAddress) return
+    this.#brokerAddresses.set(hello.nodeId, hello.brokerAddress)
+    this.#addressChanged(hello.nodeId)
+  }
+}
+
+/** Indexed by the number on the wire. */
+const ROLE_NAMES = ['none', 'learner', 'voter'] as const
+
+export function factsOf(hello: Hello): HelloFacts {
+  const { nodeId, nodeUid, clusterId, incarnation, term, lastIndex, lastTerm } = hello
+  const { logStart, empty, recovering, configurationVersion, memberRole } = hello
+  const { raftAddress, brokerAddress } = hello
+  return {
+    nodeId,
+    nodeUid,
+    clusterId,
+    incarnation,
+    term,
+    lastIndex,
+    lastTerm,
+    logStart,
+    empty,
+    recovering,
+    configurationVersion,
+    memberRole: ROLE_NAMES[memberRole] ?? 'none',
+    raftAddress,
+    brokerAddress
+  }
+}

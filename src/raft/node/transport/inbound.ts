@@ -1,0 +1,325 @@
+import type { Listener, Logger, Platform, Socket, Timer } from '../../../platform/index.ts'
+import {
+  encodeFrameHead,
+  FRAME_BYTES_MAX,
+  type Frame,
+  FrameType,
+  HANDSHAKE_FRAME_BYTES_MAX,
+  type HandshakeRejection,
+  type Hello,
+  type HelloReply,
+  helloCodec,
+  helloReplyCodec,
+  PeerFrameReader,
+  pongCodec,
+  WireError,
+  WireRejectCode
+} from '../../wire/index.ts'
+import type { Bytes } from './peerStream.ts'
+import { type RemoteProcess, remoteProcessOf } from './remoteProcess.ts'
+import type { Nonces, SharedSecret } from './sharedSecret.ts'
+import { Traffic } from './traffic.ts'
+
+/** How long a port that is in use is retried. */
+const BIND_RETRY_MS = 3000
+/** Minimum timeout for the first frame. */
+const HANDSHAKE_MS = 5000
+const IDLE_CHECK_MS = 3000
+/**
+ * Maximum connections that have not sent a Hello yet. Beyond it the oldest is closed, so that
+ * unauthenticated clients cannot lock peers out.
+ */
+const PENDING_HANDSHAKES_MAX = 64
+/** Replies that the socket has not sent yet: a few repaired entries of the largest size. */
+const BUFFERED_BYTES_MAX = 64 * 1024 * 1024
+const REJECTION_LOG_PERIOD_MS = 30_000
+/** Unknown peers can provoke any number of different messages. */
+const REJECTIONS_KEPT_MAX = 64
+
+export interface InboundEvents {
+  hello(): Hello
+  /** Returns the time after which a silent connection is dead. */
+  peerTimeoutMs(): number
+  /** Returns null if the peer is accepted; its messages follow. */
+  checkHello(hello: Hello): HandshakeRejection | null
+  /** The peer's connection was lost. */
+  inboundDown(peerId: string): void
+  /** Throws WireError if the frame cannot be decoded. */
+  frame(peerId: string, frame: Frame): void
+  /** All complete frames of one read were delivered. */
+  chunkDone(): void
+}
+
+/** Accepts the peers' streams on the raft port. A new stream of a peer replaces its old one. */
+export class Inbound {
+  readonly #platform: Platform
+  readonly #logger: Logger
+  readonly #secret: SharedSecret | null
+  readonly #events: InboundEvents
+  readonly #sessions = new Map<string, PeerSession>()
+  readonly #sockets = new Set<Socket>()
+  readonly #handshaking = new Set<Socket>()
+  #listener: Listener | null = null
+  /** When each rejection was last logged; several nodes may be rejected alternately. */
+  readonly #rejectionsMs = new Map<string, number>()
+  receivedBytes = 0
+  sentBytes = 0
+
+  constructor(
+    platform: Platform,
+    logger: Logger,
+    secret: SharedSecret | null,
+    events: InboundEvents
+  ) {
+    this.#platform = platform
+    this.#logger = logger
+    this.#secret = secret
+    this.#events = events
+  }
+
+  async listen(port: number): Promise<void> {
+    this.#listener = await this.#platform.network.listen(
+      { port, bindRetryMs: BIND_RETRY_MS },
+      socket => this.#accept(socket)
+    )
+  }
+
+  keepOnly(keeps: (hello: Hello) => boolean): void {
+    for (const { hello, socket } of [...this.#sessions.values()]) {
+      if (!keeps(hello)) socket.destroy()
+    }
+  }
+
+  /** Stops listening and closes every connection. */
+  async close(): Promise<void> {
+    const listener = this.#listener
+    this.#listener = null
+    const closed = listener?.close()
+    for (const socket of [...this.#sockets]) socket.destroy()
+    await closed
+  }
+
+  /** Returns the state of the connection that the peer opened; null if there is none. */
+  connectionOf(peerId: string): InboundConnection | null {
+    return this.#sessions.get(peerId) ?? null
+  }
+
+  /**
+   * Sends a reply on the peer's own connection. Buffered until `flush`; discarded if there is no
+   * connection.
+   */
+  send(peerId: string, head: Buffer, entries: readonly Bytes[]): void {
+    const session = this.#sessions.get(peerId)
+    if (session === undefined) return
+    session.pending.push(head)
+    for (const entry of entries) session.pending.push(entry.bytes)
+  }
+
+  /** Writes everything buffered, once per connection. */
+  flush(): void {
+    for (const session of this.#sessions.values()) {
+      if (session.pending.length === 0) continue
+      const buffers = session.pending
+      session.pending = []
+      let bytes = 0
+      for (const buffer of buffers) bytes += buffer.length
+      this.sentBytes += bytes
+      session.traffic.sentBytes += bytes
+      session.socket.write(buffers)
+      if (session.socket.bufferedBytes > BUFFERED_BYTES_MAX) {
+        session.socket.destroy(new Error('the peer does not read its replies'))
+      }
+    }
+  }
+
+  #accept(socket: Socket): void {
+    if (this.#listener === null) {
+      socket.destroy()
+      return
+    }
+    if (this.#handshaking.size >= PENDING_HANDSHAKES_MAX) {
+      const [oldest] = this.#handshaking
+      this.#handshaking.delete(oldest!)
+      oldest!.destroy()
+    }
+    this.#sockets.add(socket)
+    this.#handshaking.add(socket)
+    const { clock } = this.#platform
+    // Read the address now: a closed socket has none.
+    const address = socket.remoteAddress
+    const reader = new PeerFrameReader(HANDSHAKE_FRAME_BYTES_MAX, this.#platform.blocks)
+    const traffic = new Traffic()
+    let session: PeerSession | null = null
+    let nonces: Nonces | null = null
+    let silentMs = 0
+    /** Rejected or broken: further bytes are ignored. */
+    let isDiscarding = false
+    let watchdog: Timer = clock.after(Math.max(HANDSHAKE_MS, this.#events.peerTimeoutMs()), () =>
+      socket.destroy(new Error('no Hello was received'))
+    )
+    const received = (bytes: number): void => {
+      if (isDiscarding) return
+      this.receivedBytes += bytes
+      traffic.receivedBytes += bytes
+      silentMs = 0
+      try {
+        reader.received(bytes)
+        for (let frame = reader.next(); frame !== null; frame = reader.next()) {
+          if (session === null) {
+            const hello = helloOf(frame)
+            const isFirst = nonces === null
+            nonces ??= this.#challenge(socket, hello)
+            if (isFirst && nonces !== null) continue
+            session = this.#completeHandshake(socket, hello, nonces, traffic)
+            if (session === null) {
+              isDiscarding = true
+              return
+            }
+            this.#handshaking.delete(socket)
+            reader.frameBytesMax = FRAME_BYTES_MAX
+            watchdog.cancel()
+            watchdog = clock.every(IDLE_CHECK_MS, () => {
+              // The peer, which reconnects, times out first.
+              if (silentMs >= 2 * this.#events.peerTimeoutMs())
+                socket.destroy(new Error('nothing was received, not even a ping'))
+              silentMs += IDLE_CHECK_MS
+            })
+          } else if (frame.type === FrameType.ping) {
+            const pong = pongCodec.encode({ wallMs: Math.max(0, Math.floor(clock.wallMs())) })
+            socket.write([encodeFrameHead(FrameType.pong, pong, 0)])
+            traffic.secondPassed()
+            session.pingedMs = clock.wallMs()
+            session.process.lastSeenMs = clock.monotonicMs()
+          } else if (this.#sessions.get(session.peerId) === session) {
+            this.#events.frame(session.peerId, frame)
+          }
+        }
+      } catch (error) {
+        if (!(error instanceof WireError)) throw error
+        isDiscarding = true
+        const peer = session?.peerId ?? 'an unknown peer'
+        this.#logger.warn(`LMQ1043: Dropped a connection of ${peer}`, {
+          reason: error.message,
+          address: socket.remoteAddress
+        })
+        socket.destroy(error)
+      }
+      if (reader.hasPartialFrame) traffic.hasPartialFrame = true
+      if (session !== null) this.#events.chunkDone()
+    }
+    socket.onData({ nextSpace: () => reader.nextSpace(), received })
+    socket.onClose(error => {
+      watchdog.cancel()
+      // TLS failed, or nothing was received.
+      if (traffic.receivedBytes === 0 && error !== null)
+        this.#logRejection(`LMQ1044: Rejected a connection: ${error.message}`, address)
+      this.#sockets.delete(socket)
+      this.#handshaking.delete(socket)
+      if (session === null || this.#sessions.get(session.peerId) !== session) return
+      this.#sessions.delete(session.peerId)
+      this.#events.inboundDown(session.peerId)
+    })
+  }
+
+  /**
+   * Challenges the peer if the group has a secret and the peer may know it. Returns null if the
+   * Hello needs no proof. An unauthenticated peer learns nothing else.
+   */
+  #challenge(socket: Socket, hello: Hello): Nonces | null {
+    const secret = this.#secret
+    if (secret === null || hello.nonce === '') return null
+    const nonces = { opener: hello.nonce, acceptor: secret.nonce() }
+    const reply = helloReplyCodec.encode({
+      ...EMPTY_REPLY,
+      refuseCode: WireRejectCode.secret,
+      remark: 'prove that you know raftSecret',
+      nonce: nonces.acceptor,
+      proof: secret.proofOfAcceptor(nonces)
+    })
+    socket.write([encodeFrameHead(FrameType.helloReply, reply, 0)])
+    return nonces
+  }
+
+  /** Returns why the peer's proof does not suffice; null if it does or none is needed. */
+  #checkProof(hello: Hello, nonces: Nonces | null): HandshakeRejection | null {
+    const secret = this.#secret
+    if (secret === null) return null
+    if (nonces !== null ? secret.isOpener(hello, nonces) : !secret.isRequired) return null
+    const remark =
+      nonces === null
+        ? 'it has no raftSecret, which this group requires'
+        : 'its raftSecret is not that of this group'
+    return { code: WireRejectCode.secret, remark }
+  }
+
+  #completeHandshake(
+    socket: Socket,
+    hello: Hello,
+    nonces: Nonces | null,
+    traffic: Traffic
+  ): PeerSession | null {
+    const proofRejection = this.#checkProof(hello, nonces)
+    const rejection = proofRejection ?? this.#events.checkHello(hello)
+    const reply = helloReplyCodec.encode({
+      ...(proofRejection === null ? this.#events.hello() : EMPTY_REPLY),
+      refuseCode: rejection?.code ?? 0,
+      remark: rejection?.remark ?? '',
+      proof: nonces === null ? '' : this.#secret!.proofOfAcceptor(nonces)
+    })
+    socket.write([encodeFrameHead(FrameType.helloReply, reply, 0)])
+    if (rejection !== null) {
+      this.#logRejection(
+        `LMQ1045: Rejected ${hello.nodeId.slice(0, 64)}: ${rejection.remark}`,
+        socket.remoteAddress
+      )
+      socket.end()
+      return null
+    }
+    const { clock } = this.#platform
+    const session: PeerSession = {
+      peerId: hello.nodeId,
+      hello,
+      socket,
+      pending: [],
+      traffic,
+      pingedMs: clock.wallMs(),
+      process: remoteProcessOf(hello, socket, clock.monotonicMs())
+    }
+    const before = this.#sessions.get(hello.nodeId)
+    this.#sessions.set(hello.nodeId, session)
+    before?.socket.destroy()
+    return session
+  }
+
+  /** Logs each message at most twice a minute, because a rejected node retries twice a second. */
+  #logRejection(message: string, address: string): void {
+    const nowMs = this.#platform.clock.monotonicMs()
+    const loggedMs = this.#rejectionsMs.get(message)
+    if (loggedMs !== undefined && nowMs - loggedMs < REJECTION_LOG_PERIOD_MS) return
+    if (this.#rejectionsMs.size >= REJECTIONS_KEPT_MAX) this.#rejectionsMs.clear()
+    this.#rejectionsMs.set(message, nowMs)
+    this.#logger.warn(message, { address })
+  }
+}
+
+const EMPTY_REPLY: HelloReply = helloReplyCodec.decode(Buffer.alloc(0))
+
+function helloOf(frame: Frame): Hello {
+  if (frame.type !== FrameType.hello) throw new WireError('the first frame is not a Hello')
+  return helloCodec.decode(frame.header)
+}
+
+export interface InboundConnection {
+  readonly socket: Socket
+  readonly traffic: Traffic
+  /** Wall-clock time of its last ping, or of its Hello. */
+  readonly pingedMs: number
+  readonly process: RemoteProcess
+}
+
+interface PeerSession extends InboundConnection {
+  pingedMs: number
+  peerId: string
+  hello: Hello
+  pending: Buffer[]
+}
