@@ -9,7 +9,7 @@ ARG BUILDER=${BUILDPLATFORM}
 FROM --platform=${BUILDER} ${NODE} AS build
 COPY . /source
 WORKDIR /files/rocketmq
-RUN /source/scripts/release.sh ledgermq
+RUN /source/scripts/release/archive.sh ledgermq
 # Volumes inherit these permissions: the container may run as any user.
 RUN install -d -m 1777 . store logs namesrv rocketmq-console
 

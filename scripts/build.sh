@@ -90,7 +90,7 @@ EOF
 }
 bundle() {
   # The bundles that applications import.
-  node scripts/join-packages.js >&2 &
+  node scripts/bundle/packages.js >&2 &
   # The programs in bin/ start twice as fast from a few bundles as from hundreds of modules.
   rm -rf build/launch.new
   node_modules/.bin/esbuild build/src/launch/*.js --outdir=build/launch.new --bundle --splitting \

@@ -14,7 +14,7 @@ umask 022
 here="$(cd "$(dirname "$0")/.." && pwd -P)"
 to="${DESTDIR:-}"
 if [ ! -d "$here/build/launch" ] || [ -d "$here/src" ]; then
-  echo "Run this in an unpacked release archive: scripts/release.sh makes one." >&2
+  echo "Run this in an unpacked release archive: scripts/release/archive.sh makes one." >&2
   exit 1
 fi
 if [ -z "$to" ] && [ "$(id -u)" != 0 ]; then
@@ -33,7 +33,7 @@ if [ "${1:-}" = --remove ]; then
     rm -f "$to/etc/systemd/system/$1"
   }
   # Gateways need the brokers in order to shut down, and clients need the name server to find the next leader.
-  for file in "$here"/conf/systemd/*; do
+  for file in "$here"/deploy/systemd/*; do
     case "$file" in *-broker.service | *-namesrv.service) ;; *) removeUnit "${file##*/}" ;; esac
   done
   removeUnit ledgermq-broker.service
@@ -101,7 +101,7 @@ server.port=8082
 END
 for file in rmq-proxy.json mqtt.conf amqp.conf plain_acl.yml tools.yml; do keep "$file" <"$here/conf/$file"; done
 ln -sfn /etc/ledgermq "$to/var/lib/ledgermq/conf"
-cp "$here"/conf/systemd/*.service "$to/etc/systemd/system/"
+cp "$here"/deploy/systemd/*.service "$to/etc/systemd/system/"
 [ -z "$to" ] || exit 0
 
 id ledgermq >/dev/null 2>&1 ||

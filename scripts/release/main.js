@@ -51,7 +51,7 @@ function check(version) {
 function buildArchive(folder, commit) {
   run(root, 'git', 'clone', '--quiet', '--shared', '--no-checkout', '.', folder)
   run(folder, 'git', 'checkout', '--quiet', '--detach', commit)
-  return run(folder, 'scripts/release.sh')
+  return run(folder, 'scripts/release/archive.sh')
 }
 
 /** Builds both platforms from the archive, as one OCI archive. Needs no emulator. */
@@ -77,7 +77,7 @@ function buildImage(work, archive, version, commit) {
 
 /** Packages the chart. Its default image is the published one, if the release publishes one. */
 function buildChart(work, source, version) {
-  const chart = join(source, 'conf/kubernetes/ledgermq')
+  const chart = join(source, 'deploy/kubernetes/ledgermq')
   if (env.OCI_REPOSITORY) {
     const file = join(chart, 'values.yaml')
     const image = `repository: ${env.OCI_REPOSITORY}/ledgermq`

@@ -3,8 +3,8 @@
 set -eu
 cd "$(dirname "$0")/../.."
 version="$(node -p 'require("./package.json").version')"
-chart=conf/kubernetes/ledgermq/Chart.yaml
+chart=deploy/kubernetes/ledgermq/Chart.yaml
 sed -E "s/^(version|appVersion): .*/\1: $version/" "$chart" >"$chart.new"
 mv "$chart.new" "$chart"
-scripts/check-chart.sh
-git add conf/kubernetes
+scripts/release/check-chart.sh
+git add deploy/kubernetes

@@ -22,8 +22,8 @@ export const RaftRequestCode = {
   RAFT_FORCE_RECOVER: 710_004,
   /**
    * Takes a snapshot of the receiving node for a backup. The response's body is the snapshot's
-   * manifest (src/raft/log/snapshots/manifest.ts); none of its messages was stored after `storeTime`, ms
-   * since 1970.
+   * manifest (src/raft/log/snapshots/manifest.ts); none of its messages was stored after
+   * `storeTime`, ms since 1970.
    */
   RAFT_MAKE_BACKUP: 710_006,
   /**

@@ -46,7 +46,7 @@ export async function until<T>(
 
 /** Returns the shipped rules with seconds for their minutes and hours. Thresholds stay. */
 function shortRules(): string {
-  return readFileSync('conf/prometheus/ledgermq.rules.yml', 'utf8')
+  return readFileSync('deploy/prometheus/ledgermq.rules.yml', 'utf8')
     .replace(/for: \w+$/gm, 'for: 4s')
     .replace(/(?<=\[|offset )(15m|2m)/g, '30s')
     .replace(/\[(5m|6h)\]/g, '[12s]')

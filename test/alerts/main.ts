@@ -1,5 +1,5 @@
 /**
- * Makes each alert of conf/prometheus fire and resolve on a real cluster with a real Prometheus:
+ * Makes each alert of deploy/prometheus fire and resolve on a real cluster with a real Prometheus:
  * `npm run alerts [-- PART OF A SCENE'S TITLE …]`. Needs root, and mounts and a network of its own.
  */
 import process from 'node:process'

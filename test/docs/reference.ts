@@ -105,7 +105,7 @@ function metricsPage(): string {
     'This page lists the Prometheus metrics of a broker. Set `metricsExporterType=PROM` ([settings](settings.md#metrics)), restart the broker, and scrape it:',
     '```sh\ncurl http://BROKER:5557/metrics\n```',
     `Every metric has the labels \`cluster\`, \`node_type\` and \`node_id\` (the broker name). The broker also exports
-the standard \`process_*\` and \`nodejs_*\` metrics. \`conf/prometheus\` contains alert rules and a Grafana dashboard.`,
+the standard \`process_*\` and \`nodejs_*\` metrics. \`deploy/prometheus\` contains alert rules and a Grafana dashboard.`,
     "## RocketMQ's metrics",
     'These have the same names as in RocketMQ 5.3. [Compatibility](compatibility.md) lists the missing ones.',
     listOf('rocketmq_'),

@@ -10,7 +10,7 @@ const exec = promisify(execFile)
 const MEMBERS = ['n0', 'n1', 'n2'] as const
 export type Member = (typeof MEMBERS)[number]
 
-/** Network of the sample files in conf/ha. */
+/** Network of the sample files in deploy/ha. */
 const SAMPLE_NETWORK = '192.168.0.'
 const NETWORK = HARNESS_ADDRESS.replace(/\d+$/, '')
 const PORT = 10_911
@@ -22,7 +22,7 @@ export type Kind = 'haproxy' | 'keepalived'
 
 /**
  * Three machines with a member each, as network namespaces, and what leads clients to the leader,
- * with its file of conf/ha. The clients are where the name server is. Runs inside the namespaces of
+ * with its file of deploy/ha. The clients are where the name server is. Runs inside the namespaces of
  * `inside.ts`.
  */
 export class Scene {
@@ -144,9 +144,9 @@ export class Scene {
     rmSync(this.#directory, { recursive: true })
   }
 
-  /** Copies a file of conf/ha with the addresses of this network. */
+  /** Copies a file of deploy/ha with the addresses of this network. */
   #sample(name: string): string {
-    const text = readFileSync(join('conf/ha', name), 'utf8')
+    const text = readFileSync(join('deploy/ha', name), 'utf8')
     const path = join(this.#directory, name)
     writeFileSync(path, text.replaceAll(SAMPLE_NETWORK, NETWORK))
     return path

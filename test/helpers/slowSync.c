@@ -1,4 +1,4 @@
-// Makes storage slow for scripts/test-conditions.sh. With this library in LD_PRELOAD, fsync,
+// Makes storage slow for scripts/test/conditions.sh. With this library in LD_PRELOAD, fsync,
 // fdatasync and each write to a file with O_DSYNC or O_SYNC take 20 ms longer, also in LevelDB.
 // If SLOW_SYNC_FILE names a file, they take as many ms as it says instead, and so does msync. The
 // file is read again during the wait, so a disk that hangs can recover.

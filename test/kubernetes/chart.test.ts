@@ -11,7 +11,7 @@ import { needs } from '../helpers/needs.ts'
 import type { Manifest } from './controlPlane.ts'
 import { EFFECTS, type Rendered } from './effects.ts'
 
-const CHART = 'conf/kubernetes/ledgermq'
+const CHART = 'deploy/kubernetes/ledgermq'
 const HELM = needs('helm')
 const read = (path: string): string => readFileSync(path, 'utf8')
 
@@ -57,17 +57,22 @@ const EVERY_PART = {
   extraGroups: { b: {} }
 }
 
-t.test("the chart's copies equal their sources: scripts/check-chart.sh writes them", async t => {
-  for (const name of ['grafana.json', 'ledgermq.rules.yml'])
-    t.ok(read(`${CHART}/files/${name}`) === read(`conf/prometheus/${name}`), name)
-  for (const name of ['kind', 'company', 'cloud'])
-    t.ok(
-      read('docs/operating/kubernetes.md').includes(read(`conf/kubernetes/examples/${name}.yaml`)),
-      name
-    )
-  const { version } = JSON.parse(read('package.json'))
-  t.equal(parse(read(`${CHART}/Chart.yaml`)).appVersion, version)
-})
+t.test(
+  "the chart's copies equal their sources: scripts/release/check-chart.sh writes them",
+  async t => {
+    for (const name of ['grafana.json', 'ledgermq.rules.yml'])
+      t.ok(read(`${CHART}/files/${name}`) === read(`deploy/prometheus/${name}`), name)
+    for (const name of ['kind', 'company', 'cloud'])
+      t.ok(
+        read('docs/operating/kubernetes.md').includes(
+          read(`deploy/kubernetes/examples/${name}.yaml`)
+        ),
+        name
+      )
+    const { version } = JSON.parse(read('package.json'))
+    t.equal(parse(read(`${CHART}/Chart.yaml`)).appVersion, version)
+  }
+)
 
 t.test("each value in the README's table has a check of its effect", async t => {
   const rows = read(`${CHART}/README.md`).matchAll(/^\| \d+ \| [^|]+ \| `([^`]+)`/gm)
@@ -90,8 +95,10 @@ t.test('each of these values has its effect, which is missing without it', HELM,
 
 t.test('the plain manifests and the schema are up to date', HELM, async t => {
   const plain = objectsOf(template({}, 'ledgermq', '--no-hooks'))
-  t.strictSame(objectsOf(read('conf/kubernetes/ledgermq.yaml')), plain)
-  const schema = execFileSync(process.execPath, ['scripts/chart-schema.js'], { encoding: 'utf8' })
+  t.strictSame(objectsOf(read('deploy/kubernetes/ledgermq.yaml')), plain)
+  const schema = execFileSync(process.execPath, ['scripts/release/chart-schema.js'], {
+    encoding: 'utf8'
+  })
   t.strictSame(JSON.parse(read(`${CHART}/values.schema.json`)), JSON.parse(schema))
 })
 
@@ -132,7 +139,7 @@ t.test('the prepare hook rejects invalid settings of each part', HELM, async t =
   }
   for (const name of ['kind', 'company', 'cloud'])
     t.equal(
-      await validate(parse(read(`conf/kubernetes/examples/${name}.yaml`), { merge: true })),
+      await validate(parse(read(`deploy/kubernetes/examples/${name}.yaml`), { merge: true })),
       '',
       name
     )
@@ -162,7 +169,7 @@ t.test('brokers get the encryption key as a file, also for a restore', HELM, asy
 })
 
 t.test('the same values render the same text, without a cluster', HELM, async t => {
-  const values = parse(read('conf/kubernetes/examples/company.yaml'))
+  const values = parse(read('deploy/kubernetes/examples/company.yaml'))
   const first = template(values)
   t.ok(template(values) === first)
 })
@@ -217,7 +224,7 @@ t.test("a group's own values override those for all groups", HELM, async t => {
 t.test('the longest release name yields valid and distinct names', HELM, async t => {
   const more = { extraGroups: { longest: { replicas: 16 } }, externalAccess: { enabled: true } }
   const values = merged(
-    merged(parse(read('conf/kubernetes/examples/company.yaml')), EVERY_PART),
+    merged(parse(read('deploy/kubernetes/examples/company.yaml')), EVERY_PART),
     more
   )
   const { all } = render(values, 'a'.repeat(53))

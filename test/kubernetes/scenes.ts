@@ -13,7 +13,7 @@ const ODD_PASSWORD = 'a "b" \\c $d \'e\' `f` #g=h&'
 const UNNOTICED_MS = 50_000
 const OUTAGE_MS = 30_000
 
-const example = (name: string): string[] => [CHART, '-f', `conf/kubernetes/examples/${name}.yaml`]
+const example = (name: string): string[] => [CHART, '-f', `deploy/kubernetes/examples/${name}.yaml`]
 const set = (...values: string[]): string[] => values.flatMap(value => ['--set', value])
 
 function leaderOf({ kubelets }: Stage, namespace: string): Promise<Manifest> {

@@ -11,7 +11,7 @@ import { type Load, print } from './load.ts'
 import { Services } from './services.ts'
 import { Volumes } from './volumes.ts'
 
-export const CHART = 'conf/kubernetes/ledgermq'
+export const CHART = 'deploy/kubernetes/ledgermq'
 export const S3_KEYS = { AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret-of-the-store' }
 const PROPAGATION_MS = 3_000
 

@@ -21,7 +21,7 @@ for (const name of ['mqbroker', 'mqproxy']) {
   writeFileSync(`${directory}/${name}`, '#!/bin/sh\ncat "$2"\n')
   chmodSync(`${directory}/${name}`, 0o755)
 }
-const script = readFileSync('conf/kubernetes/ledgermq/files/start.sh', 'utf8')
+const script = readFileSync('deploy/kubernetes/ledgermq/files/start.sh', 'utf8')
   .replaceAll('/tmp/', 'tmp/')
   .replaceAll('/etc/ledgermq/', './')
   .replaceAll('/var/run/secrets/kubernetes.io/serviceaccount/', './')

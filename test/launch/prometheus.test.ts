@@ -13,8 +13,8 @@ import { needs } from '../helpers/needs.ts'
 t.setTimeout(480_000)
 
 const run = promisify(execFile)
-const RULES = 'conf/prometheus/ledgermq.rules.yml'
-const BOARD = 'conf/prometheus/grafana.json'
+const RULES = 'deploy/prometheus/ledgermq.rules.yml'
+const BOARD = 'deploy/prometheus/grafana.json'
 
 /** Finds the expressions of the board, below whatever key. */
 function expressions(value: unknown): string[] {
@@ -54,7 +54,7 @@ t.test('all metrics of the alert rules and of the board exist', async t => {
 t.test(
   'each alert has a case in which it fires, a scene on a real cluster and a remedy',
   async t => {
-    const cases = readFileSync('conf/prometheus/ledgermq.test.yml', 'utf8')
+    const cases = readFileSync('deploy/prometheus/ledgermq.test.yml', 'utf8')
     const scenes = readFileSync('test/alerts/scenes.ts', 'utf8')
     const guide = readFileSync('docs/operating/monitoring.md', 'utf8')
     for (const [, name = ''] of readFileSync(RULES, 'utf8').matchAll(/- alert: LedgerMQ(\w+)/g)) {
@@ -67,7 +67,7 @@ t.test(
 
 t.test('the alerts fire when they should, and only then', needs('promtool'), async t => {
   try {
-    await run('promtool', ['test', 'rules', 'ledgermq.test.yml'], { cwd: 'conf/prometheus' })
+    await run('promtool', ['test', 'rules', 'ledgermq.test.yml'], { cwd: 'deploy/prometheus' })
     t.pass('promtool agrees')
   } catch (error) {
     t.fail((error as { stdout?: string }).stdout ?? String(error))

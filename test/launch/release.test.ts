@@ -28,7 +28,7 @@ t.test('the release archive serves after unpacking, with Node.js and a shell onl
   const parent = mkdtempSync(join(tmpdir(), 'ledgermq-release-'))
   t.after(() => rmSync(parent, { recursive: true }))
   const folder = join(parent, 'unpacked')
-  execFileSync(join(root, 'scripts/release.sh'), [folder])
+  execFileSync(join(root, 'scripts/release/archive.sh'), [folder])
   t.test('its install script makes units that name installed files', t => {
     const DESTDIR = join(parent, 'installed')
     const program = join(DESTDIR, 'opt/ledgermq')

@@ -156,12 +156,22 @@ export const RULES: readonly Rule[] = [
     'p.incarnation !== m.incarnation)\n        return;'
   ),
   rule('R-R2', 'a follower in trouble is paused', `${CORE}/replies.js`, 'p.result = m.result;'),
-  rule('R-D1', 'the hard state has its own file', `${LOG}/hardState.js`, 'this.#file.save('),
-  rule('R-D2', 'what a failed fsync left is written again', `${LOG}/open.js`, 'if (bytesRead > 0)'),
+  rule(
+    'R-D1',
+    'the hard state has its own file',
+    `${LOG}/metadata/hardState.js`,
+    'this.#file.save('
+  ),
+  rule(
+    'R-D2',
+    'what a failed fsync left is written again',
+    `${LOG}/recovery/open.js`,
+    'if (bytesRead > 0)'
+  ),
   rule(
     'R-D3',
     'the watermark is saved',
-    `${LOG}/watermark.js`,
+    `${LOG}/metadata/watermark.js`,
     'this.#hardState.update({ watermark, commit })'
   ),
   rule('R-D4', 'one fdatasync at a time', `${LOG}/storageQueue.js`, 'this.#syncing = claim;'),
@@ -186,25 +196,25 @@ export const RULES: readonly Rule[] = [
   rule(
     'R-D6',
     'recovering after ASYNC_FLUSH lost power',
-    `${LOG}/open.js`,
+    `${LOG}/recovery/open.js`,
     "return 'the machine went down while entries"
   ),
   rule(
     'R-D6',
     'recovering after a torn record',
-    `${LOG}/open.js`,
+    `${LOG}/recovery/open.js`,
     "return 'the machine went down, and a torn"
   ),
   rule(
     'R-D6',
     'recovering when the log ends before what was acknowledged',
-    `${LOG}/open.js`,
+    `${LOG}/recovery/open.js`,
     'may have been acknowledged`'
   ),
   rule(
     'R-D6',
     'recovering remembered over a kill',
-    `${LOG}/open.js`,
+    `${LOG}/recovery/open.js`,
     "return 'it was recovering when it stopped'"
   ),
   rule(
@@ -302,7 +312,7 @@ export const RULES: readonly Rule[] = [
   rule(
     '4.6',
     'a stall of the own loop is no silence',
-    `${NODE}/ticker.js`,
+    `${NODE}/clocks/ticker.js`,
     'this.#clock.atTickEnd(() => this.#clock.atTickEnd('
   ),
   rule(
@@ -314,10 +324,10 @@ export const RULES: readonly Rule[] = [
   rule(
     '4.9',
     'a bad record that may be acknowledged stays',
-    `${LOG}/scanner.js`,
+    `${LOG}/recovery/scanner.js`,
     'await this.#markFault(record, unit)'
   ),
-  rule('4.9', 'a torn tail is cut', `${LOG}/open.js`, 'await wipe('),
+  rule('4.9', 'a torn tail is cut', `${LOG}/recovery/open.js`, 'await wipe('),
   rule(
     '4.9',
     'a peer has the damaged entry',

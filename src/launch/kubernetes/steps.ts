@@ -1,4 +1,4 @@
-/** The steps that the chart's hooks and pods run (conf/kubernetes/ledgermq/README.md). */
+/** The steps that the chart's hooks and pods run (deploy/kubernetes/ledgermq/README.md). */
 import { type Command, type CommandContext, callLeader, required } from '../../admin/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import type { KubernetesApi } from './api.ts'

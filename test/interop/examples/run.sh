@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # run.sh 4.9.8|5.3.3|go [FOLDER|--build]: the example programs of RocketMQ's Java client of that version, or of its Go client,
 # unmodified, against a cluster of ours behind port 9876, which they have in their sources. TAP comes out, and each program's
-# output lies beside the build. With --build they are built only. Run by scripts/test-interop.sh --examples; needs a JDK and Maven, or Go.
+# output lies beside the build. With --build they are built only. Run by scripts/test/interop.sh --examples; needs a JDK and Maven, or Go.
 # The sources come from Maven Central or the Go module proxy and stay outside of this repository: INTEROP_CACHE, or
 # "ledgermq-interop" in the XDG cache folder.
 set -eu

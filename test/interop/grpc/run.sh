@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # run.sh NAMESERVER ENDPOINT [LANGUAGE …]: builds a program with RocketMQ's gRPC client of each language (java, go, nodejs, python,
-# rust; all whose tools are there if none is named) and runs scenarios.ts with them. Run by scripts/test-interop.sh --grpc.
+# rust; all whose tools are there if none is named) and runs scenarios.ts with them. Run by scripts/test/interop.sh --grpc.
 # Builds lie in INTEROP_CACHE, or "ledgermq-interop" in the XDG cache folder.
 set -eu
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What an application with RocketMQ's own Java client sees of our cluster. Run by scripts/test-interop.sh. -->
+<!-- What an application with RocketMQ's own Java client sees of our cluster. Run by scripts/test/interop.sh. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>ledgermq</groupId>

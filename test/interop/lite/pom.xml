@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Lite topics as RocketMQ's gRPC client sees them. Run by scripts/test-interop.sh. -->
+<!-- Lite topics as RocketMQ's gRPC client sees them. Run by scripts/test/interop.sh. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>ledgermq</groupId>

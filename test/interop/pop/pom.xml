@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- POP as RocketMQ's own 5.3.3 client and its proxy with a gRPC client see it. Run by scripts/test-interop.sh. -->
+<!-- POP as RocketMQ's own 5.3.3 client and its proxy with a gRPC client see it. Run by scripts/test/interop.sh. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>ledgermq</groupId>

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # run.sh 4.9.7|5.3.3 [HOST:PORT [CLASS ...]]: RocketMQ's own integration tests of that version against the cluster with this name server; TAP comes
 # out, and what the tests print lies beside the build. All that do not ask for objects in a broker's process ("left-out" has the others), or
-# those of the classes given, such as tls.TLS_IT. Without an address they are built only. Run by scripts/test-interop.sh --suite; needs a JDK and Maven.
+# those of the classes given, such as tls.TLS_IT. Without an address they are built only. Run by scripts/test/interop.sh --suite; needs a JDK and Maven.
 # The suite sends to two brokers, that of 5.3.3 to three: what the cluster lacks of these is started here, each a group by itself.
 # The tests come from Maven Central and stay outside of this repository: INTEROP_CACHE, or "ledgermq-interop" in the XDG cache folder.
 set -eu

@@ -8,7 +8,7 @@ import {
   writeFileSync
 } from 'node:fs'
 import { build } from 'esbuild'
-import { joinTypes } from './join-types.js'
+import { joinTypes } from './types.js'
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
 

@@ -1,9 +1,9 @@
 #!/bin/sh
-# chaos-share.sh REPORT MINUTES "SEED FAULT,FAULT,... [OPTION]" ...: runs the built chaos test once per quoted argument, injecting each
+# chaos.sh REPORT MINUTES "SEED FAULT,FAULT,... [OPTION]" ...: runs the built chaos test once per quoted argument, injecting each
 # fault once, for at most MINUTES, and writes one TAP report. Installs nats-server if it can (as root on Debian). Exits with status 2,
 # and prints the reason, if it cannot run on this machine.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 report="$1"
 minutes="$2"

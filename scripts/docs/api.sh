@@ -2,7 +2,7 @@
 # Builds the API reference of the TypeScript client in build/api, from its docstrings. Fails on an undocumented export or a dead link.
 # The generator needs a compiler with a JavaScript API, which ours lacks, so it is in a separate package, docs/api.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 scripts/build.sh
 cd docs/api
 if [ ! -e node_modules/.package-lock.json ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then

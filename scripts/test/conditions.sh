@@ -1,12 +1,12 @@
 #!/bin/sh
 # Runs scripts/test.sh under conditions that expose timing-dependent tests, and prints a line for each run:
 #
-#   scripts/test-conditions.sh [CONDITION[=RUNS] ...] [-- TEST_FILE ...]
+#   scripts/test/conditions.sh [CONDITION[=RUNS] ...] [-- TEST_FILE ...]
 #
 # Without a condition: quiet=8 one-core=4 busy=4 slow-sync=4. With files, only those run.
 # The output of failed runs is kept in build/conditions. Linux only; slow-sync needs a C compiler.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 plan=""
 while [ $# -gt 0 ] && [ "$1" != -- ]; do

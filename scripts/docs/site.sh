@@ -3,7 +3,7 @@
 # DOCS_BASE=/path/ builds it for a web server that publishes it below that path.
 # VitePress is in a separate package, docs/site, so that building LedgerMQ does not install it.
 set -eu
-cd "$(dirname "$0")/../docs/site"
+cd "$(dirname "$0")/../../docs/site"
 if [ ! -e node_modules/.package-lock.json ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then
   npm ci --no-audit --no-fund --loglevel=error >&2
   touch node_modules/.package-lock.json

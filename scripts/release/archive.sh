@@ -1,10 +1,10 @@
 #!/bin/sh
-# Builds the release archive of the servers: release.sh [--node FOLDER] [TARGET]
+# Builds the release archive of the servers: archive.sh [--node FOLDER] [TARGET]
 # build/ledgermq-VERSION.tar.gz runs after unpacking, without a registry and without a compiler.
 # With --node, the archive also contains Node.js, from the installation in that folder, and runs only on
 # this platform. With TARGET, the files are written to that folder instead of an archive.
 set -eu
-root="$(cd "$(dirname "$0")/.." && pwd -P)"
+root="$(cd "$(dirname "$0")/../.." && pwd -P)"
 node=
 if [ "${1:-}" = --node ]; then
   node="${2:-}"

@@ -4,9 +4,9 @@
 # debootstrap and iproute2. With Podman and Docker Compose (docker-compose, version 2 or later), it
 # starts compose.yml too.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 if [ -z "${INSIDE:-}" ]; then
-  archive="$(scripts/release.sh)"
+  archive="$(scripts/release/archive.sh)"
   work="$(mktemp -d)"
   trap 'rm -rf "$work"' EXIT
   mkdir "$work/source"

@@ -1,42 +1,42 @@
 #!/usr/bin/env bash
 # Runs scenarios with RocketMQ's official clients against a dedicated cluster, and prints TAP:
-#   scripts/test-interop.sh --own       ours, with the Java client: test/interop/java; needs a JDK and Maven.
+#   scripts/test/interop.sh --own       ours, with the Java client: test/interop/java; needs a JDK and Maven.
 #                                       With ROCKETMQ_VERSION=5.5.0 in the environment: that client
-#   scripts/test-interop.sh --acl       the same with access control: all clients sign their requests
-#   scripts/test-interop.sh --access    JMS, MQTT, gRPC and remoting clients of two teams, with TLS: test/interop/access; a minute
-#   scripts/test-interop.sh --pop       POP with RocketMQ's 5.3.3 client, and RocketMQ's own proxy with a gRPC client behind it:
+#   scripts/test/interop.sh --acl       the same with access control: all clients sign their requests
+#   scripts/test/interop.sh --access    JMS, MQTT, gRPC and remoting clients of two teams, with TLS: test/interop/access; a minute
+#   scripts/test/interop.sh --pop       POP with RocketMQ's 5.3.3 client, and RocketMQ's own proxy with a gRPC client behind it:
 #                                       test/interop/pop; needs a JDK and Maven, takes three minutes
-#   scripts/test-interop.sh --grpc [java|go|nodejs|python|rust ...]
+#   scripts/test/interop.sh --grpc [java|go|nodejs|python|rust ...]
 #                                       the newest gRPC clients of these languages behind our own proxy: test/interop/grpc; needs
 #                                       the languages' own tools, takes a minute and a half for each
-#   scripts/test-interop.sh --pop ours  the gRPC client of --pop behind our own proxy; two minutes
-#   scripts/test-interop.sh --lite [TITLE]
+#   scripts/test/interop.sh --pop ours  the gRPC client of --pop behind our own proxy; two minutes
+#   scripts/test/interop.sh --lite [TITLE]
 #                                       lite topics with the gRPC client 5.2.2 behind our own proxy: test/interop/lite; two minutes
-#   scripts/test-interop.sh --mqtt [CASE ...]
+#   scripts/test/interop.sh --mqtt [CASE ...]
 #                                       Eclipse Paho's interoperability suite for MQTT: test/interop/mqtt; needs Python 3, and Git
 #                                       unless PAHO_TESTING names a clone of it; takes four minutes
-#   scripts/test-interop.sh --hivemq [CASE ...]
+#   scripts/test/interop.sh --hivemq [CASE ...]
 #                                       HiveMQ's MQTT client: test/interop/mqtt/hivemq; needs a JDK and Maven, takes a minute
-#   scripts/test-interop.sh --jms [CASE ...]
+#   scripts/test/interop.sh --jms [CASE ...]
 #                                       Apache Qpid JMS 2.8.0 and 1.13.0: test/interop/jms; needs a JDK and Maven, takes four minutes.
 #                                       The case "speed" prints messages a second
-#   scripts/test-interop.sh --restart --mqtt|--hivemq|--jms [CASE ...]
+#   scripts/test/interop.sh --restart --mqtt|--hivemq|--jms [CASE ...]
 #                                       the same, but the gateway is restarted after half of the cases. HiveMQ's client and
 #                                       Qpid JMS also send and receive through a restart; Paho's test clients cannot reconnect
-#   scripts/test-interop.sh --streams   a word count with RocketMQ Streams 1.1.0, with a restart in between: test/interop/streams;
+#   scripts/test/interop.sh --streams   a word count with RocketMQ Streams 1.1.0, with a restart in between: test/interop/streams;
 #                                       needs a JDK and Maven, takes two minutes
-#   scripts/test-interop.sh --suite 4.9.7|5.3.3 [CLASS ...]
+#   scripts/test/interop.sh --suite 4.9.7|5.3.3 [CLASS ...]
 #                                       RocketMQ's own integration tests: test/interop/suite; needs a JDK and Maven, takes ten minutes
-#   scripts/test-interop.sh [--group G] [--client java-4.9.8|java-5.3.3|go|all] [more options of the kit]
+#   scripts/test/interop.sh [--group G] [--client java-4.9.8|java-5.3.3|go|all] [more options of the kit]
 #                                       the interop kit, which stands outside of this repository: INTEROP_KIT names its
 #                                       folder, else ../shared/interop is taken; needs a JDK and Maven, or Go
-#   scripts/test-interop.sh --examples 4.9.8|5.3.3|go [NAME]
+#   scripts/test/interop.sh --examples 4.9.8|5.3.3|go [NAME]
 #                                       RocketMQ's own example programs, unmodified: test/interop/examples. Port 9876 is in
 #                                       their sources: a network of its own is made for them where that is allowed (root, on
 #                                       Linux), else that port must be free here
 # The cluster uses its own ports and data directory: PORT_OFFSET, by default 20500.
 set -eu
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 if [ "${1:-}" = --restart ]; then
   shift

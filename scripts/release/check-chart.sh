@@ -1,0 +1,13 @@
+#!/bin/sh
+# Regenerates the derived files: the chart's schema, its copies of deploy/prometheus, and the
+# plain manifests. Then tests what the chart renders. Needs helm; `npm run kubernetes` installs it for real.
+set -eu
+cd "$(dirname "$0")/../.."
+chart=deploy/kubernetes/ledgermq
+scripts/build.sh --quick
+node scripts/release/chart-schema.js >"$chart/values.schema.json"
+node_modules/.bin/biome format --write "$chart/values.schema.json" >/dev/null
+cp deploy/prometheus/grafana.json deploy/prometheus/ledgermq.rules.yml "$chart/files/"
+helm lint --quiet --strict --kube-version 1.34.0 "$chart"
+helm template ledgermq "$chart" --kube-version 1.34.0 --namespace default --no-hooks >deploy/kubernetes/ledgermq.yaml
+scripts/test-one.sh test/kubernetes/chart.test.ts
