@@ -11,6 +11,7 @@ const FOLDERS = [
   'examples',
   'packages',
   'conf',
+  'deploy',
   'docs',
   'findings'
 ]
