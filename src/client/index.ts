@@ -45,6 +45,7 @@ export {
 } from './assignment/allocation.ts'
 export { consistentHashAllocation } from './assignment/consistentHash.ts'
 export type { AssignmentListener } from './assignment/rebalancer.ts'
+export type { ClientEvents, EventListener } from './cluster/events.ts'
 export {
   compareQueues,
   describeQueue,
@@ -64,6 +65,7 @@ export {
 } from './cluster/route.ts'
 export type { ConsumeFrom, PushConsumerOptions } from './consume/consumerOptions.ts'
 export { DeadLetter, RetryLater } from './consume/failures.ts'
+export type { LiteFrom } from './consume/keyed/liteSubscriptions.ts'
 export type { ConsumeContext, ConsumeVerdict, MessageListener } from './consume/listener.ts'
 export { PushConsumer } from './consume/pushConsumer.ts'
 export {
@@ -73,7 +75,6 @@ export {
   type ClientErrorDetails,
   isRejection
 } from './errors.ts'
-export type { ClientEvents, EventListener } from './events.ts'
 export type { Compression } from './message/compression.ts'
 export type { Body } from './message/json.ts'
 export type { Message } from './message/outgoing.ts'
@@ -110,7 +111,6 @@ export type {
   TransactionCheck
 } from './mq/transacting.ts'
 export { type ClientOptions, parseNameServers } from './options.ts'
-export type { LiteFrom } from './pop/liteSubscriptions.ts'
 export type { PullResult } from './read/pull.ts'
 export type { Progress, ProgressOptions } from './read/reports.ts'
 export { splitBatch } from './send/batch.ts'
@@ -119,11 +119,11 @@ export type { BatchingOptions, ProducerOptions } from './send/producerOptions.ts
 export type { SendOptions } from './send/producerParts.ts'
 export type { RequestOptions } from './send/requesting.ts'
 export type { SendResult, SendStatus } from './send/sendRequest.ts'
+export type { MessageTrace } from './trace/traceRecords.ts'
 export {
   type TransactionListener,
   TransactionProducer,
   type TransactionProducerOptions,
   type TransactionResult,
   type TransactionVerdict
-} from './send/transactionProducer.ts'
-export type { MessageTrace } from './trace/traceRecords.ts'
+} from './transaction/transactionProducer.ts'

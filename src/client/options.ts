@@ -12,9 +12,9 @@ import {
 } from '../platform/index.ts'
 import type { Credentials } from '../protocol/index.ts'
 import { isLiteTopicName } from '../protocol/index.ts'
+import { Namespace } from './cluster/namespace.ts'
 import { badArgument } from './errors.ts'
 import { consoleLogger, notifyingLogger } from './loggers.ts'
-import { Namespace } from './namespace.ts'
 
 const NAME_SERVER_PORT = 9876
 const LOCAL_NAME_SERVER = `127.0.0.1:${NAME_SERVER_PORT}`

@@ -4,12 +4,12 @@
  */
 
 export { onlyCluster } from './admin/adminNameServer.ts'
+export { AnyBroker } from './admin/anyBroker.ts'
 export {
   DETAILED_STATES,
   type DetailedState,
   trackedStateOf
 } from './admin/trackedStates.ts'
-export { AnyBroker } from './cluster/anyBroker.ts'
 export { readBody } from './cluster/bodies.ts'
 export {
   isFailoverError,
@@ -22,6 +22,12 @@ export { unknownGroup } from './consume/callbacks.ts'
 export { runningInfoBody } from './consume/runningInfo.ts'
 export { unpackBody } from './message/compression.ts'
 export { type ReceivedMessage, readMessages } from './message/received.ts'
+export {
+  accepts,
+  type Subscription,
+  sqlSubscription,
+  tagSubscription
+} from './message/subscription.ts'
 export { type ResolvedOptions, resolveOptions } from './options.ts'
 export type { PopDelivery } from './pop/ackBatcher.ts'
 export { isNotInFlight, type Lease, type LeaseHolder, PopLeases } from './pop/popLeases.ts'
@@ -43,12 +49,6 @@ export {
   popNotification
 } from './read/pop.ts'
 export { type PulledReader, type PullResult, pull, pullAs, readReceived } from './read/pull.ts'
-export {
-  accepts,
-  type Subscription,
-  sqlSubscription,
-  tagSubscription
-} from './read/subscription.ts'
 export { topicOrder } from './read/topicOrder.ts'
 export { queueOfGroup } from './send/queueOfGroup.ts'
 export { recallMessage } from './send/recall.ts'

@@ -1,6 +1,10 @@
 import t from 'tap'
 import { parseNameServers } from '../../src/client/index.ts'
-import { accepts, subscriptionBody, tagSubscription } from '../../src/client/read/subscription.ts'
+import {
+  accepts,
+  subscriptionBody,
+  tagSubscription
+} from '../../src/client/message/subscription.ts'
 
 t.test('a tag expression is read as brokers read it', async t => {
   const subscription = tagSubscription('T', ' TagA ||TagB || ', 7)

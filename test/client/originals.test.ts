@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import t from 'tap'
+import { Namespace } from '../../src/client/cluster/namespace.ts'
 import {
   type AllocationStrategy,
   allocateQueues,
@@ -14,7 +15,6 @@ import {
 } from '../../src/client/index.ts'
 import { compressorOf, unpackBody } from '../../src/client/message/compression.ts'
 import { decodeLz4Frame } from '../../src/client/message/lz4.ts'
-import { Namespace } from '../../src/client/namespace.ts'
 import { LatencyFaults } from '../../src/client/send/latency.ts'
 import { roundRobin } from '../../src/client/send/sender.ts'
 import {

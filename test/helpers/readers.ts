@@ -5,12 +5,12 @@ import { ClientInstance, type ConsumerMembership } from '../../src/client/cluste
 import { compareQueues, type MessageQueue } from '../../src/client/cluster/queue.ts'
 import { subscribeGroups, subscribeQueues } from '../../src/client/cluster/route.ts'
 import { ClientError } from '../../src/client/errors.ts'
+import { type Subscription, tagSubscription } from '../../src/client/message/subscription.ts'
 import { type ClientOptions, resolveOptions } from '../../src/client/options.ts'
 import { batchAckBody } from '../../src/client/read/acks.ts'
 import { commitOffset, queryBoundaryOffset, queryOffset } from '../../src/client/read/offsets.ts'
 import { changeInvisibleTime, type PoppedMessage, pop } from '../../src/client/read/pop.ts'
 import { type PullResult, pull } from '../../src/client/read/pull.ts'
-import { type Subscription, tagSubscription } from '../../src/client/read/subscription.ts'
 import { pause } from '../../src/platform/index.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
 

@@ -11,9 +11,9 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import { queueKey } from '../cluster/queue.ts'
 import { readMessages } from '../message/received.ts'
-import type { KeyBatch } from '../pop/keyBatch.ts'
 import type { PoppedMessage } from '../read/pop.ts'
 import type { ConsumerGroup } from './group.ts'
+import type { KeyBatch } from './keyed/keyBatch.ts'
 import { callListener } from './listenerCall.ts'
 import { consumerStatusBody, pushRunningInfo, runningInfoBody } from './runningInfo.ts'
 

@@ -1,28 +1,24 @@
 import type { Timer } from '../../platform/index.ts'
 import { RETRY_PREFIX, retryTopic } from '../../protocol/index.ts'
-import { HANDOVER_WITHIN_MS, LOCK_RENEWAL_MS, QueueLocks } from '../assignment/queueLocks.ts'
 import {
   type AssignmentListener,
   difference,
   notifyAssignment,
   Rebalancer
 } from '../assignment/rebalancer.ts'
+import type { ClientEvents, EventListener } from '../cluster/events.ts'
 import { reachNameServer } from '../cluster/failoverRetries.ts'
 import { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { leaderAddress, subscribeQueues, type TopicRoute } from '../cluster/route.ts'
 import { asError, badArgument, ClientError } from '../errors.ts'
-import type { ClientEvents, EventListener } from '../events.ts'
+import { type Subscription, sqlSubscription, tagSubscription } from '../message/subscription.ts'
 import { checkOptions, checkTopic, resolveOptions } from '../options.ts'
-import { KeyedTopics } from '../pop/keyedTopics.ts'
-import { KeyService } from '../pop/keyService.ts'
-import { type LiteFrom, LiteSubscriptions } from '../pop/liteSubscriptions.ts'
 import { checkFilter } from '../read/checkFilter.ts'
 import { LocalOffsetStore, RemoteOffsetStore } from '../read/offsets.ts'
-import { type Subscription, sqlSubscription, tagSubscription } from '../read/subscription.ts'
 import { Sender } from '../send/sender.ts'
+import { Tracer } from '../send/tracer.ts'
 import { withTimeout } from '../sleeper.ts'
-import { Tracer } from '../trace/tracer.ts'
 import { serveBrokerRequests } from './callbacks.ts'
 import { ConcurrentService } from './concurrentService.ts'
 import {
@@ -31,10 +27,14 @@ import {
   resolveConsumerOptions
 } from './consumerOptions.ts'
 import type { ConsumerGroup, ConsumeService } from './group.ts'
+import { KeyedTopics } from './keyed/keyedTopics.ts'
+import { KeyService } from './keyed/keyService.ts'
+import { type LiteFrom, LiteSubscriptions } from './keyed/liteSubscriptions.ts'
 import { ListenerFrame } from './listenerFrame.ts'
 import { OrderlyService } from './orderlyService.ts'
 import { ProcessQueue } from './processQueue.ts'
 import { PullLoop } from './pullLoop.ts'
+import { HANDOVER_WITHIN_MS, LOCK_RENEWAL_MS, QueueLocks } from './queueLocks.ts'
 import { RateLimit } from './rateLimit.ts'
 import { Reporter } from './reporter.ts'
 import { Slots } from './slots.ts'

@@ -7,7 +7,7 @@ import {
 } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import { type Subscription, subscriptionBody } from '../read/subscription.ts'
+import { type Subscription, subscriptionBody } from '../message/subscription.ts'
 import { type ConsumeFrom, consumeFromName } from './consumerOptions.ts'
 import type { TopicStats } from './consumeStats.ts'
 import type { ConsumerGroup } from './group.ts'

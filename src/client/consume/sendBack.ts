@@ -17,10 +17,10 @@ import {
 } from '../../protocol/index.ts'
 import { asError } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
+import { withinDelayLimit } from '../pop/delayLimit.ts'
 import type { PoppedMessage } from '../read/pop.ts'
 import { type QueueChoice, roundRobin, type Sender } from '../send/sender.ts'
 import type { SendParts } from '../send/sendRequest.ts'
-import { withinDelayLimit } from './delayLimit.ts'
 import type { ConsumerGroup } from './group.ts'
 
 /** Time limit for sending a message back, ms. */

@@ -12,7 +12,7 @@ import {
   TransactionProducer,
   type TransactionProducerOptions,
   type TransactionVerdict
-} from '../send/transactionProducer.ts'
+} from '../transaction/transactionProducer.ts'
 import {
   type AnyTopic,
   decodeFrom,

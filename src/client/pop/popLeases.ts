@@ -2,10 +2,10 @@ import { Link, LinkedSet, LogThrottle, type Timer } from '../../platform/index.t
 import { type Failure, ResponseCode } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { withinDelayLimit } from '../consume/delayLimit.ts'
 import { asError, ClientError } from '../errors.ts'
 import { changeInvisibleTime } from '../read/pop.ts'
 import { AckBatcher, type AckOptions, type PopDelivery } from './ackBatcher.ts'
+import { withinDelayLimit } from './delayLimit.ts'
 
 /** Responses to a message that is no longer in flight. No retry changes them. */
 const NOT_IN_FLIGHT: ReadonlySet<number | null> = new Set([

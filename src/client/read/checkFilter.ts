@@ -2,7 +2,7 @@ import { CheckClientRequestBody, RequestCode } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { leaderAddress } from '../cluster/route.ts'
-import { type Subscription, subscriptionBody } from './subscription.ts'
+import { type Subscription, subscriptionBody } from '../message/subscription.ts'
 
 /**
  * CHECK_CLIENT_CONFIG (46): lets the brokers compile an SQL92 expression. Rejects with their error,

@@ -19,7 +19,7 @@ import { field, numberField } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { malformedResponse, rejectionError } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
-import type { Subscription } from './subscription.ts'
+import type { Subscription } from '../message/subscription.ts'
 
 /** Time that a call may take beyond the long polling timeout, ms. */
 const RESPONSE_MARGIN_MS = 15_000

@@ -11,9 +11,9 @@ import type { MessageQueue } from '../cluster/queue.ts'
 import { anyAddress, LEADER_ID } from '../cluster/route.ts'
 import { ClientError, rejectionError } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
+import type { Subscription } from '../message/subscription.ts'
 import { traceReceive } from '../trace/telemetry.ts'
 import { queueFields } from './offsets.ts'
-import type { Subscription } from './subscription.ts'
 
 /**
  * Time that a call may take beyond the long polling timeout, ms. It covers the broker's check

@@ -1,10 +1,10 @@
 import { UniqueKeyGenerator } from '../../protocol/index.ts'
 import { abortable, checkSignal } from '../aborting.ts'
+import type { ClientEvents, EventListener } from '../cluster/events.ts'
 import { reachNameServer, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { badArgument, ClientError } from '../errors.ts'
-import type { ClientEvents, EventListener } from '../events.ts'
 import { type Body, encodeBody } from '../message/json.ts'
 import {
   checkMessage,
@@ -17,7 +17,6 @@ import { checkReceived, type ReceivedMessage } from '../message/received.ts'
 import { checkOptions, checkTopic, resolveOptions } from '../options.ts'
 import { getReports, type Progress, type ProgressOptions, progressOf } from '../read/reports.ts'
 import { sendsAreTraced, traceSend } from '../trace/telemetry.ts'
-import { Tracer } from '../trace/tracer.ts'
 import { batchParts, checkBatch } from './batch.ts'
 import { Batcher } from './batcher.ts'
 import { SendsInFlight } from './inFlight.ts'
@@ -39,6 +38,7 @@ import {
   type SendResult,
   singleParts
 } from './sendRequest.ts'
+import { Tracer } from './tracer.ts'
 
 /** Maximum number of topics that are batched. Messages of further topics are sent individually. */
 const BATCHED_TOPICS_MAX = 1_000

@@ -1,11 +1,11 @@
 import t from 'tap'
+import { keyBatchesOf } from '../../../src/client/consume/keyed/keyBatch.ts'
 import {
   type ConsumeOptions,
   connect,
   type Handler,
   RetryLater
 } from '../../../src/client/index.ts'
-import { keyBatchesOf } from '../../../src/client/pop/keyBatch.ts'
 import type { PoppedMessage } from '../../../src/client/read/pop.ts'
 import { movedPlatform } from '../../broker/helpers.ts'
 import { Collector, startCluster, until } from '../cluster.ts'

@@ -1,11 +1,17 @@
-import { BULK_POP_MESSAGES_MAX, retryTopic } from '../../protocol/index.ts'
-import { subscribeQueues } from '../cluster/route.ts'
-import type { ConsumerGroup } from '../consume/group.ts'
-import { ClientError } from '../errors.ts'
-import { commitOffset, queryProgress } from '../read/offsets.ts'
-import { type PoppedMessage, type PopTarget, pop, popLite, popNotification } from '../read/pop.ts'
-import { startOffset } from '../read/startOffset.ts'
-import { Sleeper } from '../sleeper.ts'
+import { BULK_POP_MESSAGES_MAX, retryTopic } from '../../../protocol/index.ts'
+import { subscribeQueues } from '../../cluster/route.ts'
+import { ClientError } from '../../errors.ts'
+import { commitOffset, queryProgress } from '../../read/offsets.ts'
+import {
+  type PoppedMessage,
+  type PopTarget,
+  pop,
+  popLite,
+  popNotification
+} from '../../read/pop.ts'
+import { startOffset } from '../../read/startOffset.ts'
+import { Sleeper } from '../../sleeper.ts'
+import type { ConsumerGroup } from '../group.ts'
 import { INVISIBLE_MS, type KeyService } from './keyService.ts'
 
 /** Maximum number of messages in a pop that is not a bulk pop. */

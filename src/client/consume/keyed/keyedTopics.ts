@@ -1,7 +1,7 @@
-import { ResponseCode } from '../../protocol/index.ts'
-import { subscribeGroups } from '../cluster/route.ts'
-import type { ConsumerGroup } from '../consume/group.ts'
-import { topicOrder } from '../read/topicOrder.ts'
+import { ResponseCode } from '../../../protocol/index.ts'
+import { subscribeGroups } from '../../cluster/route.ts'
+import { topicOrder } from '../../read/topicOrder.ts'
+import type { ConsumerGroup } from '../group.ts'
 import type { KeyService } from './keyService.ts'
 import { PopLoop } from './popLoop.ts'
 

@@ -1,8 +1,8 @@
-import { type Link, LinkedSet } from '../../platform/index.ts'
-import { MessageProperty, orderKeyOf } from '../../protocol/index.ts'
-import type { MessageQueue } from '../cluster/queue.ts'
-import type { PoppedMessage } from '../read/pop.ts'
-import type { Lease } from './popLeases.ts'
+import { type Link, LinkedSet } from '../../../platform/index.ts'
+import { MessageProperty, orderKeyOf } from '../../../protocol/index.ts'
+import type { MessageQueue } from '../../cluster/queue.ts'
+import type { Lease } from '../../pop/popLeases.ts'
+import type { PoppedMessage } from '../../read/pop.ts'
 
 /** The messages of one key or lite topic that a single pop returned, in order. */
 export class KeyBatch {

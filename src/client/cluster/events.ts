@@ -1,7 +1,7 @@
-import type { Logger } from '../platform/index.ts'
-import type { MessageQueue } from './cluster/queue.ts'
-import { asError, badArgument } from './errors.ts'
-import type { ReceivedMessage } from './message/received.ts'
+import type { Logger } from '../../platform/index.ts'
+import { asError, badArgument } from '../errors.ts'
+import type { ReceivedMessage } from '../message/received.ts'
+import type { MessageQueue } from './queue.ts'
 
 /** Events of all clients. Addresses are `host:port`. */
 export interface ClientEvents {

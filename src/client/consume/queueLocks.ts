@@ -1,10 +1,10 @@
 import { endOfTick } from '../../platform/index.ts'
+import { type Locked, lockQueues, unlockQueues } from '../assignment/locks.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
-import type { ConsumerGroup } from '../consume/group.ts'
-import type { ProcessQueue } from '../consume/processQueue.ts'
 import { ClientError } from '../errors.ts'
-import { type Locked, lockQueues, unlockQueues } from './locks.ts'
+import type { ConsumerGroup } from './group.ts'
+import type { ProcessQueue } from './processQueue.ts'
 
 /** Interval at which locks are renewed, ms. Brokers expire them after 60 s. */
 export const LOCK_RENEWAL_MS = 20_000

@@ -1,6 +1,6 @@
-import { DLQ_PREFIX, isSystemTopic, RETRY_PREFIX } from '../protocol/index.ts'
-import { checkQueue, type MessageQueue } from './cluster/queue.ts'
-import type { ReceivedMessage } from './message/received.ts'
+import { DLQ_PREFIX, isSystemTopic, RETRY_PREFIX } from '../../protocol/index.ts'
+import type { ReceivedMessage } from '../message/received.ts'
+import { checkQueue, type MessageQueue } from './queue.ts'
 
 const SEPARATOR = '%'
 const PREFIXES = [RETRY_PREFIX, DLQ_PREFIX] as const

@@ -14,11 +14,11 @@ import type { Promised } from '../consume/listener.ts'
 import { asError, badArgument, ClientError, rejectionError } from '../errors.ts'
 import { checkMessage, isDelayed, type Message } from '../message/outgoing.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
+import { Producer } from '../send/producer.ts'
+import type { ProducerOptions } from '../send/producerOptions.ts'
+import type { SendOptions } from '../send/producerParts.ts'
+import type { SendResult } from '../send/sendRequest.ts'
 import { pause } from '../sleeper.ts'
-import { Producer } from './producer.ts'
-import type { ProducerOptions } from './producerOptions.ts'
-import type { SendOptions } from './producerParts.ts'
-import type { SendResult } from './sendRequest.ts'
 
 /** How long END_TRANSACTION is retried without a leader, ms. After that, the broker checks back. */
 const END_WITHIN_MS = 5_000

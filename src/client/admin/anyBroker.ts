@@ -1,9 +1,9 @@
 import type { RemotingCommand } from '../../protocol/index.ts'
-import { NameServerAdmin, onlyCluster } from '../admin/adminNameServer.ts'
+import type { CallOptions, Fields } from '../cluster/caller.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
 import { ClientError } from '../errors.ts'
 import { TtlCache } from '../ttlCache.ts'
-import type { CallOptions, Fields } from './caller.ts'
-import type { ClientInstance } from './instance.ts'
+import { NameServerAdmin, onlyCluster } from './adminNameServer.ts'
 
 /** How long the list of brokers is cached, ms. */
 const TTL_MS = 20_000

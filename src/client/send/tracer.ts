@@ -11,9 +11,6 @@ import { asError } from '../errors.ts'
 import { compressorOf } from '../message/compression.ts'
 import { prepareMessage } from '../message/outgoing.ts'
 import type { ReceivedMessage } from '../message/received.ts'
-import type { SendWatcher } from '../send/sendAttempt.ts'
-import { roundRobin, Sender } from '../send/sender.ts'
-import { type SendParts, type SendResult, singleParts } from '../send/sendRequest.ts'
 import {
   afterConsumeRecord,
   beforeConsumeRecord,
@@ -25,7 +22,10 @@ import {
   recallRecord,
   type TracedMessage,
   TraceMessageKind
-} from './traceRecords.ts'
+} from '../trace/traceRecords.ts'
+import type { SendWatcher } from './sendAttempt.ts'
+import { roundRobin, Sender } from './sender.ts'
+import { type SendParts, type SendResult, singleParts } from './sendRequest.ts'
 
 /** Time that records wait for others, ms. */
 const LINGER_MS = 500
