@@ -63,7 +63,7 @@ export {
   subscribeQueues,
   type TopicRoute
 } from './cluster/route.ts'
-export type { ConsumeFrom, PushConsumerOptions } from './consume/consumerOptions.ts'
+export type { PushConsumerOptions } from './consume/consumerOptions.ts'
 export { DeadLetter, RetryLater } from './consume/failures.ts'
 export type { LiteFrom } from './consume/keyed/liteSubscriptions.ts'
 export type { ConsumeContext, ConsumeVerdict, MessageListener } from './consume/listener.ts'
@@ -113,6 +113,7 @@ export type {
 export { type ClientOptions, parseNameServers } from './options.ts'
 export type { PullResult } from './read/pull.ts'
 export type { Progress, ProgressOptions } from './read/reports.ts'
+export type { ConsumeFrom } from './read/startOffset.ts'
 export { splitBatch } from './send/batch.ts'
 export { Producer } from './send/producer.ts'
 export type { BatchingOptions, ProducerOptions } from './send/producerOptions.ts'

@@ -12,7 +12,6 @@ import {
 } from '../platform/index.ts'
 import type { Credentials } from '../protocol/index.ts'
 import { isLiteTopicName } from '../protocol/index.ts'
-import { Namespace } from './cluster/namespace.ts'
 import { badArgument } from './errors.ts'
 import { consoleLogger, notifyingLogger } from './loggers.ts'
 
@@ -242,15 +241,6 @@ export function checkTopic(topic: string): void {
 export function checkLiteTopic(name: string): void {
   if (typeof name === 'string' && isLiteTopicName(name)) return
   throw badArgument(`"${name}" is not a valid lite topic name: use up to 64 of a-z A-Z 0-9 - _`)
-}
-
-/** Returns the full name of the options' group. Throws BAD_ARGUMENT for an invalid one. */
-export function resolveGroup(options: { group: string; namespace?: string }): string {
-  checkOptions(options)
-  checkGroup(options.group)
-  const group = new Namespace(options.namespace ?? '').full(options.group)
-  checkGroup(group)
-  return group
 }
 
 /** Throws BAD_ARGUMENT for an invalid group name (`Validators.checkGroup`). */

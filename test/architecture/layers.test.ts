@@ -2,58 +2,97 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 import t from 'tap'
 
-/** Each layer imports only from those before it; docs/internals/architecture.md draws them. */
-const LAYERS = [
-  'config',
-  'core',
-  'metadata',
-  'security',
-  'cluster',
-  'produce',
-  'schedule',
-  'consume',
-  'admin'
-]
-/** They put the layers together. */
-const WIRING = ['broker.ts', 'features.ts', 'index.ts', 'open.ts', 'parts.ts']
+interface Layered {
+  /** Files at the top of the module that every layer may import. They import no layer. */
+  readonly shared: readonly string[]
+  /** Folders. Each imports only from those before it; docs/internals/architecture.md lists them. */
+  readonly layers: readonly string[]
+  /** Files at the top of the module that put the layers together. */
+  readonly wiring: readonly string[]
+}
+
+const MODULES = {
+  broker: {
+    shared: [],
+    layers: [
+      'config',
+      'core',
+      'metadata',
+      'security',
+      'cluster',
+      'produce',
+      'schedule',
+      'consume',
+      'admin'
+    ],
+    wiring: ['broker.ts', 'features.ts', 'index.ts', 'open.ts', 'parts.ts']
+  },
+  client: {
+    shared: ['aborting.ts', 'errors.ts', 'loggers.ts', 'options.ts', 'sleeper.ts', 'ttlCache.ts'],
+    layers: [
+      'message',
+      'cluster',
+      'trace',
+      'read',
+      'send',
+      'pop',
+      'assignment',
+      'consume',
+      'admin',
+      'transaction',
+      'mq'
+    ],
+    wiring: ['index.ts', 'parts.ts']
+  }
+} satisfies Record<string, Layered>
 const WHOLE_BROKER_FILES_MAX = 30
 const BROKER_LINES_MAX = 250
 
-/** By path below src/broker. */
-const sources = new Map(
-  readdirSync('src/broker', { recursive: true, encoding: 'utf8' })
-    .filter(path => path.endsWith('.ts'))
-    .map(path => [path, readFileSync(`src/broker/${path}`, 'utf8')])
-)
+/** Returns the sources of a module, by their path within it. */
+function sourcesOf(module: string): Map<string, string> {
+  return new Map(
+    readdirSync(`src/${module}`, { recursive: true, encoding: 'utf8' })
+      .filter(path => path.endsWith('.ts'))
+      .map(path => [path, readFileSync(`src/${module}/${path}`, 'utf8')])
+  )
+}
 
+for (const [module, { shared, layers, wiring }] of Object.entries<Layered>(MODULES)) {
+  const levelOf = (path: string): number =>
+    wiring.includes(path) ? layers.length : layers.indexOf(path.split('/')[0]!)
+
+  t.test(`${module} consists of its layers`, async t => {
+    t.strictSame(readdirSync(`src/${module}`).sort(), [...shared, ...layers, ...wiring].sort())
+  })
+
+  t.test(`no import in ${module} points to a higher layer, not even that of a type`, async t => {
+    const sources = sourcesOf(module)
+    const upwards: string[] = []
+    let imports = 0
+    for (const [path, text] of sources)
+      for (const [, name] of text.matchAll(/(?:from |import\()'(\.[^']+)'/g)) {
+        const target = posix.join(posix.dirname(path), name!)
+        if (target.startsWith('..')) continue
+        imports += 1
+        if (levelOf(target) > levelOf(path)) upwards.push(`${path} imports ${target}`)
+      }
+    t.ok(imports > sources.size, 'the imports were found')
+    t.strictSame(upwards, [])
+  })
+}
+
+const sources = sourcesOf('broker')
+
+/** Returns the broker's files that match. */
 function filesWith(pattern: RegExp): string[] {
   return [...sources].flatMap(([path, text]) => (pattern.test(text) ? path : [])).sort()
 }
 
-function levelOf(path: string): number {
-  return WIRING.includes(path) ? LAYERS.length : LAYERS.indexOf(path.split('/')[0]!)
-}
-
-t.test('the broker consists of its layers, and its tests mirror them', async t => {
-  t.strictSame(readdirSync('src/broker').sort(), [...LAYERS, ...WIRING].sort())
+t.test('the tests of the broker mirror its layers', async t => {
   const folders = readdirSync('test/broker', { withFileTypes: true }).filter(entry =>
     entry.isDirectory()
   )
-  t.strictSame(folders.map(({ name }) => name).sort(), [...LAYERS].sort())
-})
-
-t.test('no import points to a higher layer, not even that of a type', async t => {
-  const upwards: string[] = []
-  let imports = 0
-  for (const [path, text] of sources)
-    for (const [, name] of text.matchAll(/(?:from |import\()'(\.[^']+)'/g)) {
-      const target = posix.join(posix.dirname(path), name!)
-      if (target.startsWith('..')) continue
-      imports += 1
-      if (levelOf(target) > levelOf(path)) upwards.push(`${path} imports ${target}`)
-    }
-  t.ok(imports > sources.size, 'the imports were found')
-  t.strictSame(upwards, [])
+  t.strictSame(folders.map(({ name }) => name).sort(), [...MODULES.broker.layers].sort())
 })
 
 t.test('few files name the whole broker', async t => {

@@ -12,7 +12,7 @@ import {
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { ReceivedMessage } from '../message/received.ts'
-import { createResendSender, resend } from '../mq/deadLetters.ts'
+import { createResendSender, resend } from './resend.ts'
 
 /** Timeout of requests that search many topics, ms. */
 const SEARCH_TIMEOUT_MS = 15_000

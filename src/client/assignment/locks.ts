@@ -6,8 +6,8 @@ import {
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
+import type { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
-import type { ConsumerGroup } from '../consume/group.ts'
 import { asError } from '../errors.ts'
 
 /** Time that an attempt to unlock may take, ms. The broker completes it regardless. */
@@ -15,8 +15,9 @@ const UNLOCK_TIMEOUT_MS = 1_000
 /** A lock needs a commit, which may be slow. It must leave time to use the lock, ms. */
 const LOCK_TIMEOUT_MS = 15_000
 
-type LockingGroup = Pick<ConsumerGroup, 'instance'> & {
-  readonly options: Pick<ConsumerGroup['options'], 'group' | 'orderly'>
+interface LockingGroup {
+  readonly instance: ClientInstance
+  readonly options: { readonly group: string; readonly orderly: boolean }
 }
 
 export interface Locked {

@@ -7,9 +7,8 @@ import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { anyAddress, leaderAddress, subscribeQueues, type TopicRoute } from '../cluster/route.ts'
-import type { ResolvedConsumerOptions } from '../consume/consumerOptions.ts'
 import { asError, ClientError } from '../errors.ts'
-import { allocateQueues } from './allocation.ts'
+import { type AllocationStrategy, allocateQueues } from './allocation.ts'
 
 /**
  * Queues of one topic after a rebalance; null to keep the old assignment, because the members are
@@ -20,7 +19,11 @@ export type Assignment = readonly MessageQueue[] | 'missing' | null
 /** The properties of a consumer that a rebalance needs. */
 export interface RebalancedGroup {
   readonly instance: ClientInstance
-  readonly options: Pick<ResolvedConsumerOptions, 'group' | 'clustering' | 'allocation'>
+  readonly options: {
+    readonly group: string
+    readonly clustering: boolean
+    readonly allocation: AllocationStrategy
+  }
 }
 
 /** Members of the group that a broker knows. */

@@ -1,5 +1,6 @@
 import { DLQ_PREFIX, isSystemTopic, RETRY_PREFIX } from '../../protocol/index.ts'
 import type { ReceivedMessage } from '../message/received.ts'
+import { checkGroup, checkOptions } from '../options.ts'
 import { checkQueue, type MessageQueue } from './queue.ts'
 
 const SEPARATOR = '%'
@@ -53,6 +54,15 @@ export class Namespace {
       queue: this.plainQueue(message.queue)
     }))
   }
+}
+
+/** Returns the full name of the options' group. Throws BAD_ARGUMENT for an invalid one. */
+export function resolveGroup(options: { group: string; namespace?: string }): string {
+  checkOptions(options)
+  checkGroup(options.group)
+  const group = new Namespace(options.namespace ?? '').full(options.group)
+  checkGroup(group)
+  return group
 }
 
 function split(name: string): [kind: string, bare: string] {

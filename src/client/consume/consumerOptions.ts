@@ -1,14 +1,10 @@
 import { type ConsumeFromWhere, RATE_MAX, RATE_MIN } from '../../protocol/index.ts'
 import { type AllocationStrategy, averageAllocation } from '../assignment/allocation.ts'
+import { resolveGroup } from '../cluster/namespace.ts'
 import { badArgument } from '../errors.ts'
-import { type ClientOptions, integer, positive, resolveGroup } from '../options.ts'
+import { type ClientOptions, integer, positive } from '../options.ts'
+import type { ConsumeFrom } from '../read/startOffset.ts'
 import type { MessageListener } from './listener.ts'
-
-/**
- * Start position of a group in a queue without a committed offset. A queue that still starts at 0
- * is always read from there.
- */
-export type ConsumeFrom = 'last' | 'first' | { readonly timestampMs: number }
 
 /** Options of a push consumer. Invalid values are rejected with BAD_ARGUMENT. */
 export interface PushConsumerOptions extends ClientOptions {

@@ -4,10 +4,10 @@ import {
   type Host,
   hostText,
   MessageProperty,
+  type MessageQueue,
   offsetMessageId,
   type StoredMessage
 } from '../../protocol/index.ts'
-import type { MessageQueue } from '../cluster/queue.ts'
 import { badArgument } from '../errors.ts'
 import { type Compression, unpackBody } from './compression.ts'
 import { jsonOf } from './json.ts'

@@ -1,41 +1,31 @@
 import {
-  BODY_CORRECTED,
   DEAD_LETTER_REASON,
   DISCARD_DEAD_LETTERS,
   dlqTopic,
   FAILURE_STACK,
-  JobRequestCode,
-  keptProperties,
-  MessageProperty,
   poppedTopicOf,
   RequestCode,
-  ResponseCode,
   retryTopic
 } from '../../protocol/index.ts'
+import { createResendSender, RETRY_WITHIN_MS, resend } from '../admin/resend.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { subscribeQueues } from '../cluster/route.ts'
-import { retryCopy } from '../consume/sendBack.ts'
-import { badArgument, ClientError, isRejection } from '../errors.ts'
+import { badArgument, ClientError } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { tagSubscription } from '../message/subscription.ts'
 import type { ResolvedOptions } from '../options.ts'
 import { commitOffset, queryBoundaryOffset, queryOffset } from '../read/offsets.ts'
 import { pull } from '../read/pull.ts'
-import { roundRobin, Sender } from '../send/sender.ts'
-import type { SendParts } from '../send/sendRequest.ts'
+import type { Sender } from '../send/sender.ts'
 import { pause } from '../sleeper.ts'
 import { type AnyTopic, decodeFrom, nameOf, type OutputOf } from './topic.ts'
 
 const MESSAGES_PER_PULL = 32
-/** How long calls are repeated while a broker group has no leader, ms. */
-const RETRY_WITHIN_MS = 10_000
 /** Time until the name servers know a group that has just started, ms. */
 const NEW_GROUP_MS = 500
 const NEW_GROUP_PAUSE_MS = 100
-/** How RocketMQ and older brokers reject a request that they do not know, without and with ACL. */
-const UNKNOWN_REQUEST = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION]
 
 /** Options of `deadLetters`. */
 export interface DeadLetterOptions {
@@ -93,69 +83,6 @@ export async function* valuesOf<T extends AnyTopic>(
     const value = await read(deadLetter.message).catch(() => null)
     yield { ...deadLetter, value: value as OutputOf<T> | null }
   }
-}
-
-/** Creates a sender for `resend`. */
-export function createResendSender(instance: ClientInstance, binaryHeaders: boolean): Sender {
-  return new Sender(instance, {
-    group: 'CLIENT_INNER_PRODUCER',
-    sendTimeoutMs: 3_000,
-    retryWithinMs: RETRY_WITHIN_MS,
-    retries: 2,
-    newTopicQueues: 1,
-    binaryHeaders
-  })
-}
-
-interface Resend {
-  readonly group: string
-  readonly message: ReceivedMessage
-  readonly body: Buffer | null
-  /** Address of the broker that stores the message. Default: the leader of the message's queue. */
-  readonly broker?: string
-}
-
-/**
- * Redelivers a message to one group: in its order if the group pops in order, otherwise through
- * the retry topic. `body` replaces the original body. Rejects with a ClientError, `REFUSED` if the
- * group would not receive it.
- */
-export async function resend(
-  instance: ClientInstance,
-  sender: Sender,
-  { group, message, body, broker }: Resend
-): Promise<void> {
-  const { queue, properties } = message
-  const copy = resentCopy(group, message, body)
-  const fields = {
-    topic: poppedTopicOf(message.topic, group),
-    group,
-    properties: copy.propertiesText,
-    flag: copy.flag,
-    sysFlag: copy.sysFlag,
-    bornTimestamp: copy.bornTimestamp,
-    originId: properties.get(MessageProperty.ORIGIN_MESSAGE_ID)
-  }
-  const isResent = await withFailoverRetries(instance, queue.topic, RETRY_WITHIN_MS, async () => {
-    const address = broker ?? (await instance.leader(queue.topic, queue.brokerName))
-    const response = await instance.caller.request(address, JobRequestCode.RESEND_MESSAGE, fields, {
-      body: copy.body
-    })
-    return response.extFields?.['resent'] === 'true'
-  }).catch((error: unknown) => {
-    if (UNKNOWN_REQUEST.some(code => isRejection(error, code))) return false
-    throw error
-  })
-  if (!isResent) await sender.send(copy, roundRobin(0))
-}
-
-/** Returns a copy for the group's retry topic, without the failure properties. */
-function resentCopy(group: string, message: ReceivedMessage, body: Buffer | null): SendParts {
-  const kept = keptProperties(message.properties, 'resend')
-  kept.set(MessageProperty.RETRY_TOPIC, poppedTopicOf(message.topic, group))
-  kept.set(MessageProperty.WAIT, 'true')
-  if (body === null) return retryCopy(group, message, kept)
-  return retryCopy(group, { ...message, body, undecoded: null }, kept.set(BODY_CORRECTED, 'true'))
 }
 
 /** The dead letters of a queue that were resent or discarded. */

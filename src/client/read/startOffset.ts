@@ -1,8 +1,13 @@
 import { RETRY_PREFIX, RequestCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
-import type { ConsumeFrom } from '../consume/consumerOptions.ts'
 import { offsetByTime, queryBoundaryOffset } from './offsets.ts'
+
+/**
+ * Start position of a group in a queue without a committed offset. A queue that still starts at 0
+ * is always read from there.
+ */
+export type ConsumeFrom = 'last' | 'first' | { readonly timestampMs: number }
 
 /** Returns the offset at which a group starts in a queue where it has no committed offset. */
 export async function startOffset(

@@ -1,6 +1,7 @@
+import { resolveGroup } from '../cluster/namespace.ts'
 import { type Compressor, compressorOf } from '../message/compression.ts'
 import type { ClientOptions } from '../options.ts'
-import { integer, positive, resolveGroup } from '../options.ts'
+import { integer, positive } from '../options.ts'
 
 const MIB = 1_048_576
 

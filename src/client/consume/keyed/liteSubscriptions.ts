@@ -4,7 +4,7 @@ import { awaitBrokers } from '../../cluster/failoverRetries.ts'
 import { badArgument, ClientError } from '../../errors.ts'
 import { checkLiteTopic, integer } from '../../options.ts'
 import { changeLiteSubscription } from '../../read/lite.ts'
-import type { ConsumeFrom } from '../consumerOptions.ts'
+import type { ConsumeFrom } from '../../read/startOffset.ts'
 import type { ConsumerGroup } from '../group.ts'
 import type { KeyService } from './keyService.ts'
 
