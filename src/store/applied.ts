@@ -2,7 +2,7 @@
 
 import type { LightArrival } from './light/lightChanges.ts'
 import type { Arrival } from './queues/arrival.ts'
-import { CHANGE_LISTS, type TableChanges, type Tables } from './state/tables.ts'
+import { CHANGE_LISTS, type TableChanges, type Tables } from './tables/tables.ts'
 
 /**
  * A message with a UNIQ_KEY that an earlier leader appended and may not have acknowledged. Valid

@@ -6,9 +6,9 @@
 
 import type { Logger } from '../platform/index.ts'
 import { Capability, type RaftStatus } from '../raft/index.ts'
-import type { Command } from './state/commands.ts'
-import type { StoreTables } from './state/tables.ts'
 import type { CommandResult } from './state/types.ts'
+import type { Command } from './tables/commands.ts'
+import type { StoreTables } from './tables/tables.ts'
 import { TEXT_VALUES, ValueMap } from './values/valueMap.ts'
 
 /** Has one key for each enabled level, so the order of two upgrades does not matter. */

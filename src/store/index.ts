@@ -18,7 +18,6 @@ export { type BackupTarget, folderTarget } from './backup/backupTarget.ts'
 export { type BackupPlan, planBackupRestore, restoreBackup } from './backup/restoreBackup.ts'
 export { type BackupOptions, takeBackup } from './backup/takeBackup.ts'
 export { hasTombstoneMark, type LastRef } from './compacted/compactedTable.ts'
-export { deletedKey } from './compacted/lastMessages.ts'
 export { PUT_LATENCY_BUCKETS } from './counters.ts'
 export {
   type KeyValueChange,
@@ -74,6 +73,7 @@ export type { QueueUnit } from './queues/consumeQueue.ts'
 export type { BucketWait } from './read/bucketWait.ts'
 export { findTimers } from './read/findTimers.ts'
 export { forkedMessages } from './read/forkedMessages.ts'
+export { deletedKey } from './read/lastMessages.ts'
 export {
   type MessageFilter,
   type PullRequest,
@@ -86,10 +86,9 @@ export { queryByTag } from './read/tagQuery.ts'
 export { NO_BUCKET } from './read/wholeLog.ts'
 export { holdCommand, holdsOf, type LogHold } from './retention/holds.ts'
 export { LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'
-export type { Command } from './state/commands.ts'
+export type { OpenTieredStore, TieredStatus } from './retention/tieredService.ts'
 export { QuotaUsage, type QuotaUsageView } from './state/quotaUsage.ts'
 export { COPY_BYTES, lastCopy, relocatedCopy } from './state/relocated.ts'
-export type { StoreTables } from './state/tables.ts'
 export type {
   CommandResult,
   ConsumerOffset,
@@ -100,8 +99,9 @@ export type {
 export type { Store } from './store.ts'
 export { MARKERS_TOPIC } from './storedMessageView.ts'
 export { assertNoForeignFiles, assertNoStore, OWN_NAMES as storeNames } from './storeOwner.ts'
+export type { Command } from './tables/commands.ts'
+export type { StoreTables } from './tables/tables.ts'
 export { passesFilter } from './tagsCode.ts'
-export type { OpenTieredStore, TieredStatus } from './tiered/service.ts'
 export { compareTimers, type TimerRef } from './timers/timers.ts'
 export type { UnresolvedTransaction } from './transactions/transactions.ts'
 export { CANCELLED, cancelledOf, isCancelled } from './values/cancelled.ts'

@@ -24,9 +24,9 @@ import { QueueTable } from './queues/queueTable.ts'
 import type { PullLimits } from './read/pull.ts'
 import { DEFAULT_PULL_LIMITS } from './read/reader.ts'
 import type { RetentionSettings } from './retention/retention.ts'
-import { createTables } from './state/tables.ts'
 import { Store } from './store.ts'
 import { lockStore, type StoreLock } from './storeLock.ts'
+import { createTables } from './tables/tables.ts'
 
 const HOUR_MS = 3_600_000
 const CONSUME_QUEUE_FILE_BYTES = 6_000_000

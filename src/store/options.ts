@@ -3,7 +3,7 @@ import type { ProposalSource, RaftNode, RaftOptions, StateMachine } from '../raf
 import type { KeyValueStore } from './database/keyValueStore.ts'
 import type { PullLimits } from './read/pull.ts'
 import type { WhenDiskFull } from './retention/tieredRetention.ts'
-import type { OpenTieredStore } from './tiered/service.ts'
+import type { OpenTieredStore } from './retention/tieredService.ts'
 
 /**
  * Times in ms, sizes in bytes. Brackets name RocketMQ's configuration keys (`MessageStoreConfig`,

@@ -34,9 +34,9 @@ export {
   readIfExists,
   writeVerified
 } from './backup/verify.ts'
-export { encodeNumber } from './checkpoint/tablesCodec.ts'
+export { encodeNumber } from './database/tablesCodec.ts'
 export { isEpochOffset } from './epochs/epochs.ts'
-export { topicSeed } from './keys/keyHash.ts'
+export { topicSeed } from './keyHash.ts'
 export { addKeys, type KeySink } from './keys/keySink.ts'
 export { feedsLightQueues } from './light/lightQueue.ts'
 export { type ConsumeQueue, UNIT_BYTES } from './queues/consumeQueue.ts'
@@ -45,7 +45,7 @@ export type { BucketReader } from './read/wholeLog.ts'
 export { scanMessages, visitMessages } from './repair/logScan.ts'
 export { percentOf } from './repair/percent.ts'
 export type { TrimVerdict, TrimVerifier } from './retention/tieredRetention.ts'
-export { decodeCommands, encodeCommand } from './state/commandCodec.ts'
+export type { RequestCounts, TieredHost, TieredStore } from './retention/tieredService.ts'
 export {
   belongsToQueue,
   isMarkersTopic,
@@ -57,8 +57,8 @@ export {
 } from './storedMessageView.ts'
 export { lockStore } from './storeLock.ts'
 export { POINT_STATE } from './storeOwner.ts'
+export { decodeCommands, encodeCommand } from './tables/commandCodec.ts'
 export { levelDelayMs, SCHEDULE_TOPIC, tagsCodeOf, tagsHash } from './tagsCode.ts'
-export type { RequestCounts, TieredHost, TieredStore } from './tiered/service.ts'
 export type {
   StoredSegment,
   TieredChange,

@@ -10,9 +10,9 @@ import type { QueueTable } from './queues/queueTable.ts'
 import type { PullLimits } from './read/pull.ts'
 import type { ScrubSettings } from './repair/scrubber.ts'
 import type { RetentionSettings } from './retention/retention.ts'
-import type { Tables } from './state/tables.ts'
+import type { OpenTieredStore } from './retention/tieredService.ts'
 import type { StoreLock } from './storeLock.ts'
-import type { OpenTieredStore } from './tiered/service.ts'
+import type { Tables } from './tables/tables.ts'
 
 /** Everything that one opening of the store consists of (openStore.ts). */
 export interface StoreParts {

@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
-import { RecordKind } from '../../src/store/checkpoint/tablesCodec.ts'
-import { COMMAND_TYPES } from '../../src/store/state/commands.ts'
+import { RecordKind } from '../../src/store/database/tablesCodec.ts'
 import type { Table } from '../../src/store/state/table.ts'
-import { TABLES } from '../../src/store/state/tableList.ts'
+import { COMMAND_TYPES } from '../../src/store/tables/commands.ts'
+import { TABLES } from '../../src/store/tables/tableList.ts'
 
 /** Old logs contain these numbers: add to the list, but never change it. */
 const COMMAND_NUMBERS = `
@@ -60,11 +60,11 @@ t.test('values are read and written through typed maps', async t => {
 
 t.test('a feature stays in its folders', async t => {
   t.strictSame(filesWith(/lockTable|lockRecords|LOCK_LIVE/, /^store\/(?!locks\/)/), [
-    'store/state/tableList.ts'
+    'store/tables/tableList.ts'
   ])
   t.strictSame(filesWith(/keyed|OrderedByKey/i, /^store\/(?!keyed\/)/), [
     'store/index.ts',
-    'store/state/tableList.ts'
+    'store/tables/tableList.ts'
   ])
   // The sysFlag and the prepared offset are fields of every stored message. Gateways have
   // transactions of another kind, and ignored keys belong to no feature.

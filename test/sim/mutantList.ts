@@ -443,7 +443,7 @@ export const MUTANTS: readonly Mutant[] = [
     'M32',
     'the log is trimmed beyond a half message that is in doubt',
     'test',
-    'store/state/trims.js',
+    'store/tiered/trims.js',
     "if (position > Math.min(...tables.collect('oldestOnDisk')))",
     'if (position < 0)',
     { test: 'store/transactions.test.js' }

@@ -2,7 +2,7 @@ import t from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, NotLeaderError } from '../../src/raft/index.ts'
 import type { Command, GroupSettings, Store, TopicSettings } from '../../src/store/index.ts'
-import { createTables } from '../../src/store/state/tables.ts'
+import { createTables } from '../../src/store/tables/tables.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { openFake, openLeader } from './helpers.ts'
 
@@ -368,7 +368,7 @@ t.test(
 )
 
 t.test('every kind of command is written and read back as it was', async t => {
-  const { encodeCommand, decodeCommands } = await import('../../src/store/state/commandCodec.ts')
+  const { encodeCommand, decodeCommands } = await import('../../src/store/tables/commandCodec.ts')
   const commands: Command[] = [
     { type: 'putTopic', topic: topic('Tö|%-_1'), ifAbsent: true },
     { type: 'deleteTopic', topic: 'T' },

@@ -5,8 +5,8 @@ import { createRealPlatform } from '../../src/platform/index.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
 import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
 import { DELETED_TOPICS_MAX } from '../../src/store/epochs/topicEpochs.ts'
-import type { Command } from '../../src/store/state/commands.ts'
-import { createTables } from '../../src/store/state/tables.ts'
+import type { Command } from '../../src/store/tables/commands.ts'
+import { createTables } from '../../src/store/tables/tables.ts'
 import { MemoryState, message, openFake, openLeader, send, Waiter } from './helpers.ts'
 
 t.test('records of deleted topics are bounded, and evicted names keep their promise', async t => {

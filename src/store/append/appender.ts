@@ -13,12 +13,12 @@ import type { LightQueue } from '../light/lightQueue.ts'
 import type { LightTable } from '../light/lightTable.ts'
 import type { StoreEvents } from '../listeners.ts'
 import type { ReadableQueues } from '../read/readableQueues.ts'
-import { encodeCommand, TRAILER_LENGTH_BYTES } from '../state/commandCodec.ts'
-import type { Command } from '../state/commands.ts'
-import type { StoreTables } from '../state/tables.ts'
 import type { CommandResult } from '../state/types.ts'
 import type { StoreClock } from '../storeClock.ts'
 import { belongsToQueue } from '../storedMessageView.ts'
+import { encodeCommand, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
+import type { Command } from '../tables/commands.ts'
+import type { StoreTables } from '../tables/tables.ts'
 import {
   APPEND_BYTES_MAX,
   APPEND_TIMEOUT_MS,

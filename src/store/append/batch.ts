@@ -9,10 +9,10 @@ import type { Blocks } from '../../platform/index.ts'
 import { putInt32 } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type Proposal } from '../../raft/index.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
-import { FLAG_COMMANDS_TRAILER, TRAILER_LENGTH_BYTES } from '../state/commandCodec.ts'
 import type { CommandResult } from '../state/types.ts'
 import type { StoreClock } from '../storeClock.ts'
 import { stampCopies, stampMessage } from '../storedMessageView.ts'
+import { FLAG_COMMANDS_TRAILER, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter, PendingVisitor } from './append.ts'
 
 /** A batch is closed when it reaches this size. */

@@ -5,9 +5,9 @@
  * is discarded when the leadership ends.
  */
 import type { Clock, Timer } from '../../platform/index.ts'
-import type { Command } from '../state/commands.ts'
-import type { StoreTables } from '../state/tables.ts'
 import type { CommandResult, ConsumerOffset } from '../state/types.ts'
+import type { Command } from '../tables/commands.ts'
+import type { StoreTables } from '../tables/tables.ts'
 import type { AppendRejection } from './append.ts'
 import type { CommandWaiter } from './batch.ts'
 import { failureOf } from './failures.ts'

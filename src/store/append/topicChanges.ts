@@ -3,9 +3,9 @@
  * deletion records the end of the old queues, and `beginQueues` starts the new ones there. Members
  * of older versions know that command, so they stay consistent.
  */
-import { encodeCommand } from '../state/commandCodec.ts'
-import type { Command } from '../state/commands.ts'
-import type { StoreTables } from '../state/tables.ts'
+import { encodeCommand } from '../tables/commandCodec.ts'
+import type { Command } from '../tables/commands.ts'
+import type { StoreTables } from '../tables/tables.ts'
 import type { AppendRejection } from './append.ts'
 import type { CommandWaiter } from './batch.ts'
 import type { QueueEnds, TopicCursor } from './topicCursor.ts'

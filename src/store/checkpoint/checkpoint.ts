@@ -22,13 +22,13 @@ import {
 import type { CompactedCapture } from '../compacted/compactedTable.ts'
 import type { StoreCounters } from '../counters.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
+import { encodeQueue, queueKey } from '../database/tablesCodec.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import type { Machine } from '../machine.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
-import type { Tables } from '../state/tables.ts'
+import type { Tables } from '../tables/tables.ts'
 import { encodeMeta, type MetaRecord } from './metaRecord.ts'
-import { encodeQueue, queueKey } from './tablesCodec.ts'
 
 const SYNC_INTERVAL_MS = 10_000
 const DURABLE_POLL_MS = 10

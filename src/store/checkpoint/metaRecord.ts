@@ -1,7 +1,7 @@
 import type { KeyValueChange } from '../database/keyValueStore.ts'
+import { RecordKind } from '../database/tablesCodec.ts'
 import type { DataVersion } from '../state/types.ts'
 import type { StoredAt } from '../storeClock.ts'
-import { RecordKind } from './tablesCodec.ts'
 
 /** The only record of kind M. */
 export interface MetaRecord {

@@ -8,14 +8,14 @@ import type { Disk, Logger } from '../../platform/index.ts'
 import { getInt64 } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { StateOpenError } from '../database/keyValueStore.ts'
+import { decodeQueue, kindRange, RecordKind } from '../database/tablesCodec.ts'
 import type { RunRecord } from '../keys/indexRun.ts'
 import type { QueueEnd, RestoredIndexes } from '../machine.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { ScrubRecord } from '../repair/scrubber.ts'
 import type { RecordType } from '../state/table.ts'
-import { RECORD_TYPES, type Tables } from '../state/tables.ts'
+import { RECORD_TYPES, type Tables } from '../tables/tables.ts'
 import type { MetaRecord } from './metaRecord.ts'
-import { decodeQueue, kindRange, RecordKind } from './tablesCodec.ts'
 
 export const FIRST_KEY = Buffer.from([0])
 export const LAST_KEY = Buffer.from([255])

@@ -21,10 +21,10 @@ import { crc32 } from 'node:zlib'
 import type { Disk, DiskFile } from '../../platform/index.ts'
 import type { PendingInstall, SavedState } from '../../raft/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
-import { RECORD_TYPES } from '../state/tables.ts'
+import { decodeQueue, encodeNumber, encodeQueue, RecordKind } from '../database/tablesCodec.ts'
+import { RECORD_TYPES } from '../tables/tables.ts'
 import { encodeMeta, type MetaRecord } from './metaRecord.ts'
 import { FIRST_KEY, LAST_KEY } from './restore.ts'
-import { decodeQueue, encodeNumber, encodeQueue, RecordKind } from './tablesCodec.ts'
 
 const MAGIC = 0x4c4d5153
 const PLAIN_VERSION = 1

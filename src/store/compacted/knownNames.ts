@@ -1,6 +1,6 @@
 import type { KeyValueStore } from '../database/keyValueStore.ts'
+import { keyHash } from '../keyHash.ts'
 import { BloomFilter } from '../keys/bloomFilter.ts'
-import { keyHash } from '../keys/keyHash.ts'
 import { NAME_AT, nameKey } from './records.ts'
 
 const FIRST_CAPACITY = 65_536

@@ -11,8 +11,8 @@
 import { join } from 'node:path'
 import { type Disk, type DiskFile, type Logger, Mutex } from '../../platform/index.ts'
 import { putUint48 } from '../../protocol/index.ts'
-import { encodeNumber, RecordKind } from '../checkpoint/tablesCodec.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
+import { encodeNumber, RecordKind } from '../database/tablesCodec.ts'
 import { FileCache } from '../queues/fileCache.ts'
 import { CHUNK_RECORDS, IndexChunk, type SortedChunk, searchSorted } from './indexChunk.ts'
 import {

@@ -1,7 +1,7 @@
 /** Extracts the keys that a message can be found by: UNIQ_KEY, and each word of KEYS. */
 
+import { keyHash, topicSeed } from '../keyHash.ts'
 import type { StoredMessageView } from '../storedMessageView.ts'
-import { keyHash, topicSeed } from './keyHash.ts'
 import { EVERY_MESSAGE_KEY, originOf } from './origin.ts'
 
 const SPACE = 0x20

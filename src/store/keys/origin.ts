@@ -9,8 +9,8 @@ import {
   MessageProperty,
   RETRY_PREFIX
 } from '../../protocol/index.ts'
+import { topicSeed } from '../keyHash.ts'
 import type { StoredMessageView } from '../storedMessageView.ts'
-import { topicSeed } from './keyHash.ts'
 
 /** A key that the index has for each such message. Keys of clients contain no spaces. */
 export const EVERY_MESSAGE_KEY = ' '

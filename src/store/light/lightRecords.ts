@@ -1,5 +1,5 @@
 import { lightQueueOf, liteTopicOf } from '../../protocol/index.ts'
-import { keyHash, topicSeed } from '../keys/keyHash.ts'
+import { keyHash, topicSeed } from '../keyHash.ts'
 import { QuotaUsage } from '../state/quotaUsage.ts'
 import { HashSlots } from './hashSlots.ts'
 import { NamePool } from './namePool.ts'

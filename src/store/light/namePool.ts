@@ -1,4 +1,4 @@
-import { keyHash } from '../keys/keyHash.ts'
+import { keyHash } from '../keyHash.ts'
 
 /**
  * Names start at multiples of 8 bytes, and positions count in these units, so that they fit into 32

@@ -13,8 +13,8 @@ import { BlockGeometry, QueueChecksums } from '../queues/queueChecks.ts'
 import { QueueFiles } from '../queues/queueFiles.ts'
 import { QueueTable } from '../queues/queueTable.ts'
 import { percentOf } from '../repair/percent.ts'
-import { createTables } from '../state/tables.ts'
 import { lockStore } from '../storeLock.ts'
+import { createTables } from '../tables/tables.ts'
 
 const QUEUE_FILE_UNITS = 300_000
 

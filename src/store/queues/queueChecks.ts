@@ -16,8 +16,8 @@
  */
 import { crc32 } from 'node:zlib'
 import { getUint32, putInt32, putUint48 } from '../../protocol/index.ts'
-import { RecordKind } from '../checkpoint/tablesCodec.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
+import { RecordKind } from '../database/tablesCodec.ts'
 import { type ConsumeQueue, UNIT_BYTES } from './consumeQueue.ts'
 
 export const BLOCK_UNITS = 1024

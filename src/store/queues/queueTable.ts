@@ -3,7 +3,7 @@
  * creates no string for each message.
  */
 
-import { topicSeed } from '../keys/keyHash.ts'
+import { topicSeed } from '../keyHash.ts'
 import { ConsumeQueue } from './consumeQueue.ts'
 
 interface TopicQueues {

@@ -1,6 +1,6 @@
 /** Finds the positions of messages that may have a key. Only reading a message confirms it. */
 import { isHoldingTopic } from '../../protocol/index.ts'
-import { keyHash, topicSeed } from '../keys/keyHash.ts'
+import { keyHash, topicSeed } from '../keyHash.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import { originOf } from '../keys/origin.ts'
 import { StoredMessageView } from '../storedMessageView.ts'

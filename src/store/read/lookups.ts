@@ -7,12 +7,11 @@ import { type Blocks, type Clock, reasonOf } from '../../platform/index.ts'
 import { getUint32, NO_GAPS, STORED_MESSAGE_FIXED_BYTES } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type LogReader } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
-import { keyHash, topicSeed } from '../keys/keyHash.ts'
+import { keyHash, topicSeed } from '../keyHash.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import { decodeUnit, type QueueUnit, UNIT_BYTES, UnitSpan } from '../queues/consumeQueue.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import { originalOf } from '../state/relocated.ts'
-import type { Tables } from '../state/tables.ts'
 import {
   isMessageAt,
   MARKERS_TOPIC,
@@ -20,6 +19,7 @@ import {
   STORE_TIME_PREFIX_BYTES,
   StoredMessageView
 } from '../storedMessageView.ts'
+import type { Tables } from '../tables/tables.ts'
 import { readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
 import { BucketWait, limited } from './bucketWait.ts'
 import { KeyCandidates, type KeySelection } from './keyCandidates.ts'

@@ -1,5 +1,5 @@
 import { isEpochOffset } from '../epochs/epochs.ts'
-import type { StoreTables } from '../state/tables.ts'
+import type { StoreTables } from '../tables/tables.ts'
 import type { ReadableQueue } from './readableQueue.ts'
 
 /**

@@ -1,7 +1,7 @@
 import type { Blocks, Clock } from '../../platform/index.ts'
 import type { StoreCounters } from '../counters.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
-import type { StoreTables } from '../state/tables.ts'
+import type { StoreTables } from '../tables/tables.ts'
 import type { ReadableQueue, ReadableQueues } from './readableQueues.ts'
 import type { MessageLog, WholeLog } from './wholeLog.ts'
 

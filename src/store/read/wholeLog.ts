@@ -3,7 +3,7 @@
  * start.
  */
 import type { Entry, LogReader } from '../../raft/index.ts'
-import type { StoreTables } from '../state/tables.ts'
+import type { StoreTables } from '../tables/tables.ts'
 
 /** The log as pulls need it. */
 export type MessageLog = Pick<LogReader, 'committedPosition' | 'peek' | 'read' | 'awaitingRepair'>

@@ -4,8 +4,8 @@
  * peers repair it meanwhile. Failed rebuilds are retried later, and do not block the others.
  */
 import { type Clock, pause, type Timer } from '../../platform/index.ts'
+import { topicSeed } from '../keyHash.ts'
 import type { RunRecord } from '../keys/indexRun.ts'
-import { topicSeed } from '../keys/keyHash.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import { addKeys } from '../keys/keySink.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'

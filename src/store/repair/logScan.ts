@@ -1,8 +1,8 @@
 /** Reads the messages of a part of the log, to rebuild derived data. */
 import { ENTRY_HEADER_BYTES, type Entry, EntryKind, type LogReader } from '../../raft/index.ts'
 import type { WholeLog } from '../read/wholeLog.ts'
-import { FLAG_COMMANDS_TRAILER, trailerStart } from '../state/commandCodec.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
+import { FLAG_COMMANDS_TRAILER, trailerStart } from '../tables/commandCodec.ts'
 
 const READ_BYTES = 1024 * 1024
 

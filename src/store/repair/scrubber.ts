@@ -10,8 +10,8 @@
  */
 import type { Clock, Logger, Timer } from '../../platform/index.ts'
 import type { RaftNode } from '../../raft/index.ts'
-import { RecordKind } from '../checkpoint/tablesCodec.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
+import { RecordKind } from '../database/tablesCodec.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import { UNIT_BYTES } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'

@@ -7,8 +7,8 @@
 import { join } from 'node:path'
 import type { Clock, Disk, DiskSpace, Logger } from '../../platform/index.ts'
 import type { RaftNode, RaftStatus } from '../../raft/index.ts'
-import type { Tables } from '../state/tables.ts'
 import { OTHER_FILES, OWN_NAMES } from '../storeOwner.ts'
+import type { Tables } from '../tables/tables.ts'
 
 /** Interval at which the store's files are measured while the disk has enough space, ms. */
 const MEASURE_MS = 600_000

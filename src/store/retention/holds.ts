@@ -4,8 +4,8 @@
  * keys, their own retention. A full disk overrides them.
  */
 
-import type { Command } from '../state/commands.ts'
-import type { StoreTables } from '../state/tables.ts'
+import type { Command } from '../tables/commands.ts'
+import type { StoreTables } from '../tables/tables.ts'
 import { TEXT_VALUES, ValueMap } from '../values/valueMap.ts'
 
 /** Keys are `untilMs position`; values are empty. */

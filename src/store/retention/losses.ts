@@ -4,9 +4,9 @@
  * restart or a failover. Conditions and metrics read them from here.
  */
 import { type Logger, Mutex, reasonOf } from '../../platform/index.ts'
-import type { Command } from '../state/commands.ts'
-import type { Tables } from '../state/tables.ts'
 import type { CommandResult } from '../state/types.ts'
+import type { Command } from '../tables/commands.ts'
+import type { Tables } from '../tables/tables.ts'
 import { jsonValues, ValueMap } from '../values/valueMap.ts'
 
 /** By cause. */

@@ -8,11 +8,11 @@
  */
 import { Mutex, PeriodicTask, type Timer } from '../../platform/index.ts'
 import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
-import type { CompactedLookups } from '../compacted/compactedLookups.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
+import type { CompactedLookups } from '../read/compactedLookups.ts'
 import type { Table } from '../state/table.ts'
-import { TABLES } from '../state/tableList.ts'
-import type { Tables } from '../state/tables.ts'
+import { TABLES } from '../tables/tableList.ts'
+import type { Tables } from '../tables/tables.ts'
 import {
   DiskUsage,
   type DiskUsageHost,

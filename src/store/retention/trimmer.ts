@@ -15,7 +15,7 @@ import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { Lookups } from '../read/lookups.ts'
-import type { Tables } from '../state/tables.ts'
+import type { Tables } from '../tables/tables.ts'
 
 /** Light message queues that are checked per event loop tick, about a millisecond. */
 const LIGHT_PER_TICK = 10_000

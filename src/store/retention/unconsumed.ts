@@ -3,7 +3,7 @@ import { type Clock, endOfTick } from '../../platform/index.ts'
 import { isSystemTopic, liteTopicOf, RETRY_PREFIX, topicTypeOf } from '../../protocol/index.ts'
 import type { Lookups } from '../read/lookups.ts'
 import type { ReadableQueue, ReadableQueues } from '../read/readableQueues.ts'
-import type { Tables } from '../state/tables.ts'
+import type { Tables } from '../tables/tables.ts'
 import type { Loss } from './losses.ts'
 
 /** Queues that are checked per event loop tick. */

@@ -6,7 +6,7 @@ import {
   ResponseCode,
   SystemTopic
 } from '../../../src/protocol/index.ts'
-import { keyHash, topicSeed } from '../../../src/store/keys/keyHash.ts'
+import { keyHash, topicSeed } from '../../../src/store/keyHash.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { serving, startBroker } from '../helpers.ts'
 import { makeTeams, UserClient, withUsers } from './teams.ts'

@@ -2,7 +2,7 @@
  * Commands: changes of the replicated tables in the log. A command is a plain value. Its table
  * declares and applies it, commandCodec.ts encodes it.
  */
-import type { CommandType } from './table.ts'
+import type { CommandType } from '../state/table.ts'
 import { type Merged, TABLES } from './tableList.ts'
 
 type Types = Merged<'commands'>

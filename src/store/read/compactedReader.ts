@@ -8,16 +8,17 @@
  * A relocated message keeps its offset, so it is delivered only to consumers that have not passed
  * it.
  */
-import { type PullLimits, type PullRequest, type PullResult, PullStatus } from '../read/pull.ts'
-import { emptyResult } from '../read/pullResults.ts'
-import type { ReadableQueue } from '../read/readableQueues.ts'
-import { BULK_BYTES_MAX, FILTER_WORK_MAX, Reader } from '../read/reader.ts'
-import type { StoreReaderHost } from '../read/readerHost.ts'
+
+import type { CompactedView } from '../compacted/compactedTable.ts'
+import type { LastMessage } from '../compacted/records.ts'
 import { originalOf } from '../state/relocated.ts'
 import { firstMismatch, readStoreTime } from '../storedMessageView.ts'
-import type { CompactedView } from './compactedTable.ts'
 import type { LastMessages } from './lastMessages.ts'
-import type { LastMessage } from './records.ts'
+import { type PullLimits, type PullRequest, type PullResult, PullStatus } from './pull.ts'
+import { emptyResult } from './pullResults.ts'
+import type { ReadableQueue } from './readableQueues.ts'
+import { BULK_BYTES_MAX, FILTER_WORK_MAX, Reader } from './reader.ts'
+import type { StoreReaderHost } from './readerHost.ts'
 
 /** Maximum number of copies that one pull reads for its filter. */
 const FILTER_READS_MAX = 64

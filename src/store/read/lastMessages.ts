@@ -3,10 +3,8 @@
  * checkpoint, but knows all messages below the start of a queue, because the trimmer writes a
  * checkpoint before it advances that start.
  */
-import type { KeyValueStore } from '../database/keyValueStore.ts'
-import type { Tables } from '../state/tables.ts'
-import { StoredMessageView } from '../storedMessageView.ts'
-import { isTombstone, nameOfKey } from './compactedTable.ts'
+
+import { isTombstone, nameOfKey } from '../compacted/compactedTable.ts'
 import {
   decodeLast,
   keyName,
@@ -15,7 +13,10 @@ import {
   offsetKey,
   positionIn,
   positionKey
-} from './records.ts'
+} from '../compacted/records.ts'
+import type { KeyValueStore } from '../database/keyValueStore.ts'
+import { StoredMessageView } from '../storedMessageView.ts'
+import type { Tables } from '../tables/tables.ts'
 
 export class LastMessages {
   readonly #tables: Tables

@@ -11,10 +11,10 @@ import { topicTable } from '../metadata/topics.ts'
 import { popOrderTable } from '../pop/orderTable.ts'
 import { popTable } from '../pop/table.ts'
 import { tieredTable } from '../tiered/table.ts'
+import { trimTable } from '../tiered/trims.ts'
 import { timerTable } from '../timers/table.ts'
 import { transactionTable } from '../transactions/table.ts'
 import { valueTable } from '../values/table.ts'
-import { trimTable } from './trims.ts'
 
 /** All tables, in the order in which they are created and called. A new one takes one line. */
 export const TABLES = [

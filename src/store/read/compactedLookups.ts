@@ -1,15 +1,15 @@
 /** Lookups in all topics. In compacted topics, they also find relocated messages. */
 import { getQueueId, getQueueOffset } from '../../protocol/index.ts'
 import type { QueueUnit } from '../queues/consumeQueue.ts'
+import { readStoreTime } from '../storedMessageView.ts'
+import { LastMessages } from './lastMessages.ts'
 import {
   type KeyQuery,
   type KeyQueryResult,
   Lookups,
   type LookupsHost,
   QUERY_BYTES_MAX
-} from '../read/lookups.ts'
-import { readStoreTime } from '../storedMessageView.ts'
-import { LastMessages } from './lastMessages.ts'
+} from './lookups.ts'
 
 export class CompactedLookups extends Lookups {
   readonly lastMessages: LastMessages

@@ -12,7 +12,7 @@
  *   F                                 i64 position before which queues and keys are not built
  */
 import { getInt64, getUint32, putInt32, putInt64 } from '../../protocol/index.ts'
-import type { KeyValueChange } from '../database/keyValueStore.ts'
+import type { KeyValueChange } from './keyValueStore.ts'
 
 export const RecordKind = {
   meta: 'M',

@@ -9,10 +9,10 @@ import type { Machine } from '../machine.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { BucketReader, WholeLog, WholeLogHost } from '../read/wholeLog.ts'
-import type { TrimVerifier } from '../retention/tieredRetention.ts'
-import type { Command } from '../state/commands.ts'
 import type { CommandResult } from '../state/types.ts'
 import type { StoreClock } from '../storeClock.ts'
+import type { Command } from '../tables/commands.ts'
+import type { TrimVerifier } from './tieredRetention.ts'
 
 export interface TieredHost extends Omit<WholeLogHost, 'bucket'> {
   readonly platform: Platform

@@ -2,11 +2,12 @@
  * The replicated state: the tables of tableList.ts as one object. Only the log changes it,
  * identically on every replica.
  */
+
+import { type Dispatcher, invariant, type Table, type TableHooks } from '../state/table.ts'
+import type { CommandResult } from '../state/types.ts'
 import type { StoredAt } from '../storeClock.ts'
 import type { Command } from './commands.ts'
-import { type Dispatcher, invariant, type Table, type TableHooks } from './table.ts'
 import { type Merged, TABLES } from './tableList.ts'
-import type { CommandResult } from './types.ts'
 
 const UNCHANGED: CommandResult = Object.freeze({ changed: false, granted: Object.freeze([]) })
 const CHANGED: CommandResult = Object.freeze({ changed: true, granted: Object.freeze([]) })
