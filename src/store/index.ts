@@ -6,7 +6,6 @@ export {
   type AppendRejection,
   type AppendWaiter,
   type BatchAppendWaiter,
-  type MessageInput,
   PENDING_BYTES_MAX,
   PENDING_SENDS_MAX
 } from './append/append.ts'
@@ -43,6 +42,7 @@ export type { TakenOver } from './light/lightChanges.ts'
 export type { LightQueue } from './light/lightQueue.ts'
 export { hasClients } from './light/lightTable.ts'
 export { LockTable } from './locks/locks.ts'
+export type { MessageInput } from './messageInput.ts'
 export { type CheckPart, checkStore, type StoreReport } from './offline/checkStore.ts'
 export { rebuildStore } from './offline/rebuildStore.ts'
 export {
@@ -79,6 +79,7 @@ export {
   type PullRequest,
   type PullResult,
   PullStatus,
+  passesFilter,
   REPAIR_TIMEOUT_MS
 } from './read/pull.ts'
 export { NOT_INDEXED } from './read/readableQueues.ts'
@@ -101,7 +102,6 @@ export { MARKERS_TOPIC } from './storedMessageView.ts'
 export { assertNoForeignFiles, assertNoStore, OWN_NAMES as storeNames } from './storeOwner.ts'
 export type { Command } from './tables/commands.ts'
 export type { StoreTables } from './tables/tables.ts'
-export { passesFilter } from './tagsCode.ts'
 export { compareTimers, type TimerRef } from './timers/timers.ts'
 export type { UnresolvedTransaction } from './transactions/transactions.ts'
 export { CANCELLED, cancelledOf, isCancelled } from './values/cancelled.ts'

@@ -1,7 +1,7 @@
 import type { Logger } from '../platform/index.ts'
 import type { RaftStatus } from '../raft/index.ts'
-import type { MessageInput } from './append/append.ts'
 import type { Applied } from './applied.ts'
+import type { MessageInput } from './messageInput.ts'
 
 /**
  * The listeners of one kind of event. If one throws, the error is only logged, because an error

@@ -10,7 +10,6 @@ import type {
   AppendWaiter,
   BatchAppendWaiter,
   Copies,
-  MessageInput,
   PendingVisitor
 } from './append/append.ts'
 import type { OffsetCommits } from './append/offsetCommits.ts'
@@ -19,6 +18,7 @@ import type { Applied } from './applied.ts'
 import type { StoreCounters } from './counters.ts'
 import type { FeatureLevel } from './featureLevel.ts'
 import type { StoreEvents } from './listeners.ts'
+import type { MessageInput } from './messageInput.ts'
 import type { OpenedStore, StoreRuntime, TieredRuntime } from './openedStore.ts'
 import type { StoreSettings } from './options.ts'
 import type { CompactedLookups } from './read/compactedLookups.ts'

@@ -1,6 +1,5 @@
 import { javaHashOfBytes } from '../protocol/index.ts'
-import type { PullRequest } from './read/pull.ts'
-import { StoredMessageView } from './storedMessageView.ts'
+import type { StoredMessageView } from './storedMessageView.ts'
 
 export const SCHEDULE_TOPIC = 'SCHEDULE_TOPIC_XXXX'
 
@@ -25,17 +24,4 @@ export function levelDelayMs(queueId: number, delayLevelsMs: readonly number[]):
 /** Returns the hash of the message's tag; 0 without one. */
 export function tagsHash({ bytes, tagsStart, tagsEnd }: StoredMessageView): number {
   return tagsStart === tagsEnd ? 0 : javaHashOfBytes(bytes, tagsStart, tagsEnd)
-}
-
-const view = new StoredMessageView()
-
-/** Returns whether a pull with these tags or this filter would return the stored message. */
-export function passesFilter(
-  stored: Uint8Array,
-  { tagHashes, filter }: Pick<PullRequest, 'tagHashes' | 'filter'>
-): boolean {
-  if (tagHashes === null) return filter?.matches(stored, 0) ?? true
-  view.read(stored, 0, stored.length)
-  view.scanProperties()
-  return tagHashes.has(tagsHash(view))
 }

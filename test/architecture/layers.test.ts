@@ -5,7 +5,7 @@ import t from 'tap'
 interface Layered {
   /** Files at the top of the module that every layer may import. They import no layer. */
   readonly shared: readonly string[]
-  /** Folders. Each imports only from those before it; docs/internals/architecture.md lists them. */
+  /** Each imports only from those before it; docs/internals/architecture.md lists them. */
   readonly layers: readonly string[]
   /** Files at the top of the module that put the layers together. */
   readonly wiring: readonly string[]
@@ -26,6 +26,26 @@ const MODULES = {
       'admin'
     ],
     wiring: ['broker.ts', 'features.ts', 'index.ts', 'open.ts', 'parts.ts']
+  },
+  store: {
+    shared: [
+      'counters.ts',
+      'keyHash.ts',
+      'messageInput.ts',
+      'storeClock.ts',
+      'storedMessageView.ts',
+      'tagsCode.ts'
+    ],
+    layers: [
+      ...['database', 'storeOwner.ts', 'storeLock.ts', 'state', 'queues', 'keys'],
+      ...['values', 'metadata', 'epochs', 'tiered', 'locks', 'pop', 'light', 'keyed'],
+      ...['compacted', 'timers', 'transactions', 'delays'],
+      ...['tables', 'applied.ts', 'listeners.ts', 'featureLevel.ts'],
+      ...['read', 'append', 'machine.ts', 'checkpoint', 'repair', 'retention'],
+      ...['options.ts', 'storeParts.ts', 'openedStore.ts', 'store.ts', 'openStore.ts'],
+      ...['offline', 'backup']
+    ],
+    wiring: ['index.ts', 'parts.ts']
   },
   client: {
     shared: ['aborting.ts', 'errors.ts', 'loggers.ts', 'options.ts', 'sleeper.ts', 'ttlCache.ts'],

@@ -47,7 +47,7 @@ t.test('no two tables share a command, a type number or a kind of record', async
 
 t.test('the code that all tables share names no feature', async t => {
   const shared =
-    /\/(?:state\/(?:table|tables|commands|commandCodec|trims)|tablesCodec|retention|relocationService)\.ts$/
+    /\/(?:state\/table|tables\/(?:tables|commands|commandCodec)|trims|tablesCodec|retention|relocationService)\.ts$/
   t.equal(filesWith(/./, shared).length, 8)
   const feature =
     /transaction|unresolved|\bpop|keyed|\btimers|\bdelay|SCHEDULE|\blocks?\b|\blight|\bcompacted\b[^/]|lastMessages/i

@@ -1,37 +1,5 @@
 /** Messages to append, and their outcomes. */
 
-/**
- * A message to append. All bytes are copied during the call, so views of a received chunk are fine.
- */
-export interface MessageInput {
-  /** At most 255 bytes of UTF-8. RocketMQ's clients allow 127. */
-  topic: string
-  queueId: number
-  /** Opaque to the broker. */
-  flag: number
-  /** Bits 0x10 and 0x20 must match the lengths of the hosts. */
-  sysFlag: number
-  bornTimestamp: number
-  /** Address and port, 8 or 20 bytes. */
-  bornHost: Uint8Array
-  storeHost: Uint8Array
-  reconsumeTimes: number
-  preparedTransactionOffset: number
-  body: Uint8Array
-  /** Encoded properties, at most 32 767 bytes. */
-  properties: Uint8Array
-  /**
-   * Position of the value of INNER_MULTI_DISPATCH in `properties` if it names light message queues,
-   * otherwise -1 or undefined. The store adds the message's offsets in those queues to the
-   * properties.
-   */
-  lmqNamesAt?: number | undefined
-  /** The stored message of which this is a copy. The store ignores it. */
-  original?: Uint8Array | undefined
-  /** The account that sent it, for `Store.onAppend`. It is not stored. */
-  account?: string | undefined
-}
-
 /** Messages from another log, laid out as an entry's body with space for the header before it. */
 export interface Copies {
   readonly bytes: Buffer

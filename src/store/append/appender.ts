@@ -12,6 +12,7 @@ import { type Epoch, followsEpochs } from '../epochs/epochs.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
 import type { LightTable } from '../light/lightTable.ts'
 import type { StoreEvents } from '../listeners.ts'
+import type { MessageInput } from '../messageInput.ts'
 import type { ReadableQueues } from '../read/readableQueues.ts'
 import type { CommandResult } from '../state/types.ts'
 import type { StoreClock } from '../storeClock.ts'
@@ -27,7 +28,6 @@ import {
   type AppendWaiter,
   type BatchAppendWaiter,
   type Copies,
-  type MessageInput,
   PENDING_BYTES_MAX,
   PENDING_SENDS_MAX,
   type PendingVisitor

@@ -1,8 +1,8 @@
 import { isLightQueueAt, MessageProperty, RESENT_MARK } from '../../protocol/index.ts'
 import { feedsLightQueues, type LightQueue } from '../light/lightQueue.ts'
 import type { LightTable } from '../light/lightTable.ts'
+import type { MessageInput } from '../messageInput.ts'
 import { PAIR_END } from '../storedMessageView.ts'
-import type { MessageInput } from './append.ts'
 import type { MessageBatch } from './batch.ts'
 
 const NAME = Buffer.from(`${MessageProperty.INNER_MULTI_QUEUE_OFFSET}\u0001`)

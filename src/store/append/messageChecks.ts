@@ -2,7 +2,8 @@
  * Checks whether a message can be stored at all. The broker chooses codes and remarks for clients.
  */
 import { IPV4_HOST_BYTES, IPV6_HOST_BYTES, PROPERTIES_BYTES_MAX } from '../../protocol/index.ts'
-import { type AppendRejection, type MessageInput, QUEUE_ID_MAX } from './append.ts'
+import type { MessageInput } from '../messageInput.ts'
+import { type AppendRejection, QUEUE_ID_MAX } from './append.ts'
 
 /**
  * Limit of a directory name. Clients' topics are shorter, but POP's retry topics combine a group

@@ -1,5 +1,5 @@
 import { type MessageFields, storedMessageSize, writeStoredMessage } from '../../protocol/index.ts'
-import type { MessageInput } from './append.ts'
+import type { MessageInput } from '../messageInput.ts'
 
 const NOTHING = new Uint8Array(0)
 

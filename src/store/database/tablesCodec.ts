@@ -30,6 +30,17 @@ export function kindRange(kind: string): { from: Buffer; to: Buffer } {
   return { from: Buffer.from([code]), to: Buffer.from([code + 1]) }
 }
 
+/** The only record of kind X. */
+export interface ScrubRecord {
+  phase: 'waiting' | 'log' | 'queues' | 'keys'
+  /** Next entry to verify. */
+  nextIndex: number
+  roundStartedMs: number
+  lastRoundMs: number
+  bytes: number
+  damaged: number
+}
+
 export interface QueueRecord {
   topic: string
   queueId: number

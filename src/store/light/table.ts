@@ -14,6 +14,7 @@ import { LIGHT_JOURNAL_RECORD } from './lightJournal.ts'
 import { LightTable, type LightView } from './lightTable.ts'
 
 export interface Needs extends OffsetTables, TopicsView, GroupsView, TrimView, ValueTables {
+  readonly light: LightTable
   readonly gaps: GapTable
   readonly orders: PopOrderTable
 }

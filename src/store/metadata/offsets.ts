@@ -1,5 +1,4 @@
 /** Consumer offsets. Offsets of light message queues are stored with their queues. */
-import type { LightTable } from '../light/lightTable.ts'
 import { RecordMap } from '../state/recordMap.ts'
 import { command, type Dispatcher, type Table } from '../state/table.ts'
 import type { ConsumerOffset, GroupQueue } from '../state/types.ts'
@@ -26,7 +25,13 @@ export interface Own {
 
 /** The state that a table needs in order to call the functions of this file. */
 export interface OffsetTables extends Own, Dispatcher {
-  readonly light: LightTable
+  readonly light: {
+    has(topic: string): boolean
+    groupsOf(topic: string): string[]
+    offset(group: string, topic: string): number
+    putOffset(group: string, topic: string, offset: number): boolean
+    deleteOffsets(group: string): void
+  }
 }
 
 export interface Offsets {

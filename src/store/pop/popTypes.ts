@@ -1,27 +1,13 @@
 /** Types of pops that commands and records share. */
 
+import type { PopCheckpointRef, GroupQueue as PopQueueRef } from '../state/types.ts'
+
 /**
  * Maximum number of messages that one pop takes from one queue. A checkpoint has 32 bits for them.
  */
 export const POP_MESSAGES_MAX = 32
 
-/**
- * A queue as read by a group. `topic` is the queue's own topic: for retried messages the retry
- * topic.
- */
-export interface PopQueueRef {
-  readonly group: string
-  readonly topic: string
-  readonly queueId: number
-}
-
-/** Identifies a checkpoint. It is part of the clients' receipt handles. */
-export interface PopCheckpointRef extends PopQueueRef {
-  /** The group's offset at the pop. */
-  readonly startOffset: number
-  /** Wall-clock time of the pop, ms. Clients compare it with their own clocks. */
-  readonly popTime: number
-}
+export type { PopCheckpointRef, PopQueueRef }
 
 /** Messages that a pop took from one queue. */
 export interface PoppedBatch extends PopCheckpointRef {

@@ -2,6 +2,8 @@
  * Request and result of a pull. Statuses and next offsets are those of RocketMQ's
  * `DefaultMessageStore.getMessage`.
  */
+import { StoredMessageView } from '../storedMessageView.ts'
+import { tagsHash } from '../tagsCode.ts'
 import type { BucketWait } from './bucketWait.ts'
 
 export interface PullRequest {
@@ -114,4 +116,17 @@ export interface PullLimits {
   hotDataBytes: number
   /** Maximum number of units that one pull examines, or `maxMessages` if that is more. */
   filterUnits: number
+}
+
+const view = new StoredMessageView()
+
+/** Returns whether a pull with these tags or this filter would return the stored message. */
+export function passesFilter(
+  stored: Uint8Array,
+  { tagHashes, filter }: Pick<PullRequest, 'tagHashes' | 'filter'>
+): boolean {
+  if (tagHashes === null) return filter?.matches(stored, 0) ?? true
+  view.read(stored, 0, stored.length)
+  view.scanProperties()
+  return tagHashes.has(tagsHash(view))
 }

@@ -11,7 +11,7 @@
 import type { Clock, Logger, Timer } from '../../platform/index.ts'
 import type { RaftNode } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
-import { RecordKind } from '../database/tablesCodec.ts'
+import { RecordKind, type ScrubRecord } from '../database/tablesCodec.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import { UNIT_BYTES } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
@@ -31,7 +31,7 @@ export interface ScrubSettings {
   readonly intervalMs: number
 }
 
-export type ScrubPhase = 'off' | 'waiting' | 'log' | 'queues' | 'keys'
+export type ScrubPhase = 'off' | ScrubRecord['phase']
 
 export interface ScrubStatus {
   readonly phase: ScrubPhase
@@ -52,17 +52,6 @@ export interface ScrubberHost {
   readonly files: QueueFiles
   readonly index: KeyIndex | null
   node(): RaftNode
-}
-
-/** Record in the state database. */
-export interface ScrubRecord {
-  phase: Exclude<ScrubPhase, 'off'>
-  /** Next entry to verify. */
-  nextIndex: number
-  roundStartedMs: number
-  lastRoundMs: number
-  bytes: number
-  damaged: number
 }
 
 const NEW_RECORD: ScrubRecord = {

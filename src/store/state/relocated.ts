@@ -20,9 +20,9 @@ import {
   putPhysicalOffset,
   STORED_MESSAGE_FIXED_BYTES
 } from '../../protocol/index.ts'
-import type { MessageInput } from '../append/append.ts'
-import type { PopCheckpointRef } from '../pop/popTypes.ts'
+import type { MessageInput } from '../messageInput.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
+import type { PopCheckpointRef } from './types.ts'
 
 const RELOCATED_TOPIC = 'rmq_sys_carried'
 const topicBytes = Buffer.from(RELOCATED_TOPIC)

@@ -27,11 +27,19 @@ export interface QueueRef {
   queueId: number
 }
 
-/** A queue as read by a group. */
+/** A queue as read by a group. For retried messages, `topic` is the retry topic. */
 export interface GroupQueue {
   readonly group: string
   readonly topic: string
   readonly queueId: number
+}
+
+/** Identifies a batch in flight. It is part of the clients' receipt handles. */
+export interface PopCheckpointRef extends GroupQueue {
+  /** The group's offset at the pop. */
+  readonly startOffset: number
+  /** Wall-clock time of the pop, ms. Clients compare it with their own clocks. */
+  readonly popTime: number
 }
 
 export interface ConsumerOffset {
