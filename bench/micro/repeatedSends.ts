@@ -3,7 +3,9 @@
  * of 1 KiB: while nothing is open, and while a thousand sends are. `node
  * build/bench/micro/repeatedSends.js [messages]`; one thread, nothing is stored.
  */
+
 import process from 'node:process'
+import { LeaderTerm } from '../../src/broker/core/leaderTerm.ts'
 import { OpenSends } from '../../src/broker/produce/send/openSends.ts'
 import { createRealPlatform, Stalls, silentLogger } from '../../src/platform/index.ts'
 import {
@@ -14,7 +16,7 @@ import {
   writeStoredMessage
 } from '../../src/protocol/index.ts'
 import type { Connection } from '../../src/remoting/index.ts'
-import type { InheritedMessage, Store } from '../../src/store/index.ts'
+import type { InheritedMessage, WritableStore } from '../../src/store/index.ts'
 
 const messages = Number(process.argv[2] ?? 2_000_000)
 const { clock } = createRealPlatform()
@@ -56,8 +58,10 @@ const store = {
   onApplied: (listener: (applied: { inherited: readonly InheritedMessage[] }) => void) => {
     inherit = message => listener({ inherited: [message] })
   }
-} as unknown as Store
+} as unknown as WritableStore
+const term = new LeaderTerm(store, clock)
 const open = new OpenSends({
+  term: () => term,
   clock,
   logger: silentLogger,
   store,

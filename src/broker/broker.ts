@@ -1,7 +1,7 @@
 import type { AccessGate } from '../access/index.ts'
 import { type Logger, type MetricFamily, ownVersion, type Platform } from '../platform/index.ts'
 import type { RemotingClient, RemotingServer } from '../remoting/index.ts'
-import type { Store } from '../store/index.ts'
+import type { WritableStore } from '../store/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import { Member } from './cluster/member.ts'
 import type { Migration } from './cluster/migration.ts'
@@ -43,7 +43,7 @@ export class Broker implements AdminContext {
   readonly platform: Platform
   readonly logger: Logger
   readonly config: LiveConfig
-  readonly store: Store
+  readonly store: WritableStore
   readonly secrets: BrokerParts['secrets']
   readonly server: RemotingServer
   readonly client: RemotingClient
@@ -96,14 +96,15 @@ export class Broker implements AdminContext {
     this.#beganMs = platform.clock.monotonicMs()
     this.audit = new BrokerAudit(this, parts.auditFiles)
     this.access = parts.access
-    this.auth = new AuthService(this.secrets, config, logger)
+    this.auth = new AuthService(this)
     this.gate = brokerGate(this)
     this.limits = new FairLimits(platform.clock, logger, {
       isOn: () => this.gate.isOn,
       owners: kind => this.quotas.storage?.ownersOf(kind) ?? null
     })
     this.quotas = new Quotas(this)
-    const services = { store, config, logger, limits: this.limits }
+    const term = (): LeaderTerm => this.term
+    const services = { store, term, config, logger, limits: this.limits }
     this.topics = new TopicService({
       ...services,
       owners: () => this.quotas.storage,
@@ -120,11 +121,11 @@ export class Broker implements AdminContext {
     this.forbidden = new ForbiddenReads(store)
     this.#bufferedOffsets = BufferedOffsets.of({ ...parts, members: this.members })
     this.offsets = new OffsetService(
-      parts,
+      this,
       new CommitOrder(platform.clock, () => config.settings.idleMs),
       this.#bufferedOffsets
     )
-    this.resets = new PendingResets(store, logger)
+    this.resets = new PendingResets(this)
     this.stats = new BrokerStats(
       platform.clock,
       config.settings.clusterName,
@@ -139,6 +140,7 @@ export class Broker implements AdminContext {
     this.consumers = clients.consumers
     this.registration = new Registration({
       ...parts,
+      term,
       clock: platform.clock,
       brokerId: () => this.brokerId(),
       isProvisional: () => this.sites.restored.isProvisional,
@@ -147,7 +149,7 @@ export class Broker implements AdminContext {
     this.largeResponses = new LargeResponses(platform.clock)
     this.otherGroups = new OtherGroups(this)
     this.accountChanges = new AccountChanges(this.access ?? this.auth, platform.random)
-    this.member = new Member(this, this.sites, this.#bufferedOffsets)
+    this.member = new Member(this, store, this.sites, this.#bufferedOffsets)
     if (parts.openMigration !== undefined) this.member.migrateWith(parts.openMigration)
     this.#features = createFeatures(this, this.member, clients.feature, parts.fail)
     const { all, handlers, fastPaths } = this.#features
@@ -182,10 +184,6 @@ export class Broker implements AdminContext {
     return this.member.role()
   }
 
-  isLeader(): boolean {
-    return this.store.ready
-  }
-
   knowsConsumers(): boolean {
     return this.platform.clock.monotonicMs() - this.#beganMs > HEARTBEAT_WINDOW_MS
   }
@@ -195,7 +193,7 @@ export class Broker implements AdminContext {
   }
 
   lacksSlave(): boolean {
-    return this.isLeader() && this.#features.lacksSlave()
+    return this.term.isActive && this.#features.lacksSlave()
   }
 
   /** Resolves to the metrics of all features, under the Prometheus names of RocketMQ 5.3. */

@@ -9,7 +9,12 @@ import {
 import { encodeHost, hostText } from '../protocol/index.ts'
 import { isDiverged, type RaftOptions, type RaftTimings } from '../raft/index.ts'
 import { RemotingClient, RemotingServer, serverLimitsOn } from '../remoting/index.ts'
-import { openStore, type Store, type StoreOptions, type StoreSettings } from '../store/index.ts'
+import {
+  openStore,
+  type StoreOptions,
+  type StoreSettings,
+  type WritableStore
+} from '../store/index.ts'
 import { Broker } from './broker.ts'
 import type { OpenMigration } from './cluster/migration.ts'
 import { assertUniqueBrokerName } from './cluster/registration/index.ts'
@@ -191,7 +196,7 @@ function openStoreFor(
   brokerAddress: string,
   follows: boolean,
   options: BrokerOptions
-): Promise<Store> {
+): Promise<WritableStore> {
   const { settings, values } = config
   return openStore({
     platform,

@@ -1,12 +1,14 @@
 import type { AuditFiles } from '../access/index.ts'
+import type { WritableStore } from '../store/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import type { OpenMigration } from './cluster/migration.ts'
 import type { SiteFile } from './cluster/sites/index.ts'
 
-type Opened = 'store' | 'secrets' | 'server' | 'client' | 'access' | 'address' | 'storeHost'
+type Opened = 'secrets' | 'server' | 'client' | 'access' | 'address' | 'storeHost'
 
 /** Everything that `openBroker` prepares for a broker. */
 export interface BrokerParts extends Pick<AdminContext, 'platform' | 'logger' | 'config' | Opened> {
+  readonly store: WritableStore
   readonly openMigration: OpenMigration | undefined
   readonly auditFiles: AuditFiles | undefined
   readonly siteFile: SiteFile

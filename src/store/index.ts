@@ -1,4 +1,5 @@
 export type { Fault, LogInspection, SegmentReport } from '../raft/index.ts'
+export type { Copies } from './append/append.ts'
 export {
   APPEND_TIMEOUT_MS,
   APPEND_TIMEOUT_MS_MAX,
@@ -11,6 +12,7 @@ export {
 } from './append/append.ts'
 export { StoreError } from './append/failures.ts'
 export { TOPIC_NAME_BYTES_MAX } from './append/messageChecks.ts'
+export type { OffsetCommitOptions } from './append/offsetCommits.ts'
 export type { Applied, InheritedMessage } from './applied.ts'
 export type { BackupSource } from './backup/backupCopy.ts'
 export { type BackupTarget, folderTarget } from './backup/backupTarget.ts'
@@ -97,7 +99,7 @@ export type {
   QueueRef,
   TopicSettings
 } from './state/types.ts'
-export type { Store } from './store.ts'
+export type { Store, WritableStore } from './store.ts'
 export { MARKERS_TOPIC } from './storedMessageView.ts'
 export { assertNoForeignFiles, assertNoStore, OWN_NAMES as storeNames } from './storeOwner.ts'
 export type { Command } from './tables/commands.ts'

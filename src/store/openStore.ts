@@ -24,7 +24,7 @@ import { QueueTable } from './queues/queueTable.ts'
 import type { PullLimits } from './read/pull.ts'
 import { DEFAULT_PULL_LIMITS } from './read/reader.ts'
 import type { RetentionSettings } from './retention/retention.ts'
-import { Store } from './store.ts'
+import { WritableStore } from './store.ts'
 import { lockStore, type StoreLock } from './storeLock.ts'
 import { createTables } from './tables/tables.ts'
 
@@ -44,7 +44,7 @@ const DELAY_LEVEL_SECONDS = [
  * it. Nothing is applied and no port is open before `start`. Rejects with RaftStartError,
  * StateOpenError, or the disk's error.
  */
-export async function openStore(options: StoreOptions): Promise<Store> {
+export async function openStore(options: StoreOptions): Promise<WritableStore> {
   const { platform, logger } = options
   const persistent = {
     events: new StoreEvents(logger),
@@ -53,7 +53,7 @@ export async function openStore(options: StoreOptions): Promise<Store> {
     ...liveSettings(options),
     onInstall: () => store.reopen()
   }
-  const store: Store = new Store(await openOnce(options, persistent), {
+  const store: WritableStore = new WritableStore(await openOnce(options, persistent), {
     events: persistent.events,
     gate: persistent.gate,
     counters: persistent.counters,

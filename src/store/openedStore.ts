@@ -1,7 +1,9 @@
 /** The parts of the store, wired together. They live from one opening to the next. */
+
 import type { RaftNode, RaftStatus, SavedState, StateMachine, StopOptions } from '../raft/index.ts'
 import type { AppendRejection } from './append/append.ts'
 import { Appender } from './append/appender.ts'
+import { failureOf } from './append/failures.ts'
 import { OffsetCommits } from './append/offsetCommits.ts'
 import { Checkpoints } from './checkpoint/checkpoint.ts'
 import { dumpState } from './checkpoint/stateDump.ts'
@@ -200,7 +202,10 @@ export class OpenedStore implements StateMachine {
         checkpoints,
         storeClock: this.storeClock,
         featureLevel: this.featureLevel,
-        execute: command => this.appender.execute(command),
+        execute: (command, term) =>
+          term === this.node.term
+            ? this.appender.execute(command)
+            : Promise.reject(failureOf('notLeader', this.node.leaderId)),
         saveState: path => this.saveState(path)
       }) ?? null
     const hasBucket = this.#tiered !== null

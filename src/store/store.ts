@@ -44,7 +44,19 @@ export interface StoreHost {
   failed(reason: string): void
 }
 
-export class Store {
+/**
+ * A store without the means to write to its log, as the broker's features get it. They write
+ * through their `LeaderTerm`, which also tells them whether this member leads.
+ */
+export interface Store extends Omit<WritableStore, Writes | 'featureLevel' | 'losses' | 'offsets'> {
+  readonly featureLevel: Omit<FeatureLevel, 'require'>
+  readonly losses: Omit<Losses, 'execute'>
+  readonly offsets: Omit<OffsetCommits, 'commit' | 'commitAndWait'>
+}
+
+type Writes = 'ready' | 'execute' | `append${'' | 'Batch' | 'Atomic' | 'Copies'}`
+
+export class WritableStore {
   readonly counters: StoreCounters
   readonly #host: StoreHost
   #current: OpenedStore
@@ -319,7 +331,7 @@ export class Store {
     return this.#current.losses
   }
 
-  /** Returns the unconsumed messages that would be deleted with the topic, for `losses.execute`. */
+  /** Returns the unconsumed messages that would be deleted with the topic. */
   lossesOfTopic(topic: string): Loss[] {
     return this.#current.lossesOfTopic(topic)
   }

@@ -253,7 +253,7 @@ function observe(socket: Socket, onReceived: () => void): void {
 async function waitUntilServing(broker: Broker): Promise<void> {
   await new Promise<void>(resolve => {
     const check = (): void => {
-      if (broker.isLeader()) resolve()
+      if (broker.term.isActive) resolve()
     }
     broker.store.onRole(check)
     check()

@@ -43,6 +43,8 @@ export class Uploader {
   readonly #attempts: Attempts
   /** Whether the catalog of the last point names parts that were replaced since. */
   #isCatalogStale = false
+  /** Term in which the current step began. Its records are written in that term or not at all. */
+  #term = 0
   /** Term in which the bucket was last found to be the group's; 0 after a failure. */
   #checkedTerm = 0
   /** Monotonic times, ms. */
@@ -90,7 +92,8 @@ export class Uploader {
   async #work(): Promise<boolean> {
     const { tables, node, logger } = this.#host
     const { head } = tables.tiered
-    this.#attempts.enterTerm(node().term)
+    this.#term = node().term
+    this.#attempts.enterTerm(this.#term)
     // A restored group has another id. Its predecessor may still run, and owns the old folder.
     if (head?.logId !== node().status().logId) return await this.#begin()
     const isPointDue = this.#isPointDue(head)
@@ -217,7 +220,7 @@ export class Uploader {
   }
 
   async #record(change: TieredChange): Promise<void> {
-    const { changed } = await this.#host.execute({ type: 'tiered', change })
+    const { changed } = await this.#host.execute({ type: 'tiered', change }, this.#term)
     if (!changed) throw new Error('the state of tiered storage changed concurrently')
   }
 

@@ -126,12 +126,27 @@ t.test('broker.ts only wires the layers', async t => {
   t.notMatch(text, /from '\.\/(?:produce|schedule)\//, 'features belong in features.ts')
 })
 
-t.test('messages are appended by the leader term, and by sends', async t => {
-  t.strictSame(filesWith(/store\.append(?:Batch|Atomic|Copies)?\(/), [
+t.test('only the wiring and the leader term get a store that can write', async t => {
+  t.strictSame(filesWith(/[^`]\bWritableStore\b/), [
+    'broker.ts',
+    'cluster/member.ts',
+    'cluster/slaves/takeOver.ts',
     'core/leaderTerm.ts',
-    'produce/send/batch.ts',
-    'produce/send/sendPath.ts'
+    'open.ts',
+    'parts.ts'
   ])
+  t.strictSame(filesWith(/store\.(?:execute|append(?:Batch|Atomic|Copies)?)\(/), [
+    'core/leaderTerm.ts'
+  ])
+})
+
+t.test('barriers are written by the leader term', async t => {
+  t.strictSame(filesWith(/type: '\w+', \w+: \[\] \}/), ['core/leaderTerm.ts'])
+})
+
+t.test('`term.isActive` is the only way to ask whether this member leads', async t => {
+  t.strictSame(filesWith(/store\.ready\b/), ['core/leaderTerm.ts'])
+  t.strictSame(filesWith(/\b(?:isLeader|isLeading|leads)\(/), [])
 })
 
 t.test('no feature tracks the leadership by itself', async t => {

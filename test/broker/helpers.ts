@@ -134,7 +134,7 @@ export async function memberSettings(count: number, more: Settings = {}): Promis
 export async function leaderOf(brokers: readonly Broker[]): Promise<Broker> {
   let leader: Broker | undefined
   await until(() => {
-    leader = brokers.find(broker => broker.isLeader())
+    leader = brokers.find(broker => broker.term.isActive)
     return brokers.every(
       ({ topics, store }) =>
         leader !== undefined &&
@@ -169,7 +169,7 @@ export async function halt(broker: Broker): Promise<void> {
 
 /** Resolves when the broker takes writes and has its own topics. */
 export function serving(broker: Broker): Promise<void> {
-  return until(() => broker.isLeader() && broker.topics.find('TBW102') !== undefined)
+  return until(() => broker.term.isActive && broker.topics.find('TBW102') !== undefined)
 }
 
 /** Polls every 5 ms, or every 20 ms in a long wait. Use it when there is no event to wait for. */

@@ -57,16 +57,16 @@ export async function startCluster(
   const admin = new Admin({ nameServers: nameServer, callTimeoutMs: TIMEOUT_MS })
   t.teardown(() => admin.close())
   const leader = (): Broker => {
-    const found = brokers.find(broker => broker.isLeader())
+    const found = brokers.find(broker => broker.term.isActive)
     if (found === undefined) throw new Error('nobody leads')
     return found
   }
   const settled = async (): Promise<Broker> => {
-    await until(() => brokers.some(broker => broker.isLeader()))
+    await until(() => brokers.some(broker => broker.term.isActive))
     for (;;) {
       const route = await admin.route('TBW102').catch(() => null)
       const published = new Set(route?.brokers.map(({ addresses }) => addresses.get(0)))
-      const found = brokers.find(broker => broker.isLeader() && published.has(broker.address))
+      const found = brokers.find(broker => broker.term.isActive && published.has(broker.address))
       if (found !== undefined) return found
       await new Promise(resolve => setTimeout(resolve, 5))
     }

@@ -39,7 +39,7 @@ t.test('a client reports the lost broker and the new leader, but no error', asyn
   await mq.send('Watched', 2)
   await until(() =>
     cluster.brokers.some(
-      now => now.isLeader() && leaders.items.some(({ address }) => address === now.address)
+      now => now.term.isActive && leaders.items.some(({ address }) => address === now.address)
     )
   )
   await until(() => lost.items.some(({ address }) => address === leader.address))

@@ -18,7 +18,7 @@ t.test('an administrator moves the leadership', inBrowser, async t => {
   await page.goto(console.url)
   await link(page, 'Make leader')
   t.match(await confirm(page, 'Transfer leadership'), /replaces n\d as the leader of b/)
-  await until(() => !leader.isLeader())
+  await until(() => !leader.term.isActive)
   await page.goto(console.url)
   await link(page, 'Remove')
   t.match(await page.locator('.card').innerText(), 'has 2 voters and tolerates the loss of 0')
@@ -63,7 +63,7 @@ t.test('an administrator adds a member and removes one', inBrowser, async t => {
   const row = page.getByRole('row').filter({ hasText: leader.address })
   await row.getByRole('link', { name: 'Remove', exact: true }).click()
   t.match(await confirm(page, 'Remove member'), `Removes ${selfId} from b`)
-  await until(() => cluster.brokers.some(broker => broker.isLeader()))
+  await until(() => cluster.brokers.some(broker => broker.term.isActive))
   t.notOk(voters().includes(selfId))
 })
 

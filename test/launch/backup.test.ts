@@ -8,7 +8,7 @@ import type { Broker } from '../../src/broker/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { RequestCode, ResponseCode, type StoredMessage } from '../../src/protocol/index.ts'
-import { openStore, type Store } from '../../src/store/index.ts'
+import { openStore, type WritableStore } from '../../src/store/index.ts'
 import { eventually, platform, serving, startBroker, TestClient, until } from '../broker/helpers.ts'
 import { Group } from '../broker/threeMembers.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
@@ -77,7 +77,7 @@ async function fill(t: Test, broker: Broker, waves: number): Promise<void> {
 }
 
 /** Every message of the topic as it is stored, to the byte. */
-async function messages(store: Store): Promise<StoredMessage[]> {
+async function messages(store: WritableStore): Promise<StoredMessage[]> {
   const all: StoredMessage[] = []
   for (let queueId = 0; queueId < QUEUES; queueId++) {
     const end = store.queues.maxOffset('T', queueId)
@@ -124,7 +124,7 @@ async function contentOf(directory: string): Promise<{
   }
 }
 
-async function derived(store: Store): Promise<Record<string, unknown>> {
+async function derived(store: WritableStore): Promise<Record<string, unknown>> {
   const { queues, topics, groups, offsets, delays } = (await fingerprint(store)) as Record<
     string,
     unknown

@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
-import { openStore, type Store } from '../../src/store/index.ts'
+import { openStore, type WritableStore } from '../../src/store/index.ts'
 import { unpack } from '../store/archive.ts'
 import { bodies, message, pull, raftOptions, send } from '../store/helpers.ts'
 
@@ -13,7 +13,7 @@ const platform = createRealPlatform()
 const { disk } = platform
 const COUNT = 600
 
-async function open(directory: string): Promise<Store> {
+async function open(directory: string): Promise<WritableStore> {
   const store = await openStore({
     platform,
     logger: silentLogger,
@@ -32,7 +32,7 @@ async function open(directory: string): Promise<Store> {
   return store
 }
 
-async function fill(store: Store): Promise<void> {
+async function fill(store: WritableStore): Promise<void> {
   for (let i = 0; i < COUNT; i += 50) {
     const wave = Array.from({ length: 50 }, (_, k) =>
       send(store, message('T', (i + k) % 3, `body ${i + k}`, { KEYS: `key${i + k}` }))

@@ -22,7 +22,7 @@ export function copyOf(t: Test, rocketmqMaster: string, more: Settings = {}): Pr
 
 /** Resolves when the copy has all messages of the master. */
 export async function caughtUp(broker: Broker): Promise<void> {
-  await until(() => broker.migration?.isCopying === true && broker.isLeader())
+  await until(() => broker.migration?.isCopying === true && broker.term.isActive)
   for (;;) {
     const status = await broker.migration!.status()
     if (status !== null && broker.migration!.problem === null && status.position >= status.end)

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { Test } from 'tap'
 import { importStore, planImport } from '../../src/migration/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
-import { openStore, type Store } from '../../src/store/index.ts'
+import { openStore, type WritableStore } from '../../src/store/index.ts'
 import { unpack } from '../store/archive.ts'
 import { bodies, compareText, pull, raftOptions } from '../store/helpers.ts'
 
@@ -21,7 +21,7 @@ export async function imported(t: Test, root: string, logDirectory?: string) {
   return { plan, directory, store: await open(t, directory) }
 }
 
-export async function open(t: Test, directory: string, bootId = 'a boot'): Promise<Store> {
+export async function open(t: Test, directory: string, bootId = 'a boot'): Promise<WritableStore> {
   const host = { ...platform.host, bootId: async () => bootId }
   const store = await openStore({
     platform: { ...platform, host },
@@ -50,7 +50,7 @@ export function recorded(t: Test, archive: string): string {
   return join(directory, 'store')
 }
 
-export async function allBodies(store: Store, topic: string): Promise<string[]> {
+export async function allBodies(store: WritableStore, topic: string): Promise<string[]> {
   const found: string[] = []
   for (const queueId of store.queues.queueIds(topic)) {
     let offset = store.queues.minOffset(topic, queueId)
@@ -69,7 +69,7 @@ export const lightMasters = ['light-4.9.7.tgz', 'light-5.5.0.tgz'] as const
 /** Checks what a store has from one of them. */
 export async function checkLightMaster(
   t: Test,
-  store: Store,
+  store: WritableStore,
   archive: (typeof lightMasters)[number]
 ): Promise<void> {
   const { tables } = store

@@ -19,8 +19,8 @@ import { RocketMqMaster } from './rocketmqMaster.ts'
 
 /** Resolves to the broker that leads. */
 async function leaderOf({ brokers }: Cluster): Promise<Broker> {
-  await until(() => brokers.some(broker => broker.isLeader()))
-  return brokers.find(broker => broker.isLeader())!
+  await until(() => brokers.some(broker => broker.term.isActive))
+  return brokers.find(broker => broker.term.isActive)!
 }
 
 t.test('a group copies a running 4.9.7 master and replaces it', async t => {
@@ -64,7 +64,7 @@ t.test('a group copies a running 4.9.7 master and replaces it', async t => {
   t.test('and keeps it after a restart', async t => {
     await halt(broker)
     const again = await copyOf(t, master.address, settings)
-    await until(() => again.isLeader())
+    await until(() => again.term.isActive)
     t.equal(again.migration?.isCopying, false)
     const client = new TestClient(t, again.address)
     t.equal((await client.send('Fill0', 'x', { queueId: 3 })).extFields?.['queueOffset'], '53')
@@ -126,7 +126,7 @@ t.test('clients go on at a member that leads no more', thorough, async t => {
   await client.heartbeat('CG', { Fill1: {} })
   t.match(await client.send('Fill1', 'before'), { code: ResponseCode.SUCCESS })
   t.equal(await first.store.raft.transferLeadership(), true)
-  await until(() => group.brokers.some(broker => broker !== first && broker.isLeader()))
+  await until(() => group.brokers.some(broker => broker !== first && broker.term.isActive))
   t.match(await client.send('Fill1', 'after'), { code: ResponseCode.SUCCESS })
   t.strictSame(master.consumers, ['consumer'], 'it keeps its queues')
   const second = await leaderOf(group)

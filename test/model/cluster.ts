@@ -90,7 +90,7 @@ export class ModelCluster {
 
   async #elected(): Promise<[Machine, Broker]> {
     for (;;) {
-      const found = [...this.#running].find(([, broker]) => broker.isLeader())
+      const found = [...this.#running].find(([, broker]) => broker.term.isActive)
       if (found !== undefined) return found
       await this.scheduler.delay(POLL_MS)
     }

@@ -399,7 +399,7 @@ t.test('noise at the port of the log costs its connection', async t => {
     })
   )
   const leads = (broker: Broker): boolean =>
-    broker.isLeader() && broker.topics.find('TBW102') !== undefined
+    broker.term.isActive && broker.topics.find('TBW102') !== undefined
   await until(() => brokers.some(leads))
   const client = new TestClient(t, brokers.find(leads)!.address)
   const noises = [

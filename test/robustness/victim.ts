@@ -118,7 +118,9 @@ function report(): VictimReport {
   return {
     nameServerPort: nameServer.port,
     brokerPorts: brokers.map(broker => broker.server.port),
-    ready: brokers.some(broker => broker.isLeader() && broker.topics.find('TBW102') !== undefined),
+    ready: brokers.some(
+      broker => broker.term.isActive && broker.topics.find('TBW102') !== undefined
+    ),
     rssBytes: rss,
     heapBytes: heapUsed + external,
     longestStallMs,

@@ -1,5 +1,5 @@
 import { encodeProperties, MessageProperty } from '../../src/protocol/index.ts'
-import type { MessageInput, Store } from '../../src/store/index.ts'
+import type { MessageInput, WritableStore } from '../../src/store/index.ts'
 import type { SimCluster } from './cluster.ts'
 import type { Dice } from './dice.ts'
 import type { SimProcess } from './machine.ts'
@@ -54,10 +54,10 @@ export class LightWork {
     }
   }
 
-  #step(store: Store): void {
+  #step(store: WritableStore): void {
     const dice = this.#dice
     // They fail where the leadership does.
-    const execute = (command: Parameters<Store['execute']>[0]): void => {
+    const execute = (command: Parameters<WritableStore['execute']>[0]): void => {
       this.#count(command.type)
       store.execute(command).catch(() => {})
     }
@@ -85,7 +85,7 @@ export class LightWork {
     }
   }
 
-  #send(store: Store, names: string): void {
+  #send(store: WritableStore, names: string): void {
     const properties = encodeProperties([[MessageProperty.INNER_MULTI_DISPATCH, names]])
     const message: MessageInput = {
       topic: TOPIC,

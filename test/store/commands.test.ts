@@ -1,7 +1,7 @@
 import t from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, NotLeaderError } from '../../src/raft/index.ts'
-import type { Command, GroupSettings, Store, TopicSettings } from '../../src/store/index.ts'
+import type { Command, GroupSettings, WritableStore, TopicSettings } from '../../src/store/index.ts'
 import { createTables } from '../../src/store/tables/tables.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { openFake, openLeader } from './helpers.ts'
@@ -143,7 +143,7 @@ t.test('an entry that does not match its declared type stops the node', async t 
   await store.stop()
 })
 
-function offsetsIn(store: Store, queues: number): number[] {
+function offsetsIn(store: WritableStore, queues: number): number[] {
   return Array.from({ length: queues }, (_, queueId) =>
     store.tables.consumerOffset('G', 'T', queueId)
   )

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { lastCopies } from '../../src/broker/admin/relocation/lastValues.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
-import type { MessageInput, Store, TopicSettings } from '../../src/store/index.ts'
+import type { MessageInput, TopicSettings, WritableStore } from '../../src/store/index.ts'
 import { sized } from '../helpers/needs.ts'
 import { Dice } from '../sim/dice.ts'
 import {
@@ -34,16 +34,16 @@ const T: TopicSettings = {
   attributes: { 'cleanup.policy': 'COMPACTION' }
 }
 
-function put(store: Store, key: string, value: string, queueId = 0): Promise<unknown> {
+function put(store: WritableStore, key: string, value: string, queueId = 0): Promise<unknown> {
   return send(store, message('T', queueId, value, { KEYS: key }))
 }
 
 /** Returns the copies that a leader would append to free the whole log. */
-async function copiesOf(store: Store): Promise<MessageInput[]> {
+async function copiesOf(store: WritableStore): Promise<MessageInput[]> {
   await store.checkpoint()
   const copies: MessageInput[] = []
   const before = store.runtime().logEndPosition
-  for await (const copy of lastCopies({ store, storeHost: HOST }, 'T', before, Infinity))
+  for await (const copy of lastCopies({ store, storeHost: HOST }, store, 'T', before, Infinity))
     copies.push(copy)
   return copies
 }
@@ -89,7 +89,7 @@ class Cache {
   readonly offsets = Array.from({ length: QUEUES }, () => 0)
 
   /** Returns false at the end of the queue. */
-  async read(store: Store, queueId: number, maxMessages: number): Promise<boolean> {
+  async read(store: WritableStore, queueId: number, maxMessages: number): Promise<boolean> {
     const offset = this.offsets[queueId]!
     const result = await pull(store, { queueId, offset, maxMessages })
     if (/TOO_SMALL|BADLY/.test(result.status)) throw new Error(`${offset} is ${result.status}`)
@@ -106,12 +106,12 @@ class Cache {
     return result.nextBeginOffset > offset
   }
 
-  async readAll(store: Store): Promise<Map<string, string>> {
+  async readAll(store: WritableStore): Promise<Map<string, string>> {
     for (let queueId = 0; queueId < QUEUES; queueId++) while (await this.read(store, queueId, 5));
     return this.values
   }
 
-  commit(store: Store): Promise<unknown> {
+  commit(store: WritableStore): Promise<unknown> {
     const offsets = this.offsets.map((offset, queueId) => ({
       group: 'G',
       topic: 'T',
@@ -333,7 +333,7 @@ t.test('new keys cost no reads, and stored ones are still found after a restart'
     return getMany(keys)
   }
   /** Writes 100 keys. Resolves to the number of records that were read. */
-  const write = async (store: Store, prefix: string): Promise<number> => {
+  const write = async (store: WritableStore, prefix: string): Promise<number> => {
     reads = 0
     await Promise.all(Array.from({ length: 100 }, (_, i) => put(store, `${prefix}${i}`, 'v')))
     await store.checkpoint()

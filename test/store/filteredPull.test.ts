@@ -1,6 +1,6 @@
 import t from 'tap'
 import { decodeStoredMessage } from '../../src/protocol/index.ts'
-import type { MessageFilter, Store } from '../../src/store/index.ts'
+import type { MessageFilter, WritableStore } from '../../src/store/index.ts'
 import { bodies, message, openLeader, pull, Waiter } from './helpers.ts'
 
 /** Accepts messages with certain bodies; each evaluation costs `cost`. */
@@ -24,7 +24,7 @@ class BodyFilter implements MessageFilter {
 
 const even = (body: string): boolean => Number(body.slice(1)) % 2 === 0
 
-async function fill(store: Store, count: number, from = 0): Promise<Waiter[]> {
+async function fill(store: WritableStore, count: number, from = 0): Promise<Waiter[]> {
   const waiters = Array.from({ length: count }, () => new Waiter())
   for (const [i, waiter] of waiters.entries()) {
     const rejection = store.append(message('T', 0, `m${from + i}`), waiter)

@@ -13,8 +13,8 @@ import {
   openStore,
   type PullRequest,
   type PullResult,
-  type Store,
-  type StoreOptions
+  type StoreOptions,
+  type WritableStore
 } from '../../src/store/index.ts'
 import { MemoryState as PairsInMemory } from '../../src/testing/memoryState.ts'
 import { FakeLog, FakeNode } from '../helpers/fakeRaft.ts'
@@ -58,7 +58,7 @@ export class MemoryState extends PairsInMemory {
 }
 
 export interface Opened {
-  store: Store
+  store: WritableStore
   node: FakeNode
   log: FakeLog
   state: MemoryState
@@ -172,7 +172,7 @@ export class Waiter implements BatchAppendWaiter {
 }
 
 /** Appends and waits; throws when rejected or failed. */
-export async function send(store: Store, input: MessageInput): Promise<Waiter> {
+export async function send(store: WritableStore, input: MessageInput): Promise<Waiter> {
   const waiter = new Waiter()
   const rejection = store.append(input, waiter)
   if (rejection !== null) throw new Error(`refused: ${rejection}`)
@@ -181,7 +181,10 @@ export async function send(store: Store, input: MessageInput): Promise<Waiter> {
   return waiter
 }
 
-export async function pull(store: Store, request: Partial<PullRequest>): Promise<PullResult> {
+export async function pull(
+  store: WritableStore,
+  request: Partial<PullRequest>
+): Promise<PullResult> {
   return await store.reader.pull({
     topic: 'T',
     queueId: 0,
@@ -206,7 +209,7 @@ export function compareText(a: string, b: string): number {
 }
 
 /** Everything that replicas must agree on, and what can be read of it. */
-export async function fingerprint(store: Store): Promise<unknown> {
+export async function fingerprint(store: WritableStore): Promise<unknown> {
   const { tables } = store
   const queues: unknown[] = []
   for (const topic of store.queues.topics().sort(compareText)) {

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { encodeProperties } from '../../src/protocol/index.ts'
-import type { MessageInput, Store } from '../../src/store/index.ts'
+import type { MessageInput, WritableStore } from '../../src/store/index.ts'
 import { FakeLog } from '../helpers/fakeRaft.ts'
 import {
   bodies,
@@ -22,7 +22,7 @@ function named(body: string, queues: string, topic = 'T'): MessageInput {
   return { ...input, lmqNamesAt: Buffer.from(input.properties).indexOf(queues) }
 }
 
-async function read(store: Store, topic: string, offset = 0): Promise<string[]> {
+async function read(store: WritableStore, topic: string, offset = 0): Promise<string[]> {
   return bodies(await pull(store, { topic, offset, maxMessages: 1_000 }))
 }
 
@@ -249,7 +249,7 @@ function topicOf(topicName: string) {
   }
 }
 
-async function subscribe(store: Store, clientId: string, add: string[]): Promise<void> {
+async function subscribe(store: WritableStore, clientId: string, add: string[]): Promise<void> {
   const subscribe = { group: 'G', clientId, add, remove: [], exclusive: false, offsets: [] }
   await store.execute({ type: 'lightSubscribe', subscribe })
 }
@@ -258,7 +258,7 @@ function names(queues: Iterable<{ name: string }> = []): Set<string> {
   return new Set(Array.from(queues, ({ name }) => name))
 }
 
-async function all(store: Store, topic: string): Promise<string[]> {
+async function all(store: WritableStore, topic: string): Promise<string[]> {
   const found: string[] = []
   for (let offset = 0; ; ) {
     const result = await pull(store, { topic, offset, maxMessages: 1_000 })

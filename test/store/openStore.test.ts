@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import t from 'tap'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { openLevelStore } from '../../src/store/database/levelStore.ts'
-import { openStore, StateOpenError, type Store } from '../../src/store/index.ts'
+import { openStore, StateOpenError, type WritableStore } from '../../src/store/index.ts'
 import { bodies, fingerprint, message, pull, raftOptions, send, Waiter } from './helpers.ts'
 
-async function open(directory: string, more = {}): Promise<Store> {
+async function open(directory: string, more = {}): Promise<WritableStore> {
   const store = await openStore({
     platform: createRealPlatform(),
     logger: silentLogger,
@@ -31,7 +31,7 @@ async function open(directory: string, more = {}): Promise<Store> {
   return store
 }
 
-async function fill(store: Store, count: number): Promise<void> {
+async function fill(store: WritableStore, count: number): Promise<void> {
   const waiters = Array.from({ length: count }, () => new Waiter())
   for (const [i, waiter] of waiters.entries()) {
     const input = message('T', i % 3, `m${i}`, { TAGS: `t${i % 2}`, UNIQ_KEY: `u${i}` })

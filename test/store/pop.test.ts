@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import t from 'tap'
-import type { PopAck, Store, TopicSettings } from '../../src/store/index.ts'
+import type { PopAck, TopicSettings, WritableStore } from '../../src/store/index.ts'
 import { decodeCheckpointRecord, encodeCheckpointRecord } from '../../src/store/pop/popCodec.ts'
 import type { PoppedBatch } from '../../src/store/pop/popTypes.ts'
 import { message, openFake, openLeader, send } from './helpers.ts'
@@ -16,7 +16,7 @@ const topic = (topicName: string): TopicSettings => ({
 })
 const queue = { group: 'G', topic: 'T', queueId: 0 }
 
-async function prepare(store: Store): Promise<void> {
+async function prepare(store: WritableStore): Promise<void> {
   await store.execute({ type: 'putTopic', topic: topic('T') })
   const group = {
     groupName: 'G',
@@ -62,7 +62,7 @@ const acks = (offsets: readonly number[], startOffset = offsets[0]!, popTime = 1
   }) as const
 
 /** Messages in flight, in a form that can be compared between replicas. */
-const table = (store: Store): string[] =>
+const table = (store: WritableStore): string[] =>
   [...store.tables.pops.all()]
     .map(each => `${JSON.stringify(each.record)} left ${each.remainingOffsets()}`)
     .sort((a, b) => (a < b ? -1 : 1))

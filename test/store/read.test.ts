@@ -1,10 +1,15 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { javaHash } from '../../src/protocol/index.ts'
-import type { Store } from '../../src/store/index.ts'
+import type { WritableStore } from '../../src/store/index.ts'
 import { bodies, message, messagesOf, openFake, openLeader, pull, send, Waiter } from './helpers.ts'
 
-async function fill(store: Store, count: number, queueId = 0, tag = (i: number) => `t${i % 3}`) {
+async function fill(
+  store: WritableStore,
+  count: number,
+  queueId = 0,
+  tag = (i: number) => `t${i % 3}`
+) {
   const waiters = Array.from({ length: count }, () => new Waiter())
   for (const [i, waiter] of waiters.entries()) {
     const rejection = store.append(message('T', queueId, `m${i}`, { TAGS: tag(i) }), waiter)

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { decodeStoredMessage } from '../../src/protocol/index.ts'
-import { type PopCheckpointRef, relocatedCopy, type Store } from '../../src/store/index.ts'
+import { type PopCheckpointRef, relocatedCopy, type WritableStore } from '../../src/store/index.ts'
 import { HOST, message, openFake, openLeader, send } from './helpers.ts'
 
 const POPPED: PopCheckpointRef = {
@@ -13,7 +13,7 @@ const POPPED: PopCheckpointRef = {
 }
 
 /** An in-doubt half message, and two popped messages of a queue, one of them delivered twice. */
-async function prepare(store: Store): Promise<{ half: number; popped: number[] }> {
+async function prepare(store: WritableStore): Promise<{ half: number; popped: number[] }> {
   const topic = { topicName: 'T', readQueueNums: 1, writeQueueNums: 1, perm: 6 }
   const settings = { topicFilterType: 'SINGLE_TAG', topicSysFlag: 0, order: false } as const
   await store.execute({ type: 'putTopic', topic: { ...topic, ...settings } })
@@ -28,12 +28,16 @@ async function prepare(store: Store): Promise<{ half: number; popped: number[] }
   return { half: half.physicalOffset, popped }
 }
 
-async function relocate(store: Store, at: number, owner: PopCheckpointRef | null): Promise<number> {
+async function relocate(
+  store: WritableStore,
+  at: number,
+  owner: PopCheckpointRef | null
+): Promise<number> {
   const original = await store.lookups.messageAt(at)
   return (await send(store, relocatedCopy(original!, owner, HOST))).physicalOffset
 }
 
-const checkpointsOf = (store: Store): unknown[] =>
+const checkpointsOf = (store: WritableStore): unknown[] =>
   [...store.tables.pops.all()].map(checkpoint => checkpoint.record)
 
 t.test('a copy replaces a message that is about to be trimmed', async t => {

@@ -10,8 +10,8 @@ import {
   type Command,
   openStore,
   relocatedCopy,
-  type Store,
-  type StoreOptions
+  type StoreOptions,
+  type WritableStore
 } from '../../src/store/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
@@ -45,7 +45,7 @@ async function until(what: string, condition: () => boolean | Promise<boolean>):
 class Member {
   readonly id: string
   readonly lines: string[] = []
-  store!: Store
+  store!: WritableStore
   running = false
   readonly directory: string
   readonly #options: () => StoreOptions
@@ -183,7 +183,7 @@ function isLevel(members: readonly Member[]): boolean {
 }
 
 /** Returns the state that replicas must agree on, including the keys of every message. */
-async function everything(store: Store, sent: number): Promise<unknown> {
+async function everything(store: WritableStore, sent: number): Promise<unknown> {
   const found: unknown[] = []
   for (let i = 0; i < sent; i++) {
     const { messages } = await store.lookups.query({
@@ -199,7 +199,7 @@ async function everything(store: Store, sent: number): Promise<unknown> {
   return { state: await fingerprint(store), found, logStartPosition, logEndPosition }
 }
 
-async function bodiesOf(store: Store, queueId: number): Promise<string[]> {
+async function bodiesOf(store: WritableStore, queueId: number): Promise<string[]> {
   const all: string[] = []
   let offset = store.queues.minOffset('T', queueId)
   while (offset < store.queues.maxOffset('T', queueId)) {

@@ -3,7 +3,7 @@ import { TimerCursor } from '../../src/broker/schedule/timer/timerCursor.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import type { KeyValueChange } from '../../src/store/database/keyValueStore.ts'
 import { openLevelStore } from '../../src/store/database/levelStore.ts'
-import type { Store, TimerRef } from '../../src/store/index.ts'
+import type { TimerRef, WritableStore } from '../../src/store/index.ts'
 import { readTimers, TimerTable } from '../../src/store/timers/timers.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { MemoryState, message, openFake, openLeader, send, Waiter } from './helpers.ts'
@@ -12,11 +12,16 @@ const topic = 'rmq_sys_wheel_timer'
 const start: TimerRef = { dueMs: 0, position: 0 }
 const far = 1e15
 
-function waits(store: Store, dueMs: number | string): Promise<Waiter> {
+function waits(store: WritableStore, dueMs: number | string): Promise<Waiter> {
   return send(store, message(topic, 0, `at ${dueMs}`, { TIMER_DELIVER_MS: String(dueMs) }))
 }
 
-async function times(store: Store, from = start, untilMs = far, max = 1_000): Promise<number[]> {
+async function times(
+  store: WritableStore,
+  from = start,
+  untilMs = far,
+  max = 1_000
+): Promise<number[]> {
   return (await store.lookups.timers(from, untilMs, max)).map(timer => timer.dueMs)
 }
 

@@ -3,7 +3,7 @@ import type { Test } from 'tap'
 import { findings } from '../../src/broker/admin/conditions/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
-import type { Store } from '../../src/store/index.ts'
+import type { WritableStore } from '../../src/store/index.ts'
 import { QueueDamagedError } from '../../src/store/queues/queueFiles.ts'
 import type { SimBucket } from '../sim/bucket.ts'
 import { describe, SimCluster } from '../sim/cluster.ts'
@@ -32,7 +32,7 @@ export class Scene {
     return this.cluster.running.get(this.cluster.leader()!)!
   }
 
-  get store(): Store {
+  get store(): WritableStore {
     return this.leader.store
   }
 
@@ -40,7 +40,7 @@ export class Scene {
     return this.cluster.brokers.find(machine => machine !== this.cluster.leader())!
   }
 
-  storeOf(machine: Machine): Store {
+  storeOf(machine: Machine): WritableStore {
     return this.cluster.running.get(machine)!.store
   }
 
@@ -100,7 +100,7 @@ export class Scene {
     return machine
   }
 
-  async indexed(machine: Machine): Promise<Store> {
+  async indexed(machine: Machine): Promise<WritableStore> {
     await this.until(
       'the history is indexed',
       () => this.cluster.running.get(machine)?.store.tiered.unindexedBytes === 0
@@ -115,7 +115,7 @@ export class Scene {
 }
 
 /** Reads queue 0 from its start, as a client would. */
-export async function readAll(store: Store, topic: string): Promise<string[]> {
+export async function readAll(store: WritableStore, topic: string): Promise<string[]> {
   const bodies: string[] = []
   let failures = 0
   for (let offset = store.queues.minOffset(topic, 0); offset < store.queues.maxOffset(topic, 0); ) {
@@ -132,10 +132,10 @@ export async function readAll(store: Store, topic: string): Promise<string[]> {
 }
 
 export function byKey(
-  store: Store,
+  store: WritableStore,
   topic: string,
   key: string
-): ReturnType<Store['lookups']['query']> {
+): ReturnType<WritableStore['lookups']['query']> {
   const range = { beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER }
   return store.lookups.query({ topic, key, maxMessages: 1000, includeTiered: true, ...range })
 }

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { readPoints } from '../../src/store/backup/backupPoints.ts'
-import { type GroupSettings, planBackupRestore, type Store } from '../../src/store/index.ts'
+import { type GroupSettings, planBackupRestore, type WritableStore } from '../../src/store/index.ts'
 import { encodeSums, sumsName } from '../../src/tiered/layout.ts'
 import { SHOWN_DISK_BYTES } from '../sim/machine.ts'
 import { targetOf } from '../sim/tiered.ts'
@@ -28,7 +28,7 @@ function healDisks({ cluster }: Scene): void {
   for (const { disk } of cluster.brokers) disk.shownBytes = SHOWN_DISK_BYTES
 }
 
-function commit(store: Store, offset: number): Promise<unknown> {
+function commit(store: WritableStore, offset: number): Promise<unknown> {
   return store.execute({
     type: 'setOffsets',
     offsets: [{ group: 'G', topic: 'T', queueId: 0, offset }]
@@ -44,7 +44,7 @@ async function outage(scene: Scene): Promise<number> {
   return 3 * MANY
 }
 
-async function loseFiles(scene: Scene, part: string): Promise<Store> {
+async function loseFiles(scene: Scene, part: string): Promise<WritableStore> {
   const { cluster, follower } = scene
   await cluster.stopInOrder(follower)
   await follower.disk.mount().remove(`/store/${part}`)

@@ -14,7 +14,7 @@ export interface CopiedMaster {
   report(): Promise<MigrationStatus>
   /** Starts a step, unless the one with this `id` was started already. */
   start(step: MigrationStep, id: string, depth: VerifyDepth): StepResult
-  /** Limits the copy, in MiB per second; 0 lifts the limit. Rejects like `Store.execute`. */
+  /** Limits the copy, in MiB per second; 0 lifts the limit. Rejects like `LeaderTerm.execute`. */
   limitRate(rateLimit: number): Promise<StepResult>
 }
 

@@ -4,7 +4,7 @@ import type { Forwarder } from './forward/index.ts'
 
 type Needs = Pick<
   ClusterContext,
-  'platform' | 'logger' | 'config' | 'store' | 'producers' | 'consumers'
+  'platform' | 'logger' | 'config' | 'store' | 'term' | 'producers' | 'consumers'
 >
 
 /**
@@ -49,13 +49,13 @@ export class Handover {
   }
 
   async run(): Promise<HandoverOutcome> {
-    const { store, logger } = this.#broker
+    const { store, term, logger } = this.#broker
     const { members, selfId } = store.raft.status()
     if (!members.some(({ id, role }) => role === 'voter' && id !== selfId)) {
       await this.#drain()
       return 'alone'
     }
-    if (!store.ready) return store.raft.status().leaderId === null ? 'alone' : 'moved'
+    if (!term.isActive) return store.raft.status().leaderId === null ? 'alone' : 'moved'
     await this.#drain()
     if (this.#isExpedited) return 'hurried'
     const done = await store.raft.transferLeadership().catch(() => false)
@@ -66,10 +66,10 @@ export class Handover {
 
   /** Waits until accepted sends have completed. New requests wait for the next leader. */
   async #drain(): Promise<void> {
-    const { store } = this.#broker
+    const { store, term } = this.#broker
     const timeoutMs = Math.min(DRAIN_MS_MAX, store.appendTimeoutMs + DRAIN_MARGIN_MS)
-    await this.#waitWhile(() => store.ready && store.runtime().pendingSends > 0, timeoutMs)
-    if (store.ready) await store.offsets.awaitApplied()
+    await this.#waitWhile(() => term.isActive && store.runtime().pendingSends > 0, timeoutMs)
+    if (term.isActive) await store.offsets.awaitApplied()
   }
 
   /**

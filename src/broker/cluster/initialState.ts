@@ -11,8 +11,7 @@ const RETRY_MAX_MS = 60_000
 
 /** Creates the system topics, built-in groups and initial users. */
 export function initialState(broker: ClusterContext, member: Member): Feature {
-  const create = (term: LeaderTerm): void =>
-    void createInitialState(broker, () => term.isActive && !member.isStopping)
+  const create = (term: LeaderTerm): void => void createInitialState(broker, term, member)
   broker.config.onChange(changed => {
     if (changed.includes('autoCreateTopicEnable') && member.acceptsWrites()) create(broker.term)
   })
@@ -21,13 +20,18 @@ export function initialState(broker: ClusterContext, member: Member): Feature {
 
 /**
  * Creates the topics, groups and users that every broker group needs. Retries until it succeeds or
- * `isLeading` returns false: without its system topics, a group cannot auto-create topics for
+ * the term ends: without its system topics, a group cannot auto-create topics for
  * producers. Registers after each attempt, so that existing topics are not delayed.
  */
-async function createInitialState(broker: ClusterContext, isLeading: () => boolean): Promise<void> {
+async function createInitialState(
+  broker: ClusterContext,
+  term: LeaderTerm,
+  member: Member
+): Promise<void> {
+  const continues = (): boolean => term.isActive && !member.isStopping
   let retryMs = RETRY_MIN_MS
-  while (isLeading()) {
-    const isCreated = await ensureInitialState(broker).then(
+  while (continues()) {
+    const isCreated = await ensureInitialState(broker, term).then(
       () => true,
       (error: unknown) => {
         broker.logger.warn('LMQ3010: Failed to create the system topics; retrying', {
@@ -36,22 +40,18 @@ async function createInitialState(broker: ClusterContext, isLeading: () => boole
         return false
       }
     )
-    if (isLeading()) broker.registration.registerNow()
+    if (continues()) broker.registration.registerNow()
     if (isCreated) return
     await pause(broker.platform.clock, retryMs)
     retryMs = Math.min(2 * retryMs, RETRY_MAX_MS)
   }
 }
 
-async function ensureInitialState({
-  secrets,
-  platform,
-  topics,
-  groups,
-  auth,
-  audit
-}: ClusterContext): Promise<void> {
-  await ensureKeys(secrets, platform.random)
+async function ensureInitialState(
+  { secrets, platform, topics, groups, auth, audit }: ClusterContext,
+  term: LeaderTerm
+): Promise<void> {
+  await ensureKeys(term, secrets, platform.random)
   await Promise.all([
     topics.ensureSystemTopics(),
     groups.ensureBuiltIn(),

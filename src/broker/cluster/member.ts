@@ -2,6 +2,7 @@ import { endOfTick, Stalls } from '../../platform/index.ts'
 import { isSlave, JobRequestCode, RequestCode } from '../../protocol/index.ts'
 import type { Membership, RaftStatus } from '../../raft/index.ts'
 import type { FrameHandler } from '../../remoting/index.ts'
+import type { WritableStore } from '../../store/index.ts'
 import { freeBrokerId } from '../config/index.ts'
 import type { Feature } from '../core/feature.ts'
 import type { Handler } from '../core/handler.ts'
@@ -43,6 +44,9 @@ export class Member {
   /** Periods in which this process was stalled. */
   readonly stalls: Stalls
   readonly #broker: ClusterContext
+  readonly #store: WritableStore
+  /** The Raft term of `term`; null if that has ended. */
+  #raftTerm: number | null = null
   readonly #sites: Sites
   /** null if dLegerPeers makes this broker a member of a group. */
   readonly #bufferedOffsets: BufferedOffsets | null
@@ -61,8 +65,14 @@ export class Member {
   /** Whether the last term is over. The Raft node may still win an election while it stops. */
   #isClosed: boolean = false
 
-  constructor(broker: ClusterContext, sites: Sites, bufferedOffsets: BufferedOffsets | null) {
-    const { platform, logger, config, store, members, limits } = broker
+  constructor(
+    broker: ClusterContext,
+    store: WritableStore,
+    sites: Sites,
+    bufferedOffsets: BufferedOffsets | null
+  ) {
+    const { platform, logger, config, members, limits } = broker
+    this.#store = store
     this.#broker = broker
     this.#sites = sites
     this.#bufferedOffsets = bufferedOffsets
@@ -110,7 +120,7 @@ export class Member {
 
   brokerId(): number {
     const { store, config } = this.#broker
-    if (store.ready || this.#masterLink.isActing) return 0
+    if (this.term.isActive || this.#masterLink.isActing) return 0
     const { part, followerBrokerId } = config.settings
     return part === 'master' ? freeBrokerId(store.raft.status()) : followerBrokerId
   }
@@ -118,9 +128,9 @@ export class Member {
   role(): 'ASYNC_MASTER' | 'SYNC_MASTER' | 'SLAVE' {
     const { store, config } = this.#broker
     const isMaster = config.settings.part === 'master'
-    if (isMaster && (store.ready || store.raft.status().leaderId === null))
+    if (isMaster && (this.term.isActive || store.raft.status().leaderId === null))
       return config.values.brokerRole
-    return store.ready ? 'SYNC_MASTER' : 'SLAVE'
+    return this.term.isActive ? 'SYNC_MASTER' : 'SLAVE'
   }
 
   /** Returns whether this is a voter or slave that has the state of its group. */
@@ -154,15 +164,13 @@ export class Member {
     return this.#broker.config.settings.part === 'slave' || this.#sites.follows
   }
 
-  /** Returns whether this node leads, accepts writes, and is not about to hand over. */
+  /**
+   * Returns whether this member serves clients' writes. That takes more than leading: a leader that
+   * is stopping, copies a RocketMQ master, or has no site lease does not.
+   */
   acceptsWrites(): boolean {
     // During the handover requests wait for the next leader.
-    return (
-      this.#handover === null &&
-      this.#broker.store.ready &&
-      !this.#isCopying &&
-      this.#sites.mayWrite
-    )
+    return this.#handover === null && this.term.isActive && !this.#isCopying && this.#sites.mayWrite
   }
 
   /** During a transfer, writes are held for the next leader. */
@@ -215,24 +223,28 @@ export class Member {
   }
 
   #roleChanged(status: RaftStatus): void {
-    const { platform, logger, store, registration } = this.#broker
-    const leads = status.role === 'leader' && status.ready
+    const { platform, logger, registration } = this.#broker
+    const raftTerm = status.ready ? status.term : null
+    const hasChanged = raftTerm !== this.#raftTerm && !this.#isClosed
+    // First, so that the calls below get the right answer from `term.isActive`.
+    if (hasChanged) {
+      if (this.#raftTerm !== null) {
+        this.migration?.stop()
+        this.term.end()
+      }
+      if (raftTerm !== null) this.term = new LeaderTerm(this.#store, platform.clock)
+      this.#raftTerm = raftTerm
+    }
     this.#forwarder.roleChanged()
     for (const feature of this.#features) feature.roleChanged?.(status)
     this.#membershipChanged(status)
     void this.#bufferedOffsets?.flushToMaster()
-    if (leads === this.term.isActive || this.#isClosed) return
+    if (!hasChanged) return
     this.roleChangedMs = platform.clock.monotonicMs()
     const fields = { group: status.group, term: status.term, leader: status.leaderId }
-    logger.info(leads ? 'Became leader' : 'Lost leadership', fields)
-    if (leads) {
-      this.term = new LeaderTerm(store, platform.clock)
-      this.#lead()
-      return
-    }
-    this.migration?.stop()
-    this.term.end()
-    registration.registerNow()
+    logger.info(raftTerm !== null ? 'Became leader' : 'Lost leadership', fields)
+    if (raftTerm !== null) this.#lead()
+    else registration.registerNow()
   }
 
   #lead(): void {

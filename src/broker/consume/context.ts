@@ -1,3 +1,4 @@
+import type { LeaderTerm } from '../core/leaderTerm.ts'
 import type { ProduceContext } from '../produce/context.ts'
 import type { DeliveryModes } from './delivery/modes.ts'
 import type { PullHolds } from './pull/holds.ts'
@@ -6,7 +7,7 @@ export interface LightUse {
   /** Number of long-polling pops. */
   readonly waiting: number
   /** Removes all lite topics of a parent. Leader only. */
-  clear(parent: string): Promise<void>
+  clear(term: LeaderTerm, parent: string): Promise<void>
 }
 
 /** The services that deliver messages to consumers. */

@@ -38,10 +38,8 @@ export interface CoreContext {
   /** `address` as 8 or 20 bytes: the store host of messages. */
   readonly storeHost: Buffer
   /**
-   * The current leader term; an ended one while this member does not lead. Read it once, at the
-   * start of an operation.
+   * The current leader term; an ended one while this member does not lead. All writes go through
+   * it. Read it once, at the start of an operation, and before the state on which they depend.
    */
   readonly term: LeaderTerm
-  /** Returns whether this node leads and accepts writes. */
-  isLeader(): boolean
 }

@@ -3,12 +3,18 @@ import { NotLeaderError } from '../../raft/index.ts'
 import type {
   AppendFailure,
   AppendRejection,
+  AppendWaiter,
   Applied,
   BatchAppendWaiter,
   Command,
   CommandResult,
+  ConsumerOffset,
+  Copies,
+  GatedFeature,
+  Loss,
   MessageInput,
-  Store
+  OffsetCommitOptions,
+  WritableStore
 } from '../../store/index.ts'
 
 /** Where the messages of an append were stored. The single values are those of the first one. */
@@ -37,24 +43,25 @@ type ClassOf<T> = abstract new (...parameters: never) => T
  * it. This fences stale work: it cannot write in a later term, where another leader may have done
  * the same work meanwhile.
  *
- * Apart from clients' sends, which go to the store without a promise, this is the broker's only way
- * to append messages.
+ * This is the broker's only way to write to the log. An operation reads `broker.term` once, before
+ * the state on which its writes depend, and passes it to the functions that write for it.
  */
 export class LeaderTerm {
-  readonly #store: Store
+  readonly #store: WritableStore
   readonly #clock: Clock
   readonly #controller = new AbortController()
   readonly #timers = new Set<Timer>()
   readonly #cleanups: (() => void)[] = []
   readonly #held = new Map<unknown, object>()
+  #isEnded: boolean = false
 
-  constructor(store: Store, clock: Clock) {
+  constructor(store: WritableStore, clock: Clock) {
     this.#store = store
     this.#clock = clock
   }
 
   /** Returns an ended term, for a member that has not led yet. */
-  static ended(store: Store, clock: Clock): LeaderTerm {
+  static ended(store: WritableStore, clock: Clock): LeaderTerm {
     const term = new LeaderTerm(store, clock)
     term.end()
     return term
@@ -65,8 +72,12 @@ export class LeaderTerm {
     return this.#controller.signal
   }
 
+  /**
+   * Whether this member leads, in this term. The store fails its pending writes just before `end`
+   * is called, and their callbacks already see false.
+   */
   get isActive(): boolean {
-    return !this.#controller.signal.aborted
+    return !this.#isEnded && this.#store.ready
   }
 
   /** Returns the error that makes the dispatcher pass a request on to the next leader. */
@@ -169,6 +180,16 @@ export class LeaderTerm {
       : this.#store.appendAtomic(messages, commands ?? [], waiter, freesSpace)
   }
 
+  /** Like `submit`, for the single message of a client's send. */
+  submitOne(message: MessageInput, waiter: AppendWaiter): AppendRejection | null {
+    return this.#isEnded ? 'notLeader' : this.#store.append(message, waiter)
+  }
+
+  /** Like `WritableStore.appendCopies`. */
+  submitCopies(copies: Copies, command: Command, waiter: AppendWaiter): AppendRejection | null {
+    return this.#isEnded ? 'notLeader' : this.#store.appendCopies(copies, command, waiter)
+  }
+
   /**
    * Like `tryAppend`, but a rejection by the log is returned as a result too.
    * @throws NotLeaderError if nothing was appended because the term has ended.
@@ -182,14 +203,49 @@ export class LeaderTerm {
     return typeof result === 'string' ? { stored: false, reason: result } : await result
   }
 
-  /** Like `Store.execute`, but only in this term. */
+  /**
+   * Proposes a command. Resolves when it is committed and applied here. Rejects with NotLeaderError
+   * if the term ends first, or with StoreError ('busy', 'timeout', 'stopped', 'tooLarge').
+   */
   execute(command: Command): Promise<CommandResult> {
     return this.isActive ? this.#store.execute(command) : Promise.reject(this.notLeader())
   }
 
+  /**
+   * Resolves when all earlier writes of this term are applied, including those that timed out.
+   * This also proves that the member still led after the call. Rejects like `execute`.
+   */
+  async barrier(): Promise<void> {
+    // Every version can apply an empty offset commit, so a barrier needs no feature level.
+    await this.execute({ type: 'commitOffsets', offsets: [] })
+  }
+
+  /** Like `execute`, for a command that deletes messages. Records the `losses` first. */
+  executeDeletion(command: Command, losses: readonly Loss[]): Promise<CommandResult> {
+    return this.#store.losses.execute(command, losses, each => this.execute(each))
+  }
+
+  /** Like `FeatureLevel.require`. Rejects with NotLeaderError if the term has ended. */
+  async requireFeature(feature: GatedFeature): Promise<void> {
+    this.throwIfEnded()
+    await this.#store.featureLevel.require(feature)
+  }
+
+  /** Like `OffsetCommits.commit`. */
+  commitOffset(offset: ConsumerOffset, options?: OffsetCommitOptions): boolean {
+    return this.isActive && this.#store.offsets.commit(offset, options)
+  }
+
+  /** Like `OffsetCommits.commitAndWait`. */
+  async commitOffsetAndWait(offset: ConsumerOffset, options?: OffsetCommitOptions): Promise<void> {
+    this.throwIfEnded()
+    await this.#store.offsets.commitAndWait(offset, options)
+  }
+
   /** Ends the term. Only its creator calls this. */
   end(): void {
-    if (!this.isActive) return
+    if (this.#isEnded) return
+    this.#isEnded = true
     this.#controller.abort(this.notLeader())
     for (const timer of this.#timers) timer.cancel()
     this.#timers.clear()

@@ -1,4 +1,5 @@
 import type { MessageInput, Store } from '../../store/index.ts'
+import type { LeaderTerm } from './leaderTerm.ts'
 
 /** Pause between two entries of a relocation, so that sends and deliveries continue. In ms. */
 export const RELOCATION_PAUSE_MS = 20
@@ -20,7 +21,7 @@ export interface PinnedMessages {
   /** Estimates the size of all of them. */
   bytes(): Promise<number>
   /** Copies the messages before a log position to the end of the log. Resolves to the count. */
-  relocate(before: number, append: AppendCopies): Promise<number>
+  relocate(before: number, append: AppendCopies, term: LeaderTerm): Promise<number>
 }
 
 /** Returns the mean size of the messages at these positions; 0 if there are none. */

@@ -1,5 +1,5 @@
+import type { LeaderTerm } from '../../broker/index.ts'
 import { type Clock, pause } from '../../platform/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
 import type { Command, Store } from '../../store/index.ts'
 import { type Copies, failureOf } from '../../store/parts.ts'
 
@@ -15,18 +15,17 @@ const BUSY_MS = 20
  * was rejected, because every member would halt at a queue with a gap.
  */
 export class CopyWriter {
+  readonly term: LeaderTerm
   readonly #store: Store
   readonly #clock: Clock
-  readonly #term: number
   /** Writes that are not applied yet. */
   #writes: Promise<unknown>[] = []
   #isBroken = false
 
-  /** `term`: the one in which this node is the leader and all earlier proposals are applied. */
-  constructor(store: Store, clock: Clock, term: number) {
+  constructor(store: Store, clock: Clock, term: LeaderTerm) {
     this.#store = store
     this.#clock = clock
-    this.#term = term
+    this.term = term
   }
 
   /** Proposes messages and a command as one entry. Resolves when the store has copied them. */
@@ -50,7 +49,7 @@ export class CopyWriter {
   /** Proposes a command. Await `applied` before messages that depend on it. */
   propose(command: Command): void {
     this.#assertLeader()
-    this.#track(this.#store.execute(command))
+    this.#track(this.term.execute(command))
   }
 
   /** Proposes commands, and resolves when they and all earlier writes are applied. */
@@ -69,8 +68,8 @@ export class CopyWriter {
     await Promise.all(writes)
   }
 
-  #offer(copies: Copies, command: Command): ReturnType<Store['appendCopies']> {
-    let rejection: ReturnType<Store['appendCopies']> = null
+  #offer(copies: Copies, command: Command): ReturnType<LeaderTerm['submitCopies']> {
+    let rejection: ReturnType<LeaderTerm['submitCopies']> = null
     const written = new Promise<void>((resolve, reject) => {
       const failed = (reason: string): void => reject(failureOf(reason, this.#store.raft.leaderId))
       const waiter = {
@@ -80,7 +79,7 @@ export class CopyWriter {
         stored: resolve,
         failed
       }
-      rejection = this.#store.appendCopies(copies, command, waiter)
+      rejection = this.term.submitCopies(copies, command, waiter)
     })
     if (rejection === null) this.#track(written)
     return rejection
@@ -95,7 +94,6 @@ export class CopyWriter {
   }
 
   #assertLeader(): void {
-    const { leaderId, term } = this.#store.raft
-    if (this.#isBroken || term !== this.#term) throw new NotLeaderError(leaderId)
+    if (this.#isBroken || !this.term.isActive) throw this.term.notLeader()
   }
 }

@@ -1,4 +1,4 @@
-import type { ClusterContext } from '../../broker/index.ts'
+import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
 import { endOfTick, pause, reasonOf } from '../../platform/index.ts'
 import { getPhysicalOffset } from '../../protocol/index.ts'
 import { remoteSnapshot } from '../verify/side.ts'
@@ -37,6 +37,7 @@ interface Waiter {
 /** Replicates the log of a RocketMQ master during one leader term of this group. */
 export class Follower {
   readonly #broker: ClusterContext
+  readonly #term: LeaderTerm
   readonly #masters: Masters
   readonly #running: Promise<void>
   #isStopped: boolean = false
@@ -57,6 +58,7 @@ export class Follower {
 
   constructor(broker: ClusterContext, masters: Masters) {
     this.#broker = broker
+    this.#term = broker.term
     this.#masters = masters
     this.#running = this.#run()
   }
@@ -152,9 +154,9 @@ export class Follower {
     const { clock } = platform
     const master = await this.#masters.find()
     const { broker, settings } = master
-    const { term } = store.raft
-    // Once this is applied, so is everything that an earlier session proposed.
-    await store.execute({ type: 'commitOffsets', offsets: [] })
+    const term = this.#term
+    // Writes of an earlier session may still be pending.
+    await term.barrier()
     const log = await broker.log()
     const copiedTo = await this.#begin(log)
     await copyUsers(this.#broker, broker, settings)
@@ -213,7 +215,7 @@ export class Follower {
     let count = 0
     for (;;) {
       this.receivedMs = clock.wallMs()
-      if (link.term > copiedTerm(store)) await store.execute(recordTerm(link.term))
+      if (link.term > copiedTerm(store)) await this.#term.execute(recordTerm(link.term))
       await copy.copy(bytes, link.waitingBytes)
       count += bytes.length
       const isLate = clock.monotonicMs() - startMs >= COMMIT_MS
@@ -268,7 +270,7 @@ export class Follower {
       if (store.queues.topics().length > 0)
         throw new Error(`this group has messages of its own: ${START_OVER}`)
       const start = Math.max(0, log.start)
-      await store.execute(recordCopied(start))
+      await this.#term.execute(recordCopied(start))
       return start
     }
     if (position < log.start)

@@ -3,6 +3,7 @@ import type {
   ClusterContext,
   CopyStatus,
   Handler,
+  LeaderTerm,
   Migration,
   OpenMigration,
   StepResult,
@@ -81,15 +82,16 @@ class LiveMigration implements Migration {
   lead(): void {
     this.#stopCopying()
     const [broker, masters] = [this.#broker, this.#masters]
+    const { term } = broker
     if (this.isCopying) this.#follower = new Follower(broker, masters)
     // A cutover is aborted when the leadership ends.
     const recover = async (): Promise<void> => {
-      if (this.isCopying) return restoreSettings(broker, masters)
-      await retire(broker, masters)
-      await settleRollback(broker, masters)
+      if (this.isCopying) return restoreSettings(term, broker, masters)
+      await retire(term, broker, masters)
+      await settleRollback(term, broker, masters)
     }
     // An earlier recovery that is still retrying would otherwise undo the next step.
-    this.#recovery = this.#recovering.run(() => this.#retryWhileLeader(recover))
+    this.#recovery = this.#recovering.run(() => this.#retryDuring(term, recover))
   }
 
   stop(): void {
@@ -179,18 +181,18 @@ class LiveMigration implements Migration {
   }
 
   async limitRate(rateLimit: number): Promise<StepResult> {
-    const { store } = this.#broker
-    if (!store.ready) return NOT_LEADER
-    await store.execute(recordRateLimit(rateLimit))
+    const { term } = this.#broker
+    if (!term.isActive) return NOT_LEADER
+    await term.execute(recordRateLimit(rateLimit))
     return { refusal: null, text: `the limit is ${rateLimit} MiB per second` }
   }
 
   start(step: MigrationStep, id: string, depth: VerifyDepth): StepResult {
-    const { store } = this.#broker
+    const { store, term } = this.#broker
     const stage = rollbackOf(store)?.stage
     if (step === 'cutover' && !this.isCopying && stage === undefined)
       return { refusal: null, text: `This group has replaced ${this.master}.` }
-    if (!store.ready) return NOT_LEADER
+    if (!term.isActive) return NOT_LEADER
     const last = this.#run?.status
     if (last?.state === 'running' && last.step !== step)
       return { refusal: 'failed', text: `a ${last.step} is running: wait for its end` }
@@ -215,7 +217,7 @@ class LiveMigration implements Migration {
   }
 
   async #execute(run: StepRun, depth: VerifyDepth): Promise<void> {
-    const { store, audit, logger, config } = this.#broker
+    const { store, term, audit, logger, config } = this.#broker
     const { step } = run.status
     const event = [
       `MIGRATION_${step.toUpperCase()}`,
@@ -223,13 +225,11 @@ class LiveMigration implements Migration {
     ] as const
     let reason: string | null = null
     try {
-      await this.#perform(run, depth)
+      await this.#perform(term, run, depth)
     } catch (error) {
       reason = reasonOf(error)
       // The last entry may have been applied despite the error.
-      await this.#retryWhileLeader(async () => {
-        await store.execute({ type: 'commitOffsets', offsets: [] })
-      })
+      await this.#retryDuring(term, () => term.barrier())
     }
     if (reason === null || (step === 'cutover' && !this.isCopying)) {
       run.end('done', `the ${step} is complete`)
@@ -249,15 +249,17 @@ class LiveMigration implements Migration {
       this.lead()
   }
 
-  async #perform(run: StepRun, depth: VerifyDepth): Promise<void> {
+  async #perform(term: LeaderTerm, run: StepRun, depth: VerifyDepth): Promise<void> {
     const [broker, masters] = [this.#broker, this.#masters]
     const { clock } = broker.platform
     const { step } = run.status
     if (step !== 'verify') await this.#awaitRecovery(run)
-    if (step === 'rollback') return rollBack(broker, masters, run.progress)
+    if (step === 'rollback') return rollBack(term, broker, masters, run.progress)
     const follower = this.#follower!
     if (step === 'cutover')
-      return new Cutover(broker, { masters, follower, relay: this.#openRelay(), run }).run(depth)
+      return new Cutover(broker, { term, masters, follower, relay: this.#openRelay(), run }).run(
+        depth
+      )
     const { progress } = run
     const findings = await verifyCopy(broker, {
       master: masters.current,
@@ -287,11 +289,11 @@ class LiveMigration implements Migration {
     }
   }
 
-  /** Retries an action that must not be left half done, for as long as this node is the leader. */
-  async #retryWhileLeader(act: () => Promise<void>): Promise<void> {
-    const { platform, store, logger } = this.#broker
+  /** Retries an action that must not be left half done, until the term ends. */
+  async #retryDuring(term: LeaderTerm, act: () => Promise<void>): Promise<void> {
+    const { platform, logger } = this.#broker
     const failure = new LogOnce()
-    while (store.ready) {
+    while (term.isActive) {
       try {
         await act()
         return

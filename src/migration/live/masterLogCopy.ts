@@ -1,3 +1,4 @@
+import type { LeaderTerm } from '../../broker/index.ts'
 import type { Clock, Logger } from '../../platform/index.ts'
 import { isSystemTopic, MessageProperty, SystemTopic } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, entryBytesMax } from '../../raft/index.ts'
@@ -71,8 +72,8 @@ export class MasterLogCopy {
     clock: Clock
     logger: Logger
     master: RemoteBroker
-    /** Term in which this node is the leader and all earlier proposals are applied. */
-    term: number
+    /** All its earlier writes must be applied. */
+    term: LeaderTerm
     segmentBytes: number
     /** Start position: at most `copiedTo`, `rewindPosition` and the oldest open half message. */
     position: number
@@ -100,7 +101,7 @@ export class MasterLogCopy {
   /**
    * Accepts the next bytes of the log, and begins to store the complete messages. `waitingBytes`
    * more have arrived already. Call `commit` before any other method. Rejects with SourceError if
-   * they cannot be copied, with RewindSignal, or like `Store.execute`.
+   * they cannot be copied, with RewindSignal, or like `LeaderTerm.execute`.
    */
   async copy(part: Buffer, waitingBytes: number): Promise<void> {
     const { bytes, starts } = this.#records.add(part)
@@ -325,7 +326,7 @@ export class MasterLogCopy {
 
   async #recreateLightQueues(topic: string, { pair, renewed }: LightPlacement): Promise<void> {
     await this.#flush()
-    await this.#store.featureLevel.require('lightQueues')
+    await this.#writer.term.requireFeature('lightQueues')
     const drops = renewed.map(name => ({ name, maxOffset: null }))
     if (drops.length > 0) await this.#writer.execute([{ type: 'lightDrop', drops }])
     await this.#add(topic, pair)

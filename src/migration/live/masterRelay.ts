@@ -180,7 +180,7 @@ export class MasterRelay {
         done()
         const isRejected = response.code === ResponseCode.SERVICE_NOT_AVAILABLE
         // The leader knows whether the master has just been replaced.
-        const isHeld = this.#state !== 'passing' || !this.#broker.store.ready
+        const isHeld = this.#state !== 'passing' || !this.#broker.term.isActive
         if (isRejected && isHeld) this.#submit(handler, request, caller)
         else connection.respond(request, response)
       },

@@ -1,7 +1,6 @@
 import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import { parseHostText, REPLACED_SUFFIX, type VerifyDepth } from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
 import { compareState } from '../verify/compareState.ts'
 import type { Findings } from '../verify/findings.ts'
 import { remoteSnapshot, storeSnapshot } from '../verify/side.ts'
@@ -75,7 +74,7 @@ export class Cutover {
 
   constructor(
     broker: ClusterContext,
-    o: { masters: Masters; follower: Follower; relay: MasterRelay; run: StepRun }
+    o: { term: LeaderTerm; masters: Masters; follower: Follower; relay: MasterRelay; run: StepRun }
   ) {
     this.#run = o.run
     this.#broker = broker
@@ -83,12 +82,12 @@ export class Cutover {
     this.#master = o.masters.current
     this.#follower = o.follower
     this.#relay = o.relay
-    this.#term = broker.term
+    this.#term = o.term
   }
 
   /** Rejects on any failure. `restoreSettings` then returns the master to service. */
   async run(depth: VerifyDepth): Promise<void> {
-    const { store, config, platform, logger, address } = this.#broker
+    const { config, platform, logger, address } = this.#broker
     const { clock } = platform
     const master = this.#master
     const follower = this.#follower
@@ -106,7 +105,7 @@ export class Cutover {
     await this.#assertLeader()
     const own = Object.fromEntries(CHANGED.map(key => [key, settings.get(key) ?? '']))
     const original = { master: master.address, settings: own, names }
-    await store.execute(recordChanged(original))
+    await this.#term.execute(recordChanged(original))
     follower.isUrgent = true
     // Setting brokerPermission makes it register immediately.
     const { address: brokerIP1, port } = parseHostText(address)!
@@ -186,7 +185,7 @@ export class Cutover {
     }
     const position = store.lookups.endPosition
     const masterPosition = copy.position
-    await store.execute(
+    await this.#term.execute(
       recordCutoverDetails({
         original,
         position,
@@ -204,12 +203,9 @@ export class Cutover {
    * master's settings, and would not do so again.
    */
   async #assertLeader(): Promise<void> {
-    const { store } = this.#broker
     // First, because it may take longer than an election here.
     await this.#assertMasterIsLeader()
-    // Only a leader can commit it.
-    await store.execute({ type: 'commitOffsets', offsets: [] })
-    if (!this.#term.isActive) throw new NotLeaderError(store.raft.leaderId)
+    await this.#term.barrier()
   }
 
   async #assertMasterIsLeader(): Promise<void> {
@@ -251,7 +247,11 @@ export class Cutover {
 }
 
 /** Restores the original settings of the replicated brokers, if a cutover has changed them. */
-export async function restoreSettings(broker: ClusterContext, masters: Masters): Promise<void> {
+export async function restoreSettings(
+  term: LeaderTerm,
+  broker: ClusterContext,
+  masters: Masters
+): Promise<void> {
   const changed = changedSettings(broker.store)
   if (changed === null) return
   const restoreMaster = async (): Promise<void> => {
@@ -267,7 +267,7 @@ export async function restoreSettings(broker: ClusterContext, masters: Masters):
       rename(broker, masters.at(address), name)
     )
   ])
-  await broker.store.execute(recordChanged(null))
+  await term.execute(recordChanged(null))
   broker.logger.warn('LMQ8004: Cutover aborted; the RocketMQ master stays in service', {
     master: changed.master
   })
@@ -278,7 +278,11 @@ export async function restoreSettings(broker: ClusterContext, masters: Masters):
  * topic: with only a new name, clients would still find a broker that is elected or, in RocketMQ 5,
  * acts as master.
  */
-export async function retire(broker: ClusterContext, masters: Masters): Promise<void> {
+export async function retire(
+  term: LeaderTerm,
+  broker: ClusterContext,
+  masters: Masters
+): Promise<void> {
   const changed = changedSettings(broker.store)
   if (changed === null) return
   const { brokerIP1 = '', listenPort = '', brokerName = '' } = changed.settings
@@ -294,7 +298,7 @@ export async function retire(broker: ClusterContext, masters: Masters): Promise<
       change(masters.at(address), { brokerPermission: NO_PERMISSION })
     )
   ])
-  await broker.store.execute(recordChanged(null))
+  await term.execute(recordChanged(null))
 }
 
 /** Changes settings only if they differ: RocketMQ rewrites its file and re-registers each time. */

@@ -7,10 +7,10 @@
  *       │
  *   done: the group stays out of service
  */
+import type { LeaderTerm } from '../../broker/index.ts'
 import { type ClusterContext, jobCount } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { TopicPerm, topicKindOf } from '../../protocol/index.ts'
-import { NotLeaderError } from '../../raft/index.ts'
 import {
   awaitElection,
   hasController,
@@ -36,27 +36,26 @@ import { returnUsers } from './usersReturn.ts'
 
 /** Rejects on any failure. `settleRollback` then undoes or completes it. */
 export async function rollBack(
+  term: LeaderTerm,
   broker: ClusterContext,
   masters: Masters,
   progress: StepProgress
 ): Promise<void> {
-  const { store, logger, term } = broker
+  const { store, logger } = broker
   if (rollbackOf(store)?.stage === 'done') return
   const cutover = cutoverOf(store)
   if (cutover === null)
     throw new Error('version 0.2.0 made this cutover, and recorded too little: use exportStore')
   assertReturnable(broker)
-  const assertLeader = (): void => {
-    if (!term.isActive) throw new NotLeaderError(store.raft.leaderId)
-  }
+  const assertLeader = (): void => term.throwIfEnded()
   // The next leader starts over, and a former one must not overwrite what it sends.
   const found = await findMaster(masters, cutover)
   const master = { ...found, broker: found.broker.guardedBy(assertLeader) }
 
   progress('the group leaves the routes')
-  await store.execute(recordRollback({ stage: 'sending' }))
+  await term.execute(recordRollback({ stage: 'sending' }))
   // Sends that were accepted before that took effect are applied after this.
-  await store.execute({ type: 'commitOffsets', offsets: [] })
+  await term.barrier()
   // A consumer may have connected in the meantime, or a topic may have been created.
   assertReturnable(broker)
   // Producers do not send to a broker without write permission, but it accepts their messages.
@@ -80,9 +79,8 @@ export async function rollBack(
     throw new Error(`${master.broker.address} is no longer the leader of its group`)
 
   progress("RocketMQ's brokers get their settings back")
-  assertLeader()
-  await store.execute(recordRollback({ stage: 'switching', report }))
-  await settleRollback(broker, masters)
+  await term.execute(recordRollback({ stage: 'switching', report }))
+  await settleRollback(term, broker, masters)
   logger.info('This group was rolled back to RocketMQ', {
     master: report.master,
     messages: report.messages
@@ -90,15 +88,19 @@ export async function rollBack(
 }
 
 /** Completes a rollback that has sent everything, and undoes any other. */
-export async function settleRollback(broker: ClusterContext, masters: Masters): Promise<void> {
+export async function settleRollback(
+  term: LeaderTerm,
+  broker: ClusterContext,
+  masters: Masters
+): Promise<void> {
   const { store } = broker
   const state = rollbackOf(store)
   if (state?.stage === 'sending') {
     // RocketMQ may be down, which must not keep this group out of service.
-    await store.execute(recordExposed(true))
-    await store.execute(recordRollback(null))
+    await term.execute(recordExposed(true))
+    await term.execute(recordRollback(null))
   }
-  if (isExposed(store)) await hide(broker, masters)
+  if (isExposed(store)) await hide(term, broker, masters)
   if (state?.stage !== 'switching') return
   const { master: address, settings, names } = cutoverOf(store)!.original
   const { brokerName = '', brokerPermission = '', brokerId = '', brokerRole = '' } = settings
@@ -123,11 +125,11 @@ export async function settleRollback(broker: ClusterContext, masters: Masters): 
     await awaitElection(restored, each => masters.at(each), broker.platform.clock)
   }
   await all(members.map(restore))
-  await store.execute(recordRollback({ ...state, stage: 'done' }))
+  await term.execute(recordRollback({ ...state, stage: 'done' }))
 }
 
 /** Removes RocketMQ's brokers from the routes again: consumers would get their messages twice. */
-async function hide({ store }: ClusterContext, masters: Masters): Promise<void> {
+async function hide(term: LeaderTerm, { store }: ClusterContext, masters: Masters): Promise<void> {
   await all(
     addressesOf(cutoverOf(store)!).map(async address => {
       const remote = masters.at(address)
@@ -138,7 +140,7 @@ async function hide({ store }: ClusterContext, masters: Masters): Promise<void> 
       })
     })
   )
-  await store.execute(recordExposed(false))
+  await term.execute(recordExposed(false))
 }
 
 function addressesOf({ original }: CutoverRecord): string[] {

@@ -81,7 +81,7 @@ export interface AppenderHost {
   readonly gate: WriteGate
   /**
    * Returns the reason to reject writes other than leadership and limits, or null. For
-   * `freesSpace`, see `Store.appendAtomic`.
+   * `freesSpace`, see `WritableStore.appendAtomic`.
    */
   validationRejection(freesSpace: boolean): AppendRejection | null
 }
@@ -192,7 +192,7 @@ export class Appender implements ProposalSource {
     return this.appendAtomic(messages, NO_COMMANDS, waiter)
   }
 
-  /** See `Store.appendAtomic`. */
+  /** See `WritableStore.appendAtomic`. */
   appendAtomic(
     messages: readonly MessageInput[],
     commands: readonly Command[],
@@ -239,7 +239,7 @@ export class Appender implements ProposalSource {
     return null
   }
 
-  /** See `Store.appendCopies`. */
+  /** See `WritableStore.appendCopies`. */
   appendCopies(copies: Copies, command: Command, waiter: AppendWaiter): AppendRejection | null {
     const encoded = encodeCommand(command)
     const messages = copies.bytes.subarray(ENTRY_HEADER_BYTES)
@@ -259,7 +259,7 @@ export class Appender implements ProposalSource {
     return null
   }
 
-  /** See `Store.execute`. */
+  /** See `WritableStore.execute`. */
   execute(command: Command): Promise<CommandResult> {
     return new Promise((resolve, reject) => {
       const failed = (reason: string): void => reject(failureOf(reason, this.#host.leaderId()))

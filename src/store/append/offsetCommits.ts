@@ -87,7 +87,7 @@ export class OffsetCommits {
 
   /**
    * As `commit`; resolves when the offset is committed and applied (two-way
-   * UPDATE_CONSUMER_OFFSET). Rejects as `Store.execute` does.
+   * UPDATE_CONSUMER_OFFSET). Rejects as `WritableStore.execute` does.
    */
   commitAndWait(offset: ConsumerOffset, options: OffsetCommitOptions = {}): Promise<void> {
     return new Promise((resolve, reject) => {

@@ -82,10 +82,13 @@ export class Losses {
 
   /**
    * Executes a command that deletes messages, after the record of its losses, so that no leader can
-   * fail between the deletion and its record. Leader only. Rejects like `Store.execute`.
+   * fail between the deletion and its record. Leader only. Rejects like `execute`.
    */
-  async execute(command: Command, losses: readonly Loss[]): Promise<CommandResult> {
-    const { execute } = this.#host
+  async execute(
+    command: Command,
+    losses: readonly Loss[],
+    execute = this.#host.execute
+  ): Promise<CommandResult> {
     if (losses.length === 0) return await execute(command)
     // Proposed in one event loop tick, and therefore usually in one entry.
     const propose = () => Promise.all([...this.#commands(losses), command].map(execute))

@@ -136,9 +136,9 @@ t.test('a wrong clock is named, and changes no lag in time', async t => {
     )
   )
   await until(() =>
-    brokers.some(broker => broker.isLeader() && broker.topics.find('TBW102') !== undefined)
+    brokers.some(broker => broker.term.isActive && broker.topics.find('TBW102') !== undefined)
   )
-  const at = brokers.findIndex(broker => broker.isLeader())
+  const at = brokers.findIndex(broker => broker.term.isActive)
   const leader = brokers[at]!
   const client = new TestClient(t, leader.address)
   await client.heartbeat('G', { T: {} })

@@ -28,7 +28,7 @@ t.test('load balancers find the one member that takes writes', async t => {
   )
   await group.kill(followers[1]!)
   t.equal(await statusOf(leader, '/leader'), 503, 'without a majority nobody takes writes')
-  await until(() => !leader.isLeader())
+  await until(() => !leader.term.isActive)
   t.equal(await statusOf(leader, '/ready'), 503)
   t.equal(await statusOf(leader, '/haproxy'), 503)
 })
@@ -42,7 +42,7 @@ t.test('keepalived hears of changes when they happen', async t => {
   const waitedMs = platform.clock.monotonicMs() - beganMs
   t.ok(waitedMs >= 800, `without a change after ${waitedMs} ms`)
   const changes = followers.map(async broker => {
-    while (!followers.some(follower => follower.isLeader()))
+    while (!followers.some(follower => follower.term.isActive))
       await statusOf(broker, '/leader/changes')
     return await statusOf(broker, '/leader/changes')
   })

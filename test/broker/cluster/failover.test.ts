@@ -43,8 +43,8 @@ async function scene(t: Test, more: Record<string, string> = {}): Promise<Scene>
 /** Kills the leader; resolves to the next one when it serves. */
 async function next({ group, leader }: Scene): Promise<Broker> {
   await group.kill(leader)
-  await until(() => group.brokers.some(broker => broker.isLeader()))
-  return group.brokers.find(broker => broker.isLeader())!
+  await until(() => group.brokers.some(broker => broker.term.isActive))
+  return group.brokers.find(broker => broker.term.isActive)!
 }
 
 async function all(client: TestClient, topic: string, queueId: number): Promise<StoredMessage[]> {

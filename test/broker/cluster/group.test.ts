@@ -246,10 +246,10 @@ t.test('a graceful stop of the leader costs no send and doubles none', async t =
   })
   await until(() => sent > 50)
   const stopped = leader.stop()
-  await until(() => !leader.isLeader() && followers.some(broker => broker.isLeader()))
+  await until(() => !leader.term.isActive && followers.some(broker => broker.term.isActive))
   const handedOverAt = sent
   await until(() => sent > handedOverAt + 50)
-  const next = followers.find(broker => broker.isLeader())!
+  const next = followers.find(broker => broker.term.isActive)!
   t.ok(leader.server.connections.size > 0, 'the old leader forwards meanwhile')
   sending = false
   await Promise.all(senders)
@@ -283,8 +283,8 @@ t.test(
       Array.from({ length: 30 }, (_, i) => client.send('Later', `d${i}`, { props: { DELAY: '1' } }))
     )
     await halt(leader)
-    await until(() => followers.some(broker => broker.isLeader()))
-    const next = followers.find(broker => broker.isLeader())!
+    await until(() => followers.some(broker => broker.term.isActive))
+    const next = followers.find(broker => broker.term.isActive)!
     await until(() => next.store.tables.delayProgress(1) === 30)
     client.address = next.address
     const bodies = (await client.read('Later', 0)).map(message => message.body.toString())

@@ -43,7 +43,7 @@ t.test('members with raftJoin join and leave automatically', async t => {
   await new TestClient(t, bootstrapMember.address).send('T', 'first')
   const late = await open(2)
   await until(() => voters(bootstrapMember) === 'n0,n1,n2')
-  t.notOk(early.isLeader())
+  t.notOk(early.term.isActive)
 
   await late.stop(() => Promise.resolve(false))
   t.equal(voters(bootstrapMember), 'n0,n1,n2', 'one that only restarts stays a member')
@@ -78,8 +78,8 @@ t.test(
     })
     const open = (at: number): Promise<Broker> => startBroker(t, settings[at])
     const brokers = await Promise.all([open(0), open(1)])
-    await until(() => brokers.some(broker => broker.isLeader()))
-    const leader = brokers.find(broker => broker.isLeader())!
+    await until(() => brokers.some(broker => broker.term.isActive))
+    const leader = brokers.find(broker => broker.term.isActive)!
     await serving(leader)
     const other = brokers.find(broker => broker !== leader)!
     const { selfId } = other.store.raft.status()

@@ -45,8 +45,8 @@ t.test('a former leader whose disk hangs redirects pulls until it has caught up'
   t.teardown(resume)
   machineOf(leader).trouble = () => resumed
   await consumer.send('T', 'hangs', { queueId: 2 })
-  await until(() => others.some(broker => broker.isLeader()))
-  const next = others.find(broker => broker.isLeader())!
+  await until(() => others.some(broker => broker.term.isActive))
+  const next = others.find(broker => broker.term.isActive)!
   await new TestClient(t, next.address).send('T', 'after', { queueId: 3 })
 
   t.match(await held, {

@@ -26,7 +26,7 @@ t.test('a leader that no name server lists hands over to a member that one lists
   const rejected = await leader.store.raft.handOver(selfId)
   t.match(rejected, { ok: false, reason: /see its namesrvAddr/ })
   leader.config.update([['namesrvAddr', NOWHERE]])
-  await until(() => next.isLeader())
+  await until(() => next.term.isActive)
 })
 
 t.test('without any name server, the leader stays', async t => {

@@ -157,7 +157,7 @@ const tableOf = ({ body, version }: RemotingCommand) =>
   decodeRegisterBrokerBody(body, version, false).topicConfigSerializeWrapper
 
 t.test('a new topic is registered without the others', async t => {
-  const { store, config, address } = await startBroker(t)
+  const { store, term, config, address } = await startBroker(t)
   await until(() => store.ready)
   for (const name of ['Old', 'New', 'Newer'])
     await store.execute({ type: 'putTopic', topic: newTopic(name, 4) })
@@ -176,7 +176,13 @@ t.test('a new topic is registered without the others', async t => {
       clock: platform.clock,
       logger: silentLogger,
       client: { invoke } as unknown as RemotingClient,
-      requests: new RegistrationRequests({ store, config, address, brokerId: () => 0 }),
+      requests: new RegistrationRequests({
+        store,
+        term: () => term,
+        config,
+        address,
+        brokerId: () => 0
+      }),
       timeoutMs: () => 1_000,
       isMember: () => true,
       onResponse: () => {},
@@ -215,8 +221,14 @@ t.test('a new topic is registered without the others', async t => {
 })
 
 t.test('a follower registers itself, and no topics', async t => {
-  const { store, config, address } = await startBroker(t)
-  const requests = new RegistrationRequests({ store, config, address, brokerId: () => 2 })
+  const { store, term, config, address } = await startBroker(t)
+  const requests = new RegistrationRequests({
+    store,
+    term: () => term,
+    config,
+    address,
+    brokerId: () => 2
+  })
   const { command } = requests.table()
   t.match(command.extFields, { brokerId: '2', brokerAddr: address })
   t.equal(tableOf(command).topicConfigTable.size, 0)

@@ -115,8 +115,8 @@ t.test('the state of the group, as the tools of RocketMQ 5 ask for it', async t 
     t.equal(before.epochList[0]?.startOffset, 0)
     t.equal(before.epochList.at(-1)?.endOffset, 2 ** 63, 'it goes on')
     await group.kill(leader)
-    await until(() => followers.some(broker => broker.isLeader()))
-    const successor = followers.findIndex(broker => broker.isLeader())
+    await until(() => followers.some(broker => broker.term.isActive))
+    const successor = followers.findIndex(broker => broker.term.isActive)
     const after = await epochs(slaves[successor]!)
     const [last, next] = after.epochList.slice(-2)
     t.equal(last?.epoch, before.epochList.at(-1)?.epoch)
@@ -130,7 +130,7 @@ t.test('the state of the group, as the tools of RocketMQ 5 ask for it', async t 
   })
 
   t.test('a member that is down is no longer listed as a slave', async t => {
-    const successor = followers.findIndex(broker => broker.isLeader())
+    const successor = followers.findIndex(broker => broker.term.isActive)
     const info = await haStatus(slaves[successor]!)
     t.strictSame(
       info.haConnectionInfo.map(({ addr }) => addr),

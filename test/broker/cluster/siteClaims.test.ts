@@ -49,7 +49,7 @@ t.test('an empty member follows only a site that has all votes', async t => {
   t.match(await sites.mqadmin('raftPromote', '-b', master.address), { status: 0 })
   const listed = new RegExp(` b +0 +${sites.of(SLAVE).address}`)
   while (!listed.test((await sites.mqadmin('clusterList')).text))
-    if (master.isLeader()) await master.store.raft.handOver(SLAVE)
+    if (master.term.isActive) await master.store.raft.handOver(SLAVE)
   const [own] = await memberSettings(1, { dLegerGroup: 'b' })
   const dLegerPeers = own!['dLegerPeers']!.replace('n0', 'n1')
   const joining = { ...own, dLegerPeers, dLegerSelfId: 'n1', raftJoin: 'true' }

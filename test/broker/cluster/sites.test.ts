@@ -68,7 +68,7 @@ t.test('a site that is cut off stops before the other one writes, and leads agai
 
 t.test('a new group takes no write before its first lease', async t => {
   const broker = await startBroker(t, { siteWitness: '127.0.0.1:1' })
-  await until(() => broker.isLeader())
+  await until(() => broker.term.isActive)
   t.notOk(broker.member.acceptsWrites())
 })
 

@@ -49,7 +49,7 @@ t.test('a slave with a changed brokerRole replaces a lost master', async t => {
     await halt(next)
     await halt(successor)
     const both = [await pair.open(1, { brokerRole: 'ASYNC_MASTER' }), await pair.open(2)]
-    await until(() => both.some(broker => broker.isLeader()))
+    await until(() => both.some(broker => broker.term.isActive))
     t.pass('and with one that votes, after a restart of both')
   })
 })
@@ -76,8 +76,8 @@ t.test('a master and two slaves become a group that elects its leader', async t 
   isDone = true
   t.strictSame(await producing, [ResponseCode.SUCCESS], 'producers notice nothing')
   await halt(master)
-  await until(() => slaves.some(slave => slave.isLeader()))
-  const leader = slaves.find(slave => slave.isLeader())!
+  await until(() => slaves.some(slave => slave.term.isActive))
+  const leader = slaves.find(slave => slave.term.isActive)!
   await serving(leader)
   const client = new TestClient(t, leader.address)
   await client.send('T', 'after')
@@ -95,9 +95,9 @@ t.test('a master and two slaves become a group that elects its leader', async t 
     const [other] = slaves.filter(slave => slave !== leader)
     const id = other!.config.values.brokerId
     await halt(other!)
-    await until(() => !leader.isLeader())
+    await until(() => !leader.term.isActive)
     const again = await pair.open(id)
-    await until(() => leader.isLeader() || again.isLeader())
+    await until(() => leader.term.isActive || again.term.isActive)
     t.equal(again.store.raft.status().membership, 'voter')
   })
 })

@@ -668,7 +668,7 @@ t.test('the next leader knows which keys are locked, and repeats a lost response
   await client.done(b1!)
   const lost = await client.take({ attemptId: 'lost', invisibleMs: 600_000 })
   await group.kill(leader)
-  await until(() => followers.some(broker => broker.isLeader()))
+  await until(() => followers.some(broker => broker.term.isActive))
   client.address = (await group.settled()).leader.address
   t.strictSame(await client.take(), [])
   const again = await client.take({ attemptId: 'lost' })

@@ -363,7 +363,7 @@ t.test('subscriptions and progress are at the next leader', async t => {
   const [first, second] = await client.receive({ max: 2 })
   await client.ackLite(first!)
   await halt(leader)
-  const find = () => followers.find(each => each.isLeader())
+  const find = () => followers.find(each => each.term.isActive)
   await until(() => find() !== undefined, 30_000)
   const next = new LiteClient(t, find()!.address)
   t.strictSame(await next.receive(), [], 'what is in flight blocks its lite topic there too')

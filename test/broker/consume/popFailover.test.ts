@@ -45,7 +45,7 @@ async function untilPolled(client: PopClient, name: string): Promise<void> {
 
 /** The next leader, when it serves and the other one knows it. */
 async function nextLeader(followers: readonly Broker[]): Promise<Broker> {
-  const find = (): Broker | undefined => followers.find(broker => broker.isLeader())
+  const find = (): Broker | undefined => followers.find(broker => broker.term.isActive)
   await until(() => {
     const leader = find()
     return (
@@ -198,7 +198,7 @@ t.test(
     })
     const isDone = (): boolean =>
       consumed.size === count &&
-      group.brokers.find(broker => broker.isLeader())?.store.tables.pops.count === 0
+      group.brokers.find(broker => broker.term.isActive)?.store.tables.pops.count === 0
 
     async function consume(client: PopClient): Promise<void> {
       while (!stop && !isDone()) {

@@ -138,9 +138,9 @@ class Stage {
         isQueueClosed: () => false
       }
     }
-    this.inFlight = new InFlight(broker as never)
     this.#broker = broker as never
     this.term = nextTerm(broker)
+    this.inFlight = new InFlight(broker as never, this.term)
     this.gateways = new Gateways(broker as never, gateway =>
       this.term.get(Revival).release(gateway)
     )

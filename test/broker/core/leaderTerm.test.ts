@@ -1,9 +1,19 @@
 import t from 'tap'
 import { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
+import type { Broker } from '../../../src/broker/index.ts'
+import { RequestCode } from '../../../src/protocol/index.ts'
 import { NotLeaderError } from '../../../src/raft/index.ts'
 import type { MessageInput } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
-import { serving, startBroker } from '../helpers.ts'
+import {
+  eventually,
+  leaderOf,
+  memberSettings,
+  serving,
+  startBroker,
+  TestClient,
+  until
+} from '../helpers.ts'
 
 class Counter {
   count = 0
@@ -28,6 +38,7 @@ t.test('a term ends everything that was started in it, and writes no more', asyn
     body: Buffer.from('x'),
     properties: Buffer.alloc(0)
   }
+  const lost = { cause: 'command', topic: message.topic, groups: [], messages: 2 } as const
   const events: string[] = []
   term.hold(new Counter())
   term.every(10, () => events.push('every'))
@@ -53,5 +64,55 @@ t.test('a term ends everything that was started in it, and writes no more', asyn
   t.equal(term.tryAppend([message]), 'notLeader')
   await t.rejects(term.append([message]), NotLeaderError)
   await t.rejects(term.execute({ type: 'deleteTopic', topic: message.topic }), NotLeaderError)
+  await t.rejects(
+    term.executeDeletion({ type: 'deleteTopic', topic: message.topic }, [lost]),
+    NotLeaderError
+  )
+  await t.rejects(term.barrier(), NotLeaderError)
+  await t.rejects(term.requireFeature('compaction'), NotLeaderError)
+  t.equal(term.commitOffset({ group: 'G', topic: message.topic, queueId: 0, offset: 1 }), false)
+  await broker.term.barrier()
   t.equal(store.queues.maxOffset(message.topic, 0), 2)
+  t.equal(store.losses.of('command'), null)
+  t.equal(store.featureLevel.current, 0)
+})
+
+t.test('a request that spans two terms does not write what it computed in the first', async t => {
+  const brokers = await Promise.all((await memberSettings(3)).map(each => startBroker(t, each)))
+  const first = await leaderOf(brokers)
+  const second = brokers.find(broker => broker !== first)!
+  const update = (at: Broker, queues: number, attributes: string) =>
+    new TestClient(t, at.address).invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+      topic: 'T',
+      readQueueNums: queues,
+      writeQueueNums: queues,
+      perm: 6,
+      attributes
+    })
+  const transfer = async (from: Broker, to: Broker): Promise<void> => {
+    await eventually(() => from.store.raft.transferLeadership(to.config.settings.selfId))
+    await until(() => to.term.isActive)
+  }
+  await update(first, 1, '')
+
+  // A request that adds queues waits here, after it has merged the topic's attributes.
+  const { offsets } = first.store
+  const awaitApplied = offsets.awaitApplied.bind(offsets)
+  let resume: (() => void) | undefined
+  offsets.awaitApplied = () => {
+    offsets.awaitApplied = awaitApplied
+    return new Promise(resolve => {
+      resume = resolve
+    })
+  }
+  const { term } = first
+  const enlarged = update(first, 2, '')
+  await until(() => resume !== undefined)
+  await transfer(first, second)
+  await update(second, 1, '+message.type=FIFO')
+  await transfer(second, first)
+  t.strictSame([term.isActive, first.term.isActive], [false, true])
+  resume!()
+  t.equal((await enlarged).code, 0)
+  t.match(first.topics.find('T'), { readQueueNums: 2, attributes: { 'message.type': 'FIFO' } })
 })

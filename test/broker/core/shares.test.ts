@@ -83,8 +83,8 @@ t.test("one account's subscriptions to missing topics leave capacity for others"
   for (let i = 0; i < 24_998; i++) setValue(store.tables, 'awaitedTopics', `T${i}@shop`, '1')
   const topics = ['new1', 'new2', 'new3', 'new4']
   const recorded = (group: string) => topics.filter(topic => isPreSubscribed(store, group, topic))
-  await Promise.all(topics.map(topic => groups.preSubscriber.record('shop', [topic])))
-  await groups.preSubscriber.record('bank', topics)
+  await Promise.all(topics.map(topic => groups.preSubscriber.record(broker.term, 'shop', [topic])))
+  await groups.preSubscriber.record(broker.term, 'bank', topics)
   t.same([recorded('shop'), recorded('bank')], [['new1', 'new2'], topics])
 })
 

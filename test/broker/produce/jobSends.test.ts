@@ -17,13 +17,13 @@ let ids = 0
 /** Sends jobs to one broker, and notices which path they take. */
 class Jobs {
   readonly client: TestClient
-  readonly #store: Broker['store']
+  readonly #broker: Broker
   #searches = 0
 
-  constructor(t: Test, { address, store }: Broker) {
-    const { lookups } = store
-    this.#store = store
-    this.client = new TestClient(t, address)
+  constructor(t: Test, broker: Broker) {
+    const { lookups } = broker.store
+    this.#broker = broker
+    this.client = new TestClient(t, broker.address)
     const query = lookups.query.bind(lookups)
     lookups.query = given => {
       this.#searches += 1
@@ -53,7 +53,12 @@ class Jobs {
       if (code !== ResponseCode.SUCCESS) throw new Error(`${code} ${remark}`)
     }
     // A send's own hold is renewed on the general path whenever the clock passes a step.
-    await holdLog(this.#store, this.#store.lookups.endPosition, DAY_MS)
+    await holdLog(
+      this.#broker.term,
+      this.#broker.store,
+      this.#broker.store.lookups.endPosition,
+      DAY_MS
+    )
   }
 
   async bodies(topic: string): Promise<string[]> {

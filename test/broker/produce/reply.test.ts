@@ -264,7 +264,7 @@ t.test('in a group the reply finds the member that has the requester', async t =
     const received = pushes(requester)
     await registered(requester)
     await halt(leader)
-    await until(() => [near, far].some(member => member.isLeader()))
+    await until(() => [near, far].some(member => member.term.isActive))
     for (const member of [near, far]) {
       const response = await reply(new TestClient(t, member.address), requester.id, member.address)
       t.equal(response.code, 0, response.remark ?? '')

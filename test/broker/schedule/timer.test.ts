@@ -426,8 +426,8 @@ t.test('a failover neither loses nor doubles what waits', thorough, async t => {
   })
   await until(() => leader.store.queues.maxOffset('F', 0) > 5)
   await halt(leader)
-  await until(() => followers.some(member => member.isLeader()))
-  const next = followers.find(member => member.isLeader())!
+  await until(() => followers.some(member => member.term.isActive))
+  const next = followers.find(member => member.term.isActive)!
   const recalled = await client.invoke(RequestCode.RECALL_MESSAGE, {
     topic: 'F',
     recallHandle: far.extFields!['recallHandle']!

@@ -231,7 +231,7 @@ t.test('an address that leaves a white list loses its waiting pull', async t => 
   await serving(broker)
   await broker.topics.ensure(newTopic('T', 1))
   const list = (addresses: string[]) =>
-    broker.access!.change({ type: 'putWhiteAddresses', addresses, file: '' })
+    broker.access!.change(broker.term, { type: 'putWhiteAddresses', addresses, file: '' })
   const wait = (user: string | null) =>
     new UserClient(t, broker.address, user).pull('T', 0, 0, { sysFlag: 2, suspendMs: 20_000 }).then(
       () => 'answered',
@@ -245,6 +245,6 @@ t.test('an address that leaves a white list loses its waiting pull', async t => 
   await list(['10.0.0.1'])
   t.equal(await byGlobalList, 'closed')
   t.equal(await Promise.race([byAccount, 'waiting']), 'waiting')
-  await broker.access!.change({ type: 'deleteAccount', accessKey: 'trusted' })
+  await broker.access!.change(broker.term, { type: 'deleteAccount', accessKey: 'trusted' })
   t.equal(await byAccount, 'closed')
 })

@@ -6,6 +6,7 @@ import {
   brokerRules,
   rejectionTexts4
 } from '../../../src/access/index.ts'
+import { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import { NO_KEYS, Secrets } from '../../../src/broker/core/secrets/index.ts'
 import { parseAclFile } from '../../../src/broker/security/acl/accounts.ts'
 import { isListed, parseAddressRule } from '../../../src/broker/security/acl/addresses.ts'
@@ -19,7 +20,7 @@ import {
   request,
   signRequest
 } from '../../../src/protocol/index.ts'
-import type { Store } from '../../../src/store/index.ts'
+import type { WritableStore } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { platform } from '../helpers.ts'
@@ -239,10 +240,11 @@ t.test('a file that the original would not take is rejected with the reason', as
 })
 
 /** A log that agrees at once, without replication. */
-function memoryLog(): Store {
+function memoryLog(): WritableStore {
   const values = new Map<string, string>()
   const listeners: ((applied: { tables: { values: boolean } }) => void)[] = []
   const log = {
+    ready: true,
     tables: { values: () => values },
     onApplied: (listener: (typeof listeners)[0]) => listeners.push(listener),
     execute: async ({ key, value }: { key: string; value: string }) => {
@@ -250,7 +252,7 @@ function memoryLog(): Store {
       for (const listener of listeners) listener({ tables: { values: true } })
     }
   }
-  return log as unknown as Store
+  return log as unknown as WritableStore
 }
 
 /** Access control of one member, with the files of its home folder. */
@@ -258,8 +260,15 @@ class Member {
   readonly control: AccessControl
   readonly clock: FakeClock
   readonly logger: RecordingLogger
+  readonly #term: LeaderTerm
 
-  private constructor(control: AccessControl, clock: FakeClock, logger: RecordingLogger) {
+  private constructor(
+    control: AccessControl,
+    clock: FakeClock,
+    logger: RecordingLogger,
+    log: WritableStore
+  ) {
+    this.#term = new LeaderTerm(log, clock)
     this.control = control
     this.clock = clock
     this.logger = logger
@@ -278,7 +287,11 @@ class Member {
     const control = await AccessControl.open({ ...platform, disk, clock }, options)
     control.start(new Secrets(log, platform.random, NO_KEYS))
     t.teardown(() => control.stop())
-    return new Member(control, clock, logger)
+    return new Member(control, clock, logger, log)
+  }
+
+  change(change: Parameters<AccessControl['change']>[1]): Promise<void> {
+    return this.control.change(this.#term, change)
   }
 
   /** Returns the reason why a client with these keys is rejected, or null. */
@@ -353,12 +366,12 @@ t.test('a change by an admin reaches the files of all members, once', async t =>
   const leader = await Member.start(t, `${folder}/n0`, log)
   let follower = await Member.start(t, `${folder}/n1`, log)
 
-  await leader.control.change(account('newcomer'))
+  await leader.change(account('newcomer'))
   t.equal(leader.asks('newcomer'), null)
   t.equal(follower.asks('newcomer'), null, 'at once')
   t.match(read('n0'), /^# ours\n[\s\S]*accessKey: newcomer[\s\S]*counter: 1\n/)
   await follower.until(() => read('n1') === read('n0'))
-  await leader.control.change(account('newcomer'))
+  await leader.change(account('newcomer'))
   t.match(read('n0'), /counter: 1\n/, 'the same again, as tools ask every member, is no change')
 
   t.comment('what a person writes later counts on that member, also after a restart')
@@ -378,8 +391,8 @@ t.test('a change by an admin reaches the files of all members, once', async t =>
 
   t.comment('the next change begins with what the leader has')
   writeFileSync(`${folder}/n0/conf/plain_acl.yml`, edited)
-  await leader.control.change({ type: 'deleteAccount', accessKey: 'manager' })
-  await leader.control.change({ type: 'deleteAccount', accessKey: 'manager' })
+  await leader.change({ type: 'deleteAccount', accessKey: 'manager' })
+  await leader.change({ type: 'deleteAccount', accessKey: 'manager' })
   for (const member of [leader, follower, late]) {
     t.match(member.asks('manager', secrets.manager), /Check signature failed/)
     t.match(member.asks('newcomer'), /Check signature failed/)
@@ -387,7 +400,7 @@ t.test('a change by an admin reaches the files of all members, once', async t =>
   }
   t.match(read('n0'), /counter: 2\n/)
 
-  await leader.control.change({ type: 'putWhiteAddresses', addresses: ['10.0.0.*'], file: '' })
+  await leader.change({ type: 'putWhiteAddresses', addresses: ['10.0.0.*'], file: '' })
   t.equal(follower.asks('anybody'), null)
   const versions = [...leader.control.versions()]
   t.match(versions, [[`${folder}/n0/conf/plain_acl.yml`, { counter: 3 }]])
@@ -403,7 +416,7 @@ t.test(
     const member = await Member.start(t, home)
     t.equal(member.asks('manager', 'other-one'), null)
     for (let i = 0; i < 2; i++) {
-      await member.control.change({ type: 'deleteAccount', accessKey: 'manager' })
+      await member.change({ type: 'deleteAccount', accessKey: 'manager' })
       t.match(member.asks('manager', 'other-one'), /Check signature failed for accessKey=manager/)
       writeFileSync(`${home}/conf/acl/a.yml`, `accounts:\n${twice}`)
       await member.until(() => member.asks('manager', 'other-one') === null)
@@ -416,7 +429,7 @@ t.test('a replaced secret key stays valid for the requested time', async t => {
   const member = await Member.start(t, home)
   const put = (secretKey: string, keepOldMs?: number) => {
     const change = account('worker7')
-    return member.control.change({
+    return member.change({
       ...change,
       account: { ...change.account, secretKey },
       keepOldMs
@@ -444,22 +457,22 @@ t.test('a replaced secret key stays valid for the requested time', async t => {
 
 t.test('a change that cannot be is rejected, and changes nothing', async t => {
   const home = t.testdir({ conf: { 'plain_acl.yml': ACCOUNTS } })
-  const { control } = await Member.start(t, home)
+  const member = await Member.start(t, home)
   const put = (fields: object): Promise<void> => {
     const change = account('newcomer')
-    return control.change({ ...change, account: { ...change.account, ...fields } })
+    return member.change({ ...change, account: { ...change.account, ...fields } })
   }
   await t.rejects(put({ accessKey: 'short' }), /length should longer than 6/)
   await t.rejects(put({ topicPerms: ['orders'] }), /Parse Resource format error for orders/)
   await t.rejects(put({ groupPerms: ['g=ALL'] }), /Parse resource permission error for g=ALL/)
   await t.rejects(put({ whiteRemoteAddress: '10.0' }), /Netaddress examine Exception/)
   await t.rejects(
-    control.change({ type: 'deleteAccount', accessKey: 'nobody' }),
+    member.change({ type: 'deleteAccount', accessKey: 'nobody' }),
     /no account nobody/
   )
   const addresses = ['10.0.0.*']
   await t.rejects(
-    control.change({ type: 'putWhiteAddresses', addresses, file: '/etc/passwd' }),
+    member.change({ type: 'putWhiteAddresses', addresses, file: '/etc/passwd' }),
     /is not an access control file/
   )
   t.equal(readFileSync(`${home}/conf/plain_acl.yml`, 'utf8'), ACCOUNTS)
@@ -473,7 +486,7 @@ t.test('a change holds on a member that cannot write its file', async t => {
   }
   const log = memoryLog()
   const member = await Member.start(t, home, log, disk)
-  await member.control.change(account('newcomer'))
+  await member.change(account('newcomer'))
   t.equal(member.asks('newcomer'), null)
   member.clock.advance(20_000)
   t.match(

@@ -305,7 +305,7 @@ t.test(
     )
 
     // A follower's link to the leader outlasts a renewal, without a retry by the client.
-    const follower = brokers.find(broker => !broker.isLeader())!
+    const follower = brokers.find(broker => !broker.term.isActive)!
     const direct = adminOf(t, 'shop', 'new', true)
     const fields = new TestClient(t, '').sendFields('Orders')
     const forwarded = (): Promise<unknown> =>

@@ -92,7 +92,7 @@ t.test('the next broker group counts when the first one has lost its majority', 
   const lostMs = performance.now()
   await first.kill(await first.settled())
   await first.kill(first.brokers[0]!)
-  await until(() => !first.brokers[0]!.isLeader())
+  await until(() => !first.brokers[0]!.term.isActive)
   const queue = { topic: 'Mail', brokerName: 'b', queueId: 0 }
   const { messageId } = await direct.send('Mail', 1, { queue })
   for (const atMs of await calls.reach(2)) t.ok(atMs - lostMs >= 10_000)

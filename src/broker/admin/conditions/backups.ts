@@ -5,16 +5,16 @@ import type { CoreContext } from '../../core/context.ts'
 const BACKUP = new ValueMap('backup', NUMBER_VALUES)
 const KEY = 'time'
 
-/** Records a complete backup of everything up to `timeMs`. Rejects as `Store.execute`. */
-export async function recordBackup({ store }: CoreContext, timeMs: number): Promise<void> {
+/** Records a complete backup of everything up to `timeMs`. Rejects as `LeaderTerm.execute`. */
+export async function recordBackup({ store, term }: CoreContext, timeMs: number): Promise<void> {
   // Store time may be ahead of the wall clock.
-  await store.execute(BACKUP.put(KEY, Math.min(timeMs, store.storeClock.wallMs())))
+  await term.execute(BACKUP.put(KEY, Math.min(timeMs, store.storeClock.wallMs())))
 }
 
 /** Returns the age of the last backup; null if there was none, or if this member does not lead. */
 export function backupAgeMs(broker: CoreContext): number | null {
   const { tables, storeClock } = broker.store
   const timeMs = BACKUP.get(tables, KEY)
-  if (timeMs === undefined || !broker.isLeader()) return null
+  if (timeMs === undefined || !broker.term.isActive) return null
   return Math.max(0, storeClock.wallMs() - timeMs)
 }

@@ -222,8 +222,8 @@ export const conditions: readonly Condition[] = [
     name: 'leaderUnlisted',
     severity: 'critical',
     says: 'No name server lists the leader, so clients do not find it',
-    find({ registration, store }) {
-      const isUnlisted = store.ready
+    find({ registration, store, term }) {
+      const isUnlisted = term.isActive
         ? ownStatus(store)?.unlisted === true
         : store.raft.leaderUnlisted
       if (!isUnlisted || registration.hasNoNameServers) return null
@@ -297,8 +297,8 @@ export const conditions: readonly Condition[] = [
     severity: 'warning',
     says: 'The clocks were set back, so store times are ahead of the wall clock',
     ofGroup: true,
-    find({ store, config }) {
-      const correction = store.ready ? store.storeClock.correction() : null
+    find({ store, term, config }) {
+      const correction = term.isActive ? store.storeClock.correction() : null
       if (correction === null) return null
       const isRecent =
         store.raft.timeMs() - correction.logMs < config.values.lossWarningHours * HOUR_MS
@@ -365,7 +365,7 @@ export const conditions: readonly Condition[] = [
     name: 'siteLeaseExpired',
     severity: 'critical',
     says: 'Writes are rejected, because another site may have taken over',
-    find: broker => (broker.isLeader() ? broker.sites.leaseProblem : null)
+    find: broker => (broker.term.isActive ? broker.sites.leaseProblem : null)
   },
   {
     code: 'LMQ4038',

@@ -15,7 +15,7 @@ interface LabelledLag extends Lag {
  * over all members would count it several times.
  */
 export async function lagMetrics(broker: ConsumeContext, families: MetricFamilies): Promise<void> {
-  const lags = broker.isLeader() ? await collect(broker) : []
+  const lags = broker.term.isActive ? await collect(broker) : []
   const nowMs = broker.store.storeClock.wallMs()
   const gauge = (name: string, help: string, value: (lag: Lag) => number): void =>
     families.gauge(

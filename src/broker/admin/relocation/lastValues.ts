@@ -7,6 +7,7 @@ import {
   type MessageInput
 } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { PinnedMessages } from '../../core/pinned.ts'
 import { compactedBytesFree } from '../../produce/validation/index.ts'
 
@@ -32,10 +33,12 @@ export function pinnedLastValues(broker: CoreContext): PinnedMessages {
       if (store.tables.compacted.topics().length > 0) await store.checkpoint()
     },
     bytes: async () => store.tables.compacted.usage.total - store.tables.waitingValues.bytes,
-    async relocate(before, append) {
+    async relocate(before, append, term) {
       let copies = 0
       for (const topic of store.tables.compacted.topics())
-        copies += await append(lastCopies(broker, topic, before, compactedBytesFree(broker, topic)))
+        copies += await append(
+          lastCopies(broker, term, topic, before, compactedBytesFree(broker, topic))
+        )
       return copies
     }
   }
@@ -50,6 +53,7 @@ export function pinnedLastValues(broker: CoreContext): PinnedMessages {
  */
 export async function* lastCopies(
   { store, storeHost }: Needs,
+  term: Pick<LeaderTerm, 'execute'>,
   topic: string,
   before: number,
   freeBytes: number
@@ -87,7 +91,7 @@ export async function* lastCopies(
     const commands = []
     while (keysToRemove.length > 0)
       commands.push(
-        store.execute({
+        term.execute({
           type: 'forgetKeys',
           topic,
           keysToRemove: keysToRemove.splice(0, EVICTIONS_MAX)

@@ -1,6 +1,7 @@
 import { pause, reasonOf } from '../../../platform/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type PinnedMessages, RELOCATION_PAUSE_MS } from '../../core/pinned.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 
@@ -43,23 +44,23 @@ export class RelocationService {
   }
 
   async #run(): Promise<void> {
-    const { store, logger } = this.#broker
+    const { store, term, logger } = this.#broker
     const { diskFull, pendingBytes } = store.runtime()
     // Delayed messages of the last run still wait for space; more would only join them.
     if (diskFull && pendingBytes > ENTRY_BYTES_MAX) return
     this.#running = true
     try {
-      for (let done = 0; this.#requestedPosition > done && store.ready; ) {
+      for (let done = 0; this.#requestedPosition > done && term.isActive; ) {
         done = this.#requestedPosition
         await this.#syncTables()
         if (!(await this.#isWorthwhile())) return
-        await this.#relocate(done)
+        await this.#relocate(term, done)
         await this.#syncTables()
         // Requests another relocation if later messages block retention.
         await store.cleanExpired()
       }
     } catch (error) {
-      if (!store.ready) return
+      if (!term.isActive) return
       logger.warn('LMQ3001: Failed to relocate pinned messages; retrying later', {
         reason: reasonOf(error)
       })
@@ -72,10 +73,10 @@ export class RelocationService {
     for (const kind of this.#kinds()) await kind.sync?.()
   }
 
-  async #relocate(before: number): Promise<void> {
+  async #relocate(term: LeaderTerm, before: number): Promise<void> {
     const counts: Record<string, number> = {}
     for (const kind of this.#kinds())
-      counts[kind.name] = await kind.relocate(before, copies => this.#appendAll(copies))
+      counts[kind.name] = await kind.relocate(before, copies => this.#appendAll(term, copies), term)
     this.#broker.logger.info('Relocated pinned messages', {
       before,
       ...counts
@@ -83,14 +84,14 @@ export class RelocationService {
   }
 
   /** Resolves to the number of copies. */
-  async #appendAll(copies: AsyncIterable<MessageInput>): Promise<number> {
+  async #appendAll(term: LeaderTerm, copies: AsyncIterable<MessageInput>): Promise<number> {
     const bytesMax = Math.min(ENTRY_BYTES_MAX, this.#broker.store.appendBytesMax)
     let messages: MessageInput[] = []
     let bytes = 0
     let copied = 0
     for await (const copy of copies) {
       if (messages.length > 0 && bytes + storedBytes(copy) > bytesMax) {
-        await this.#append(messages)
+        await this.#append(term, messages)
         messages = []
         bytes = 0
       }
@@ -98,13 +99,13 @@ export class RelocationService {
       bytes += storedBytes(copy)
       copied += 1
     }
-    if (messages.length > 0) await this.#append(messages)
+    if (messages.length > 0) await this.#append(term, messages)
     return copied
   }
 
   /** Appends copies. Duplicates are harmless, so an unknown outcome needs no special handling. */
-  async #append(messages: readonly MessageInput[]): Promise<void> {
-    const outcome = await this.#broker.term.append(messages, { freesSpace: true })
+  async #append(term: LeaderTerm, messages: readonly MessageInput[]): Promise<void> {
+    const outcome = await term.append(messages, { freesSpace: true })
     if (!outcome.stored) throw new Error(`the log rejected the copies: ${outcome.reason}`)
     await pause(this.#broker.platform.clock, RELOCATION_PAUSE_MS)
   }

@@ -55,7 +55,7 @@ function aclChangeHandler(
     async handle(request, caller, broker) {
       if (broker.access === null) return response(failedCode, ACL_DISABLED)
       try {
-        await broker.access.change(changeOf(request))
+        await broker.access.change(broker.term, changeOf(request))
         broker.logger.info('Access control was changed', { code, by: caller.address })
         return success()
       } catch (error) {

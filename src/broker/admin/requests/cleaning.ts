@@ -22,10 +22,11 @@ const cleanUnusedTopics: Handler<MetadataContext> = {
   aboutThisMember: true,
   needsLeader: true,
   async handle(_request, caller, broker) {
+    const { term } = broker
     for (const topic of broker.store.queues.topics()) {
       if (broker.topics.find(topic) !== undefined || broker.topics.isSystem(topic)) continue
       const lost = broker.store.lossesOfTopic(topic)
-      await broker.store.losses.execute({ type: 'deleteTopic', topic }, lost)
+      await term.executeDeletion({ type: 'deleteTopic', topic }, lost)
       broker.logger.info('Queues of an unused topic deleted', { topic, by: caller.address })
     }
     return success()

@@ -30,7 +30,7 @@ const consumeStats: Handler<AdminContext> = {
       .split(';')
       .filter(name => name !== '')
     // Includes offsets that this node received but has not proposed yet.
-    if (broker.isLeader()) await broker.store.offsets.awaitApplied()
+    if (broker.term.isActive) await broker.store.offsets.awaitApplied()
     const topics: TopicSettings[] = []
     for (const name of topicsToShow(group, topic, topicList, broker)) {
       const settings = broker.topics.find(name)
@@ -131,7 +131,7 @@ const brokerConsumeStats: Handler<AdminContext> = {
   async handle(request, caller, broker) {
     const orderedOnly = optionalBoolean(request.extFields, 'isOrder') === true
     const isSummed = optionalBoolean(request.extFields, 'sums') === true
-    if (broker.isLeader()) await broker.store.offsets.awaitApplied()
+    if (broker.term.isActive) await broker.store.offsets.awaitApplied()
     const topicsOf = topicsByGroup(broker, orderedOnly)
     let queues = 0
     for (const topics of topicsOf.values())

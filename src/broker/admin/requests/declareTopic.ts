@@ -59,7 +59,7 @@ async function create(
   caller: Caller,
   broker: ConsumeContext
 ): Promise<TopicSettings | RemotingCommand> {
-  const { topics, config, gate } = broker
+  const { term, topics, config, gate } = broker
   const fields = request.extFields
   const kind = KINDS.find(each => each === optionalText(fields, 'kind'))
   const template = topics.find(SystemTopic.AUTO_CREATE)
@@ -97,6 +97,7 @@ async function create(
   const usage = broker.quotas.of(caller.account)
   const overQuota = usage && broker.quotas.claim(usage, 'topics', topicName)
   if (overQuota !== null) return response(overQuota.code, overQuota.remark)
-  await requireFeatures(settings, broker)
+  await requireFeatures(term, settings)
+  term.throwIfEnded()
   return await topics.ensure(settings, caller.address)
 }

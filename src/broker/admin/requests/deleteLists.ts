@@ -32,8 +32,9 @@ const deleteTopicList: Handler<AdminContext> = {
       deletionRejection(request, topic, broker)
     )
     if (rejection !== null) return rejection
+    const { term } = broker
     const rate = broker.config.values.batchDeleteTopicMaxRate
-    await removeThrottled(topics, rate, broker, topic => removeTopic(topic, caller, broker))
+    await removeThrottled(topics, rate, broker, topic => removeTopic(term, topic, caller, broker))
     return success()
   }
 }
@@ -51,9 +52,10 @@ const deleteGroupList: Handler<AdminContext> = {
       group.trim() === '' ? invalidParameter(request, groupProblemText('blank')) : null
     )
     if (rejection !== null) return rejection
+    const { term } = broker
     const rate = broker.config.values.batchDeleteSubscriptionGroupMaxRate
     await removeThrottled(groups, rate, broker, group =>
-      removeGroup(group, cleanOffset, caller, broker)
+      removeGroup(term, group, cleanOffset, caller, broker)
     )
     return success()
   }

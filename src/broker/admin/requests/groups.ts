@@ -17,6 +17,7 @@ import { type GroupSettings, POP_MESSAGES_MAX } from '../../../store/index.ts'
 import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import { liteGroupOf } from '../../consume/lite/index.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -102,12 +103,13 @@ const deleteGroup: Handler<AdminContext> = {
     const cleanOffsets =
       optionalBoolean(request.extFields, 'removeOffset') === true ||
       optionalBoolean(request.extFields, 'cleanOffset') === true
-    await removeGroup(group, cleanOffsets, caller, broker)
+    await removeGroup(broker.term, group, cleanOffsets, caller, broker)
     return success()
   }
 }
 
 export async function removeGroup(
+  term: LeaderTerm,
   group: string,
   cleanRequested: boolean,
   caller: Caller,
@@ -123,14 +125,14 @@ export async function removeGroup(
     .filter(({ messages }) => messages > 0)
     .map(each => ({ cause: 'command' as const, groups: [group], ...each }))
   const command = { type: 'deleteGroup', group, cleanOffsets } as const
-  const { changed } = await store.losses.execute(command, lost)
-  if (cleanOffsets) broker.resets.remove({ group })
+  const { changed } = await term.executeDeletion(command, lost)
+  if (cleanOffsets) broker.resets.remove(term, { group })
   // Otherwise the next member of a shared subscription would get all messages since its start.
   const sharedSubscriptions = gatewayValues(SHARED_SUBSCRIPTIONS_NAMESPACE)
   if (sharedSubscriptions.has(broker.store.tables, group))
-    await broker.store.execute(sharedSubscriptions.put(group, null))
-  await broker.forbidden.remove({ group })
-  await removePreSubscriptions(broker.store, (_, waiting) => waiting === group)
+    await term.execute(sharedSubscriptions.put(group, null))
+  await broker.forbidden.remove(term, { group })
+  await removePreSubscriptions(term, broker.store, (_, waiting) => waiting === group)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeGroup(group)
   if (changed)
     broker.logger.info('Subscription group deleted', { group, cleanOffsets, by: caller.address })
@@ -197,7 +199,7 @@ const groupForbidden: Handler<AdminContext> = {
         return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
       if (broker.topics.find(topic) === undefined)
         return response(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} does not exist`)
-      await broker.forbidden.set(group, topic, !readable)
+      await broker.forbidden.set(broker.term, group, topic, !readable)
       broker.logger.info('Read permission of a group changed', {
         group,
         topic,
@@ -299,8 +301,9 @@ async function putGroup(
   caller: Caller,
   broker: AdminContext
 ): Promise<void> {
+  const { term } = broker
   const known = broker.groups.find(settings.groupName) !== undefined
-  const put = () => broker.store.execute({ type: 'putGroup', group: settings })
+  const put = () => term.execute({ type: 'putGroup', group: settings })
   await (known ? put() : broker.groups.withCapacity(settings.groupName, put))
   broker.logger.info(known ? 'Subscription group changed' : 'Subscription group created', {
     group: settings.groupName,

@@ -33,7 +33,7 @@ import { logicalOffsetsByTime, storeLogicalOffsets } from './staticReset.ts'
 /** An offset takes about 15 bytes of a response, whereas a queue's statistics take 150 or more. */
 const OFFSETS_PER_QUEUE_OF_STATS = 10
 
-type Target = Pick<Reset, 'topic' | 'group' | 'timestamp' | 'force'>
+type Target = Pick<Reset, 'term' | 'topic' | 'group' | 'timestamp' | 'force'>
 
 /**
  * INVOKE_BROKER_TO_RESET_OFFSET (222): resets a group by time, or one queue to an offset with
@@ -46,17 +46,19 @@ const resetOffset: Handler<AdminContext> = {
   code: RequestCode.INVOKE_BROKER_TO_RESET_OFFSET,
   needsLeader: true,
   async handle(request, caller, broker) {
+    const { term, store } = broker
     const fields = request.extFields
     const name = requiredText(fields, 'topic')
     const topic = broker.topics.find(name)
     if (topic === undefined) return noTopic(request, name)
     const reset: Target = {
+      term,
       topic,
       group: requiredText(fields, 'group'),
       timestamp: requiredLong(fields, 'timestamp'),
       force: optionalBoolean(fields, 'isForce') ?? false
     }
-    await broker.store.offsets.awaitApplied()
+    await store.offsets.awaitApplied()
     if (isStatic(topic)) return await resetStatic(topic, reset, caller, broker)
     const { group, timestamp } = reset
     const isAtBroker = broker.config.values.useServerSideResetOffset
@@ -69,7 +71,7 @@ const resetOffset: Handler<AdminContext> = {
     else if (isAtBroker) offsets = await byTimeAtBroker(reset, queueId, broker)
     else offsets = await byTime(reset, queueId, request.version, broker)
     if (!Array.isArray(offsets)) return offsets
-    await recordRedelivery(broker, group)
+    await recordRedelivery(term, store, group)
     const rejection = await broker.modes.reset({
       ...reset,
       force: reset.force || isAtBroker,
@@ -218,7 +220,7 @@ const cloneOffset: Handler<AdminContext> = {
     const offline = optionalBoolean(fields, 'offline') === true
     if (broker.groups.findOrDefault(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-    const { store } = broker
+    const { store, term } = broker
     await store.offsets.awaitApplied()
     const live = offline ? undefined : broker.consumers.find(from)?.subscriptions
     const bound = broker.modes.all.flatMap(mode => mode.topicsOf?.(from) ?? [])
@@ -232,7 +234,8 @@ const cloneOffset: Handler<AdminContext> = {
       topic === '' ? broker.gate.checkPermissions(clientOf(request, caller), needs) : null
     if (rejection !== null) return rejection
     for (const name of names) {
-      const failure = (await broker.modes.forGroup(name, from).clone?.(name, from, group)) ?? null
+      const failure =
+        (await broker.modes.forGroup(name, from).clone?.(term, name, from, group)) ?? null
       if (failure !== null) return failure
     }
     for (const name of names) {
@@ -241,7 +244,7 @@ const cloneOffset: Handler<AdminContext> = {
       const queues = store.tables.offsets.get(`${name}@${from}`) ?? new Map<number, number>()
       const offsets: ConsumerOffset[] = []
       for (const [queueId, offset] of queues) offsets.push({ group, topic: name, queueId, offset })
-      if (offsets.length > 0) await store.execute({ type: 'setOffsets', offsets })
+      if (offsets.length > 0) await term.execute({ type: 'setOffsets', offsets })
     }
     broker.logger.info('Consumer offsets cloned', { from, group, topic, by: caller.address })
     return success()

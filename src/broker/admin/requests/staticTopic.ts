@@ -24,6 +24,7 @@ export const updateStaticTopic: Handler<AdminContext> = {
   needsLeader: true,
   repeatable: true,
   async handle(request, caller, broker) {
+    const { term } = broker
     const { brokerName } = broker.config.settings
     const detail = TopicQueueMappingDetail.decode(request.body)
     try {
@@ -40,9 +41,9 @@ export const updateStaticTopic: Handler<AdminContext> = {
       const rejection = topicRejection(request, requested, broker, mapping)
       if (rejection !== null) return rejection
       const settings = topicSettingsOf(requested, broker, mapping)
-      await putTopic(settings, caller, broker)
-      // Sends that were accepted under the old mapping precede this command in the log.
-      await broker.store.execute({ type: 'putTopic', topic: settings, ifAbsent: true })
+      await putTopic(term, settings, caller, broker)
+      // Sends that were accepted under the old mapping precede the barrier in the log.
+      await term.barrier()
       await broker.registration.topicsChanged([topicName])
       return response(ResponseCode.SUCCESS, null, { endsAreFinal: 'true' })
     } catch (error) {

@@ -58,7 +58,7 @@ function identity(broker: AdminContext): Part {
     brokerVersion: Version[reportedVersion],
     brokerVersionDesc: reportedVersion,
     ledgermqVersion: ownVersion(),
-    brokerActive: String(broker.isLeader()),
+    brokerActive: String(broker.term.isActive),
     startAcceptSendRequestTimeStamp: 0
   }
 }

@@ -26,6 +26,7 @@ import {
 import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { recordRedelivery } from '../../metadata/clients/redeliveries.ts'
 import { isStatic, queuesUsed } from '../../metadata/staticTopics/index.ts'
 import {
@@ -151,6 +152,7 @@ export function topicSettingsOf(
  * NotLeaderError, StoreError.
  */
 export async function putTopic(
+  term: LeaderTerm,
   settings: TopicSettings,
   caller: Caller,
   broker: ConsumeContext
@@ -164,13 +166,13 @@ export async function putTopic(
   } else if (sameTopic(present, settings)) return
   // A new queue of a static topic continues a logical queue: it keeps the offsets of the previous
   // segment.
-  else if (!isStatic(settings)) await initNewQueueOffsets(present, settings, broker)
-  await requireFeatures(settings, broker)
+  else if (!isStatic(settings)) await initNewQueueOffsets(term, present, settings, broker)
+  await requireFeatures(term, settings)
   // Its groups continue at their offsets, which lag the keys that have advanced.
   if (isOrderedByKey(present?.attributes) && !isOrderedByKey(settings.attributes))
     for (const group of broker.store.tables.groupsOf(settings.topicName))
-      await recordRedelivery(broker, group)
-  await broker.store.execute({ type: 'putTopic', topic: settings })
+      await recordRedelivery(term, broker.store, group)
+  await term.execute({ type: 'putTopic', topic: settings })
   broker.logger.info(present === undefined ? 'Topic created' : 'Topic changed', {
     topic: settings.topicName,
     readQueues: settings.readQueueNums,
@@ -181,14 +183,10 @@ export async function putTopic(
 }
 
 /** Raises the feature level to what a topic needs. Rejects like `FeatureLevel.require`. */
-export async function requireFeatures(
-  settings: TopicSettings,
-  { store }: ConsumeContext
-): Promise<void> {
-  const { featureLevel } = store
-  if (isLiteParent(settings)) await featureLevel.require('lightQueues')
-  if (isOrderedByKey(settings.attributes)) await featureLevel.require('orderByKey')
-  if (isCompacted(settings.attributes)) await featureLevel.require('compaction')
+export async function requireFeatures(term: LeaderTerm, settings: TopicSettings): Promise<void> {
+  if (isLiteParent(settings)) await term.requireFeature('lightQueues')
+  if (isOrderedByKey(settings.attributes)) await term.requireFeature('orderByKey')
+  if (isCompacted(settings.attributes)) await term.requireFeature('compaction')
 }
 
 /**
@@ -198,6 +196,7 @@ export async function requireFeatures(
  * new.
  */
 async function initNewQueueOffsets(
+  term: LeaderTerm,
   present: TopicSettings,
   settings: TopicSettings,
   { store }: ConsumeContext
@@ -214,7 +213,7 @@ async function initNewQueueOffsets(
       if (store.tables.consumerOffset(group, topic, queueId) < 0)
         offsets.push({ group, topic, queueId, offset: store.queues.minOffset(topic, queueId) })
   for (let at = 0; at < offsets.length; at += OFFSETS_PER_COMMAND)
-    await store.execute({
+    await term.execute({
       type: 'commitOffsets',
       offsets: offsets.slice(at, at + OFFSETS_PER_COMMAND)
     })

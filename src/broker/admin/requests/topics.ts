@@ -22,6 +22,7 @@ import {
 } from '../../../protocol/index.ts'
 import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { isStatic, mappingDetailOf, type StaticTopic } from '../../metadata/staticTopics/index.ts'
@@ -54,7 +55,7 @@ const updateTopic: Handler<AdminContext> = {
       const requested = requestedTopic(request.extFields)
       const rejection = topicRejection(request, requested, broker)
       if (rejection !== null) return rejection
-      await putTopic(topicSettingsOf(requested, broker), caller, broker)
+      await putTopic(broker.term, topicSettingsOf(requested, broker), caller, broker)
       await broker.registration.topicsChanged([requested.topicName])
       return success()
     } catch (error) {
@@ -89,7 +90,7 @@ const updateTopicList: Handler<AdminContext> = {
         if (rejection !== null) return rejection
         topics.push(topicSettingsOf(requested, broker))
       }
-      await Promise.all(topics.map(topic => putTopic(topic, caller, broker)))
+      await Promise.all(topics.map(topic => putTopic(broker.term, topic, caller, broker)))
       await broker.registration.topicsChanged(topics.map(topic => topic.topicName))
       return success()
     } catch (error) {
@@ -109,7 +110,7 @@ const deleteTopic: Handler<AdminContext> = {
     const topic = requiredText(request.extFields, 'topic')
     const rejection = deletionRejection(request, topic, broker)
     if (rejection !== null) return rejection
-    await removeTopic(topic, caller, broker)
+    await removeTopic(broker.term, topic, caller, broker)
     return success()
   }
 }
@@ -130,6 +131,7 @@ export function deletionRejection(
 }
 
 export async function removeTopic(
+  term: LeaderTerm,
   topic: string,
   caller: Caller,
   broker: AdminContext
@@ -138,32 +140,37 @@ export async function removeTopic(
   broker.store.offsets.flush()
   const { clearRetryTopicWhenDeleteTopic: clearsRetries } = broker.config.values
   const groups = clearsRetries ? broker.store.tables.groupsOf(topic) : []
-  await deleteRetryTopics(topic, groups, broker)
+  await deleteRetryTopics(term, topic, groups, broker)
   const lost = broker.store.lossesOfTopic(topic)
-  if (isLiteParent(broker.topics.find(topic))) await broker.lite.clear(topic)
-  const { changed } = await broker.store.losses.execute({ type: 'deleteTopic', topic }, lost)
+  if (isLiteParent(broker.topics.find(topic))) await broker.lite.clear(term, topic)
+  const { changed } = await term.executeDeletion({ type: 'deleteTopic', topic }, lost)
   // In-flight messages may have timed out meanwhile and recreated their retry topics.
-  await deleteRetryTopics(topic, groups, broker)
-  await deleteRetained(topic, broker)
-  broker.resets.remove({ topic })
-  await broker.forbidden.remove({ topic })
-  await removePreSubscriptions(broker.store, awaited => awaited === topic)
+  await deleteRetryTopics(term, topic, groups, broker)
+  await deleteRetained(term, topic, broker)
+  broker.resets.remove(term, { topic })
+  await broker.forbidden.remove(term, { topic })
+  await removePreSubscriptions(term, broker.store, awaited => awaited === topic)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeTopic(topic)
   if (changed) broker.logger.info('Topic deleted', { topic, by: caller.address })
 }
 
 /** Deletes the retained messages that MQTT clients published to the topic. */
-async function deleteRetained(topic: string, { store }: AdminContext): Promise<void> {
+async function deleteRetained(
+  term: LeaderTerm,
+  topic: string,
+  { store }: AdminContext
+): Promise<void> {
   const retained = gatewayValues(retainedSpace(topic))
   const keys = [...retained.keys(store.tables)]
   for (let at = 0; at < keys.length; at += RETAINED_PER_ENTRY)
     await Promise.all(
-      keys.slice(at, at + RETAINED_PER_ENTRY).map(key => store.execute(retained.put(key, null)))
+      keys.slice(at, at + RETAINED_PER_ENTRY).map(key => term.execute(retained.put(key, null)))
     )
 }
 
 /** Deletes the topics with unacknowledged messages of POP groups (5.3). */
 async function deleteRetryTopics(
+  term: LeaderTerm,
   topic: string,
   groups: readonly string[],
   broker: AdminContext
@@ -175,7 +182,7 @@ async function deleteRetryTopics(
   for (const group of groups)
     for (const name of popRetryTopics(topic, group))
       if (broker.topics.find(name) !== undefined && isOwn(name, group))
-        await broker.store.losses.execute(
+        await term.executeDeletion(
           { type: 'deleteTopic', topic: name },
           broker.store.lossesOfTopic(name)
         )

@@ -46,7 +46,7 @@ const OWN_CODES: ReadonlySet<number> = new Set([
 /** Passes requests to their handlers, on this node or at the leader. */
 export class Dispatcher {
   readonly #broker: ClusterContext
-  readonly #acceptsWrites: () => boolean
+  readonly #acceptsNewWrites: () => boolean
   readonly #handlers = new Map<number, Handler>()
   #forwarder: Forwarder | null = null
   readonly #handshakes: MemberHandshakes
@@ -56,10 +56,10 @@ export class Dispatcher {
   forwardToMaster: ((handler: Handler, request: RemotingCommand, caller: Caller) => null) | null =
     null
 
-  /** `acceptsWrites` returns whether this node leads and is not handing over. */
-  constructor(broker: ClusterContext, acceptsWrites: () => boolean) {
+  /** See `Member.acceptsNewWrites`. */
+  constructor(broker: ClusterContext, acceptsNewWrites: () => boolean) {
     this.#broker = broker
-    this.#acceptsWrites = acceptsWrites
+    this.#acceptsNewWrites = acceptsNewWrites
     const { secrets, platform, address } = broker
     this.#handshakes = new MemberHandshakes(secrets, platform.random, address)
   }
@@ -219,7 +219,7 @@ export class Dispatcher {
     const needsLeader =
       handler.needsLeader ||
       (handler.needsKnownConsumers === true && !caller.forwarded && !this.#broker.knowsConsumers())
-    if (needsLeader && !this.#acceptsWrites() && !this.#confirmsRestore(handler)) {
+    if (needsLeader && !this.#acceptsNewWrites() && !this.#confirmsRestore(handler)) {
       const isLocal = handler.servedWithoutMaster === true && this.#broker.lacksMaster()
       if (!isLocal) return this.#forwardToLeader(handler, request, caller)
     }
@@ -326,7 +326,7 @@ export class Dispatcher {
     return (
       code === RaftRequestCode.RAFT_CHANGE_MEMBER &&
       broker.sites.restored.awaitsMembers &&
-      broker.isLeader()
+      broker.term.isActive
     )
   }
 }

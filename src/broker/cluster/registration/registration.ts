@@ -3,6 +3,7 @@ import { KVTable, RequestCode } from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type NameServerHost, NameServerLink } from './nameServerLink.ts'
 import { nameConflictText } from './ownName.ts'
 import { RegistrationRequests } from './requests.ts'
@@ -37,6 +38,7 @@ export class Registration {
   readonly #logger: Logger
   readonly #config: LiveConfig
   readonly #store: Store
+  readonly #term: () => LeaderTerm
   readonly #isMember: () => boolean
   readonly #requests: RegistrationRequests
   readonly #host: NameServerHost
@@ -58,6 +60,7 @@ export class Registration {
     logger: Logger
     config: LiveConfig
     store: Store
+    term: () => LeaderTerm
     client: RemotingClient
     /** `brokerIP1:port`. */
     address: string
@@ -71,6 +74,7 @@ export class Registration {
     this.#logger = o.logger
     this.#config = o.config
     this.#store = o.store
+    this.#term = o.term
     this.#isMember = () => this.#rejectedFor === null && o.isMember()
     this.#requests = new RegistrationRequests(o)
     this.#host = {
@@ -236,7 +240,8 @@ export class Registration {
 
   /** Marks the topics that the response lists as ordered. As in 5.3, the mark is never removed. */
   #orderTopics(body: Buffer): void {
-    if (!this.#store.ready) return
+    const term = this.#term()
+    if (!term.isActive) return
     let names: string[]
     try {
       names = [...KVTable.decode(body).table.keys()]
@@ -249,14 +254,12 @@ export class Registration {
     for (const name of names) {
       const topic = this.#store.tables.topics.get(name)
       if (topic === undefined || topic.order) continue
-      this.#store
-        .execute({ type: 'putTopic', topic: { ...topic, order: true } })
-        .catch((error: unknown) =>
-          this.#logger.warn('LMQ3016: Failed to mark a topic as ordered', {
-            topic: name,
-            reason: reasonOf(error)
-          })
-        )
+      term.execute({ type: 'putTopic', topic: { ...topic, order: true } }).catch((error: unknown) =>
+        this.#logger.warn('LMQ3016: Failed to mark a topic as ordered', {
+          topic: name,
+          reason: reasonOf(error)
+        })
+      )
     }
   }
 }

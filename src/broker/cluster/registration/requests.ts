@@ -20,6 +20,7 @@ import {
 } from '../../../protocol/index.ts'
 import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { mappingInfoOf } from '../../metadata/staticTopics/mapping.ts'
 
 const LEADER_ID = 0
@@ -45,6 +46,7 @@ export interface TableRequest {
 export class RegistrationRequests {
   readonly #config: LiveConfig
   readonly #store: Store
+  readonly #term: () => LeaderTerm
   readonly #address: string
   readonly #brokerId: () => number
   readonly #texts = new WeakMap<TopicSettings, { perm: number; text: string }>()
@@ -57,6 +59,7 @@ export class RegistrationRequests {
   constructor(o: {
     config: LiveConfig
     store: Store
+    term: () => LeaderTerm
     address: string
     brokerId: () => number
     isProvisional?: () => boolean
@@ -64,6 +67,7 @@ export class RegistrationRequests {
     this.#isProvisional = o.isProvisional ?? (() => false)
     this.#config = o.config
     this.#store = o.store
+    this.#term = o.term
     this.#address = o.address
     this.#brokerId = o.brokerId
   }
@@ -235,7 +239,7 @@ export class RegistrationRequests {
   /** Returns `brokerPermission`. Topics of a slave that acts as master can be read only. */
   get #permission(): number {
     const { permission } = this.#config.settings
-    return this.#store.ready ? permission : permission & TopicPerm.read
+    return this.#term().isActive ? permission : permission & TopicPerm.read
   }
 
   /** Returns a topic's permissions, masked by `brokerPermission`. */

@@ -1,13 +1,8 @@
-import {
-  type Logger,
-  PeriodicTask,
-  type Platform,
-  reasonOf,
-  type Timer
-} from '../../../platform/index.ts'
+import { PeriodicTask, reasonOf, type Timer } from '../../../platform/index.ts'
 import { ResponseCode } from '../../../protocol/index.ts'
-import type { Store } from '../../../store/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+
+type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'term'>
 
 /** Interval for checking the slaves' lag, in ms. */
 const POLL_INTERVAL_MS = 1_000
@@ -34,10 +29,7 @@ interface Waiting<T> {
  * many replicas, including the master.
  */
 export class SlaveAckWaiter<T extends ReplicatedSend> {
-  readonly #platform: Platform
-  readonly #logger: Logger
-  readonly #config: LiveConfig
-  readonly #store: Store
+  readonly #broker: Needs
   readonly #response: (send: T) => void
   readonly #waiting: Waiting<T>[] = []
   #timer: Timer | null = null
@@ -45,27 +37,21 @@ export class SlaveAckWaiter<T extends ReplicatedSend> {
   /** Whether a connected slave lags by less than `haSlaveFallbehindMax`; null if not known yet. */
   #isInSync: boolean | null = null
 
-  constructor(
-    o: { platform: Platform; logger: Logger; config: LiveConfig; store: Store },
-    respond: (send: T) => void
-  ) {
-    this.#platform = o.platform
-    this.#logger = o.logger
-    this.#config = o.config
-    this.#store = o.store
+  constructor(broker: Needs, respond: (send: T) => void) {
+    this.#broker = broker
     this.#response = respond
-    o.store.onReplies(() => {
+    broker.store.onReplies(() => {
       if (this.#waiting.length > 0) this.#release()
     })
   }
 
   /** Whether only the master has new messages. */
   get lacksSlave(): boolean {
-    return this.#isInSync === false && this.#store.raft.copies() !== null
+    return this.#isInSync === false && this.#broker.store.raft.copies() !== null
   }
 
   start(): void {
-    this.#pollTimer = new PeriodicTask(this.#platform.clock, () => this.#checkLag()).every(
+    this.#pollTimer = new PeriodicTask(this.#broker.platform.clock, () => this.#checkLag()).every(
       POLL_INTERVAL_MS
     )
   }
@@ -79,9 +65,9 @@ export class SlaveAckWaiter<T extends ReplicatedSend> {
 
   /** Returns true if `respond` is called later; otherwise sets the response code. */
   holds(send: T): boolean {
-    const { inSyncReplicas, slaveTimeout } = this.#config.values
+    const { inSyncReplicas, slaveTimeout } = this.#broker.config.values
     if (!send.waits || inSyncReplicas === 1) return false
-    const { raft } = this.#store
+    const { raft } = this.#broker.store
     const matchIndexes = raft.copies()
     // Slaves that have become voters are counted before a message is stored.
     if (matchIndexes === null) return false
@@ -91,19 +77,19 @@ export class SlaveAckWaiter<T extends ReplicatedSend> {
     }
     const index = raft.commitIndex
     if (this.#waiting.length === 0 && this.#replicatedIndex(matchIndexes) >= index) return false
-    const nowMs = this.#platform.clock.monotonicMs()
+    const nowMs = this.#broker.platform.clock.monotonicMs()
     this.#waiting.push({ send, index, untilMs: nowMs + slaveTimeout })
-    this.#timer ??= this.#platform.clock.after(slaveTimeout, () => this.#expire())
+    this.#timer ??= this.#broker.platform.clock.after(slaveTimeout, () => this.#expire())
     return true
   }
 
   /** Returns the last entry that enough slaves have. `matches` is sorted, the greatest first. */
   #replicatedIndex(matchIndexes: readonly number[]): number {
-    return matchIndexes[Math.max(1, this.#config.values.inSyncReplicas - 1) - 1] ?? 0
+    return matchIndexes[Math.max(1, this.#broker.config.values.inSyncReplicas - 1) - 1] ?? 0
   }
 
   #release(): void {
-    const matchIndexes = this.#store.raft.copies()
+    const matchIndexes = this.#broker.store.raft.copies()
     const replicatedIndex =
       matchIndexes === null ? Number.POSITIVE_INFINITY : this.#replicatedIndex(matchIndexes)
     const first = this.#waiting.findIndex(({ index }) => index > replicatedIndex)
@@ -113,12 +99,12 @@ export class SlaveAckWaiter<T extends ReplicatedSend> {
 
   #expire(): void {
     this.#timer = null
-    const nowMs = this.#platform.clock.monotonicMs()
+    const nowMs = this.#broker.platform.clock.monotonicMs()
     while (this.#waiting.length > 0 && this.#waiting[0]!.untilMs <= nowMs)
       this.#timeOut(this.#waiting.shift()!.send)
     const next = this.#waiting[0]
     if (next !== undefined)
-      this.#timer = this.#platform.clock.after(next.untilMs - nowMs, () => this.#expire())
+      this.#timer = this.#broker.platform.clock.after(next.untilMs - nowMs, () => this.#expire())
   }
 
   #timeOut(send: T): void {
@@ -127,25 +113,25 @@ export class SlaveAckWaiter<T extends ReplicatedSend> {
   }
 
   async #checkLag(): Promise<void> {
-    if (!this.#store.ready) return
+    if (!this.#broker.term.isActive) return
     try {
-      const { followers, endPosition } = await this.#store.raft.replication()
-      const { haSlaveFallbehindMax } = this.#config.values
+      const { followers, endPosition } = await this.#broker.store.raft.replication()
+      const { haSlaveFallbehindMax } = this.#broker.config.values
       const isInSync = followers.some(
         ({ member, durablePosition }) =>
           member.active && endPosition - (durablePosition ?? 0) < haSlaveFallbehindMax
       )
       if (isInSync === this.#isInSync) return
-      const { brokerName } = this.#config.settings
-      if (isInSync) this.#logger.info('SYNC_MASTER has a slave', { brokerName })
+      const { brokerName } = this.#broker.config.settings
+      if (isInSync) this.#broker.logger.info('SYNC_MASTER has a slave', { brokerName })
       else
-        this.#logger.warn(
+        this.#broker.logger.warn(
           'LMQ3031: SYNC_MASTER without a slave in sync: it has the only copy of new messages, and responds to sends with SLAVE_NOT_AVAILABLE',
           { brokerName }
         )
       this.#isInSync = isInSync
     } catch (error) {
-      this.#logger.debug('Slaves not checked', { reason: reasonOf(error) })
+      this.#broker.logger.debug('Slaves not checked', { reason: reasonOf(error) })
     }
   }
 }

@@ -1,6 +1,6 @@
 import type { Logger, Platform } from '../../../platform/index.ts'
 import { RaftStartError } from '../../../raft/index.ts'
-import { promoteSlave, type Store } from '../../../store/index.ts'
+import { promoteSlave, type WritableStore } from '../../../store/index.ts'
 import type { Settings } from '../../config/index.ts'
 
 /**
@@ -9,8 +9,8 @@ import type { Settings } from '../../config/index.ts'
  */
 export async function openAsMaster(
   { settings, platform, logger }: { settings: Settings; platform: Platform; logger: Logger },
-  open: () => Promise<Store>
-): Promise<Store> {
+  open: () => Promise<WritableStore>
+): Promise<WritableStore> {
   try {
     return await open()
   } catch (error) {

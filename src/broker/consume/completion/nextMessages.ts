@@ -79,7 +79,7 @@ export class NextMessages {
     }
     const inputs = this.#read()
     if (inputs !== LMQ_DISABLED) return inputs
-    await this.#broker.store.featureLevel.require('lightQueues')
+    await this.#broker.term.requireFeature('lightQueues')
     return this.#read()
   }
 

@@ -9,6 +9,7 @@ import type {
 import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Caller } from '../../core/caller.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { PopRequest } from './popRequest.ts'
 
 /**
@@ -42,7 +43,12 @@ export interface GroupProgress {
    * Copies the progress of `from` that the topic's offsets do not show. Resolves to a rejection, or
    * to null.
    */
-  clone?(topic: string, from: string, group: string): Promise<RemotingCommand | null>
+  clone?(
+    term: LeaderTerm,
+    topic: string,
+    from: string,
+    group: string
+  ): Promise<RemotingCommand | null>
   lag(topic: string, group: string, yielder: Yielder): Promise<Lag>
   /** Counts the unconsumed messages. Only for modes whose consumer offsets do not show that. */
   backlog?(topic: string, group: string, yielder: Yielder): Promise<number>
@@ -75,7 +81,7 @@ export interface GroupProgress {
  * One way in which the broker delivers and tracks messages. Request handlers choose the mode once,
  * in `DeliveryModes`, and do not depend on any specific mode.
  *
- * Methods that write run on the leader, and reject like `Store.execute`.
+ * Methods that write run on the leader, and reject like `LeaderTerm.execute`.
  */
 export interface DeliveryMode extends GroupProgress {
   /** Parses a pop or notification in a mode-specific format. Returns null for other requests. */
@@ -175,6 +181,8 @@ export interface Resend {
 }
 
 export interface Reset {
+  /** The term in which the offsets were computed. */
+  readonly term: LeaderTerm
   readonly topic: TopicSettings
   readonly group: string
   /** Time in ms; -1 for the queue's end. */

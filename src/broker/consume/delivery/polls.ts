@@ -76,7 +76,7 @@ export class PopPolls {
     if (rejection !== null) return rejection
     const atMs = readyMs(topic)
     const isReady = atMs <= store.raft.timeMs()
-    if (isReady || !store.ready) return notificationResponse(isReady)
+    if (isReady || !this.#broker.term.isActive) return notificationResponse(isReady)
     const held = this.notifications.hold(notification, atMs)
     return held === 'held' ? null : notificationResponse(false, held === 'full')
   }

@@ -146,7 +146,7 @@ export class PopService implements Feature<ConsumeContext> {
     const empty = (): RemotingCommand =>
       emptyResponse(pop, { popTime: store.storeClock.wallMs(), reviveQueueId: 0, restNum: 0 })
     if (pop.code === RequestCode.NOTIFICATION) respond(this.#notify(pop))
-    else if (!store.ready) respond(empty())
+    else if (!this.#broker.term.isActive) respond(empty())
     else
       this.#take(pop).then(respond, (error: unknown) => {
         if (error instanceof NotLeaderError) respond(empty())

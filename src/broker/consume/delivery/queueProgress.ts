@@ -159,13 +159,13 @@ export abstract class QueueProgress implements GroupProgress {
 
 /** Writes the offsets of a reset to the log. That also voids the group's ordered deliveries. */
 export async function storeOffsets(reset: Reset, broker: ConsumeContext): Promise<null> {
-  const { group } = reset
+  const { term, group } = reset
   const topic = reset.topic.topicName
   const offsets = reset.offsets.map(([{ queueId }, offset]) => ({ group, topic, queueId, offset }))
   if (reset.isAtBroker) {
-    await broker.resets.put(group, topic, offsets)
+    await broker.resets.put(term, group, topic, offsets)
     broker.holds.wake(topic)
-  } else await broker.store.execute({ type: 'setOffsets', offsets })
+  } else await term.execute({ type: 'setOffsets', offsets })
   return null
 }
 

@@ -32,6 +32,7 @@ import {
 } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import {
   forbidden,
@@ -125,8 +126,9 @@ export function gatewayStore(
       if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, problem)
       let result: RemotingCommand | null = null
       if (messages.length === 0 && head.acks.length === 0) {
+        const { term } = broker
         await mutex.run('changes', async () => {
-          result = await change(broker, head.changes)
+          result = await change(term, broker, head.changes)
         })
         return result
       }
@@ -151,6 +153,7 @@ function changesProblem(changes: readonly GatewayChange[]): string | null {
 
 /** Applies changes without messages, each if its version precondition is met. */
 async function change(
+  term: LeaderTerm,
   { store }: ConsumeContext,
   changes: readonly GatewayChange[]
 ): Promise<RemotingCommand> {
@@ -177,7 +180,7 @@ async function change(
         if (!(error instanceof StoreError && error.reason === 'tooLarge')) throw error
         result.refused.push(rejectionEntry(at, TOO_LARGE))
       }
-      executing.push(store.execute(commandOf(requested)).catch(failed))
+      executing.push(term.execute(commandOf(requested)).catch(failed))
       changed.set(changeKey, requested.value)
     } else {
       result.conflicts.push({ at, value })

@@ -140,7 +140,7 @@ export class Dispatchers {
 
   /**
    * Resolves to whether the operation changed anything. Rejects like the operation or
-   * `Store.execute`.
+   * `LeaderTerm.execute`.
    */
   async run(topic: string, group: string, operation: Operation): Promise<boolean> {
     return await this.#getOrCreate(topic, group).dispatcher.run(operation)
@@ -350,7 +350,7 @@ export class Dispatchers {
       // leave nothing.
       admitsKeys: () =>
         store.tables.keyed.usage.of(group) < KEYED_LIMITS.slice || this.#limit.admits(group),
-      commit: async change => (await store.execute({ type: 'keyedChange', change })).changed,
+      commit: async change => (await this.#term.execute({ type: 'keyedChange', change })).changed,
       deadLetter: (stored, failures, failure) =>
         this.#deadLetter(stored, { group, topic, failures }, failure),
       changed: () => this.#notifications.wakeAll(topic, group),

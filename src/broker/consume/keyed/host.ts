@@ -42,7 +42,7 @@ export interface KeyedHost {
   isChangingOver(): boolean
   /** Returns whether the group may have records of more keys. */
   admitsKeys(): boolean
-  /** Resolves to whether the change had an effect. Rejects like `Store.execute`. */
+  /** Resolves to whether the change had an effect. Rejects like `LeaderTerm.execute`. */
   commit(change: KeyedChange): Promise<boolean>
   /**
    * Stores a copy of a message in the group's dead letter queue. Rejects unless it is certainly

@@ -22,7 +22,7 @@ export function ackLiteMessages(mode: LiteMode): Handler<ConsumeContext> {
     code: ACK_LITE_MESSAGES,
     needsLeader: true,
     repeatable: true,
-    async handle({ extFields, body }, _caller, { store, stats }) {
+    async handle({ extFields, body }, _caller, { store, term, stats }) {
       const group = requiredText(extFields, 'consumerGroup')
       const parent = requiredText(extFields, 'topic')
       const open = new Map<string, [topic: string, popTime: number, offsets: number[]]>()
@@ -39,7 +39,7 @@ export function ackLiteMessages(mode: LiteMode): Handler<ConsumeContext> {
       }
       if (count === 0) return response(ResponseCode.SUCCESS)
       stats.acknowledged(group, parent, count)
-      await store.execute({ type: 'lightAcks', acks: { group, queues: [...open.values()] } })
+      await term.execute({ type: 'lightAcks', acks: { group, queues: [...open.values()] } })
       for (const [topic] of open.values()) mode.acknowledged({ group, topic, queueId: 0 })
       return response(ResponseCode.SUCCESS)
     }

@@ -67,7 +67,7 @@ export class LiteExpiry {
   }
 
   async #run(term: LeaderTerm): Promise<void> {
-    await this.#expireSubscriptions()
+    await this.#expireSubscriptions(term)
     const { store } = this.#broker
     const lifetimes = this.#lifetimes()
     const { offloadedMs } = store.lookups
@@ -78,7 +78,7 @@ export class LiteExpiry {
       if (drops.length === 0) return
       const dropped = drops
       drops = []
-      await store.losses.execute({ type: 'lightDrop', drops: dropped }, lost.splice(0))
+      await term.executeDeletion({ type: 'lightDrop', drops: dropped }, lost.splice(0))
       this.#broker.logger.info('Lite topics removed', { count: dropped.length })
     }
     for (const queue of store.tables.light.all()) {
@@ -96,13 +96,13 @@ export class LiteExpiry {
     await flush()
   }
 
-  async #expireSubscriptions(): Promise<void> {
+  async #expireSubscriptions(term: LeaderTerm): Promise<void> {
     const beforeMs = this.#clock.monotonicMs() - SUBSCRIPTION_TIMEOUT_MS
     for (const { group, id } of [...this.#broker.store.tables.light.clients()]) {
       const seenMs = this.#subscribers().find(group, id)?.seenMs ?? 0
       // A new leader has seen no renewals from before its term.
       if (Math.max(seenMs, this.#startedMs) > beforeMs) continue
-      await this.#subscriptions.remove(group, id)
+      await this.#subscriptions.remove(term, group, id)
     }
     this.#subscribers().removeIdle(beforeMs)
   }

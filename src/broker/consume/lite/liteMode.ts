@@ -19,6 +19,7 @@ import {
 } from '../../../store/index.ts'
 import type { Caller } from '../../core/handler.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { LongPolls } from '../../core/longPolling/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type {
@@ -96,13 +97,18 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return parent === undefined ? [] : [parent]
   }
 
-  async clone(topic: string, from: string, group: string): Promise<RemotingCommand | null> {
+  async clone(
+    term: LeaderTerm,
+    topic: string,
+    from: string,
+    group: string
+  ): Promise<RemotingCommand | null> {
     if (!this.serves(topic, group))
       return response(
         ResponseCode.ILLEGAL_OPERATION,
         `group ${from} reads lite topics: give ${group} the attribute +lite.bind.topic=${topic} first`
       )
-    await cloneLite(topic, from, group, this.broker)
+    await cloneLite(term, topic, from, group, this.broker)
     return null
   }
 
@@ -126,14 +132,14 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   }
 
   async retryNow(_topic: string, group: string, message: StoredMessage): Promise<boolean> {
-    const { store } = this.broker
+    const { store, term } = this.broker
     const at = this.readAt(message, queuePositionOf(message, group))
     const order = store.tables.popOrder(at)
     const failed = failedMessageOf(order)
     const visibleMs = store.raft.timeMs()
     if (failed?.offset !== at.offset || failed.visibleMs! <= visibleMs) return false
     const change = { ...at, popTime: order!.popTime, visibleMs }
-    const { changed } = await store.execute({ type: 'popOrderChange', change })
+    const { changed } = await term.execute({ type: 'popOrderChange', change })
     this.freed(at)
     return changed
   }
@@ -201,7 +207,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   }
 
   override notify(notification: LitePopRequest): RemotingCommand | null {
-    if (!this.broker.store.ready) return notificationResponse(false)
+    if (!this.broker.term.isActive) return notificationResponse(false)
     const checked = this.check(notification)
     if ('code' in checked) return checked
     const { group } = notification
@@ -324,8 +330,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   }
 
   #holdOrRespond(pop: LitePopRequest, subscriber: Subscriber): RemotingCommand | null {
-    const { store, platform } = this.broker
-    if (pop.isOver(platform.clock.monotonicMs()) || !store.ready) return this.#empty(pop, false)
+    const { term, platform } = this.broker
+    if (pop.isOver(platform.clock.monotonicMs()) || !term.isActive) return this.#empty(pop, false)
     if (!this.#held.add(pop)) return this.#empty(pop, true)
     subscriber.waiting.add(pop)
     if (subscriber.mayHaveMessages) this.#held.wake(pop)

@@ -74,12 +74,12 @@ export class LiteService implements LightUse {
    * Removes all lite topics of a topic in batches: a million at once would block the group's other
    * work.
    */
-  async clear(parent: string): Promise<void> {
+  async clear(term: LeaderTerm, parent: string): Promise<void> {
     const { store } = this.#broker
     const names = Array.from(queuesOf(store, parent), ({ name }) => name)
     for (let at = 0; at < names.length; at += CLEARED_AT_ONCE) {
       const drops = names.slice(at, at + CLEARED_AT_ONCE).map(name => ({ name, maxOffset: null }))
-      await store.execute({ type: 'lightDrop', drops })
+      await term.execute({ type: 'lightDrop', drops })
     }
   }
 

@@ -1,4 +1,5 @@
 /** Lag, failures, reset and clone of a lite group, over all lite topics that it reads. */
+
 import {
   type ConsumerOffset,
   failedMessageOf,
@@ -7,6 +8,7 @@ import {
   type Store
 } from '../../../store/index.ts'
 import { Yielder } from '../../core/largeResponses.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
 import { type BlockingFailure, type Lag, noLag, type Reset } from '../delivery/mode.ts'
 import { positionAt, wallMsOf } from '../delivery/queueProgress.ts'
@@ -92,10 +94,10 @@ export async function liteFailures(
 /** Moves the group to a time in each of its lite topics, in several commands if there are many. */
 export async function resetLite(reset: Reset, broker: Needs): Promise<void> {
   const { store, platform } = broker
-  const { group, timestamp, force } = reset
+  const { term, group, timestamp, force } = reset
   await resetStart(reset, store)
   const offsets: ConsumerOffset[] = []
-  const flush = () => store.execute({ type: 'setOffsets', offsets: offsets.splice(0) })
+  const flush = () => term.execute({ type: 'setOffsets', offsets: offsets.splice(0) })
   const yielder = new Yielder(platform.clock)
   await eachQueue(reset.topic.topicName, group, yielder, broker, async ({ name: topic }) => {
     const offset =
@@ -113,6 +115,7 @@ export async function resetLite(reset: Reset, broker: Needs): Promise<void> {
 
 /** Gives a group the offsets of another in all lite topics that either of them reads. */
 export async function cloneLite(
+  term: LeaderTerm,
   parent: string,
   from: string,
   group: string,
@@ -120,10 +123,10 @@ export async function cloneLite(
 ): Promise<void> {
   const { store, platform, groups } = broker
   const position = startPosition(store, parent, from)
-  await store.execute(LITE_STARTS.put(group, [parent, position]))
+  await term.execute(LITE_STARTS.put(group, [parent, position]))
   const readsAll = liteGroupOf(groups.find(group))?.isWildcard === true
   const offsets: ConsumerOffset[] = []
-  const flush = () => store.execute({ type: 'setOffsets', offsets: offsets.splice(0) })
+  const flush = () => term.execute({ type: 'setOffsets', offsets: offsets.splice(0) })
   const yielder = new Yielder(platform.clock)
   for (const queue of queuesOf(store, parent)) {
     const topic = queue.name
@@ -139,14 +142,17 @@ export async function cloneLite(
 }
 
 /** Records where the group starts in the lite topics that it has not read yet. */
-async function resetStart({ topic, group, timestamp, force }: Reset, store: Store): Promise<void> {
+async function resetStart(
+  { term, topic, group, timestamp, force }: Reset,
+  store: Store
+): Promise<void> {
   const parent = topic.topicName
   const end = store.lookups.endPosition
   const position = Math.min(
     timestamp < 0 ? end : await positionAt(store, parent, timestamp),
     force ? end : startPosition(store, parent, group)
   )
-  await store.execute(LITE_STARTS.put(group, [parent, position]))
+  await term.execute(LITE_STARTS.put(group, [parent, position]))
 }
 
 function startPosition({ tables }: Store, parent: string, group: string): number {

@@ -14,6 +14,7 @@ import {
 import type { TakenOver } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { liteIdRejection } from './checks.ts'
@@ -23,7 +24,15 @@ import type { Subscribers } from './subscribers.ts'
 
 type Needs = Pick<
   ConsumeContext,
-  'platform' | 'config' | 'store' | 'producers' | 'consumers' | 'groups' | 'gate' | 'limits'
+  | 'platform'
+  | 'config'
+  | 'store'
+  | 'term'
+  | 'producers'
+  | 'consumers'
+  | 'groups'
+  | 'gate'
+  | 'limits'
 >
 
 const POLICY_MIN = 1
@@ -72,8 +81,9 @@ export class LiteSubscriptions {
       return response(ResponseCode.ILLEGAL_OPERATION, 'LiteSubscriptionCtlRequestBody is empty.')
     if (subscriptionSet.length > CHANGES_MAX)
       return response(ResponseCode.INVALID_PARAMETER, `more than ${CHANGES_MAX} subscriptions`)
+    const { term } = this.#broker
     for (const change of subscriptionSet) {
-      const rejected = await this.#apply(change, caller, clientOf(request, caller))
+      const rejected = await this.#apply(term, change, caller, clientOf(request, caller))
       if (rejected !== null) return rejected
     }
     return response(ResponseCode.SUCCESS)
@@ -81,6 +91,7 @@ export class LiteSubscriptions {
 
   /** Applies a change. Resolves to the rejection, or to null on success. */
   async #apply(
+    term: LeaderTerm,
     change: LiteSubscription,
     caller: Caller,
     sender: Sender
@@ -91,7 +102,7 @@ export class LiteSubscriptions {
     const rejection = liteIdRejection(clientId, known, sender, this.#broker)
     if (rejection !== null) return rejection
     if (action === 'COMPLETE_REMOVE') {
-      await this.remove(group, clientId)
+      await this.remove(term, group, clientId)
       return null
     }
     const settings = this.#broker.groups.find(group)
@@ -103,7 +114,7 @@ export class LiteSubscriptions {
     const problem = change.liteTopicSet.find(name => !isLiteTopicName(name))
     if (problem !== undefined)
       return response(ResponseCode.INVALID_PARAMETER, `the lite topic [${problem}] is illegal`)
-    await this.#broker.store.featureLevel.require('lightQueues')
+    await term.requireFeature('lightQueues')
     const subscriber = this.#subscribers().of(group, clientId)
     subscriber.seenMs = this.#broker.platform.clock.monotonicMs()
     subscriber.recordSender(clientId, sender.user, caller)
@@ -114,10 +125,14 @@ export class LiteSubscriptions {
             'subscribe lite operation is not supported for this group'
           )
         : null
-    return await this.#subscribe(change, lite)
+    return await this.#subscribe(term, change, lite)
   }
 
-  async #subscribe(change: LiteSubscription, lite: LiteGroup): Promise<RemotingCommand | null> {
+  async #subscribe(
+    term: LeaderTerm,
+    change: LiteSubscription,
+    lite: LiteGroup
+  ): Promise<RemotingCommand | null> {
     const { clientId, group, topic, action } = change
     const { light } = this.#broker.store.tables
     const known = new Set(
@@ -151,7 +166,7 @@ export class LiteSubscriptions {
     if (add.length + remove.length + offsets.length === 0) return null
     const exclusive = lite.isExclusive && action === 'PARTIAL_ADD'
     const subscribe = { group, clientId, add, remove, exclusive, offsets }
-    await this.#broker.store.execute({ type: 'lightSubscribe', subscribe })
+    await term.execute({ type: 'lightSubscribe', subscribe })
     if (add.length + offsets.length > 0) this.#subscribers().search(group, clientId)
     return null
   }
@@ -208,7 +223,7 @@ export class LiteSubscriptions {
   }
 
   /** Ends all subscriptions of a client. */
-  async remove(group: string, clientId: string): Promise<void> {
+  async remove(term: LeaderTerm, group: string, clientId: string): Promise<void> {
     const { store } = this.#broker
     const client = store.tables.light.client(group, clientId)
     this.#subscribers().remove(group, clientId)
@@ -217,7 +232,7 @@ export class LiteSubscriptions {
     for (let at = 0; at < names.length; at += REMOVED_AT_ONCE) {
       const remove = names.slice(at, at + REMOVED_AT_ONCE)
       const subscribe = { group, clientId, add: [], remove, exclusive: false, offsets: [] }
-      await store.execute({ type: 'lightSubscribe', subscribe })
+      await term.execute({ type: 'lightSubscribe', subscribe })
     }
     // Other clients receive its remaining messages.
     for (const name of names) {

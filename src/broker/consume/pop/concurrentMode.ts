@@ -58,10 +58,9 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
   /** Its `PopReader` serves every `PopMode`, because they advance the same consumer offsets. */
   lead(term: LeaderTerm): void {
     const { broker } = this
-    const positions = new PopPositions(broker.store, broker.platform.clock)
-    term.onEnd(() => positions.end())
+    const positions = new PopPositions(broker.store, broker.platform.clock, term)
     term.hold(new PopReader(broker, positions, this.#limit))
-    const inFlight = term.hold(new InFlight(broker))
+    const inFlight = term.hold(new InFlight(broker, term))
     term.hold(new PopReplayer(broker, inFlight))
     term.hold(new Revival(broker, term, inFlight))
   }

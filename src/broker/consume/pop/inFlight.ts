@@ -6,6 +6,7 @@ import type {
   PopCheckpointRef,
   Store
 } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store'>
@@ -23,23 +24,23 @@ const ACKS_MAX = 2_000
  */
 export class InFlight {
   readonly #broker: Needs
+  readonly #term: LeaderTerm
   #acks: PopAck[] = []
   #flushing: Promise<void> | null = null
   /** Number of pending commands that end in-flight deliveries. */
   #pending = 0
   readonly #reviving = new Set<PopCheckpoint>()
 
-  constructor(broker: Needs) {
+  constructor(broker: Needs, term: LeaderTerm) {
+    this.#term = term
     this.#broker = broker
   }
 
-  /** Resolves when all earlier requests are applied. Rejects like `Store.execute`. */
+  /** Resolves when all earlier requests are applied. Rejects like `LeaderTerm.execute`. */
   async awaitApplied(): Promise<void> {
     if (this.#pending === 0) return
-    const { store, platform } = this.#broker
-    await endOfTick(platform.clock)
-    // An empty command acts as a barrier: it is applied after all of them.
-    await store.execute({ type: 'popAcks', acks: [] })
+    await endOfTick(this.#broker.platform.clock)
+    await this.#term.barrier()
   }
 
   /** Closes batches to requests; further ones are too late. */
@@ -63,7 +64,7 @@ export class InFlight {
 
   /**
    * Resolves when the acknowledgement is applied; immediately if there is nothing to do. Rejects
-   * like `Store.execute`.
+   * like `LeaderTerm.execute`.
    */
   async acknowledge(ack: PopAck): Promise<void> {
     // A renewal that precedes the acknowledgement in the log moves the message to another batch.
@@ -106,7 +107,7 @@ export class InFlight {
 
   /**
    * Changes the invisible time of one message. Resolves to false if it is no longer in this batch.
-   * Rejects like `Store.execute`.
+   * Rejects like `LeaderTerm.execute`.
    */
   async change(
     ref: PopCheckpointRef,
@@ -128,7 +129,7 @@ export class InFlight {
     }
     this.#pending += 1
     try {
-      return (await this.#broker.store.execute({ type: 'popChange', change })).changed
+      return (await this.#term.execute({ type: 'popChange', change })).changed
     } finally {
       this.#pending -= 1
     }
@@ -149,16 +150,15 @@ export class InFlight {
 
   /** Proposes this tick's acknowledgements as one command, at about 100 bytes each. */
   async #flush(): Promise<void> {
-    const { store, platform } = this.#broker
     this.#pending += 1
     try {
-      await endOfTick(platform.clock)
+      await endOfTick(this.#broker.platform.clock)
       const acks = this.#acks
       this.#acks = []
       this.#flushing = null
       const commands = []
       for (let at = 0; at < acks.length; at += ACKS_MAX)
-        commands.push(store.execute({ type: 'popAcks', acks: acks.slice(at, at + ACKS_MAX) }))
+        commands.push(this.#term.execute({ type: 'popAcks', acks: acks.slice(at, at + ACKS_MAX) }))
       await Promise.all(commands)
     } finally {
       this.#pending -= 1

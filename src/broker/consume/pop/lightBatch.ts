@@ -3,7 +3,7 @@ import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import type { PopPositions, Position } from './positions.ts'
 
-type Needs = Pick<ConsumeContext, 'store' | 'term'>
+type Needs = Pick<ConsumeContext, 'store'>
 
 /**
  * Combines the batches that one pop reads from light message queues into one command. Such a queue
@@ -54,8 +54,7 @@ export class LightBatch {
   }
 
   async #execute(): Promise<boolean> {
-    const { store, term } = this.#broker
-    if (this.#positions.ended) throw term.notLeader()
+    const { store } = this.#broker
     const { group, attemptId } = this.#pop
     const popTime = this.#popTime
     const invisibleMs = store.raft.timeMs() + this.#pop.invisibleMs - popTime

@@ -87,7 +87,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
 
   async ack(ack: PopAck): Promise<RemotingCommand | null> {
     const { group, topic, queueId, popTime } = ack
-    const { store } = this.broker
+    const { store, term } = this.broker
     const { tables } = store
     const before = tables.consumerOffset(group, topic, queueId)
     const order = tables.popOrder(ack)
@@ -108,7 +108,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     )
       return null
     const ackCommand = { group, topic, queueId, popTime, offsets }
-    await store.execute({ type: 'popOrderAck', ack: ackCommand })
+    await term.execute({ type: 'popOrderAck', ack: ackCommand })
     this.acknowledged(ack)
     return null
   }
@@ -121,7 +121,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
   async extend(requested: InvisibleChange): Promise<RemotingCommand> {
     const { queue, offset, handle, invisibleMs } = requested
     const { group, topic, queueId } = queue
-    const { store } = this.broker
+    const { store, term } = this.broker
     if (requested.keepsHandle && !this.#isInFlight(requested)) return notInFlightResponse()
     // RocketMQ's response for a message before the offset has no fields.
     if (offset < store.tables.consumerOffset(group, topic, queueId))
@@ -137,7 +137,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
       visibleMs,
       ...this.suspension(requested)
     }
-    await store.execute({ type: 'popOrderChange', change })
+    await term.execute({ type: 'popOrderChange', change })
     // The queue may be free earlier than waiting pops know.
     this.freed(queue)
     return changedResponse(handle, popTime, store.storeClock.wallMs() + invisibleMs)

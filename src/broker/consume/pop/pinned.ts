@@ -1,5 +1,6 @@
 import { isCompleted, type MessageInput, relocatedCopy } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
 import { positionOf } from './inFlight.ts'
 
@@ -19,13 +20,14 @@ export function pinnedPops(broker: CoreContext): PinnedMessages {
       }
       return popped * (await meanSize(store, positions))
     },
-    relocate: (before, append) => append(copiesBefore(broker, before))
+    relocate: (before, append, term) => append(copiesBefore(broker, term, before))
   }
 }
 
 /** A message that cannot be read now stays where it is. */
 async function* copiesBefore(
   { store, storeHost }: CoreContext,
+  term: LeaderTerm,
   before: number
 ): AsyncGenerator<MessageInput> {
   const { pops, tiered, trim } = store.tables
@@ -47,7 +49,7 @@ async function* copiesBefore(
     else if (isObsolete) {
       const { group, topic, queueId, startOffset, popTime } = checkpoint
       const ack = { group, topic, queueId, startOffset, popTime, offsets: [offset] }
-      await store.execute({ type: 'popAcks', acks: [ack] })
+      await term.execute({ type: 'popAcks', acks: [ack] })
     }
   }
 }

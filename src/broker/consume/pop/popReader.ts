@@ -41,7 +41,6 @@ type Needs = Pick<
   | 'logger'
   | 'config'
   | 'store'
-  | 'term'
   | 'consumers'
   | 'topics'
   | 'groups'
@@ -250,8 +249,8 @@ export class PopReader {
 
   /** Returns whether the queue may be read now. Throws NotLeaderError. */
   #begin(pop: PopRequest, taken: PopResult, queue: PopQueueRef): boolean {
-    const { store, term, resets } = this.#broker
-    if (this.#positions.ended || !store.ready) throw term.notLeader()
+    const { resets } = this.#broker
+    this.#positions.term.throwIfEnded()
     if (this.#isBlocked(pop, taken, queue)) return false
     if (this.#isLimited(queue) || !this.#meterRedelivery(pop, taken, queue)) {
       taken.limited = true
@@ -471,8 +470,8 @@ export class PopReader {
   }
 
   #mayPropose(taken: PopResult): boolean {
-    const { store, term } = this.#broker
-    if (this.#positions.ended || !store.ready) throw term.notLeader()
+    const { store } = this.#broker
+    this.#positions.term.throwIfEnded()
     taken.busy ||= store.isFullOfCommands
     return !taken.busy
   }

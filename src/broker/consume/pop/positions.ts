@@ -1,5 +1,4 @@
 import { type Clock, KeyedMutex, pause } from '../../../platform/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
 import {
   type Command,
   type PopQueueRef,
@@ -7,6 +6,7 @@ import {
   type Store,
   StoreError
 } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
 /** Retry interval for resolving an entry whose outcome is unknown, in ms. */
 const RESOLVE_RETRY_MS = 100
@@ -24,26 +24,18 @@ export interface Position {
  * for one leader term.
  */
 export class PopPositions {
+  readonly term: LeaderTerm
   readonly #store: Store
   readonly #clock: Clock
   readonly #positions = new Map<string, Position>()
   /** Queues that are being read from the disk: one pop at a time. */
   readonly #reading = new KeyedMutex()
-  #ended: boolean = false
 
-  constructor(store: Store, clock: Clock) {
+  constructor(store: Store, clock: Clock, term: LeaderTerm) {
+    this.term = term
+    term.onEnd(() => this.#positions.clear())
     this.#store = store
     this.#clock = clock
-  }
-
-  /** Ends the term: pending commands are no longer tracked. */
-  end(): void {
-    this.#ended = true
-    this.#positions.clear()
-  }
-
-  get ended(): boolean {
-    return this.#ended
   }
 
   /** Returns the offset at which the group continues; -1 if it has none. */
@@ -82,12 +74,12 @@ export class PopPositions {
 
   /**
    * Proposes the command that moves the group's offsets to these positions. Resolves to whether it
-   * applied as proposed. Rejects like `Store.execute`; until its outcome is known, pops continue
+   * applied as proposed. Rejects like `LeaderTerm.execute`; until its outcome is known, pops continue
    * from the positions.
    */
   async propose(positions: readonly Position[], command: Command): Promise<boolean> {
     try {
-      const { changed } = await this.#store.execute(command)
+      const { changed } = await this.term.execute(command)
       this.#completed(positions)
       return changed
     } catch (error) {
@@ -106,16 +98,13 @@ export class PopPositions {
     }
   }
 
-  /**
-   * Waits until the outcome of a command that timed out is known, by committing a later command.
-   */
+  /** Waits until the outcome of a command that timed out is known. */
   async #resolveUnknown(positions: readonly Position[]): Promise<void> {
-    while (!this.#ended) {
+    while (this.term.isActive) {
       try {
-        await this.#store.execute({ type: 'popAcks', acks: [] })
+        await this.term.barrier()
         break
       } catch (error) {
-        if (error instanceof NotLeaderError) break
         if (error instanceof StoreError && error.reason === 'stopped') break
       }
       await pause(this.#clock, RESOLVE_RETRY_MS)

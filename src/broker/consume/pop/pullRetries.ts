@@ -68,7 +68,7 @@ export class PullRetries {
   #hasOrphanedRetries(group: string, topic: string, queueId: number): boolean {
     const { store, consumers } = this.#broker
     return (
-      store.ready &&
+      this.#broker.term.isActive &&
       this.#next(group, topic, queueId) < store.queues.maxOffset(topic, queueId) &&
       consumers.find(group)?.subscriptions.has(topic) !== true
     )

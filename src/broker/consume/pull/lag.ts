@@ -4,7 +4,7 @@ import { followerBrokerId } from '../../config/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { Pull } from './pull.ts'
 
-type Needs = Pick<ConsumeContext, 'platform' | 'logger' | 'config' | 'store'>
+type Needs = Pick<ConsumeContext, 'platform' | 'logger' | 'config' | 'store' | 'term'>
 
 /** Interval of the checks, in ms. */
 const CHECK_INTERVAL_MS = 250
@@ -94,7 +94,7 @@ export class MemberLag {
   #check(): void {
     const { store, logger } = this.#broker
     const lagged = this.lags
-    if (store.ready && !lagged) {
+    if (this.#broker.term.isActive && !lagged) {
       this.#commitIndexes.length = 0
       return
     }

@@ -56,7 +56,7 @@ type Needs = Pick<
   | 'gate'
   | 'limits'
   | 'quotas'
-  | 'isLeader'
+  | 'term'
 >
 
 /**
@@ -440,7 +440,7 @@ export class PullPath {
     return (
       code === ResponseCode.PULL_OFFSET_MOVED &&
       status !== PullStatus.OFFSET_TOO_SMALL &&
-      !this.#broker.isLeader() &&
+      !this.#broker.term.isActive &&
       !this.#broker.config.values.offsetCheckInSlave
     )
   }

@@ -23,6 +23,7 @@ import {
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
@@ -89,7 +90,7 @@ async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
   const { topicName } = topic
   const queueId = lightQueue === undefined ? await originalQueueOf(copy, broker) : 0
   const [retry] = retryTopicsOfPop(topicName, group, broker)
-  await ensureQueues(retry, queueId === 0 ? 1 : topic.readQueueNums, broker)
+  await ensureQueues(term, retry, queueId === 0 ? 1 : topic.readQueueNums, broker)
   copy.properties.set(MessageProperty.RETRY_TOPIC, topicName)
   if (lightQueue !== undefined)
     copy.properties.set(MessageProperty.INNER_MULTI_DISPATCH, lightQueue)
@@ -139,9 +140,14 @@ async function originalQueueOf(
   return isSame && found.queueId < topic.readQueueNums ? found.queueId : 0
 }
 
-async function ensureQueues(name: string, queues: number, broker: ConsumeContext): Promise<void> {
+async function ensureQueues(
+  term: LeaderTerm,
+  name: string,
+  queues: number,
+  broker: ConsumeContext
+): Promise<void> {
   const present = await broker.topics.ensure(newTopic(name, queues))
   if (queues <= present.readQueueNums) return
   const topic = { ...present, readQueueNums: queues, writeQueueNums: queues }
-  await broker.term.execute({ type: 'putTopic', topic })
+  await term.execute({ type: 'putTopic', topic })
 }

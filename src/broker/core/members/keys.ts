@@ -1,6 +1,7 @@
 import type { Random } from '../../../platform/index.ts'
 import { Capability } from '../../../raft/index.ts'
 import { type Store, UpgradeRequiredError } from '../../../store/index.ts'
+import type { LeaderTerm } from '../leaderTerm.ts'
 import type { Secrets } from '../secrets/index.ts'
 
 const KEY = 'memberKey'
@@ -60,29 +61,33 @@ function hasOldMember({ raft }: Store): boolean {
   )
 }
 
-/** Creates the missing keys. Leader only. */
-export async function ensureKeys(secrets: Secrets, random: Random): Promise<void> {
+/** Creates the missing keys. */
+export async function ensureKeys(
+  term: LeaderTerm,
+  secrets: Secrets,
+  random: Random
+): Promise<void> {
   const [keyId] = secrets.keyIds
   const isNewGroup = secrets.stored('broker').size === 0
   // No secret of a new group is ever stored in clear.
-  if (isNewGroup && keyId !== undefined) await secrets.activate(keyId)
+  if (isNewGroup && keyId !== undefined) await secrets.activate(term, keyId)
   for (const key of [KEY, OLD_KEY])
-    if (!secrets.stored('broker').has(key)) await secrets.put('broker', key, newKey(random))
+    if (!secrets.stored('broker').has(key)) await secrets.put(term, 'broker', key, newKey(random))
 }
 
-/** Replaces the keys. Leader only. Rejects with UpgradeRequiredError, or as `Store.execute`. */
-export async function renewKeys(secrets: Secrets, random: Random): Promise<void> {
+/** Replaces the keys. Rejects with UpgradeRequiredError, or as `LeaderTerm.execute`. */
+export async function renewKeys(term: LeaderTerm, secrets: Secrets, random: Random): Promise<void> {
   const { featureLevel, storeClock } = secrets.store
   const outdated = featureLevel.outdatedMembers('encryptedSecrets')
   if (outdated.length > 0) throw new UpgradeRequiredError('encryptedSecrets', outdated)
   const retired = [...secrets.stored('retiredMemberKeys').keys()].map(Number).sort((a, b) => b - a)
   for (const retiredMs of retired.slice(RETIRED_MAX - 1))
-    await secrets.put('retiredMemberKeys', String(retiredMs), null)
+    await secrets.put(term, 'retiredMemberKeys', String(retiredMs), null)
   let nowMs = Math.round(storeClock.wallMs())
   while (retired.includes(nowMs)) nowMs++
   const current = memberKeyOf(secrets)
-  if (current !== '') await secrets.put('retiredMemberKeys', String(nowMs), current)
-  for (const key of [KEY, OLD_KEY]) await secrets.put('broker', key, newKey(random))
+  if (current !== '') await secrets.put(term, 'retiredMemberKeys', String(nowMs), current)
+  for (const key of [KEY, OLD_KEY]) await secrets.put(term, 'broker', key, newKey(random))
 }
 
 function newKey(random: Random): string {

@@ -20,6 +20,7 @@ import { AccountStorage, type StorageHost } from './storage.ts'
 
 interface Needs extends StorageHost {
   readonly logger: Logger
+  readonly term: LeaderTerm
   readonly limits: FairLimits
   readonly gate: AccessGate
   readonly server: RemotingServer
@@ -115,17 +116,17 @@ export class Quotas {
 
   /**
    * Changes the quotas of an account, or the default ones. Leader only: rejects like
-   * `Store.execute`.
+   * `LeaderTerm.execute`.
    */
   change(account: string, change: (limits: QuotaLimits) => QuotaLimits): Promise<void> {
-    const { store } = this.#broker
+    const { store, term } = this.#broker
     return this.#changes.run(async () => {
       const limits = change(QUOTAS.get(store.tables, account) ?? {})
       const isEmpty = Object.values(limits).every(limit => limit === undefined)
       const command = QUOTAS.put(account, isEmpty ? null : limits)
       if (isApplied(store.tables, command)) return
       const changed = QUOTAS_CHANGED.put('', this.version + 1)
-      await Promise.all([store.execute(command), store.execute(changed)])
+      await Promise.all([term.execute(command), term.execute(changed)])
     })
   }
 

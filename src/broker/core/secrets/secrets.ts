@@ -1,5 +1,6 @@
 import { BoundedMap, Mutex, type Random } from '../../../platform/index.ts'
 import { type PutValue, type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
+import type { LeaderTerm } from '../leaderTerm.ts'
 import { decrypt, encrypt, type KeyFile, keyIdOf } from './keyFile.ts'
 
 /** The namespaces of the log's values that contain secrets. */
@@ -96,22 +97,24 @@ export class Secrets {
     return all
   }
 
-  /**
-   * Sets a secret; null removes it. Leader only. Rejects as `Store.execute`, or if it lacks the
-   * key.
-   */
-  put(namespace: SecretNamespace, name: string, text: string | null): Promise<void> {
+  /** Sets a secret; null removes it. Rejects as `LeaderTerm.execute`, or if it lacks the key. */
+  put(
+    term: LeaderTerm,
+    namespace: SecretNamespace,
+    name: string,
+    text: string | null
+  ): Promise<void> {
     return this.#mutex.run(async () => {
       const isSame =
         text === null ? !this.stored(namespace).has(name) : text === this.get(namespace, name)
-      if (!isSame) await this.#write(namespace, name, text)
+      if (!isSame) await this.#write(term, namespace, name, text)
     })
   }
 
-  /** Encrypts new secrets with this key from now on. Leader only. */
-  async activate(keyId: string): Promise<void> {
-    await this.store.featureLevel.require('encryptedSecrets')
-    await this.#mutex.run(() => this.store.execute(ENCRYPTION.put(ACTIVE, keyId)))
+  /** Encrypts new secrets with this key from now on. */
+  async activate(term: LeaderTerm, keyId: string): Promise<void> {
+    await term.requireFeature('encryptedSecrets')
+    await this.#mutex.run(() => term.execute(ENCRYPTION.put(ACTIVE, keyId)))
   }
 
   /** Returns the secrets that the active key has not encrypted yet. */
@@ -124,16 +127,22 @@ export class Secrets {
     return found
   }
 
-  /** Encrypts a secret with the active key, or removes it if its key is lost. Leader only. */
-  encryptAgain(namespace: SecretNamespace, name: string): Promise<void> {
+  /** Encrypts a secret with the active key, or removes it if its key is lost. */
+  encryptAgain(term: LeaderTerm, namespace: SecretNamespace, name: string): Promise<void> {
     return this.#mutex.run(async () => {
       const text = this.get(namespace, name)
       const id = keyIdOf(this.stored(namespace).get(name) ?? '')
-      if (text !== undefined || this.isLost(id)) await this.#write(namespace, name, text ?? null)
+      if (text !== undefined || this.isLost(id))
+        await this.#write(term, namespace, name, text ?? null)
     })
   }
 
-  async #write(namespace: SecretNamespace, name: string, text: string | null): Promise<void> {
+  async #write(
+    term: LeaderTerm,
+    namespace: SecretNamespace,
+    name: string,
+    text: string | null
+  ): Promise<void> {
     const id = this.activeKeyId
     let stored = text
     if (text !== null && id !== '') {
@@ -141,6 +150,6 @@ export class Secrets {
       if (key === undefined) throw new Error(`the file of secretsKeyPath lacks the key ${id}`)
       stored = encrypt(id, key, `${namespace}/${name}`, text, this.#random)
     }
-    await this.store.execute(MAPS.get(namespace)!.put(name, stored))
+    await term.execute(MAPS.get(namespace)!.put(name, stored))
   }
 }

@@ -126,7 +126,7 @@ const setMessageRequestMode: Handler<MetadataContext> = {
     const { tables } = broker.store
     if (REQUEST_MODES.size(tables) >= modesMax && !REQUEST_MODES.has(tables, key))
       return response(ResponseCode.SYSTEM_ERROR, `${modesMax} modes are already set`)
-    await broker.store.execute(REQUEST_MODES.put(key, { mode, popShareQueueNum }))
+    await broker.term.execute(REQUEST_MODES.put(key, { mode, popShareQueueNum }))
     return response(ResponseCode.SUCCESS)
   }
 }

@@ -154,12 +154,13 @@ function subscriptionOf(data: SubscriptionData, filters: FilterCache): Subscript
 
 async function createGroup(consumer: ConsumerData, broker: MetadataContext): Promise<void> {
   const name = consumer.groupName
-  if (!broker.isLeader() || !(broker.groups.find(name) || broker.groups.mayBeCreated(name))) return
+  const { term } = broker
+  if (!term.isActive || !(broker.groups.find(name) || broker.groups.mayBeCreated(name))) return
   try {
     const group = await broker.groups.ensure(name)
     if (consumer.messageModel === 'CLUSTERING') {
       const topics = consumer.subscriptionDataSet.map(({ topic }) => topic)
-      await broker.groups.preSubscriber.record(name, topics)
+      await broker.groups.preSubscriber.record(term, name, topics)
     }
     // Tools find a group by the route of its retry topic as soon as its first member runs.
     await broker.topics.ensureRetry(name, Math.max(1, group.retryQueueNums), consumer.unitMode)

@@ -2,13 +2,16 @@
  * Tracks whether the messages after a group's offsets may have run before. If not, one that no
  * member is running has never begun.
  */
+
 import { handoverName, type RemotingCommand } from '../../../protocol/index.ts'
 import {
   NUMBER_VALUES,
   type PopQueueRef,
+  type Store,
   type StoreTables,
   ValueMap
 } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { MetadataContext } from '../context.ts'
 import { isOwnClient } from './prefetched.ts'
 
@@ -19,13 +22,17 @@ const BEGUN_BEFORE = new ValueMap('begunBefore', NUMBER_VALUES)
 /** The groups whose queues were last unlocked by our own client, by leader term. */
 const cleanlyUnlocked = new WeakMap<object, Set<string>>()
 
-/** Records that the group may receive messages again. Leader only; rejects like `Store.execute`. */
-export async function recordRedelivery({ store }: Needs, group: string): Promise<void> {
+/** Records that the group may receive messages again. Rejects like `LeaderTerm.execute`. */
+export async function recordRedelivery(
+  term: LeaderTerm,
+  store: Store,
+  group: string
+): Promise<void> {
   const { tables, lookups } = store
   const deleted = [...BEGUN_BEFORE.keys(tables)].filter(name => !tables.groups.has(name))
   const commands = deleted.map(name => BEGUN_BEFORE.put(name, null))
   if (tables.groups.has(group)) commands.push(BEGUN_BEFORE.put(group, lookups.endPosition))
-  await Promise.all(commands.map(command => store.execute(command)))
+  await Promise.all(commands.map(command => term.execute(command)))
 }
 
 /** Returns whether the message at a log position may have run in an earlier delivery. */
@@ -38,14 +45,15 @@ export function mayHaveRun(tables: StoreTables, group: string, position: number)
  * its offsets have run. Rejects like `recordRedelivery`.
  */
 export async function recordUnlock(
-  broker: Needs,
+  term: LeaderTerm,
+  store: Store,
   group: string,
   request: RemotingCommand
 ): Promise<void> {
-  const { groups } = broker.store.tables
-  if (request.extFields?.['hasBegun'] === 'true') await recordRedelivery(broker, group)
-  const known = cleanlyUnlocked.get(broker.term) ?? new Set()
-  cleanlyUnlocked.set(broker.term, known)
+  const { groups } = store.tables
+  if (request.extFields?.['hasBegun'] === 'true') await recordRedelivery(term, store, group)
+  const known = cleanlyUnlocked.get(term) ?? new Set()
+  cleanlyUnlocked.set(term, known)
   if (isOwnClient(request) && groups.has(group)) known.add(group)
   else known.delete(group)
   if (known.size > groups.size) for (const name of known) if (!groups.has(name)) known.delete(name)

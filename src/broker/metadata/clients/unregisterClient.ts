@@ -17,7 +17,7 @@ export const unregisterClient: Handler<MetadataContext> = {
     if (producerGroup !== null) broker.producers.unregister(producerGroup, caller.connection)
     if (consumerGroup !== null) {
       broker.consumers.unregister(consumerGroup, caller.connection)
-      if (broker.isLeader()) await broker.store.offsets.awaitApplied()
+      if (broker.term.isActive) await broker.store.offsets.awaitApplied()
     }
     return response(ResponseCode.SUCCESS)
   }

@@ -3,9 +3,11 @@
  * arrived after the subscription, so the group starts at the oldest one, however late it
  * reconnects. RocketMQ does so only while the first message of a queue is in memory.
  */
+
 import { Mutex } from '../../../platform/index.ts'
 import { RETRY_PREFIX, topicProblem } from '../../../protocol/index.ts'
 import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 
 const NAMESPACE = 'awaitedTopics'
@@ -42,8 +44,8 @@ export class PreSubscriber {
     })
   }
 
-  /** Records those of a group's topics that do not exist. Rejects like `Store.execute`. */
-  async record(group: string, topics: readonly string[]): Promise<void> {
+  /** Records those of a group's topics that do not exist. Rejects like `LeaderTerm.execute`. */
+  async record(term: LeaderTerm, group: string, topics: readonly string[]): Promise<void> {
     const store = this.#store
     const missing = topics.filter(
       topic =>
@@ -60,19 +62,20 @@ export class PreSubscriber {
       let count = keys.length
       while (count > 0 && !this.#limit.admitsAll(group, count)) count >>= 1
       await Promise.all(
-        keys.slice(0, count).map(key => store.execute(PRE_SUBSCRIPTIONS.put(key, true)))
+        keys.slice(0, count).map(key => term.execute(PRE_SUBSCRIPTIONS.put(key, true)))
       )
     })
   }
 }
 
-/** Removes the pairs of deleted topics or groups. Rejects like `Store.execute`. */
+/** Removes the pairs of deleted topics or groups. Rejects like `LeaderTerm.execute`. */
 export async function removePreSubscriptions(
+  term: LeaderTerm,
   store: Store,
   isDeleted: (topic: string, group: string) => boolean
 ): Promise<void> {
   const keys = [...preSubscriptions(store)].filter(key =>
     isDeleted(...(key.split('@') as [string, string]))
   )
-  await Promise.all(keys.map(key => store.execute(PRE_SUBSCRIPTIONS.put(key, null))))
+  await Promise.all(keys.map(key => term.execute(PRE_SUBSCRIPTIONS.put(key, null))))
 }

@@ -1,4 +1,5 @@
 import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
 /** By `keyOf`. */
 const BANS = new ValueMap('forbiddenReads', FLAG_VALUES)
@@ -28,18 +29,18 @@ export class ForbiddenReads {
     return topics
   }
 
-  /** Sets or removes a ban. Resolves when it is committed. Rejects as `Store.execute`. */
-  async set(group: string, topic: string, forbidden: boolean): Promise<void> {
+  /** Sets or removes a ban. Resolves when it is committed. Rejects as `LeaderTerm.execute`. */
+  async set(term: LeaderTerm, group: string, topic: string, forbidden: boolean): Promise<void> {
     if (this.isForbidden(group, topic) === forbidden) return
     const key = keyOf(group, topic)
-    await this.#store.execute(BANS.put(key, forbidden ? true : null))
+    await term.execute(BANS.put(key, forbidden ? true : null))
   }
 
   /** Removes the bans of a deleted group or topic. */
-  async remove(of: { group?: string; topic?: string }): Promise<void> {
+  async remove(term: LeaderTerm, of: { group?: string; topic?: string }): Promise<void> {
     for (const [group, topics] of this.byGroup())
       for (const topic of topics)
-        if (of.group === group || of.topic === topic) await this.set(group, topic, false)
+        if (of.group === group || of.topic === topic) await this.set(term, group, topic, false)
   }
 }
 

@@ -8,6 +8,7 @@ import {
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { GroupSettings, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimits } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { PreSubscriber, removePreSubscriptions } from './awaitedTopics.ts'
@@ -22,6 +23,7 @@ const CREATING_MAX = 10_000
 export class GroupService {
   readonly preSubscriber: PreSubscriber
   readonly #store: Store
+  readonly #term: () => LeaderTerm
   readonly #config: LiveConfig
   readonly #logger: Logger
   readonly #clock: Clock
@@ -45,6 +47,7 @@ export class GroupService {
   constructor(o: {
     clock: Clock
     store: Store
+    term: () => LeaderTerm
     config: LiveConfig
     logger: Logger
     limits: FairLimits
@@ -55,6 +58,7 @@ export class GroupService {
     this.preSubscriber = new PreSubscriber(o.store, o.limits)
     this.#clock = o.clock
     this.#store = o.store
+    this.#term = o.term
     this.#config = o.config
     this.#logger = o.logger
     this.#created = o.created
@@ -80,7 +84,7 @@ export class GroupService {
       this.#defaults.capacity = this.#config.values.maxGroups
       this.#defaults.set(group, settings)
     }
-    if (this.#store.ready && !this.#creating.has(group))
+    if (this.#term().isActive && !this.#creating.has(group))
       this.ensure(group).catch(error => this.#failed(group, error))
     return settings
   }
@@ -157,15 +161,16 @@ export class GroupService {
   }
 
   async #clear(): Promise<void> {
+    const term = this.#term()
     try {
       const { groups: found, cleanOffsets } = this.#unused.find(this.#config.values.maxGroups)
-      // Expires finished pops first, as they count as use.
-      if (found.length > 0) await this.#store.execute({ type: 'popAcks', acks: [] })
+      // Pending pops and offsets count as use.
+      if (found.length > 0) await term.barrier()
       // Checked again and proposed in the same event loop tick, so that no other entry can
       // intervene.
       const unused = found.filter(group => this.#unused.isUnused(group))
-      await Promise.all(unused.map(group => this.#remove(group, cleanOffsets)))
-      await removePreSubscriptions(this.#store, (_, group) => this.find(group) === undefined)
+      await Promise.all(unused.map(group => this.#remove(term, group, cleanOffsets)))
+      await removePreSubscriptions(term, this.#store, (_, group) => this.find(group) === undefined)
       if (unused.length > 0)
         this.#logger.info('Evicted unused groups to free capacity', { groups: unused.length })
       else this.#nextCleanupMs = this.#clock.monotonicMs() + RESCAN_MS
@@ -174,23 +179,22 @@ export class GroupService {
     }
   }
 
-  async #remove(group: string, cleanOffsets: boolean): Promise<void> {
+  async #remove(term: LeaderTerm, group: string, cleanOffsets: boolean): Promise<void> {
     const topic = retryTopic(group)
     const { topics } = this.#store.tables
     const isLeftOver = topics.has(topic) && this.#store.isUntouched(topic)
     await Promise.all([
-      this.#store.execute({ type: 'deleteGroup', group, cleanOffsets }),
+      term.execute({ type: 'deleteGroup', group, cleanOffsets }),
       // No new epoch: pending retries are kept in case the group returns.
-      isLeftOver ? this.#store.execute({ type: 'deleteTopic', topic, endOffset: null }) : null
+      isLeftOver ? term.execute({ type: 'deleteTopic', topic, endOffset: null }) : null
     ])
   }
 
   async #create(name: string): Promise<GroupSettings> {
+    const term = this.#term()
     try {
       const group = newGroup(name)
-      await this.withCapacity(name, () =>
-        this.#store.execute({ type: 'putGroup', group, ifAbsent: true })
-      )
+      await this.withCapacity(name, () => term.execute({ type: 'putGroup', group, ifAbsent: true }))
       this.#limitReached.reset()
       this.#created(name)
       this.#logger.info('Subscription group created', { group: name })

@@ -10,6 +10,7 @@ import {
 import type { QueueRef } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handler } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { idRejection } from '../clients/index.ts'
 import { recordRedelivery, recordUnlock } from '../clients/redeliveries.ts'
 import type { MetadataContext } from '../context.ts'
@@ -65,6 +66,7 @@ export const lockQueues: Handler<MetadataContext> = {
   needsLeader: true,
   servedWithoutMaster: true,
   async handle(request, caller, broker) {
+    const { term, store } = broker
     const body = LockBatchRequestBody.decode(request.body)
     const rejection = idRejection(body.clientId, clientOf(request, caller), broker)
     if (rejection !== null) return rejection
@@ -77,10 +79,10 @@ export const lockQueues: Handler<MetadataContext> = {
     }
     const onlyFromMembers = isHandover && broker.actingLocks === null
     if (broker.actingLocks === null && isLockedByDeparted(body, group, broker))
-      await recordRedelivery(broker, group)
-    if (onlyFromMembers) await unlockDeparted(body, group, broker)
+      await recordRedelivery(term, store, group)
+    if (onlyFromMembers) await unlockDeparted(term, body, group, broker)
     const requested = requestedOf(body, broker)
-    const granted = new Set((await lock(body, broker)).map(keyOf))
+    const granted = new Set((await lock(term, body, broker)).map(keyOf))
     const lockOKMQSet = requested
       .filter(({ queue }) => granted.has(keyOf(queue)))
       .map(({ named }) => named)
@@ -113,6 +115,7 @@ function keyOf({ topic, queueId }: QueueRef): string {
  * waits for a member that is still processing a queue.
  */
 async function unlockDeparted(
+  term: LeaderTerm,
   { consumerGroup: name, clientId, ...body }: LockBatchRequestBody,
   group: string,
   broker: MetadataContext
@@ -128,17 +131,18 @@ async function unlockDeparted(
       queuesOfDeparted.set(owner, [queue])
   }
   for (const [owner, queues] of queuesOfDeparted)
-    await broker.store.execute({ type: 'unlockQueues', group: name, clientId: owner, queues })
+    await term.execute({ type: 'unlockQueues', group: name, clientId: owner, queues })
 }
 
 async function lock(
+  term: LeaderTerm,
   body: LockBatchRequestBody,
   broker: MetadataContext
 ): Promise<readonly QueueRef[]> {
   const { consumerGroup: group, clientId } = body
   const queues = queuesOf(body, broker)
   if (broker.actingLocks !== null) return broker.actingLocks.lock(group, clientId, queues)
-  return (await broker.store.execute({ type: 'lockQueues', group, clientId, queues })).granted
+  return (await term.execute({ type: 'lockQueues', group, clientId, queues })).granted
 }
 
 /** UNLOCK_BATCH_MQ (42): releases the queues that the client owns. Often one-way. */
@@ -147,14 +151,16 @@ export const unlockQueues: Handler<MetadataContext> = {
   needsLeader: true,
   servedWithoutMaster: true,
   async handle(request, caller, broker) {
+    const { term, store } = broker
     const body = LockBatchRequestBody.decode(request.body)
     const rejection = idRejection(body.clientId, clientOf(request, caller), broker)
     if (rejection !== null) return rejection
     const { consumerGroup: group, clientId } = body
     const queues = queuesOf(body, broker)
-    if (broker.actingLocks === null) await recordUnlock(broker, groupOfLock(group).group, request)
+    if (broker.actingLocks === null)
+      await recordUnlock(term, store, groupOfLock(group).group, request)
     if (broker.actingLocks !== null) broker.actingLocks.unlock(group, clientId, queues)
-    else await broker.store.execute({ type: 'unlockQueues', group, clientId, queues })
+    else await term.execute({ type: 'unlockQueues', group, clientId, queues })
     return response(ResponseCode.SUCCESS)
   }
 }

@@ -1,15 +1,10 @@
-import type { Logger, Platform } from '../../../platform/index.ts'
-import { NotLeaderError } from '../../../raft/index.ts'
 import type { ConsumerOffset, Store } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
 import { MovedReaders } from './movedReaders.ts'
 
-interface Needs {
-  readonly store: Store
-  readonly platform: Platform
-  readonly logger: Logger
-}
+type Needs = Pick<CoreContext, 'store' | 'term' | 'platform' | 'logger'>
 
 /** Offsets that a slave buffers outside the log while its master is down. */
 export interface SlaveOffsets {
@@ -30,15 +25,14 @@ export interface SlaveOffsets {
 export class OffsetService {
   readonly order: CommitOrder
   readonly moved: MovedReaders
+  readonly #broker: Needs
   readonly #store: Store
   readonly #buffered: SlaveOffsets | null
 
   /** `buffered` is null if this broker is neither master nor slave. */
-  constructor(
-    { store, platform, logger }: Needs,
-    order: CommitOrder,
-    buffered: SlaveOffsets | null
-  ) {
+  constructor(broker: Needs, order: CommitOrder, buffered: SlaveOffsets | null) {
+    const { store, platform, logger } = broker
+    this.#broker = broker
     this.moved = new MovedReaders(store, platform.clock, logger)
     this.#store = store
     this.order = order
@@ -50,9 +44,9 @@ export class OffsetService {
    * nothing.
    */
   commitFromPull(group: string, topic: string, queueId: number, offset: number): void {
-    if (!this.#store.ready || this.#store.tables.consumerOffset(group, topic, queueId) >= offset)
-      return
-    this.#store.offsets.commit(this.#resolved({ group, topic, queueId, offset }))
+    const { term } = this.#broker
+    if (!term.isActive || this.#store.tables.consumerOffset(group, topic, queueId) >= offset) return
+    term.commitOffset(this.#resolved({ group, topic, queueId, offset }))
   }
 
   /**
@@ -67,8 +61,9 @@ export class OffsetService {
       this.#buffered.put(offset, mayGoBack)
       return
     }
-    const taken = this.#store.offsets.commit(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
-    if (!taken && !this.#store.ready) throw new NotLeaderError(this.#store.raft.status().leaderId)
+    const { term } = this.#broker
+    const taken = term.commitOffset(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
+    if (!taken) term.throwIfEnded()
   }
 
   /** Like `update`, but resolves when the offset is committed. */
@@ -76,8 +71,9 @@ export class OffsetService {
     offset: { group: string; topic: string; queueId: number; offset: number },
     { heldMs, mayGoBack }: { heldMs: number; mayGoBack: boolean }
   ): Promise<void> {
+    const { term } = this.#broker
     if (this.#buffered?.lacksMaster !== true)
-      await this.#store.offsets.commitAndWait(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
+      await term.commitOffsetAndWait(this.#resolved(offset), { ageMs: heldMs, mayGoBack })
     else if (this.#buffered.put(offset, mayGoBack)) await this.#buffered.write()
     else
       throw new LimitReachedError('this slave cannot buffer more offsets until its master is back')

@@ -1,5 +1,9 @@
-import { type Logger, reasonOf } from '../../../platform/index.ts'
-import { NUMBER_VALUES, type Store, ValueMap } from '../../../store/index.ts'
+import { reasonOf } from '../../../platform/index.ts'
+import { NUMBER_VALUES, ValueMap } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+
+type Needs = Pick<CoreContext, 'store' | 'term' | 'logger'>
 
 /** Offsets by `keyOf`. */
 const RESETS = new ValueMap('resetOffsets', NUMBER_VALUES)
@@ -11,20 +15,18 @@ const RESETS = new ValueMap('resetOffsets', NUMBER_VALUES)
  * queue is pulled from its offset; RocketMQ clears it with the first response, even a lost one.
  */
 export class PendingResets {
-  readonly #store: Store
-  readonly #logger: Logger
+  readonly #broker: Needs
   /** Finished resets whose removal is not committed yet. */
   readonly #ending = new Set<string>()
 
-  constructor(store: Store, logger: Logger) {
-    this.#store = store
-    this.#logger = logger
+  constructor(broker: Needs) {
+    this.#broker = broker
   }
 
   /** Returns the offset from which the consumer must pull; null if no reset is pending. */
   find(group: string, topic: string, queueId: number): number | null {
-    const { tables } = this.#store
-    if (RESETS.size(tables) === 0 || !this.#store.ready) return null
+    const { tables } = this.#broker.store
+    if (RESETS.size(tables) === 0 || !this.#broker.term.isActive) return null
     const key = keyOf(group, topic, queueId)
     const offset = RESETS.get(tables, key)
     return offset === undefined || this.#ending.has(key) ? null : offset
@@ -32,21 +34,21 @@ export class PendingResets {
 
   /**
    * Stores resets and the group's new offsets. Resolves when they are committed. Rejects as
-   * `Store.execute`.
+   * `LeaderTerm.execute`.
    */
   async put(
+    term: LeaderTerm,
     group: string,
     topic: string,
     offsets: readonly { queueId: number; offset: number }[]
   ): Promise<void> {
-    const store = this.#store
     await Promise.all([
       ...offsets.map(({ queueId, offset }) => {
         const key = keyOf(group, topic, queueId)
         this.#ending.delete(key)
-        return store.execute(RESETS.put(key, offset))
+        return term.execute(RESETS.put(key, offset))
       }),
-      store.execute({
+      term.execute({
         type: 'setOffsets',
         offsets: offsets.map(offset => ({ group, topic, ...offset }))
       })
@@ -55,25 +57,28 @@ export class PendingResets {
 
   /** Ends a reset: the consumer pulls from its offset. */
   complete(group: string, topic: string, queueId: number): void {
-    this.#end(keyOf(group, topic, queueId))
+    this.#end(this.#broker.term, keyOf(group, topic, queueId))
   }
 
   /** Removes the resets of a deleted topic or group. */
-  remove(of: { group?: string; topic?: string }): void {
-    for (const key of RESETS.keys(this.#store.tables)) {
+  remove(term: LeaderTerm, of: { group?: string; topic?: string }): void {
+    for (const key of RESETS.keys(this.#broker.store.tables)) {
       const [topic, group] = key.split('@')
-      if (of.topic === topic || of.group === group) this.#end(key)
+      if (of.topic === topic || of.group === group) this.#end(term, key)
     }
   }
 
-  #end(key: string): void {
+  #end(term: LeaderTerm, key: string): void {
     if (this.#ending.has(key)) return
     this.#ending.add(key)
-    this.#store
+    term
       .execute(RESETS.put(key, null))
       .catch((error: unknown) => {
         const reason = reasonOf(error)
-        this.#logger.warn('LMQ3057: Failed to remove a completed offset reset', { key, reason })
+        this.#broker.logger.warn('LMQ3057: Failed to remove a completed offset reset', {
+          key,
+          reason
+        })
       })
       .finally(() => this.#ending.delete(key))
   }

@@ -9,10 +9,9 @@ import {
   response,
   type SendHeader
 } from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
 import type { HandlerResult } from '../../core/handler.ts'
-import type { MetadataContext } from '../context.ts'
-
-type Needs = Pick<MetadataContext, 'store'>
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
 /**
  * Property of a message that another group has forwarded (`storedElsewhere`): that group, and the
@@ -60,23 +59,21 @@ export class ForwardDeduplicator {
   /** Calls `put` unless the log contains the message. Resolves to the response. */
   async once(
     arrival: ForwardedMessage,
-    broker: Needs,
+    store: Store,
+    term: LeaderTerm,
     put: () => HandlerResult
   ): Promise<RemotingCommand | null> {
     let reply: RemotingCommand | null = response(ResponseCode.SUCCESS)
     await this.#mutex.run(arrival.sentOn, async () => {
-      if (!(await isStored(arrival, broker))) reply = await put()
+      // An earlier attempt may still be in flight.
+      await term.barrier()
+      if (!(await isStored(arrival, store))) reply = await put()
     })
     return reply
   }
 }
 
-async function isStored(
-  { topic, key, sentOn }: ForwardedMessage,
-  { store }: Pick<MetadataContext, 'store'>
-): Promise<boolean> {
-  // This is a barrier: once it is applied, so is any earlier attempt in flight.
-  await store.execute({ type: 'commitOffsets', offsets: [] })
+async function isStored({ topic, key, sentOn }: ForwardedMessage, store: Store): Promise<boolean> {
   const { messages } = await store.lookups.query({
     topic,
     key,

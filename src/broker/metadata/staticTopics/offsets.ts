@@ -186,6 +186,7 @@ const updateConsumerOffset: LogicalHandler = async ({
   segments,
   query
 }) => {
+  const { term } = broker
   const offset = requiredLong(request.extFields, 'commitOffset')
   const segment = segmentAt(segments, offset)!
   const last = segments.at(-1)!
@@ -205,7 +206,7 @@ const updateConsumerOffset: LogicalHandler = async ({
     if (!broker.offsets.order.isInOrder(caller, key))
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'the group has a larger offset')
     const mark = { ...queue, offset: resetMarkerOf(segment) }
-    await broker.store.execute({ type: 'setOffsets', offsets: [mark] })
+    await term.execute({ type: 'setOffsets', offsets: [mark] })
   }
   return await query(segment, { commitOffset: segmentOffset(segment, offset) })
 }

@@ -14,6 +14,7 @@ import {
 } from '../../../protocol/index.ts'
 import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
 import type { AccountStorage } from '../../core/quotas/index.ts'
 import { isStatic, ownerOfWaiting, ownersOf } from '../staticTopics/mapping.ts'
@@ -77,6 +78,7 @@ export function isLiteParent(topic: TopicSettings | undefined): boolean {
 /** The topics of this broker: read from the replicated table, created through the log. */
 export class TopicService {
   readonly #store: Store
+  readonly #term: () => LeaderTerm
   readonly #config: LiveConfig
   readonly #logger: Logger
   readonly #register: (topic: string) => Promise<void>
@@ -89,6 +91,7 @@ export class TopicService {
 
   constructor(o: {
     store: Store
+    term: () => LeaderTerm
     config: LiveConfig
     logger: Logger
     limits: FairLimits
@@ -100,6 +103,7 @@ export class TopicService {
     register: (topic: string) => Promise<void>
   }) {
     this.#store = o.store
+    this.#term = o.term
     this.#config = o.config
     this.#logger = o.logger
     this.#register = o.register
@@ -237,7 +241,7 @@ export class TopicService {
   async #create(settings: TopicSettings): Promise<TopicSettings> {
     const name = settings.topicName
     try {
-      await this.#store.execute({ type: 'putTopic', topic: settings, ifAbsent: true })
+      await this.#term().execute({ type: 'putTopic', topic: settings, ifAbsent: true })
       const created = this.find(name)
       // The topic was deleted again in the same tick: the caller gets the requested settings, and
       // the next send recreates it.

@@ -1,4 +1,5 @@
 import { holdCommand, holdsOf, type LogHold, type Store } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
 /**
  * Holds end at multiples of a step, so that one covers many records. The step delays retention, so
@@ -25,9 +26,14 @@ export function isLogHeld(store: Store, position: number, forMs: number): boolea
 
 /**
  * Retains the log from `position` on for at least `forMs`. Writes only if no hold covers that yet,
- * and then removes expired holds. Leader only. Rejects like `Store.execute`.
+ * and then removes expired holds. Rejects like `LeaderTerm.execute`.
  */
-export async function holdLog(store: Store, position: number, forMs: number): Promise<void> {
+export async function holdLog(
+  term: LeaderTerm,
+  store: Store,
+  position: number,
+  forMs: number
+): Promise<void> {
   if (isLogHeld(store, position, forMs)) return
   const { tables } = store
   const nowMs = store.raft.timeMs()
@@ -37,7 +43,7 @@ export async function holdLog(store: Store, position: number, forMs: number): Pr
   const untilMs = Math.ceil((nowMs + forMs) / stepMs) * stepMs
   // Segments expire as a whole, so their starts are precise enough.
   const start = position - (position % store.segmentBytes)
-  await store.execute(holdCommand({ untilMs, position: start }, 'add'))
+  await term.execute(holdCommand({ untilMs, position: start }, 'add'))
   const ended = holdsOf(tables).filter(hold => hold.untilMs <= nowMs)
-  await Promise.all(ended.map(hold => store.execute(holdCommand(hold, 'remove'))))
+  await Promise.all(ended.map(hold => term.execute(holdCommand(hold, 'remove'))))
 }

@@ -158,7 +158,7 @@ export class JobSends {
         fileReservedTime * MS_PER_HOUR + timerMaxDelaySec * 1_000
       )
       const last = await lastSent(store, name, sinceMs)
-      await holdLog(store, store.lookups.endPosition, markerLifeMs(0))
+      await holdLog(term, store, store.lookups.endPosition, markerLifeMs(0))
       let result: RemotingCommand | null | undefined
       const storeUnique: StoreUnique = async replaced => {
         result = await sendWith(path, request, caller, broker, (message, waiter) =>
@@ -205,7 +205,7 @@ export class JobSends {
     const first = await duplicateOf(store, key, ownId)
     if (first !== null && first.key !== ownId) this.#dropped(first, caller)
     if (first !== null) return responseOf(first, path, this.#broker)
-    await holdLog(store, store.lookups.endPosition, markerLifeMs(key.withinMs))
+    await holdLog(term, store, store.lookups.endPosition, markerLifeMs(key.withinMs))
     return await sendWith(path, request, caller, this.#broker, (message, waiter) =>
       this.#marked.append(term, key.name, message, waiter)
     )

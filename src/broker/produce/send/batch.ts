@@ -44,8 +44,9 @@ const BATCH_MESSAGES_MAX = 32_768
  * message, so a small frame could expand to a gigabyte.
  */
 const BATCH_BYTES_MAX = 12 * 1_048_576
+const ONLY_MESSAGES = {}
 
-/** Stores a single message instead of `Store.append`. */
+/** Stores a single message instead of `LeaderTerm.submitOne`. */
 export type Append = (message: MessageInput, waiter: AppendWaiter) => AppendRejection | null
 
 /** Sender and destination of a message that was checked. */
@@ -63,7 +64,7 @@ export interface SendTarget extends Sender {
   atOnce: boolean
   /** The logical queue for the response; null if the client names physical ones. */
   logical: SentTo | null
-  /** Null to use `Store.append`. */
+  /** Null to use `LeaderTerm.submitOne`. */
   append: Append | null
 }
 
@@ -89,7 +90,7 @@ export interface BatchSender extends SendOutcome {
  */
 export function putBatch(
   path: BatchSender,
-  broker: Pick<ProduceContext, 'config' | 'store' | 'quotas'>,
+  broker: Pick<ProduceContext, 'config' | 'store' | 'term' | 'quotas'>,
   header: SendHeader,
   body: Buffer,
   target: SendTarget
@@ -124,7 +125,7 @@ export function putBatch(
   waiter.waits = path.validator.properties.waits
   waiter.logical = target.logical
   path.arrived(waiter)
-  const rejected = broker.store.appendBatch(messages, waiter)
+  const rejected = broker.term.submit(messages, ONLY_MESSAGES, waiter)
   if (rejected === null) {
     if (target.usage !== null) waiter.delayMs = target.usage.sent(messages.length, waiter.bytes)
     path.open.appended(header, body, waiter)

@@ -7,6 +7,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { APPEND_TIMEOUT_MS, type AppendFailure, type Store } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SentTo } from '../../metadata/staticTopics/index.ts'
 import { type MessageIdentity, type StoredSend, sentMessages, storedSend } from './storedSend.ts'
 import { BatchSendWaiter, OpenSend, SendWaiter } from './waiters.ts'
@@ -59,6 +60,7 @@ export class OpenSends {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #store: Store
+  readonly #term: () => LeaderTerm
   readonly #stalls: Stalls
   /** Id of the connection that sent last. */
   #lastSender = -1
@@ -78,6 +80,7 @@ export class OpenSends {
     clock: Clock
     logger: Logger
     store: Store
+    term: () => LeaderTerm
     stalls: Stalls
     outcome: RetriedSendOutcome
     /** Returns how long a send is remembered, ms; 0 for not at all. */
@@ -86,6 +89,7 @@ export class OpenSends {
     this.#clock = o.clock
     this.#logger = o.logger
     this.#store = o.store
+    this.#term = o.term
     this.#outcome = o.outcome
     this.#windowMs = o.windowMs
     this.#stalls = o.stalls
@@ -177,7 +181,7 @@ export class OpenSends {
     this.#store.lookups.messageAt(send.physicalOffset).then(
       bytes => {
         const message = bytes === null ? null : storedSend(bytes, 0)
-        if (message !== null && this.#store.ready) this.#remember([message], null)
+        if (message !== null && this.#term().isActive) this.#remember([message], null)
       },
       () => {}
     )

@@ -15,6 +15,7 @@ import type { TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { isRollingBack, ROLLED_BACK } from '../../core/migrationState.ts'
 import {
   ForwardDeduplicator,
@@ -81,6 +82,7 @@ class GeneralSend {
   readonly #request: RemotingCommand
   readonly #caller: Caller
   readonly #broker: Needs
+  readonly #term: LeaderTerm
   readonly #append: Append | null
   readonly #header = new SendHeader()
   #logical: SentTo | null = null
@@ -99,6 +101,7 @@ class GeneralSend {
     this.#request = request
     this.#caller = caller
     this.#broker = broker
+    this.#term = broker.term
     sendHeaderFromCommand(request, this.#header)
   }
 
@@ -163,7 +166,7 @@ class GeneralSend {
 
   /** Resolves to the response if the previous leader has stored this dead letter, else to null. */
   async #earlierDeadLetter(group: string): Promise<RemotingCommand | null> {
-    const letter = await this.#broker.term.find(EarlierDeadLetters)?.ofCopy(group, {
+    const letter = await this.#term.find(EarlierDeadLetters)?.ofCopy(group, {
       topic: this.#header.topic,
       properties: decodeProperties(this.#header.properties),
       body: this.#request.body ?? EMPTY
@@ -180,7 +183,7 @@ class GeneralSend {
     if (!isStatic(topic)) return this.#putLocally(topic)
     const arrival = forwardedMessageOf(this.#header)
     if (arrival === null) return this.#putStatic(topic)
-    return this.#arrivals.once(arrival, this.#broker, () => {
+    return this.#arrivals.once(arrival, this.#broker.store, this.#term, () => {
       // Its queues may have moved while the log was searched.
       const present = this.#broker.topics.find(topic.topicName)
       if (present === undefined) return this.#rejected(noTopic(topic.topicName))
@@ -209,7 +212,10 @@ class GeneralSend {
   }
 
   #finish(topic: TopicSettings, queueId: number, atOnce: boolean): HandlerResult {
-    // The send may have waited since it was admitted. RocketMQ would not get it any more.
+    // The send may have waited since it was admitted.
+    this.#term.throwIfEnded()
+    // RocketMQ would not get it any more. `WriteGate` cannot stop it: a closed gate also holds
+    // commands, and the rollback records its own progress with those.
     if (isRollingBack(this.#broker.store))
       return this.#rejected({ code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: ROLLED_BACK })
     const header = this.#header
@@ -228,13 +234,11 @@ class GeneralSend {
     const rejected = header.batch
       ? putBatch(this.#path, this.#broker, header, body, target)
       : this.#path.put(header, body, target)
-    if (rejected === 'notLeader') throw this.#broker.term.notLeader()
+    if (rejected === 'notLeader') throw this.#term.notLeader()
     if (rejected !== 'lmqDisabled')
       return rejected === null || this.#path.delays(header, body, target, rejected)
         ? null
         : rejected
-    return this.#broker.store.featureLevel
-      .require('lightQueues')
-      .then(() => this.#finish(topic, queueId, atOnce))
+    return this.#term.requireFeature('lightQueues').then(() => this.#finish(topic, queueId, atOnce))
   }
 }

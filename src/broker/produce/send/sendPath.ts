@@ -37,6 +37,7 @@ type Needs = Pick<
   | 'logger'
   | 'config'
   | 'store'
+  | 'term'
   | 'topics'
   | 'groups'
   | 'limits'
@@ -61,7 +62,7 @@ export class SendPath implements BatchSender {
   readonly light: LmqNamer
   readonly congestion: Congestion
   readonly #broker: Needs
-  readonly #acceptsWrites: () => boolean
+  readonly #acceptsNewWrites: () => boolean
   /**
    * Slaves of a SYNC_MASTER, for which responses wait; null if this broker is not a SYNC_MASTER.
    */
@@ -70,13 +71,13 @@ export class SendPath implements BatchSender {
   /** null without access control. */
   readonly #signed: SignedValues | null
 
-  constructor(broker: Needs, acceptsWrites: () => boolean, stalls: Stalls) {
+  constructor(broker: Needs, acceptsNewWrites: () => boolean, stalls: Stalls) {
     this.#broker = broker
     this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.validator = new SendValidator(broker)
     this.light = new LmqNamer(broker.store, broker.config, broker.limits)
     this.congestion = new Congestion(broker.store, broker.limits)
-    this.#acceptsWrites = acceptsWrites
+    this.#acceptsNewWrites = acceptsNewWrites
     const isSync =
       broker.config.settings.part === 'master' && broker.config.values.brokerRole === 'SYNC_MASTER'
     this.copies = isSync ? new SlaveAckWaiter(broker, send => this.#writeIfConnected(send)) : null
@@ -84,6 +85,7 @@ export class SendPath implements BatchSender {
       compactedDiskRemark(broker.store)
     )
     this.open = new OpenSends({
+      term: () => broker.term,
       clock: broker.platform.clock,
       logger: broker.logger,
       store: broker.store,
@@ -108,7 +110,7 @@ export class SendPath implements BatchSender {
 
   /** Reads a header for `takeScanned`. Returns false if the request needs the general path. */
   scan(frame: Frame, into: SendHeader): boolean {
-    return this.#acceptsWrites() && scanSendHeader(frame, into, this.#signed)
+    return this.#acceptsNewWrites() && scanSendHeader(frame, into, this.#signed)
   }
 
   /** Like `takeFrame`, for the frame that was scanned last. */
@@ -219,7 +221,7 @@ export class SendPath implements BatchSender {
     this.arrived(waiter)
     const { append } = target
     const rejected =
-      append === null ? this.#broker.store.append(message, waiter) : append(message, waiter)
+      append === null ? this.#broker.term.submitOne(message, waiter) : append(message, waiter)
     if (rejected === null) {
       if (target.usage !== null) waiter.delayMs = target.usage.sent(1, waiter.bytes)
       // Sends with their own `append` deduplicate their retries themselves.

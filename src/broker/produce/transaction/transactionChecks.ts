@@ -59,6 +59,7 @@ interface DueCheck {
  */
 export class TransactionChecks {
   readonly #broker: Needs
+  readonly #term: LeaderTerm
   readonly #endings: TransactionCloser
   readonly #producers: CheckProducers
   readonly #due = new DueQueue()
@@ -74,6 +75,7 @@ export class TransactionChecks {
 
   constructor(broker: Needs, term: LeaderTerm, endings: TransactionCloser) {
     this.#broker = broker
+    this.#term = term
     this.#endings = endings
     this.#producers = new CheckProducers(broker)
     const { store, config } = broker
@@ -256,7 +258,7 @@ export class TransactionChecks {
       physicalOffset: half.physicalOffset,
       times
     }))
-    await store.execute({ type: 'checkTransactions', checks })
+    await this.#term.execute({ type: 'checkTransactions', checks })
     signal.throwIfAborted()
     for (const { half, times, producer } of query) {
       const { physicalOffset } = half

@@ -278,7 +278,7 @@ export class CancelMarks {
 
   /** Removes marks of messages that have left the log or their delay level, or lost their topic. */
   async #sweep(): Promise<void> {
-    const { store } = this.#broker
+    const { store, term } = this.#broker
     const { tables } = store
     const nowMs = store.raft.timeMs()
     if (nowMs < this.#sweepMs) return
@@ -290,7 +290,7 @@ export class CancelMarks {
         const isDeleted =
           Number(key) < Math.max(tables.keptFrom(0), tables.topicEpochs.startOf(topic))
         if (removed.length < SWEEP_MAX && (hasLeft || isDeleted))
-          removed.push(store.execute(cancelledOf(topic).put(key, null)))
+          removed.push(term.execute(cancelledOf(topic).put(key, null)))
       }
     await Promise.all(removed)
     if (removed.length === SWEEP_MAX) this.#sweepMs = 0

@@ -251,10 +251,10 @@ export class CancelService implements Feature<ScheduleContext> {
    * Retains copies and their markers in the log, so that a retried request gets the same response.
    */
   async #keepRecords(copies: readonly Copy[]): Promise<void> {
-    const { store, config } = this.#broker
+    const { store, term, config } = this.#broker
     const forMs = config.values.cancelReservedTime * MS_PER_HOUR
     if (copies.length === 0 || forMs === 0) return
-    await holdLog(store, Math.min(...copies.map(copy => copy.physicalOffset)), forMs)
+    await holdLog(term, store, Math.min(...copies.map(copy => copy.physicalOffset)), forMs)
   }
 
   async #deliverNow(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {

@@ -14,9 +14,9 @@ export function pinnedDelays(broker: ScheduleContext): PinnedMessages {
   return {
     name: 'delayed',
     bytes: async () => (await levelsOf(store)).reduce((sum, { bytes }) => sum + bytes, 0),
-    async relocate(before) {
+    async relocate(before, _append, term) {
       const passed = passedCount(store)
-      broker.term.get(DelayLevels).relocate(before)
+      term.get(DelayLevels).relocate(before)
       for (let ms = 0; ms < RELEASE_MS; ms += RELOCATION_PAUSE_MS) {
         if ((await levelsOf(store)).every(({ first }) => first >= before)) break
         await pause(platform.clock, RELOCATION_PAUSE_MS)

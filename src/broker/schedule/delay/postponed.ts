@@ -20,10 +20,12 @@ const POLL_INTERVAL_MS = 1_000
  */
 export class PostponedDelays {
   readonly #broker: Needs
+  readonly #term: LeaderTerm
   readonly #work: DueWork<{ readonly physicalOffset: number }>
 
   constructor(broker: Needs, term: LeaderTerm) {
     this.#broker = broker
+    this.#term = term
     this.#work = new DueWork(broker, term, {
       name: 'postponed delayed messages',
       timeMs: () => broker.store.raft.timeMs(),
@@ -39,7 +41,7 @@ export class PostponedDelays {
     return POSTPONED.size(tables) > 0 && POSTPONED.has(tables, String(physicalOffset))
   }
 
-  /** Resolves when the log records that the message is postponed. Rejects like `Store.execute`. */
+  /** Resolves when the log records that the message is postponed. Rejects like `LeaderTerm.execute`. */
   async add(location: { physicalOffset: number; level: number; offset: number }): Promise<void> {
     const { store, logger } = this.#broker
     const { physicalOffset, level, offset } = location
@@ -47,7 +49,7 @@ export class PostponedDelays {
       'LMQ3075: Delayed message cannot be read; it is delivered once it is repaired',
       location
     )
-    await store.execute(POSTPONED.put(String(physicalOffset), [level, offset]))
+    await this.#term.execute(POSTPONED.put(String(physicalOffset), [level, offset]))
     this.#work.wakeAt(store.raft.timeMs() + POLL_INTERVAL_MS)
   }
 

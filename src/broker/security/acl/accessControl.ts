@@ -7,6 +7,7 @@ import {
   reasonOf
 } from '../../../platform/index.ts'
 import { compareText, type DataVersion } from '../../../protocol/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { Secrets } from '../../core/secrets/index.ts'
 import { type AclFile, parseAclFile } from './accounts.ts'
 import { AclFiles, type AclFilesOptions, type AclRules } from './aclFiles.ts'
@@ -106,13 +107,13 @@ export class AccessControl implements Accounts {
   /**
    * Changes the files of all members through the log. Leader only. Resolves when the change is in
    * effect here. Changes run one at a time, since each starts from the result of the last. Rejects
-   * with AclError if the change is invalid, else as `Store.execute`.
+   * with AclError if the change is invalid, else as `LeaderTerm.execute`.
    */
-  change(change: AclChange): Promise<void> {
-    return this.#mutex.run(() => this.#change(change))
+  change(term: LeaderTerm, change: AclChange): Promise<void> {
+    return this.#mutex.run(() => this.#change(term, change))
   }
 
-  async #change(change: AclChange): Promise<void> {
+  async #change(term: LeaderTerm, change: AclChange): Promise<void> {
     // Includes edits made to the file in the last seconds.
     await this.#reload.run()
     for (const path of this.#pathsOf(change)) {
@@ -123,7 +124,7 @@ export class AccessControl implements Accounts {
       if (changed === null) continue
       // An invalid address would make the file unusable for every member.
       parseAclFile(changed, this.#files.yaml)
-      await this.#secrets!.put(LOGGED_FILES, path, changed)
+      await this.#secrets!.put(term, LOGGED_FILES, path, changed)
       this.#applyLoggedChanges()
     }
     await this.#reload.run()

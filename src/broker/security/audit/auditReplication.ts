@@ -89,7 +89,7 @@ export class AuditReplication implements AuditCopies {
     this.#sending.cancel()
   }
 
-  /** Resolves when the events are committed. Leader only. Rejects as `Store.execute`. */
+  /** Resolves when the events are committed. Leader only. Rejects as `LeaderTerm.execute`. */
   async append(stream: AuditStream, events: readonly AuditEvent[]): Promise<void> {
     const { term, store } = this.#broker
     const sequences = term.find(Sequences) ?? term.hold(new Sequences())

@@ -20,6 +20,8 @@ import {
   ValueMap
 } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { clearSecret, type Secrets } from '../../core/secrets/index.ts'
 
 /** `UserInfo` by name. */
@@ -58,6 +60,7 @@ interface CachedAccount {
  * effect.
  */
 export class AuthService implements Accounts {
+  readonly #broker: Pick<CoreContext, 'term'>
   readonly #store: Store
   readonly #secrets: Secrets
   readonly #config: LiveConfig
@@ -67,7 +70,9 @@ export class AuthService implements Accounts {
   #change = 0
   readonly #mutex = new Mutex()
 
-  constructor(secrets: Secrets, config: LiveConfig, logger: Logger) {
+  constructor(broker: Pick<CoreContext, 'secrets' | 'config' | 'logger' | 'term'>) {
+    const { secrets, config, logger } = broker
+    this.#broker = broker
     this.#store = secrets.store
     this.#secrets = secrets
     this.#config = config
@@ -150,14 +155,14 @@ export class AuthService implements Accounts {
   /**
    * Creates or changes a user. Leader only, like all methods below. `change` gets the present user.
    * The password before the last change stays valid for `keepOldMs` from now; by default, a new
-   * password ends all earlier ones. Rejects with what `change` throws, else as `Store.execute`.
+   * password ends all earlier ones. Rejects with what `change` throws, else as `LeaderTerm.execute`.
    */
   putUser(
     username: string,
     change: (old: User | undefined) => UserInfo,
     keepOldMs?: number
   ): Promise<void> {
-    return this.#mutex.run(async () => {
+    return this.#exclusively(async term => {
       const old = this.user(username)
       const user = parseUser(change(old))
       const isChanged = user.password !== old?.password
@@ -167,41 +172,42 @@ export class AuthService implements Accounts {
         const kept =
           password !== undefined && keepOldMs ? JSON.stringify({ password, untilMs }) : null
         // First, so that the old password is never invalid in between.
-        await this.#secrets.put(OLD_PASSWORDS, username, kept)
+        await this.#secrets.put(term, OLD_PASSWORDS, username, kept)
       }
-      await this.#secrets.put(USERS, username, String(UserInfo.write(userInfo(user))))
+      await this.#secrets.put(term, USERS, username, String(UserInfo.write(userInfo(user))))
     })
   }
 
   /** Removes the old passwords whose time is over. Resolves to their users. */
   expireOldPasswords(): Promise<string[]> {
-    return this.#mutex.run(async () => {
+    return this.#exclusively(async term => {
       const nowMs = this.#store.storeClock.wallMs()
       const names = [...this.#secrets.stored(OLD_PASSWORDS).keys()]
       const expired = names.filter(name => (this.#oldPassword(name)?.untilMs ?? 0) <= nowMs)
-      for (const name of expired) await this.#secrets.put(OLD_PASSWORDS, name, null)
+      for (const name of expired) await this.#secrets.put(term, OLD_PASSWORDS, name, null)
       return expired
     })
   }
 
   /** Deletes a user and its policies. An unknown user is not an error. */
   deleteUser(username: string): Promise<void> {
-    return this.#mutex.run(async () => {
+    return this.#exclusively(async term => {
       // The files of other members may name it.
-      if (this.user(username)?.isSuper === true) await this.#put(INITIALIZED.put(username, true))
-      await this.#secrets.put(USERS, username, null)
-      await this.#secrets.put(OLD_PASSWORDS, username, null)
-      await this.#put(ACLS.put(subjectOf(username), null))
+      if (this.user(username)?.isSuper === true)
+        await this.#put(term, INITIALIZED.put(username, true))
+      await this.#secrets.put(term, USERS, username, null)
+      await this.#secrets.put(term, OLD_PASSWORDS, username, null)
+      await this.#put(term, ACLS.put(subjectOf(username), null))
     })
   }
 
   /** Adds policies to a subject. They replace its present ones for the same resources. */
   putAcl(subject: string, requested: AclInfo): Promise<void> {
-    return this.#mutex.run(async () => {
+    return this.#exclusively(async term => {
       const key = this.#subjectKey(subject)
       const { policies } = checkedAcl(requested)
       const merged = (this.acl(key)?.policies ?? []).concat(policies).reduce(mergePolicy, [])
-      await this.#put(ACLS.put(key, { subject: key, policies: merged }))
+      await this.#put(term, ACLS.put(key, { subject: key, policies: merged }))
     })
   }
 
@@ -210,7 +216,7 @@ export class AuthService implements Accounts {
    * are not an error.
    */
   deleteAcl(subject: string, policyType: string, resource: string): Promise<void> {
-    return this.#mutex.run(async () => {
+    return this.#exclusively(async term => {
       const key = this.#subjectKey(subject)
       const acl = this.acl(key)
       if (acl === undefined) return
@@ -220,7 +226,7 @@ export class AuthService implements Accounts {
         (entry, policy) =>
           resource !== '' && (policy.policyType !== type || entry.resource !== resource)
       )
-      await this.#put(ACLS.put(key, left.policies.length === 0 ? null : left))
+      await this.#put(term, ACLS.put(key, left.policies.length === 0 ? null : left))
     })
   }
 
@@ -234,13 +240,14 @@ export class AuthService implements Accounts {
 
   /** Creates the configured users that have never existed. Called by a new leader. */
   async ensureInitialUsers(created: (username: string) => void): Promise<void> {
+    const { term } = this.#broker
     for (const { username, password } of this.#config.settings.initialUsers) {
       if (INITIALIZED.has(this.#store.tables, username)) continue
       if (this.user(username) === undefined) {
         await this.putUser(username, () => ({ username, password, userType: 'Super' }))
         created(username)
       }
-      await this.#put(INITIALIZED.put(username, true))
+      await this.#put(term, INITIALIZED.put(username, true))
     }
     const { authenticationEnabled, authorizationEnabled } = this.#config.values
     if ((authenticationEnabled || authorizationEnabled) && this.users('').length === 0)
@@ -249,8 +256,14 @@ export class AuthService implements Accounts {
       )
   }
 
-  async #put(command: PutValue): Promise<void> {
-    if (!isApplied(this.#store.tables, command)) await this.#store.execute(command)
+  /** Runs one change at a time, each in the term in which it was requested. */
+  #exclusively<T>(change: (term: LeaderTerm) => Promise<T>): Promise<T> {
+    const { term } = this.#broker
+    return this.#mutex.run(() => change(term))
+  }
+
+  async #put(term: LeaderTerm, command: PutValue): Promise<void> {
+    if (!isApplied(this.#store.tables, command)) await term.execute(command)
   }
 }
 

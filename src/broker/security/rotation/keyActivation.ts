@@ -110,8 +110,7 @@ export class KeyActivation implements Feature {
     if (keyId !== secrets.activeKeyId) {
       // With a lost key, the members cannot authenticate each other.
       if (!secrets.isLost(secrets.activeKeyId)) await this.#checkMembers(keyId)
-      term.throwIfEnded()
-      await secrets.activate(keyId)
+      await secrets.activate(term, keyId)
       audit.recordOwn(
         'ACTIVATE_ENCRYPTION_KEY',
         `Cluster:${config.settings.clusterName}`,
@@ -123,10 +122,7 @@ export class KeyActivation implements Feature {
     // Earlier backups have the members' key in clear, or under a key that may have leaked.
     if (outdated.some(([namespace]) => namespace === 'broker'))
       await renewMemberKey(this.#broker, 'encryption')
-    for (const [namespace, name] of outdated) {
-      term.throwIfEnded()
-      await secrets.encryptAgain(namespace, name)
-    }
+    for (const [namespace, name] of outdated) await secrets.encryptAgain(term, namespace, name)
     const left = secrets.outdated().length
     if (left > 0) throw new Error(`${left} secrets need a key that the file lacks`)
     this.#encryptedWith = keyId

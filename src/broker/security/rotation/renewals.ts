@@ -14,7 +14,7 @@ export function secretRenewals(broker: SecurityContext): Feature {
         code: RENEW_MEMBER_KEY,
         needsLeader: true,
         async handle() {
-          await renewKeys(broker.secrets, broker.platform.random)
+          await renewKeys(broker.term, broker.secrets, broker.platform.random)
           return response(ResponseCode.SUCCESS)
         }
       }
@@ -29,9 +29,9 @@ export function secretRenewals(broker: SecurityContext): Feature {
 
 /** Renews the members' key after another change, which a failure here does not undo. */
 export async function renewMemberKey(broker: SecurityContext, cause: string): Promise<void> {
-  const { secrets, platform, audit, logger, config } = broker
+  const { term, secrets, platform, audit, logger, config } = broker
   try {
-    await renewKeys(secrets, platform.random)
+    await renewKeys(term, secrets, platform.random)
     audit.recordOwn('RENEW_MEMBER_KEY', `Cluster:${config.settings.clusterName}`, `cause=${cause}`)
   } catch (error) {
     logger.warn('LMQ3584: The key of the members was not renewed', {
@@ -43,7 +43,7 @@ export async function renewMemberKey(broker: SecurityContext, cause: string): Pr
 
 /** `seenAt` has a log index for each retired key, from which on a member has its successor. */
 async function expire(broker: SecurityContext, seenAt: Map<string, number>): Promise<void> {
-  const { auth, audit, secrets, store } = broker
+  const { auth, audit, secrets, store, term } = broker
   if (secrets.stored('authOldPasswords').size > 0)
     for (const name of await auth.expireOldPasswords())
       audit.recordOwn('EXPIRE_OLD_PASSWORD', `User:${name}`)
@@ -58,7 +58,7 @@ async function expire(broker: SecurityContext, seenAt: Map<string, number>): Pro
       )
     )
       continue
-    await secrets.put('retiredMemberKeys', retiredMs, null)
+    await secrets.put(term, 'retiredMemberKeys', retiredMs, null)
     seenAt.delete(retiredMs)
   }
 }
