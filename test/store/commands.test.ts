@@ -1,7 +1,7 @@
 import t from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, NotLeaderError } from '../../src/raft/index.ts'
-import type { Command, GroupSettings, WritableStore, TopicSettings } from '../../src/store/index.ts'
+import type { Command, GroupSettings, TopicSettings, WritableStore } from '../../src/store/index.ts'
 import { createTables } from '../../src/store/tables/tables.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { openFake, openLeader } from './helpers.ts'

@@ -157,7 +157,8 @@ const tableOf = ({ body, version }: RemotingCommand) =>
   decodeRegisterBrokerBody(body, version, false).topicConfigSerializeWrapper
 
 t.test('a new topic is registered without the others', async t => {
-  const { store, term, config, address } = await startBroker(t)
+  const broker = await startBroker(t)
+  const { store, config, address } = broker
   await until(() => store.ready)
   for (const name of ['Old', 'New', 'Newer'])
     await store.execute({ type: 'putTopic', topic: newTopic(name, 4) })
@@ -178,7 +179,7 @@ t.test('a new topic is registered without the others', async t => {
       client: { invoke } as unknown as RemotingClient,
       requests: new RegistrationRequests({
         store,
-        term: () => term,
+        term: () => broker.term,
         config,
         address,
         brokerId: () => 0
@@ -221,10 +222,11 @@ t.test('a new topic is registered without the others', async t => {
 })
 
 t.test('a follower registers itself, and no topics', async t => {
-  const { store, term, config, address } = await startBroker(t)
+  const broker = await startBroker(t)
+  const { store, config, address } = broker
   const requests = new RegistrationRequests({
     store,
-    term: () => term,
+    term: () => broker.term,
     config,
     address,
     brokerId: () => 2

@@ -252,7 +252,7 @@ t.test('an acknowledgement counts before the invisible time expires, but not aft
   await late
   t.strictSame(
     stage.commands.map(({ command }) => command.type),
-    ['popAcks', 'popAcks']
+    ['popAcks', 'commitOffsets']
   )
   await stage.applyCommands()
   await early
