@@ -1,7 +1,7 @@
 import type { LeaderTerm } from '../../broker/index.ts'
 import type { Clock, Logger } from '../../platform/index.ts'
 import { isSystemTopic, MessageProperty, SystemTopic } from '../../protocol/index.ts'
-import { ENTRY_HEADER_BYTES, entryBytesMax } from '../../raft/index.ts'
+import { entryBytesMax } from '../../raft/index.ts'
 import type { Command, ConsumerOffset, QueueRef, Store } from '../../store/index.ts'
 import {
   BATCH_BYTES_TARGET,
@@ -9,7 +9,7 @@ import {
   StoredMessageView,
   TIMER_TOPIC
 } from '../../store/parts.ts'
-import { EntryBuilder, ImportedMessages, NO_PAIR, propertyPair } from '../files/entries.ts'
+import { EntryBuilder, NO_PAIR, propertyPair } from '../files/entries.ts'
 import { type LightPlacement, LightPlacements } from '../files/lightPlacements.ts'
 import { firstOpenHalf, LoggedTransactions } from '../files/loggedTransactions.ts'
 import { isQueued, isReviveTopic, isRocketMqStateTopic } from '../files/logScan.ts'
@@ -51,6 +51,7 @@ export class MasterLogCopy {
   readonly #ends = new Map<string, Map<number, number>>()
   readonly #message = new StoredMessageView()
   readonly #builder: EntryBuilder
+  readonly #entryBytes: number
   /** End of the bytes that had arrived when `#knowsTopics` was last reset. */
   #arrivedTo = 0
   /** Whether the master's topics were fetched since then. */
@@ -90,8 +91,8 @@ export class MasterLogCopy {
     this.timers = new CopiedTimers(o.store, this.#writer)
     this.pops = new LoggedPops(o.store)
     const bytesMax = entryBytesMax(o.segmentBytes)
-    const entryBytes = Math.min(BATCH_BYTES_TARGET, bytesMax) - PROGRESS_BYTES
-    this.#builder = new EntryBuilder(entryBytes, bytesMax, true)
+    this.#entryBytes = Math.min(BATCH_BYTES_TARGET, bytesMax) - PROGRESS_BYTES
+    this.#builder = new EntryBuilder(this.#entryBytes, bytesMax, true)
     this.position = o.position
     this.#copiedTo = o.copiedTo
     this.#light = new LightPlacements(name => o.store.tables.light.find(name)?.maxOffset ?? 0)
@@ -170,16 +171,18 @@ export class MasterLogCopy {
     })
   }
 
-  /** Appends the unresolved half messages and a command as one entry. */
+  /** Appends the unresolved half messages, and then a command. A failure may leave some of them. */
   async finish(halves: readonly Buffer[], command: Command): Promise<void> {
-    const bytes = halves.reduce((sum, half) => sum + half.length, ENTRY_HEADER_BYTES)
-    const entry = new ImportedMessages(Buffer.allocUnsafeSlow(bytes))
+    const builder = new EntryBuilder(this.#entryBytes, entryBytesMax(this.#store.segmentBytes))
     let queueOffset = this.#store.queues.maxOffset(SystemTopic.TRANS_HALF, 0)
+    const message = new StoredMessageView()
     for (const half of halves) {
-      this.#message.read(half, 0, half.length)
-      entry.add(this.#message, queueOffset++, NO_PAIR)
+      message.read(half, 0, half.length)
+      const full = builder.add(message, queueOffset++, NO_PAIR)
+      if (full !== null) await this.#writer.append(full, this.#progress(this.position))
     }
-    if (halves.length > 0) await this.#writer.append(entry, command)
+    const last = builder.take()
+    if (last !== null) await this.#writer.append(last, command)
     else this.#writer.propose(command)
     await this.#writer.applied()
   }

@@ -5,6 +5,7 @@ import { compareState } from '../verify/compareState.ts'
 import type { Findings } from '../verify/findings.ts'
 import { remoteSnapshot, storeSnapshot } from '../verify/side.ts'
 import { verifyCopy } from '../verify/verifyCopy.ts'
+import { forEachConcurrently } from '../workers.ts'
 import { hasController } from './controller.ts'
 import { type Follower, hasTimers } from './follower.ts'
 import { popProblem } from './loggedPops.ts'
@@ -60,7 +61,7 @@ const CHANGED = [
  *       │
  *   held: requests are queued; the master rejects writes, and its last bytes arrive
  *       │ settings, offsets and the ends of all queues are compared again
- *       │ one entry: unresolved half messages, and the marker that the cutover is complete
+ *       │ unresolved half messages are stored, and then the marker that the cutover is complete
  *   taken
  */
 export class Cutover {
@@ -246,7 +247,7 @@ export class Cutover {
   }
 }
 
-/** Restores the original settings of the replicated brokers, if a cutover has changed them. */
+/** Undoes a cutover that has failed: drops its half messages, and restores RocketMQ's settings. */
 export async function restoreSettings(
   term: LeaderTerm,
   broker: ClusterContext,
@@ -254,6 +255,10 @@ export async function restoreSettings(
 ): Promise<void> {
   const changed = changedSettings(broker.store)
   if (changed === null) return
+  // RocketMQ goes on resolving them, and the next cutover copies those that are still open.
+  await forEachConcurrently([...broker.store.tables.transactions.keys()], async physicalOffset => {
+    await term.execute({ type: 'closeTransaction', physicalOffset })
+  })
   const restoreMaster = async (): Promise<void> => {
     const master = masters.at(changed.master)
     const { brokerRole, brokerId, ...others } = changed.settings
