@@ -1,38 +1,161 @@
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { recallHandle } from '../../src/broker/index.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
+import { cutoverOf } from '../../src/migration/live/state.ts'
+import { PendingMessages } from '../../src/migration/rollback/pendingMessages.ts'
+import { storeSnapshot } from '../../src/migration/verify/side.ts'
 import { propertiesText, RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
-import { platform, TestClient } from '../broker/helpers.ts'
-import { attempt, copyOf } from './copies.ts'
+import { movedPlatform, startBroker, TestClient, until } from '../broker/helpers.ts'
+import { attempt, copySettings } from './copies.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
 
 const HOUR_MS = 3_600_000
+const TIMERS = 'rmq_sys_wheel_timer'
+const topic = 'Popped'
 
-t.test('a rollback recalls the timer messages that were recalled since the cutover', async t => {
+/** Replaces a RocketMQ 5 that has stored timer messages with the given keys, due in an hour. */
+async function replaced(t: Test, ...keys: string[]) {
   const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')
   master.settings.set('timerWheelEnable', 'true')
+  const platform = movedPlatform()
   const slotMs = Math.round(platform.clock.wallMs()) + HOUR_MS
-  const topic = 'Popped'
-  for (const UNIQ_KEY of ['KEPT', 'RECALLED']) {
-    const own = { UNIQ_KEY, REAL_TOPIC: topic, REAL_QID: '0', TIMER_OUT_MS: String(slotMs) }
-    master.add('rmq_sys_wheel_timer', 0, Buffer.of(1), propertiesText(Object.entries(own)))
-  }
+  const timer = (UNIQ_KEY: string): string =>
+    propertiesText(
+      Object.entries({ UNIQ_KEY, REAL_TOPIC: topic, REAL_QID: '0', TIMER_OUT_MS: String(slotMs) })
+    )
+  for (const key of keys) master.add(TIMERS, 0, Buffer.from(key), timer(key))
   const recalled: string[] = []
   master.handle(RequestCode.RECALL_MESSAGE, ({ extFields }) => {
     recalled.push(String(Buffer.from(extFields!['recallHandle']!, 'base64url')))
     return response(ResponseCode.NO_PERMISSION)
   })
-  const broker = await copyOf(t, master.address, { recallMessageEnable: 'true' })
-  t.match(await attempt('migrate', 'cutover', '-b', broker.address), { status: 0 })
-  const handle = { topic, brokerName: 'broker-a', dueMs: slotMs + 1, uniqueKey: 'RECALLED' }
-  const { remoting } = new TestClient(t, broker.address)
-  const remote = new RemoteBroker(broker.address, remoting, null)
-  await remote.request(RequestCode.RECALL_MESSAGE, { topic, recallHandle: recallHandle(handle) })
+  const settings = { ...copySettings(master.address), recallMessageEnable: 'true' }
+  const broker = await startBroker(t, settings, { platform })
+  const migrate = (step: string) => attempt('migrate', step, '-b', broker.address)
+  t.match(await migrate('cutover'), { status: 0 })
+  const client = new TestClient(t, broker.address)
+  const recall = (uniqueKey: string, dueMs = slotMs + 1) =>
+    new RemoteBroker(broker.address, client.remoting, null).request(RequestCode.RECALL_MESSAGE, {
+      topic,
+      recallHandle: recallHandle({ topic, brokerName: 'broker-a', dueMs, uniqueKey })
+    })
+  /** Makes RocketMQ's timer checkpoint report what `readMs` returns. */
+  const wheel = (readMs: () => number): void =>
+    master.handle(RequestCode.GET_TIMER_CHECK_POINT, () => {
+      const body = Buffer.alloc(8)
+      body.writeBigInt64BE(BigInt(Math.round(readMs())))
+      return response(ResponseCode.SUCCESS, null, null, body)
+    })
+  wheel(() => platform.clock.wallMs())
+  /** Returns how often RocketMQ has stored a text. */
+  const stored = (text: string): number =>
+    master.log.records.filter(({ at, size }) =>
+      master.log.bytes.subarray(at, at + size).includes(text)
+    ).length
+  return {
+    master,
+    broker,
+    platform,
+    slotMs,
+    timer,
+    recalled,
+    migrate,
+    client,
+    recall,
+    wheel,
+    stored
+  }
+}
 
-  const { text } = await attempt('migrate', 'rollback', '-b', broker.address)
+t.test('a rollback recalls the timer messages that were recalled since the cutover', async t => {
+  const { slotMs, recalled, migrate, recall } = await replaced(t, 'KEPT', 'RECALLED')
+  await recall('RECALLED')
+  const { text } = await migrate('rollback')
   t.strictSame(
     recalled.filter(each => /KEPT|RECALLED/.test(each)),
     [`v1 Popped broker-a-replaced ${slotMs + 1} RECALLED`]
   )
   t.match(text, /did not recall these timer messages.+RECALLED/)
 })
+
+t.test('consumers skip a recalled timer message that RocketMQ delivers late', async t => {
+  const { master, broker, platform, slotMs, timer, migrate, client, recall, wheel } =
+    await replaced(t, 'RECALLED')
+  await recall('RECALLED')
+  platform.advance(2 * HOUR_MS)
+  const offset = broker.store.queues.maxOffset(topic, 0)
+  const { groupName: group } = [...broker.store.tables.groups.values()].findLast(
+    ({ groupName }) => !groupName.startsWith('CID_')
+  )!
+  await client.send(topic, 'new', { queueId: 0 })
+  await broker.store.execute({
+    type: 'commitOffsets',
+    offsets: [{ group, topic, queueId: 0, offset }]
+  })
+  const offsetTable: Record<string, Record<string, number>> = {}
+  master.handle(RequestCode.UPDATE_CONSUMER_OFFSET, ({ extFields }) => {
+    const { topic, consumerGroup, queueId = '', commitOffset } = extFields!
+    const name = `${topic}@${consumerGroup}`
+    offsetTable[name] = { ...offsetTable[name], [queueId]: Number(commitOffset) }
+    return response(ResponseCode.SUCCESS)
+  })
+  master.handle(RequestCode.GET_ALL_CONSUMER_OFFSET, () =>
+    response(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify({ offsetTable })))
+  )
+  let polls = 0
+  wheel(() => {
+    if (++polls === 3) master.add(topic, 0, Buffer.from('RECALLED'), timer('RECALLED'))
+    return polls < 3 ? slotMs : platform.clock.wallMs()
+  })
+
+  t.match(await migrate('rollback'), { status: 0 })
+  const read = async (from: number) =>
+    (await new TestClient(t, master.address).read(topic, 0, from)).map(({ body }) => String(body))
+  t.strictSame(await read(offset), ['RECALLED', 'new'])
+  t.strictSame(await read(offsetTable[`${topic}@${group}`]![0]!), ['new'])
+})
+
+t.test('a repeated rollback sends only the pending messages that RocketMQ lacks', async t => {
+  const { master, slotMs, recalled, migrate, client, recall, stored } = await replaced(t)
+  const send = (UNIQ_KEY: string, props: Record<string, string>) =>
+    client.send(topic, UNIQ_KEY, { props: { UNIQ_KEY, ...props } })
+  const [level, timer] = [{ DELAY: '18' }, { TIMER_DELIVER_MS: String(slotMs) }]
+  await send('FIRST-LEVEL', level)
+  await send('FIRST-TIMER', timer)
+  await send('RECALLED-TIMER', timer)
+  master.rejects = ({ code }) =>
+    code === RequestCode.GET_ALL_CONSUMER_OFFSET && stored('-TIMER') === 2 ? 'it fails' : null
+  t.match(await migrate('rollback'), { status: 1, text: /it fails/ })
+  master.rejects = () => null
+  await until(() => master.settings.get('brokerPermission') === '0')
+
+  await send('LATER-LEVEL', level)
+  await send('LATER-TIMER', timer)
+  await recall('RECALLED-TIMER', slotMs)
+  t.match(await migrate('rollback'), { status: 0 })
+  const keys = ['FIRST-LEVEL', 'FIRST-TIMER', 'RECALLED-TIMER', 'LATER-LEVEL', 'LATER-TIMER']
+  t.strictSame(keys.map(stored), [1, 1, 1, 1, 1])
+  t.strictSame(
+    recalled.flatMap(handle => handle.match(/\w+-TIMER/) ?? []),
+    ['RECALLED-TIMER']
+  )
+})
+
+t.test(
+  'a timer message that is overdue in the group is sent: RocketMQ may have dropped it',
+  async t => {
+    const { master, broker, client } = await replaced(t, 'PENDING')
+    const { store } = broker
+    const remote = new RemoteBroker(master.address, client.remoting, null)
+    const later = movedPlatform()
+    const toSend = async (): Promise<number> => {
+      const pending = new PendingMessages(store, remote, later.clock, cutoverOf(store)!)
+      await pending.find(0, () => storeSnapshot(store, 0))
+      return pending.timerCount
+    }
+    later.advance(HOUR_MS / 2)
+    const before = await toSend()
+    later.advance(HOUR_MS)
+    t.equal(await toSend(), before + 1)
+  }
+)

@@ -7,6 +7,7 @@ import {
   HeartbeatData,
   KVTable,
   type MessageQueue,
+  propertiesText,
   putInt32,
   putInt64,
   type RemotingCommand,
@@ -37,8 +38,6 @@ const SETTINGS = {
   transactionTimeOut: '6000',
   messageDelayLevel: '1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h'
 }
-
-type Handle = (request: RemotingCommand, connection: Connection) => RemotingCommand
 
 /** The log and the files in `config/` of a real broker. */
 export interface Recorded {
@@ -158,7 +157,7 @@ export class RocketMqMaster {
       this.#serveSlave(socket)
     )
     this.settings.set('haListenPort', String(this.#ha.port))
-    const handlers: [number, Handle][] = [
+    const handlers: [number, RequestHandler][] = [
       [RequestCode.HEART_BEAT, (request, connection) => this.#heartbeat(request, connection)],
       [RequestCode.GET_CONSUMER_LIST_BY_GROUP, () => this.#members()],
       [RequestCode.GET_BROKER_CONFIG, () => respond(configText(this.settings))],
@@ -185,11 +184,11 @@ export class RocketMqMaster {
   }
 
   /** Serves a further request. */
-  handle(code: number, handle: Handle): void {
+  handle(code: number, handle: RequestHandler): void {
     this.#server.handle(code, this.#noted(handle))
   }
 
-  #noted(handle: Handle): RequestHandler {
+  #noted(handle: RequestHandler): RequestHandler {
     return (request, connection) => {
       this.asked.push(request.code)
       const remark = this.rejects(request)
@@ -308,7 +307,9 @@ export class RocketMqMaster {
     if (this.settings.get('brokerRole') === 'SLAVE')
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'service not available now')
     const { b = '', e = '0', i = '', topic = b, queueId = e, properties = i } = extFields ?? {}
-    const queueOffset = this.add(topic, Number(queueId), body ?? Buffer.alloc(0), properties)
+    const queueOffset = this.add(
+      ...place(topic, Number(queueId), body ?? Buffer.alloc(0), properties)
+    )
     return response(ResponseCode.SUCCESS, null, texts({ msgId: 'x', queueId, queueOffset }))
   }
 
@@ -348,6 +349,26 @@ export class RocketMqMaster {
     } while (from < end)
     this.#slaves.set(slave, from)
   }
+}
+
+/** Moves a delayed or timer message to the system queue in which it waits. */
+function place(
+  topic: string,
+  queueId: number,
+  body: Buffer,
+  text: string
+): Parameters<RecordedLog['add']> {
+  const properties = new Map(
+    text.split('\u0002').map(pair => pair.split('\u0001') as [string, string])
+  )
+  const [level, dueMs] = [properties.get('DELAY'), properties.get('TIMER_DELIVER_MS')]
+  if (level === undefined && dueMs === undefined) return [topic, queueId, body, text]
+  properties.delete('')
+  properties.set('REAL_TOPIC', topic).set('REAL_QID', String(queueId))
+  if (level !== undefined)
+    return ['SCHEDULE_TOPIC_XXXX', Number(level) - 1, body, propertiesText([...properties])]
+  properties.set('TIMER_OUT_MS', String(Math.floor((Number(dueMs) - 1) / 1000) * 1000))
+  return ['rmq_sys_wheel_timer', 0, body, propertiesText([...properties])]
 }
 
 function respond(body: string | Buffer): RemotingCommand {

@@ -20,7 +20,7 @@ import type { RemotingClient } from '../../remoting/index.ts'
 import type { TopicSettings } from '../../store/index.ts'
 import type { SettingsFiles } from '../files/sourceFiles.ts'
 import { parseSettings, type SharedSettings } from '../files/sourceSettings.ts'
-import { type QueueRange, queueCount, type TopicRanges } from '../queueRanges.ts'
+import { EMPTY_QUEUE, type QueueRange, queueCount, type TopicRanges } from '../queueRanges.ts'
 
 const TIMEOUT_MS = 10_000
 const DISPATCH_POLL_MS = 20
@@ -57,7 +57,7 @@ export class BrokerRejection extends Error {
     // RocketMQ appends a Java stack frame.
     const reason = (remark ?? '').replace(/, org\.apache\..*/s, '')
     const remedy = ACCOUNT_PROBLEM.test(reason)
-      ? '. Use one of its admin accounts, which a broker takes from innerClientAuthenticationCredentials'
+      ? '. Use one of its admin accounts: in LEDGERMQ_ACCESS_KEY and LEDGERMQ_SECRET_KEY for mqadmin, in innerClientAuthenticationCredentials for a broker'
       : ''
     super(`${address} rejected request ${requestCode} with code ${code}: ${reason}${remedy}`)
     this.code = code
@@ -249,6 +249,17 @@ export class RemoteBroker {
       if (next <= from) return
       from = next
     }
+  }
+
+  /** Returns the messages of a queue from a log position on. */
+  async *messagesFrom(topic: string, queueId: number, position: number): AsyncGenerator<Buffer> {
+    let { first, end } = (await this.range(topic, queueId)) ?? EMPTY_QUEUE
+    while (first < end) {
+      const middle = Math.floor((first + end) / 2)
+      if (((await this.positionAt(topic, queueId, middle)) ?? 0) < position) first = middle + 1
+      else end = middle
+    }
+    yield* this.messages(topic, queueId, first)
   }
 
   /**

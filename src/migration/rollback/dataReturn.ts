@@ -43,8 +43,8 @@ export async function returnData(
   const { clock } = platform
   const { delayLevelsMs } = config.settings
   const timeMs = Math.round(clock.wallMs())
-  const pending = new PendingMessages(store, cutover.position)
-  const snapshot = await pending.find(() => takeSnapshot(broker))
+  const pending = new PendingMessages(store, master, clock, cutover)
+  const snapshot = await pending.find(delayLevelsMs.length, () => takeSnapshot(broker))
   if (pending.timerCount > 0 && !hasTimers(masterSettings))
     throw new Error(
       `${pending.timerCount} timer messages are pending, which this RocketMQ cannot store: wait until they are delivered, or cancel them`
@@ -57,7 +57,7 @@ export async function returnData(
   const groups = await settings.putGroups(snapshot)
   // Pending messages need their topics too.
   await settings.putTopics(snapshot)
-  const kept = await pending.recallTimers(master, masterSettings.get('brokerName') ?? '', clock)
+  const kept = await pending.recallTimers(masterSettings.get('brokerName') ?? '')
   for (const { topic, queueId, first, end } of plans) {
     const known = snapshot.topics.get(topic)!
     if (first < end || recreated.has(topic) || known.order)
@@ -95,7 +95,7 @@ export async function returnData(
 
   progress('sending pending messages and consumer offsets')
   const delayedMessages = await pending.sendDelayed(resender, delayLevelsMs)
-  const openTransactions = await pending.sendHalves(resender, master)
+  const openTransactions = await pending.sendHalves(resender)
   const topics = await settings.putTopics(snapshot)
   await putOffsets(master, offsets)
   const notes = [

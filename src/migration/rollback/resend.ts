@@ -42,7 +42,7 @@ const DROPPED = [
   // Without it, RocketMQ waits for its replicas.
   MessageProperty.WAIT
 ]
-/** Property with the cutover and the queue offset that a message had in the group. */
+/** Property with the cutover, and a message's queue offset in the group, or position if pending. */
 export const ORIGIN = '_LEDGERMQ_OFFSET'
 
 /** Sends stored messages to a RocketMQ broker as a producer would. */
