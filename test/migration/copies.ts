@@ -2,7 +2,7 @@ import type { Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
-import { pause } from '../../src/platform/index.ts'
+import { type Platform, pause } from '../../src/platform/index.ts'
 import { platform, type Settings, startBroker, until } from '../broker/helpers.ts'
 
 /** Returns the settings of a group that copies the master or the DLedger group at some addresses. */
@@ -37,7 +37,14 @@ export async function mqadmin(...line: string[]): Promise<string> {
 }
 
 /** Returns the command's exit status, and what it prints. */
-export async function attempt(...line: string[]): Promise<{ status: number; text: string }> {
+export function attempt(...line: string[]): ReturnType<typeof attemptOn> {
+  return attemptOn(platform, ...line)
+}
+
+export async function attemptOn(
+  platform: Platform,
+  ...line: string[]
+): Promise<{ status: number; text: string }> {
   let text = ''
   const print = (part: string): void => {
     text += part

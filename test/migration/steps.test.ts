@@ -3,21 +3,37 @@ import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'
 import { changedSettings, recordChanged } from '../../src/migration/live/state.ts'
 import { pause } from '../../src/platform/index.ts'
-import { type AuditEvent, RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
-import { newDirectory, platform, startBroker, TestClient, until } from '../broker/helpers.ts'
+import {
+  type AuditEvent,
+  propertiesText,
+  RaftRequestCode,
+  RequestCode,
+  ResponseCode,
+  response,
+  SystemTopic
+} from '../../src/protocol/index.ts'
+import {
+  movedPlatform,
+  newDirectory,
+  platform,
+  type Settings,
+  startBroker,
+  TestClient,
+  until
+} from '../broker/helpers.ts'
 import { thorough } from '../helpers/needs.ts'
-import { attempt, caughtUp, copyOf, copySettings, mqadmin } from './copies.ts'
+import { attempt, attemptOn, caughtUp, copyOf, copySettings, mqadmin } from './copies.ts'
 import { DLedgerGroup } from './dledgerGroup.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
 
 const NO_ACCOUNT = 'AclException: No accessKey is configured'
 
 /** Starts a master, and a group that has caught up with it. */
-async function copied(t: Test) {
+async function copied(t: Test, more: Settings = {}) {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   const events: AuditEvent[] = []
   const auditFiles = (_: string, line: string): void => void events.push(JSON.parse(line))
-  const broker = await startBroker(t, copySettings(master.address), { auditFiles })
+  const broker = await startBroker(t, { ...copySettings(master.address), ...more }, { auditFiles })
   await caughtUp(broker)
   const migrate = (step: string, ...more: string[]) =>
     attempt('migrate', step, '-b', broker.address, ...more)
@@ -32,6 +48,8 @@ t.test('the check writes the files of a group, and changes nothing', async t => 
   t.match(await attempt(...line, '10.0.0.1,10.0.0.2'), { status: 0, text: /Nothing prevents/ })
   t.strictSame(readdirSync(directory).sort(), ['broker-n0.conf', 'broker-n1.conf', 'rocketmq'])
   t.equal(readdirSync(`${directory}/rocketmq`).length, 3)
+  const { text } = await attempt(...line, '10.0.0.1,10.0.0.3')
+  t.match(text, /WARNING: .+ keeps its broker-n0.conf.+ another -m/)
   t.notOk(group.leader.asked.includes(RequestCode.UPDATE_BROKER_CONFIG))
 })
 
@@ -43,7 +61,51 @@ t.test('a DLedger group that rejects the account is reported as such', async t =
   t.match(broker.migration?.problem, /innerClientAuthenticationCredentials/)
   t.notMatch(broker.migration?.problem, /not respond/)
   const check = await attempt('migrate', 'check', '-b', group.addresses)
-  t.match(check, { status: 1, text: /No accessKey/ })
+  t.match(check, { status: 1, text: /No accessKey.+LEDGERMQ_ACCESS_KEY/ })
+})
+
+t.test('the check waits for a slow broker, and says so', async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  const moved = movedPlatform()
+  master.handle(RequestCode.GET_ALL_PRODUCER_INFO, async () => {
+    for (let ms = 0; ms < 12_000; ms += 100) {
+      moved.advance(100)
+      await pause(platform.clock, 1)
+    }
+    return response(ResponseCode.SUCCESS)
+  })
+  t.match(await attemptOn(moved, 'migrate', 'check', '-b', master.address), {
+    status: 0,
+    text: /still waiting for 127.0.0.1.+Nothing prevents/s
+  })
+})
+
+t.test('a step that is sent to RocketMQ says where it belongs', async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  master.handle(RaftRequestCode.RAFT_STATUS, () =>
+    response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+  )
+  const copy = await attempt('migrate', 'copy', '-b', master.address)
+  t.match(copy, { status: 1, text: /pass a member of the new group/ })
+})
+
+t.test('open transactions of any size are moved once, also after a failed cutover', async t => {
+  const { master, broker, migrate } = await copied(t, { mappedFileSizeCommitLog: '1048576' })
+  const { store } = broker
+  const [recorded, added] = [1, 40]
+  for (let n = 0; n < added; n++) {
+    const own = { UNIQ_KEY: `HALF${n}`, REAL_TOPIC: 'Fill1', REAL_QID: '0', PGROUP: 'PG' }
+    master.add(SystemTopic.TRANS_HALF, 0, Buffer.alloc(60_000), propertiesText(Object.entries(own)))
+  }
+  const append = store.appendCopies.bind(store)
+  let entries = 0
+  store.appendCopies = (copies, ...rest) =>
+    Buffer.from(copies.bytes).includes('HALF') && ++entries === 2
+      ? 'diskFull'
+      : append(copies, ...rest)
+  t.match(await migrate('cutover'), { status: 1, text: /the disk is full/ })
+  t.match(await migrate('cutover'), { status: 0, text: /open transactions +41/ })
+  t.equal(store.tables.transactions.size, recorded + added)
 })
 
 t.test('a message that differs fails the verification, and prevents the cutover', async t => {
@@ -162,6 +224,7 @@ t.test('a rollback returns each new message once, also after a failed attempt', 
   t.not(await send('e'), ResponseCode.SUCCESS, 'the group accepts nothing more')
   t.match(await migrate('rollback'), { status: 0 }, 'it can be repeated')
   t.match(await migrate('cutover'), { status: 1, text: /is rolled back/ })
+  t.match(await migrate('copy'), { status: 1, text: /copies nothing/ })
 })
 
 t.test('the command ends if the copy keeps failing at the same message', thorough, async t => {

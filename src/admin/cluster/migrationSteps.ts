@@ -16,6 +16,8 @@ import { type CommandContext, CommandError } from '../cli/command.ts'
 const POLL_MS = 100
 /** How long a group may be without a reachable leader, ms. */
 const LEADER_WAIT_MS = 60_000
+/** Attempts to find a leader before the command says that it waits. */
+const SILENT_ATTEMPTS = 20
 /** How long the copy may be interrupted before a command ends, ms. An election takes less. */
 const PROBLEM_WAIT_MS = 15_000
 /** The remaining time follows from the progress in about this period, ms. */
@@ -86,6 +88,8 @@ export class MigratingGroup {
     for (let workedMs = clock.monotonicMs(); ; await pause(clock, POLL_MS)) {
       const status = await this.status()
       const { phase, copy, run } = status
+      if (phase === 'rolledBack' || phase === 'rollingBack')
+        throw new CommandError('this group copies nothing after a rollback: see migrate status')
       if (phase !== 'copying' || copy?.isCaughtUp || run?.state === 'running') return status
       const nowMs = clock.monotonicMs()
       if (copy === null || copy.problem !== null) {
@@ -156,12 +160,17 @@ export class MigratingGroup {
   async #atLeader<T>(request: (leader: string) => Promise<T>): Promise<T> {
     const { clock } = this.#context.platform
     const deadlineMs = clock.monotonicMs() + LEADER_WAIT_MS
-    for (;;) {
+    for (let attempt = 1; ; attempt++) {
       let failure: unknown
       for (const member of this.#members) {
         try {
           return await request(await this.#leaderOf(member))
         } catch (error) {
+          if (isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED) && !this.#hasResponded)
+            throw new CommandError(
+              `${member} is not LedgerMQ: pass a member of the new group to -b`,
+              { cause: error }
+            )
           const isTransient =
             error instanceof ClientError &&
             (error.code !== 'REFUSED' || isRejection(error, ResponseCode.SERVICE_NOT_AVAILABLE))
@@ -170,9 +179,9 @@ export class MigratingGroup {
         }
       }
       if (clock.monotonicMs() > deadlineMs)
-        throw new UnknownOutcomeError(
-          `the group has no reachable leader (${reasonOf(failure)}), so the outcome is unknown: run the command again`
-        )
+        throw new UnknownOutcomeError(`the group has no reachable leader (${reasonOf(failure)})`)
+      if (attempt === SILENT_ATTEMPTS)
+        this.#context.warn('waiting for a leader: a new group elects one when all its members run')
       await pause(clock, POLL_MS)
     }
   }
@@ -229,7 +238,7 @@ export async function runMigrationStep(
     outcome = await new MigratingGroup(context, member).run(step, depth)
   } catch (error) {
     if (!(error instanceof UnknownOutcomeError)) throw error
-    context.warn(error.message)
+    context.warn(`${error.message}, so the outcome is unknown: run the command again`)
     context.status = UNKNOWN_OUTCOME
     return
   }

@@ -12,7 +12,6 @@ import {
   value
 } from '../../admin/index.ts'
 import type { NewMember } from '../../migration/index.ts'
-import { silentLogger } from '../../platform/index.ts'
 import { type MigrationStep, parseHostText } from '../../protocol/index.ts'
 import { checkText, rollbackText, statusText, verifyText } from './migrateText.ts'
 import { loadMigration } from './storeAccess.ts'
@@ -42,7 +41,7 @@ export const migrateCommand: Command = {
     required(
       'b',
       'brokerAddr',
-      'check: a RocketMQ broker. Other steps: any member of the new group.'
+      'check: a RocketMQ broker. copy, verify, cutover, rollback, status: any member of the new group.'
     ),
     value(
       'm',
@@ -114,13 +113,12 @@ function parseMembers(text: string): NewMember[] {
 
 async function check(context: CommandContext, rateLimit: number): Promise<void> {
   const { args, platform } = context
-  const { clock, network, disk } = platform
+  const { disk } = platform
   if (args.has('m') !== args.has('o')) throw new UsageError('specify both -m and -o, or neither')
   const members = args.has('m') ? parseMembers(args.required('m')) : []
   const directory = resolve(args.get('o') ?? '.')
-  const { checkMigration, USERS_FILE } = await loadMigration()
-  const { RemotingClient } = await import('../../remoting/index.ts')
-  const client = new RemotingClient({ clock, network, logger: silentLogger })
+  const { checkMigration, PatientClient, USERS_FILE } = await loadMigration()
+  const client = new PatientClient(platform, text => context.warn(text))
   const { report, files } = await checkMigration({
     platform,
     client,
@@ -131,22 +129,27 @@ async function check(context: CommandContext, rateLimit: number): Promise<void> 
     storeDirectory: resolve(args.get('s') ?? STORE_DIRECTORY),
     rateLimit
   }).finally(() => client.close())
-  const written: string[] = []
+  const [written, kept]: [string[], string[]] = [[], []]
   for (const [name, text] of files) {
     const path = join(directory, name)
     // The operator may have edited it, and a later run would save RocketMQ's changed settings.
     // The users must be current, however: an import would bring back a revoked one.
     if (name !== USERS_FILE && (await disk.exists(path))) {
-      context.warn(`${path} exists and is kept`)
+      kept.push(name)
       continue
     }
     await disk.makeDirectory(dirname(path))
     await disk.writeFileAtomic(path, Buffer.from(text), SECRET_FILE_MODE)
     written.push(path)
   }
+  const warnings = [...report.warnings]
+  if (kept.length > 0)
+    warnings.push(
+      `${directory} keeps its ${kept.join(', ')}. To apply another -m, -s or -r, first delete all broker-n*.conf`
+    )
   const succeeded = report.problems.length === 0
-  context.show({ step: 'check', succeeded, ...report, files: written }, () =>
-    checkText(report, written)
+  context.show({ step: 'check', succeeded, ...report, warnings, files: written }, () =>
+    checkText({ ...report, warnings }, written)
   )
   if (!succeeded) throw new CommandError(report.problems[0])
 }

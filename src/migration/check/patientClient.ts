@@ -1,0 +1,25 @@
+import { type Platform, silentLogger } from '../../platform/index.ts'
+import type { RemotingCommand } from '../../protocol/index.ts'
+import { RemotingClient } from '../../remoting/index.ts'
+
+/** Ends an unattended check of a frozen process, ms. */
+const GIVE_UP_MS = 600_000
+
+/** Client for a command that can wait: it reports a request's timeout, and keeps waiting. */
+export class PatientClient extends RemotingClient {
+  readonly #clock: Platform['clock']
+  readonly #warn: (text: string) => void
+
+  constructor({ clock, network }: Platform, warn: (text: string) => void) {
+    const limits = { idleMs: GIVE_UP_MS }
+    super({ clock, network, logger: silentLogger, connectTimeoutMs: GIVE_UP_MS, limits })
+    this.#clock = clock
+    this.#warn = warn
+  }
+
+  override invoke(address: string, command: RemotingCommand, ms: number): Promise<RemotingCommand> {
+    const text = `still waiting for ${address}: it is overloaded, unreachable, or another kind of server`
+    const timer = this.#clock.after(ms, () => this.#warn(text))
+    return super.invoke(address, command, GIVE_UP_MS).finally(() => timer.cancel())
+  }
+}
