@@ -1,5 +1,6 @@
 /** Where `importStore` finds the log of a RocketMQ broker. */
 import {
+  appendFileSync,
   copyFileSync,
   mkdirSync,
   readdirSync,
@@ -12,7 +13,7 @@ import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import { planImport } from '../../src/migration/index.ts'
-import { putQueueOffset } from '../../src/protocol/index.ts'
+import { putInt32, putInt64, putQueueOffset } from '../../src/protocol/index.ts'
 import { RecordedLog, SEGMENT_BYTES } from '../broker/recordedLog.ts'
 import { imported, platform, recorded, VECTORS } from './imports.ts'
 
@@ -41,7 +42,30 @@ t.test('the log of a DLedger node lies beside commitlog', async t => {
   t.equal(held, plan.scan.messages + plan.scan.halves.size)
 })
 
-t.test('or in storePathDLedgerCommitLog', async t => {
+t.test(
+  'entries that a DLedger leader had not committed when it stopped are no difference',
+  async t => {
+    const root = ledgerNode(t, 'dledger-n0/data')
+    const file = readFileSync(join(root, 'dledger-n0/data', '0'.repeat(20)))
+    const { records } = new RecordedLog([file], true)
+    const last = records.findLastIndex(({ topic }) => topic === 'CapTopic')
+    for (const { topic, queueId, at, size } of records.slice(0, last)) {
+      const directory = join(root, 'consumequeue', topic, String(queueId))
+      mkdirSync(directory, { recursive: true })
+      const unit = Buffer.alloc(20)
+      putInt64(unit, 0, at)
+      putInt32(unit, 8, size)
+      appendFileSync(join(directory, '0'.repeat(20)), unit)
+    }
+    const { store, verification } = await imported(t, root)
+    t.strictSame(verification.differences, [])
+    t.ok(verification.messages > 0)
+    const { queueId, queueOffset } = records[last]!
+    t.equal(store.queues.maxOffset('CapTopic', queueId), queueOffset + 1, 'they are imported')
+  }
+)
+
+t.test('the log of a DLedger node may be in storePathDLedgerCommitLog', async t => {
   const root = ledgerNode(t, 'elsewhere')
   const source = { platform, root, progress }
   await t.rejects(planImport(source), {

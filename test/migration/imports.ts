@@ -17,8 +17,14 @@ export async function imported(t: Test, root: string, logDirectory?: string) {
   const plan = await planImport(source)
   const directory = join(t.testdirName, 'new')
   const group = { selfId: 'n0', raftAddress: '127.0.0.1:0', segmentBytes: SEGMENT_BYTES }
-  await importStore({ ...source, ...group, plan, directory, logger: silentLogger })
-  return { plan, directory, store: await open(t, directory) }
+  const verification = await importStore({
+    ...source,
+    ...group,
+    plan,
+    directory,
+    logger: silentLogger
+  })
+  return { plan, directory, verification, store: await open(t, directory) }
 }
 
 export async function open(t: Test, directory: string, bootId = 'a boot'): Promise<WritableStore> {

@@ -23,7 +23,10 @@ export async function verifyImport(
   const { disk, clock } = platform
   const { settings, scan } = plan
   const findings = new Findings({ source: root, target: directory, timeMs: clock.wallMs(), depth })
-  const files = new QueueFiles(disk, root, await SourceLog.open(disk, root, logDirectory))
+  const log = await SourceLog.open(disk, root, logDirectory)
+  const files = new QueueFiles(disk, root, log)
+  // A leader that stops after its followers keeps entries that it dispatches only when re-elected.
+  const isAhead = settings.wasAborted || (log.isLedger && scan.endPosition > settings.queuedTo)
   try {
     const target = storeSnapshot(store, Math.max(0, ...settings.delays.keys()))
     const ranges = new Map<string, Map<number, QueueRange>>()
@@ -38,8 +41,8 @@ export async function verifyImport(
         const end = settings.queueEnds.get(topic)?.get(queueId) ?? 0
         const first = (await files.start(topic, queueId, end))?.offset ?? end
         ranges.get(topic)!.set(queueId, { first, end })
-        // After a crash, RocketMQ would first adjust its queues to its log.
-        const logged = settings.wasAborted ? scan.queues.get(topic)?.get(queueId)?.next : end
+        // RocketMQ would first adjust its queues to its log.
+        const logged = isAhead ? scan.queues.get(topic)?.get(queueId)?.next : end
         later.get(topic)!.set(queueId, { first, end: logged ?? end })
       }
     }

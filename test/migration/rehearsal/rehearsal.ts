@@ -273,6 +273,8 @@ export class Rehearsal {
     for (const machine of runbook.members.slice(1))
       await machine.run(runbook.page.line("sed -i '/^rocketmqMaster=/d'"))
     const before = await readView(wire)
+    // A leader that outlives its followers would spin in a transaction check for a minute.
+    await configure(wire.address, `transactionTimeOut=${DAY_MS}`)
     await source.stopBrokers()
     const store = { '/mnt/rocketmq/store': `${source.machineOf(wire.address)!.root}/store` }
     log(await runbook.run('importStore -s /mnt/rocketmq/store', store))
