@@ -75,7 +75,7 @@ changed() {
 }
 # Transpiles each changed file on its own, because loading the whole project takes seconds.
 translate() {
-  files="$(find src test bench examples packages -name node_modules -prune -o -newer "$translated" \
+  files="$(find src test bench examples packages \( -name node_modules -o -path src/dashboard/browser \) -prune -o -newer "$translated" \
     \( -name '*.ts' -o -name '*.js' \( -path 'src/*' -o -path 'examples/*' \) \) -print | sed 's|.*|"../&",|')"
   if [ -z "$files" ]; then return; fi
   cat >build/.tsconfig-changed.json <<EOF
@@ -95,6 +95,11 @@ bundle() {
   rm -rf build/launch.new
   node_modules/.bin/esbuild build/src/launch/*.js --outdir=build/launch.new --bundle --splitting \
     --packages=external --platform=node --format=esm --sourcemap --log-level=warning >&2
+  # The console serves these files as they are.
+  for folder in build/src/dashboard/browser build/launch.new/browser; do
+    mkdir -p "$folder"
+    cp src/dashboard/browser/*.js src/dashboard/browser/*.css "$folder"
+  done
   rm -rf build/launch
   mv build/launch.new build/launch
   wait $!
@@ -123,7 +128,11 @@ fi
 say "Building …"
 # The compiler would skip a file that was changed, transpiled, and then reverted.
 if [ -e "$translated" ]; then translate; fi
-if [ "$project" = tsconfig.build.json ]; then node_modules/.bin/tsc -p tsconfig.plugins.json >&2; fi &
+if [ "$project" = tsconfig.build.json ]; then
+  node_modules/.bin/tsc -p tsconfig.plugins.json >&2
+else
+  node_modules/.bin/tsc -p src/dashboard/browser >&2
+fi &
 node_modules/.bin/tsc -p "$project" --incremental --tsBuildInfoFile build/.tsbuildinfo >&2
 wait $!
 rm -f "$translated"

@@ -69,8 +69,6 @@ const PURE_MODULES = new Set([
 const LAUNCH_MODULES = new Set(['node:child_process', 'node:process', 'node:fs', 'node:os'])
 /** A broker's parent process has a rim of its own, and imports single files to stay small. */
 const SUPERVISOR = join('src', 'launch', 'supervisor')
-/** Runs in browsers. */
-const PAGE_SCRIPTS = join('src', 'dashboard', 'views', 'script.ts')
 /** Lines of code in a file; comments and blank lines are free. */
 const CODE_LINES_MAX = 450
 /** Only data: a line for each of RocketMQ's keys. */
@@ -138,7 +136,6 @@ t.test('nothing but the platform asks for the time, for chance or for a timer', 
     /\bDate\.now\(|\bnew Date\(\)|\bMath\.random\(|\brandom(?:Bytes|UUID|Int|Fill)\w*\(|\bset(?:Timeout|Interval|Immediate)\(|\bperformance\.now\(|\bprocess\.nextTick\(|\bqueueMicrotask\(/
   for (const file of sources) {
     if (file.module === 'platform' || file.path.startsWith(SUPERVISOR)) continue
-    if (file.path === PAGE_SCRIPTS) continue
     const line = file.text.split('\n').findIndex(text => banned.test(text))
     t.equal(line, -1, `${file.path}:${line + 1} must take it from the platform`)
   }

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import { runInNewContext } from 'node:vm'
 import { strFromU8, unzipSync } from 'fflate'
 import t from 'tap'
@@ -7,7 +8,6 @@ import { timeAtRate } from '../../src/dashboard/history/catchUp.ts'
 import { shownBody } from '../../src/dashboard/messages/bodies.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
 import type { Messages } from '../../src/dashboard/messages/messages.ts'
-import { TAIL_SCRIPT } from '../../src/dashboard/views/script.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { Collector, startCluster } from '../client/cluster.ts'
 import { confirm, inBrowser, openPage } from './browser.ts'
@@ -40,7 +40,7 @@ t.test('the time to clear a lag is estimated from its rate', async t => {
 t.test('a slow response pauses the live messages for at most ten seconds', async t => {
   let nowMs = 0
   const timers: [() => Promise<void>, number][] = []
-  runInNewContext(TAIL_SCRIPT, {
+  runInNewContext(readFileSync('src/dashboard/browser/tail.js', 'utf8'), {
     document: { querySelector: () => ({ dataset: {} }) },
     performance: { now: () => nowMs },
     fetch: async () => {

@@ -1,0 +1,129 @@
+import type { Context, Hono, MiddlewareHandler } from 'hono'
+import { HTTPException } from 'hono/http-exception'
+import { matchedRoutes } from 'hono/route'
+import type { Logger } from '../../platform/index.ts'
+import type { Responder } from '../responder.ts'
+import { failure, NO_PERMISSION } from '../rocketmq/routes.ts'
+import { loginForm } from '../views/login.ts'
+import { DOWNLOAD_ROUTES, roleFor } from './rules.ts'
+import type { Env, Viewers } from './viewers.ts'
+
+/** Largest request of an administrator, bytes: a test message of 4 MiB, written as a form. */
+const BODY_BYTES_MAX = 16 * 1024 * 1024
+/** Largest request of a reader, bytes: the fields of a search. */
+const READER_BYTES_MAX = 64 * 1024
+/** Largest unauthenticated request, bytes: a name and a password. */
+const LOGIN_BYTES_MAX = 16 * 1024
+
+/** Serves the login and the logout, which need no viewer. */
+export function serveLogin(
+  app: Hono<Env>,
+  responder: Responder,
+  viewers: Viewers,
+  logger: Logger
+): void {
+  const { basePath } = responder
+  app.get('/login', context => showLogin(context))
+  app.post('/login', bodyLimit(LOGIN_BYTES_MAX), async context => {
+    const form = new Map(Object.entries(await context.req.parseBody()))
+    const [name, password] = [String(form.get('name') ?? ''), String(form.get('password') ?? '')]
+    if (await viewers.login(context, name, password))
+      return context.redirect(localPath(context.req.query('next'), `${basePath}/`), 303)
+    logger.warn('LMQ8101: Login failed', { name })
+    return showLogin(context, 401)
+  })
+  app.post('/logout', async context => {
+    await viewers.logout(context)
+    return context.redirect(`${basePath}/login`, 303)
+  })
+  const showLogin = (context: Context<Env>, status: 200 | 401 = 200): Promise<Response> =>
+    responder.send(context, loginForm(responder.viewOf(context), status === 401), { status })
+
+  // The equivalent login for scripts written for RocketMQ's dashboard.
+  app.post('/login/login.do', bodyLimit(LOGIN_BYTES_MAX), async context => {
+    const input = new Map(
+      Object.entries({ ...context.req.query(), ...(await context.req.parseBody()) })
+    )
+    const name = String(input.get('username') ?? '')
+    if (!(await viewers.login(context, name, String(input.get('password') ?? ''))))
+      return context.json(failure('Bad username or password!'))
+    const data = { loginUserName: name, contextPath: basePath }
+    return context.json({ status: 0, data, errMsg: null })
+  })
+  app.get('/login/check.query', async context => {
+    const data = {
+      loginRequired: viewers.hasAccounts,
+      logined: (await viewers.of(context)) !== null
+    }
+    return context.json({ status: 0, data, errMsg: null })
+  })
+}
+
+/** Restricts all routes that are added later to viewers with the role that `roleFor` names. */
+export function requireViewer(app: Hono<Env>, responder: Responder, viewers: Viewers): void {
+  const { basePath } = responder
+  app.use(async (context, next) => {
+    const viewer = await viewers.of(context)
+    if (viewer === null) {
+      const isOfRocketMq = /\.(query\w*|do)$/.test(context.req.path)
+      if (responder.isApi(context) || isOfRocketMq) {
+        context.header('www-authenticate', 'Basic realm="LedgerMQ"')
+        const error = { error: 'Log in, or send name and password' }
+        return context.json(isOfRocketMq ? failure('user not login') : error, 401)
+      }
+      const { pathname, search } = new URL(context.req.url)
+      return context.redirect(
+        `${basePath}/login?${new URLSearchParams({ next: pathname + search })}`
+      )
+    }
+    context.set('viewer', viewer)
+    return next()
+  })
+  const adminBodyLimit = bodyLimit(BODY_BYTES_MAX)
+  const readerBodyLimit = bodyLimit(READER_BYTES_MAX)
+  app.use((context, next) => {
+    const limit = context.get('viewer').role === 'admin' ? adminBodyLimit : readerBodyLimit
+    return limit(context, next)
+  })
+  app.use(async (context, next) => {
+    // The first matching route handles the request. Middleware has a wildcard path.
+    const route = matchedRoutes(context).find(({ path }) => !path.endsWith('*'))
+    const isRead = context.req.method === 'GET' || context.req.method === 'HEAD'
+    const ofUnknown = isRead ? 'reader' : 'admin'
+    const role = route === undefined ? ofUnknown : roleFor(route.path.slice(basePath.length) || '/')
+    if (role === 'reader' || context.get('viewer').role === 'admin') return next()
+    viewers.recordDenial(context)
+    if (context.req.path.endsWith('.do')) return context.json(NO_PERMISSION)
+    return responder.reject(
+      context,
+      403,
+      responder.viewOf(context).translate('Only administrators may do this')
+    )
+  })
+  for (const path of DOWNLOAD_ROUTES)
+    app.use(path, async (context, next) => {
+      await next()
+      const { search } = new URL(context.req.url)
+      if (context.res.ok) viewers.record(context, context.get('viewer').name, 'DOWNLOAD', search)
+    })
+}
+
+/** Rejects bodies that are too large or have no Content-Length, before reading them. */
+function bodyLimit(bytesMax: number): MiddlewareHandler {
+  return (context, next) => {
+    const { req } = context
+    if (req.header('transfer-encoding') !== undefined)
+      throw new HTTPException(411, { message: 'Send a Content-Length' })
+    if (Number(req.header('content-length') ?? 0) > bytesMax)
+      throw new HTTPException(413, { message: `The limit is ${bytesMax} bytes` })
+    return next()
+  }
+}
+
+/** Returns a path on this server, to prevent open redirects. */
+function localPath(path: string | undefined, otherwise: string): string {
+  const base = 'http://localhost'
+  if (path === undefined || !URL.canParse(path, base)) return otherwise
+  const { origin, pathname, search } = new URL(path, base)
+  return origin === base && !pathname.startsWith('//') ? pathname + search : otherwise
+}
