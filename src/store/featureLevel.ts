@@ -123,7 +123,8 @@ export class FeatureLevel {
 
   /**
    * Resolves when the log has the feature's level, raising it if necessary. Leader only. Rejects
-   * with `UpgradeRequiredError` if a member does not support it, otherwise like `WritableStore.execute`.
+   * with `UpgradeRequiredError` if a member does not support it, otherwise like
+   * `WritableStore.execute`.
    */
   async require(feature: GatedFeature): Promise<void> {
     if (this.has(feature)) return

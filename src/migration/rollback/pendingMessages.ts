@@ -121,7 +121,8 @@ export class PendingMessages {
   /**
    * Recalls RocketMQ's copies of the timer messages that were recalled or cancelled in the group.
    * It refuses those that are due, so this waits until it has delivered them: they then precede the
-   * returned messages, where consumers skip them. Resolves to the UNIQ_KEYs of others that it keeps.
+   * returned messages, where consumers skip them. Resolves to the UNIQ_KEYs of others that it
+   * keeps.
    */
   async recallTimers(brokerName: string): Promise<string[]> {
     const kept: string[] = []

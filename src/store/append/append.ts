@@ -47,9 +47,9 @@ export interface BatchAppendWaiter extends AppendWaiter {
 
 /**
  * Outcome of an append that was accepted but not confirmed. Except after `notStarted`, the message
- * may still be committed later. `timeout`: see `WritableStore.appendTimeoutMs`. `notLeader`: this node lost
- * the leadership while the message was pending. `notStarted`: the entry never reached the log,
- * because the leadership was lost or the store stopped.
+ * may still be committed later. `timeout`: see `WritableStore.appendTimeoutMs`. `notLeader`: this
+ * node lost the leadership while the message was pending. `notStarted`: the entry never reached the
+ * log, because the leadership was lost or the store stopped.
  */
 export type AppendFailure = 'timeout' | 'notLeader' | 'notStarted'
 

@@ -30,7 +30,9 @@ export interface TieredHost extends Omit<WholeLogHost, 'bucket'> {
   readonly featureLevel: FeatureLevel
   readonly whole: WholeLog
   node(): RaftNode
-  /** Like `WritableStore.execute`, but rejects with NotLeaderError unless this is Raft term `term`. */
+  /**
+   * Like `WritableStore.execute`, but rejects with NotLeaderError unless this is Raft term `term`.
+   */
   execute(command: Command, term: number): Promise<CommandResult>
   saveState(path: string): Promise<SavedState>
 }

@@ -74,8 +74,8 @@ export class PopPositions {
 
   /**
    * Proposes the command that moves the group's offsets to these positions. Resolves to whether it
-   * applied as proposed. Rejects like `LeaderTerm.execute`; until its outcome is known, pops continue
-   * from the positions.
+   * applied as proposed. Rejects like `LeaderTerm.execute`; until its outcome is known, pops
+   * continue from the positions.
    */
   async propose(positions: readonly Position[], command: Command): Promise<boolean> {
     try {

@@ -41,7 +41,9 @@ export class PostponedDelays {
     return POSTPONED.size(tables) > 0 && POSTPONED.has(tables, String(physicalOffset))
   }
 
-  /** Resolves when the log records that the message is postponed. Rejects like `LeaderTerm.execute`. */
+  /**
+   * Resolves when the log records that the message is postponed. Rejects like `LeaderTerm.execute`.
+   */
   async add(location: { physicalOffset: number; level: number; offset: number }): Promise<void> {
     const { store, logger } = this.#broker
     const { physicalOffset, level, offset } = location

@@ -155,7 +155,8 @@ export class AuthService implements Accounts {
   /**
    * Creates or changes a user. Leader only, like all methods below. `change` gets the present user.
    * The password before the last change stays valid for `keepOldMs` from now; by default, a new
-   * password ends all earlier ones. Rejects with what `change` throws, else as `LeaderTerm.execute`.
+   * password ends all earlier ones. Rejects with what `change` throws, else as
+   * `LeaderTerm.execute`.
    */
   putUser(
     username: string,
