@@ -209,6 +209,8 @@ t.test('no file of src is left over', async t => {
     if (dirname(file.path) === join('src', 'launch')) continue
     if (file.path === join('src', 'client', 'index.ts')) continue
     if (file.path === join('src', 'testing', 'index.ts')) continue
+    // Declarations for the console's browser scripts, which are not TypeScript.
+    if (file.path.endsWith('.d.ts')) continue
     t.ok(imported.has(file.path), `${file.path} is imported nowhere`)
   }
 })
