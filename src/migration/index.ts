@@ -1,6 +1,6 @@
 export { type CheckReport, checkMigration } from './check/check.ts'
+export { CheckClient } from './check/checkClient.ts'
 export type { NewMember } from './check/memberFiles.ts'
-export { PatientClient } from './check/patientClient.ts'
 export { exportStore } from './files/exportStore.ts'
 export type { ImportPart, ImportPlan } from './files/importOptions.ts'
 export { importStore, planImport } from './files/importStore.ts'

@@ -117,8 +117,8 @@ async function check(context: CommandContext, rateLimit: number): Promise<void> 
   if (args.has('m') !== args.has('o')) throw new UsageError('specify both -m and -o, or neither')
   const members = args.has('m') ? parseMembers(args.required('m')) : []
   const directory = resolve(args.get('o') ?? '.')
-  const { checkMigration, PatientClient, USERS_FILE } = await loadMigration()
-  const client = new PatientClient(platform, text => context.warn(text))
+  const { checkMigration, CheckClient, USERS_FILE } = await loadMigration()
+  const client = new CheckClient(platform, text => context.warn(text))
   const { report, files } = await checkMigration({
     platform,
     client,

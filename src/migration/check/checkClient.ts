@@ -3,16 +3,16 @@ import type { RemotingCommand } from '../../protocol/index.ts'
 import { RemotingClient } from '../../remoting/index.ts'
 
 /** Ends an unattended check of a frozen process, ms. */
-const GIVE_UP_MS = 600_000
+const TIMEOUT_MS = 600_000
 
 /** Client for a command that can wait: it reports a request's timeout, and keeps waiting. */
-export class PatientClient extends RemotingClient {
+export class CheckClient extends RemotingClient {
   readonly #clock: Platform['clock']
   readonly #warn: (text: string) => void
 
   constructor({ clock, network }: Platform, warn: (text: string) => void) {
-    const limits = { idleMs: GIVE_UP_MS }
-    super({ clock, network, logger: silentLogger, connectTimeoutMs: GIVE_UP_MS, limits })
+    const limits = { idleMs: TIMEOUT_MS }
+    super({ clock, network, logger: silentLogger, connectTimeoutMs: TIMEOUT_MS, limits })
     this.#clock = clock
     this.#warn = warn
   }
@@ -20,6 +20,6 @@ export class PatientClient extends RemotingClient {
   override invoke(address: string, command: RemotingCommand, ms: number): Promise<RemotingCommand> {
     const text = `still waiting for ${address}: it is overloaded, unreachable, or another kind of server`
     const timer = this.#clock.after(ms, () => this.#warn(text))
-    return super.invoke(address, command, GIVE_UP_MS).finally(() => timer.cancel())
+    return super.invoke(address, command, TIMEOUT_MS).finally(() => timer.cancel())
   }
 }
