@@ -1,6 +1,6 @@
 /** The broker's dispatcher and the store's tables, over a simulated log and clock. */
 import { setImmediate as microtasksDone } from 'node:timers/promises'
-import { Dispatcher } from '../../../src/broker/consume/keyed/dispatcher.ts'
+import { KeyDispatcher } from '../../../src/broker/consume/keyed/dispatcher.ts'
 import type { KeyedHost, KeyedLimits } from '../../../src/broker/consume/keyed/host.ts'
 import type { Operation } from '../../../src/broker/consume/keyed/operations.ts'
 import { DueQueue } from '../../../src/broker/core/due/dueQueue.ts'
@@ -38,7 +38,7 @@ export class World {
   readonly model = new Model()
   readonly queues: Sent[][]
   tables = createTables()
-  dispatcher: Dispatcher
+  dispatcher: KeyDispatcher
   isCalm = false
   /** Cases that were reached. */
   readonly counts = new Map<string, number>()
@@ -176,7 +176,7 @@ export class World {
     return first < 0 ? queue.length : first
   }
 
-  #lead(): Dispatcher {
+  #lead(): KeyDispatcher {
     const { model, queues } = this
     const effects: (() => void)[] = []
     this.#effects = effects
@@ -239,7 +239,7 @@ export class World {
         if (error instanceof TypeError) model.violations.push(String(error.stack))
       }
     }
-    return new Dispatcher(host)
+    return new KeyDispatcher(host)
   }
 
   #commit(proposed: Command, effects: readonly (() => void)[]): Promise<boolean> {

@@ -16,7 +16,7 @@ import type { Handler } from '../../core/handler.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
 import { positionAt } from '../delivery/queueProgress.ts'
-import { Dispatchers } from './dispatchers.ts'
+import { KeyDispatcherPool } from './dispatchers.ts'
 import { type Operation, retry, rewind, skip } from './operations.ts'
 import { keyProgress } from './progress.ts'
 
@@ -60,7 +60,7 @@ export const keyHandlers: readonly Handler<ConsumeContext>[] = [
       else return invalid('action must be SKIP, RETRY or REWIND')
       // A group without offsets has not chosen where it begins.
       const hasBegun = store.tables.offsets.has(`${topic}@${group}`)
-      const changed = hasBegun && (await term.get(Dispatchers).run(topic, group, operation))
+      const changed = hasBegun && (await term.get(KeyDispatcherPool).run(topic, group, operation))
       if (changed) logger.info('Key changed', { topic, group, key, action, by: caller.address })
       return response(ResponseCode.SUCCESS, null, { changed: String(changed) })
     }

@@ -34,7 +34,7 @@ interface DeferredResponses {
   readonly pops: (readonly [KeyedPop, KeyedDelivery])[]
 }
 
-export class Dispatcher {
+export class KeyDispatcher {
   readonly #host: KeyedHost
   readonly #alarm: DueAlarm
   #reading: KeyReader | null = null

@@ -34,7 +34,7 @@ import { remainingRetryTopic } from '../delivery/remainingRetries.ts'
 import { emptyResponse, orderedHead } from '../delivery/responses.ts'
 import { deadMessage } from '../delivery/retryMessage.ts'
 import { blockerOf } from './changeover.ts'
-import { Dispatcher } from './dispatcher.ts'
+import { KeyDispatcher } from './dispatcher.ts'
 import { KEYED_LIMITS, type KeyedHost } from './host.ts'
 import { type Operation, release } from './operations.ts'
 import { responseOf } from './response.ts'
@@ -72,14 +72,14 @@ const UNUSED_MS = 300_000
 const LOG_INTERVAL_MS = 10_000
 
 interface Entry {
-  readonly dispatcher: Dispatcher
+  readonly dispatcher: KeyDispatcher
   isUsed: boolean
   /** Number of its held pops. */
   held: number
 }
 
 /** The dispatchers of one leader term, one for each topic and group, and their held pops. */
-export class Dispatchers {
+export class KeyDispatcherPool {
   readonly #broker: Needs
   readonly #term: LeaderTerm
   readonly #limit: FairLimit
@@ -292,7 +292,7 @@ export class Dispatchers {
     this.#term.throwIfEnded()
     const groups = this.#topics.get(topic) ?? new Map<string, Entry>()
     const entry = groups.get(group) ?? {
-      dispatcher: new Dispatcher(this.#hostOf(topic, group)),
+      dispatcher: new KeyDispatcher(this.#hostOf(topic, group)),
       isUsed: true,
       held: 0
     }

@@ -51,7 +51,7 @@ import {
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { keyHandlers } from './admin.ts'
 import { blockerOf, CHANGEOVER_POLL_MS, hasRetries } from './changeover.ts'
-import { Dispatchers } from './dispatchers.ts'
+import { KeyDispatcherPool } from './dispatchers.ts'
 import { policyOf } from './host.ts'
 import { begunByKey, messageState, resentState } from './messageState.ts'
 import { acknowledge, endPause, hold, type Operation, pause, renew } from './operations.ts'
@@ -97,8 +97,8 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   }
 
   /** @throws NotLeaderError */
-  get #dispatchers(): Dispatchers {
-    return this.#broker.term.get(Dispatchers)
+  get #dispatchers(): KeyDispatcherPool {
+    return this.#broker.term.get(KeyDispatcherPool)
   }
 
   handlers(): readonly Handler<ConsumeContext>[] {
@@ -106,7 +106,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   }
 
   lead(term: LeaderTerm): void {
-    term.hold(new Dispatchers(this.#broker, term, this.#polls, this.#limit))
+    term.hold(new KeyDispatcherPool(this.#broker, term, this.#polls, this.#limit))
     const onStored = (topic: string, group: string) => this.#startTransfer({ topic, group })
     term.hold(new StrandedMessages(this.#broker, term, onStored))
   }
@@ -186,14 +186,14 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     const { store, term } = this.#broker
     return this.#polls.notify(notification, () => {
       if (this.#startTransfer(notification))
-        return term.find(Dispatchers)?.readyMs(topic, group) ?? 0
+        return term.find(KeyDispatcherPool)?.readyMs(topic, group) ?? 0
       if (remainingRetryTopic(this.#broker, topic, group) !== undefined) return 0
       return store.raft.timeMs() + CHANGEOVER_POLL_MS
     })
   }
 
   waitingOf(topic: string, group: string): number {
-    return this.#broker.term.find(Dispatchers)?.waitingOf(topic, group) ?? 0
+    return this.#broker.term.find(KeyDispatcherPool)?.waitingOf(topic, group) ?? 0
   }
 
   owns({ topic, group }: PopQueueRef, isOrdered: boolean): boolean {
@@ -391,7 +391,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   }
 
   release(gateway: number): void {
-    this.#broker.term.find(Dispatchers)?.release(gateway)
+    this.#broker.term.find(KeyDispatcherPool)?.release(gateway)
   }
 
   blockersOf(key: string): number[] {

@@ -8,7 +8,7 @@ import { isCancelled, type PopQueueRef } from '../../../store/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { nextOffsetOf, queuesOf } from '../delivery/remainingRetries.ts'
-import { Dispatchers } from './dispatchers.ts'
+import { KeyDispatcherPool } from './dispatchers.ts'
 import { redeliver } from './operations.ts'
 import { keyOf, propertyOf, retryRef } from './topicLog.ts'
 
@@ -51,7 +51,7 @@ export class KeyedRetries {
       const isByQueue = ordersKeylessByQueue(store.tables.topics.get(topic)?.attributes)
       const key = keyOf(propertyOf(stored), isByQueue, queueId, position)
       const operation = redeliver(key, retryRef(position))
-      if (!(await term.get(Dispatchers).run(topic, group, operation))) {
+      if (!(await term.get(KeyDispatcherPool).run(topic, group, operation))) {
         const out = store.tables.keyed.find(topic, group)?.keys.get(key)?.out
         if (out?.messages.some(each => each.position === position) !== true) return false
       }
