@@ -1,8 +1,8 @@
-import { batchAckBody } from '../client/parts.ts'
+import { batchAcksOf } from '../client/parts.ts'
 import type { AtomicBatch, Feed, Item } from '../gateway/index.ts'
 import { isPopped } from '../gateway/index.ts'
 import { type Clock, endOfTick } from '../platform/index.ts'
-import { BatchAckMessageRequestBody, type GatewayMessage } from '../protocol/index.ts'
+import type { GatewayMessage } from '../protocol/index.ts'
 import {
   type Delivery,
   Descriptor,
@@ -57,7 +57,7 @@ export class AmqpTransactions {
 
   /** Returns the transaction that a transfer names; null for none, undefined if it is not open. */
   find(state: unknown): Transaction | null | undefined {
-    // A transactional state has lost its type here, and is the only one that a transfer has.
+    // rhea drops the state's descriptor, but the only state that a transfer has is a transaction's.
     if (!Array.isArray(state) || state.length === 0) return null
     return this.#open.get(String(types.unwrap(state[0])))
   }
@@ -158,7 +158,7 @@ export class AmqpTransactions {
     })
     const first = popped[0]?.queue.brokerName
     const together = popped.filter(({ queue }) => queue.brokerName === first)
-    const { acks } = BatchAckMessageRequestBody.decode(batchAckBody('', first ?? '', together))
+    const acks = batchAcksOf('', together)
     const isEmpty = sent.length === 0 && first === undefined
     const reason = isEmpty
       ? null

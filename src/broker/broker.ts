@@ -103,17 +103,12 @@ export class Broker implements AdminContext {
       owners: kind => this.quotas.storage?.ownersOf(kind) ?? null
     })
     this.quotas = new Quotas(this)
-    const term = (): LeaderTerm => this.term
-    const services = { store, term, config, logger, limits: this.limits }
-    this.topics = new TopicService({
-      ...services,
+    this.topics = new TopicService(this, {
       owners: () => this.quotas.storage,
       created: topic => this.audit.autoCreated('topics', topic),
       register: topic => this.registration.topicsChanged([topic])
     })
-    this.groups = new GroupService({
-      ...services,
-      clock: platform.clock,
+    this.groups = new GroupService(this, {
       created: group => this.audit.autoCreated('groups', group),
       hasClients: group =>
         this.consumers.find(group) !== undefined || this.#features.isPopping(group)
@@ -140,7 +135,7 @@ export class Broker implements AdminContext {
     this.consumers = clients.consumers
     this.registration = new Registration({
       ...parts,
-      term,
+      term: () => this.term,
       clock: platform.clock,
       brokerId: () => this.brokerId(),
       isProvisional: () => this.sites.restored.isProvisional,

@@ -31,7 +31,7 @@ export {
 export { type ResolvedOptions, resolveOptions } from './options.ts'
 export type { PopDelivery } from './pop/ackBatcher.ts'
 export { isNotInFlight, type Lease, type LeaseHolder, PopLeases } from './pop/popLeases.ts'
-export { batchAckBody } from './read/acks.ts'
+export { batchAcksOf } from './read/acks.ts'
 export { changeLiteSubscription } from './read/lite.ts'
 export {
   commitOffset,
@@ -54,6 +54,6 @@ export { queueOfGroup } from './send/queueOfGroup.ts'
 export { recallMessage } from './send/recall.ts'
 export { type QueueChoice, roundRobin, Sender } from './send/sender.ts'
 export type { SendParts } from './send/sendRequest.ts'
-export { pause, withTimeout } from './sleeper.ts'
+export { pause, waitAtMost } from './sleeper.ts'
 export { readTraceRecords, type TraceRecord } from './trace/traceRecords.ts'
 export { TtlCache } from './ttlCache.ts'

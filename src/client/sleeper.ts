@@ -36,8 +36,8 @@ export class Sleeper {
   }
 }
 
-/** Resolves with the work, or after `limitMs`. The timer is cleared if the work ends first. */
-export async function withTimeout(
+/** Waits for the work, but no longer than `limitMs`. Rejects only if the work does in that time. */
+export async function waitAtMost(
   clock: Clock,
   limitMs: number,
   work: Promise<unknown>

@@ -12,8 +12,8 @@ import {
   queryOffset,
   tagSubscription,
   topicOrder,
-  withFailoverRetries,
-  withTimeout
+  waitAtMost,
+  withFailoverRetries
 } from '../client/parts.ts'
 import { type Clock, endOfTick, reasonOf, type Timer } from '../platform/index.ts'
 import {
@@ -175,7 +175,7 @@ export class GatewayPops {
   /** Makes other gateways wait for the messages that this one is about to release. */
   async announceStop(): Promise<void> {
     this.#isStopping = true
-    if (this.#holders.size > 0) await withTimeout(this.clock, ANNOUNCE_WITHIN_MS, this.#send())
+    if (this.#holders.size > 0) await waitAtMost(this.clock, ANNOUNCE_WITHIN_MS, this.#send())
   }
 
   #send(): Promise<unknown> {

@@ -1,5 +1,6 @@
 import { type MessageQueue, queueKey, type ReceivedMessage } from '../client/index.ts'
 import { type ClientInstance, readReceived, type Subscription } from '../client/parts.ts'
+import { pushTo } from '../platform/index.ts'
 import type { Origin, OriginPart } from './origin.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 import { startOffsetOf, Tail } from './tail.ts'
@@ -122,9 +123,7 @@ export class Tails {
     const offer = (message: ReceivedMessage, tag: string): void => {
       for (const reader of byTag.get(tag)?.keys() ?? []) {
         if (message.queueOffset < reader.offset) continue
-        const others = matching.get(reader)
-        if (others === undefined) matching.set(reader, [message])
-        else others.push(message)
+        pushTo(matching, reader, message)
       }
     }
     for (const message of messages) {

@@ -11,7 +11,7 @@ import {
   LEADER_ID,
   pause,
   publishGroups,
-  withTimeout
+  waitAtMost
 } from '../client/parts.ts'
 import type { Timer } from '../platform/index.ts'
 import { ResponseCode, SystemTopic } from '../protocol/index.ts'
@@ -76,7 +76,7 @@ export class GatewayStorages {
     routes.watch(ROUTE_TOPIC)
     await routes.refresh(ROUTE_TOPIC)
     const probed = Promise.all([...storages.all()].map(storage => storages.#probe(storage)))
-    await withTimeout(backend.platform.clock, PROBE_WITHIN_MS, probed)
+    await waitAtMost(backend.platform.clock, PROBE_WITHIN_MS, probed)
     return storages
   }
 
@@ -246,7 +246,7 @@ async function firstGroup(
   const led = [...brokers].filter(([, { addresses }]) => addresses.has(LEADER_ID))
   for (const [name] of led.sort(([a], [b]) => compareText(a, b))) {
     const storage = new GatewayStorage(backend, name, backend.clientId, () => {})
-    await withTimeout(backend.platform.clock, PROBE_WITHIN_MS, storage.probe())
+    await waitAtMost(backend.platform.clock, PROBE_WITHIN_MS, storage.probe())
     storage.close()
     if (!storage.isForeign) return name
   }

@@ -3,6 +3,7 @@ export { type Blocks, collectedBlocks, ReusedBlocks } from './collections/blocks
 export { BoundedMap } from './collections/boundedMap.ts'
 export { extended } from './collections/extended.ts'
 export { Link, LinkedSet } from './collections/linkedSet.ts'
+export { groupBy, partitionPoint, pushTo } from './collections/lists.ts'
 export {
   APPEND_BLOCK_BYTES,
   appendBlockEnd,
@@ -75,6 +76,7 @@ export { OwnPorts } from './sockets/ownPorts.ts'
 export { fill, type ReceiveBuffer } from './sockets/receiveBuffer.ts'
 export { OPENING_MIN } from './sockets/streams.ts'
 export { afterUptime, withUptimeTimeout } from './time/awake.ts'
+export { forEachConcurrently } from './time/concurrently.ts'
 export { KeyedMutex, Mutex } from './time/mutex.ts'
 export { endOfTick, pause } from './time/pause.ts'
 export { PeriodicTask, type PeriodicWork } from './time/periodicTask.ts'

@@ -257,6 +257,7 @@ export {
   bodyCrcOf,
   decodeStoredMessage,
   decodeStoredMessages,
+  hostBits,
   type MessageFields,
   type StoredMessage,
   storedMessageSize,

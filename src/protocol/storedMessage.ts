@@ -173,7 +173,7 @@ export function writeStoredMessage(target: Uint8Array, at: number, fields: Messa
   const total = storedMessageSize(fields)
   const topicBytes = fields.topicBytes.length
   const version2 = topicBytes > TOPIC_BYTES_MAX
-  const sysFlag = withHostBits(fields.sysFlag, fields.bornHost.length, fields.storeHost.length)
+  const sysFlag = hostBits(fields.sysFlag, fields.bornHost, fields.storeHost)
   const view = written.of(target)
   view.setInt32(at, total)
   view.setInt32(at + 4, version2 ? MAGIC_V2 : MAGIC_V1)
@@ -209,10 +209,11 @@ export function bodyCrcOf(body: Uint8Array): number {
   return crc32(body) & 0x7fffffff
 }
 
-function withHostBits(sysFlag: number, bornBytes: number, storeBytes: number): number {
+/** Returns `sysFlag` with the IPv6 bits of these hosts. */
+export function hostBits(sysFlag: number, bornHost: Uint8Array, storeHost: Uint8Array): number {
   const plain = sysFlag & ~(MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6)
-  const born = bornBytes === 20 ? MessageSysFlag.bornHostV6 : 0
-  return plain | born | (storeBytes === 20 ? MessageSysFlag.storeHostV6 : 0)
+  const born = bornHost.length === 20 ? MessageSysFlag.bornHostV6 : 0
+  return plain | born | (storeHost.length === 20 ? MessageSysFlag.storeHostV6 : 0)
 }
 
 function putBytes(target: Uint8Array, at: number, bytes: Uint8Array): number {

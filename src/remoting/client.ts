@@ -38,7 +38,6 @@ export class RemotingClient {
   /** One-way requests that wait for their connection. */
   readonly #connecting = new Map<SocketConnection, Connecting>()
   #closed = false
-  #allClosed: (() => void) | null = null
 
   constructor(options: RemotingClientOptions) {
     this.#options = options
@@ -128,21 +127,8 @@ export class RemotingClient {
    * LMQ_CLOSED.
    */
   async close(): Promise<void> {
-    if (!this.#closed) {
-      this.#closed = true
-      for (const connection of [...this.#endpoint.connections]) connection.end('client closed')
-    }
-    if (this.#endpoint.connections.size > 0) {
-      await new Promise<void>(resolve => {
-        const grace = this.#options.clock.after(1_000, () => {
-          for (const connection of [...this.#endpoint.connections]) connection.abort()
-        })
-        this.#allClosed = () => {
-          grace.cancel()
-          resolve()
-        }
-      })
-    }
+    this.#closed = true
+    await this.#endpoint.endAll('client closed', 1_000)
     this.#endpoint.stop()
   }
 
@@ -212,6 +198,5 @@ export class RemotingClient {
       ?.reject(new RemotingError('LMQ_CONNECT_FAILED', `${link.remoteAddress}: ${reason}`))
     this.#connecting.delete(link)
     if (this.#links.get(link.remoteAddress) === link) this.#links.delete(link.remoteAddress)
-    if (this.#endpoint.connections.size === 0) this.#allClosed?.()
   }
 }

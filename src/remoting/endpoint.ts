@@ -46,6 +46,7 @@ export class Endpoint {
   #spare: OwnedConnection[] = []
   #outputBytes = 0
   #inputBytes = 0
+  #allClosed: (() => void) | null = null
   readonly #common: SharedResources
 
   constructor(clock: Clock, logger: Logger, limits: RemotingLimits) {
@@ -89,8 +90,22 @@ export class Endpoint {
     for (const listener of this.openListeners) listener(connection)
   }
 
+  /** Ends all connections, and aborts those that are open after `graceMs`. Resolves when none is. */
+  async endAll(reason: string, graceMs: number): Promise<void> {
+    for (const connection of [...this.connections]) connection.end(reason)
+    if (this.connections.size === 0) return
+    const grace = this.clock.after(graceMs, () => {
+      for (const connection of [...this.connections]) connection.abort()
+    })
+    await new Promise<void>(resolve => {
+      this.#allClosed = resolve
+    })
+    grace.cancel()
+  }
+
   closed(connection: OwnedConnection, reason: string): void {
     this.connections.delete(connection)
+    if (this.connections.size === 0) this.#allClosed?.()
     for (const listener of this.closeListeners) {
       try {
         listener(connection, reason)

@@ -64,7 +64,6 @@ export class RemotingServer {
   #secondListener: Promise<Listener | null> = Promise.resolve(null)
   #secondRetry: Timer | null = null
   #stopping = false
-  #allClosed: (() => void) | null = null
 
   constructor(options: RemotingServerOptions) {
     this.#options = options
@@ -75,7 +74,6 @@ export class RemotingServer {
     this.#endpoint.onSwept = () => this.#closeAnonymous()
     this.#endpoint.closeListeners.push(connection => {
       this.#anonymous.delete(connection as OwnedConnection)
-      if (this.#endpoint.connections.size === 0) this.#allClosed?.()
     })
   }
 
@@ -182,23 +180,9 @@ export class RemotingServer {
     this.#secondRetry?.cancel()
     const second = this.#secondListener.then(listener => listener?.close())
     const listenersClosed = Promise.all([this.#listener.close(), second])
-    await this.#endAll()
+    await this.#endpoint.endAll('server stopping', STOP_GRACE_MS)
     await listenersClosed
     this.#endpoint.stop()
-  }
-
-  #endAll(): Promise<void> {
-    return new Promise(resolve => {
-      const grace = this.#options.clock.after(STOP_GRACE_MS, () => {
-        for (const connection of [...this.#endpoint.connections]) connection.abort()
-      })
-      this.#allClosed = () => {
-        grace.cancel()
-        resolve()
-      }
-      for (const connection of [...this.#endpoint.connections]) connection.end('server stopping')
-      if (this.#endpoint.connections.size === 0) this.#allClosed()
-    })
   }
 
   #accept(socket: Socket): void {

@@ -45,14 +45,7 @@ const DELAY_LEVEL_SECONDS = [
  * StateOpenError, or the disk's error.
  */
 export async function openStore(options: StoreOptions): Promise<WritableStore> {
-  const { platform, logger } = options
-  const persistent = {
-    events: new StoreEvents(logger),
-    gate: new WriteGate(platform.clock),
-    counters: new StoreCounters(platform.clock.monotonicMs()),
-    ...liveSettings(options),
-    onInstall: () => store.reopen()
-  }
+  const persistent = persistentOf(options, () => store.reopen())
   const store: WritableStore = new WritableStore(await openOnce(options, persistent), {
     events: persistent.events,
     gate: persistent.gate,
@@ -63,7 +56,7 @@ export async function openStore(options: StoreOptions): Promise<WritableStore> {
       Object.assign(persistent.pullLimits, pullLimits)
     },
     failed: reason => {
-      logger.error('LMQ2017: The store has failed', { reason })
+      options.logger.error('LMQ2017: The store has failed', { reason })
       options.raft.onFatal?.(reason)
     }
   })
@@ -72,14 +65,7 @@ export async function openStore(options: StoreOptions): Promise<WritableStore> {
 
 /** Opens a store for offline tools, which never reopen it. */
 export function openOffline(options: StoreOptions): Promise<OpenedStore> {
-  const { platform, logger } = options
-  return openOnce(options, {
-    events: new StoreEvents(logger),
-    gate: new WriteGate(platform.clock),
-    counters: new StoreCounters(platform.clock.monotonicMs()),
-    ...liveSettings(options),
-    onInstall: () => {}
-  })
+  return openOnce(options, persistentOf(options))
 }
 
 /** State and settings that survive a reopening. */
@@ -93,8 +79,13 @@ interface Persistent {
   onInstall(): void
 }
 
-function liveSettings(options: StoreOptions): Pick<Persistent, 'retention' | 'pullLimits'> {
+function persistentOf(options: StoreOptions, onInstall = (): void => {}): Persistent {
+  const { clock } = options.platform
   return {
+    events: new StoreEvents(options.logger),
+    gate: new WriteGate(clock),
+    counters: new StoreCounters(clock.monotonicMs()),
+    onInstall,
     pullLimits: { ...DEFAULT_PULL_LIMITS, ...options.pullLimits },
     retention: {
       fileReservedMs: options.fileReservedMs ?? 72 * HOUR_MS,

@@ -51,7 +51,6 @@ export {
   isMarkersTopic,
   PAIR_END,
   propertyOf,
-  readStoreTime,
   StoredMessageView,
   stampCopies
 } from './storedMessageView.ts'

@@ -9,7 +9,7 @@ import {
   getInt32,
   getInt64,
   getMagic,
-  getSysFlag,
+  getStoreTimestamp,
   MAGIC_AT,
   MAGIC_V1,
   MAGIC_V2,
@@ -34,10 +34,6 @@ export const PAIR_END = 0x02
 
 /** Length of the message prefix that contains the store time. */
 export const STORE_TIME_PREFIX_BYTES = 76
-export function readStoreTime(bytes: Uint8Array, at: number): number {
-  return getInt64(bytes, at + storeTimestampAt(getSysFlag(bytes, at)))
-}
-
 /** Half messages and rolled-back messages are in the log, but not in any consume queue. */
 export function belongsToQueue(sysFlag: number): boolean {
   const transaction = sysFlag & ROLLBACK
@@ -73,7 +69,7 @@ export function stampCopies(
   let end = at
   for (let i = 0; i < count; i++) {
     putInt64(bytes, end + PHYSICAL_OFFSET_AT, position + end - at)
-    storeMs = readStoreTime(bytes, end)
+    storeMs = getStoreTimestamp(bytes, end)
     end += getInt32(bytes, end)
   }
   return storeMs

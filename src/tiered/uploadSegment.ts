@@ -1,4 +1,5 @@
 /** Copies one sealed segment to the bucket, with its indexes. */
+import { getStoreTimestamp } from '../protocol/index.ts'
 import {
   BLANK_HEADER_BYTES,
   ENTRY_HEADER_BYTES,
@@ -12,7 +13,6 @@ import {
   nameOf,
   numbersOf,
   readIfExists,
-  readStoreTime,
   StoredMessageView,
   type StoredSegment,
   type TieredChange,
@@ -69,7 +69,7 @@ export async function uploadSegment(
     indexer.add(entry)
     if (kind === EntryKind.messages) {
       seen.messages = entry
-      seen.firstStoreMs ??= readStoreTime(bytes, ENTRY_HEADER_BYTES)
+      seen.firstStoreMs ??= getStoreTimestamp(bytes, ENTRY_HEADER_BYTES)
     } else if (kind === EntryKind.commands && position <= beganAt) {
       for (const command of decodeCommands(bytes, ENTRY_HEADER_BYTES, bytes.length))
         if (command.type === 'deleteTopic') deleted.push([command.topic, position])

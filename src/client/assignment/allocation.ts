@@ -1,3 +1,4 @@
+import { groupBy } from '../../platform/index.ts'
 import { compareText } from '../../protocol/index.ts'
 import { compareQueues, type MessageQueue, queueKey } from '../cluster/queue.ts'
 
@@ -133,15 +134,11 @@ function allocate(
 }
 
 function byRoom<T>(items: readonly T[], roomOf: (item: T) => string): Map<string, T[]> {
-  const rooms = new Map<string, T[]>()
-  for (const item of items) {
+  return groupBy(items, item => {
     const room = roomOf(item)
     if (room === '') throw new Error(`no machine room is known for ${JSON.stringify(item)}`)
-    const found = rooms.get(room)
-    if (found === undefined) rooms.set(room, [item])
-    else found.push(item)
-  }
-  return rooms
+    return room
+  })
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { Timer } from '../../platform/index.ts'
+import { pushTo, type Timer } from '../../platform/index.ts'
 import { boundedFailure, RETRY_PREFIX, WORKER_BATCH_MAX } from '../../protocol/index.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import type { Sender } from '../send/sender.ts'
@@ -54,9 +54,7 @@ export class ConcurrentService implements ConsumeService {
   idle(queue: ProcessQueue): Promise<void> {
     if (!this.#working.has(queue)) return Promise.resolve()
     return new Promise(resolve => {
-      const waiters = this.#idleWaiters.get(queue)
-      if (waiters === undefined) this.#idleWaiters.set(queue, [resolve])
-      else waiters.push(resolve)
+      pushTo(this.#idleWaiters, queue, resolve)
     })
   }
 

@@ -1,4 +1,4 @@
-import { type Link, LinkedSet } from '../../platform/index.ts'
+import { type Link, LinkedSet, partitionPoint } from '../../platform/index.ts'
 import type { PrefetchedState } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { ReceivedMessage } from '../message/received.ts'
@@ -232,15 +232,8 @@ export class ProcessQueue {
 
   /** Binary search, because offsets ascend. */
   #find(offset: number): Slot | undefined {
-    let low = 0
-    let high = this.#slots.length - 1
-    while (low <= high) {
-      const middle = (low + high) >>> 1
-      const slot = this.#slots[middle]!
-      if (slot.message.queueOffset === offset) return slot
-      if (slot.message.queueOffset < offset) low = middle + 1
-      else high = middle - 1
-    }
-    return undefined
+    const slots = this.#slots
+    const slot = slots[partitionPoint(slots.length, i => slots[i]!.message.queueOffset < offset)]
+    return slot?.message.queueOffset === offset ? slot : undefined
   }
 }

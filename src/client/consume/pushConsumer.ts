@@ -18,7 +18,7 @@ import { checkFilter } from '../read/checkFilter.ts'
 import { LocalOffsetStore, RemoteOffsetStore } from '../read/offsets.ts'
 import { Sender } from '../send/sender.ts'
 import { Tracer } from '../send/tracer.ts'
-import { withTimeout } from '../sleeper.ts'
+import { waitAtMost } from '../sleeper.ts'
 import { serveBrokerRequests } from './callbacks.ts'
 import { ConcurrentService } from './concurrentService.ts'
 import {
@@ -293,7 +293,7 @@ export class PushConsumer {
     const positioned = [...this.#loops.values()]
       .map(loop => loop.positioned)
       .concat(this.#keyed.positioned)
-    await withTimeout(clock, POSITIONED_WITHIN_MS, Promise.all(positioned))
+    await waitAtMost(clock, POSITIONED_WITHIN_MS, Promise.all(positioned))
   }
 
   /**
@@ -370,7 +370,7 @@ export class PushConsumer {
     rateLimit?.interrupt()
     for (const loop of this.#loops.values()) loop.end()
     const idle = [...queues.values()].map(process => this.#service.idle(process))
-    await withTimeout(
+    await waitAtMost(
       instance.platform.clock,
       options.closeTimeoutMs,
       Promise.all([...idle, ...this.#releasing.values()])
@@ -510,11 +510,7 @@ export class PushConsumer {
     const leaving = (async () => {
       // Commit early, so that members that do not wait for the lock start near the right offset.
       await offsets.persist()
-      await withTimeout(
-        instance.platform.clock,
-        options.closeTimeoutMs,
-        this.#service.idle(process)
-      )
+      await waitAtMost(instance.platform.clock, options.closeTimeoutMs, this.#service.idle(process))
       process.drop()
       await offsets.persist(HANDOVER_WITHIN_MS)
       offsets.remove(process.queue)

@@ -1,4 +1,4 @@
-import { endOfTick } from '../../platform/index.ts'
+import { endOfTick, groupBy } from '../../platform/index.ts'
 import { type Locked, lockQueues, unlockQueues } from '../assignment/locks.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
@@ -143,12 +143,5 @@ function byBroker<T>(
   items: readonly T[],
   queueOf: (item: T) => MessageQueue
 ): T[][] {
-  const groups = new Map<string, T[]>()
-  for (const item of items) {
-    const brokerName = routes.groupOf(queueOf(item))
-    const group = groups.get(brokerName)
-    if (group === undefined) groups.set(brokerName, [item])
-    else group.push(item)
-  }
-  return [...groups.values()]
+  return [...groupBy(items, item => routes.groupOf(queueOf(item))).values()]
 }

@@ -1,4 +1,4 @@
-import type { Timer } from '../../platform/index.ts'
+import { groupBy, type Timer } from '../../platform/index.ts'
 import {
   type CallReport,
   type Failure,
@@ -12,7 +12,7 @@ import { asError, badArgument, isRejection } from '../errors.ts'
 import { encodeJson } from '../message/json.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { putReports } from '../read/reports.ts'
-import { withTimeout } from '../sleeper.ts'
+import { waitAtMost } from '../sleeper.ts'
 
 /** Shortest time between two rounds of requests, ms. */
 const MIN_INTERVAL_MS = 200
@@ -103,7 +103,7 @@ export class Reporter {
     this.#timer?.cancel()
     if (this.#timer === null) return
     const sent = this.#round.then(() => this.#send())
-    await withTimeout(this.#instance.platform.clock, CLOSE_WITHIN_MS, sent)
+    await waitAtMost(this.#instance.platform.clock, CLOSE_WITHIN_MS, sent)
   }
 
   #add(call: Call, state: CallReport['state'], pauseMs: number): void {
@@ -133,12 +133,7 @@ export class Reporter {
 
   /** Never rejects. */
   async #send(): Promise<void> {
-    const byTopic = new Map<string, [string, Unsent][]>()
-    for (const entry of this.#unsent) {
-      const entries = byTopic.get(entry[1].topic) ?? []
-      byTopic.set(entry[1].topic, entries)
-      entries.push(entry)
-    }
+    const byTopic = groupBy(this.#unsent, ([, { topic }]) => topic)
     this.#unsent = new Map()
     this.#isUnsupported = false
     for (const [topic, entries] of byTopic) {

@@ -1,4 +1,4 @@
-import type { Timer } from '../../platform/index.ts'
+import { pushTo, type Timer } from '../../platform/index.ts'
 import { ACK_LITE_MESSAGES, RequestCode, ResponseCode } from '../../protocol/index.ts'
 import { isFailoverError, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
@@ -79,9 +79,7 @@ export class AckBatcher {
     }
     if (this.isEmpty) this.#schedule()
     const key = isLite(delivery) ? `${brokerName} ${group} ${topic}` : brokerName
-    const batch = this.#batches.get(key)
-    if (batch === undefined) this.#batches.set(key, [ack])
-    else batch.push(ack)
+    pushTo(this.#batches, key, ack)
   }
 
   /** Sends the queued acknowledgements now. */

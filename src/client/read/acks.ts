@@ -36,15 +36,15 @@ export interface GroupReceipt extends MessageReceipt {
   readonly group: string
 }
 
-/**
- * Encodes messages of one broker group for BATCH_ACK_MESSAGE (200151): one record for each pop and
- * queue. `group` is the consumer group of messages that name none.
- */
-export function batchAckBody(
-  group: string,
-  brokerName: string,
-  messages: readonly (MessageReceipt | GroupReceipt)[]
-): Buffer {
+/** Encodes messages of one broker group for BATCH_ACK_MESSAGE (200151). See `batchAcksOf`. */
+export function batchAckBody(group: string, brokerName: string, messages: Receipts): Buffer {
+  return BatchAckMessageRequestBody.encode({ brokerName, acks: batchAcksOf(group, messages) })
+}
+
+type Receipts = readonly (MessageReceipt | GroupReceipt)[]
+
+/** Returns a record for each pop and queue. `group` is that of messages that name none. */
+export function batchAcksOf(group: string, messages: Receipts): BatchAck[] {
   const acks = new Map<string, BatchAck & { readonly endsWithOffset: boolean }>()
   for (const message of messages) {
     const { topic, handle } = message
@@ -73,7 +73,7 @@ export function batchAckBody(
     }
     ack.bits = withBit(ack.bits, offset - ack.startOffset)
   }
-  return BatchAckMessageRequestBody.encode({ brokerName, acks: [...acks.values()] })
+  return [...acks.values()]
 }
 
 function withBit(bits: Buffer, i: number): Buffer {

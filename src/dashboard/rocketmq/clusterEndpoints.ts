@@ -1,4 +1,5 @@
 import type { Clusters } from '../../client/index.ts'
+import { pushTo } from '../../platform/index.ts'
 import { MESSAGE_TYPE_NAMES } from '../../protocol/index.ts'
 import { loadAcl } from '../acl/acl.ts'
 import {
@@ -61,8 +62,7 @@ export const CLUSTER_READS: Reads = {
     const subjects = new Map<string, object[]>()
     for (const { subject, type, resource, actions, sourceIps, decision } of policies) {
       const entry = { resource, actions, sourceIps, decision }
-      const known = subjects.get(subject) ?? []
-      subjects.set(subject, [...known, { policyType: type, entries: [entry] }])
+      pushTo(subjects, subject, { policyType: type, entries: [entry] })
     }
     return Array.from(subjects, ([subject, policies]) => ({ subject, policies }))
   }

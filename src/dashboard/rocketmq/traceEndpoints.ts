@@ -1,4 +1,5 @@
 import { readTraceRecords, type TraceRecord } from '../../client/parts.ts'
+import { pushTo } from '../../platform/index.ts'
 import { SystemTopic } from '../../protocol/index.ts'
 import type { ReadCall, Reads } from './endpoint.ts'
 
@@ -87,7 +88,7 @@ function graphOf(views: readonly View[]): object {
   for (const id of new Set([...before.keys(), ...after.keys()])) {
     const call = [before.get(id), after.get(id)] as const
     const group = call[0]?.groupName ?? call[1]?.groupName ?? '%UNKNOWN_GROUP%'
-    groups.set(group, [...(groups.get(group) ?? []), callOf(...call)])
+    pushTo(groups, group, callOf(...call))
   }
   return {
     producerNode:

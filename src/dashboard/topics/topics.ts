@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { compareText, isRejection, type TopicConfig, type TopicRoute } from '../../client/index.ts'
+import { pushTo } from '../../platform/index.ts'
 import { DLQ_PREFIX, ResponseCode } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
@@ -27,7 +28,7 @@ export async function loadTopics(
   for (const address of brokers)
     for (const [name, config] of await source.topics(address))
       if (matchesSearch(name, query) && isChosen(kindOf(config, own), query.of('kind')))
-        topics.set(name, [...(topics.get(name) ?? []), config])
+        pushTo(topics, name, config)
   const part = paginate(
     [...topics].sort(([a], [b]) => compareText(a, b)),
     query

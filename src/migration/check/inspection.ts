@@ -1,5 +1,5 @@
 /** Reads a running RocketMQ broker or DLedger group, and changes nothing. */
-import { reasonOf } from '../../platform/index.ts'
+import { forEachConcurrently, reasonOf } from '../../platform/index.ts'
 import {
   ClusterInfo,
   ConsumerConnection,
@@ -16,7 +16,6 @@ import type { SharedSettings } from '../files/sourceSettings.ts'
 import { hasController, readReplicas } from '../live/controller.ts'
 import { LedgerMember, peersOf } from '../live/links/ledgerMember.ts'
 import { RemoteBroker } from '../live/remoteBroker.ts'
-import { forEachConcurrently } from '../workers.ts'
 
 export interface OldBroker {
   readonly remote: RemoteBroker

@@ -2,9 +2,8 @@
  * A broker that was a slave or follower when a topic was deleted has kept its queues. They show
  * which messages of the log it serves, and at which offsets (see live/staleQueues.ts).
  */
-import type { Disk } from '../../platform/index.ts'
+import { type Disk, forEachConcurrently } from '../../platform/index.ts'
 import { isSystemTopic } from '../../protocol/index.ts'
-import { forEachConcurrently } from '../workers.ts'
 import { QueueFiles, type QueueStart } from './queueFiles.ts'
 import type { SourceLog } from './sourceLog.ts'
 import type { SourceSettings } from './sourceSettings.ts'

@@ -1,6 +1,8 @@
 /** The accounts of a running RocketMQ broker: those of `plain_acl.yml`, or the users of 5.3. */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { ClusterContext } from '../../broker/index.ts'
+import { forEachConcurrently } from '../../platform/index.ts'
 import {
   type AclInfo,
   AclInfos,
@@ -12,7 +14,6 @@ import {
 } from '../../protocol/index.ts'
 import type { Users } from '../files/savedUsers.ts'
 import type { Findings } from '../verify/findings.ts'
-import { forEachConcurrently } from '../workers.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
 /** GET_BROKER_CLUSTER_ACL_CONFIG, with which `mqadmin getAccessConfigSubCommand` of 4.9 reads. */

@@ -1,6 +1,5 @@
-import type { Clock, Logger } from '../../platform/index.ts'
+import { type Clock, forEachConcurrently, type Logger } from '../../platform/index.ts'
 import { type Command, jsonValues, type Store, ValueMap } from '../../store/index.ts'
-import { forEachConcurrently } from '../workers.ts'
 import type { CopyWriter } from './copyWriter.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 

@@ -1,4 +1,5 @@
 import type { ClusterContext } from '../../broker/index.ts'
+import { forEachConcurrently } from '../../platform/index.ts'
 import {
   isSystemTopic,
   RequestCode,
@@ -15,7 +16,6 @@ import { queueCount } from '../queueRanges.ts'
 import { namesText } from '../verify/findings.ts'
 import { type Snapshot, storeSnapshot } from '../verify/side.ts'
 import type { StepProgress } from '../verify/verifyCopy.ts'
-import { forEachConcurrently } from '../workers.ts'
 import { PendingMessages } from './pendingMessages.ts'
 import { type NewMessages, returnQueue } from './queueReturn.ts'
 import { Resender } from './resend.ts'

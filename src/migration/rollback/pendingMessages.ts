@@ -1,5 +1,5 @@
 import { recallHandle } from '../../broker/index.ts'
-import { type Clock, pause } from '../../platform/index.ts'
+import { type Clock, forEachConcurrently, pause } from '../../platform/index.ts'
 import {
   COPYING_GROUP,
   decodeStoredMessage,
@@ -16,7 +16,6 @@ import { pendingTimers } from '../live/copiedTimers.ts'
 import { BrokerRejection, type RemoteBroker } from '../live/remoteBroker.ts'
 import type { CutoverRecord } from '../live/state.ts'
 import type { Snapshot } from '../verify/side.ts'
-import { forEachConcurrently } from '../workers.ts'
 import { storedMessages } from './queueReturn.ts'
 import { ORIGIN, type Resender } from './resend.ts'
 

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib'
+import { forEachConcurrently } from '../../platform/index.ts'
 import {
   ByteRange,
   decodeProperties,
@@ -11,7 +12,6 @@ import {
   putQueueOffset,
   type VerifyDepth
 } from '../../protocol/index.ts'
-import { forEachConcurrently } from '../workers.ts'
 import type { QueueSpan } from './compareState.ts'
 import type { Findings } from './findings.ts'
 import type { ReadMessages } from './side.ts'

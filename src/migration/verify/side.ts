@@ -1,3 +1,4 @@
+import { forEachConcurrently } from '../../platform/index.ts'
 import { isSystemTopic, ResponseCode } from '../../protocol/index.ts'
 import {
   type ConsumerOffset,
@@ -9,7 +10,6 @@ import {
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import { BrokerRejection, type LogState, type RemoteBroker } from '../live/remoteBroker.ts'
 import { queueIdsOf, type TopicRanges } from '../queueRanges.ts'
-import { forEachConcurrently } from '../workers.ts'
 
 /** The settings of a broker and the ranges of its queues at one time. */
 export interface Snapshot extends SharedSettings {

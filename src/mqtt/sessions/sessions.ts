@@ -1,5 +1,5 @@
 import type { IConnectPacket } from 'mqtt-packet'
-import { type ClientInstance, pause, withTimeout } from '../../client/parts.ts'
+import { type ClientInstance, pause, waitAtMost } from '../../client/parts.ts'
 import { type GatewayStorages, Peers, type Positions } from '../../gateway/index.ts'
 import { KeyedMutex, type Timer } from '../../platform/index.ts'
 import { GATEWAY_SPACE } from '../../protocol/index.ts'
@@ -480,7 +480,7 @@ export class Sessions implements SessionHost {
     for (let at = 0; at < clientIds.length; at += ADOPTIONS_MAX) {
       const some = clientIds.slice(at, at + ADOPTIONS_MAX)
       batches.push(Promise.all(some.map(clientId => this.#adoptOne(clientId, gateway))))
-      await withTimeout(this.#host.backend.platform.clock, ADOPTIONS_WITHIN_MS, batches.at(-1)!)
+      await waitAtMost(this.#host.backend.platform.clock, ADOPTIONS_WITHIN_MS, batches.at(-1)!)
     }
     await Promise.all(batches)
   }

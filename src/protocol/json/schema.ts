@@ -88,24 +88,7 @@ export function list<T>(item: JsonCodec<T>): JsonCodec<T[]> {
 
 /** A map with text keys, in its order; missing reads as empty. */
 export function mapOf<T>(item: JsonCodec<T>): JsonCodec<Map<string, T>> {
-  return {
-    read(value, path) {
-      const map = new Map<string, T>()
-      for (const [key, entry] of entriesOf(value, path)) {
-        const name = typeof key === 'string' ? key : String(key)
-        map.set(name, item.read(entry, path && `${path}.${name}`))
-      }
-      return map
-    },
-    write(value) {
-      const parts: string[] = []
-      for (const [key, entry] of value) {
-        const written = item.write(entry)
-        if (written !== undefined) parts.push(`${JSON.stringify(key)}:${written}`)
-      }
-      return `{${parts.join(',')}}`
-    }
-  }
+  return keyedMapOf(item, String, JSON.stringify)
 }
 
 /**
@@ -117,12 +100,22 @@ export function integerMapOf<T>(
   keys: 'bare' | 'quoted'
 ): JsonCodec<Map<number, T>> {
   const quote = keys === 'quoted' ? '"' : ''
+  const readKey = (key: JsonValue, path: string): number =>
+    readNumber(key, path && `a key of ${path}`)
+  return keyedMapOf(item, readKey, key => `${quote}${key}${quote}`)
+}
+
+function keyedMapOf<Key, T>(
+  item: JsonCodec<T>,
+  readKey: (key: JsonValue, path: string) => Key,
+  writeKey: (key: Key) => string
+): JsonCodec<Map<Key, T>> {
   return {
     read(value, path) {
-      const map = new Map<number, T>()
+      const map = new Map<Key, T>()
       for (const [key, entry] of entriesOf(value, path)) {
-        const number = readNumber(key, path && `a key of ${path}`)
-        map.set(number, item.read(entry, path && `${path}.${number}`))
+        const name = readKey(key, path)
+        map.set(name, item.read(entry, path && `${path}.${name}`))
       }
       return map
     },
@@ -130,7 +123,7 @@ export function integerMapOf<T>(
       const parts: string[] = []
       for (const [key, entry] of value) {
         const written = item.write(entry)
-        if (written !== undefined) parts.push(`${quote}${key}${quote}:${written}`)
+        if (written !== undefined) parts.push(`${writeKey(key)}:${written}`)
       }
       return `{${parts.join(',')}}`
     }

@@ -1,3 +1,4 @@
+import { partitionPoint } from '../../platform/index.ts'
 import type { EntryLocation, Faults } from '../core/index.ts'
 import {
   decodeEntry,
@@ -425,16 +426,9 @@ function faultOf({ index, position, sizeBytes, term, headerCrc }: EntryLocation)
 }
 
 /** Returns the entry at `position` by binary search. */
-function entryIn(block: Block, position: number): Entry | null {
-  let low = 0
-  let high = block.entries.length - 1
-  while (low < high) {
-    const middle = (low + high + 1) >> 1
-    if (block.entries[middle]!.position <= position) low = middle
-    else high = middle - 1
-  }
-  const entry = block.entries[low]!
-  return position >= entry.position && position < entry.position + entry.bytes.length ? entry : null
+function entryIn({ entries }: Block, position: number): Entry | null {
+  const entry = entries[partitionPoint(entries.length, i => entries[i]!.position <= position) - 1]
+  return entry !== undefined && position < entry.position + entry.bytes.length ? entry : null
 }
 
 /** Returns a view of the entry's bytes. Throws if they go beyond it. */

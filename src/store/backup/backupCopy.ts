@@ -1,5 +1,7 @@
 /** Copies one snapshot to a backup target, and verifies the parts that are already there. */
+
 import { crc32 } from 'node:zlib'
+import { groupBy } from '../../platform/index.ts'
 import { type Manifest, manifestBytes, STATE_NAME } from '../../raft/index.ts'
 import {
   type BackupPoint,
@@ -63,13 +65,7 @@ export class BackupCopy {
     const names = new Set(known.map(({ name }) => name))
     // Parts of interrupted runs and of older versions.
     const listed = (await readLogParts(this.#options.target)).filter(({ name }) => !names.has(name))
-    const bySegment = new Map<number, StoredPart[]>()
-    for (const part of [...known, ...listed]) {
-      const position = part.first - (part.first % segmentBytes)
-      const parts = bySegment.get(position) ?? []
-      bySegment.set(position, parts)
-      parts.push(part)
-    }
+    const bySegment = groupBy([...known, ...listed], ({ first }) => first - (first % segmentBytes))
     const log: StoredPart[] = []
     for (const { firstPosition, bytes } of segments)
       log.push(...(await this.#segment(firstPosition, bytes, bySegment.get(firstPosition) ?? [])))

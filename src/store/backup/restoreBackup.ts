@@ -1,6 +1,8 @@
 /** Creates a single-member group from a backup. */
+
 import { join } from 'node:path'
 import type { Logger, Platform } from '../../platform/index.ts'
+import { getStoreTimestamp } from '../../protocol/index.ts'
 import {
   copyNewLog,
   decodeEntry,
@@ -22,7 +24,7 @@ import { openLevelStore } from '../database/levelStore.ts'
 import { DERIVED_DIRECTORIES, rebuildStore } from '../offline/rebuildStore.ts'
 import type { StoreOptions } from '../options.ts'
 import { percentOf } from '../repair/percent.ts'
-import { readStoreTime, STORE_TIME_PREFIX_BYTES } from '../storedMessageView.ts'
+import { STORE_TIME_PREFIX_BYTES } from '../storedMessageView.ts'
 import { lockStore } from '../storeLock.ts'
 import { assertNoStore } from '../storeOwner.ts'
 import type { BackupPoint } from './backupFiles.ts'
@@ -178,7 +180,7 @@ async function truncateAfter(
         throw new Error(`the backup is damaged: no entry ${index} at ${position} of its log`)
       if (entry.kind === EntryKind.messages) {
         const head = await log.readAll(position + ENTRY_HEADER_BYTES, STORE_TIME_PREFIX_BYTES)
-        const storeMs = readStoreTime(head, 0)
+        const storeMs = getStoreTimestamp(head, 0)
         if (storeMs > untilMs) return cut ?? endingWith(whole, end, at)
         clockOffsetMs = storeMs - entry.timeMs
         cut = null

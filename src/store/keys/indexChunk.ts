@@ -8,6 +8,7 @@
  *    4  u48  physicalOffset  of the message
  *   10  u48  storeTimestamp  ms
  */
+import { partitionPoint } from '../../platform/index.ts'
 import { getUint32, getUint48, putInt32, putUint48 } from '../../protocol/index.ts'
 import { BloomFilter } from './bloomFilter.ts'
 
@@ -131,15 +132,9 @@ export function searchSorted(
   max: number,
   into: number[]
 ): void {
-  let low = 0
-  let high = records
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (recordHash(bytes, middle * RECORD_BYTES) <= hash) low = middle + 1
-    else high = middle
-  }
+  const end = partitionPoint(records, i => recordHash(bytes, i * RECORD_BYTES) <= hash)
   let left = max
-  for (let i = low - 1; i >= 0 && left > 0; i--) {
+  for (let i = end - 1; i >= 0 && left > 0; i--) {
     const at = i * RECORD_BYTES
     if (recordHash(bytes, at) !== hash) return
     const time = recordTime(bytes, at)

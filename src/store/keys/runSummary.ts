@@ -1,3 +1,4 @@
+import { partitionPoint } from '../../platform/index.ts'
 import { BloomFilter } from './bloomFilter.ts'
 import { RECORD_BYTES, recordHash } from './indexChunk.ts'
 
@@ -53,13 +54,6 @@ export class RunSummary {
 
   /** Returns the number of pages that start at or below the hash. */
   pagesUpTo(hash: number): number {
-    let low = 0
-    let high = Math.ceil(this.#records / PAGE_RECORDS)
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#fences[middle]! <= hash) low = middle + 1
-      else high = middle
-    }
-    return low
+    return partitionPoint(Math.ceil(this.#records / PAGE_RECORDS), i => this.#fences[i]! <= hash)
   }
 }

@@ -1,3 +1,4 @@
+import { pushTo } from '../../platform/index.ts'
 import { keyHash } from '../keyHash.ts'
 
 /**
@@ -45,9 +46,7 @@ export class NamePool {
   /** Frees the position for another name of about the same length. */
   remove(position: number): void {
     const units = unitsOf(this.#lengthAt(position))
-    const free = this.#free.get(units)
-    if (free === undefined) this.#free.set(units, [position])
-    else free.push(position)
+    pushTo(this.#free, units, position)
   }
 
   textAt(position: number): string {

@@ -4,8 +4,14 @@
  * reads adjacent units. A block is valid if its checksum matches (queueChecks.ts). Otherwise it is
  * rebuilt from the log (derivedRepair.ts) and read again.
  */
+
 import { dirname, join } from 'node:path'
-import { type Disk, type Host, QUEUE_FILES_SHARE } from '../../platform/index.ts'
+import {
+  type Disk,
+  forEachConcurrently,
+  type Host,
+  QUEUE_FILES_SHARE
+} from '../../platform/index.ts'
 import { type ConsumeQueue, UNIT_BYTES, type UnitSpan } from './consumeQueue.ts'
 import { FileCache } from './fileCache.ts'
 import { type BlockGeometry, checkedCrc, type QueueChecksums } from './queueChecks.ts'
@@ -113,7 +119,7 @@ export class QueueFiles {
   /** Resolves when everything written so far is fdatasynced. */
   async syncAll(): Promise<void> {
     const directories = new Set<string>()
-    await forEachConcurrently([...this.#unsynced], SYNCS_AT_ONCE, async path => {
+    const syncFile = async (path: string): Promise<void> => {
       const found = await this.#syncFile(path)
       this.#unsynced.delete(path)
       if (!found || this.#dirSynced.has(path)) return
@@ -121,10 +127,9 @@ export class QueueFiles {
       const queue = dirname(path)
       const topic = dirname(queue)
       directories.add(queue).add(topic).add(dirname(topic))
-    })
-    await forEachConcurrently([...directories], SYNCS_AT_ONCE, directory =>
-      this.#disk.syncDirectory(directory)
-    )
+    }
+    await forEachConcurrently([...this.#unsynced], syncFile, SYNCS_AT_ONCE)
+    await forEachConcurrently(directories, path => this.#disk.syncDirectory(path), SYNCS_AT_ONCE)
   }
 
   /** Returns false if an earlier process removed the file with its topic. */
@@ -314,21 +319,4 @@ function fillSpan(block: Uint8Array, blockFirst: number, unit: number, into: Uni
 
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-}
-
-/**
- * Runs the work for all items, `width` at a time. Rejects with the first error, after the others
- * have ended.
- */
-async function forEachConcurrently<T>(
-  items: readonly T[],
-  concurrency: number,
-  work: (item: T) => Promise<void>
-): Promise<void> {
-  let next = 0
-  const worker = async (): Promise<void> => {
-    while (next < items.length) await work(items[next++]!)
-  }
-  const workers = await Promise.allSettled(Array.from({ length: concurrency }, worker))
-  for (const ended of workers) if (ended.status === 'rejected') throw ended.reason
 }

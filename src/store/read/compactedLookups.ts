@@ -1,7 +1,6 @@
 /** Lookups in all topics. In compacted topics, they also find relocated messages. */
-import { getQueueId, getQueueOffset } from '../../protocol/index.ts'
+import { getQueueId, getQueueOffset, getStoreTimestamp } from '../../protocol/index.ts'
 import type { QueueUnit } from '../queues/consumeQueue.ts'
-import { readStoreTime } from '../storedMessageView.ts'
 import { LastMessages } from './lastMessages.ts'
 import {
   type KeyQuery,
@@ -82,7 +81,7 @@ export class CompactedLookups extends Lookups {
         getQueueId(message, 0) === queueId && getQueueOffset(message, 0) === last?.offset
       if (last === null || !last.isCopy || messages.some(isSame)) continue
       const message = await this.messageAt(last.position)
-      const timeMs = message === null ? Number.NaN : readStoreTime(message, 0)
+      const timeMs = message === null ? Number.NaN : getStoreTimestamp(message, 0)
       if (message === null) result.unreadable += 1
       else if (timeMs >= beginTimestamp && timeMs <= endTimestamp) messages.unshift(message)
     }
@@ -109,6 +108,6 @@ export class CompactedLookups extends Lookups {
   ): Promise<number | null> {
     const [last] = await this.lastMessages.relocated({ topic, queueId }, from, to, 1)
     const stored = last === undefined ? null : await this.messageAt(last.position)
-    return stored === null ? null : readStoreTime(stored, 0)
+    return stored === null ? null : getStoreTimestamp(stored, 0)
   }
 }

@@ -9,10 +9,11 @@
  * it.
  */
 
+import { getStoreTimestamp } from '../../protocol/index.ts'
 import type { CompactedView } from '../compacted/compactedTable.ts'
 import type { LastMessage } from '../compacted/records.ts'
 import { originalOf } from '../state/relocated.ts'
-import { firstMismatch, readStoreTime } from '../storedMessageView.ts'
+import { firstMismatch } from '../storedMessageView.ts'
 import type { LastMessages } from './lastMessages.ts'
 import { type PullLimits, type PullRequest, type PullResult, PullStatus } from './pull.ts'
 import { emptyResult } from './pullResults.ts'
@@ -123,7 +124,7 @@ export class CompactedReader extends Reader {
       bytes,
       messageCount: chunks.length,
       behindBytes: this.#host.log().committedPosition - position,
-      lastStoreTimestamp: readStoreTime(chunks.at(-1)!, 0)
+      lastStoreTimestamp: getStoreTimestamp(chunks.at(-1)!, 0)
     }
   }
 

@@ -4,7 +4,12 @@
  */
 
 import { type Blocks, type Clock, reasonOf } from '../../platform/index.ts'
-import { getUint32, NO_GAPS, STORED_MESSAGE_FIXED_BYTES } from '../../protocol/index.ts'
+import {
+  getStoreTimestamp,
+  getUint32,
+  NO_GAPS,
+  STORED_MESSAGE_FIXED_BYTES
+} from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type LogReader } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
 import { keyHash, topicSeed } from '../keyHash.ts'
@@ -15,7 +20,6 @@ import { originalOf } from '../state/relocated.ts'
 import {
   isMessageAt,
   MARKERS_TOPIC,
-  readStoreTime,
   STORE_TIME_PREFIX_BYTES,
   StoredMessageView
 } from '../storedMessageView.ts'
@@ -343,13 +347,13 @@ export class Lookups {
     const { whole } = this.#host
     const read = (): Promise<Buffer> => whole.lookUp(position, STORE_TIME_PREFIX_BYTES)
     const head = whole.peek(position, STORE_TIME_PREFIX_BYTES)
-    return readStoreTime(head ?? (await whole.awaitingRepair(read, REPAIR_TIMEOUT_MS)), 0)
+    return getStoreTimestamp(head ?? (await whole.awaitingRepair(read, REPAIR_TIMEOUT_MS)), 0)
   }
 
   /** Returns the store time of the first message at or after an entry; -1 if none is near. */
   async storeTimeFrom(index: number): Promise<number> {
     for (const { kind, bytes } of await this.#host.log().readEntries(index, NEAR_BYTES))
-      if (kind === EntryKind.messages) return readStoreTime(bytes, ENTRY_HEADER_BYTES)
+      if (kind === EntryKind.messages) return getStoreTimestamp(bytes, ENTRY_HEADER_BYTES)
     return -1
   }
 

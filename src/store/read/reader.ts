@@ -3,6 +3,7 @@
  * with adjacent messages of an entry as one view. It returns synchronously if everything is in
  * memory, otherwise a promise.
  */
+import { getStoreTimestamp } from '../../protocol/index.ts'
 import type { Arrival } from '../queues/arrival.ts'
 import {
   UNIT_BYTES,
@@ -12,7 +13,7 @@ import {
   unitTagsLow
 } from '../queues/consumeQueue.ts'
 import { QueueDamagedError } from '../queues/queueFiles.ts'
-import { firstMismatch, readStoreTime } from '../storedMessageView.ts'
+import { firstMismatch } from '../storedMessageView.ts'
 import { cancelledOf } from '../values/cancelled.ts'
 import { completedOf } from '../values/completed.ts'
 import { limited } from './bucketWait.ts'
@@ -460,7 +461,7 @@ export class Reader {
       messageCount,
       behindBytes:
         this.#host.log().committedPosition - selection.positions[last]! - selection.lengths[last]!,
-      lastStoreTimestamp: readStoreTime(chunks[last]!, lastAt)
+      lastStoreTimestamp: getStoreTimestamp(chunks[last]!, lastAt)
     }
   }
 }

@@ -9,6 +9,7 @@
  * `putValue` entries, so checkpoints and snapshots include it.
  */
 
+import { partitionPoint } from '../../platform/index.ts'
 import { isLightQueue, isSystemTopic } from '../../protocol/index.ts'
 import type { CopiedSegment } from '../../raft/index.ts'
 import type { TopicRecords } from '../epochs/topicEpochs.ts'
@@ -293,13 +294,6 @@ export class TieredTable {
 
   /** Returns the index of the first segment that ends after the position. */
   #indexFrom(position: number): number {
-    let low = 0
-    let high = this.segments.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.endOf(this.segments[middle]!) <= position) low = middle + 1
-      else high = middle
-    }
-    return low
+    return partitionPoint(this.segments.length, i => this.endOf(this.segments[i]!) <= position)
   }
 }

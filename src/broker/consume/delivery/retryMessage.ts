@@ -7,6 +7,7 @@ import {
   type Failure,
   FIRST_POSITION,
   getQueueOffset,
+  hostBits,
   isGroupTopic,
   keptProperties,
   MessageProperty,
@@ -21,7 +22,7 @@ import {
   writeStoredMessage
 } from '../../../protocol/index.ts'
 import type { MessageInput, PopCheckpoint } from '../../../store/index.ts'
-import { copyForTopic, hostBits } from '../../produce/validation/delivery.ts'
+import { copyForTopic } from '../../produce/validation/delivery.ts'
 
 /** Returns an unacknowledged message as it is stored in its retry topic. */
 export function revivedMessage(

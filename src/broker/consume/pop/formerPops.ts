@@ -1,3 +1,4 @@
+import { pushTo } from '../../../platform/index.ts'
 import { getStoreTimestamp, popRetryTopics, retryMarkOf } from '../../../protocol/index.ts'
 import type { PopCheckpoint } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -37,9 +38,7 @@ export class PopReplayer {
     for (const checkpoint of store.tables.pops.all()) {
       const { attempt } = checkpoint
       if (attempt === undefined) continue
-      const batches = this.#attempts.get(attempt)
-      if (batches === undefined) this.#attempts.set(attempt, [checkpoint])
-      else batches.push(checkpoint)
+      pushTo(this.#attempts, attempt, checkpoint)
     }
   }
 

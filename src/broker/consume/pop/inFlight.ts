@@ -1,4 +1,4 @@
-import { endOfTick } from '../../../platform/index.ts'
+import { endOfTick, pushTo } from '../../../platform/index.ts'
 import type {
   PopAck,
   PopChange,
@@ -91,9 +91,7 @@ export class InFlight {
     for (const [i, offset] of ack.offsets.entries()) {
       const batch = batches[i]
       if (batch === undefined || this.#reviving.has(batch)) continue
-      const others = byBatch.get(batch)
-      if (others === undefined) byBatch.set(batch, [offset])
-      else others.push(offset)
+      pushTo(byBatch, batch, offset)
     }
     return Array.from(byBatch, ([{ group, topic, queueId, startOffset, popTime }, offsets]) => ({
       group,

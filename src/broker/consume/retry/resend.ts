@@ -4,6 +4,7 @@ import {
   decodeStoredMessage,
   type ExtFields,
   encodeProperties,
+  hostBits,
   JobRequestCode,
   keptProperties,
   MessageProperty,
@@ -27,7 +28,6 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { hostBits } from '../../produce/validation/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
 
 /** Space for what is added to the properties later: LMQ name, offset and receipt handle. */

@@ -1,3 +1,4 @@
+import type { Clock } from '../../../platform/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { hostOf } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
@@ -70,10 +71,33 @@ export interface Registrant {
 export class ClientIndex {
   readonly #clients = new Map<string, Set<ClientInfo>>()
 
-  add(info: ClientInfo): void {
-    const registrations = this.#clients.get(info.clientId)
-    if (registrations === undefined) this.#clients.set(info.clientId, new Set([info]))
-    else registrations.add(info)
+  /** Records a heartbeat of a group's member, or adds the member. Returns whether it is new. */
+  join(
+    members: Map<number, ClientInfo>,
+    client: Registrant,
+    connection: Connection,
+    clock: Clock
+  ): boolean {
+    const { clientId, language, version } = client
+    const times = { lastHeartbeatMs: clock.monotonicMs(), lastHeartbeatWallMs: clock.wallMs() }
+    const known = members.get(connection.id)
+    if (known?.clientId === clientId) {
+      Object.assign(known, { language, version }, times)
+      return false
+    }
+    if (known !== undefined) this.remove(known)
+    const info = { ...client, connection, ...times }
+    members.set(connection.id, info)
+    this.#clients.set(clientId, (this.#clients.get(clientId) ?? new Set()).add(info))
+    return true
+  }
+
+  /** Returns the clients that have been silent since before `beforeMs` (monotonic). */
+  silentSince(beforeMs: number): ClientInfo[] {
+    const silent: ClientInfo[] = []
+    for (const registrations of this.#clients.values())
+      for (const info of registrations) if (info.lastHeartbeatMs < beforeMs) silent.push(info)
+    return silent
   }
 
   remove(info: ClientInfo): void {

@@ -160,7 +160,8 @@ export class ConsumerTable {
         characters: 0
       }
     }
-    const isNew = this.#join(group, client, connection)
+    const isNew = this.#clients.join(group.members, client, connection, this.#clock)
+    clientsOf(connection).consumerGroups.add(group.name)
     if (!this.#groups.has(group.name)) {
       this.#groups.set(group.name, group)
       this.#usage.add(group.owner)
@@ -193,29 +194,6 @@ export class ConsumerTable {
       throw new LimitReachedError(
         `the subscriptions of all groups may have ${charactersMax} characters, and this client has used up its share`
       )
-  }
-
-  /** Returns whether the group has a new member. */
-  #join(group: ConsumerGroup, client: Registrant, connection: Connection): boolean {
-    const known = group.members.get(connection.id)
-    if (known !== undefined && known.clientId === client.clientId) {
-      known.language = client.language
-      known.version = client.version
-      known.lastHeartbeatMs = this.#clock.monotonicMs()
-      known.lastHeartbeatWallMs = this.#clock.wallMs()
-      return false
-    }
-    if (known !== undefined) this.#clients.remove(known)
-    const member: ClientInfo = {
-      ...client,
-      connection,
-      lastHeartbeatMs: this.#clock.monotonicMs(),
-      lastHeartbeatWallMs: this.#clock.wallMs()
-    }
-    group.members.set(connection.id, member)
-    this.#clients.add(member)
-    clientsOf(connection).consumerGroups.add(group.name)
-    return true
   }
 
   #subscribe(group: ConsumerGroup, subscriptions: readonly Subscription[]): boolean {
@@ -281,13 +259,8 @@ export class ConsumerTable {
     }
   }
 
-  /** Returns the clients that have been silent since before `beforeMs` (monotonic). */
   silentSince(beforeMs: number): ClientInfo[] {
-    const silent: ClientInfo[] = []
-    for (const group of this.#groups.values())
-      for (const member of group.members.values())
-        if (member.lastHeartbeatMs < beforeMs) silent.push(member)
-    return silent
+    return this.#clients.silentSince(beforeMs)
   }
 }
 

@@ -59,23 +59,7 @@ export class ProducerTable {
       this.#groups.set(group, members)
       this.#owners.set(group, this.#usage.add(owner))
     }
-    const known = members.get(connection.id)
-    if (known !== undefined && known.clientId === client.clientId) {
-      known.language = client.language
-      known.version = client.version
-      known.lastHeartbeatMs = this.#clock.monotonicMs()
-      known.lastHeartbeatWallMs = this.#clock.wallMs()
-      return
-    }
-    if (known !== undefined) this.#clients.remove(known)
-    const info: ClientInfo = {
-      ...client,
-      connection,
-      lastHeartbeatMs: this.#clock.monotonicMs(),
-      lastHeartbeatWallMs: this.#clock.wallMs()
-    }
-    members.set(connection.id, info)
-    this.#clients.add(info)
+    this.#clients.join(members, client, connection, this.#clock)
     producerGroups.add(group)
   }
 
@@ -113,12 +97,7 @@ export class ProducerTable {
     return this.#clients.find(clientId)
   }
 
-  /** Returns the clients that have been silent since before `beforeMs` (monotonic). */
   silentSince(beforeMs: number): ClientInfo[] {
-    const silent: ClientInfo[] = []
-    for (const members of this.#groups.values())
-      for (const member of members.values())
-        if (member.lastHeartbeatMs < beforeMs) silent.push(member)
-    return silent
+    return this.#clients.silentSince(beforeMs)
   }
 }

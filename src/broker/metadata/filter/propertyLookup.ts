@@ -1,3 +1,5 @@
+import { pushTo } from '../../../platform/index.ts'
+
 const NAME_END = 0x01
 const PAIR_END = 0x02
 
@@ -25,9 +27,7 @@ export class PropertyLookup {
     this.#names.push(bytes)
     this.#starts.push(-1)
     this.#ends.push(-1)
-    const slots = this.#byLength.get(bytes.length)
-    if (slots === undefined) this.#byLength.set(bytes.length, [slot])
-    else slots.push(slot)
+    pushTo(this.#byLength, bytes.length, slot)
     return slot
   }
 

@@ -1,3 +1,4 @@
+import { pushTo } from '../../../platform/index.ts'
 import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
@@ -22,9 +23,7 @@ export class ForbiddenReads {
     const topics = new Map<string, string[]>()
     for (const key of BANS.keys(this.#store.tables)) {
       const [topic, group] = key.split('@') as [string, string]
-      const known = topics.get(group)
-      if (known === undefined) topics.set(group, [topic])
-      else known.push(topic)
+      pushTo(topics, group, topic)
     }
     return topics
   }

@@ -1,4 +1,4 @@
-import { BoundedMap, type Clock, type Logger, LogOnce, reasonOf } from '../../../platform/index.ts'
+import { BoundedMap, LogOnce, reasonOf } from '../../../platform/index.ts'
 import {
   BUILT_IN_GROUPS,
   groupProblem,
@@ -7,12 +7,13 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { GroupSettings, Store } from '../../../store/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { FairLimits } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { PreSubscriber, removePreSubscriptions } from './awaitedTopics.ts'
 import { isDefault, newGroup, UnusedGroups } from './unusedGroups.ts'
+
+type Needs = Pick<CoreContext, 'platform' | 'store' | 'term' | 'config' | 'logger' | 'limits'>
 
 /** Pause after a search that found no unused group, ms. */
 const RESCAN_MS = 5_000
@@ -22,11 +23,8 @@ const CREATING_MAX = 10_000
 /** The consumer groups of this broker: read from the replicated table, created through the log. */
 export class GroupService {
   readonly preSubscriber: PreSubscriber
+  readonly #broker: Needs
   readonly #store: Store
-  readonly #term: () => LeaderTerm
-  readonly #config: LiveConfig
-  readonly #logger: Logger
-  readonly #clock: Clock
   readonly #unused: UnusedGroups
   readonly #created: (group: string) => void
   /** Removal of unused groups in progress. */
@@ -44,25 +42,19 @@ export class GroupService {
   /**
    * `hasClients` returns whether a member is connected, or a request of the group is being handled.
    */
-  constructor(o: {
-    clock: Clock
-    store: Store
-    term: () => LeaderTerm
-    config: LiveConfig
-    logger: Logger
-    limits: FairLimits
-    hasClients: (group: string) => boolean
-    /** Called for each group that `ensure` has created. */
-    created: (group: string) => void
-  }) {
-    this.preSubscriber = new PreSubscriber(o.store, o.limits)
-    this.#clock = o.clock
-    this.#store = o.store
-    this.#term = o.term
-    this.#config = o.config
-    this.#logger = o.logger
+  constructor(
+    broker: Needs,
+    o: {
+      hasClients: (group: string) => boolean
+      /** Called for each group that `ensure` has created. */
+      created: (group: string) => void
+    }
+  ) {
+    this.preSubscriber = new PreSubscriber(broker.store, broker.limits)
+    this.#broker = broker
+    this.#store = broker.store
     this.#created = o.created
-    this.#unused = new UnusedGroups(o.store, o.hasClients)
+    this.#unused = new UnusedGroups(broker.store, o.hasClients)
   }
 
   /** Returns a group's settings; undefined if it is unknown. */
@@ -81,10 +73,10 @@ export class GroupService {
     let settings = this.#defaults.get(group)
     if (settings === undefined) {
       settings = newGroup(group)
-      this.#defaults.capacity = this.#config.values.maxGroups
+      this.#defaults.capacity = this.#broker.config.values.maxGroups
       this.#defaults.set(group, settings)
     }
-    if (this.#term().isActive && !this.#creating.has(group))
+    if (this.#broker.term.isActive && !this.#creating.has(group))
       this.ensure(group).catch(error => this.#failed(group, error))
     return settings
   }
@@ -100,7 +92,7 @@ export class GroupService {
   }
 
   mayBeCreated(group: string): boolean {
-    const { autoCreateSubscriptionGroup, enableCreateSysGroup } = this.#config.values
+    const { autoCreateSubscriptionGroup, enableCreateSysGroup } = this.#broker.config.values
     return (
       groupProblem(group) === null &&
       (autoCreateSubscriptionGroup ||
@@ -134,12 +126,18 @@ export class GroupService {
    * if necessary. Rejects with LimitReachedError if all are in use, otherwise like `put`.
    */
   async withCapacity<T>(group: string, put: () => Promise<T>): Promise<T> {
-    while (this.#store.tables.groups.size + this.#reserved >= this.#config.values.maxGroups) {
+    while (
+      this.#store.tables.groups.size + this.#reserved >=
+      this.#broker.config.values.maxGroups
+    ) {
       // The few built-in groups are exempt from the limit.
       if (BUILT_IN_GROUPS.includes(group)) break
-      if (this.#clearing === null && this.#clock.monotonicMs() < this.#nextCleanupMs)
+      if (
+        this.#clearing === null &&
+        this.#broker.platform.clock.monotonicMs() < this.#nextCleanupMs
+      )
         throw new LimitReachedError(
-          `subscription group [${group}] was not created: maxGroups is ${this.#config.values.maxGroups}, and all groups are in use or have offsets that may be needed`
+          `subscription group [${group}] was not created: maxGroups is ${this.#broker.config.values.maxGroups}, and all groups are in use or have offsets that may be needed`
         )
       this.#clearing ??= this.#clear()
       await this.#clearing
@@ -154,16 +152,19 @@ export class GroupService {
 
   /** Starts to remove unused groups, unless a search has just found none. */
   evictUnused(): void {
-    if (this.#clearing !== null || this.#clock.monotonicMs() < this.#nextCleanupMs) return
+    if (this.#clearing !== null || this.#broker.platform.clock.monotonicMs() < this.#nextCleanupMs)
+      return
     this.#clearing = this.#clear()
     // The next group that does not fit starts it again.
     this.#clearing.catch(() => {})
   }
 
   async #clear(): Promise<void> {
-    const term = this.#term()
+    const { term } = this.#broker
     try {
-      const { groups: found, cleanOffsets } = this.#unused.find(this.#config.values.maxGroups)
+      const { groups: found, cleanOffsets } = this.#unused.find(
+        this.#broker.config.values.maxGroups
+      )
       // Pending pops and offsets count as use.
       if (found.length > 0) await term.barrier()
       // Checked again and proposed in the same event loop tick, so that no other entry can
@@ -172,8 +173,10 @@ export class GroupService {
       await Promise.all(unused.map(group => this.#remove(term, group, cleanOffsets)))
       await removePreSubscriptions(term, this.#store, (_, group) => this.find(group) === undefined)
       if (unused.length > 0)
-        this.#logger.info('Evicted unused groups to free capacity', { groups: unused.length })
-      else this.#nextCleanupMs = this.#clock.monotonicMs() + RESCAN_MS
+        this.#broker.logger.info('Evicted unused groups to free capacity', {
+          groups: unused.length
+        })
+      else this.#nextCleanupMs = this.#broker.platform.clock.monotonicMs() + RESCAN_MS
     } finally {
       this.#clearing = null
     }
@@ -191,13 +194,13 @@ export class GroupService {
   }
 
   async #create(name: string): Promise<GroupSettings> {
-    const term = this.#term()
+    const { term } = this.#broker
     try {
       const group = newGroup(name)
       await this.withCapacity(name, () => term.execute({ type: 'putGroup', group, ifAbsent: true }))
       this.#limitReached.reset()
       this.#created(name)
-      this.#logger.info('Subscription group created', { group: name })
+      this.#broker.logger.info('Subscription group created', { group: name })
       return this.find(name) ?? newGroup(name)
     } finally {
       this.#creating.delete(name)
@@ -208,7 +211,7 @@ export class GroupService {
   #failed(group: string, error: unknown): void {
     if (error instanceof NotLeaderError) return
     if (error instanceof LimitReachedError && !this.#limitReached.isFirst()) return
-    this.#logger.warn('LMQ3055: Failed to create a subscription group', {
+    this.#broker.logger.warn('LMQ3055: Failed to create a subscription group', {
       group,
       reason: reasonOf(error)
     })

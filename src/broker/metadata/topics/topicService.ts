@@ -1,4 +1,3 @@
-import type { Logger } from '../../../platform/index.ts'
 import {
   dlqTopic,
   isGroupTopic,
@@ -13,12 +12,13 @@ import {
   topicTypeOf
 } from '../../../protocol/index.ts'
 import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
-import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { type FairLimit, type FairLimits, hostOf } from '../../core/limits/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+import { type FairLimit, hostOf } from '../../core/limits/index.ts'
 import type { AccountStorage } from '../../core/quotas/index.ts'
 import { isStatic, ownerOfWaiting, ownersOf } from '../staticTopics/mapping.ts'
 import { TopicCreators } from './topicCreators.ts'
+
+type Needs = Pick<CoreContext, 'store' | 'term' | 'config' | 'logger' | 'limits'>
 
 const BENCHMARK_QUEUES = 1_024
 const CLUSTER_QUEUES = 16
@@ -77,10 +77,8 @@ export function isLiteParent(topic: TopicSettings | undefined): boolean {
 
 /** The topics of this broker: read from the replicated table, created through the log. */
 export class TopicService {
+  readonly #broker: Needs
   readonly #store: Store
-  readonly #term: () => LeaderTerm
-  readonly #config: LiveConfig
-  readonly #logger: Logger
   readonly #register: (topic: string) => Promise<void>
   readonly #owners: () => TopicOwners | null
   readonly #created: (topic: string) => void
@@ -89,32 +87,28 @@ export class TopicService {
   readonly #creators: TopicCreators
   readonly #limit: FairLimit
 
-  constructor(o: {
-    store: Store
-    term: () => LeaderTerm
-    config: LiveConfig
-    logger: Logger
-    limits: FairLimits
-    /** Returns null without access control. */
-    owners: () => TopicOwners | null
-    /** Called for each topic that `ensure` has created. */
-    created: (topic: string) => void
-    /** Resolves when the name servers know the topic or cannot be reached. */
-    register: (topic: string) => Promise<void>
-  }) {
-    this.#store = o.store
-    this.#term = o.term
-    this.#config = o.config
-    this.#logger = o.logger
+  constructor(
+    broker: Needs,
+    o: {
+      /** Returns null without access control. */
+      owners: () => TopicOwners | null
+      /** Called for each topic that `ensure` has created. */
+      created: (topic: string) => void
+      /** Resolves when the name servers know the topic or cannot be reached. */
+      register: (topic: string) => Promise<void>
+    }
+  ) {
+    this.#broker = broker
+    this.#store = broker.store
     this.#register = o.register
     this.#owners = o.owners
     this.#created = o.created
-    this.#creators = new TopicCreators(o.store)
-    this.#limit = o.limits.add({
+    this.#creators = new TopicCreators(broker.store)
+    this.#limit = broker.limits.add({
       name: 'maxTopics',
       ownedBy: 'client',
       usage: () => this.#creators,
-      max: () => o.config.values.maxTopics
+      max: () => broker.config.values.maxTopics
     })
   }
 
@@ -146,7 +140,7 @@ export class TopicService {
     const settings = this.find(topic)
     if (settings === undefined) return queueId
     if (isStatic(settings)) {
-      const owner = ownerOfWaiting(settings, this.#config.settings.brokerName, queueId)
+      const owner = ownerOfWaiting(settings, this.#broker.config.settings.brokerName, queueId)
       return owner?.segment.queueId ?? queueId
     }
     const count = openQueues(settings)
@@ -159,7 +153,7 @@ export class TopicService {
    */
   queueFor(topic: TopicSettings, spread: number): number | null {
     if (!isStatic(topic)) return spread % openQueues(topic)
-    const led = [...ownersOf(topic, this.#config.settings.brokerName)]
+    const led = [...ownersOf(topic, this.#broker.config.settings.brokerName)]
       .filter(([, { next }]) => next === null)
       .map(([queueId]) => queueId)
     return led[spread % led.length] ?? null
@@ -172,13 +166,13 @@ export class TopicService {
   isQueueClosed(topic: string, queueId: number): boolean {
     const settings = this.find(topic)
     if (settings === undefined || !isStatic(settings)) return false
-    const owner = ownersOf(settings, this.#config.settings.brokerName).get(queueId)
+    const owner = ownersOf(settings, this.#broker.config.settings.brokerName).get(queueId)
     return owner !== undefined && owner.next !== null
   }
 
   /** Whether the topic is one of RocketMQ's or this cluster's system topics. */
   isSystem(topic: string): boolean {
-    const { clusterName, brokerName } = this.#config.settings
+    const { clusterName, brokerName } = this.#broker.config.settings
     return (
       isSystemTopic(topic) ||
       topic === clusterName ||
@@ -219,7 +213,7 @@ export class TopicService {
 
   /** Returns the limit that forbids another topic; null if none does. */
   #problem(name: string, owner: string | null): string | null {
-    const { maxTopics, maxGroups } = this.#config.values
+    const { maxTopics, maxGroups } = this.#broker.config.values
     if (owner !== null)
       return this.#limit.admits(owner)
         ? null
@@ -235,20 +229,20 @@ export class TopicService {
 
   /** Whether there are `maxTopics` topics, including the broker's few own ones. */
   get isFull(): boolean {
-    return this.#creators.total >= this.#config.values.maxTopics
+    return this.#creators.total >= this.#broker.config.values.maxTopics
   }
 
   async #create(settings: TopicSettings): Promise<TopicSettings> {
     const name = settings.topicName
     try {
-      await this.#term().execute({ type: 'putTopic', topic: settings, ifAbsent: true })
+      await this.#broker.term.execute({ type: 'putTopic', topic: settings, ifAbsent: true })
       const created = this.find(name)
       // The topic was deleted again in the same tick: the caller gets the requested settings, and
       // the next send recreates it.
       if (created === undefined) return settings
       this.#created(name)
       await this.#register(name)
-      this.#logger.info('Topic created', {
+      this.#broker.logger.info('Topic created', {
         topic: name,
         queues: created.writeQueueNums,
         perm: created.perm
@@ -276,7 +270,7 @@ export class TopicService {
     if (present !== undefined) return await this.ensure(present)
     const parent = this.find(template)
     if (parent === undefined) return null
-    if (template === SystemTopic.AUTO_CREATE && !this.#config.values.autoCreateTopicEnable)
+    if (template === SystemTopic.AUTO_CREATE && !this.#broker.config.values.autoCreateTopicEnable)
       return null
     if ((parent.perm & TopicPerm.inherit) === 0) return null
     // For 0 or less, RocketMQ creates a topic without queues, which accepts no sends.
@@ -308,7 +302,7 @@ export class TopicService {
   }
 
   systemTopics(): TopicSettings[] {
-    const { values, settings } = this.#config
+    const { values, settings } = this.#broker.config
     const usual = TopicPerm.read | TopicPerm.write
     const inherited = (enabled: boolean): number =>
       enabled ? usual | TopicPerm.inherit : TopicPerm.inherit

@@ -4,12 +4,14 @@
  * they use no memory and expire with their segment, so they need no limit. Members of all versions
  * store them.
  */
+
 import { hash } from 'node:crypto'
 import {
   decodeStoredMessage,
   encodeHost,
   getPhysicalOffset,
   getSysFlag,
+  hostBits,
   MessageProperty,
   MessageSysFlag,
   storedMessageSize
@@ -17,7 +19,6 @@ import {
 import { MARKERS_TOPIC, type MessageInput, type Store } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { ProduceContext } from '../context.ts'
-import { hostBits } from '../validation/delivery.ts'
 import { encodePair } from '../validation/index.ts'
 
 const MARKERS_TOPIC_BYTES = Buffer.from(MARKERS_TOPIC)

@@ -1,4 +1,10 @@
-import type { Clock, Logger, Stalls, Timer } from '../../../platform/index.ts'
+import {
+  type Clock,
+  type Logger,
+  pushTo,
+  type Stalls,
+  type Timer
+} from '../../../platform/index.ts'
 import {
   CommandFlag,
   ProtocolError,
@@ -347,9 +353,7 @@ export class OpenSends {
     const open = new OpenSend(messages, attempt, this.#clock.monotonicMs() + windowMs)
     if (!isCertain) open.senders = [attempt!.connection]
     const { name } = messages[0]!
-    const others = this.#byName.get(name)
-    if (others === undefined) this.#byName.set(name, [open])
-    else others.push(open)
+    pushTo(this.#byName, name, open)
     this.#inOrder.push(open)
     this.#messages += messages.length
     this.#timer ??= this.#clock.every(SWEEP_MS, () => this.#sweep())

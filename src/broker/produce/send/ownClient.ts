@@ -1,12 +1,11 @@
 import {
   featureProblem,
   hasPriorities,
-  OWN_LANGUAGE,
-  OWN_VERSION,
   ResponseCode,
   type SendHeader
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
+import { isOwnClient } from '../../metadata/clients/prefetched.ts'
 import type { PropertyScan, SendRejection } from '../validation/index.ts'
 import { typeOf } from '../validation/messageType.ts'
 
@@ -40,8 +39,4 @@ export function liteTopicRejection(
   if (!properties.isLite || !isOwnClient(header)) return null
   const remark = featureProblem(topic, 'liteTopic')
   return remark === null ? null : { code: ResponseCode.MESSAGE_ILLEGAL, remark }
-}
-
-export function isOwnClient({ language, version }: SendHeader): boolean {
-  return language === OWN_LANGUAGE && version === OWN_VERSION
 }

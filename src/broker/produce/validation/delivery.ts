@@ -10,10 +10,10 @@ import {
   getPropertiesRange,
   getReconsumeTimes,
   getSysFlag,
+  hostBits,
   isGroupTopic,
   isLightQueue,
   MessageProperty,
-  MessageSysFlag,
   PROPERTIES_BYTES_MAX,
   RESENT_MARK,
   SystemTopic,
@@ -33,7 +33,6 @@ type Needs = Pick<
 const REAL_TOPIC_NAME = Buffer.from(MessageProperty.REAL_TOPIC)
 const DISPATCH_NAME = Buffer.from(MessageProperty.INNER_MULTI_DISPATCH)
 const REAL_QUEUE_NAME = Buffer.from(MessageProperty.REAL_QID)
-const IPV6_HOST_BYTES = 20
 const TIME_NAME = Buffer.from(`${MessageProperty.TIMER_DELIVER_MS}\u0001`)
 /** Ends each property. */
 const PAIR_END = 0x02
@@ -169,13 +168,6 @@ function lightAtOf(stored: Buffer, properties: ByteRange): number {
   if (!findProperty(stored, properties.start, properties.end, DISPATCH_NAME, value)) return -1
   const names = stored.toString('utf8', value.start, value.end).split(',')
   return names.some(isLightQueue) ? value.start - properties.start : -1
-}
-
-/** Returns the flags with the bits that distinguish IPv6 hosts from IPv4 ones. */
-export function hostBits(sysFlag: number, bornHost: Uint8Array, storeHost: Uint8Array): number {
-  const plain = sysFlag & ~(MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6)
-  const born = bornHost.length === IPV6_HOST_BYTES ? MessageSysFlag.bornHostV6 : 0
-  return plain | born | (storeHost.length === IPV6_HOST_BYTES ? MessageSysFlag.storeHostV6 : 0)
 }
 
 /** Returns the position of a committed message's half message; 0 for other messages. */

@@ -1,5 +1,5 @@
 import type { Sender } from '../../../access/index.ts'
-import { reasonOf } from '../../../platform/index.ts'
+import { pushTo, reasonOf } from '../../../platform/index.ts'
 import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -98,8 +98,7 @@ export class Ticker {
     for (const name of jobNames(store.tables)) {
       const job = definitionOf(store.tables, name)!
       this.usage.add(job.owner, job.weight)
-      if (isOrphan(store.tables, job))
-        orphans.set(job.topic, [...(orphans.get(job.topic) ?? []), name])
+      if (isOrphan(store.tables, job)) pushTo(orphans, job.topic, name)
     }
     for (const [topic, jobs] of orphans) this.#topicDeleted(topic, jobs)
     term.onApplied(({ tables }) => {

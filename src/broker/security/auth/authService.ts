@@ -10,19 +10,14 @@ import {
   userInfo,
   usernameOf
 } from '../../../access/index.ts'
-import { type Logger, Mutex } from '../../../platform/index.ts'
+import { Mutex } from '../../../platform/index.ts'
 import { AclInfo, compareText, type PolicyInfo, UserInfo } from '../../../protocol/index.ts'
-import {
-  FLAG_VALUES,
-  isApplied,
-  type PutValue,
-  type Store,
-  ValueMap
-} from '../../../store/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
+import { FLAG_VALUES, isApplied, type PutValue, ValueMap } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { clearSecret, type Secrets } from '../../core/secrets/index.ts'
+import { clearSecret } from '../../core/secrets/index.ts'
+
+type Needs = Pick<CoreContext, 'store' | 'term' | 'secrets' | 'config' | 'logger'>
 
 /** `UserInfo` by name. */
 const USERS = 'authUsers'
@@ -60,23 +55,14 @@ interface CachedAccount {
  * effect.
  */
 export class AuthService implements Accounts {
-  readonly #broker: Pick<CoreContext, 'term'>
-  readonly #store: Store
-  readonly #secrets: Secrets
-  readonly #config: LiveConfig
-  readonly #logger: Logger
+  readonly #broker: Needs
   readonly #known = new Map<string, CachedAccount>()
   /** Counts changes of the log's values. */
   #change = 0
   readonly #mutex = new Mutex()
 
-  constructor(broker: Pick<CoreContext, 'secrets' | 'config' | 'logger' | 'term'>) {
-    const { secrets, config, logger } = broker
+  constructor(broker: Needs) {
     this.#broker = broker
-    this.#store = secrets.store
-    this.#secrets = secrets
-    this.#config = config
-    this.#logger = logger
     this.onChange(() => {
       this.#change++
     })
@@ -85,9 +71,9 @@ export class AuthService implements Accounts {
   find(name: string): Account | undefined {
     const known = this.#known.get(name)
     if (known !== undefined && known.change === this.#change) return known.account
-    const user = this.#secrets.get(USERS, name)
+    const user = this.#broker.secrets.get(USERS, name)
     const oldPassword = this.#oldPassword(name)?.password
-    const acl = ACLS.encoded(this.#store.tables).get(subjectOf(name))
+    const acl = ACLS.encoded(this.#broker.store.tables).get(subjectOf(name))
     if (user === undefined) {
       this.#known.delete(name)
       return undefined
@@ -115,35 +101,37 @@ export class AuthService implements Accounts {
   }
 
   onChange(listener: () => void): void {
-    this.#store.onApplied(({ tables }) => {
+    this.#broker.store.onApplied(({ tables }) => {
       if (tables.values) listener()
     })
   }
 
   user(username: string): User | undefined {
-    const text = this.#secrets.get(USERS, username)
+    const text = this.#broker.secrets.get(USERS, username)
     return text === undefined ? undefined : parseUser(UserInfo.decode(text))
   }
 
   #oldPassword(username: string): OldPassword | undefined {
-    const text = this.#secrets.get(OLD_PASSWORDS, username)
+    const text = this.#broker.secrets.get(OLD_PASSWORDS, username)
     return text === undefined ? undefined : (JSON.parse(text) as OldPassword)
   }
 
   /** Returns the users whose names contain the text, sorted by name. */
   users(filter: string): User[] {
-    const names = [...this.#secrets.stored(USERS).keys()].filter(name => name.includes(filter))
+    const names = [...this.#broker.secrets.stored(USERS).keys()].filter(name =>
+      name.includes(filter)
+    )
     return names.sort(compareText).flatMap(name => this.user(name) ?? [])
   }
 
   /** Returns a subject's policies as they were given. */
   acl(subject: string): AclInfo | undefined {
-    return ACLS.get(this.#store.tables, subject)
+    return ACLS.get(this.#broker.store.tables, subject)
   }
 
   /** Returns the policies whose subject and resources contain these texts. */
   acls(subjectFilter: string, resourceFilter: string): AclInfo[] {
-    const subjects = [...ACLS.keys(this.#store.tables)].sort(compareText)
+    const subjects = [...ACLS.keys(this.#broker.store.tables)].sort(compareText)
     return subjects
       .filter(subject => subject.includes(subjectFilter))
       .map(subject =>
@@ -169,23 +157,23 @@ export class AuthService implements Accounts {
       const isChanged = user.password !== old?.password
       if (isChanged || keepOldMs !== undefined) {
         const password = (isChanged ? old : this.#oldPassword(username))?.password
-        const untilMs = Math.round(this.#store.storeClock.wallMs()) + (keepOldMs ?? 0)
+        const untilMs = Math.round(this.#broker.store.storeClock.wallMs()) + (keepOldMs ?? 0)
         const kept =
           password !== undefined && keepOldMs ? JSON.stringify({ password, untilMs }) : null
         // First, so that the old password is never invalid in between.
-        await this.#secrets.put(term, OLD_PASSWORDS, username, kept)
+        await this.#broker.secrets.put(term, OLD_PASSWORDS, username, kept)
       }
-      await this.#secrets.put(term, USERS, username, String(UserInfo.write(userInfo(user))))
+      await this.#broker.secrets.put(term, USERS, username, String(UserInfo.write(userInfo(user))))
     })
   }
 
   /** Removes the old passwords whose time is over. Resolves to their users. */
   expireOldPasswords(): Promise<string[]> {
     return this.#exclusively(async term => {
-      const nowMs = this.#store.storeClock.wallMs()
-      const names = [...this.#secrets.stored(OLD_PASSWORDS).keys()]
+      const nowMs = this.#broker.store.storeClock.wallMs()
+      const names = [...this.#broker.secrets.stored(OLD_PASSWORDS).keys()]
       const expired = names.filter(name => (this.#oldPassword(name)?.untilMs ?? 0) <= nowMs)
-      for (const name of expired) await this.#secrets.put(term, OLD_PASSWORDS, name, null)
+      for (const name of expired) await this.#broker.secrets.put(term, OLD_PASSWORDS, name, null)
       return expired
     })
   }
@@ -196,8 +184,8 @@ export class AuthService implements Accounts {
       // The files of other members may name it.
       if (this.user(username)?.isSuper === true)
         await this.#put(term, INITIALIZED.put(username, true))
-      await this.#secrets.put(term, USERS, username, null)
-      await this.#secrets.put(term, OLD_PASSWORDS, username, null)
+      await this.#broker.secrets.put(term, USERS, username, null)
+      await this.#broker.secrets.put(term, OLD_PASSWORDS, username, null)
       await this.#put(term, ACLS.put(subjectOf(username), null))
     })
   }
@@ -242,17 +230,17 @@ export class AuthService implements Accounts {
   /** Creates the configured users that have never existed. Called by a new leader. */
   async ensureInitialUsers(created: (username: string) => void): Promise<void> {
     const { term } = this.#broker
-    for (const { username, password } of this.#config.settings.initialUsers) {
-      if (INITIALIZED.has(this.#store.tables, username)) continue
+    for (const { username, password } of this.#broker.config.settings.initialUsers) {
+      if (INITIALIZED.has(this.#broker.store.tables, username)) continue
       if (this.user(username) === undefined) {
         await this.putUser(username, () => ({ username, password, userType: 'Super' }))
         created(username)
       }
       await this.#put(term, INITIALIZED.put(username, true))
     }
-    const { authenticationEnabled, authorizationEnabled } = this.#config.values
+    const { authenticationEnabled, authorizationEnabled } = this.#broker.config.values
     if ((authenticationEnabled || authorizationEnabled) && this.users('').length === 0)
-      this.#logger.warn(
+      this.#broker.logger.warn(
         'LMQ3082: There are no users: all clients are rejected; set initAuthenticationUser to a new name'
       )
   }
@@ -264,7 +252,7 @@ export class AuthService implements Accounts {
   }
 
   async #put(term: LeaderTerm, command: PutValue): Promise<void> {
-    if (!isApplied(this.#store.tables, command)) await term.execute(command)
+    if (!isApplied(this.#broker.store.tables, command)) await term.execute(command)
   }
 }
 

@@ -5,7 +5,7 @@ import type { PopDelivery } from '../../pop/ackBatcher.ts'
 import { type LeaseHolder, PopLeases } from '../../pop/popLeases.ts'
 import type { PoppedMessage } from '../../read/pop.ts'
 import type { Sender } from '../../send/sender.ts'
-import { withTimeout } from '../../sleeper.ts'
+import { waitAtMost } from '../../sleeper.ts'
 import type { ConsumerGroup } from '../group.ts'
 import { callListener, type ListenerCall, SUSPEND_DEFAULT_MS } from '../listenerCall.ts'
 import type { RateLimit } from '../rateLimit.ts'
@@ -161,14 +161,14 @@ export class KeyService {
     const { clock } = instance.platform
     this.#isStopped = true
     this.#wake()
-    await withTimeout(clock, options.closeTimeoutMs, Promise.all(this.#keyBatches.values()))
+    await waitAtMost(clock, options.closeTimeoutMs, Promise.all(this.#keyBatches.values()))
     this.#leases.close()
     for (const keyBatch of this.#keyBatches.keys()) {
       if (!keyBatch.isLost) this.#release(keyBatch, 0)
       keyBatch.markLost()
     }
     const settled = popsEnded.then(() => this.#leases.flush())
-    await withTimeout(clock, CLOSE_WITHIN_MS, settled)
+    await waitAtMost(clock, CLOSE_WITHIN_MS, settled)
   }
 
   async #work(keyBatch: KeyBatch): Promise<void> {

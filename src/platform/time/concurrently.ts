@@ -1,5 +1,5 @@
-/** Maximum number of concurrent requests to one broker. */
-const REQUESTS_MAX = 32
+/** Suits requests to one broker. */
+const DEFAULT_CONCURRENCY = 32
 
 /**
  * Calls `work` for each item, several at a time. After a failure it starts no more, and rejects
@@ -8,7 +8,7 @@ const REQUESTS_MAX = 32
 export async function forEachConcurrently<Item>(
   items: Iterable<Item>,
   work: (item: Item) => Promise<void>,
-  concurrency = REQUESTS_MAX
+  concurrency = DEFAULT_CONCURRENCY
 ): Promise<void> {
   const iterator = items[Symbol.iterator]()
   const failures: unknown[] = []
