@@ -4,12 +4,7 @@
  * from any earlier entry produces the same state.
  */
 
-import {
-  getPreparedTransactionOffset,
-  isLightQueueAt,
-  NO_GAPS,
-  RESENT_MARK
-} from '../protocol/index.ts'
+import { NO_GAPS } from '../protocol/index.ts'
 import {
   ENTRY_HEADER_BYTES,
   type Entry,
@@ -18,27 +13,24 @@ import {
   type RaftStatus
 } from '../raft/index.ts'
 import type { Appender } from './append/appender.ts'
-import { type CommandBatch, MessageBatch } from './append/batch.ts'
+import type { CommandBatch, MessageBatch } from './append/batch.ts'
 import { type Applied, CollectedChanges } from './applied.ts'
 import type { StoreCounters } from './counters.ts'
 import { topicSeed } from './keyHash.ts'
 import type { KeyIndex } from './keys/keyIndex.ts'
 import { addKeys } from './keys/keySink.ts'
-import { feedsLightQueues, type LightQueue } from './light/lightQueue.ts'
 import type { ConsumeQueue } from './queues/consumeQueue.ts'
 import type { QueueTable } from './queues/queueTable.ts'
 import { isCopy } from './state/relocated.ts'
-import { invariant } from './state/table.ts'
+import { invariant, type QueueChanges } from './state/table.ts'
 import type { CommandResult, QueueRef } from './state/types.ts'
 import { belongsToQueue, StoredMessageView } from './storedMessageView.ts'
 import { decodeCommands, FLAG_COMMANDS_TRAILER, trailerStart } from './tables/commandCodec.ts'
-import type { Command } from './tables/commands.ts'
-import { MESSAGE_READERS, type Tables } from './tables/tables.ts'
-import { SCHEDULE_TOPIC, tagsCodeOf, tagsHash } from './tagsCode.ts'
+import { COMMAND_TYPES } from './tables/commands.ts'
+import { MESSAGE_HOOKS, type Tables } from './tables/tables.ts'
+import { tagsCodeOf } from './tagsCode.ts'
 
 const NO_RESULTS: readonly CommandResult[] = []
-const NO_QUEUES: readonly LightQueue[] = []
-const COMMA = 0x2c
 
 /** Last entry that each kind of derived state had when it was restored from the disk. */
 export interface RestoredIndexes {
@@ -74,10 +66,9 @@ export interface MachineHost {
   applied(changes: Applied): void
   /** The next checkpoint deletes the files of these queues. */
   queuesRemoved(queues: readonly ConsumeQueue[]): void
-  trimDecided(): void
 }
 
-export class Machine {
+export class Machine implements QueueChanges {
   readonly #host: MachineHost
   readonly #restored: RestoredIndexes
   readonly #message = new StoredMessageView()
@@ -97,13 +88,6 @@ export class Machine {
   #changes = new CollectedChanges()
   #ownBatches: (MessageBatch | CommandBatch)[] = []
   #ownResults: (readonly CommandResult[])[] = []
-  /**
-   * The light message queues that this node looked up when it appended the entry, in the order of
-   * its messages.
-   */
-  #lightQueues = NO_QUEUES
-  /** Number of them that have received their message. */
-  #lightTaken = 0
 
   constructor(host: MachineHost, restored: RestoredIndexes, appliedPosition: number) {
     this.#host = host
@@ -166,8 +150,6 @@ export class Machine {
     if (fresh) tables.timeMs = entry.timeMs
     counters.appliedEntries += 1
     const own = this.#host.appender.appliedEntry(entry.index, entry.term)
-    this.#lightQueues = own instanceof MessageBatch ? own.lightQueues : NO_QUEUES
-    this.#lightTaken = 0
     let results = NO_RESULTS
     if (entry.kind === EntryKind.messages) {
       const hasCommands = (entry.flags & FLAG_COMMANDS_TRAILER) !== 0
@@ -224,14 +206,8 @@ export class Machine {
           message.queueId
         )
         this.#appendUnit(entry, queue)
-        if (fresh && tables.light.isOn && message.lightOffsetsEnd > 0) this.#dispatch(queue)
         if (fresh)
-          for (const reader of MESSAGE_READERS)
-            if (queue.topic === reader.topic) reader.read(tables, message, entry.timeMs)
-        if (fresh && tables.compacted.isUsed) {
-          if (queue.topic === SCHEDULE_TOPIC) tables.waitingValues.begin(message, queue.queueId + 1)
-          else tables.compacted.stored(queue.topic, message)
-        }
+          for (const hook of MESSAGE_HOOKS) hook(tables, message, queue.topic, entry.timeMs)
         if (intoIndex) addKeys(index, message, queue.keySeed, entry.index)
       } else {
         if (fresh && isCopy(message)) tables.notify('copyApplied', message)
@@ -269,8 +245,8 @@ export class Machine {
   #skipGap(entry: Entry, queue: ConsumeQueue): void {
     const { topic, queueId, maxOffset } = queue
     const offset = this.#message.queueOffset
-    const { gaps } = this.#host.tables
-    if (entry.index > this.#restored.tables) this.#recordGap(topic, queueId, maxOffset, offset)
+    const { gaps, epochs } = this.#host.tables
+    if (entry.index > this.#restored.tables) gaps.record(topic, queueId, maxOffset, offset, epochs)
     const known = gaps.of(topic, queueId)
     // A rebuild also encounters messages of deleted topics, whose gaps the tables have removed.
     const mayBeDeleted = this.#rebuilds(entry) && (known !== NO_GAPS || offset > maxOffset)
@@ -282,59 +258,6 @@ export class Machine {
     queue.skipped = offset - maxOffset
   }
 
-  /** Records a gap if `offset` is the first of an epoch. `unit` is the queue's next one. */
-  #recordGap(topic: string, queueId: number, unit: number, offset: number): void {
-    const { epochs, gaps } = this.#host.tables
-    const end = gaps.of(topic, queueId).offsetOf(unit)
-    if (offset > end && offset === epochs.epochBaseOffset(topic))
-      gaps.add(topic, queueId, end, offset)
-  }
-
-  /** Adds the message to the light message queues that it names. */
-  #dispatch({ topic }: ConsumeQueue): void {
-    const message = this.#message
-    const feeds =
-      feedsLightQueues(topic) ||
-      feedsLightQueues(
-        topic,
-        getPreparedTransactionOffset(message.bytes, message.at) === RESENT_MARK
-      )
-    if (!feeds) return
-    const { bytes, lightNamesStart, lightNamesEnd, lightOffsetsStart, lightOffsetsEnd } = message
-    const tags = tagsHash(message)
-    let at = lightNamesStart
-    let offsetAt = lightOffsetsStart
-    while (offsetAt < lightOffsetsEnd && at < lightNamesEnd) {
-      const end = indexOf(bytes, COMMA, at, lightNamesEnd)
-      const offsetEnd = indexOf(bytes, COMMA, offsetAt, lightOffsetsEnd)
-      if (offsetEnd > offsetAt)
-        this.#appendLight(at, end, numberOf(bytes, offsetAt, offsetEnd), tags)
-      at = end + 1
-      offsetAt = offsetEnd + 1
-    }
-  }
-
-  /**
-   * Adds the message to the light message queue whose name is in its bytes from `start` to `end`.
-   */
-  #appendLight(start: number, end: number, offset: number, tags: number): void {
-    const message = this.#message
-    const { light, gaps } = this.#host.tables
-    let queue = this.#lightQueues[this.#lightTaken]
-    if (queue?.isNamed(message.bytes, start, end)) this.#lightTaken += 1
-    else {
-      if (!isLightQueueAt(message.bytes, start, end)) return
-      queue = light.obtainByBytes(message.bytes, start, end)
-    }
-    let unit = offset
-    // An empty light message queue can begin at any offset, without a gap.
-    if (offset !== queue.maxOffset && queue.maxOffset > 0) {
-      this.#recordGap(queue.name, 0, queue.maxOffset, offset)
-      unit = gaps.of(queue.name, 0).unitOf(offset)
-    }
-    this.#changes.lightArrivals.push(light.append(queue, unit, message, tags))
-  }
-
   /** Whether the tables contain the entry while its queues are being rebuilt. */
   #rebuilds({ index }: Entry): boolean {
     const { isRebuilding, tables, queues } = this.#restored
@@ -343,12 +266,8 @@ export class Machine {
 
   /** Replays the effects of commands on queues. The tables already reflect them. */
   #rebuildQueues(entry: Entry, start: number, end: number): void {
-    for (const command of decodeCommands(entry.bytes, start, end)) this.#changeQueues(command)
-  }
-
-  #changeQueues(command: Command): void {
-    if (command.type === 'deleteTopic') this.#removeQueues(command.topic)
-    else if (command.type === 'beginQueues') this.#beginQueues(command.queues)
+    for (const command of decodeCommands(entry.bytes, start, end))
+      COMMAND_TYPES.get(command.type)!.changeQueues?.(this, command)
   }
 
   /** The rebuild is complete: queues that got no message have none in the log. */
@@ -358,20 +277,18 @@ export class Machine {
     this.#ends = []
   }
 
-  #removeQueues(topic: string): void {
+  removeQueues(topic: string): void {
     const removed = this.#host.queues.remove(topic)
     for (const queue of removed) queue.removed = true
     if (removed.length > 0) this.#host.queuesRemoved(removed)
   }
 
-  #beginQueues(begins: readonly (QueueRef & { offset: number })[]): void {
-    for (const { topic, queueId, offset } of begins) {
-      const queue = this.#host.queues.obtain(topic, queueId)
-      // After a power loss the command may be applied again.
-      if (queue.maxOffset > 0) continue
-      queue.beginAt(offset)
-      this.markDirty(queue)
-    }
+  beginQueue({ topic, queueId, offset }: QueueRef & { offset: number }): void {
+    const queue = this.#host.queues.obtain(topic, queueId)
+    // After a power loss the command may be applied again.
+    if (queue.maxOffset > 0) return
+    queue.beginAt(offset)
+    this.markDirty(queue)
   }
 
   /** Marks the queue's record as dirty. */
@@ -389,17 +306,11 @@ export class Machine {
       const result = tables.apply(command, entry.timeMs, entry.position, entryEnd)
       results.push(result)
       counters.appliedCommands += 1
-      this.#changeQueues(command)
-      if (!result.changed) continue
-      const change = this.#changes.tables
-      if (command.type === 'deleteTopic') change.deletedTopics.push(command.topic)
-      if (command.type === 'putTopic' && command.topic.mapping !== undefined)
-        change.staticTopics.push(command.topic.topicName)
-      if (command.type === 'putTopic' || command.type === 'deleteTopic') change.topics = true
-      else if (command.type === 'putGroup' || command.type === 'deleteGroup') change.groups = true
-      else if (command.type === 'putBrokerConfig') change.brokerConfig = true
-      else if (command.type === 'putValue') change.values = true
-      else if (command.type === 'trimPrefix' || command.type === 'tiered') this.#host.trimDecided()
+      const { sets, report, changeQueues } = COMMAND_TYPES.get(command.type)!
+      changeQueues?.(this, command)
+      if (!result.changed || sets === undefined) continue
+      this.#changes.tables[sets] = this.#changes.hasFlags = true
+      report?.(this.#changes.tables, command)
     }
     return results
   }
@@ -423,18 +334,4 @@ export class Machine {
     this.#host.applied(changes)
     for (const queue of arrivals) queue.arrivedFrom = -1
   }
-}
-
-/** Returns `end` if the byte is not there. */
-function indexOf(bytes: Uint8Array, byte: number, start: number, end: number): number {
-  let at = start
-  while (at < end && bytes[at] !== byte) at++
-  return at
-}
-
-/** Reads ASCII digits. */
-function numberOf(bytes: Uint8Array, start: number, end: number): number {
-  let value = 0
-  for (let at = start; at < end; at++) value = value * 10 + bytes[at]! - 48
-  return value
 }

@@ -12,9 +12,8 @@ import { type Epoch, nextEpoch } from './epochs/epochs.ts'
 import { FeatureLevel } from './featureLevel.ts'
 import { Machine } from './machine.ts'
 import { CompactedLookups } from './read/compactedLookups.ts'
-import { CompactedReader } from './read/compactedReader.ts'
 import { ReadableQueues } from './read/readableQueues.ts'
-import type { Reader } from './read/reader.ts'
+import { Reader } from './read/reader.ts'
 import { WholeLog } from './read/wholeLog.ts'
 import { type DerivedDamage, DerivedRepair } from './repair/derivedRepair.ts'
 import { Scrubber, type ScrubStatus } from './repair/scrubber.ts'
@@ -124,9 +123,11 @@ export class OpenedStore implements StateMachine {
         counters,
         appender: this.appender,
         delayLevelsMs: parts.delayLevelsMs,
-        applied: events.applied.emit,
-        queuesRemoved: removed => this.#checkpoints.queuesRemoved(removed),
-        trimDecided: () => clock.atTickEnd(() => this.#trimmer.check())
+        applied: changes => {
+          if (changes.tables.logStart) clock.atTickEnd(() => this.#trimmer.check())
+          events.applied.emit(changes)
+        },
+        queuesRemoved: removed => this.#checkpoints.queuesRemoved(removed)
       },
       restored.indexes,
       restored.appliedPosition
@@ -151,7 +152,7 @@ export class OpenedStore implements StateMachine {
     }
     const lookups = new CompactedLookups(shared)
     this.lookups = lookups
-    this.reader = new CompactedReader(
+    this.reader = new Reader(
       {
         clock,
         blocks,
@@ -162,7 +163,6 @@ export class OpenedStore implements StateMachine {
         log: () => (tables.tiered.isOn ? whole : this.node.log),
         offsetAt: (queue, position) => lookups.offsetAt(queue, position),
         whenRebuilt: (...block) => this.#repair.whenRebuilt(...block),
-        compacted: tables.compacted,
         lastMessages: lookups.lastMessages
       },
       parts.pullLimits

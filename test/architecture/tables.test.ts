@@ -47,11 +47,12 @@ t.test('no two tables share a command, a type number or a kind of record', async
 
 t.test('the code that all tables share names no feature', async t => {
   const shared =
-    /\/(?:state\/table|tables\/(?:tables|commands|commandCodec)|trims|tablesCodec|retention|relocationService)\.ts$/
-  t.equal(filesWith(/./, shared).length, 8)
+    /\/(?:state\/table|tables\/(?:tables|commands|commandCodec)|trims|machine|applied|tablesCodec|retention|relocationService)\.ts$/
+  t.equal(filesWith(/./, shared).length, 10)
   const feature =
-    /transaction|unresolved|\bpop|keyed|\btimers|\bdelay|SCHEDULE|\blocks?\b|\blight|\bcompacted\b[^/]|lastMessages/i
+    /transaction|unresolved|\bpop|keyed|\btimers|\bdelay(?!LevelsMs)|SCHEDULE|\blocks?\b|\blight|\bcompacted\b[^/]|lastMessages/i
   t.strictSame(filesWith(feature, shared), [])
+  t.strictSame(filesWith(/command\.type [!=]==/, shared), [], 'commands declare their effects')
 })
 
 t.test('values are read and written through typed maps', async t => {

@@ -71,7 +71,8 @@ t.test('topics and groups are stored unchanged, with a version that counts chang
     staticTopics: [],
     groups: false,
     brokerConfig: false,
-    values: false
+    values: false,
+    logStart: false
   }
   t.strictSame(changes, [
     { ...none, topics: true },

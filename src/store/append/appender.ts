@@ -311,7 +311,9 @@ export class Appender implements ProposalSource {
    * it, or else null. Call it in log order.
    */
   appliedEntry(index: number, term: number): MessageBatch | CommandBatch | null {
-    return this.#pending.applied(index, term)
+    const own = this.#pending.applied(index, term)
+    this.#host.light.expect(own instanceof MessageBatch ? own.lightQueues : [])
+    return own
   }
 
   /** Notifies the waiters of an applied batch. `results`: those of the commands in the entry. */

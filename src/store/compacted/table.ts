@@ -1,4 +1,4 @@
-import { isCompacted } from '../../protocol/index.ts'
+import { isCompacted, SystemTopic } from '../../protocol/index.ts'
 import type { TopicsView } from '../metadata/topics.ts'
 import type { QuotaUsageView } from '../state/quotaUsage.ts'
 import { isLastCopy } from '../state/relocated.ts'
@@ -64,6 +64,11 @@ export const compactionTable = {
       compacted.create(topicName, topicsVersion.counter)
   },
   topicDeleted: ({ compacted }, topic) => compacted.remove(topic),
+  messageApplied({ compacted, waitingValues }, message, topic) {
+    if (!compacted.isUsed) return
+    if (topic === SystemTopic.SCHEDULE) waitingValues.begin(message, message.queueId + 1)
+    else compacted.stored(topic, message)
+  },
   copyApplied({ compacted }, copy) {
     if (isLastCopy(copy)) compacted.relocated(copy)
   },

@@ -3,6 +3,7 @@
  * offsets.
  */
 import { type Gap, NO_GAPS, QueueGaps } from '../../protocol/index.ts'
+import type { EpochsView } from './epochs.ts'
 
 export const GAPS_NAMESPACE = 'offsetGaps'
 
@@ -36,8 +37,10 @@ export class GapTable implements GapsView {
     for (const [topic, queues] of this.#topics) for (const id of queues.keys()) yield [topic, id]
   }
 
-  /** Records that the queue, which ended at `from`, continues at `to`. */
-  add(topic: string, queueId: number, from: number, to: number): void {
+  /** Records a gap if `to` is the first offset of an epoch. `unit` is the queue's next one. */
+  record(topic: string, queueId: number, unit: number, to: number, epochs: EpochsView): void {
+    const from = this.of(topic, queueId).offsetOf(unit)
+    if (to <= from || to !== epochs.epochBaseOffset(topic)) return
     const list = [...this.of(topic, queueId).list, [from, to]]
     this.#put(`${queueId}@${topic}`, JSON.stringify(list))
   }

@@ -6,7 +6,7 @@
  * the state database and in snapshots.
  */
 import { BoundedMap } from '../../platform/index.ts'
-import { isLightQueue, lightQueueOf } from '../../protocol/index.ts'
+import { isLightQueue, isLightQueueAt, lightQueueOf } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { GapTable } from '../epochs/offsetGaps.ts'
 import { UNIT_BYTES, type UnitSpan } from '../queues/consumeQueue.ts'
@@ -67,7 +67,11 @@ export class LightTable implements LightView {
   readonly #checkpoint: LightCheckpoint
   readonly #recent = new BoundedMap<string, LightQueue>(RECENT_MAX)
   #takenOver: TakenOver[] = []
-
+  /** Becomes `Applied.lightArrivals`. */
+  readonly arrivals: LightArrival[] = []
+  /** The queues that this node looked up when it appended the entry that is being applied. */
+  #expected: readonly LightQueue[] = []
+  #expectedAt = 0
   readonly #gaps: GapTable
 
   /** `secret`: see `LightRecords`. */
@@ -139,6 +143,19 @@ export class LightTable implements LightView {
     const records = this.#records
     const found = records.find(bytes, start, end)
     return new LightQueue(records, found === NO_RECORD ? records.add(bytes, start, end) : found)
+  }
+
+  /** Spares the next entry its lookups. `queues` are in the order of its messages. */
+  expect(queues: readonly LightQueue[]): void {
+    this.#expected = queues
+    this.#expectedAt = 0
+  }
+
+  /** As `obtainByBytes`, for an applied message. Returns null if no queue can have the name. */
+  obtainApplied(bytes: Uint8Array, start: number, end: number): LightQueue | null {
+    if (this.#expected[this.#expectedAt]?.isNamed(bytes, start, end))
+      return this.#expected[this.#expectedAt++]!
+    return isLightQueueAt(bytes, start, end) ? this.obtainByBytes(bytes, start, end) : null
   }
 
   /** Adds a message. Throws if `offset`, less the queue's gaps, is not the next one. */

@@ -1,5 +1,5 @@
 import { topicTypeOf } from '../../protocol/index.ts'
-import type { GapTable } from '../epochs/offsetGaps.ts'
+import type { Own as EpochTables } from '../epochs/table.ts'
 import type { GroupsView } from '../metadata/groups.ts'
 import { type OffsetTables, setLightOffset } from '../metadata/offsets.ts'
 import type { TopicsView } from '../metadata/topics.ts'
@@ -8,14 +8,20 @@ import { command, type Table } from '../state/table.ts'
 import type { TrimView } from '../tiered/trims.ts'
 import { LITE_STARTS } from '../values/liteStarts.ts'
 import type { ValueTables } from '../values/table.ts'
-import type { LightDrop, LightSubscribe, TakenOver } from './lightChanges.ts'
+import { dispatch } from './dispatch.ts'
+import type { LightArrival, LightDrop, LightSubscribe, TakenOver } from './lightChanges.ts'
 import { LIGHT_BLOCK_RECORD, LIGHT_RECORD } from './lightCodec.ts'
 import { LIGHT_JOURNAL_RECORD } from './lightJournal.ts'
 import { LightTable, type LightView } from './lightTable.ts'
 
-export interface Needs extends OffsetTables, TopicsView, GroupsView, TrimView, ValueTables {
+export interface Needs
+  extends OffsetTables,
+    EpochTables,
+    TopicsView,
+    GroupsView,
+    TrimView,
+    ValueTables {
   readonly light: LightTable
-  readonly gaps: GapTable
   readonly orders: PopOrderTable
 }
 
@@ -70,7 +76,10 @@ export const lightTable = {
   save: ({ light }, into) => light.capture(into),
   saved: ({ light }) => light.flushed(),
   loaded: ({ light }) => light.loaded(),
+  messageApplied: dispatch,
   changes: {
+    /** Light message queues that received messages, one item per message. */
+    lightArrivals: ({ light }): readonly LightArrival[] => light.arrivals.splice(0),
     /** Clients that lost a light message queue to another client. */
     takenOver: ({ light }): readonly TakenOver[] => light.drainRevocations()
   },

@@ -45,7 +45,7 @@ export const brokerConfigTable = {
   }),
   commands: {
     /** Sets keys; null removes one. */
-    putBrokerConfig: command({ number: 11, apply: putBrokerConfig })
+    putBrokerConfig: command({ number: 11, apply: putBrokerConfig, sets: 'brokerConfig' })
   },
   records: {
     [RECORD]: { load: ({ configRecords }, key, value) => configRecords.load(key, value) }

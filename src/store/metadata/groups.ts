@@ -49,9 +49,9 @@ export const groupTable = {
     groupsVersion
   }),
   commands: {
-    putGroup: command({ number: 3, apply: putGroup }),
+    putGroup: command({ number: 3, apply: putGroup, sets: 'groups' }),
     /** Removes the settings, and with `cleanOffsets` the offsets (RocketMQ's deleteSubGroup). */
-    deleteGroup: command({ number: 4, apply: deleteGroup })
+    deleteGroup: command({ number: 4, apply: deleteGroup, sets: 'groups' })
   },
   records: { [RECORD]: { load: ({ groupRecords }, key, value) => groupRecords.load(key, value) } },
   save: ({ groupRecords }, into) => groupRecords.save(into)

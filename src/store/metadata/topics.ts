@@ -62,21 +62,34 @@ export const topicTable = {
   }),
   commands: {
     /** `ifAbsent`: keeps an existing topic, because two senders may create it at the same time. */
-    putTopic: command({ number: 1, apply: putTopic }),
+    putTopic: command({
+      number: 1,
+      apply: putTopic,
+      sets: 'topics',
+      report: (change, { topic }) => topic.mapping && change.staticTopics.push(topic.topicName)
+    }),
     /**
      * Removes the topic's settings, queues and consumer offsets, and begins its next epoch at
      * `endOffset`, which the leader fills in. If that is null, or absent as in old logs, no new
      * epoch begins.
      */
-    deleteTopic: command({ number: 2, apply: deleteTopic }),
+    deleteTopic: command({
+      number: 2,
+      apply: deleteTopic,
+      sets: 'topics',
+      report: (change, { topic }) => change.deletedTopics.push(topic),
+      changeQueues: (queues, { topic }) => queues.removeQueues(topic)
+    }),
     /**
      * Starts empty queues at these offsets, because they were imported without their earlier
-     * messages, or continue those of a deleted topic. Queues are not a table, so machine.ts applies
-     * this command.
+     * messages, or continue those of a deleted topic.
      */
     beginQueues: command({
       number: 14,
-      apply: (_: Needs, _body: { queues: readonly (QueueRef & { offset: number })[] }) => true
+      apply: (_: Needs, _body: { queues: readonly (QueueRef & { offset: number })[] }) => true,
+      changeQueues(queues, body) {
+        for (const queue of body.queues) queues.beginQueue(queue)
+      }
     })
   },
   records: {

@@ -1,6 +1,5 @@
 /**
- * Serves pulls for all topics. A queue of a compacted topic always begins at offset 0, and has two
- * parts:
+ * Serves pulls from compacted topics. Their queues always begin at offset 0, and have two parts:
  *
  *   0 ··  7 ·· 19 ······ 230 ·· | start … max
  *   last messages, from copies  | all messages, as in any queue
@@ -10,15 +9,19 @@
  */
 
 import { getStoreTimestamp } from '../../protocol/index.ts'
-import type { CompactedView } from '../compacted/compactedTable.ts'
 import type { LastMessage } from '../compacted/records.ts'
 import { originalOf } from '../state/relocated.ts'
 import { firstMismatch } from '../storedMessageView.ts'
-import type { LastMessages } from './lastMessages.ts'
-import { type PullLimits, type PullRequest, type PullResult, PullStatus } from './pull.ts'
+import {
+  BULK_BYTES_MAX,
+  FILTER_WORK_MAX,
+  type PullLimits,
+  type PullRequest,
+  type PullResult,
+  PullStatus
+} from './pull.ts'
 import { emptyResult } from './pullResults.ts'
 import type { ReadableQueue } from './readableQueues.ts'
-import { BULK_BYTES_MAX, FILTER_WORK_MAX, Reader } from './reader.ts'
 import type { StoreReaderHost } from './readerHost.ts'
 
 /** Maximum number of copies that one pull reads for its filter. */
@@ -28,30 +31,30 @@ const SKIPPING: readonly PullStatus[] = [
   PullStatus.MESSAGE_WAS_REMOVING
 ]
 
-export interface CompactedReaderHost extends StoreReaderHost {
-  readonly compacted: CompactedView
-  readonly lastMessages: LastMessages
-}
+type Pull = (request: PullRequest) => PullResult | Promise<PullResult>
 
-export class CompactedReader extends Reader {
-  readonly #host: CompactedReaderHost
+export class CompactedReader {
+  readonly #host: StoreReaderHost
   readonly #limits: PullLimits
+  readonly #pullQueued: Pull
 
-  constructor(host: CompactedReaderHost, limits: PullLimits) {
-    super(host, limits)
+  /** `pullQueued` reads the second part. */
+  constructor(host: StoreReaderHost, limits: PullLimits, pullQueued: Pull) {
     this.#host = host
     this.#limits = limits
+    this.#pullQueued = pullQueued
   }
 
-  override pull(request: PullRequest): PullResult | Promise<PullResult> {
-    if (!this.#host.compacted.has(request.topic)) return super.pull(request)
+  pull(request: PullRequest): PullResult | Promise<PullResult> {
     const queue = this.#host.queues.find(request.topic, request.queueId)
     const { offset } = request
-    if (queue === undefined) return super.pull(request)
+    // The topic may have been deleted, or recreated as an ordinary one, since the pull began.
+    if (queue === undefined || !this.#host.tables.compacted.has(request.topic))
+      return this.#pullQueued(request)
     if (!Number.isSafeInteger(offset) || offset < 0)
       return withZeroMinOffset(emptyResult(PullStatus.OFFSET_TOO_SMALL, queue, 0))
     if (offset < queue.minOffset) return this.#pullRelocated(request, queue, queue.minOffset)
-    const result = super.pull(request)
+    const result = this.#pullQueued(request)
     if (!(result instanceof Promise)) return withZeroMinOffset(result)
     // The client would skip messages that were relocated and then trimmed during the read.
     return result.then(read =>

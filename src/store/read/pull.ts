@@ -56,6 +56,10 @@ export interface PullRequest {
   holdsChunks?: boolean
 }
 
+/** Size limit of a pull for a server that reads for many clients. */
+export const BULK_BYTES_MAX = 1024 * 1024
+/** Maximum filter work for one pull, about ten milliseconds. */
+export const FILTER_WORK_MAX = 500_000
 /** For pulls with a waiting client: well below the clients' own timeout of 10 s. */
 export const REPAIR_TIMEOUT_MS = 3_000
 

@@ -17,7 +17,10 @@ import { firstMismatch } from '../storedMessageView.ts'
 import { cancelledOf } from '../values/cancelled.ts'
 import { completedOf } from '../values/completed.ts'
 import { limited } from './bucketWait.ts'
+import { CompactedReader } from './compactedReader.ts'
 import {
+  BULK_BYTES_MAX,
+  FILTER_WORK_MAX,
   type MessageFilter,
   type PullLimits,
   type PullRequest,
@@ -39,10 +42,6 @@ export const DEFAULT_PULL_LIMITS: PullLimits = {
   filterUnits: 800
 }
 
-/** Size limit of a pull for a server that reads for many clients. */
-export const BULK_BYTES_MAX = 1024 * 1024
-/** Maximum filter work for one pull, about ten milliseconds. */
-export const FILTER_WORK_MAX = 500_000
 /**
  * Maximum number of messages that one pull reads from disk for its filter. Each read loads a block
  * of 1 MiB.
@@ -54,10 +53,12 @@ export class Reader {
   readonly #limits: PullLimits
   readonly #span = new UnitSpan()
   readonly #openedMs: number
+  readonly #compacted: CompactedReader
 
   constructor(host: StoreReaderHost, limits: PullLimits) {
     this.#host = host
     this.#limits = limits
+    this.#compacted = new CompactedReader(host, limits, request => this.#pullQueued(request))
     this.#openedMs = host.clock.monotonicMs()
   }
 
@@ -79,6 +80,11 @@ export class Reader {
   }
 
   pull(request: PullRequest): PullResult | Promise<PullResult> {
+    const isCompacted = this.#host.tables.compacted.has(request.topic)
+    return isCompacted ? this.#compacted.pull(request) : this.#pullQueued(request)
+  }
+
+  #pullQueued(request: PullRequest): PullResult | Promise<PullResult> {
     try {
       const result = this.#pull(request)
       return result instanceof Promise ? result.catch(error => this.#retry(request, error)) : result

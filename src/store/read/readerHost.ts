@@ -2,6 +2,7 @@ import type { Blocks, Clock } from '../../platform/index.ts'
 import type { StoreCounters } from '../counters.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import type { StoreTables } from '../tables/tables.ts'
+import type { LastMessages } from './lastMessages.ts'
 import type { ReadableQueue, ReadableQueues } from './readableQueues.ts'
 import type { MessageLog, WholeLog } from './wholeLog.ts'
 
@@ -13,6 +14,7 @@ export interface StoreReaderHost {
   readonly queues: ReadableQueues
   readonly counters: StoreCounters
   readonly whole: WholeLog
+  readonly lastMessages: LastMessages
   /** Returns `whole`, or the log itself if the group does not use tiered storage. */
   log(): MessageLog
   /** As `Lookups.offsetAt`. */

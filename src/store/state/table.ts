@@ -7,7 +7,7 @@
  */
 import type { KeyValueChange } from '../database/keyValueStore.ts'
 import type { StoredMessageView } from '../storedMessageView.ts'
-import type { CommandResult, GroupQueue, TopicSettings } from './types.ts'
+import type { CommandResult, GroupQueue, QueueRef, TopicSettings } from './types.ts'
 
 /** The log entry of a command. Its effect may depend on this time, never on a clock (R-A4). */
 export interface EntryInfo {
@@ -15,6 +15,28 @@ export interface EntryInfo {
   /** Log positions of the entry's first byte, and of its end. */
   readonly position: number
   readonly end: number
+}
+
+/** What the commands of one apply have changed. */
+export interface TablesChange {
+  topics: boolean
+  /** Names of deleted topics. Some may have been recreated since. */
+  deletedTopics: string[]
+  /** Names of changed topics that are static. */
+  staticTopics: string[]
+  groups: boolean
+  brokerConfig: boolean
+  /** Values of `putValue`. */
+  values: boolean
+  /** The start of the log or of tiered storage. */
+  logStart: boolean
+}
+
+/** Changes of consume queues, which are not a table. */
+export interface QueueChanges {
+  removeQueues(topic: string): void
+  /** Starts a queue at an offset, unless it has messages. */
+  beginQueue(queue: QueueRef & { offset: number }): void
 }
 
 export interface CommandType<T, Body> {
@@ -30,6 +52,12 @@ export interface CommandType<T, Body> {
    * effect.
    */
   apply(tables: T, body: Body, entry: EntryInfo): boolean | CommandResult
+  /** The flag of `Applied.tables` that the command sets if it had an effect. */
+  readonly sets?: Exclude<keyof TablesChange, `${string}Topics`>
+  /** Adds to the lists of `Applied.tables` when it sets its flag. */
+  report?(change: TablesChange, body: NoInfer<Body>): void
+  /** Applies its effect on queues. A rebuild of the queues repeats it, without `apply`. */
+  changeQueues?(queues: QueueChanges, body: NoInfer<Body>): void
 }
 
 /** Infers the fields of a command from the second parameter of `apply`. */
@@ -143,10 +171,11 @@ export interface Table<T, Log = unknown> extends Hooks<T> {
   readonly commands?: Readonly<Record<string, CommandType<T, object>>>
   /** Its records, by the first letter of their keys. */
   readonly records?: Readonly<Record<string, RecordType<T>>>
-  /** Called for each applied message of a system topic, by its name. `timeMs`: log time. */
-  readonly messages?: Readonly<
-    Record<string, (tables: T, message: StoredMessageView, timeMs: number) => void>
-  >
+  /**
+   * Called for each message that is added to a queue, with its properties scanned. Every send pays
+   * for this, so begin with a cheap test. `timeMs`: log time.
+   */
+  messageApplied?(tables: T, message: StoredMessageView, topic: string, timeMs: number): void
   /** Its members of `Applied`. Each returns what was added since its last call. */
   readonly changes?: Readonly<Record<string, (tables: T) => readonly unknown[]>>
   /**

@@ -45,9 +45,7 @@ export type TableChanges = {
 const ALL: readonly Table<Tables, never>[] = TABLES
 
 export const RECORD_TYPES = new Map(ALL.flatMap(({ records = {} }) => Object.entries(records)))
-export const MESSAGE_READERS = ALL.flatMap(({ messages = {} }) =>
-  Object.entries(messages).map(([topic, read]) => ({ topic, read }))
-)
+export const MESSAGE_HOOKS = ALL.flatMap(({ messageApplied }) => messageApplied ?? [])
 export const CHANGE_LISTS = ALL.flatMap(({ changes = {} }) =>
   Object.entries(changes).map(([name, take]) => ({ name, take }))
 )

@@ -31,7 +31,7 @@ export const tieredTable = {
      * Changes the record of the group's bucket. Members that do not support tiered storage halt
      * here.
      */
-    tiered: command({ number: 70, apply })
+    tiered: command({ number: 70, apply, sets: 'logStart' })
   },
   loaded: ({ tiered }) => tiered.loaded(),
   topicPut: ({ tiered }, { topicName }) => tiered.topicPut(topicName),

@@ -55,7 +55,7 @@ export const trimTable = {
   }),
   commands: {
     /** Moves the log's start to entry `index` at byte `position`. Proposed by the store itself. */
-    trimPrefix: command({ number: 13, apply: trimPrefix })
+    trimPrefix: command({ number: 13, apply: trimPrefix, sets: 'logStart' })
   },
   invariants: {
     'uploads continue within the log': ({ tiered, trim }) =>

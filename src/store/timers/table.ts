@@ -52,10 +52,12 @@ async function pinned(tables: Needs, { segments, lookups }: Log): Promise<number
 export const timerTable = {
   create: (): Own => ({ timers: new TimerTable() }),
   view: ({ timers }): View => ({ timers }),
-  messages: {
-    [SystemTopic.TIMER]({ timers, waitingValues }, message) {
-      if (timers.addMessage(message) >= 0) waitingValues.begin(message)
-    }
+  messageApplied({ timers, waitingValues }, message, topic) {
+    if (topic === SystemTopic.TIMER && timers.addMessage(message) >= 0) waitingValues.begin(message)
+  },
+  changes: {
+    /** The earliest due time of the new timer messages, if there are any. */
+    timersDueMs: ({ timers }): readonly number[] => timers.takeEarliestMs()
   },
   commands: {
     /** Removes timer messages that were delivered in the same entry, recalled or lost. */

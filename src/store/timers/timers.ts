@@ -113,11 +113,11 @@ export class TimerTable {
     return dueMs
   }
 
-  /** Returns the earliest due time of the messages added since the last call; infinite if none. */
-  takeEarliestMs(): number {
+  /** Returns the earliest due time of the messages added since the last call, if there are any. */
+  takeEarliestMs(): number[] {
     const earliestMs = this.#earliestMs
     this.#earliestMs = Number.POSITIVE_INFINITY
-    return earliestMs
+    return earliestMs < Number.POSITIVE_INFINITY ? [earliestMs] : []
   }
 
   /**

@@ -69,11 +69,10 @@ export const transactionTable = {
     transactionUsage: unresolved.usage,
     transactionsOfTopics: unresolved.topicUsage
   }),
-  messages: {
-    [SystemTopic.TRANS_HALF]({ unresolved, waitingValues }, message, timeMs) {
-      waitingValues.begin(message)
-      unresolved.open(message, timeMs)
-    }
+  messageApplied({ unresolved, waitingValues }, message, topic, timeMs) {
+    if (topic !== SystemTopic.TRANS_HALF) return
+    waitingValues.begin(message)
+    unresolved.open(message, timeMs)
   },
   commands: {
     /** Counts transaction checks before they are sent to the producers. Each check counts once. */

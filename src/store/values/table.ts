@@ -37,6 +37,7 @@ export const valueTable = {
   commands: {
     putValue: command({
       number: 12,
+      sets: 'values',
       apply: ({ valueTable }: ValueTables, { room, key, value }: ValueChange) =>
         valueTable.put(room, key, value)
     })

@@ -52,8 +52,8 @@ class Stage {
       losses: { report: () => {} },
       isBeingDeleted: () => false,
       tables: { values: () => new Map(), topicEpochs: { isUsed: false } },
-      onApplied: (listener: (applied: { earliestTimerMs: number }) => void) => {
-        this.arrived = earliestTimerMs => listener({ earliestTimerMs })
+      onApplied: (listener: (applied: { timersDueMs: number[] }) => void) => {
+        this.arrived = earliestTimerMs => listener({ timersDueMs: [earliestTimerMs] })
         return () => {
           this.arrived = () => {}
         }

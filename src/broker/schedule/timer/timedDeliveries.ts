@@ -55,8 +55,8 @@ export class TimedDeliveries {
       rewind: () => this.#cursor.rewind()
     })
     this.#cursor = new TimerCursor(store, this.#work.signal, this.#work.flights)
-    term.onApplied(({ earliestTimerMs }) => {
-      if (earliestTimerMs === Number.POSITIVE_INFINITY) return
+    term.onApplied(({ timersDueMs: [earliestTimerMs] }) => {
+      if (earliestTimerMs === undefined) return
       this.#cursor.arrived(earliestTimerMs)
       this.#work.wakeAt(earliestTimerMs)
     })
