@@ -36,6 +36,12 @@ t.test('ordering by key has a single integration point', async t => {
   t.ok(outside.length <= KEYED_FILES_MAX, outside.join(' '))
 })
 
+t.test('the interfaces of modes and capabilities have no optional methods', async t => {
+  const interfaces = /^consume\/delivery\/(?:mode|capabilities)\.ts/
+  t.equal(filesWith(/interface/, interfaces).length, 2)
+  t.strictSame(filesWith(/\w\?\(/, interfaces), [])
+})
+
 t.test('one file builds the responses of pops', async t => {
   t.strictSame(filesWith(/\b(?:reviveQid|orderCountInfo|hasMsg):/), [
     'consume/delivery/responses.ts'

@@ -182,7 +182,7 @@ async function addSum(
     brokerOffset += all
     consumerOffset += Math.min(all, store.queues.count(topic, queueId, first, consumed))
   }
-  const backlog = await broker.modes.forGroup(topic, group).backlog?.(topic, group, yielder)
+  const backlog = await broker.modes.forGroup(topic, group).keyOrder?.backlog(topic, group, yielder)
   if (backlog !== undefined) consumerOffset = brokerOffset - backlog
   const sum = { brokerOffset, consumerOffset, pullOffset: consumerOffset, lastTimestamp: 0 }
   const { brokerName } = config.settings

@@ -142,7 +142,7 @@ async function byTimeAtBroker(
 
 /** Returns the number of queues that groups read. Some modes also drain the closed ones. */
 function queuesRead({ topicName, readQueueNums }: TopicSettings, broker: AdminContext): number {
-  const drains = broker.modes.all.some(mode => mode.readsClosedQueues?.(topicName))
+  const drains = broker.modes.all.some(mode => mode.keyOrder?.readsClosedQueues(topicName))
   const used = drains ? broker.store.queues.queueIds(topicName) : []
   return Math.max(readQueueNums, ...used.map(queueId => queueId + 1))
 }
@@ -223,7 +223,7 @@ const cloneOffset: Handler<AdminContext> = {
     const { store, term } = broker
     await store.offsets.awaitApplied()
     const live = offline ? undefined : broker.consumers.find(from)?.subscriptions
-    const bound = broker.modes.all.flatMap(mode => mode.topicsOf?.(from) ?? [])
+    const bound = broker.modes.all.flatMap(mode => mode.subQueues?.topicsOf(from) ?? [])
     const all = (): string[] =>
       [...new Set(store.tables.topicsOf(from).concat(bound))].filter(
         name => name !== retryTopic(from)
@@ -235,7 +235,7 @@ const cloneOffset: Handler<AdminContext> = {
     if (rejection !== null) return rejection
     for (const name of names) {
       const failure =
-        (await broker.modes.forGroup(name, from).clone?.(term, name, from, group)) ?? null
+        (await broker.modes.forGroup(name, from).subQueues?.clone(term, name, from, group)) ?? null
       if (failure !== null) return failure
     }
     for (const name of names) {

@@ -69,7 +69,7 @@ async function search(
     const known = found.get(name)
     if (known === undefined || (isOriginal(copy) && !isOriginal(known))) found.set(name, copy)
   }
-  for (const position of modes.all.flatMap(mode => mode.blockersOf?.(key) ?? []))
+  for (const position of modes.all.flatMap(mode => mode.keyOrder?.blockersOf(key) ?? []))
     add(await reader.at(position))
   let searched = 0
   for (const rank of ranks.slice(0, TOPICS_MAX)) {

@@ -63,7 +63,7 @@ export const jobSummary = (index: PendingIndex): Handler<ConsumeContext> => ({
       summary.waiting = own.length - listed.length
       const mode = broker.modes.forGroup(topic, group)
       const yielder = new Yielder(broker.platform.clock)
-      for (const failed of (await mode.failed?.(topic, group, yielder)) ?? []) {
+      for (const failed of (await mode.inPlaceRetries?.failed(topic, group, yielder)) ?? []) {
         summary.waiting -= 1
         if (failed.dueMs === null) summary.dead += 1
         else listed.push({ ...failed, dueMs: failed.dueMs })
@@ -102,13 +102,13 @@ async function countQueued(
     const mode = modes.forGroup(topic, group)
     const lag = await mode.lag(topic, group, yielder)
     // A group without offsets has no lag, but would start at the first message.
-    const hasStarted = mode.readAt !== undefined || tables.offsets.has(`${topic}@${group}`)
+    const hasStarted = mode.subQueues !== undefined || tables.offsets.has(`${topic}@${group}`)
     let open = hasStarted ? lag.messages : Math.max(lag.messages, unconsumed(topic))
     let running =
       held === undefined || held.size === 0 ? Math.max(0, lag.inFlight - poppedWaiting) : 0
     // Messages that a departed member had pulled count as waiting.
     if (broker.consumers.find(group) === undefined && tables.pops.usage.of(group) === 0)
-      running = mode.recordsDeliveries === true ? running : 0
+      running = mode.recordsDeliveries ? running : 0
     for (const queue of held?.values() ?? []) {
       const from = committed(topic, queue.queueId)
       const passed = queues.count(topic, queue.queueId, from, Math.max(from, queue.offset))

@@ -47,7 +47,7 @@ export function openMessages(pops: Pops, index: PendingIndex): Handler<ConsumeCo
         if (pops.isPopping(group)) of(group).isPopping = true
       const yielder = new Yielder(broker.platform.clock)
       for (const mode of broker.modes.all)
-        for (const { group, ...stuck } of (await mode.stuckKeys?.(yielder)) ?? [])
+        for (const { group, ...stuck } of (await mode.keyOrder?.stuckKeys(yielder)) ?? [])
           of(group).stuckKeys.push(stuck)
       for (const topic of [...store.tables.topics.keys()]) {
         if (!topic.startsWith(DLQ_PREFIX)) continue

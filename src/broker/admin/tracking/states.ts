@@ -38,7 +38,7 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   const mode = broker.modes.forGroup(copy.origin, group)
   const hasMoved = own.state === 'PASSED' && poppedTopicOf(copy.topic, group) !== copy.topic
   const at = { ...location, topic: copy.origin }
-  const found = (hasMoved ? await mode.stateOfResent?.(copy, at) : null) ?? own
+  const found = (hasMoved ? await mode.resends?.stateOfResent(copy, at) : null) ?? own
   if (!STATES_UNLESS_SKIPPED.includes(found.state)) return found
   const unit = await broker.store.lookups.unit(copy.topic, copy.queueId, copy.queueOffset)
   // The index still contains the messages of a topic that was deleted and recreated.

@@ -129,7 +129,7 @@ function groupsOf(topic: string, { consumers, store, modes }: ConsumeContext): s
   return [
     ...consumers.groupsOfTopic(topic),
     ...store.tables.groupsOf(topic),
-    ...modes.all.flatMap(mode => mode.groupsOf?.(topic) ?? [])
+    ...modes.all.flatMap(mode => mode.subQueues?.groupsOf(topic) ?? [])
   ]
     .filter(group => !isSystemGroup(group))
     .sort(compareText)

@@ -47,7 +47,7 @@ export class CompletedMarks {
     // Members pull this retry topic, however they read the origin.
     const source = message.topic === retryTopic(group) ? message.topic : origin
     const mode = this.#broker.modes.forGroup(source, group)
-    const { topic, queueId, offset } = mode.readAt?.(message, own) ?? own
+    const { topic, queueId, offset } = mode.subQueues?.readAt(message, own) ?? own
     const position = String(message.physicalOffset)
     return completedOf(group).put(position, [source, topic, queueId, offset])
   }

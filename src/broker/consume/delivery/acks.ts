@@ -87,7 +87,10 @@ export function checkQueue(
   if (settings === undefined)
     return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${topic}] not exist, apply first please!`)
   const isClosed = queueId >= settings.readQueueNums
-  if (queueId >= 0 && (!isClosed || broker.modes.forGroup(topic, group).readsClosedQueues?.(topic)))
+  if (
+    queueId >= 0 &&
+    (!isClosed || broker.modes.forGroup(topic, group).keyOrder?.readsClosedQueues(topic))
+  )
     return null
   return response(
     ResponseCode.MESSAGE_ILLEGAL,
@@ -109,7 +112,7 @@ export function checkOffset(
   const { topic, queueId } = queue
   const minOffset = store.queues.minOffset(topic, queueId)
   if (offset >= minOffset && offset < end) return null
-  if (offset < minOffset || modes.all.some(mode => mode.isVirtual?.(queueId))) {
+  if (offset < minOffset || modes.all.some(mode => mode.keyOrder?.resentQueueId === queueId)) {
     const handle = decodePopHandle(extraInfo)
     if (modes.forHandle(queue, handle).outlivesLog(queue, offset, handle)) return null
   }

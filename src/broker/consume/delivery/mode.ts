@@ -7,55 +7,26 @@ import type {
   StoredMessage
 } from '../../../protocol/index.ts'
 import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
-import type { Caller } from '../../core/caller.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { Capabilities } from './capabilities.ts'
 import type { PopRequest } from './popRequest.ts'
 
 /**
  * Tracks the progress of groups that consume in one mode. For pulling groups this is all that the
  * broker does: their clients implement the rest of a `DeliveryMode`.
  */
-export interface GroupProgress {
-  /** Whether a group without retry queues has no dead letters either. */
-  readonly needsRetryQueues: boolean
+export interface GroupProgress extends Capabilities {
   /** Whether `Lag.inFlight` comes from the log, and so also holds without connected members. */
-  readonly recordsDeliveries?: boolean
+  readonly recordsDeliveries: boolean
   /** Returns whether the group reads the topic in this mode. */
   serves(topic: string, group: string): boolean
-  /** Returns whether it delivers from the topic's queues beyond `readQueueNums`. */
-  readsClosedQueues?(topic: string): boolean
-  /** Handles a message whose retries are exhausted. `store` writes it to the dead letter queue. */
-  deadLetter(letter: DeadLetter, store: () => Promise<RemotingCommand>): Promise<RemotingCommand>
-  /**
-   * Redelivers a message to the group in its order. Resolves to a rejection, or to null. For modes
-   * without this method, the client sends a copy to the retry topic.
-   */
-  resend?(resend: Resend): Promise<RemotingCommand | null>
-  /** Returns the state of a message that has left its retry queue for its key or lite topic. */
-  stateOfResent?(message: Tracked, at: QueuePosition): Promise<MessageState | null>
   /**
    * Resets the group's position, even while it runs. Resolves to a rejection, or to null. Leader
    * only.
    */
   reset(reset: Reset): Promise<RemotingCommand | null>
-  /**
-   * Copies the progress of `from` that the topic's offsets do not show. Resolves to a rejection, or
-   * to null.
-   */
-  clone?(
-    term: LeaderTerm,
-    topic: string,
-    from: string,
-    group: string
-  ): Promise<RemotingCommand | null>
   lag(topic: string, group: string, yielder: Yielder): Promise<Lag>
-  /** Counts the unconsumed messages. Only for modes whose consumer offsets do not show that. */
-  backlog?(topic: string, group: string, yielder: Yielder): Promise<number>
-  /** Resolves to the failed messages that await a retry in their own queue. They count as lag. */
-  failed?(topic: string, group: string, yielder: Yielder): Promise<BlockingFailure[]>
-  /** Delivers a message now if it awaits a retry in its own queue. */
-  retryNow?(topic: string, group: string, message: StoredMessage): Promise<boolean>
   /**
    * Resolves to whether the group's handler has begun each message; null where that is unknown.
    * With `revoke`, the messages are hidden already, and false is final: consumers that have
@@ -71,8 +42,6 @@ export interface GroupProgress {
    * Returns a test of whether the log shows a delivered message as done. It is valid in this tick.
    */
   finishedIn(topic: string, group: string): (at: QueuePosition, position: number) => boolean
-  /** Returns where the group reads a message, if that is not its own queue. */
-  readAt?(message: Tracked, at: QueuePosition): QueuePosition
   /** Resolves to the state of a message for the group. */
   stateOf(message: Tracked, at: QueuePosition): Promise<MessageState>
 }
@@ -84,8 +53,6 @@ export interface GroupProgress {
  * Methods that write run on the leader, and reject like `LeaderTerm.execute`.
  */
 export interface DeliveryMode extends GroupProgress {
-  /** Parses a pop or notification in a mode-specific format. Returns null for other requests. */
-  parse?(request: RemotingCommand, caller: Caller): PopRequest | null
   /** Returns whether a pop or a notification is for this mode. */
   accepts(pop: PopRequest): boolean
   /** Returns the pop's topic, or a rejection. */
@@ -94,11 +61,6 @@ export interface DeliveryMode extends GroupProgress {
   take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null>
   /** Responds whether a pop would find something. Returns null if the request is held. */
   notify(request: PopRequest): RemotingCommand | null
-  /** Counts the pops that it holds itself, outside of `PopPolls`. */
-  waitingOf?(topic: string, group: string): number
-
-  /** Resolves to the queue that delivered a message, if it isn't the one that the request names. */
-  queueOf?(request: RemotingCommand, named: PopQueueRef): Promise<PopQueueRef | null>
   /**
    * Returns whether a receipt handle of the queue is from this mode. `isOrdered` is the handle's
    * flag.
@@ -106,31 +68,12 @@ export interface DeliveryMode extends GroupProgress {
   owns(queue: PopQueueRef, isOrdered: boolean): boolean
   /** Returns whether a message can still be acknowledged after retention has removed it. */
   outlivesLog(queue: PopQueueRef, offset: number, handle: PopHandle): boolean
-  /** Counts the keys that are held, retried or slow, for all groups. */
-  stuckKeys?(yielder: Yielder): Promise<StuckKeys[]>
-  /** Returns whether the mode delivers under a queue id that no queue of the topic has. */
-  isVirtual?(queueId: number): boolean
   /** Returns those of the offsets that may be in flight. */
   inFlight(ack: PopAck): readonly number[]
   /** Acknowledges, and ignores what is no longer in flight. Resolves to a rejection, or to null. */
   ack(ack: PopAck): Promise<RemotingCommand | null>
   /** Changes the invisible time of a message, and resolves to the response. */
   extend(change: InvisibleChange): Promise<RemotingCommand>
-
-  /** Returns the groups that read a topic although they have no offsets in it. */
-  groupsOf?(topic: string): string[]
-  /** Returns the topics that a group reads although it has no offsets in them. */
-  topicsOf?(group: string): string[]
-  /** Returns why the topic cannot change to these settings yet, or null. */
-  changeProblem?(settings: TopicSettings, present: TopicSettings): string | null
-  /** Returns the gateways that have messages in flight. */
-  gateways?(): Iterable<number>
-  /** Immediately redelivers the messages that a dead gateway holds. */
-  release?(gateway: number): void
-  /**
-   * Returns the log positions of messages that block an ordering key which is not in the key index.
-   */
-  blockersOf?(name: string): number[]
 }
 
 /** CHANGE_MESSAGE_INVISIBLETIME; changeInvisible.ts explains the fields. */
@@ -145,39 +88,6 @@ export interface InvisibleChange {
   readonly failures: number | null
   readonly failure: Failure | null
   readonly gateway: number | undefined
-}
-
-export interface BlockingFailure {
-  readonly position: number
-  /** Next delivery, ms since 1970; null if the message waits for an operator. */
-  readonly dueMs: number | null
-  readonly failures: number
-  readonly reason: string
-}
-
-export interface DeadLetter {
-  readonly group: string
-  readonly message: StoredMessage
-  /** The encoded handle of its delivery; null if the request has none. */
-  readonly handle: string | null
-  readonly failure: Failure | null
-}
-
-export interface StuckKeys {
-  readonly topic: string
-  readonly group: string
-  readonly count: number
-}
-
-export interface Resend {
-  readonly topic: string
-  readonly group: string
-  readonly properties: ReadonlyMap<string, string>
-  /**
-   * Stores the copy in the group's POP retry topic, in the queue with the number of the original's.
-   * With `lightQueue`, it is also appended to that LMQ. Rejects unless it is stored.
-   */
-  store(lightQueue?: string): Promise<void>
 }
 
 export interface Reset {

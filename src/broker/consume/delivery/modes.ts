@@ -35,7 +35,7 @@ export class DeliveryModes {
   /** Returns why a mode does not allow the topic to change to these settings yet, or null. */
   changeProblem(settings: TopicSettings, present: TopicSettings): string | null {
     for (const mode of this.all) {
-      const problem = mode.changeProblem?.(settings, present) ?? null
+      const problem = mode.keyOrder?.changeProblem(settings, present) ?? null
       if (problem !== null) return problem
     }
     return null
@@ -49,8 +49,8 @@ export class DeliveryModes {
       queueId: requiredInt(request.extFields, 'queueId')
     }
     for (const mode of this.all) {
-      const queue = mode.queueOf === undefined ? null : await mode.queueOf(request, named)
-      if (queue !== null) return queue
+      const queue = await mode.subQueues?.queueOf(request, named)
+      if (queue) return queue
     }
     return named
   }

@@ -112,7 +112,7 @@ export function pollingInfo(holds: PopHolds): Handler<ConsumeContext> {
       const checked = checkRead({ group, topic, queueId }, broker, caller.connection.remoteAddress)
       if ('code' in checked) return checked
       let waiting = holds.waitingOf(topic, group, queueId)
-      for (const mode of broker.modes.all) waiting += mode.waitingOf?.(topic, group) ?? 0
+      for (const mode of broker.modes.all) waiting += mode.keyOrder?.waitingOf(topic, group) ?? 0
       return response(ResponseCode.SUCCESS, null, { pollingNum: String(waiting) })
     }
   }

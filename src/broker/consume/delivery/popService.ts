@@ -41,7 +41,7 @@ export class PopService implements Feature<ConsumeContext> {
     this.#broker = broker
     this.polls = new PopPolls(broker, pop => this.#resume(pop))
     this.gateways = new Gateways(broker, gateway => {
-      for (const mode of broker.modes.all) mode.release?.(gateway)
+      for (const mode of broker.modes.all) mode.gatewayLeases?.release(gateway)
     })
   }
 
@@ -67,7 +67,9 @@ export class PopService implements Feature<ConsumeContext> {
 
   lead(term: LeaderTerm): void {
     this.polls.lead(term)
-    const known = this.#broker.modes.all.flatMap(mode => [...(mode.gateways?.() ?? [])])
+    const known = this.#broker.modes.all.flatMap(mode => [
+      ...(mode.gatewayLeases?.gateways() ?? [])
+    ])
     this.gateways.lead(term, known)
   }
 
@@ -91,7 +93,7 @@ export class PopService implements Feature<ConsumeContext> {
     const { platform, store, gate, modes } = this.#broker
     this.polls.record(request)
     for (const mode of modes.all) {
-      const own = mode.parse?.(request, caller) ?? null
+      const own = mode.subQueues?.parse(request, caller) ?? null
       if (own !== null) return own
     }
     const takes = request.code === RequestCode.POP_MESSAGE

@@ -11,7 +11,6 @@ import { isPreSubscribed } from '../../metadata/groups/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import {
-  type DeadLetter,
   type GroupProgress,
   type Lag,
   type MessageState,
@@ -24,17 +23,13 @@ import {
 /** The progress of a group that reads each queue sequentially from its consumer offset. */
 export abstract class QueueProgress implements GroupProgress {
   protected readonly broker: ConsumeContext
-  readonly needsRetryQueues = true
+  readonly recordsDeliveries: boolean = false
 
   constructor(broker: ConsumeContext) {
     this.broker = broker
   }
 
   abstract serves(topic: string, group: string): boolean
-
-  deadLetter(_letter: DeadLetter, store: () => Promise<RemotingCommand>): Promise<RemotingCommand> {
-    return store()
-  }
 
   reset(reset: Reset): Promise<RemotingCommand | null> {
     return storeOffsets(reset, this.broker)

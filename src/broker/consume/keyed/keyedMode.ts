@@ -26,18 +26,15 @@ import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
 import { recordFailure } from '../../produce/jobs/traceMarkers.ts'
 import type { ConsumeContext } from '../context.ts'
+import type { BlockingFailure, DeadLetter, Resend, StuckKeys } from '../delivery/capabilities.ts'
 import { checkPop } from '../delivery/checks.ts'
 import type {
-  BlockingFailure,
-  DeadLetter,
   DeliveryMode,
   InvisibleChange,
   Lag,
   MessageState,
   QueuePosition,
-  Resend,
   Reset,
-  StuckKeys,
   Tracked
 } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
@@ -75,8 +72,11 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   readonly #retries: KeyedRetries
   readonly #limit: FairLimit
   readonly recordsDeliveries = true
-  readonly needsRetryQueues = false
-  /** A key's next message may be in a queue that was closed. */
+  readonly inPlaceRetries = this
+  readonly resends = this
+  readonly gatewayLeases = this
+  readonly keyOrder = this
+  readonly resentQueueId = RETRY_QUEUE_ID
 
   constructor(broker: ConsumeContext, polls: PopPolls, unordered: UnorderedRetries) {
     this.#broker = broker
@@ -125,6 +125,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return this.#table.find(topic, group) !== undefined
   }
 
+  /** A key's next message may be in a queue that was closed. */
   readsClosedQueues(topic: string): boolean {
     return isOrderedByKey(this.#broker.topics.find(topic)?.attributes)
   }
@@ -205,10 +206,6 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return true
   }
 
-  isVirtual(queueId: number): boolean {
-    return queueId === RETRY_QUEUE_ID
-  }
-
   /** Only a dispatcher round can determine which are in flight. */
   inFlight({ offsets }: PopAck): readonly number[] {
     return offsets
@@ -234,19 +231,11 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return changedResponse(handle, popTime, this.#broker.store.storeClock.wallMs() + invisibleMs)
   }
 
-  async deadLetter(
-    letter: DeadLetter,
-    store: () => Promise<RemotingCommand>
-  ): Promise<RemotingCommand> {
-    if (await this.#blocksKey(letter)) return response(ResponseCode.SUCCESS, null, { held: 'true' })
-    return await store()
-  }
-
   /**
    * Holds a message's key if its group is configured to do so instead of dead-lettering; otherwise
    * returns false. A receipt handle of an earlier delivery has neither effect.
    */
-  async #blocksKey({ group, message, handle, failure }: DeadLetter): Promise<boolean> {
+  async holdsKey({ group, message, handle, failure }: DeadLetter): Promise<boolean> {
     const topic = poppedTopicOf(message.topic, group)
     const { queueId, offset } =
       topic === message.topic

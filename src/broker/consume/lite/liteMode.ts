@@ -22,14 +22,13 @@ import type { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { LongPolls } from '../../core/longPolling/index.ts'
 import type { ConsumeContext } from '../context.ts'
+import type { BlockingFailure, Resend } from '../delivery/capabilities.ts'
 import type {
-  BlockingFailure,
   DeliveryMode,
   InvisibleChange,
   Lag,
   MessageState,
   QueuePosition,
-  Resend,
   Reset,
   Tracked
 } from '../delivery/mode.ts'
@@ -57,7 +56,9 @@ import { hasMore, type Subscriber, type Subscribers } from './subscribers.ts'
  * 5.5). It handles only the requests that it has parsed itself.
  */
 export class LiteMode extends OrderedMode implements DeliveryMode {
-  readonly recordsDeliveries = true
+  override readonly recordsDeliveries = true
+  readonly inPlaceRetries = this
+  readonly subQueues = this
   readonly #subscribers: () => Subscribers
   readonly #held: LongPolls<LitePopRequest>
 
@@ -257,7 +258,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return null
   }
 
-  stateOfResent(message: Tracked, at: QueuePosition): Promise<MessageState> {
+  override stateOfResent(message: Tracked, at: QueuePosition): Promise<MessageState> {
     return this.stateOf(message, at)
   }
 

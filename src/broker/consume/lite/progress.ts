@@ -10,7 +10,8 @@ import {
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
-import { type BlockingFailure, type Lag, noLag, type Reset } from '../delivery/mode.ts'
+import type { BlockingFailure } from '../delivery/capabilities.ts'
+import { type Lag, noLag, type Reset } from '../delivery/mode.ts'
 import { positionAt, wallMsOf } from '../delivery/queueProgress.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { queuesOf, unreadOf } from './subscribers.ts'
@@ -70,7 +71,7 @@ async function addAges(
   lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
 }
 
-/** As `GroupProgress.failed`. */
+/** As `InPlaceRetries.failed`. */
 export async function liteFailures(
   parent: string,
   group: string,

@@ -39,6 +39,7 @@ const CHANGES_FACTOR = 2
  * and `Revival` moves unacknowledged ones to a retry topic.
  */
 export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<ConsumeContext> {
+  readonly gatewayLeases = this
   /** Limits the batches in flight. */
   readonly #limit: FairLimit
   readonly #pullRetries: PullRetries

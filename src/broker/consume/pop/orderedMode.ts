@@ -14,7 +14,14 @@ import {
 } from '../../../store/index.ts'
 import { readsByPop } from '../../metadata/assignment/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { DeliveryMode, InvisibleChange, Resend } from '../delivery/mode.ts'
+import type { Resend } from '../delivery/capabilities.ts'
+import type {
+  DeliveryMode,
+  InvisibleChange,
+  MessageState,
+  QueuePosition,
+  Tracked
+} from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
@@ -32,6 +39,7 @@ export interface Suspension {
  * expires. The consumer offset stays at its first unacknowledged message.
  */
 export class OrderedMode extends PopMode implements DeliveryMode {
+  readonly resends = this
   readonly #checkPullRetries: (group: string) => void
 
   constructor(
@@ -69,6 +77,10 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     await store()
     // An arrival in the retry topic wakes only one pop, which may be for another queue.
     this.polls.pops.wakeAll(topic, group)
+    return null
+  }
+
+  async stateOfResent(_message: Tracked, _at: QueuePosition): Promise<MessageState | null> {
     return null
   }
 

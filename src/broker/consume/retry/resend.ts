@@ -53,8 +53,8 @@ export const resendMessage: Handler<ConsumeContext> = {
         ? done(false)
         : response(ResponseCode.TOPIC_NOT_EXIST, `topic ${name} no longer exists: create it first`)
     broker.term.find(EarlierDeadLetters)?.resent()
-    const mode = broker.modes.forGroup(name, group)
-    if (mode.resend === undefined) return done(false)
+    const { resends } = broker.modes.forGroup(name, group)
+    if (resends === undefined) return done(false)
     const text = Buffer.from(requiredText(fields, 'properties'))
     const properties = keptProperties(decodeProperties(text), 'resend')
     const { maxMessageSize } = broker.config.values
@@ -69,7 +69,7 @@ export const resendMessage: Handler<ConsumeContext> = {
     const delayMs = usage?.sent(1, bytes) ?? 0
     const store = (lightQueue?: string) =>
       storeCopy({ topic, group, fields, body, properties, lightQueue }, broker)
-    const result = await mode.resend({ topic: name, group, properties, store })
+    const result = await resends.resend({ topic: name, group, properties, store })
     if (delayMs > 0) await pause(broker.platform.clock, delayMs)
     return result ?? done(true)
   }

@@ -94,11 +94,10 @@ export function consumerSendBack(validator: SendValidator): Handler<ConsumeConte
       const bytes = await broker.store.lookups.messageAtOrThrow(offset)
       const message = bytes === null ? null : decodeStoredMessage(bytes)
       const isAbandoned = delayLevel < 0 && message !== null
-      const mode = isAbandoned
-        ? broker.modes.forGroup(poppedTopicOf(message.topic, groupName), groupName)
-        : null
-      if (group.retryQueueNums <= 0 && mode?.needsRetryQueues !== false)
-        return response(ResponseCode.SUCCESS)
+      const keyOrder = isAbandoned
+        ? broker.modes.forGroup(poppedTopicOf(message.topic, groupName), groupName).keyOrder
+        : undefined
+      if (group.retryQueueNums <= 0 && keyOrder === undefined) return response(ResponseCode.SUCCESS)
       if (bytes === null || message === null || isOfLostTail(fields, message, broker))
         return response(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`)
       const sender = clientOf(request, caller)
@@ -127,10 +126,10 @@ export function consumerSendBack(validator: SendValidator): Handler<ConsumeConte
         unitMode: optionalBoolean(fields, 'unitMode') ?? false,
         owner: fields?.['Owner']
       }
-      const store = () => putBack(broker, validator, back)
-      if (mode === null) return await store()
       const handle = optionalText(fields, 'extraInfo') || null
-      return await mode.deadLetter({ group: groupName, message, handle, failure }, store)
+      if (await keyOrder?.holdsKey({ group: groupName, message, handle, failure }))
+        return response(ResponseCode.SUCCESS, null, { held: 'true' })
+      return await putBack(broker, validator, back)
     }
   }
 }

@@ -47,7 +47,7 @@ export type Outcome = 'cancelled' | 'uncertain' | 'tooLate'
 
 /** How groups receive a topic's messages: a part of `DeliveryModes`. */
 export interface Deliveries {
-  readonly all: readonly { groupsOf?(topic: string): string[] }[]
+  readonly all: readonly { readonly subQueues?: { groupsOf(topic: string): string[] } }[]
   forGroup(topic: string, group: string): GroupDeliveries
 }
 
@@ -58,7 +58,9 @@ interface GroupDeliveries {
     messages: readonly StoredMessage[],
     revoke: boolean
   ): Promise<(boolean | null)[]>
-  retryNow?(topic: string, group: string, message: StoredMessage): Promise<boolean>
+  readonly inPlaceRetries?: {
+    retryNow(topic: string, group: string, message: StoredMessage): Promise<boolean>
+  }
 }
 
 /** The quota for marks is exhausted. The message is for the client. */

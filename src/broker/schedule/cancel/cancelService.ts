@@ -278,7 +278,9 @@ export class CancelService implements Feature<ScheduleContext> {
   ): Promise<number> {
     const { store, consumers } = this.#broker
     const { topic } = selection
-    const withoutOffsets = this.#deliveries.all.flatMap(mode => mode.groupsOf?.(topic) ?? [])
+    const withoutOffsets = this.#deliveries.all.flatMap(
+      mode => mode.subQueues?.groupsOf(topic) ?? []
+    )
     const connected = consumers.groupsOfTopic(topic)
     const groups = new Set([...consumersOf(store, topic), ...connected, ...withoutOffsets])
     let ended = 0
@@ -288,7 +290,9 @@ export class CancelService implements Feature<ScheduleContext> {
       for (const copy of [...originals, ...(await this.#resentCopies(selection, group))])
         if (
           mayRetry({ ...copy, group }) &&
-          (await this.#deliveries.forGroup(topic, group).retryNow?.(topic, group, copy.stored))
+          (await this.#deliveries
+            .forGroup(topic, group)
+            .inPlaceRetries?.retryNow(topic, group, copy.stored))
         )
           ended += 1
     return ended + (await this.#end(selection, isChosen, 'deliver')).ended
