@@ -88,7 +88,7 @@ export { NOT_INDEXED } from './read/readableQueues.ts'
 export { queryByTag } from './read/tagQuery.ts'
 export { NO_BUCKET } from './read/wholeLog.ts'
 export { holdCommand, holdsOf, type LogHold } from './retention/holds.ts'
-export { LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'
+export { dropIfHidden, LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'
 export type { OpenTieredStore, TieredStatus } from './retention/tieredService.ts'
 export { QuotaUsage, type QuotaUsageView } from './state/quotaUsage.ts'
 export { COPY_BYTES, lastCopy, relocatedCopy } from './state/relocated.ts'
@@ -99,6 +99,7 @@ export type {
   QueueRef,
   TopicSettings
 } from './state/types.ts'
+export { hiddenReason, type Subject, subjectIn, subjectOf } from './state/visibility.ts'
 export type { Store, WritableStore } from './store.ts'
 export { MARKERS_TOPIC } from './storedMessageView.ts'
 export { assertNoForeignFiles, assertNoStore, OWN_NAMES as storeNames } from './storeOwner.ts'
@@ -106,9 +107,8 @@ export type { Command } from './tables/commands.ts'
 export type { StoreTables } from './tables/tables.ts'
 export { compareTimers, type TimerRef } from './timers/timers.ts'
 export type { UnresolvedTransaction } from './transactions/transactions.ts'
-export { CANCELLED, cancelledOf, isCancelled } from './values/cancelled.ts'
-export { COMPLETED, completedOf, isCompleted } from './values/completed.ts'
 export { LITE_STARTS } from './values/liteStarts.ts'
+export { CANCELLED, COMPLETED, cancelledOf, completedOf } from './values/marks.ts'
 export { REQUEST_MODES, type RequestMode } from './values/requestModes.ts'
 export {
   FLAG_VALUES,

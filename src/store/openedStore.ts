@@ -17,7 +17,7 @@ import { Reader } from './read/reader.ts'
 import { WholeLog } from './read/wholeLog.ts'
 import { type DerivedDamage, DerivedRepair } from './repair/derivedRepair.ts'
 import { Scrubber, type ScrubStatus } from './repair/scrubber.ts'
-import { type Loss, Losses } from './retention/losses.ts'
+import { dropIfHidden, type Loss, Losses } from './retention/losses.ts'
 import { Retention } from './retention/retention.ts'
 import type { TieredStatus, TieredStore } from './retention/tieredService.ts'
 import { Trimmer } from './retention/trimmer.ts'
@@ -161,6 +161,7 @@ export class OpenedStore implements StateMachine {
         counters,
         whole,
         log: () => (tables.tiered.isOn ? whole : this.node.log),
+        skipped: subject => this.appender.ready && dropIfHidden(this, subject),
         offsetAt: (queue, position) => lookups.offsetAt(queue, position),
         whenRebuilt: (...block) => this.#repair.whenRebuilt(...block),
         lastMessages: lookups.lastMessages

@@ -59,6 +59,15 @@ t.test('values are read and written through typed maps', async t => {
   t.strictSame(filesWith(/type: 'putValue'|tables\.values\(/), ['store/values/valueMap.ts'])
 })
 
+t.test('marks are read through the visibility, except by the features that write them', async t => {
+  t.strictSame(filesWith(/\b(?:cancelledOf|completedOf)\b/), [
+    'broker/consume/completion/completedMarks.ts',
+    'broker/schedule/cancel/cancelMarks.ts',
+    'store/index.ts',
+    'store/values/marks.ts'
+  ])
+})
+
 t.test('a feature stays in its folders', async t => {
   t.strictSame(filesWith(/lockTable|lockRecords|LOCK_LIVE/, /^store\/(?!locks\/)/), [
     'store/tables/tableList.ts'

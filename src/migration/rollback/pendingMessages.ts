@@ -10,7 +10,7 @@ import {
   type StoredMessage,
   SystemTopic
 } from '../../protocol/index.ts'
-import { isCancelled, type Store, type TimerRef } from '../../store/index.ts'
+import { hiddenReason, type Store, subjectOf, type TimerRef } from '../../store/index.ts'
 import { SCHEDULE_TOPIC, TIMER_TOPIC } from '../../store/parts.ts'
 import { pendingTimers } from '../live/copiedTimers.ts'
 import { BrokerRejection, type RemoteBroker } from '../live/remoteBroker.ts'
@@ -213,13 +213,8 @@ export class PendingMessages {
     }
   }
 
-  #isDeliverable({ properties, physicalOffset }: StoredMessage): boolean {
-    const { tables } = this.#store
-    const topic = properties.get(MessageProperty.REAL_TOPIC) ?? ''
-    return (
-      !tables.topicEpochs.isDeleted(topic, physicalOffset) &&
-      !isCancelled(tables, topic, physicalOffset)
-    )
+  #isDeliverable(message: StoredMessage): boolean {
+    return hiddenReason(this.#store.tables, subjectOf(message)) === null
   }
 
   async #messageAt(position: number): Promise<StoredMessage> {

@@ -1,4 +1,6 @@
 /** The one table of which properties a message keeps when it is stored again. */
+
+import { FIRST_POSITION } from '../bodies/extensions/gateway.ts'
 import { SENT_BY, SENT_FOR } from '../bodies/extensions/jobs.ts'
 import { DEAD_LETTER_REASON, FAILURE_STACK, RATE_LIMITED, RETRY_REASON } from './failure.ts'
 import { MessageProperty } from './properties.ts'
@@ -53,7 +55,12 @@ const RECEIPT: Row = { ...DEFERRAL, retry: 'drop', deadLetter: 'drop' }
 
 const P = MessageProperty
 const FAILURE = { DEAD_LETTER_REASON, RETRY_REASON, FAILURE_STACK, RATE_LIMITED } as const
-type Name = (typeof P)[keyof typeof P] | keyof typeof FAILURE | typeof SENT_BY | typeof SENT_FOR
+type Name =
+  | (typeof P)[keyof typeof P]
+  | keyof typeof FAILURE
+  | typeof SENT_BY
+  | typeof SENT_FOR
+  | typeof FIRST_POSITION
 
 /** A reserved property without a row does not compile, and neither does a reason without a cell. */
 const ROWS: Readonly<Record<Name, Row>> = {
@@ -98,6 +105,8 @@ const ROWS: Readonly<Record<Name, Row>> = {
   [FAILURE.RETRY_REASON]: DELIVERY_METADATA,
   [FAILURE.FAILURE_STACK]: DELIVERY_METADATA,
   [FAILURE.RATE_LIMITED]: DELIVERY_METADATA,
+  // A dead letter that any tool resends must not expire with its original.
+  [FIRST_POSITION]: { ...DELIVERY_METADATA, deadLetter: 'drop' },
 
   [P.REAL_TOPIC]: STORAGE,
   [P.REAL_QID]: STORAGE,

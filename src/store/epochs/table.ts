@@ -1,4 +1,6 @@
 /** Epochs of the log and of topics, and the gaps that they leave. All are saved as values. */
+
+import { RETRY_PREFIX } from '../../protocol/index.ts'
 import type { OffsetsView } from '../metadata/offsets.ts'
 import type { TopicsView } from '../metadata/topics.ts'
 import { command, type Table } from '../state/table.ts'
@@ -51,5 +53,10 @@ export const topicEpochTable = {
   topicPut: ({ topicEpochs }, { topicName }) => topicEpochs.topicPut(topicName),
   deletingTopic: (tables, topic, endOffset, { end }) =>
     tables.topicEpochs.advance(topic, end, endOffset, tables.groupsOf(topic)),
-  topicDeleted: ({ topicEpochs }) => topicEpochs.evict()
+  topicDeleted: ({ topicEpochs }) => topicEpochs.evict(),
+  // A topic's queues are removed with it, but its pending messages and retries are elsewhere.
+  hides({ topicEpochs }, topic, _group, isPending) {
+    if (!(isPending || topic.startsWith(RETRY_PREFIX)) || !topicEpochs.isUsed) return undefined
+    return { reason: 'deleted', test: subject => topicEpochs.deletedTopicOf(subject) !== null }
+  }
 } satisfies Table<{ readonly topicEpochs: TopicEpochs } & ValueTables & TopicsView & OffsetsView>

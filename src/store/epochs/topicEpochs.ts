@@ -5,6 +5,7 @@
  */
 
 import { compareText, isLightQueue, isSystemTopic, RETRY_PREFIX } from '../../protocol/index.ts'
+import type { Subject } from '../state/visibility.ts'
 import type { ValueChange, ValueTables } from '../values/table.ts'
 import { jsonValues, ValueMap } from '../values/valueMap.ts'
 
@@ -49,7 +50,10 @@ export function topicRecordsOf({
 
 /** Read-only view of `TopicEpochs`. */
 export type TopicEpochsView = Readonly<
-  Pick<TopicEpochs, 'isUsed' | 'startOf' | 'firstOffset' | 'isDeleted' | 'hadReader'>
+  Pick<
+    TopicEpochs,
+    'isUsed' | 'startOf' | 'firstOffset' | 'isDeleted' | 'deletedTopicOf' | 'hadReader'
+  >
 >
 
 export class TopicEpochs {
@@ -81,6 +85,11 @@ export class TopicEpochs {
     // their groups.
     const isMissing = !this.#records.hasTopic(topic) && !topic.startsWith(RETRY_PREFIX)
     return isMissing && this.#recorded(topic) !== null
+  }
+
+  /** Returns the deleted topic that a message belongs to (R-P3); null if there is none. */
+  deletedTopicOf({ origin, target, position }: Subject): string | null {
+    return [origin, target].find(topic => this.isDeleted(topic, position)) ?? null
   }
 
   /** Returns whether the group may have had offsets in a deleted topic of this name. */

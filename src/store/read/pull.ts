@@ -10,7 +10,7 @@ export interface PullRequest {
   topic: string
   queueId: number
   offset: number
-  /** The reading group, whose completed messages are skipped. */
+  /** The reading group. Messages that are hidden from it are skipped (visibility.ts). */
   group?: string
   /** At least 1. */
   maxMessages: number
@@ -27,7 +27,7 @@ export interface PullRequest {
   /** Whether the limits for clients are lifted, because the caller reads for many of them. */
   isBulk?: boolean
   /**
-   * Whether a tool only inspects messages: it also sees cancelled ones, and nothing counts as
+   * Whether a tool only inspects messages: it also sees hidden ones, and nothing counts as
    * delivered.
    */
   isPeek?: boolean

@@ -1,4 +1,5 @@
 import { isEpochOffset } from '../epochs/epochs.ts'
+import type { GroupQueue } from '../state/types.ts'
 import type { StoreTables } from '../tables/tables.ts'
 import type { ReadableQueue } from './readableQueue.ts'
 
@@ -21,10 +22,21 @@ export abstract class QueuePositions {
 
   abstract find(topic: string, queueId: number): ReadableQueue | undefined
 
-  /** Returns 0 for a queue that was never written, and for those of compacted topics. */
+  /**
+   * Returns the offset before which all messages are deleted or hidden. It is 0 for a queue that was
+   * never written, and for those of compacted topics.
+   */
   minOffset(topic: string, queueId: number): number {
-    if (this.#tables.compacted.has(topic)) return 0
-    return this.find(topic, queueId)?.minOffset ?? 0
+    const queue = this.#tables.compacted.has(topic) ? undefined : this.find(topic, queueId)
+    if (queue === undefined) return 0
+    const start = this.#tables.visibility(topic).startOffset(queueId)
+    return Math.max(queue.minOffset, Math.min(start, queue.maxOffset))
+  }
+
+  /** Returns where a group continues in a queue: at its offset, but not before `minOffset`. */
+  nextOffset({ group, topic, queueId }: GroupQueue): number {
+    const consumed = this.#tables.consumerOffset(group, topic, queueId)
+    return this.resolve(topic, queueId, Math.max(consumed, this.minOffset(topic, queueId)))
   }
 
   /**

@@ -3,7 +3,8 @@
  * with adjacent messages of an entry as one view. It returns synchronously if everything is in
  * memory, otherwise a promise.
  */
-import { getStoreTimestamp } from '../../protocol/index.ts'
+
+import { getQueueOffset, getStoreTimestamp } from '../../protocol/index.ts'
 import type { Arrival } from '../queues/arrival.ts'
 import {
   UNIT_BYTES,
@@ -13,9 +14,8 @@ import {
   unitTagsLow
 } from '../queues/consumeQueue.ts'
 import { QueueDamagedError } from '../queues/queueFiles.ts'
+import { subjectIn, Visibility } from '../state/visibility.ts'
 import { firstMismatch } from '../storedMessageView.ts'
-import { cancelledOf } from '../values/cancelled.ts'
-import { completedOf } from '../values/completed.ts'
 import { limited } from './bucketWait.ts'
 import { CompactedReader } from './compactedReader.ts'
 import {
@@ -286,10 +286,11 @@ export class Reader {
     span: UnitSpan,
     selection: Selection
   ): void {
-    const { tagHashes, filter = null, isPeek = false } = request
-    const cancelled = cancelledOf(queue.topic).encoded(this.#host.tables)
-    const hides = cancelled.size > 0 && !isPeek
-    const completed = completedOf(request.group ?? '').encoded(this.#host.tables)
+    const { tagHashes, isPeek = false } = request
+    const { tables } = this.#host
+    const visibility = isPeek ? Visibility.OPEN : tables.visibility(queue.topic, request.group)
+    const hides = visibility !== Visibility.OPEN
+    const filter = hides ? this.#filterOf(request, queue, visibility) : (request.filter ?? null)
     const limits = this.#limits
     const bytesMax = request.maxBytes ?? Number.MAX_SAFE_INTEGER
     const unitsMax = Math.max(limits.filterUnits, request.maxMessages)
@@ -304,12 +305,16 @@ export class Reader {
       }
       const at = span.at + i * UNIT_BYTES
       const position = unitPosition(span.bytes, at)
+      if (hides && position < visibility.start) {
+        selection.skipsTo = visibility.start
+        selection.done = true
+        return
+      }
       if (
         (tagHashes !== null && !tagHashes.has(unitTagsLow(span.bytes, at))) ||
-        (hides && cancelled.has(String(position))) ||
-        (completed.size > 0 && completed.has(String(position)))
+        (hides && visibility.reasonAt(position) !== null)
       ) {
-        // The filter may have had it read before it was cancelled.
+        // The filter may have had it read before it was hidden.
         selection.read = null
         selection.skip(position)
         continue
@@ -346,6 +351,40 @@ export class Reader {
     }
   }
 
+  /** Returns the request's filter, preceded by the rules that need a message's content. */
+  #filterOf(
+    { filter = null, group }: PullRequest,
+    { topic, queueId }: ReadableQueue,
+    visibility: Visibility
+  ): MessageFilter | null {
+    if (visibility.rules.every(({ test }) => test === undefined)) return filter
+    return {
+      get work() {
+        return filter?.work ?? 0
+      },
+      matches: (bytes, at) => {
+        const subject = subjectIn(bytes, group, at)
+        const reason = visibility.reasonAt(subject.position, subject)
+        if (reason === null) return filter?.matches(bytes, at) ?? true
+        const offset = getQueueOffset(bytes, at)
+        if (offset >= this.deliveredOffset(topic, queueId)) this.#host.skipped(subject)
+        this.markDelivered(topic, queueId, offset)
+        return false
+      }
+    }
+  }
+
+  /** Skips all messages before `Visibility.start` by a binary search: there may be millions. */
+  async #skipToStart(
+    request: PullRequest,
+    queue: ReadableQueue,
+    { skipsTo }: Selection
+  ): Promise<PullResult> {
+    const next = await this.#host.offsetAt(queue, skipsTo)
+    if (queue.removed) return await this.pull(request)
+    return emptyResult(PullStatus.NO_MATCHED_MESSAGE, queue, next)
+  }
+
   /** Returns null if the message is not in memory: it must be read first, or the pull is done. */
   #passes(
     filter: MessageFilter,
@@ -377,6 +416,7 @@ export class Reader {
   ): PullResult | Promise<PullResult> {
     if (selection.messages === 0) {
       this.#host.counters.getMissed += 1
+      if (selection.skipsTo > 0) return this.#skipToStart(request, queue, selection)
       return {
         ...emptyResult(PullStatus.NO_MATCHED_MESSAGE, queue, selection.next),
         behindBytes: Math.max(0, this.#host.log().committedPosition - selection.passedPosition)

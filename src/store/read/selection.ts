@@ -14,6 +14,8 @@ export class Selection {
   lastPosition = 0
   /** Position of the last message that did not match. */
   passedPosition = Number.POSITIVE_INFINITY
+  /** `Visibility.start` if the next message is before it, otherwise 0. */
+  skipsTo = 0
   done = false
   /** Some units were read from the disk. */
   cold = false

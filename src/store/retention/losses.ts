@@ -4,7 +4,14 @@
  * restart or a failover. Conditions and metrics read them from here.
  */
 import { type Logger, Mutex, reasonOf } from '../../platform/index.ts'
+import { RETRY_PREFIX } from '../../protocol/index.ts'
 import type { CommandResult } from '../state/types.ts'
+import {
+  type HiddenReason,
+  hiddenReason,
+  type Subject,
+  type VisibilityView
+} from '../state/visibility.ts'
 import type { Command } from '../tables/commands.ts'
 import type { Tables } from '../tables/tables.ts'
 import { jsonValues, ValueMap } from '../values/valueMap.ts'
@@ -147,6 +154,21 @@ export class Losses {
         logger.warn(LOG_MESSAGES[cause], { otherTopics: rest.length, messages: messagesOf(rest) })
     }
   }
+}
+
+/**
+ * Like `hiddenReason`, for the leader's work that drops a hidden message instead of passing it on.
+ * Reports the loss if it has expired.
+ */
+export function dropIfHidden(
+  store: { readonly tables: VisibilityView; readonly losses: Pick<Losses, 'report'> },
+  subject: Subject
+): HiddenReason | null {
+  const reason = hiddenReason(store.tables, subject)
+  if (reason !== 'expired') return reason
+  const groups = [subject.group || subject.target.slice(RETRY_PREFIX.length)]
+  store.losses.report({ cause: 'expired', topic: subject.origin, groups, messages: 1 })
+  return reason
 }
 
 function byCause(losses: readonly Loss[]): [LossCause, Loss[]][] {

@@ -11,6 +11,7 @@ import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/in
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { CompactedLookups } from '../read/compactedLookups.ts'
 import type { Table } from '../state/table.ts'
+import type { Command } from '../tables/commands.ts'
 import { TABLES } from '../tables/tableList.ts'
 import type { Tables } from '../tables/tables.ts'
 import {
@@ -37,6 +38,7 @@ const SEGMENTS_PER_PASS = 10
  */
 const CLOCK_STABLE_MS = 3_600_000
 const STEP_MS = 1_000
+const EXPIRE_INTERVAL_MS = 60_000
 /**
  * Maximum range that is reported as pinned at once, but at least one segment. The disk must hold
  * the copies in addition to the originals.
@@ -59,16 +61,20 @@ export interface RetentionHost extends DiskUsageHost, TieredRetentionHost {
   readonly hasBucket: boolean
 }
 
-/** What a table may read to find the messages that it pins. */
-interface PinReader extends Pick<RetentionHost, 'lookups'> {
+/** What a table may use to find the messages that it pins, and to expire others. */
+interface TableLog extends Pick<RetentionHost, 'lookups'> {
   /** The segments that may be deleted. A position only needs to be exact at their boundaries. */
   readonly segments: readonly SegmentInfo[]
   queueIds(topic: string): Iterable<number>
   /** Resolves to the position of a queue's first message from `offset` on; infinite if none. */
   positionFrom(topic: string, queueId: number, offset: number): Promise<number>
+  /** The time of day, less the forward steps that may still turn out to be wrong, ms. */
+  readonly nowMs: number
+  /** Executes a command that hides a topic's messages before `position`, and records the losses. */
+  hide(topic: string, position: number, command: Command): Promise<unknown>
 }
 
-const PINNING: readonly Table<Tables, PinReader>[] = TABLES
+const ALL_TABLES: readonly Table<Tables, TableLog>[] = TABLES
 
 export class Retention {
   readonly #host: RetentionHost
@@ -82,6 +88,9 @@ export class Retention {
    * Wall-clock time minus log time, and the monotonic time since which that has been constant, ms.
    */
   #clockOffset = { ms: 0, sinceMs: 0 }
+  /** That difference without the forward steps since the clocks were last stable; null at first. */
+  #trustedOffsetMs: number | null = null
+  #expireDueMs = 0
   readonly diskUsage: DiskUsage
   readonly tiered: TieredRetention
 
@@ -153,6 +162,9 @@ export class Retention {
     const nextMs = node().wallMs() - node().timeMs()
     const stepped = Math.abs(nextMs - ms) > STEP_MS
     this.#clockOffset = { ms: nextMs, sinceMs: stepped ? clock.monotonicMs() : sinceMs }
+    const { storeMs, logMs } = this.#host.tables.stored
+    const trustedMs = this.#trustedOffsetMs ?? (storeMs > 0 ? storeMs - logMs : nextMs)
+    this.#trustedOffsetMs = this.#areClocksStable ? nextMs : Math.min(trustedMs, nextMs)
   }
 
   /**
@@ -205,13 +217,22 @@ export class Retention {
       const { node, tables } = this.#host
       try {
         const isTrimmed = await this.#deleteSegments(manual)
-        if (!tables.tiered.isOn || !node().ready) return isTrimmed
-        return (await this.tiered.expire(manual || this.#areClocksStable)) || isTrimmed
+        const isTiered = tables.tiered.isOn && node().ready
+        const isExpired = isTiered && (await this.tiered.expire(manual || this.#areClocksStable))
+        if (node().ready) await this.#expire(manual)
+        return isTrimmed || isExpired
       } catch (error) {
         if (error instanceof NotLeaderError) return false
         throw error
       }
     })
+  }
+
+  async #expire(manual: boolean): Promise<void> {
+    const { clock, tables } = this.#host
+    if (!manual && clock.monotonicMs() < this.#expireDueMs) return
+    this.#expireDueMs = clock.monotonicMs() + EXPIRE_INTERVAL_MS
+    for (const table of ALL_TABLES) await table.expire?.(tables, this.#tableLog([], manual))
   }
 
   async #deleteSegments(manual: boolean): Promise<boolean> {
@@ -312,8 +333,22 @@ export class Retention {
    * full disk does not justify its deletion: it was accepted, and no other copy exists.
    */
   async #firstPinned(segments: readonly SegmentInfo[]): Promise<number> {
-    const { queues, tables, lookups } = this.#host
-    const log: PinReader = {
+    const log = this.#tableLog(segments)
+    let position = Number.POSITIVE_INFINITY
+    for (const table of ALL_TABLES)
+      position = Math.min(position, (await table.pinned?.(this.#host.tables, log)) ?? position)
+    return position
+  }
+
+  #tableLog(segments: readonly SegmentInfo[], manual = false): TableLog {
+    const { queues, tables, lookups, losses, node } = this.#host
+    const trustedMs = manual ? Number.POSITIVE_INFINITY : node().timeMs() + this.#trustedOffsetMs!
+    return {
+      nowMs: Math.min(node().wallMs(), trustedMs),
+      hide: async (topic, to, command) => {
+        const range = { from: tables.keptFrom(0), early: to, to }
+        return await losses.execute(command, await lossesOfTrim(this.#host, range, topic))
+      },
       segments,
       lookups,
       queueIds: topic => queues.queueIds(topic),
@@ -325,10 +360,6 @@ export class Retention {
         return unit?.physicalOffset ?? Number.POSITIVE_INFINITY
       }
     }
-    let position = Number.POSITIVE_INFINITY
-    for (const table of PINNING)
-      position = Math.min(position, (await table.pinned?.(tables, log)) ?? position)
-    return position
   }
 }
 

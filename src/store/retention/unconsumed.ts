@@ -31,17 +31,26 @@ type Count = (from: number, to: number) => number
 /** Groups with their offsets in one queue. */
 type Readers = readonly (readonly [group: string, offset: number])[]
 
-/** Returns the losses of a trim. Delayed and in-flight messages are relocated before it. */
-export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promise<Loss[]> {
+/**
+ * Returns the losses of a trim, in all topics or `only` one. Delayed and in-flight messages are
+ * relocated before it.
+ */
+export async function lossesOfTrim(
+  host: CountingHost,
+  range: TrimRange,
+  only: string | null = null
+): Promise<Loss[]> {
   const { clock, lookups, readable } = host
   const losses: Loss[] = []
   const deleted = new Map<string, number>()
   const isTiered = range.from < host.tables.trim.position
   let checked = 0
-  for (const { topic, name, queueId, readers: all, isLight } of queuesOf(host, null)) {
+  for (const { topic, name, queueId, readers: all, isLight } of queuesOf(host, only)) {
     if (++checked % QUEUES_PER_TICK === 0) await endOfTick(clock)
+    // Messages before the start were counted when they were hidden.
+    const { start } = host.tables.visibility(name)
     // A compacted topic loses only messages that newer ones have replaced.
-    if (host.tables.compacted.has(topic)) continue
+    if (host.tables.compacted.has(topic) || start >= range.to) continue
     const queue = readable.find(name, queueId)
     const count: Count = (first, end) => readable.count(name, queueId, first, end)
     if (queue === undefined || (isLight && lagging(all, 0, queue.maxOffset, count) === null))
@@ -49,10 +58,10 @@ export async function lossesOfTrim(host: CountingHost, range: TrimRange): Promis
     const to = await lookups.offsetAt(queue, range.to)
     if (to === queue.minOffset) continue
     // The trim before this one may not have moved the queue's start yet.
-    const known = await lookups.offsetAt(queue, range.from)
+    const known = await lookups.offsetAt(queue, Math.max(start, range.from))
     // Units that are not built yet belong to the oldest part of tiered storage.
-    const from = known === queue.builtOffset && isTiered ? queue.minOffset : known
-    const early = await lookups.offsetAt(queue, range.early)
+    const from = known === queue.builtOffset && isTiered && start === 0 ? queue.minOffset : known
+    const early = await lookups.offsetAt(queue, Math.max(start, range.early))
     deleted.set(name, (deleted.get(name) ?? 0) + count(from, to))
     const readers = all === null ? null : await atCursors(host, name, queue, all)
     if (!isLight && to > early)
@@ -114,7 +123,7 @@ export async function firstUnconsumed(
         Math.max(0, offset),
         readable.maxOffset(name, queueId)
       )
-      const next = Math.max(queue.minOffset, queue.maxOffset - left)
+      const next = Math.max(readable.minOffset(name, queueId), queue.maxOffset - left)
       const reader = next < queue.maxOffset ? readerOf(topic, group) : null
       if (reader === null) continue
       // A unit that is missing belongs to the oldest part of tiered storage.

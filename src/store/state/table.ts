@@ -8,6 +8,7 @@
 import type { KeyValueChange } from '../database/keyValueStore.ts'
 import type { StoredMessageView } from '../storedMessageView.ts'
 import type { CommandResult, GroupQueue, QueueRef, TopicSettings } from './types.ts'
+import type { HidingRule } from './visibility.ts'
 
 /** The log entry of a command. Its effect may depend on this time, never on a clock (R-A4). */
 export interface EntryInfo {
@@ -120,6 +121,11 @@ export interface TableHooks {
   /** The same for positions that must stay readable, possibly from tiered storage. */
   oldestReadable(): number
 
+  /**
+   * Returns its rule for what a group may not get of a topic; undefined if it hides nothing there.
+   * Called for each read. `group` and `isPending`: as in `Subject`.
+   */
+  hides(topic: string, group: string, isPending: boolean): HidingRule | undefined
   /** Adds the records that changed since the last call. */
   save(into: KeyValueChange[]): void
   /** Called when those records are in the state database. */
@@ -158,13 +164,13 @@ type Hooks<T> = {
   ) => ReturnType<Hook<Name>>
 }
 
-/** `Log` is the part of `PinReader` (retention.ts) that `pinned` needs. */
+/** `Log` is the part of `TableLog` (retention.ts) that `pinned` and `expire` need. */
 export interface Table<T, Log = unknown> extends Hooks<T> {
   /**
    * Returns its members of `Tables`. Only members of earlier tables exist yet. `secret` differs
    * between members, and seeds hash tables whose keys clients choose.
    */
-  create(tables: T, secret: string): object
+  create?(tables: T, secret: string): object
   /** Returns its members of `StoreTables`, through which the broker reads. Called once. */
   view?(tables: T): object
   /** Its commands, by their `type`. */
@@ -189,6 +195,8 @@ export interface Table<T, Log = unknown> extends Hooks<T> {
    * trim.
    */
   pinned?(tables: T, log: Log): number | Promise<number>
+  /** Proposes what has expired by now. The leader's retention calls this once a minute. */
+  expire?(tables: T, log: Log): Promise<void>
 }
 
 /** Throws if the state is inconsistent, so that the member halts rather than diverges. */

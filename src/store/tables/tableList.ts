@@ -14,11 +14,14 @@ import { tieredTable } from '../tiered/table.ts'
 import { trimTable } from '../tiered/trims.ts'
 import { timerTable } from '../timers/table.ts'
 import { transactionTable } from '../transactions/table.ts'
+import { cancelledTable, completedTable } from '../values/marks.ts'
 import { valueTable } from '../values/table.ts'
 
 /** All tables, in the order in which they are created and called. A new one takes one line. */
 export const TABLES = [
   valueTable,
+  cancelledTable,
+  completedTable,
   topicTable,
   groupTable,
   brokerConfigTable,

@@ -5,6 +5,7 @@
 
 import { type Dispatcher, invariant, type Table, type TableHooks } from '../state/table.ts'
 import type { CommandResult } from '../state/types.ts'
+import { Visibility, type VisibilityView } from '../state/visibility.ts'
 import type { StoredAt } from '../storeClock.ts'
 import type { Command } from './commands.ts'
 import { type Merged, TABLES } from './tableList.ts'
@@ -18,7 +19,7 @@ interface Progress {
   stored: StoredAt
 }
 
-interface Core extends Dispatcher, Progress {
+interface Core extends Dispatcher, Progress, VisibilityView {
   /**
    * Applies a command. `timeMs`, `position` and `end` are those of its entry. Throws if that breaks
    * an invariant. The caller removes the queues of a deleted topic and the files below a trim.
@@ -29,7 +30,7 @@ interface Core extends Dispatcher, Progress {
 }
 
 /** Read-only view of the tables. Do not keep its maps beyond one event loop tick. */
-export interface StoreTables extends Merged<'view'>, Readonly<Progress> {}
+export interface StoreTables extends Merged<'view'>, VisibilityView, Readonly<Progress> {}
 
 export interface Tables
   extends Core,
@@ -46,6 +47,7 @@ const ALL: readonly Table<Tables, never>[] = TABLES
 
 export const RECORD_TYPES = new Map(ALL.flatMap(({ records = {} }) => Object.entries(records)))
 export const MESSAGE_HOOKS = ALL.flatMap(({ messageApplied }) => messageApplied ?? [])
+const HIDING_HOOKS = ALL.flatMap(({ hides }) => hides ?? [])
 export const CHANGE_LISTS = ALL.flatMap(({ changes = {} }) =>
   Object.entries(changes).map(([name, take]) => ({ name, take }))
 )
@@ -84,6 +86,14 @@ export function createTables(secret = ''): Tables {
     load(key, value) {
       RECORD_TYPES.get(String.fromCharCode(key[0]!))?.load?.(tables, key, value)
     },
+    visibility(topic, group = '', isPending = false) {
+      let visibility = Visibility.OPEN
+      for (const hides of HIDING_HOOKS) {
+        const rule = hides(tables, topic, group, isPending)
+        if (rule !== undefined) visibility = new Visibility([...visibility.rules, rule])
+      }
+      return visibility
+    },
     notify(name, ...args) {
       let any = false
       for (const hook of hooksOf(name)) any = hook(tables, ...args) === true || any
@@ -100,7 +110,7 @@ export function createTables(secret = ''): Tables {
     Object.defineProperties(tables, Object.getOwnPropertyDescriptors(members))
   }
   for (const table of ALL) {
-    add(table.create(tables, secret))
+    add(table.create?.(tables, secret) ?? {})
     add(table.view?.(tables) ?? {})
   }
   return tables

@@ -4,6 +4,7 @@ import { QuotaUsage } from '../state/quotaUsage.ts'
 /** Record: V namespace 00 key → text. */
 export const VALUE_RECORD = 'V'
 const NO_VALUES: ReadonlyMap<string, string> = new Map()
+const NO_USAGE = new QuotaUsage()
 
 /** Called before a value is set, removed (null) or loaded. */
 type Watcher = (key: string, value: string | null, before: string | undefined) => void
@@ -25,7 +26,7 @@ export class ValueTable {
 
   /** See `StoreTables.valueUsage`. */
   usage(family: string): QuotaUsage {
-    return this.#families.get(family) ?? new QuotaUsage()
+    return this.#families.get(family) ?? NO_USAGE
   }
 
   /** See `StoreTables.valueCounts`. */
@@ -83,7 +84,7 @@ export class ValueTable {
     else if (value === null) counts?.usage.remove(counts.ownerOf(key))
     const end = namespace.lastIndexOf(':') + 1
     const [family, owner] = [namespace.slice(0, end), namespace.slice(end)]
-    const usage = this.usage(family)
+    const usage = this.#families.get(family) ?? new QuotaUsage()
     if (before !== undefined) usage.remove(owner, key.length + before.length)
     if (value === null) values.delete(key)
     else {

@@ -18,6 +18,7 @@ import type {
   MessageInput,
   TimerRef
 } from '../../../src/store/index.ts'
+import { createTables } from '../../../src/store/tables/tables.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { HOST, waitingMessage } from '../delayedMessage.ts'
 import { nextTerm } from '../fakeTerm.ts'
@@ -51,7 +52,7 @@ class Stage {
     const store = {
       losses: { report: () => {} },
       isBeingDeleted: () => false,
-      tables: { values: () => new Map(), topicEpochs: { isUsed: false } },
+      tables: createTables(),
       onApplied: (listener: (applied: { timersDueMs: number[] }) => void) => {
         this.arrived = earliestTimerMs => listener({ timersDueMs: [earliestTimerMs] })
         return () => {

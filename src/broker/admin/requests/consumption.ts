@@ -105,6 +105,7 @@ async function queueProgress(
   const end = queues.maxOffset(topic, queueId)
   const stored = Math.max(
     queues.firstOffset(topic, queueId),
+    store.tables.visibility(topic).startOffset(queueId),
     store.tables.consumerOffset(group, topic, queueId)
   )
   const consumerOffset = queues.resolve(topic, queueId, stored)
@@ -173,12 +174,13 @@ async function addSum(
   const { store, config } = broker
   await yielder.step(writeQueueNums)
   const offsets = store.tables.offsets.get(`${topic}@${group}`)
+  const visibility = store.tables.visibility(topic)
   let [brokerOffset, consumerOffset] = [0, 0]
   for (let queueId = 0; queueId < writeQueueNums; queueId++) {
     // Numbers of messages: a sum of offsets would count gaps, and could exceed 2^53.
     const first = store.queues.firstOffset(topic, queueId)
     const all = store.queues.count(topic, queueId, first)
-    const consumed = Math.max(first, offsets?.get(queueId) ?? 0)
+    const consumed = Math.max(first, visibility.startOffset(queueId), offsets?.get(queueId) ?? 0)
     brokerOffset += all
     consumerOffset += Math.min(all, store.queues.count(topic, queueId, first, consumed))
   }

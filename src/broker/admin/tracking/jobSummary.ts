@@ -17,7 +17,6 @@ import {
   response,
   retryTopic
 } from '../../../protocol/index.ts'
-import { cancelledOf } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
@@ -88,7 +87,7 @@ async function countQueued(
   const { tables, queues } = store
   const yielder = new Yielder(platform.clock)
   const committed = (topic: string, queueId: number): number =>
-    Math.max(0, queues.minOffset(topic, queueId), tables.consumerOffset(group, topic, queueId))
+    queues.nextOffset({ group, topic, queueId })
   const unconsumed = (topic: string): number =>
     queues
       .queueIds(topic)
@@ -131,7 +130,7 @@ async function countCancelled(
   broker: ConsumeContext
 ): Promise<number> {
   const reader = new CopyReader(broker)
-  const marks = [...cancelledOf(topic).keys(broker.store.tables)].map(Number)
+  const marks = broker.store.tables.visibility(topic).marked()
   let count = 0
   for (const position of marks.sort((a, b) => b - a).slice(0, CANCELLED_MAX)) {
     const copy = await reader.at(position)

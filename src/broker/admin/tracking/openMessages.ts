@@ -6,7 +6,7 @@ import {
   ResponseCode,
   response
 } from '../../../protocol/index.ts'
-import { cancelledOf, type Store } from '../../../store/index.ts'
+import type { Store } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Handler } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
@@ -72,18 +72,17 @@ export async function countDeadLetters(
   yielder: Yielder
 ): Promise<Pick<OpenOfGroup, 'deadLetters' | 'discarded'>> {
   const group = topic.slice(DLQ_PREFIX.length)
-  const marks = [...cancelledOf(topic).keys(tables)]
+  const marks = tables.visibility(topic).marked()
   await yielder.step(1 + marks.length)
   let open = 0
   let firstPosition = Number.POSITIVE_INFINITY
   for (const id of queues.queueIds(topic)) {
-    const committed = Math.max(tables.consumerOffset(group, topic, id), queues.minOffset(topic, id))
-    const from = queues.resolve(topic, id, committed)
+    const from = queues.nextOffset({ group, topic, queueId: id })
     open += Math.max(0, queues.count(topic, id, from, queues.maxOffset(topic, id)))
     const first = marks.length === 0 ? null : await lookups.unit(topic, id, from)
     firstPosition = Math.min(firstPosition, first?.physicalOffset ?? firstPosition)
   }
   // Brokers give a dead letter topic one queue, in which positions and offsets have the same order.
-  const discarded = Math.min(open, marks.filter(mark => Number(mark) >= firstPosition).length)
+  const discarded = Math.min(open, marks.filter(mark => mark >= firstPosition).length)
   return { deadLetters: open - discarded, discarded }
 }

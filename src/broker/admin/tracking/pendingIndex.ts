@@ -1,5 +1,11 @@
 import { MessageProperty, RATE_LIMITED, SystemTopic } from '../../../protocol/index.ts'
-import { EVERY_MESSAGE_KEY, isCancelled, type Store } from '../../../store/index.ts'
+import {
+  EVERY_MESSAGE_KEY,
+  hiddenReason,
+  type Store,
+  type Subject,
+  subjectOf
+} from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import { type Copy, CopyReader } from './copies.ts'
@@ -15,8 +21,9 @@ interface Due {
   readonly dueMs: number
 }
 
-/** A delayed message or a retry that is neither delivered nor cancelled. */
-export interface Pending extends Due, Pick<Copy, 'id' | 'group' | 'target' | 'origin'> {
+/** A delayed message or a retry that is neither delivered nor hidden. */
+export interface Pending extends Due, Subject {
+  readonly id: string
   readonly isRateLimited: boolean
 }
 
@@ -64,7 +71,7 @@ export class PendingIndex {
         continue
       }
       known.set(position, each)
-      if (!isCancelledOrDeleted(store, each))
+      if (hiddenReason(store.tables, each) === null)
         pending.push(each.dueMs === dueMs ? each : { ...each, dueMs })
     }
     this.#known = known
@@ -102,7 +109,7 @@ export class PendingIndex {
         const dueMs =
           copy?.topic === topic && copy.origin === origin ? await dueMsOf(store, copy) : null
         const each = dueMs === null ? null : pendingOf({ position, dueMs }, copy)
-        if (each !== null && !isCancelledOrDeleted(store, each)) pending.push(each)
+        if (each !== null && hiddenReason(store.tables, each) === null) pending.push(each)
       }
     }
     isCut ||= !reader.isComplete
@@ -112,10 +119,6 @@ export class PendingIndex {
       isCut
     }
   }
-}
-
-function isCancelledOrDeleted({ tables }: Store, { target, origin, position }: Pending): boolean {
-  return isCancelled(tables, target, position) || tables.topicEpochs.isDeleted(origin, position)
 }
 
 /** Resolves to the delivery time of a timer or delayed message; null if it no longer waits. */
@@ -135,9 +138,9 @@ async function dueMsOf({ lookups, tables, storeClock }: Store, copy: Copy): Prom
 
 function pendingOf(due: Due, copy: Copy | null): Pending | null {
   if (copy === null) return null
-  const { id, group, target, origin, properties } = copy
+  const { id, group, origin, properties } = copy
   const isRateLimited = group !== '' && properties.has(RATE_LIMITED)
-  return { position: due.position, dueMs: due.dueMs, id, group, target, origin, isRateLimited }
+  return { ...subjectOf(copy, group), ...due, id, origin, isRateLimited }
 }
 
 /** Returns the first timer messages, and the first messages of each delay level. */

@@ -8,7 +8,7 @@ import {
   poppedTopicOf,
   SystemTopic
 } from '../../../protocol/index.ts'
-import { isCancelled, isCompleted } from '../../../store/index.ts'
+import { hiddenReason, subjectOf } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import { isPassed, type MessageState } from '../../consume/delivery/index.ts'
 import type { Copy } from './copies.ts'
@@ -29,11 +29,10 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   if (isHoldingTopic(copy.topic)) return await stagedStateOf(copy, broker)
   if (group === '') return { state: 'STORED' }
   const location = { group, topic: copy.topic, queueId: copy.queueId, offset: copy.queueOffset }
-  if (copy.topic === dlqTopic(group)) {
-    const isDiscarded = isCancelled(broker.store.tables, copy.topic, copy.physicalOffset)
-    return { state: isDiscarded || isPassed(location, broker) ? 'SETTLED' : 'DEAD' }
-  }
-  if (isCompleted(broker.store.tables, group, copy.physicalOffset)) return { state: 'PASSED' }
+  const hidden = hiddenReason(broker.store.tables, subjectOf(copy, group))
+  if (copy.topic === dlqTopic(group))
+    return { state: hidden !== null || isPassed(location, broker) ? 'SETTLED' : 'DEAD' }
+  if (hidden === 'completed') return { state: 'PASSED' }
   const own = await broker.modes.forGroup(copy.topic, group).stateOf(copy, location)
   const mode = broker.modes.forGroup(copy.origin, group)
   const hasMoved = own.state === 'PASSED' && poppedTopicOf(copy.topic, group) !== copy.topic
@@ -43,19 +42,18 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   const unit = await broker.store.lookups.unit(copy.topic, copy.queueId, copy.queueOffset)
   // The index still contains the messages of a topic that was deleted and recreated.
   if (unit?.physicalOffset !== copy.physicalOffset) return { state: 'UNKNOWN' }
-  if (isCancelled(broker.store.tables, copy.topic, copy.physicalOffset))
-    return { state: 'WITHDRAWN' }
+  if (hidden !== null) return { state: 'WITHDRAWN', ...reasonOf(hidden) }
   return isFiltered(copy, group, broker) ? { state: 'FILTERED' } : found
 }
 
 async function stagedStateOf(copy: Copy, { store }: Needs): Promise<MessageState> {
   const { topic, queueId, queueOffset, physicalOffset: position } = copy
+  const hidden = hiddenReason(store.tables, subjectOf(copy))
+  if (hidden !== null) return { state: 'ENDED', ...reasonOf(hidden) }
   if (topic === SystemTopic.SCHEDULE) {
     const unit = await store.lookups.unit(topic, queueId, queueOffset)
-    const hasEnded =
-      store.tables.delayProgress(queueId + 1) > queueOffset ||
-      isCancelled(store.tables, copy.target, position)
-    if (unit === null || hasEnded) return { state: 'ENDED' }
+    if (unit === null || store.tables.delayProgress(queueId + 1) > queueOffset)
+      return { state: 'ENDED' }
     // Delay levels use the store clock.
     const aheadMs = store.storeClock.storeMs() - store.storeClock.wallMs()
     return { state: 'DELAYED', dueTimestamp: Math.round(unit.tagsCode - aheadMs) }
@@ -67,6 +65,11 @@ async function stagedStateOf(copy: Copy, { store }: Needs): Promise<MessageState
   return timer?.position === position
     ? { state: 'DELAYED', dueTimestamp: dueMs }
     : { state: 'ENDED' }
+}
+
+/** The states alone read as cancelled. */
+function reasonOf(hidden: string): { reason?: string } {
+  return hidden === 'expired' ? { reason: hidden } : {}
 }
 
 function isFiltered(copy: Copy, group: string, { consumers }: Needs): boolean {

@@ -69,21 +69,17 @@ async function peek(
 ): Promise<void> {
   const { store, stats, platform } = broker
   const startedMs = platform.clock.monotonicMs()
-  const known = store.tables.consumerOffset(group, topic, queueId)
-  let offset = Math.max(known, store.queues.minOffset(topic, queueId))
+  const offset = store.queues.nextOffset({ group, topic, queueId })
   peeked.restNum += Math.max(0, store.queues.count(topic, queueId, offset))
   const missing = maxMessages - peeked.count
   if (missing <= 0) return
-  const pull = async (from: number) =>
-    await store.reader.pull({ topic, queueId, offset: from, maxMessages: missing, tagHashes: null })
-  let result = await pull(offset)
+  const request = { group, topic, queueId, offset, maxMessages: missing, tagHashes: null }
+  let result = await store.reader.pull(request)
   if (
     result.status === PullStatus.OFFSET_TOO_SMALL ||
     result.status === PullStatus.OFFSET_OVERFLOW_BADLY
-  ) {
-    offset = result.nextBeginOffset
-    result = await pull(offset)
-  }
+  )
+    result = await store.reader.pull({ ...request, offset: result.nextBeginOffset })
   if (result.messageCount === 0) return
   // Chunks are views of the log's memory and valid only in this event loop tick.
   for (const chunk of result.chunks) peeked.chunks.push(Buffer.from(chunk))

@@ -113,12 +113,7 @@ export abstract class QueueProgress implements GroupProgress {
     const prefetched = await queryPrefetched(this.broker, { ...at, messages: [at] })
     const known = prefetched?.messages[0]
     if (known?.state === 'DONE') return { state: 'PASSED' }
-    const stored = store.tables.consumerOffset(group, topic, queueId)
-    const consumed = store.queues.resolve(
-      topic,
-      queueId,
-      Math.max(stored, store.queues.minOffset(topic, queueId))
-    )
+    const consumed = store.queues.nextOffset(at)
     const clientId = store.tables.lockOwner(group, at, store.raft.timeMs())
     const retry = prefetched?.retries.find(
       each => each.queueId === queueId && each.offset === offset

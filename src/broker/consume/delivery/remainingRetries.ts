@@ -31,13 +31,9 @@ export function remainingRetryTopic(
 }
 
 /** Returns the offset of the group's next message in a retry queue; null if there is none. */
-export function nextOffsetOf(
-  { tables, queues }: Needs['store'],
-  { group, topic, queueId }: PopQueueRef
-): number | null {
-  const consumed = tables.consumerOffset(group, topic, queueId)
-  const next = queues.resolve(topic, queueId, Math.max(consumed, queues.minOffset(topic, queueId)))
-  return next < queues.maxOffset(topic, queueId) ? next : null
+export function nextOffsetOf({ queues }: Needs['store'], queue: PopQueueRef): number | null {
+  const next = queues.nextOffset(queue)
+  return next < queues.maxOffset(queue.topic, queue.queueId) ? next : null
 }
 
 /**

@@ -21,8 +21,14 @@ import {
   storedMessageSize,
   writeStoredMessage
 } from '../../../protocol/index.ts'
-import type { MessageInput, PopCheckpoint } from '../../../store/index.ts'
+import {
+  type MessageInput,
+  type PopCheckpoint,
+  type Store,
+  subjectOf
+} from '../../../store/index.ts'
 import { copyForTopic } from '../../produce/validation/delivery.ts'
+import type { ConsumeContext } from '../context.ts'
 
 /** Returns an unacknowledged message as it is stored in its retry topic. */
 export function revivedMessage(
@@ -31,16 +37,27 @@ export function revivedMessage(
     readonly gateway?: number | undefined
   },
   retryTopic: string,
-  storeHost: Buffer
+  { store, storeHost }: Pick<ConsumeContext, 'store' | 'storeHost'>
 ): MessageInput {
   const message = decodeStoredMessage(stored)
   const properties = propertiesOf(message, 'retry')
   if (message.reconsumeTimes === 0 || !properties.has(MessageProperty.FIRST_POP_TIME))
     properties.set(MessageProperty.FIRST_POP_TIME, String(checkpoint.popTime))
   properties.set(MessageProperty.ORIGIN_GROUP, checkpoint.group)
-  if (checkpoint.gateway !== undefined && !properties.has(FIRST_POSITION))
-    properties.set(FIRST_POSITION, `${message.storeTimestamp} ${message.physicalOffset}`)
+  if (checkpoint.gateway !== undefined || mayExpire(store, message, checkpoint.group))
+    setFirstPosition(properties, message)
   return retried(stored, retryTopic, properties, checkpoint.failures, storeHost)
+}
+
+/** Returns whether the retries of a message expire with it, and so must name its position. */
+export function mayExpire({ tables }: Store, message: StoredMessage, group: string): boolean {
+  return tables.visibility(subjectOf(message, group).origin).rules.some(rule => rule.start)
+}
+
+/** Records where a message was stored before its first retry. A producer's own value is replaced. */
+export function setFirstPosition(properties: Map<string, string>, message: StoredMessage): void {
+  if (!properties.has(FIRST_POSITION) || !isGroupTopic(message.topic))
+    properties.set(FIRST_POSITION, `${message.storeTimestamp} ${message.physicalOffset}`)
 }
 
 /**

@@ -32,21 +32,24 @@ interface Listed {
 /** Counts a group's open messages in a topic that it reads by key. */
 export async function keyLag(store: Store, topic: string, group: string): Promise<number> {
   const { cursor = 0, keys } = store.tables.keyed.find(topic, group) ?? {}
-  let lag = 0
-  for (const record of keys?.values() ?? []) lag += unackedCount(record)
-  const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
-  return lag + (await countAfterCursor(store, topic, cursor, consumed))
+  let open = 0
+  for (const record of keys?.values() ?? []) open += unackedCount(record)
+  return await withUnread(store, topic, group, cursor, open)
 }
 
-/** Counts the unconsumed messages from the cursor on, which are not in any key's record yet. */
-async function countAfterCursor(
+/** Adds the messages from the cursor on to the `open` ones, which are in the records of keys. */
+async function withUnread(
   store: Store,
   topic: string,
+  group: string,
   cursor: number,
-  consumed: Offsets
+  open: number
 ): Promise<number> {
   const log = topicLog(store, topic)
-  return countFrom(log, await offsetsAt(log, cursor, consumed))
+  const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
+  const lag = open + countFrom(log, await offsetsAt(log, cursor, consumed))
+  // Records count hidden messages until the group reads again.
+  return store.tables.visibility(topic).start > 0 ? Math.min(lag, countFrom(log, consumed)) : lag
 }
 
 /** Lists up to `limit` keys, or `only` this one. */
@@ -84,7 +87,7 @@ export async function keyProgress(
     last = listed.at(-1)
   }
   const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
-  const lag = open + (await countAfterCursor(store, topic, cursor, consumed))
+  const lag = await withUnread(store, topic, group, cursor, open)
   const timeFrom = (position: number) => storeTimeFrom(store, topic, position, consumed)
   const list: KeyInfo[] = []
   const wait = store.lookups.bucketWait()

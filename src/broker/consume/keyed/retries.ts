@@ -4,7 +4,7 @@
  * failover in between may deliver it twice, but never loses it.
  */
 import { ordersKeylessByQueue } from '../../../protocol/index.ts'
-import { isCancelled, type PopQueueRef } from '../../../store/index.ts'
+import { dropIfHidden, type PopQueueRef, subjectIn } from '../../../store/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { nextOffsetOf, queuesOf } from '../delivery/remainingRetries.ts'
@@ -47,7 +47,7 @@ export class KeyedRetries {
     if (position === undefined) return false
     const stored = await store.lookups.messageAt(position)
     if (stored === null && !store.lookups.isDeleted(position)) return false
-    if (stored !== null && !isCancelled(store.tables, queue.topic, position)) {
+    if (stored !== null && dropIfHidden(store, subjectIn(stored, group)) === null) {
       const isByQueue = ordersKeylessByQueue(store.tables.topics.get(topic)?.attributes)
       const key = keyOf(propertyOf(stored), isByQueue, queueId, position)
       const operation = redeliver(key, retryRef(position))

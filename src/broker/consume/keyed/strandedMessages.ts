@@ -1,5 +1,5 @@
-import { decodeStoredMessage, getQueueId, retryTopic } from '../../../protocol/index.ts'
-import { isCancelled, isCompleted, type MessageInput, STRANDED } from '../../../store/index.ts'
+import { getQueueId, retryTopic } from '../../../protocol/index.ts'
+import { dropIfHidden, type MessageInput, STRANDED, subjectIn } from '../../../store/index.ts'
 import { type DueJob, DueWork, NEVER } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
@@ -71,11 +71,7 @@ export class StrandedMessages {
       return null
     }
     const { tables, raft } = store
-    if (
-      isCancelled(tables, decodeStoredMessage(stored).topic, position) ||
-      isCompleted(tables, group, position)
-    )
-      return null
+    if (dropIfHidden(store, subjectIn(stored, group)) !== null) return null
     // Consumers that lock queues pull.
     const pulls = queuesOf(broker, [topic], group).some(
       queue => tables.lockOwner(group, queue, raft.timeMs()) !== null

@@ -5,13 +5,7 @@ import {
   orderKeyOf,
   ordersKeylessByQueue
 } from '../../../protocol/index.ts'
-import {
-  isCancelled,
-  isCompleted,
-  type QueueUnit,
-  RETRY_QUEUE_ID,
-  type Store
-} from '../../../store/index.ts'
+import { type QueueUnit, RETRY_QUEUE_ID, type Store } from '../../../store/index.ts'
 import { shortName } from '../../core/shortName.ts'
 
 /** Maximum bytes of messages in a slice. */
@@ -33,7 +27,7 @@ export interface TopicLog {
   units(queueId: number, offset: number, max: number): Promise<readonly QueueUnit[]>
   /**
    * Resolves to a view that is valid in this event loop tick, or to null if the message was deleted
-   * or cancelled. Rejects if it cannot be read now.
+   * or is hidden. Rejects if it cannot be read now.
    */
   message(position: number): Promise<Buffer | null>
   /**
@@ -57,13 +51,12 @@ export interface Slice {
   readonly end: number
 }
 
-/** With a group, its completed messages count as cancelled. */
+/** `group` is the one from which messages may be hidden. */
 export function topicLog(store: Store, topic: string, group = ''): TopicLog {
   let wait = store.lookups.bucketWait()
   const isGone = (position: number): boolean =>
     position < store.tables.keptFrom(position) ||
-    isCancelled(store.tables, topic, position) ||
-    isCompleted(store.tables, group, position)
+    store.tables.visibility(topic, group).reasonAt(position) !== null
   return {
     beginRound() {
       wait = store.lookups.bucketWait()

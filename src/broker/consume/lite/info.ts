@@ -22,7 +22,8 @@ import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
-import { queuesOf, type Subscribers, unreadOf } from './subscribers.ts'
+import { visibleUnreadOf } from './progress.ts'
+import { queuesOf, type Subscribers } from './subscribers.ts'
 
 /** Maximum number of lite topics in one response (`LiteManagerProcessor`). */
 const RETURN_MAX = 10_000
@@ -239,19 +240,19 @@ async function groupInfo(
   for (const queue of queuesOf(broker.store, lite.parent)) {
     const reader = queue.readerOf(group)
     if (reader === null && !lite.isWildcard) continue
-    const count = unreadOf(broker.store, queue, group)
+    const count = await visibleUnreadOf(broker.store, queue, group)
     if (count <= 0) continue
     totalLagCount += count
     lags.push({ queue, count })
   }
   lags.sort((a, b) => b.count - a.count)
   const lagCountTopK = await Promise.all(
-    lags.slice(0, topK).map(({ queue, count }) => lagOf(queue, group, count, broker))
+    lags.slice(0, topK).map(({ queue, count }) => lagOf(queue, count, broker))
   )
   // The lite topics that have been idle longest most likely have the oldest messages.
   lags.sort((a, b) => a.queue.storedS - b.queue.storedS)
   const lagTimestampTopK = await Promise.all(
-    lags.slice(0, topK).map(({ queue, count }) => lagOf(queue, group, count, broker))
+    lags.slice(0, topK).map(({ queue, count }) => lagOf(queue, count, broker))
   )
   lagTimestampTopK.sort((a, b) => a.earliestUnconsumedTimestamp - b.earliestUnconsumedTimestamp)
   return success(
@@ -267,11 +268,15 @@ async function groupInfo(
 
 async function lagOf(
   queue: LightQueue,
-  group: string,
   lagCount: number,
   { store }: ConsumeContext
 ): Promise<LiteLag> {
-  const offset = Math.max(store.queues.minOffset(queue.name, 0), queue.readerOf(group)?.offset ?? 0)
+  const offset = store.queues.advance(
+    queue.name,
+    0,
+    store.queues.maxOffset(queue.name, 0),
+    -lagCount
+  )
   return {
     liteTopic: liteTopicOf(queue.name)?.liteTopic ?? queue.name,
     lagCount,

@@ -35,12 +35,10 @@ export async function liteLag(
   const { store } = broker
   const lag = noLag()
   let ages = 0
-  await eachQueue(parent, group, yielder, broker, queue => {
-    const open = unreadOf(store, queue, group)
+  const add = ({ name: topic }: LightQueue, open: number): Promise<void> | undefined => {
     if (open === 0) return
-    const topic = queue.name
     const order = store.tables.popOrder({ group, topic, queueId: 0 })
-    const first = Math.max(store.queues.minOffset(topic, 0), queue.readerOf(group)?.offset ?? 0)
+    const first = store.queues.advance(topic, 0, store.queues.maxOffset(topic, 0), -open)
     const batch = failedMessageOf(order) === undefined ? order?.messages : []
     // The offset stays at the first open message of a batch.
     const inFlight = Math.min(open, batch?.filter(({ offset }) => offset >= first).length ?? 0)
@@ -48,8 +46,27 @@ export async function liteLag(
     lag.inFlight += inFlight
     if (ages++ >= AGES_MAX) return
     return addAges(lag, topic, first, inFlight, broker)
+  }
+  await eachQueue(parent, group, yielder, broker, queue => {
+    const open = visibleUnreadOf(store, queue, group)
+    return typeof open === 'number' ? add(queue, open) : open.then(count => add(queue, count))
   })
   return lag
+}
+
+/** Like `unreadOf`, without the messages before `Visibility.start`, which it has to search for. */
+export function visibleUnreadOf(
+  store: Store,
+  queue: LightQueue,
+  group: string
+): number | Promise<number> {
+  const unread = unreadOf(store, queue, group)
+  const start = unread === 0 ? 0 : store.tables.visibility(queue.name).start
+  if (start === 0) return unread
+  const { name } = queue
+  return store.lookups
+    .offsetByPosition(name, 0, start)
+    .then(first => Math.min(unread, store.queues.count(name, 0, first)))
 }
 
 async function addAges(

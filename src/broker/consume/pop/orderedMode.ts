@@ -88,8 +88,10 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     return isOrdered
   }
 
-  outlivesLog(): boolean {
-    return false
+  /** The batch still waits for the acknowledgement. */
+  outlivesLog(queue: PopQueueRef, offset: number): boolean {
+    const messages = this.broker.store.tables.popOrder(queue)?.messages ?? []
+    return messages.some(message => message.offset === offset)
   }
 
   inFlight(ack: PopAck): number[] {

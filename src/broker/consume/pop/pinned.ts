@@ -1,4 +1,4 @@
-import { isCompleted, type MessageInput, relocatedCopy } from '../../../store/index.ts'
+import { dropIfHidden, type MessageInput, relocatedCopy, subjectIn } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
@@ -38,14 +38,14 @@ async function* copiesBefore(
     .flatMap(checkpoint => checkpoint.remainingOffsets().map(offset => ({ checkpoint, offset })))
   for (const { checkpoint, offset } of blocking) {
     const position = await positionOf(store, checkpoint, offset)
-    // A completed message must not outlive the markers of its step. And if compaction has replaced
-    // a message with a newer one of its key, the group receives that instead.
+    const stored = position === null ? null : await store.lookups.messageAt(position)
+    // A hidden message must not outlive what hides it. And if compaction has replaced a message
+    // with a newer one of its key, the group receives that instead.
     const isObsolete =
-      position === null
-        ? store.tables.compacted.has(checkpoint.topic)
-        : isCompleted(store.tables, checkpoint.group, position)
-    const stored = position === null || isObsolete ? null : await store.lookups.messageAt(position)
-    if (stored !== null) yield relocatedCopy(stored, checkpoint, storeHost)
+      stored === null
+        ? position === null && store.tables.compacted.has(checkpoint.topic)
+        : dropIfHidden(store, subjectIn(stored, checkpoint.group)) !== null
+    if (stored !== null && !isObsolete) yield relocatedCopy(stored, checkpoint, storeHost)
     else if (isObsolete) {
       const { group, topic, queueId, startOffset, popTime } = checkpoint
       const ack = { group, topic, queueId, startOffset, popTime, offsets: [offset] }

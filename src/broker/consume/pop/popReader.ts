@@ -357,7 +357,7 @@ export class PopReader {
     taken.bucketWait ??= this.#broker.store.lookups.bucketWait(BUCKET_WAIT_MS)
     // Followers' queues may be read at any time; a pop reads only the leader's.
     return this.#broker.store.reader.pull({
-      // The messages of an LMQ must be consecutive, so `leadingOwn` skips completed ones.
+      // The messages of an LMQ must be consecutive, so `deliverablePrefix` skips completed ones.
       group: isLightQueue(topic) ? '' : pop.group,
       topic,
       queueId,

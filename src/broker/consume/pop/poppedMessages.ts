@@ -10,7 +10,7 @@ import {
   RETRY_PREFIX,
   retryMarkOf
 } from '../../../protocol/index.ts'
-import { isCompleted, type PopQueueRef, type PullResult, type Store } from '../../../store/index.ts'
+import type { PopQueueRef, PullResult, Store } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { underOwnTopic, underTopic } from '../delivery/retryMessage.ts'
@@ -41,7 +41,7 @@ function retryTopicOf(stored: Buffer): string | null {
 }
 
 /**
- * Returns the messages of a light message queue up to the first that the group has completed, or
+ * Returns the messages of a light message queue up to the first that is hidden from the group, or
  * that was resent to another group.
  */
 export function deliverablePrefix(
@@ -49,8 +49,9 @@ export function deliverablePrefix(
   { topic, group }: PopRequest,
   { tables }: Store
 ): Buffer[] {
+  const visibility = tables.visibility(topic, group)
   const end = stored.findIndex(message => {
-    if (isCompleted(tables, group, getPhysicalOffset(message, 0))) return true
+    if (visibility.reasonAt(getPhysicalOffset(message, 0)) !== null) return true
     const retry = retryTopicOf(message)
     return retry !== null && !popRetryTopics(topic, group).includes(retry)
   })

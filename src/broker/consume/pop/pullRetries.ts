@@ -1,6 +1,6 @@
 import { reasonOf } from '../../../platform/index.ts'
 import { decodeStoredMessage, MessageProperty, retryTopic } from '../../../protocol/index.ts'
-import type { MessageInput } from '../../../store/index.ts'
+import { dropIfHidden, type MessageInput, subjectIn } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { copyForTopic } from '../../produce/validation/delivery.ts'
@@ -55,35 +55,25 @@ export class PullRetries {
     }
   }
 
-  #next(group: string, topic: string, queueId: number): number {
-    const { store } = this.#broker
-    const consumed = store.tables.consumerOffset(group, topic, queueId)
-    return store.queues.resolve(
-      topic,
-      queueId,
-      Math.max(consumed, store.queues.minOffset(topic, queueId))
-    )
-  }
-
   #hasOrphanedRetries(group: string, topic: string, queueId: number): boolean {
     const { store, consumers } = this.#broker
     return (
       this.#broker.term.isActive &&
-      this.#next(group, topic, queueId) < store.queues.maxOffset(topic, queueId) &&
+      store.queues.nextOffset({ group, topic, queueId }) < store.queues.maxOffset(topic, queueId) &&
       consumers.find(group)?.subscriptions.has(topic) !== true
     )
   }
 
   async #move(group: string, topic: string, queueId: number): Promise<void> {
-    const { logger, term } = this.#broker
+    const { store, logger, term } = this.#broker
     let moved = 0
     while (this.#hasOrphanedRetries(group, topic, queueId)) {
-      const offset = this.#next(group, topic, queueId)
+      const offset = store.queues.nextOffset({ group, topic, queueId })
       const message = await this.#messageAt(group, topic, queueId, offset)
       const offsets = [{ group, topic, queueId, offset: offset + 1 }]
       const stored = storeOnce(this.#broker, term, message === null ? [] : [message], {
         commands: [{ type: 'commitOffsets', offsets }],
-        isSet: () => this.#next(group, topic, queueId) > offset
+        isSet: () => store.queues.nextOffset({ group, topic, queueId }) > offset
       })
       if (typeof stored === 'string') throw new Error(`the log rejected a message: ${stored}`)
       if (!(await stored)) throw new Error('an entry did not reach the log')
@@ -93,8 +83,8 @@ export class PullRetries {
   }
 
   /**
-   * Resolves to the message to store, or null if it was deleted or names no topic. Rejects if it
-   * cannot be read now.
+   * Resolves to the message to store, or null if it was deleted, is hidden or names no topic.
+   * Rejects if it cannot be read now.
    */
   async #messageAt(
     group: string,
@@ -110,6 +100,7 @@ export class PullRetries {
         throw new Error(`no message can be read at ${unit.physicalOffset}`)
       return null
     }
+    if (dropIfHidden(store, subjectIn(stored, group)) !== null) return null
     const origin = decodeStoredMessage(stored).properties.get(MessageProperty.RETRY_TOPIC)
     // Made-up names would use up the limit of retry topics, which all groups share.
     if (origin === undefined || topics.find(origin) === undefined) return null

@@ -9,10 +9,11 @@ import {
   type BucketWait,
   type Command,
   type ConsumerOffset,
-  isCompleted,
+  dropIfHidden,
   type MessageInput,
   type PopAck,
-  type PopCheckpoint
+  type PopCheckpoint,
+  subjectIn
 } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../../core/due/index.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
@@ -197,8 +198,8 @@ export class Revival {
   }
 
   /**
-   * Resolves to null if the message, its group or its topic was deleted, or if the group has
-   * completed it. Rejects if it cannot be read now.
+   * Resolves to null if the message, its group or its topic was deleted, or if it is hidden
+   * from the group. Rejects if it cannot be read now.
    */
   async #messageOf(
     checkpoint: PopCheckpoint,
@@ -212,7 +213,6 @@ export class Revival {
     const position = await positionOf(store, checkpoint, offset)
     // Compaction has replaced it with a newer message of its key, which the group receives instead.
     if (position === null && store.tables.compacted.has(topic)) return null
-    if (position !== null && isCompleted(store.tables, group, position)) return null
     const stored = position === null ? null : await store.lookups.messageAt(position, wait)
     if (stored === null) {
       // The message is damaged, or was just relocated.
@@ -228,6 +228,7 @@ export class Revival {
       store.losses.report({ cause: 'dropped', topic, groups: [group], messages: 1 })
       return null
     }
+    if (dropIfHidden(store, subjectIn(stored, group)) !== null) return null
     const before = getReconsumeTimes(stored, 0)
     // A gateway's crash is not the message's fault. It counts only once, to mark the message as
     // redelivered.
@@ -243,7 +244,7 @@ export class Revival {
       : retryTopicsOfPop(topic, group, this.#broker)[0]
     await topics.ensure(newTopic(retryTopic, 1))
     const { popTime, gateway } = checkpoint
-    return revivedMessage(stored, { group, popTime, gateway, failures }, retryTopic, storeHost)
+    return revivedMessage(stored, { group, popTime, gateway, failures }, retryTopic, this.#broker)
   }
 }
 

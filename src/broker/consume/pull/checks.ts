@@ -11,7 +11,6 @@ import {
   TopicPerm
 } from '../../../protocol/index.ts'
 import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
-import { DeletedRetriesFilter } from '../../core/deletedTopics.ts'
 import {
   type ConsumerGroup,
   isTagType,
@@ -97,13 +96,6 @@ export class PullChecks {
     const rejected = this.#resolveSubscription(pull, group) ?? this.#rejected(pull)
     if (rejected === null && this.#broker.config.values.filterSupportRetry)
       pull.filter = this.#retryFilter(pull) ?? pull.filter
-    const { tables } = this.#broker.store
-    if (
-      pull.topic.startsWith(RETRY_PREFIX) &&
-      tables.topicEpochs.isUsed &&
-      !isSystemGroup(pull.group)
-    )
-      pull.filter = new DeletedRetriesFilter(tables, pull.filter)
     return rejected
   }
 

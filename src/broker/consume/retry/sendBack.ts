@@ -29,7 +29,7 @@ import {
   TopicPerm,
   Version
 } from '../../../protocol/index.ts'
-import type { GroupSettings } from '../../../store/index.ts'
+import { dropIfHidden, type GroupSettings, subjectOf } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
@@ -45,6 +45,7 @@ import {
 } from '../../produce/validation/index.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
+import { mayExpire, setFirstPosition } from '../delivery/retryMessage.ts'
 
 /** The copy counts one more failure, which must fit into its 32-bit field. */
 const RECONSUME_TIMES_MAX = 2 ** 31 - 2
@@ -185,6 +186,10 @@ async function putBack(
     awaitsDeletion(broker.store, back.bytes)
   )
     return response(ResponseCode.SUCCESS)
+  if (!dead && dropIfHidden(broker.store, subjectOf(message, group.groupName)) !== null)
+    return response(ResponseCode.SUCCESS)
+  if (mayExpire(broker.store, message, group.groupName))
+    setFirstPosition(message.properties, message)
   // The group's number of retry queues may have changed since the topic was created.
   const chosen = broker.platform.random.below(Math.max(1, group.retryQueueNums))
   const queueId = dead ? 0 : broker.topics.presentQueue(retry.topicName, chosen)

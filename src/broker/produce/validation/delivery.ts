@@ -19,8 +19,7 @@ import {
   SystemTopic,
   storedPropertyOf
 } from '../../../protocol/index.ts'
-import { isCancelled, type MessageInput } from '../../../store/index.ts'
-import { deletedTopicOf } from '../../core/deletedTopics.ts'
+import { dropIfHidden, type MessageInput, subjectIn } from '../../../store/index.ts'
 import { forwardIfQueueMoved } from '../../metadata/staticTopics/lateMessages.ts'
 import type { ProduceContext } from '../context.ts'
 import { encodePair } from './propertyScan.ts'
@@ -73,7 +72,7 @@ function missing(
 
 /**
  * Reads a pending message and returns it as it is delivered, completed by `finish`. Resolves to
- * null if it was deleted or cancelled, names no valid target, or was forwarded to another group.
+ * null if it was deleted or is hidden, names no valid target, or was forwarded to another group.
  */
 export async function deliveryAt(
   broker: Needs,
@@ -83,10 +82,9 @@ export async function deliveryAt(
   const stored = await broker.store.lookups.messageAt(physicalOffset)
   if (stored === null) return missing(broker, physicalOffset)
   const message = deliveryOf(stored, broker)
-  if (message !== null && isCancelled(broker.store.tables, message.topic, physicalOffset))
-    return null
-  // `storeOnce` drops it. It must not reach another group's part of a static topic before that.
-  if (message !== null && deletedTopicOf(broker.store.tables, stored) !== null) return message
+  const hidden = message === null ? null : dropIfHidden(broker.store, subjectIn(stored))
+  // `storeOnce` drops those of deleted topics, which must not reach another group before that.
+  if (hidden !== null) return hidden === 'deleted' ? message : null
   if (message !== null) {
     const finished = finish(message, stored)
     if (!broker.topics.isQueueClosed(finished.topic, finished.queueId)) return finished
@@ -95,12 +93,6 @@ export async function deliveryAt(
   broker.logger.warn('LMQ3064: Delayed message dropped: it names no topic', { physicalOffset })
   broker.store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
   return null
-}
-
-/** Returns whether a message in a delay level was cancelled, or delivered early. */
-export function hasEndedEarly(stored: Buffer, physicalOffset: number, broker: Needs): boolean {
-  const topic = deliveryOf(stored, broker)?.topic
-  return topic !== undefined && isCancelled(broker.store.tables, topic, physicalOffset)
 }
 
 /** Returns a copy of a timer message that stays pending at another log position. */

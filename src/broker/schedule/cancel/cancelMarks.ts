@@ -14,7 +14,13 @@ import {
   SystemTopic,
   TOOLS_GROUP
 } from '../../../protocol/index.ts'
-import { CANCELLED, cancelledOf, isCancelled, type Store } from '../../../store/index.ts'
+import {
+  CANCELLED,
+  cancelledOf,
+  hiddenReason,
+  type Store,
+  subjectOf
+} from '../../../store/index.ts'
 import { type Mark, storeOnce } from '../../core/due/index.ts'
 import type { Handler } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -128,7 +134,7 @@ export class CancelMarks {
           stored.topic === SystemTopic.SCHEDULE ? [stored.queueId + 1, stored.queueOffset] : []
         )
       ),
-      isSet: () => isCancelled(store.tables, first!.topic, first!.physicalOffset)
+      isSet: () => hasMark(store, first!.topic, first!.physicalOffset)
     }
   }
 
@@ -136,7 +142,7 @@ export class CancelMarks {
   async cancel(topic: string, copies: readonly Copy[]): Promise<Outcome[]> {
     const { store } = this.#broker
     const { term } = this.#broker
-    const isMarked = (copy: Copy): boolean => isCancelled(store.tables, topic, copy.physicalOffset)
+    const isMarked = (copy: Copy): boolean => hasMark(store, topic, copy.physicalOffset)
     const cancelled = new Set<Copy>()
     for (const copy of copies.filter(isMarked))
       if (await wasCancelled(store, copy)) cancelled.add(copy)
@@ -173,7 +179,7 @@ export class CancelMarks {
    */
   async hide(copies: readonly Copy[]): Promise<void> {
     const { store, term } = this.#broker
-    const fresh = copies.filter(copy => !isCancelled(store.tables, copy.topic, copy.physicalOffset))
+    const fresh = copies.filter(copy => !hasMark(store, copy.topic, copy.physicalOffset))
     if (fresh.length === 0) return
     await this.admit(fresh)
     await this.#store([markerName('change', fresh[0]!.topic, '')], this.markOf(fresh), term)
@@ -183,8 +189,8 @@ export class CancelMarks {
   async isWaiting(copy: Copy): Promise<boolean> {
     const { store, term } = this.#broker
     const { topic } = copy
-    if (isCancelled(store.tables, topic, copy.physicalOffset) || this.obstacleOf(copy) !== null)
-      return false
+    const hidden = hiddenReason(store.tables, subjectOf(copy.stored))
+    if (hidden !== null || this.obstacleOf(copy) !== null) return false
     if (this.#groupsOf(topic).length === 0) return !this.#mayBeDelivered(copy)
     const [begun] = await this.#begun(topic, [copy], false)
     return !(begun ?? (await this.#unread(topic, [copy], term)).length === 0)
@@ -234,7 +240,7 @@ export class CancelMarks {
     if (copies.length === 0 || this.#isReadByKey(topic)) return []
     const positions = copies
       .map(({ physicalOffset }) => physicalOffset)
-      .filter(position => isCancelled(store.tables, topic, position))
+      .filter(position => hasMark(store, topic, position))
       .join(' ')
     const query = request(JobRequestCode.GET_READ_OFFSETS, { topic, positions })
     const own = readOffsets(store, topic)
@@ -299,6 +305,10 @@ export class CancelMarks {
   }
 }
 
+function hasMark({ tables }: Store, topic: string, position: number): boolean {
+  return cancelledOf(topic).has(tables, String(position))
+}
+
 function isRead({ stored }: Copy, { queues }: ReadOffsets): boolean {
   return queues.some(
     ({ queueId, offset }) => queueId === stored.queueId && offset > stored.queueOffset
@@ -322,7 +332,7 @@ export const getReadOffsets: Handler<ScheduleContext> = {
   async handle({ extFields }, _caller, { store, platform }) {
     const topic = requiredText(extFields, 'topic')
     const positions = optionalText(extFields, 'positions')?.match(/\d+/g)?.map(Number) ?? []
-    for (let polls = 0; !positions.every(at => isCancelled(store.tables, topic, at)); polls++) {
+    for (let polls = 0; !positions.every(at => hasMark(store, topic, at)); polls++) {
       if (polls === POLLS_MAX) return response(ResponseCode.SYSTEM_BUSY, 'this member lags')
       await pause(platform.clock, POLL_INTERVAL_MS)
     }

@@ -8,7 +8,7 @@ import {
   SystemTopic,
   TOOLS_GROUP
 } from '../../../protocol/index.ts'
-import { isCancelled, type Store, type TimerRef } from '../../../store/index.ts'
+import { hiddenReason, type Store, subjectOf, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import { lastSent, sendOfMarker } from '../../produce/jobs/duplicates.ts'
 import {
@@ -118,7 +118,7 @@ export async function isAwaitingDelivery({ tables, lookups }: Store, copy: Copy)
   if (topic === SystemTopic.SCHEDULE)
     return (
       queueOffset >= tables.delayProgress(queueId + 1) &&
-      !isCancelled(tables, copy.topic, copy.physicalOffset)
+      hiddenReason(tables, subjectOf(copy.stored)) === null
     )
   const timer = timerOf(copy)
   const [found] = await lookups.timers(timer, timer.dueMs, 1)

@@ -1,14 +1,9 @@
 import { SystemTopic } from '../../../protocol/index.ts'
-import type { MessageInput, QueueUnit } from '../../../store/index.ts'
+import { dropIfHidden, type MessageInput, type QueueUnit, subjectIn } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueWork, NEVER, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { relocatedMarker } from '../../produce/jobs/markers.ts'
-import {
-  asTimerMessage,
-  deliveryAt,
-  hasEndedEarly,
-  readPending
-} from '../../produce/validation/delivery.ts'
+import { asTimerMessage, deliveryAt, readPending } from '../../produce/validation/delivery.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { PostponedDelays } from './postponed.ts'
 
@@ -167,8 +162,9 @@ export class DelayLevel {
       const { store, storeHost } = this.#broker
       const stored = await readPending(this.#broker, physicalOffset)
       if (stored === null) return null
-      if (stored !== 'unreadable' && hasEndedEarly(stored, physicalOffset, this.#broker))
-        return null
+      const hidden = stored === 'unreadable' ? null : dropIfHidden(store, subjectIn(stored))
+      // `storeOnce` drops those of deleted topics, and reports them.
+      if (hidden !== null && hidden !== 'deleted') return null
       // Delay levels use the store clock, whereas timer messages use the wall clock.
       const dueMs = tagsCode + Math.round(store.storeClock.wallMs() - store.storeClock.storeMs())
       const message: MessageInput | null =

@@ -38,8 +38,8 @@ export function retainedSpace(rocketTopic: string): string {
 }
 
 /**
- * Property of a message that a gateway had popped and that is redelivered: its original store time
- * and log position, separated by a space. They determine its position in the order.
+ * Property of a retry of a message that a gateway had popped, or that may expire: its original store
+ * time and log position, separated by a space. They determine its order, and when it expires.
  */
 export const FIRST_POSITION = 'GATEWAY_FIRST_PLACE'
 
