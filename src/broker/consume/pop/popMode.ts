@@ -112,8 +112,11 @@ export abstract class PopMode extends QueueProgress {
   async #read(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<PopResult> {
     const reader = this.broker.term.get(PopReader)
     let taken = await reader.take(pop, topic, reviveQueueId)
-    for (let i = 1; i < PASSES_MAX && onlySkipped(taken); i++)
+    for (let i = 1; i < PASSES_MAX && onlySkipped(taken); i++) {
+      // An ordered queue is blocked while its command is pending, and nothing would wake the pop.
+      if (taken.isOrdered) await taken.moving
       taken = await reader.take(pop, topic, reviveQueueId)
+    }
     return taken
   }
 

@@ -450,12 +450,8 @@ export class PopReader {
     next: number
   ): void {
     const read = { known, offset: next, next, offsets: [], position: 0 }
-    this.#propose(
-      taken,
-      queue,
-      next,
-      takeCommand(this.#broker.store, pop, taken, queue, read)
-    )?.catch(() => {})
+    const command = takeCommand(this.#broker.store, pop, taken, queue, read)
+    taken.moving = this.#propose(taken, queue, next, command)?.catch(() => {})
   }
 
   /** Returns null if the log is applying backpressure; nothing is popped then. */

@@ -35,6 +35,8 @@ export class PopResult {
   limited = false
   /** Whether an offset skipped messages that did not match. */
   moved = false
+  /** Resolves when the last offset that was moved without a delivery is applied, or has failed. */
+  moving: Promise<unknown> | undefined
   /** Why the first unreadable queue cannot be read: its files are damaged and being repaired. */
   unreadable: unknown = null
   /** Shared by the queues of the pop; null before its first read. */
