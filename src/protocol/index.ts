@@ -308,6 +308,7 @@ export {
   TOPIC_KINDS,
   type TopicFeature,
   type TopicKind,
+  timeToLiveMs,
   topicKindOf
 } from './topicKinds.ts'
 export { Version, versionName } from './versions.ts'

@@ -5,7 +5,10 @@
 import { isOrderedByKey, ORDER_BY } from './bodies/extensions/keyed.ts'
 import { CLEANUP_POLICY, isCompacted } from './compaction.ts'
 import { TYPE_ATTRIBUTE, topicTypeOf } from './messages/messageTypes.ts'
-import { isGroupTopic, isSystemTopic } from './names.ts'
+import { DLQ_PREFIX, isGroupTopic, isSystemTopic } from './names.ts'
+
+/** In hours, as RocketMQ's `FlatMessageFile.getFileReservedHours` reads it. */
+const RESERVE_TIME = 'reserve.time'
 
 /** The settings that determine a topic's kind. */
 export interface TopicKindSettings {
@@ -29,6 +32,7 @@ export const TOPIC_FEATURES = {
   uniqueWhileWaiting: 'unique waiting messages',
   completion: 'atomic steps',
   recurringJob: 'recurring jobs',
+  timeToLive: 'a time to live',
   moreQueues: 'more queues',
   fewerQueues: 'fewer queues',
   spread: 'spreading to a new broker group'
@@ -73,6 +77,7 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
       uniqueWhileWaiting: WORKS,
       completion: WORKS,
       recurringJob: WORKS,
+      timeToLive: WORKS,
       moreQueues: KEYS_MOVE,
       fewerQueues: DRAIN_FIRST,
       spread: works('a FIFO topic, or one created with `-o true`, stays where it is')
@@ -88,6 +93,7 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
       uniqueWhileWaiting: BROKER_MANAGED,
       completion: BROKER_MANAGED,
       recurringJob: BROKER_MANAGED,
+      timeToLive: works('for dead letters only; retries expire with their original'),
       moreQueues: WORKS,
       fewerQueues: DRAIN_FIRST,
       spread: works('each broker group creates its own')
@@ -103,6 +109,7 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
       uniqueWhileWaiting: rejected('the used keys would not move with a queue'),
       completion: rejected('the records of completed messages would not move with a queue'),
       recurringJob: rejected('the jobs would not move with a queue'),
+      timeToLive: works('each broker group expires its own part of a queue'),
       moreQueues: works('use `updateStaticTopic`'),
       fewerQueues: rejected('its logical queues are permanent'),
       spread: works('queues move with their offsets, their order and the attributes')
@@ -118,6 +125,7 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
       uniqueWhileWaiting: rejected('any subscriber may still read an old message'),
       completion: WORKS,
       recurringJob: rejected('a tick has no lite topic, so no subscriber would receive it'),
+      timeToLive: works('it applies to all its lite topics'),
       moreQueues: WORKS,
       fewerQueues: WORKS,
       spread: BREAKS_ORDER
@@ -133,6 +141,7 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
       uniqueWhileWaiting: WORKS,
       completion: WORKS,
       recurringJob: WORKS,
+      timeToLive: WORKS,
       moreQueues: works('each new queue is a higher priority'),
       fewerQueues: DRAIN_FIRST,
       spread: works('each broker group orders only its own messages')
@@ -148,6 +157,7 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
       uniqueWhileWaiting: WORKS,
       completion: WORKS,
       recurringJob: WORKS,
+      timeToLive: WORKS,
       moreQueues: works('keys keep their order; drain the messages without a key first'),
       fewerQueues: works('keys keep their order; drain the messages without a key first'),
       spread: BREAKS_ORDER
@@ -163,6 +173,7 @@ export const TOPIC_KINDS: Readonly<Record<TopicKind, KindRow>> = {
       uniqueWhileWaiting: rejected('a new value must replace the waiting one'),
       completion: works('a completed value may be delivered again, but its sends are stored once'),
       recurringJob: works('the job needs `keys`'),
+      timeToLive: rejected('the last value of a key must stay. Send a tombstone to delete it'),
       moreQueues: rejected(
         'keys would move to other queues, and their old values would never be replaced. Copy the values to a new topic'
       ),
@@ -245,7 +256,25 @@ export function kindConflict(topic: TopicKindSettings, before?: TopicKindSetting
     const reasons: Partial<Record<MarkedKind, string>> = KIND_CONFLICTS[first]
     return `${TOPIC_KINDS[second].mark} is not supported for ${TOPIC_KINDS[first].title}: ${reasons[second]}`
   }
-  return null
+  const hours = topic.attributes?.[RESERVE_TIME]
+  if (
+    !(Number(hours) > 0) ||
+    hours === before?.attributes?.[RESERVE_TIME] ||
+    timeToLiveMs(topic) > 0
+  )
+    return null
+  return (
+    featureProblem(topic, 'timeToLive') ??
+    `${topic.topicName} does not support ${RESERVE_TIME}: retries and pending messages expire with their original`
+  )
+}
+
+/** Returns the time to live of a topic's messages, ms; 0 if it has none, or cannot have one. */
+export function timeToLiveMs(topic: TopicKindSettings | undefined): number {
+  const hours = topic?.attributes?.[RESERVE_TIME]
+  if (topic === undefined || hours === undefined || HAS_MARK.compacted(topic)) return 0
+  if (HAS_MARK.internal(topic) && !topic.topicName.startsWith(DLQ_PREFIX)) return 0
+  return Number(hours) > 0 ? Number(hours) * 3_600_000 : 0
 }
 
 /** Returns why the topic's kind rejects the feature, or null if it works. */

@@ -39,7 +39,7 @@ const MODULES = {
     layers: [
       ...['database', 'storeOwner.ts', 'storeLock.ts', 'state', 'queues', 'keys'],
       ...['values', 'metadata', 'epochs', 'tiered', 'locks', 'pop', 'light', 'keyed'],
-      ...['compacted', 'timers', 'transactions', 'delays'],
+      ...['compacted', 'timers', 'transactions', 'delays', 'expiry'],
       ...['tables', 'applied.ts', 'listeners.ts', 'featureLevel.ts'],
       ...['read', 'append', 'machine.ts', 'checkpoint', 'repair', 'retention'],
       ...['options.ts', 'storeParts.ts', 'openedStore.ts', 'store.ts', 'openStore.ts'],

@@ -217,7 +217,7 @@ export const storeCodes: LogCodes = {
     level: 'warn',
     summary: 'Messages expired before the listed groups had consumed them.',
     remedy:
-      'Start or speed up those consumers, increase `fileReservedTime`, or delete groups that are no longer used.'
+      "Start or speed up those consumers, increase `fileReservedTime` or the topic's `reserve.time`, or delete groups that are no longer used."
   },
   LMQ2044: {
     level: 'warn',

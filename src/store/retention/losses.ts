@@ -33,7 +33,7 @@ const LOG_MESSAGES = {
   /** The same for a group with tiered storage. */
   gap: 'LMQ2041: Deleted messages that were not uploaded, to free disk space',
   disk: 'LMQ2042: Deleted unconsumed messages to free disk space',
-  expired: 'LMQ2043: Deleted unconsumed messages after fileReservedTime',
+  expired: 'LMQ2043: Deleted unconsumed messages after fileReservedTime or reserve.time',
   /** Broadcasting consumers keep their own offsets, so these may have been consumed. */
   noGroup: 'LMQ2044: Deleted expired messages for which no consumer group has an offset',
   command: 'LMQ2045: Deleted unconsumed messages with their topic or group',

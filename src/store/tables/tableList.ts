@@ -1,6 +1,7 @@
 import { compactionTable } from '../compacted/table.ts'
 import { delayTable } from '../delays/table.ts'
 import { epochTable, topicEpochTable } from '../epochs/table.ts'
+import { expiryTable } from '../expiry/table.ts'
 import { keyedTable } from '../keyed/table.ts'
 import { lightTable } from '../light/table.ts'
 import { lockTable } from '../locks/table.ts'
@@ -29,6 +30,7 @@ export const TABLES = [
   trimTable,
   epochTable,
   topicEpochTable,
+  expiryTable,
   tieredTable,
   lightTable,
   lockTable,

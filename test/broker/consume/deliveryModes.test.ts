@@ -164,7 +164,7 @@ const CONSUMERS = {
 
 t.test('delivery modes', async t => {
   const platform = movedPlatform()
-  const broker = await startBroker(t, {}, { platform })
+  const broker = await startBroker(t, { serverChannelMaxIdleTimeSeconds: '1000000' }, { platform })
   await serving(broker)
   const gauge = async ({ group }: Consumer, name: string): Promise<number | undefined> =>
     (await broker.metrics())
@@ -234,6 +234,38 @@ t.test('delivery modes', async t => {
       t.strictSame(await client.drain(`%DLQ%${group}`, { group: 'reader' }), ['a'])
       t.strictSame(await consumer.drain(), [])
     })
+
+    await clause(
+      'expired messages are skipped, and lag and state follow it',
+      async (t, consumer) => {
+        const live = (attributes: string) => {
+          const fields = { topic: consumer.topic, readQueueNums: 1, writeQueueNums: 1, perm: 6 }
+          return consumer.must(RequestCode.UPDATE_AND_CREATE_TOPIC, { ...fields, attributes })
+        }
+        await live('+reserve.time=1')
+        for (const body of 'abc') await consumer.send(body)
+        const first = (await consumer.take())!
+        t.equal(await consumer.renew(first, 120 * INVISIBLE_MS), ResponseCode.SUCCESS)
+        platform.advance(61 * 60_000)
+        await broker.store.cleanExpired()
+        await consumer.ack(first)
+        await consumer.client.heartbeat(consumer.group, { [consumer.topic]: {} })
+        await consumer.send('d')
+        t.equal(await gauge(consumer, 'lag'), 1)
+        t.equal(await consumer.stateOf('b'), 'WITHDRAWN')
+        t.equal((await consumer.take(20_000))?.body, 'd')
+        await consumer.send('e')
+        platform.advance(61 * 60_000)
+        await broker.store.cleanExpired()
+        await live('-reserve.time')
+        await consumer.send('f')
+        t.equal(
+          (await consumer.take(20_000))?.body,
+          'f',
+          'one that expired in flight is not retried'
+        )
+      }
+    )
 
     for (const useServerSideResetOffset of ['false', 'true'])
       await clause(

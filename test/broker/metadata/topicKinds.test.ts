@@ -75,7 +75,7 @@ t.test('a kind rejects the features that would have no effect or do harm', async
   await mq.send('Prices', 1, { keys: 'apple' })
   await t.rejects(put(cluster, 'Prices', 1), /does not support fewer queues/)
   await t.rejects(put(cluster, 'Prices', 3), /does not support more queues/)
-  await t.resolves(put(cluster, 'Prices', 2, { 'reserve.time': '1' }))
+  await t.resolves(put(cluster, 'Prices', 2, { 'reserve.time': '-1' }))
 
   await put(cluster, 'Chats', 1, LITE)
   await t.rejects(mq.every('@yearly', 'Chats', 1), /lite parent, which does not support recurring/)

@@ -1,0 +1,103 @@
+/**
+ * The time to live of a topic's messages (docs/guides/time-to-live.md). The leader decides up to
+ * which log position they have expired, and records it as a value. So no reader compares times, and
+ * all members hide the same messages.
+ */
+import { liteTopicOf, RETRY_PREFIX, timeToLiveMs } from '../../protocol/index.ts'
+import type { TopicsView } from '../metadata/topics.ts'
+import type { Table } from '../state/table.ts'
+import type { HidingRule, Subject } from '../state/visibility.ts'
+import type { ValueTables } from '../values/table.ts'
+import { jsonValues, type PutValue, ValueMap } from '../values/valueMap.ts'
+
+type Start = NonNullable<HidingRule['start']>
+
+const NAMESPACE = 'expired'
+/** The first unexpired message, by topic. It never moves back. */
+const STARTS = new ValueMap(NAMESPACE, jsonValues<Start>())
+const NONE_YET: Start = { position: 0, offsets: [] }
+
+export interface Own {
+  /** `STARTS`, decoded. */
+  readonly unexpired: Map<string, Start>
+}
+
+export interface Needs extends Own, ValueTables, TopicsView {}
+
+export interface Log {
+  readonly nowMs: number
+  readonly lookups: {
+    readonly endPosition: number
+    earliestStoreTime(topic: string, queueId: number): Promise<number>
+    offsetByTime(topic: string, queueId: number, timestamp: number): Promise<number>
+  }
+  queueIds(topic: string): Iterable<number>
+  positionFrom(topic: string, queueId: number, offset: number): Promise<number>
+  hide(topic: string, position: number, command: PutValue): Promise<unknown>
+}
+
+function hides(
+  { unexpired, topics }: Needs,
+  topic: string,
+  _group: string,
+  isPending: boolean
+): HidingRule | undefined {
+  if (unexpired.size > 0 && topic.startsWith(RETRY_PREFIX)) {
+    const test = ({ origin, firstPosition }: Subject): boolean =>
+      firstPosition < (unexpired.get(origin)?.position ?? 0)
+    return { reason: 'expired', test }
+  }
+  // The time of a delayed message begins when it is due.
+  if (isPending) return undefined
+  const parent = unexpired.size > 0 ? liteTopicOf(topic)?.parent : undefined
+  const start = unexpired.get(parent ?? topic)
+  if (start !== undefined)
+    return { reason: 'expired', start: parent === undefined ? start : { ...start, offsets: [] } }
+  return timeToLiveMs(topics.get(topic)) > 0 ? { reason: 'expired', start: NONE_YET } : undefined
+}
+
+/** Hides the topic's messages that were stored before a time. */
+async function expireBefore(log: Log, topic: string, beforeMs: number): Promise<void> {
+  const { lookups } = log
+  const queueIds = [...log.queueIds(topic)]
+  const oldest: number[] = []
+  for (const id of queueIds) oldest.push(await lookups.earliestStoreTime(topic, id))
+  if (!oldest.some(timeMs => timeMs >= 0 && timeMs < beforeMs)) return
+  // Store times never decrease along the log, so one position divides all queues.
+  let position = lookups.endPosition
+  const offsets = Array<number>(Math.max(...queueIds) + 1).fill(0)
+  for (const id of queueIds) {
+    offsets[id] = await lookups.offsetByTime(topic, id, beforeMs)
+    position = Math.min(position, await log.positionFrom(topic, id, offsets[id]))
+  }
+  await log.hide(topic, position, STARTS.put(topic, { position, offsets }))
+}
+
+async function expire(tables: Needs, log: Log): Promise<void> {
+  let failure: unknown
+  for (const settings of [...tables.topics.values()]) {
+    const liveMs = timeToLiveMs(settings)
+    if (liveMs === 0) continue
+    // A topic that cannot be read must not keep the others from expiring.
+    await expireBefore(log, settings.topicName, log.nowMs - liveMs).catch((error: unknown) => {
+      failure ??= error
+    })
+  }
+  // A decision may have raced with the deletion of its topic.
+  for (const topic of [...tables.unexpired.keys()])
+    if (!tables.topics.has(topic)) await log.hide(topic, 0, STARTS.put(topic, null))
+  if (failure !== undefined) throw failure
+}
+
+export const expiryTable = {
+  create({ valueTable }): Own {
+    const unexpired = new Map<string, Start>()
+    valueTable.watch(NAMESPACE, (topic, value) =>
+      value === null ? unexpired.delete(topic) : unexpired.set(topic, JSON.parse(value) as Start)
+    )
+    return { unexpired }
+  },
+  topicDeleted: ({ valueTable }, topic) => valueTable.apply(STARTS.put(topic, null)),
+  hides,
+  expire
+} satisfies Table<Needs, Log>
