@@ -22,6 +22,7 @@ import type {
 } from '../../../src/store/index.ts'
 import { PopTable } from '../../../src/store/pop/pop.ts'
 import type { PoppedBatch } from '../../../src/store/pop/popTypes.ts'
+import { createTables } from '../../../src/store/tables/tables.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { nextTerm } from '../fakeTerm.ts'
 
@@ -85,7 +86,7 @@ class Stage {
       tables: {
         pops: this.pops,
         compacted: new Set(),
-        values: () => new Map(),
+        visibility: createTables().visibility,
         topicEpochs: { isUsed: false },
         consumerOffset: () => -1
       },
