@@ -5,6 +5,7 @@
  */
 import { liteTopicOf, RETRY_PREFIX, timeToLiveMs } from '../../protocol/index.ts'
 import type { TopicsView } from '../metadata/topics.ts'
+import type { QueueUnit } from '../queues/consumeQueue.ts'
 import type { Table } from '../state/table.ts'
 import type { HidingRule, Subject } from '../state/visibility.ts'
 import type { ValueTables } from '../values/table.ts'
@@ -13,7 +14,7 @@ import { jsonValues, type PutValue, ValueMap } from '../values/valueMap.ts'
 type Start = NonNullable<HidingRule['start']>
 
 const NAMESPACE = 'expired'
-/** The first unexpired message, by topic. It never moves back. */
+/** The end of the last expired message, by topic. It never moves back. */
 const STARTS = new ValueMap(NAMESPACE, jsonValues<Start>())
 const NONE_YET: Start = { position: 0, offsets: [] }
 
@@ -27,12 +28,13 @@ export interface Needs extends Own, ValueTables, TopicsView {}
 export interface Log {
   readonly nowMs: number
   readonly lookups: {
-    readonly endPosition: number
+    storeTimeAt(topic: string, queueId: number, offset: number): Promise<number>
     earliestStoreTime(topic: string, queueId: number): Promise<number>
-    offsetByTime(topic: string, queueId: number, timestamp: number): Promise<number>
+    offsetByTime(topic: string, queueId: number, timeMs: number, bound: 'upper'): Promise<number>
+    offsetByPosition(topic: string, queueId: number, position: number): Promise<number>
+    unit(topic: string, queueId: number, offset: number): Promise<QueueUnit | null>
   }
   queueIds(topic: string): Iterable<number>
-  positionFrom(topic: string, queueId: number, offset: number): Promise<number>
   hide(topic: string, position: number, command: PutValue): Promise<unknown>
 }
 
@@ -56,20 +58,24 @@ function hides(
   return timeToLiveMs(topics.get(topic)) > 0 ? { reason: 'expired', start: NONE_YET } : undefined
 }
 
-/** Hides the topic's messages that were stored before a time. */
-async function expireBefore(log: Log, topic: string, beforeMs: number): Promise<void> {
+/** Hides the topic's messages that were stored up to a time. */
+async function expireUntil(log: Log, topic: string, untilMs: number): Promise<void> {
   const { lookups } = log
+  const isExpired = (timeMs: number): boolean => timeMs >= 0 && timeMs <= untilMs
   const queueIds = [...log.queueIds(topic)]
-  const oldest: number[] = []
-  for (const id of queueIds) oldest.push(await lookups.earliestStoreTime(topic, id))
-  if (!oldest.some(timeMs => timeMs >= 0 && timeMs < beforeMs)) return
-  // Store times never decrease along the log, so one position divides all queues.
-  let position = lookups.endPosition
-  const offsets = Array<number>(Math.max(...queueIds) + 1).fill(0)
+  // Store times never decrease along the log, so the last expired message divides all queues.
+  let position = 0
   for (const id of queueIds) {
-    offsets[id] = await lookups.offsetByTime(topic, id, beforeMs)
-    position = Math.min(position, await log.positionFrom(topic, id, offsets[id]))
+    if (!isExpired(await lookups.earliestStoreTime(topic, id))) continue
+    const last = await lookups.offsetByTime(topic, id, untilMs, 'upper')
+    const unit = await lookups.unit(topic, id, last)
+    // After a trim during the search, it may be the first one that is left.
+    if (unit !== null && isExpired(await lookups.storeTimeAt(topic, id, last)))
+      position = Math.max(position, unit.physicalOffset + unit.size)
   }
+  if (position === 0) return
+  const offsets = Array<number>(Math.max(...queueIds) + 1).fill(0)
+  for (const id of queueIds) offsets[id] = await lookups.offsetByPosition(topic, id, position)
   await log.hide(topic, position, STARTS.put(topic, { position, offsets }))
 }
 
@@ -79,7 +85,7 @@ async function expire(tables: Needs, log: Log): Promise<void> {
     const liveMs = timeToLiveMs(settings)
     if (liveMs === 0) continue
     // A topic that cannot be read must not keep the others from expiring.
-    await expireBefore(log, settings.topicName, log.nowMs - liveMs).catch((error: unknown) => {
+    await expireUntil(log, settings.topicName, log.nowMs - liveMs).catch((error: unknown) => {
       failure ??= error
     })
   }

@@ -160,6 +160,20 @@ t.test('retries of a popping group expire with their original, at each priority'
   t.strictSame(await pop(), [])
 })
 
+t.test('only old messages expire in queues whose offsets have gaps', async t => {
+  const platform = movedPlatform()
+  const broker = await startBroker(t, { ...NEVER_IDLE, uniqueQueueOffsets: 'true' }, { platform })
+  await serving(broker)
+  const client = new PopClient(t, broker.address)
+  await create(client, 'T', '+reserve.time=1', 2)
+  await client.send('T', 'old', { queueId: 0 })
+  platform.advance(61 * MINUTE_MS)
+  for (const queueId of [1, 0]) await client.send('T', `new ${queueId}`, { queueId })
+  await broker.store.cleanExpired()
+  t.ok(broker.store.queues.maxOffset('T', 0) > 2)
+  t.strictSame(new Set(await client.drain('T', { group: 'G' })), new Set(['new 0', 'new 1']))
+})
+
 t.test('a recreated topic has none of the expiry of its predecessor', async t => {
   const { broker, client, pass } = await start(t)
   await client.send('T', 'old', { queueId: 0 })
