@@ -37,8 +37,8 @@ t.test('ordering by key has a single integration point', async t => {
 })
 
 t.test('the interfaces of modes and capabilities have no optional methods', async t => {
-  const interfaces = /^consume\/delivery\/(?:mode|capabilities)\.ts/
-  t.equal(filesWith(/interface/, interfaces).length, 2)
+  const interfaces = /^consume\/delivery\/mode\.ts/
+  t.equal(filesWith(/interface/, interfaces).length, 1)
   t.strictSame(filesWith(/\w\?\(/, interfaces), [])
 })
 

@@ -62,7 +62,7 @@ export const jobSummary = (index: PendingIndex): Handler<ConsumeContext> => ({
       summary.waiting = own.length - listed.length
       const mode = broker.modes.forGroup(topic, group)
       const yielder = new Yielder(broker.platform.clock)
-      for (const failed of (await mode.inPlaceRetries?.failed(topic, group, yielder)) ?? []) {
+      for (const failed of (await mode.blockingRetries?.failed(topic, group, yielder)) ?? []) {
         summary.waiting -= 1
         if (failed.dueMs === null) summary.dead += 1
         else listed.push({ ...failed, dueMs: failed.dueMs })

@@ -26,15 +26,18 @@ import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
 import { recordFailure } from '../../produce/jobs/traceMarkers.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { BlockingFailure, DeadLetter, Resend, StuckKeys } from '../delivery/capabilities.ts'
 import { checkPop } from '../delivery/checks.ts'
 import type {
+  BlockingFailure,
+  DeadLetter,
   DeliveryMode,
   InvisibleChange,
   Lag,
   MessageState,
   QueuePosition,
+  Resend,
   Reset,
+  StuckKeys,
   Tracked
 } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
@@ -72,7 +75,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   readonly #retries: KeyedRetries
   readonly #limit: FairLimit
   readonly recordsDeliveries = true
-  readonly inPlaceRetries = this
+  readonly blockingRetries = this
   readonly resends = this
   readonly gatewayLeases = this
   readonly keyOrder = this

@@ -10,7 +10,7 @@ import {
 } from '../../../store/index.ts'
 import { groupLabels, type Labels, type MetricFamilies } from '../../core/families.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
-import type { StuckKeys } from '../delivery/capabilities.ts'
+import type { StuckKeys } from '../delivery/mode.ts'
 import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
 
 /** A delivery that lasts longer counts as stuck, ms. */

@@ -22,13 +22,14 @@ import type { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { LongPolls } from '../../core/longPolling/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { BlockingFailure, Resend } from '../delivery/capabilities.ts'
 import type {
+  BlockingFailure,
   DeliveryMode,
   InvisibleChange,
   Lag,
   MessageState,
   QueuePosition,
+  Resend,
   Reset,
   Tracked
 } from '../delivery/mode.ts'
@@ -57,7 +58,7 @@ import { hasMore, type Subscriber, type Subscribers } from './subscribers.ts'
  */
 export class LiteMode extends OrderedMode implements DeliveryMode {
   override readonly recordsDeliveries = true
-  readonly inPlaceRetries = this
+  readonly blockingRetries = this
   readonly subQueues = this
   readonly #subscribers: () => Subscribers
   readonly #held: LongPolls<LitePopRequest>

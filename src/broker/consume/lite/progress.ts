@@ -10,7 +10,7 @@ import {
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { BlockingFailure } from '../delivery/capabilities.ts'
+import type { BlockingFailure } from '../delivery/mode.ts'
 import { type Lag, noLag, type Reset } from '../delivery/mode.ts'
 import { positionAt, wallMsOf } from '../delivery/queueProgress.ts'
 import { liteGroupOf } from './liteGroup.ts'
@@ -88,7 +88,7 @@ async function addAges(
   lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
 }
 
-/** As `InPlaceRetries.failed`. */
+/** As `BlockingRetries.failed`. */
 export async function liteFailures(
   parent: string,
   group: string,

@@ -14,12 +14,12 @@ import {
 } from '../../../store/index.ts'
 import { readsByPop } from '../../metadata/assignment/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { Resend } from '../delivery/capabilities.ts'
 import type {
   DeliveryMode,
   InvisibleChange,
   MessageState,
   QueuePosition,
+  Resend,
   Tracked
 } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'

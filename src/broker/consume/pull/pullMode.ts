@@ -18,13 +18,12 @@ import { readsByPop } from '../../metadata/assignment/index.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
 import { isOwnClient, queryPrefetched } from '../../metadata/clients/prefetched.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { BlockingFailure } from '../delivery/capabilities.ts'
-import type { Reset } from '../delivery/mode.ts'
+import type { BlockingFailure, Reset } from '../delivery/mode.ts'
 import { QueueProgress, queuePositionOf } from '../delivery/queueProgress.ts'
 
 /** Groups that pull. Their connected members keep the offsets, and commit them to the broker. */
 export class PullMode extends QueueProgress {
-  readonly inPlaceRetries = this
+  readonly blockingRetries = this
 
   serves(topic: string, group: string): boolean {
     return this.#members(group).length > 0 && !readsByPop(this.broker, topic, group)

@@ -64,7 +64,7 @@ interface GroupDeliveries {
     messages: readonly StoredMessage[],
     revoke: boolean
   ): Promise<(boolean | null)[]>
-  readonly inPlaceRetries?: {
+  readonly blockingRetries?: {
     retryNow(topic: string, group: string, message: StoredMessage): Promise<boolean>
   }
 }

@@ -292,7 +292,7 @@ export class CancelService implements Feature<ScheduleContext> {
           mayRetry({ ...copy, group }) &&
           (await this.#deliveries
             .forGroup(topic, group)
-            .inPlaceRetries?.retryNow(topic, group, copy.stored))
+            .blockingRetries?.retryNow(topic, group, copy.stored))
         )
           ended += 1
     return ended + (await this.#end(selection, isChosen, 'deliver')).ended
