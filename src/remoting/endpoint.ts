@@ -90,7 +90,7 @@ export class Endpoint {
     for (const listener of this.openListeners) listener(connection)
   }
 
-  /** Ends all connections, and aborts those that are open after `graceMs`. Resolves when none is. */
+  /** Ends all connections, aborting them after `graceMs`. Resolves when all are closed. */
   async endAll(reason: string, graceMs: number): Promise<void> {
     for (const connection of [...this.connections]) connection.end(reason)
     if (this.connections.size === 0) return
