@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { getOrInsert } from '../platform/index.ts'
 import { type DataVersion, sameDataVersion, TopicPerm } from '../protocol/index.ts'
 import type { Connection } from '../remoting/index.ts'
 import {
@@ -236,11 +237,7 @@ export class RouteTable {
 
   #joinCluster(group: BrokerGroup, clusterName: string): void {
     group.clusterName = clusterName
-    let names = this.clusters.get(clusterName)
-    if (names === undefined) {
-      names = new Set()
-      this.clusters.set(clusterName, names)
-    }
+    const names = getOrInsert(this.clusters, clusterName, () => new Set())
     names.add(group.brokerName)
   }
 
@@ -347,11 +344,7 @@ export class RouteTable {
   /** Returns false if nothing changed. */
   #putQueues(topic: string, queues: TopicQueues): boolean {
     const { brokerName } = queues
-    let byBroker = this.topics.get(topic)
-    if (byBroker === undefined) {
-      byBroker = new Map()
-      this.topics.set(topic, byBroker)
-    }
+    const byBroker = getOrInsert(this.topics, topic, () => new Map())
     const old = byBroker.get(brokerName)
     if (old !== undefined && sameQueues(old, queues)) return false
     if (old === undefined) this.#queueDataCount += 1

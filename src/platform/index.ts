@@ -2,6 +2,7 @@ export type { Clock, Timer } from './clock.ts'
 export { type Blocks, collectedBlocks, ReusedBlocks } from './collections/blocks.ts'
 export { BoundedMap } from './collections/boundedMap.ts'
 export { extended } from './collections/extended.ts'
+export { getOrInsert } from './collections/getOrInsert.ts'
 export { Link, LinkedSet } from './collections/linkedSet.ts'
 export { groupBy, partitionPoint, pushTo } from './collections/lists.ts'
 export {

@@ -130,7 +130,7 @@ export const RULES: readonly Rule[] = [
     CORE_ONLY
   ),
   rule('R-L5', 'entries in conflict are cut', `${CORE}/follower.js`, 's.emit(log.truncateFrom('),
-  rule('R-L5', 'what is cut is overwritten', `${LOG}/segmentWriter.js`, 'await this.#zeroSegment('),
+  rule('R-L5', 'what is cut is overwritten', `${LOG}/segmentWriter.js`, 'await zeroRange('),
   rule(
     'R-C1',
     'what is no news, or of an older term, is not committed',

@@ -71,7 +71,7 @@ export class Member {
     sites: Sites,
     bufferedOffsets: BufferedOffsets | null
   ) {
-    const { platform, logger, config, members, limits } = broker
+    const { platform } = broker
     this.#store = store
     this.#broker = broker
     this.#sites = sites
@@ -80,13 +80,7 @@ export class Member {
     this.stalls = new Stalls(platform.clock)
     store.fenceWrites(() => sites.mayWrite)
     this.#dispatcher = new Dispatcher(broker, this.acceptsNewWrites)
-    this.#forwarder = new Forwarder({
-      platform,
-      logger,
-      config,
-      store,
-      members,
-      limits,
+    this.#forwarder = new Forwarder(broker, {
       stalls: this.stalls,
       acceptsWrites: () => this.#acceptsHeldWrites(),
       runLocally: (handler, request, caller) => this.#dispatcher.run(handler, request, caller)

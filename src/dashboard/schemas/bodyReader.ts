@@ -2,6 +2,7 @@ import type { ReceivedMessage } from '../../client/index.ts'
 import {
   type Clock,
   endOfTick,
+  getOrInsert,
   reasonOf,
   TooMuchWorkError,
   withCpuLimit
@@ -59,12 +60,7 @@ export class BodyReader {
   }
 
   read(message: ReceivedMessage): ReadableBody {
-    let readable = this.#known.get(message)
-    if (readable === undefined) {
-      readable = this.#decoded(message)
-      this.#known.set(message, readable)
-    }
-    return readable
+    return getOrInsert(this.#known, message, () => this.#decoded(message))
   }
 
   #decoded(message: ReceivedMessage): ReadableBody {

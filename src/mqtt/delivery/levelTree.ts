@@ -1,3 +1,5 @@
+import { getOrInsert } from '../../platform/index.ts'
+
 class Node<Value> {
   children: Map<string, Node<Value>> | null = null
   value: Value | undefined = undefined
@@ -20,11 +22,7 @@ export class LevelTree<Value> {
     let node = this.#root
     for (const level of name.split('/')) {
       node.children ??= new Map()
-      let child = node.children.get(level)
-      if (child === undefined) {
-        child = new Node()
-        node.children.set(level, child)
-      }
+      const child = getOrInsert(node.children, level, () => new Node())
       node = child
     }
     node.value = value

@@ -1,6 +1,7 @@
 import { appendFileSync } from 'node:fs'
 import { devNull } from 'node:os'
 import { join } from 'node:path'
+import { getOrInsert } from '../collections/getOrInsert.ts'
 import { makeDirectoryNow } from '../files/makeDirectory.ts'
 import type { LogFields, Logger } from '../logger.ts'
 import { realClock } from '../real/realClock.ts'
@@ -59,12 +60,7 @@ export class Logging {
 
   /** Returns the logger for `<name>.log`. */
   logger(name: string): Logger {
-    let logger = this.#loggers.get(name)
-    if (logger === undefined) {
-      logger = new BoundedLogger(this.#create(name), realClock)
-      this.#loggers.set(name, logger)
-    }
-    return logger
+    return getOrInsert(this.#loggers, name, () => new BoundedLogger(this.#create(name), realClock))
   }
 
   /**

@@ -9,6 +9,7 @@ import {
   putUint64
 } from './entry.ts'
 import { fileName, fileNumber, joinPath } from './names.ts'
+import { zeroRange } from './segmentWriter.ts'
 import { isShortage, RETRY_SHORTAGE_MS } from './shortage.ts'
 
 /**
@@ -30,7 +31,6 @@ const PAGE_BYTES = 4096
 const UNITS_PER_PAGE = PAGE_BYTES / UNIT_BYTES
 /** Pages of old units kept for searches: 1 MiB. */
 const PAGES_MAX = 256
-const ZERO_CHUNK_BYTES = 1024 * 1024
 
 export interface Unit {
   readonly position: number
@@ -277,14 +277,8 @@ export class IndexFile {
       if (number + this.#fileBytes <= from) break
       const file = await this.#file(number)
       const begin = Math.max(0, from - number)
-      let end = await file.size()
-      if (end <= begin) continue
-      while (end > begin) {
-        const start = Math.max(begin, end - ZERO_CHUNK_BYTES)
-        await file.write([Buffer.alloc(end - start)], start)
-        end = start
-      }
-      await file.datasync()
+      const end = await file.size()
+      if (end > begin) await zeroRange(file, begin, end)
     }
     this.#changes += 1
     this.#pages.clear()

@@ -155,19 +155,18 @@ export class SegmentWriter {
         const at = positions[i]! - segment.firstPosition
         if (at + ENTRY_HEADER_BYTES <= used) await file.write([NO_HEADER], at)
       }
-      await this.#zeroSegment(file, end - segment.firstPosition, used)
+      await zeroRange(file, end - segment.firstPosition, used)
     } finally {
       segments.release(segment)
     }
   }
+}
 
-  async #zeroSegment(file: DiskFile, from: number, to: number): Promise<void> {
-    let end = to
-    while (end > from) {
-      const start = Math.max(from, end - ZERO_CHUNK_BYTES)
-      await file.write([Buffer.alloc(end - start)], start)
-      end = start
-    }
-    await file.datasync()
+/** Overwrites a range with zeros, from its end backwards, and syncs the file. */
+export async function zeroRange(file: DiskFile, from: number, to: number): Promise<void> {
+  for (let end = to; end > from; end -= ZERO_CHUNK_BYTES) {
+    const start = Math.max(from, end - ZERO_CHUNK_BYTES)
+    await file.write([Buffer.alloc(end - start)], start)
   }
+  await file.datasync()
 }

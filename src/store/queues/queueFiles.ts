@@ -7,6 +7,7 @@
 
 import { dirname, join } from 'node:path'
 import {
+  BoundedMap,
   type Disk,
   forEachConcurrently,
   type Host,
@@ -56,7 +57,7 @@ export class QueueFiles {
   readonly #fileUnits: number
   readonly #files: FileCache
   /** Keyed by queue serial and block, least recently used first. */
-  readonly #blocks = new Map<number, Uint8Array>()
+  readonly #blocks = new BoundedMap<number, Uint8Array>(BLOCKS_MAX)
   readonly #directories = new Set<string>()
   /** Written since the last `syncAll`. */
   readonly #unsynced = new Set<string>()
@@ -162,15 +163,7 @@ export class QueueFiles {
     const whole = await this.readBlock(queue, first)
     if (queue.removed || unit < queue.minOffset) return false
     if (whole === null) throw this.damaged(queue, unit, 'are damaged or missing')
-    const key = blockKey(queue, first)
-    this.#blocks.delete(key)
-    this.#blocks.set(key, whole)
-    if (this.#blocks.size > BLOCKS_MAX) {
-      for (const oldest of this.#blocks.keys()) {
-        this.#blocks.delete(oldest)
-        break
-      }
-    }
+    this.#blocks.set(blockKey(queue, first), whole)
     return fillSpan(whole, first, unit, into)
   }
 

@@ -1,20 +1,14 @@
-import {
-  Link,
-  LinkedSet,
-  type Logger,
-  type Platform,
-  type Stalls,
-  type Timer
-} from '../../../platform/index.ts'
+import { Link, LinkedSet, type Stalls, type Timer } from '../../../platform/index.ts'
 import { isOneway, type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
 import { RemotingError, type ResponseReceiver } from '../../../remoting/index.ts'
-import { APPEND_TIMEOUT_MS_MAX, QuotaUsage, type Store } from '../../../store/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
+import { APPEND_TIMEOUT_MS_MAX, QuotaUsage } from '../../../store/index.ts'
 import { shareOwnerOf } from '../../core/caller.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
-import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
 import { isNotLeaderResponse, wrapForwarded } from '../../core/members/mark.ts'
-import type { MemberLinks } from '../../core/members/memberLinks.ts'
+
+type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'members' | 'limits'>
 
 /** Interval for retrying held requests, in ms. A role change retries immediately. */
 const RETRY_PERIOD_MS = 50
@@ -90,11 +84,7 @@ const REQUEST_OVERHEAD_BYTES = 512
  *                                                        └─ timeout ──▶ code 14, or nothing
  */
 export class Forwarder {
-  readonly #platform: Platform
-  readonly #logger: Logger
-  readonly #config: LiveConfig
-  readonly #store: Store
-  readonly #members: MemberLinks
+  readonly #broker: Needs
   readonly #stalls: Stalls
   readonly #acceptsWrites: () => boolean
   readonly #runLocally: RunLocally
@@ -110,38 +100,31 @@ export class Forwarder {
   #isPumpScheduled: boolean = false
   #stopped: boolean = false
 
-  constructor(o: {
-    platform: Platform
-    logger: Logger
-    config: LiveConfig
-    store: Store
-    members: MemberLinks
-    stalls: Stalls
-    /** Returns whether this node leads and is not handing over. */
-    acceptsWrites: () => boolean
-    runLocally: RunLocally
-    limits: FairLimits
-  }) {
-    this.#platform = o.platform
-    this.#logger = o.logger
-    this.#config = o.config
-    this.#store = o.store
-    this.#members = o.members
+  constructor(
+    broker: Needs,
+    o: {
+      stalls: Stalls
+      /** Returns whether held requests may run here. */
+      acceptsWrites: () => boolean
+      runLocally: RunLocally
+    }
+  ) {
+    this.#broker = broker
     this.#stalls = o.stalls
-    this.#members.onOpen = () => this.roleChanged()
+    this.#broker.members.onOpen = () => this.roleChanged()
     this.#acceptsWrites = o.acceptsWrites
     this.#runLocally = o.runLocally
-    this.#requestLimit = o.limits.add({
+    this.#requestLimit = broker.limits.add({
       name: 'forwardHoldMaxRequests',
       ownedBy: 'client',
       usage: () => this.#requests,
-      max: () => o.config.values.forwardHoldMaxRequests
+      max: () => broker.config.values.forwardHoldMaxRequests
     })
-    this.#byteLimit = o.limits.add({
+    this.#byteLimit = broker.limits.add({
       name: 'forwardHoldMaxBytes',
       ownedBy: 'client',
       usage: () => this.#bytes,
-      max: () => o.config.values.forwardHoldMaxBytes
+      max: () => broker.config.values.forwardHoldMaxBytes
     })
   }
 
@@ -164,7 +147,7 @@ export class Forwarder {
       handler,
       request,
       caller,
-      this.#platform.clock.monotonicMs(),
+      this.#broker.platform.clock.monotonicMs(),
       bytes
     )
     if (this.#held.length > 0 || !this.#send(item)) this.#hold(item)
@@ -174,7 +157,7 @@ export class Forwarder {
   roleChanged(): void {
     if (this.#isPumpScheduled || this.#held.length === 0) return
     this.#isPumpScheduled = true
-    this.#platform.clock.atTickEnd(() => {
+    this.#broker.platform.clock.atTickEnd(() => {
       this.#isPumpScheduled = false
       this.#pump()
     })
@@ -191,22 +174,22 @@ export class Forwarder {
 
   #send(item: ForwardedRequest): boolean {
     if (this.#stopped) return false
-    const heldMs = this.#platform.clock.monotonicMs() - item.arrivedMs + item.caller.heldMs
+    const heldMs = this.#broker.platform.clock.monotonicMs() - item.arrivedMs + item.caller.heldMs
     if (this.#acceptsWrites()) {
       this.#runLocally(item.handler, item.request, { ...item.caller, heldMs })
       return true
     }
-    const status = this.#store.raft.status()
+    const status = this.#broker.store.raft.status()
     const address = status.leaderBrokerAddress
     if (status.role === 'leader' || status.leaderId === null || address === null) return false
-    const link = this.#members.find(address)
+    const link = this.#broker.members.find(address)
     if (link === null || this.#mayBeAbandoned(item)) return false
     const { oldKey, connection } = link
     const command = wrapForwarded(item.request, { oldKey, address: item.caller.address, heldMs })
     this.#inFlight.add(item)
     const longPollMs = item.handler.heldMs?.(item.request) ?? 0
-    const timeoutMs = this.#config.values.forwardTimeoutMillis + longPollMs
-    const { clock } = this.#platform
+    const timeoutMs = this.#broker.config.values.forwardTimeoutMillis + longPollMs
+    const { clock } = this.#broker.platform
     item.sentTo = address
     item.deadlineMs = clock.monotonicMs() + timeoutMs
     this.#timeoutTimer ??= clock.every(TIMEOUT_CHECK_MS, () => this.#checkTimeouts())
@@ -224,8 +207,8 @@ export class Forwarder {
       this.#timeoutTimer = null
       return
     }
-    const nowMs = this.#platform.clock.monotonicMs()
-    const { leaderBrokerAddress } = this.#store.raft.status()
+    const nowMs = this.#broker.platform.clock.monotonicMs()
+    const { leaderBrokerAddress } = this.#broker.store.raft.status()
     for (const item of this.#inFlight) {
       if (item.sentTo === leaderBrokerAddress || item.deadlineMs > nowMs) continue
       this.#inFlight.delete(item)
@@ -243,13 +226,13 @@ export class Forwarder {
    */
   #mayBeAbandoned({ request }: ForwardedRequest): boolean {
     this.#stalls.check()
-    const canHold = this.#config.values.forwardHoldMillis > 4 * AFTER_STALL_MS
+    const canHold = this.#broker.config.values.forwardHoldMillis > 4 * AFTER_STALL_MS
     return canHold && !isOneway(request) && this.#stalls.endedWithin(AFTER_STALL_MS)
   }
 
   #hold(item: ForwardedRequest): void {
-    const { forwardHoldMillis } = this.#config.values
-    const waitedMs = this.#platform.clock.monotonicMs() - item.arrivedMs
+    const { forwardHoldMillis } = this.#broker.config.values
+    const waitedMs = this.#broker.platform.clock.monotonicMs() - item.arrivedMs
     if (
       this.#stopped ||
       waitedMs >= forwardHoldMillis ||
@@ -260,7 +243,7 @@ export class Forwarder {
       return
     }
     this.#keep(item)
-    this.#timer ??= this.#platform.clock.every(RETRY_PERIOD_MS, () => this.#pump())
+    this.#timer ??= this.#broker.platform.clock.every(RETRY_PERIOD_MS, () => this.#pump())
   }
 
   #keep(item: ForwardedRequest): void {
@@ -282,8 +265,8 @@ export class Forwarder {
   /** Sends held requests in order of arrival, and rejects expired ones. */
   #pump(): void {
     const held = this.#takeHeld()
-    const nowMs = this.#platform.clock.monotonicMs()
-    const holdMs = this.#config.values.forwardHoldMillis
+    const nowMs = this.#broker.platform.clock.monotonicMs()
+    const holdMs = this.#broker.config.values.forwardHoldMillis
     for (const item of held) {
       // Dropped if the client has disconnected, except for one-way requests, such as a consumer's
       // last offsets.
@@ -315,7 +298,7 @@ export class Forwarder {
       this.#hold(item)
       return
     }
-    this.#logger.debug('Forwarded request failed', {
+    this.#broker.logger.debug('Forwarded request failed', {
       code: item.request.code,
       reason: error.message
     })

@@ -148,7 +148,7 @@ export function setFilter(
   }
 }
 
-function parseFailed(): RemotingCommand {
+export function parseFailed(): RemotingCommand {
   return response(
     ResponseCode.SUBSCRIPTION_PARSE_FAILED,
     "parse the consumer's subscription failed"

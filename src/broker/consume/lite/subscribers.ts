@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../../platform/index.ts'
+import { type Clock, getOrInsert, type Timer } from '../../../platform/index.ts'
 import { lightQueueOf } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import {
@@ -192,12 +192,7 @@ export class Subscribers {
   }
 
   #clientsOf(group: string): Map<string, Subscriber> {
-    let clients = this.#byClient.get(group)
-    if (clients === undefined) {
-      clients = new Map()
-      this.#byClient.set(group, clients)
-    }
-    return clients
+    return getOrInsert(this.#byClient, group, () => new Map())
   }
 
   /** Returns the clients of a group that this leader knows; '' for those of a wildcard group. */

@@ -21,6 +21,7 @@ import {
 import { FilterSyntaxError, RetryFilter, SQL92 } from '../../metadata/filter/index.ts'
 import { badParameterCode } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
+import { parseFailed } from '../delivery/checks.ts'
 import type { Pull } from './pull.ts'
 import type { QueriedSubscriptions } from './queriedSubscriptions.ts'
 
@@ -254,13 +255,6 @@ const FORBIDDEN_TYPES = {
 
 function forbidden(by: keyof typeof FORBIDDEN_TYPES, remark: string): RemotingCommand {
   return response(ResponseCode.NO_PERMISSION, remark, { forbiddenType: FORBIDDEN_TYPES[by] })
-}
-
-function parseFailed(): RemotingCommand {
-  return response(
-    ResponseCode.SUBSCRIPTION_PARSE_FAILED,
-    "parse the consumer's subscription failed"
-  )
 }
 
 function notSupported(expressionType: string): RemotingCommand {

@@ -1,3 +1,4 @@
+import { BoundedMap, getOrInsert } from '../../../platform/index.ts'
 import {
   ConsumerRunningInfo,
   RequestCode,
@@ -27,7 +28,7 @@ const EXPRESSION_CHARACTERS_MAX = 4_096
  */
 export class QueriedSubscriptions {
   /** By connection, group and topic, the oldest first. */
-  readonly #cache = new Map<string, SubscriptionData>()
+  readonly #cache = new BoundedMap<string, SubscriptionData>(KEPT_MAX)
   readonly #queries = new Map<string, Promise<void>>()
   /** Pulls that wait, by account. */
   readonly #waiting = new QuotaUsage()
@@ -57,11 +58,7 @@ export class QueriedSubscriptions {
     if (pull.wasQueried || !this.#limit.admits(pull.account)) return false
     pull.wasQueried = true
     const key = keyOf(pull)
-    let pending = this.#queries.get(key)
-    if (pending === undefined) {
-      pending = this.#query(pull, key)
-      this.#queries.set(key, pending)
-    }
+    const pending = getOrInsert(this.#queries, key, () => this.#query(pull, key))
     this.#waiting.add(pull.account)
     void pending.then(() => {
       this.#waiting.remove(pull.account)
@@ -98,13 +95,7 @@ export class QueriedSubscriptions {
 
   #keep(key: string, subscription: SubscriptionData): void {
     if (subscription.subString.length > EXPRESSION_CHARACTERS_MAX) return
-    this.#cache.delete(key)
     this.#cache.set(key, subscription)
-    if (this.#cache.size <= KEPT_MAX) return
-    for (const oldest of this.#cache.keys()) {
-      this.#cache.delete(oldest)
-      break
-    }
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Timer } from '../../../platform/index.ts'
+import { getOrInsert, type Timer } from '../../../platform/index.ts'
 import {
   optionalInt,
   PermitKeys,
@@ -219,12 +219,13 @@ export class PermitService {
   }
 
   #getOrCreate(group: string, team: string): GroupLimiters {
-    let limited = this.#groups.get(group)
-    if (limited === undefined) {
-      limited = { team, limiter: null, keys: new Map(), waiters: [], timer: null }
-      this.#groups.set(group, limited)
-    }
-    return limited
+    return getOrInsert(this.#groups, group, () => ({
+      team,
+      limiter: null,
+      keys: new Map(),
+      waiters: [],
+      timer: null
+    }))
   }
 
   /** Completes all held requests. Evicts the limiters of deleted groups, and expired ones. */

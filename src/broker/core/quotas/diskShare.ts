@@ -3,7 +3,7 @@
  * Only the oldest segments can be deleted, so everything from the oldest unconsumed message on must
  * fit on the disk. The accounts that store the most are rejected before that space runs out.
  */
-import type { Clock } from '../../../platform/index.ts'
+import { type Clock, getOrInsert } from '../../../platform/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { AccountUsage } from './accountUsage.ts'
 import type { Ledger } from './ledger.ts'
@@ -44,11 +44,7 @@ export class DiskShare {
   /** Returns whether `bytes` is at most `factor` times the space that remains for the account. */
   admits({ name }: AccountUsage, bytes: number, factor: number): boolean {
     const { store } = this.#host
-    let from = this.#keptFrom.get(name)
-    if (from === undefined) {
-      from = this.#keptFor(name)
-      this.#keptFrom.set(name, from)
-    }
+    const from = getOrInsert(this.#keptFrom, name, () => this.#keptFor(name))
     if (from === Number.POSITIVE_INFINITY) return true
     // An entry that does not fit into the rest of a segment leaves that unused.
     const endPosition = store.raft.log.committedPosition + 2 * store.pendingBytes

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../../platform/index.ts'
+import { BoundedMap, getOrInsert } from '../../../platform/index.ts'
 import {
   logicalQueuesOf,
   type MessageQueue,
@@ -40,11 +40,11 @@ export class SubscribeRoutes {
    */
   async queuesOf(topic: string): Promise<readonly MessageQueue[] | null> {
     const { clock } = this.#broker.platform
-    let known = this.#topics.get(topic)
-    if (known === undefined) {
-      known = { queues: null, staleMs: 0, refreshing: null }
-      this.#topics.set(topic, known)
-    }
+    const known = getOrInsert(this.#topics, topic, () => ({
+      queues: null,
+      staleMs: 0,
+      refreshing: null
+    }))
     if (known.staleMs <= clock.monotonicMs()) {
       known.refreshing ??= this.#refresh(topic, known)
       if (known.queues === null) await known.refreshing

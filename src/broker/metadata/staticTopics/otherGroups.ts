@@ -1,4 +1,4 @@
-import { type Platform, pause } from '../../../platform/index.ts'
+import { pause } from '../../../platform/index.ts'
 import {
   ClusterInfo,
   isOneway,
@@ -8,10 +8,12 @@ import {
   request,
   signRequest
 } from '../../../protocol/index.ts'
-import { type RemotingClient, RemotingError } from '../../../remoting/index.ts'
+import { RemotingError } from '../../../remoting/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
-import type { LiveConfig } from '../../config/index.ts'
-import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
+
+type Needs = Pick<CoreContext, 'platform' | 'config' | 'client' | 'limits'>
 
 /** How long addresses are cached before the name servers are queried again, in ms. */
 const ADDRESSES_KEPT_MS = 30_000
@@ -37,9 +39,7 @@ export interface InvokeOptions {
  * group elects a leader, its members hold them, and this side tries for `forwardHoldMillis`.
  */
 export class OtherGroups {
-  readonly #platform: Platform
-  readonly #config: LiveConfig
-  readonly #client: RemotingClient
+  readonly #broker: Needs
   #addresses: ReadonlyMap<string, string> = new Map()
   /** Monotonic time at which the cached addresses expire, in ms. */
   #staleMs = 0
@@ -48,22 +48,15 @@ export class OtherGroups {
   readonly #inFlight = new QuotaUsage()
   readonly #limit: FairLimit
 
-  constructor(o: {
-    platform: Platform
-    config: LiveConfig
-    client: RemotingClient
-    limits: FairLimits
-  }) {
-    this.#limit = o.limits.add({
+  constructor(broker: Needs) {
+    this.#broker = broker
+    this.#limit = broker.limits.add({
       name: 'requests to other broker groups',
       ownedBy: 'topic',
       usage: () => this.#inFlight,
       max: () => REQUESTS_MAX,
       isOnlyForAccounts: true
     })
-    this.#platform = o.platform
-    this.#config = o.config
-    this.#client = o.client
   }
 
   /**
@@ -84,7 +77,7 @@ export class OtherGroups {
         'too many requests to other broker groups are in flight'
       )
     const kept: RemotingCommand = { ...command }
-    const { innerCredentials } = this.#config.settings
+    const { innerCredentials } = this.#broker.config.settings
     if (options.signs === true && innerCredentials !== null) signRequest(kept, innerCredentials)
     this.#inFlight.add(topic)
     try {
@@ -99,8 +92,8 @@ export class OtherGroups {
     command: RemotingCommand,
     { holdMs = 0, repeatable = false }: InvokeOptions
   ): Promise<RemotingCommand | null> {
-    const { clock } = this.#platform
-    const { forwardHoldMillis, forwardTimeoutMillis } = this.#config.values
+    const { clock } = this.#broker.platform
+    const { forwardHoldMillis, forwardTimeoutMillis } = this.#broker.config.values
     const untilMs = clock.monotonicMs() + forwardHoldMillis
     for (;;) {
       try {
@@ -113,8 +106,8 @@ export class OtherGroups {
             `no name server knows the broker ${brokerName}`
           )
         if (!isOneway(command))
-          return await this.#client.invoke(address, command, forwardTimeoutMillis + holdMs)
-        await this.#client.oneway(address, command)
+          return await this.#broker.client.invoke(address, command, forwardTimeoutMillis + holdMs)
+        await this.#broker.client.oneway(address, command)
         return null
       } catch (error) {
         this.#staleMs = 0
@@ -135,11 +128,15 @@ export class OtherGroups {
 
   /** Keeps the known addresses if no name server is reachable. */
   async #queryNameServers(): Promise<void> {
-    const { clock } = this.#platform
-    for (const nameServer of this.#config.settings.nameServers) {
+    const { clock } = this.#broker.platform
+    for (const nameServer of this.#broker.config.settings.nameServers) {
       try {
         const command = request(RequestCode.GET_BROKER_CLUSTER_INFO)
-        const response = await this.#client.invoke(nameServer, command, NAME_SERVER_TIMEOUT_MS)
+        const response = await this.#broker.client.invoke(
+          nameServer,
+          command,
+          NAME_SERVER_TIMEOUT_MS
+        )
         if (response.code !== ResponseCode.SUCCESS) continue
         const addresses = new Map<string, string>()
         for (const { brokerName, brokerAddrs } of ClusterInfo.decode(
