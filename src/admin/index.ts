@@ -1,15 +1,18 @@
 export { type ClusterTrack, currentCopy, type LocatedCopy } from '../protocol/index.ts'
-export {
-  type Command,
-  type CommandContext,
-  CommandError,
-  flag,
-  required,
-  UsageError,
-  value
-} from './cli/command.ts'
+export { type Command, type CommandContext, command, emitted } from './cli/command.ts'
 export { readToolCredentials } from './cli/credentials.ts'
+export { CommandError, UsageError } from './cli/errors.ts'
 export type { CommandIo, ToolCredentials } from './cli/io.ts'
+export {
+  argument,
+  flag,
+  integer,
+  oneOf,
+  required,
+  type Target,
+  type Values,
+  value
+} from './cli/options.ts'
 export { callLeader } from './cluster/leaders.ts'
 export { durationText, MigratingGroup, runMigrationStep } from './cluster/migrationSteps.ts'
 export { hasNoSpareVoter, memberState } from './cluster/raftCommands.ts'
@@ -18,11 +21,14 @@ export {
   availableActions,
   trackMessage
 } from './messages/clusterTrack.ts'
+export { queryMsgById } from './messages/messageQueries.ts'
 export { messageTracks } from './messages/messageTrack.ts'
 export { resentMsOf } from './messages/resolvedLetters.ts'
-export { COMMANDS, runMqadmin } from './mqadmin.ts'
+export { sendMessage } from './messages/sendCommand.ts'
+export { COMMANDS, runCommand, runMqadmin } from './mqadmin.ts'
 export { runQuickstart } from './quickstart.ts'
 export { parseTime, permText, TIME_FORMATS, timeText, zonedTimeText } from './text/format.ts'
 export { parseLimit } from './text/quotaText.ts'
 export { spreadTo } from './topics/spreadCommand.ts'
 export { finishStaticChange, growStaticTopic } from './topics/staticTopicCommands.ts'
+export { type SpreadChange, topicChangeText } from './topics/topicChanges.ts'

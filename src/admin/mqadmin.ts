@@ -7,19 +7,16 @@ import * as auth from './access/authCommands.ts'
 import { raftCertificates } from './access/certificateCommand.ts'
 import * as quotas from './access/quotaCommands.ts'
 import { secretsStatus } from './access/secretsCommand.ts'
-import {
-  type Arguments,
-  type Command,
-  CommandContext,
-  type ToolAccess,
-  UsageError
-} from './cli/command.ts'
-import { completionCommand } from './cli/completion.ts'
-import { accountFor, context as contextCommand, currentCluster } from './cli/contexts.ts'
+import { type Command, CommandContext } from './cli/command.ts'
+import { completion } from './cli/completion.ts'
+import { accountFor, contextCommand, currentCluster } from './cli/contexts.ts'
 import { readToolCredentials } from './cli/credentials.ts'
-import type { CommandIo } from './cli/io.ts'
+import { CommandError, UsageError } from './cli/errors.ts'
+import type { CommandIo, ToolCredentials } from './cli/io.ts'
+import { NAME_SERVERS, readOptions, specsOf } from './cli/options.ts'
+import { printJson, printText, type ResultListener } from './cli/output.ts'
 import { parseArguments } from './cli/parse.ts'
-import { overviewText, usageText } from './cli/usage.ts'
+import { LEDGERMQ_OPTIONS, overviewText, usageText } from './cli/usage.ts'
 import { bench } from './cluster/benchCommand.ts'
 import * as brokers from './cluster/brokerCommands.ts'
 import { check } from './cluster/checkCommand.ts'
@@ -27,8 +24,9 @@ import * as cluster from './cluster/clusterCommands.ts'
 import * as exports from './cluster/exportCommands.ts'
 import * as ha from './cluster/haCommands.ts'
 import * as lists from './cluster/listCommands.ts'
+import * as members from './cluster/memberCommands.ts'
 import * as nameServers from './cluster/nameServerCommands.ts'
-import * as raft from './cluster/raftCommands.ts'
+import { raftStatus } from './cluster/raftCommands.ts'
 import { report } from './cluster/reportCommand.ts'
 import * as roundTrips from './cluster/roundTripCommands.ts'
 import { siteFailback, siteTakeOver } from './cluster/siteCommands.ts'
@@ -40,6 +38,7 @@ import * as groups from './groups/groupCommands.ts'
 import * as keys from './groups/keyCommands.ts'
 import { startMonitoring } from './groups/monitorCommand.ts'
 import * as offsets from './groups/offsetCommands.ts'
+import { consumerProgress } from './groups/progressCommand.ts'
 import { consumeMessage } from './messages/consumeCommand.ts'
 import { copyMessages } from './messages/copyCommand.ts'
 import { discardDeadLetters } from './messages/discardCommand.ts'
@@ -57,6 +56,7 @@ import * as topics from './topics/topicCommands.ts'
 import * as topicQueries from './topics/topicQueries.ts'
 
 const SUGGESTIONS_MAX = 5
+const LOCAL_NAME_SERVER = '127.0.0.1:9876'
 
 /** Commands in the order of RocketMQ's overview, followed by LedgerMQ's own. */
 export const COMMANDS: readonly Command[] = [
@@ -81,7 +81,7 @@ export const COMMANDS: readonly Command[] = [
   brokers.brokerConsumeStats,
   groups.producerConnection,
   groups.consumerConnection,
-  groups.consumerProgress,
+  consumerProgress,
   consumerStatus,
   offsets.cloneGroupOffset,
   groups.producers,
@@ -107,7 +107,7 @@ export const COMMANDS: readonly Command[] = [
   topics.updateOrderConf,
   brokers.cleanExpiredCQ,
   brokers.deleteExpiredCommitLog,
-  topics.cleanUnusedTopic,
+  brokers.cleanUnusedTopic,
   startMonitoring,
   statistics.statsAll,
   topicQueries.allocateMQ,
@@ -160,13 +160,13 @@ export const COMMANDS: readonly Command[] = [
   lite.getLiteClientInfo,
   lite.getLiteGroupInfo,
   lite.triggerLiteDispatch,
-  raft.raftStatus,
-  raft.raftAddMember,
-  raft.raftPromote,
-  raft.raftUpdateMember,
-  raft.raftRemoveMember,
-  raft.raftTransferLeader,
-  raft.raftForceRecover,
+  raftStatus,
+  members.raftAddMember,
+  members.raftPromote,
+  members.raftUpdateMember,
+  members.raftRemoveMember,
+  members.raftTransferLeader,
+  members.raftForceRecover,
   raftCertificates,
   siteTakeOver,
   siteFailback,
@@ -190,32 +190,55 @@ export async function runMqadmin(
   io: CommandIo,
   more: readonly Command[] = []
 ): Promise<number> {
-  const commands: readonly Command[] = [...COMMANDS, ...more, completionCommand(() => commands)]
+  const commands = [...COMMANDS, ...more, completion]
   const [name, ...words] = argv
-  if (name === undefined) {
-    io.stdout(overviewText(commands))
-    return 0
-  }
-  if (name.toLowerCase() === 'help') return help(commands, words[0], io)
+  if (name === undefined || name.toLowerCase() === 'help') return help(commands, words[0], io)
   const command = find(commands, name)
   if (command === undefined) return unknown(commands, name, io)
+  try {
+    return await runCommand(command, words, io, { commands })
+  } catch (error) {
+    if ((error as Error).cause instanceof UsageError) io.stdout(usageText(command))
+    io.stderr(`mqadmin ${command.name}: ${reasonOf(error)}\n`)
+    return command.failureStatus ?? 1
+  }
+}
+
+/**
+ * Runs a command with the words that follow its name, and prints its results. Resolves to the exit
+ * status, or rejects with a CommandError of one sentence.
+ */
+export async function runCommand(
+  command: Command,
+  argv: readonly string[],
+  io: CommandIo,
+  { commands = COMMANDS, onResult }: { commands?: readonly Command[]; onResult?: ResultListener }
+): Promise<number> {
   let context: CommandContext | null = null
   try {
-    const args = parseArguments(command, words)
-    if (args === null) {
-      io.stdout(usageText(command))
-      return 0
-    }
-    context = new CommandContext(args, io, await accessOf(command, args, io))
-    await command.run(context)
-    context.end()
+    const words = parseArguments(command, argv)
+    if (words === null) return help(commands, command.name, io)
+    const { format, ...common } = readOptions({ ...NAME_SERVERS, ...LEDGERMQ_OPTIONS }, words)
+    if (format !== null && format !== 'json') throw new UsageError('--format can be json only')
+    // A restored backup has no context, but it has the same accounts as the destination cluster.
+    const destination = command === copyMessages ? String(words.get('destination')) : ''
+    const { specified, credentials } = await accessOf(common, destination, io)
+    // A command that specifies its broker needs no name server: none may be left after a disaster.
+    const hasBroker = specsOf(command.options).some(o => o.short === 'b' && words.has(o.long))
+    const nameServers = specified.trim() === '' && hasBroker ? LOCAL_NAME_SERVER : specified
+    context = new CommandContext(io, {
+      nameServers,
+      credentials,
+      isJson: format !== null,
+      commands
+    })
+    const options = readOptions(command.options, words)
+    if (format === null) await printText(context, command, options, onResult)
+    else await printJson(context, command, options)
     return context.status
   } catch (error) {
-    context?.end(true)
-    if (error instanceof UsageError) io.stdout(usageText(command))
     const mistake = context === null ? null : await brokerAsNameServer(error, context)
-    io.stderr(`mqadmin ${command.name}: ${mistake ?? sentence(error)}\n`)
-    return command.failureStatus ?? 1
+    throw new CommandError(mistake ?? sentence(error), { cause: error })
   } finally {
     await context?.close()
   }
@@ -226,22 +249,23 @@ export async function runMqadmin(
  * context with the same name servers, else that of the environment or conf/tools.yml. With `-n`,
  * only `--context` names a cluster.
  */
-async function accessOf(command: Command, args: Arguments, io: CommandIo): Promise<ToolAccess> {
-  if (io.credentials !== undefined) return { nameServers: null, credentials: io.credentials }
-  const named = args.get('context')
-  const isNamed = args.get('n') === null || named !== null
-  const cluster = isNamed ? await currentCluster(io, named) : null
-  const { nameServers = null, accessKey, secretKey } = cluster ?? {}
-  const hasKeys = accessKey !== undefined && secretKey !== undefined
-  if (hasKeys) return { nameServers, credentials: { accessKey, secretKey } }
-  const specified = args.get('n') ?? nameServers ?? io.env['NAMESRV_ADDR'] ?? ''
-  // A restored backup has no context, but it has the same accounts as the destination cluster.
-  const destination = command === copyMessages ? args.required('d') : ''
+async function accessOf(
+  { namesrvAddr, context }: { namesrvAddr: string | null; context: string | null },
+  destination: string,
+  io: CommandIo
+): Promise<{ specified: string; credentials: ToolCredentials }> {
+  const isNamed = io.credentials === undefined && (namesrvAddr === null || context !== null)
+  const cluster = isNamed ? await currentCluster(io, context) : null
+  const { nameServers, accessKey, secretKey } = cluster ?? {}
+  const specified = namesrvAddr ?? nameServers ?? io.env['NAMESRV_ADDR'] ?? ''
+  if (io.credentials !== undefined) return { specified, credentials: io.credentials }
+  if (accessKey !== undefined && secretKey !== undefined)
+    return { specified, credentials: { accessKey, secretKey } }
   const isImplied = cluster === null && io.env['LEDGERMQ_ACCESS_KEY'] === undefined
   const implied = isImplied
     ? ((await accountFor(io, specified)) ?? (await accountFor(io, destination)))
     : null
-  return { nameServers, credentials: implied ?? (await readToolCredentials(io)) }
+  return { specified, credentials: implied ?? (await readToolCredentials(io)) }
 }
 
 function help(commands: readonly Command[], name: string | undefined, io: CommandIo): number {

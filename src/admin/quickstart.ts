@@ -1,15 +1,8 @@
-import {
-  type MessageListener,
-  Producer,
-  PushConsumer,
-  parseNameServers,
-  type ReceivedMessage
-} from '../client/index.ts'
+import { type MessageListener, Producer, PushConsumer, parseNameServers } from '../client/index.ts'
 import { pause, reasonOf } from '../platform/index.ts'
 import type { CommandIo } from './cli/io.ts'
-import { sendResultText } from './messages/messageQueries.ts'
-import { format } from './text/format.ts'
-import { messageText } from './text/messageText.ts'
+import { format, listText } from './text/format.ts'
+import { messageText, sendResultText, sendValue } from './text/messageText.ts'
 
 const TOPIC = 'TopicTest'
 const MESSAGES = 1_000
@@ -62,7 +55,7 @@ async function produce(io: CommandIo, nameServers: string[]): Promise<number> {
           tag: 'TagA',
           body: `Hello RocketMQ ${i}`
         })
-        io.stdout(format('%s%n', sendResultText(result)))
+        io.stdout(format('%s%n', sendResultText(sendValue(result))))
       } catch (error) {
         failed++
         io.stderr(`message ${i} was not sent: ${reasonOf(error)}\n`)
@@ -84,7 +77,13 @@ async function consume(
   const listener: MessageListener = messages => {
     // RocketMQ prints the name of one of its 20 threads.
     const thread = `ConsumeMessageThread_${CONSUMER_GROUP}_${(calls++ % 20) + 1}`
-    io.stdout(format('%s Receive New Messages: %s %n', thread, listText(messages)))
+    io.stdout(
+      format(
+        '%s Receive New Messages: %s %n',
+        thread,
+        listText(messages.map(message => messageText(message, null)))
+      )
+    )
   }
   const consumer = new PushConsumer({
     group: CONSUMER_GROUP,
@@ -102,8 +101,4 @@ async function consume(
   } finally {
     await consumer.close()
   }
-}
-
-function listText(messages: readonly ReceivedMessage[]): string {
-  return `[${messages.map(message => messageText(message, null)).join(', ')}]`
 }

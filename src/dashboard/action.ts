@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import type { Command } from '../admin/index.ts'
 import type { PageQuery } from './page.ts'
 import type { ClusterSource } from './source.ts'
 import type { Text, Translate } from './texts/texts.ts'
@@ -28,6 +29,9 @@ export class FileArg {
 
 /** Arguments of an `mqadmin` command line, without the program's name and `-n`. */
 export type CommandArgs = readonly (string | Secret | FileArg)[]
+
+/** Returns the first result that an action received from this command. */
+export type ResultOf = <R>(command: Command<R>) => R
 
 /** The cluster that an action changes, and the language in which it describes itself. */
 export interface Scope {
@@ -69,10 +73,10 @@ export interface Action<F extends z.ZodObject = z.ZodObject> {
   readonly commands?: (input: z.output<F>, source: ClusterSource) => Promise<readonly CommandArgs[]>
   /** Changes the console's own state. */
   readonly change?: (input: z.output<F>, source: ClusterSource) => Promise<void>
-  /** Returns a failure that the output reports although the commands succeeded, or null. */
-  readonly problem?: (output: string) => Text | null
-  /** Returns the part of the output that the result page shows, instead of the usual one. */
-  readonly summary?: (output: string) => string
+  /** Returns a failure that the results report although the commands succeeded, or null. */
+  readonly problem?: (resultOf: ResultOf) => Text | null
+  /** Returns what the result page shows instead of the text of the results. */
+  readonly summary?: (resultOf: ResultOf) => string
   /** Returns the path of the page that shows the result. */
   readonly next: (input: z.output<F>) => string
 }

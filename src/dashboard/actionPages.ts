@@ -20,9 +20,6 @@ const CONFIRMED = 'confirmed'
 /** Field with the settings from before the change, as the viewer saw them. */
 const BEFORE = 'before'
 
-/** Commands print objects as Java's `toString` does, for scripts that were written for RocketMQ. */
-const JAVA_OBJECT = /\b[A-Z]\w+ ?[[{]\w+=.*[\]}]/g
-
 /** The form, the confirmation and the result of one action, and its JSON endpoint. */
 export class ActionPages {
   readonly #action: Action
@@ -50,10 +47,13 @@ export class ActionPages {
     const scope = { source: this.#source, translate: view.translate }
     if (view.query.of('preview') !== '')
       return { status: 200, body: await this.#runner.preview(this.#action, parsed.data, scope) }
-    return {
-      status: 200,
-      body: await this.#runner.run(this.#action, parsed.data, scope, viewer.name)
-    }
+    const { commands, output } = await this.#runner.run(
+      this.#action,
+      parsed.data,
+      scope,
+      viewer.name
+    )
+    return { status: 200, body: { commands, output } }
   }
 
   /** Shows the form, or the confirmation if the link had all fields. */
@@ -113,9 +113,14 @@ export class ActionPages {
   async #run(view: View, input: z.output<Action['fields']>, viewer: Viewer): Promise<RenderedPage> {
     const { translate, to } = view
     const scope = { source: this.#source, translate: translate }
-    const { commands, output } = await this.#runner.run(this.#action, input, scope, viewer.name)
-    const problem = this.#action.problem?.(output) ?? null
-    const shown = (this.#action.summary?.(output) ?? output.replace(JAVA_OBJECT, '')).trim()
+    const { commands, summary, resultOf } = await this.#runner.run(
+      this.#action,
+      input,
+      scope,
+      viewer.name
+    )
+    const problem = this.#action.problem?.(resultOf) ?? null
+    const shown = (this.#action.summary?.(resultOf) ?? summary).trim()
     return {
       title: translate(this.#action.title),
       body: html`<p class="${problem === null ? 'good' : 'bad'}" role="status">${translate(problem ?? 'Done.')} <a href="${to(this.#action.next(input))}">${translate('Continue')}</a></p>

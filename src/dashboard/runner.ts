@@ -1,7 +1,14 @@
 import { z } from 'zod'
-import { runMqadmin, type ToolCredentials } from '../admin/index.ts'
+import { COMMANDS, type Command, runCommand, type ToolCredentials } from '../admin/index.ts'
 import { type Platform, reasonOf } from '../platform/index.ts'
-import { type Action, type CommandArgs, FileArg, type Scope, Secret } from './action.ts'
+import {
+  type Action,
+  type CommandArgs,
+  FileArg,
+  type ResultOf,
+  type Scope,
+  Secret
+} from './action.ts'
 import type { Audit } from './audit.ts'
 import { translator } from './texts/texts.ts'
 
@@ -18,7 +25,19 @@ export const commandResponse = z.object({
   commands: commandLines,
   output: z.string().describe('output of the commands')
 })
-export type Outcome = z.output<typeof commandResponse>
+
+export interface Outcome extends z.output<typeof commandResponse> {
+  /** The text of the results, without the Java objects that some commands print at their end. */
+  readonly summary: string
+  readonly resultOf: ResultOf
+}
+
+/** What the commands of an action have produced so far. */
+interface Transcript {
+  output: string
+  summary: string
+  readonly firstResults: Map<Command, unknown>
+}
 
 /** An `mqadmin` command failed; the message is its error. */
 export class CommandFailedError extends Error {
@@ -69,9 +88,10 @@ export class Runner {
         outcome
       })
     await record('started')
-    let output = ''
+    const transcript: Transcript = { output: '', summary: '', firstResults: new Map() }
     try {
-      for (const words of lines) output += await this.#run([...words, ...nameServers(scope)], user)
+      for (const words of lines)
+        await this.#run([...words, ...nameServers(scope)], user, transcript)
       await action.change?.(input, scope.source)
     } catch (error) {
       await record(reasonOf(error))
@@ -80,27 +100,33 @@ export class Runner {
       scope.source.clearCache()
     }
     await record('done')
-    return { commands, output }
+    const { output, summary, firstResults } = transcript
+    const resultOf = <R>(command: Command<R>): R => firstResults.get(command) as R
+    return { commands, output, summary, resultOf }
   }
 
-  async #run(words: CommandArgs, user: string): Promise<string> {
-    let output = ''
-    let problem = ''
+  async #run([name, ...words]: CommandArgs, user: string, transcript: Transcript): Promise<void> {
+    const command = COMMANDS.find(each => each.name === name)!
     const argv: string[] = []
     for (const word of words) argv.push(await this.#argument(word))
-    const status = await runMqadmin(argv, {
-      stdout: text => {
-        output += text
+    const problems: string[] = []
+    const io = {
+      stdout(text: string): void {
+        transcript.output += text
       },
-      stderr: text => {
-        problem += text
-      },
+      stderr: (text: string) => void problems.push(text),
       env: {},
       platform: this.#platform,
       credentials: { ...this.#credentials, onBehalfOf: user }
-    })
-    if (status === 0) return output
-    throw new CommandFailedError(problem.trim().replace(/^mqadmin \w+: /, ''))
+    }
+    const onResult = (result: unknown, text: string): void => {
+      if (!transcript.firstResults.has(command)) transcript.firstResults.set(command, result)
+      transcript.summary += text
+    }
+    const status = await runCommand(command, argv, io, { onResult }).catch(
+      error => void problems.push(reasonOf(error))
+    )
+    if (status !== 0) throw new CommandFailedError(problems.join('').trim())
   }
 
   /** Returns what the command receives. */

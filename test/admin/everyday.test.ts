@@ -148,17 +148,19 @@ t.test('mqadmin for every day (1 broker)', async t => {
   t.test('every command prints values for programs', async t => {
     await cluster.topic('Json', 1)
     t.strictSame(await json('topicStatus', '-t', 'Json'), [
-      { brokerName: 'b', qid: 0, minOffset: 0, maxOffset: 0, lastUpdated: '' }
+      { brokerName: 'b', queueId: 0, minOffset: 0, maxOffset: 0, lastUpdated: null }
     ])
     t.ok((await json('topicList')).includes('Json' as never))
     t.match(await json('topicRoute', '-t', 'Json'), [{ queueDatas: [{ brokerName: 'b' }] }])
-    t.match(await json('clusterList'), [{ clusterName: 'C', brokerName: 'b', bid: 0 }])
+    t.match(await json('clusterList'), [{ clusterName: 'C', brokerName: 'b', brokerId: 0 }])
     const { address } = cluster.leader()
     const [status, ...more] = await json('brokerStatus', '-b', address)
     t.strictSame(more, [])
-    t.equal(status!['brokerActive'], 'true')
-    t.match(await json('getBrokerConfig', '-b', address), [{ about: address, brokerName: 'b' }])
-    t.match(await json('raftStatus', '-b', address), [{ leader: /^n0, term/ }, { id: 'n0' }])
+    t.equal(status!['brokerActive'], true)
+    t.match(await json('getBrokerConfig', '-b', address), [
+      { brokerAddr: address, brokerName: 'b' }
+    ])
+    t.match(await json('raftStatus', '-b', address), [{ leader: 'n0', members: [{ id: 'n0' }] }])
     t.match(await json('haStatus', '-b', address), [{ masterAddr: address, slaveNum: 0 }])
     t.match(await json('getBrokerEpoch', '-c', 'C'), [{ brokerName: 'b', epochs: [{ epoch: 1 }] }])
     t.match(await json('check'), [{ status: 'OK' }])

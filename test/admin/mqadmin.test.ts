@@ -3,6 +3,7 @@ process.env['TZ'] = 'UTC'
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { parseArguments } from '../../src/admin/cli/parse.ts'
+import { acceptedOptions, alternativesOf } from '../../src/admin/cli/usage.ts'
 import { COMMANDS, runMqadmin } from '../../src/admin/index.ts'
 import { compareText } from '../../src/client/index.ts'
 import {
@@ -351,14 +352,14 @@ t.test('every option of 4.9.8 and 5.3.3 is taken, by each of its names', t => {
     for (const given of names.split(',')) {
       const isGiven = ({ short, long }: { short: string; long: string }): boolean =>
         `-${short}` === given || `--${long}`.startsWith(given)
-      const others = command.options.filter(
-        option => !isGiven(option) && (option.required || option.short === command.oneOf?.[0])
+      const options = acceptedOptions(command)
+      const [first, second] = alternativesOf(command)
+      const others = options.filter(
+        option => !isGiven(option) && (option.required || option.short === first?.short)
       )
-      const isOther = command.options.some(
-        option => isGiven(option) && option.short === command.oneOf?.[1]
-      )
+      const isOther = second !== undefined && isGiven(second)
       const words = others
-        .filter(({ short }) => !isOther || short !== command.oneOf?.[0])
+        .filter(({ short }) => !isOther || short !== first?.short)
         .flatMap(({ short }) => [`-${short}`, '1'])
       const tried = [...words, given, ...(value === undefined ? [] : ['1'])]
       t.ok(parseArguments(command, tried), `${name} ${tried.join(' ')}`)
@@ -379,7 +380,7 @@ t.test("options are written as the original's parsers take them", async t => {
   }
   const send = COMMANDS.find(({ name }) => name === 'sendMessage')!
   const body = parseArguments(send, ['-t', 'T', '-p', '-topic', '-k=a=b'])
-  t.strictSame([body?.get('p'), body?.get('k')], ['-topic', 'a=b'], 'values are left alone')
+  t.strictSame([body?.get('body'), body?.get('key')], ['-topic', 'a=b'], 'values are left alone')
 })
 
 t.test(

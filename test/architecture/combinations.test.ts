@@ -33,7 +33,7 @@ t.test('each mqadmin command that takes a topic has a column, or a reason for no
     ...Object.values(WITHOUT_COLUMN).flatMap(names => names.split(' '))
   ]
   const takeTopic = TOOL_COMMANDS.filter(({ options }) =>
-    options.some(({ long }) => /topic/i.test(long))
+    Object.keys(options).some(name => /topic/i.test(name))
   )
   t.strictSame(
     takeTopic.map(({ name }) => name).filter(name => !listed.includes(name)),

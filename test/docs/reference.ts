@@ -1,13 +1,15 @@
 /** Generates the reference pages from the tables that the code uses. */
 import { readdirSync, readFileSync } from 'node:fs'
-import type { Command, OptionSpec } from '../../src/admin/cli/command.ts'
-import { completionCommand } from '../../src/admin/cli/completion.ts'
-import { acceptedOptions } from '../../src/admin/cli/usage.ts'
+import type { Command } from '../../src/admin/cli/command.ts'
+import { completion } from '../../src/admin/cli/completion.ts'
+import { type OptionSpec, specsOf } from '../../src/admin/cli/options.ts'
+import { acceptedOptions, alternativesOf, argumentOf } from '../../src/admin/cli/usage.ts'
 import { logCodes } from '../../src/admin/codes/index.ts'
 import { COMMANDS } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { COMPATIBILITY_PAGE, compatibilityPage } from './differencesSection.ts'
 import { code, page, table, text } from './markdown.ts'
+import { resultShapes } from './resultShapes.ts'
 import { settingsPage } from './settingsPage.ts'
 import { topicKindsPage } from './topicKindsPage.ts'
 
@@ -23,32 +25,40 @@ function optionTable(options: readonly OptionSpec[]): string {
   return table(['Option', 'Description'], rows)
 }
 
-function commandBlocks({ name, alias, description, options, argument, oneOf }: Command): string[] {
+function commandBlocks(command: Command, shape: string | undefined): string[] {
+  const { name, alias, description } = command
+  if (shape === undefined || /\b(unknown|any)\b(?!")/.test(shape))
+    throw new Error(`the results of ${name} have no known type: ${shape}`)
+  const options = specsOf(command.options).filter(({ role }) => role !== 'argument')
+  const argument = argumentOf(command)
+  const oneOf = alternativesOf(command).map(({ short }) => short)
   const words = ['mqadmin', name]
   if (argument !== undefined) words.push(`[${argument}]`)
   for (const { short, long, required } of options)
     if (required) words.push(`${short === '' ? `--${long}` : `-${short}`} <${long}>`)
-  if (oneOf !== undefined) words.push(`(-${oneOf[0]} … | -${oneOf[1]} …)`)
+  if (oneOf.length > 0) words.push(`(-${oneOf[0]} … | -${oneOf[1]} …)`)
   if (options.some(option => !option.required)) words.push('[options]')
   return [
     `### ${name}`,
     text(description.replace(/\.?$/, '.')) + (alias === undefined ? '' : ` Alias: ${code(alias)}.`),
     `\`\`\`text\n${words.join(' ')}\n\`\`\``,
-    ...(options.length === 0 ? [] : [optionTable(options)])
+    ...(options.length === 0 ? [] : [optionTable(options)]),
+    `Each result:\n\n\`\`\`text\n${shape}\n\`\`\``
   ]
 }
 
 function commandsPage(): string {
-  const completion = completionCommand(() => [])
+  const shapes = resultShapes()
   const commands = [...COMMANDS, ...STORE_COMMANDS, completion].sort(byName)
   return page('mqadmin commands', 'the command definitions in src/admin', [
-    `This page lists every command of \`bin/mqadmin\` with its options. Command names are not case-sensitive.
+    `This page lists every command of \`bin/mqadmin\` with its options, and the results that it prints
+with [\`--format json\`](../operating/tools.md#json-output). Command names are not case-sensitive.
 [Tools](../operating/tools.md) shows the everyday ones in use. To get the same help in a terminal:`,
     '```sh\nbin/mqadmin help updateTopic\n```',
     '## Common options',
-    optionTable(acceptedOptions({ ...completion, options: [] })),
+    optionTable(acceptedOptions({ ...completion, options: {} })),
     '## Commands',
-    ...commands.flatMap(commandBlocks)
+    ...commands.flatMap(command => commandBlocks(command, shapes.get(command.name)))
   ])
 }
 

@@ -133,8 +133,8 @@ t.test('the prepare hook rejects invalid settings of each part', HELM, async t =
     const secret = render(merged(EVERY_PART, values)).get('Secret', '-prepare')
     const env = { LEDGERMQ_CONFIGS: secret['stringData'].configs }
     const printed: unknown[] = []
-    const print = (...line: unknown[]) => printed.push(...line.slice(1))
-    await validateConfigs({ io: { env }, platform, print } as unknown as CommandContext)
+    const note = (...line: unknown[]) => printed.push(...line.slice(1))
+    await validateConfigs({ io: { env }, platform, note } as unknown as CommandContext)
     return printed.join(' ')
   }
   for (const name of ['kind', 'company', 'cloud'])

@@ -1,55 +1,45 @@
 import { reasonOf } from '../../platform/index.ts'
 import { compareText } from '../../protocol/index.ts'
-import {
-  BROKER_OR_CLUSTER,
-  type Command,
-  type CommandContext,
-  CommandError,
-  flag,
-  value
-} from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { flag, integer, TARGET, type Target, value } from '../cli/options.ts'
 
 const LIMIT = 100
 
-export const auditTrail: Command = {
+export const auditTrail = command({
   name: 'auditTrail',
   description: 'Show the latest changes or denials as JSON lines, oldest first',
-  oneOf: ['b', 'c'],
-  options: [
-    ...BROKER_OR_CLUSTER,
-    flag('d', 'denials', 'show denials instead of changes'),
-    value('f', 'filter', 'only events that contain this, such as an account or a topic'),
-    value('l', 'limit', `number of events, up to 1000 (default ${LIMIT})`)
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const limit = args.integer('l', LIMIT)
-    const query = { denials: args.has('d'), filter: args.get('f') ?? '', limit }
+  options: {
+    ...TARGET,
+    denials: flag('d', 'show denials instead of changes'),
+    filter: value('f', 'only events that contain this, such as an account or a topic'),
+    limit: value('l', `number of events, up to 1000 (default ${LIMIT})`, integer, LIMIT)
+  },
+  async *run(context, { denials, filter, limit, ...target }) {
+    const query = { denials, filter: filter ?? '', limit }
     const events = []
-    for (const address of await sourcesOf(context))
+    for (const address of await sourcesOf(context, target, denials))
       try {
-        events.push(...(await admin.auth.auditTrail(address, query)))
+        events.push(...(await context.admin.auth.auditTrail(address, query)))
       } catch (error) {
         context.warn(`${address} is missing: ${reasonOf(error)}`)
         context.status = 1
       }
-    const latest = events
-      .reverse()
-      .sort((a, b) => compareText(a.time, b.time))
-      .slice(-limit)
-    context.show(latest, () => latest.map(event => `${JSON.stringify(event)}\n`).join(''))
-  }
-}
+    events.reverse().sort((a, b) => compareText(a.time, b.time))
+    yield* events.slice(-limit)
+  },
+  text: event => `${JSON.stringify(event)}\n`
+})
 
 /** Returns the brokers to query. Changes are replicated, but each member has its own denials. */
-async function sourcesOf(context: CommandContext): Promise<string[]> {
-  const { args, admin } = context
+async function sourcesOf(
+  context: CommandContext,
+  target: Target,
+  denials: boolean
+): Promise<string[]> {
   const addresses: string[] = []
-  if (args.has('b') || !args.has('d'))
-    for await (const address of context.targets()) addresses.push(address)
-  else
-    for (const group of await admin.nameServers.clusterBrokers(args.required('c')))
-      addresses.push(...group.addresses.values())
+  if (denials) addresses.push(...(await context.members(target)))
+  else for await (const address of context.targets(target)) addresses.push(address)
   if (addresses.length === 0) throw new CommandError('the cluster has no broker')
   return addresses
 }

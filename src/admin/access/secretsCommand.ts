@@ -1,28 +1,31 @@
 import { reasonOf } from '../../platform/index.ts'
-import { BROKER_OR_CLUSTER, type Command } from '../cli/command.ts'
+import { command } from '../cli/command.ts'
+import { TARGET } from '../cli/options.ts'
+import { table } from '../text/format.ts'
 
-const LINE = '%-22s  %-13s  %-9s  %-26s  %s%n'
+const SECRETS = table(
+  '%-22s  %-13s  %-9s  %-26s  %s%n',
+  '#Address|#ActiveKey|#Outdated|#KeysInFile|#OldPasswords'
+)
 
-export const secretsStatus: Command = {
+export const secretsStatus = command({
   name: 'secretsStatus',
   description:
     'Show the keys that encrypt the secrets of each member, and old passwords that are valid',
-  oneOf: ['b', 'c'],
-  options: BROKER_OR_CLUSTER,
-  async run(context) {
-    const { args, admin } = context
-    const groups = args.has('b') ? [] : await admin.nameServers.clusterBrokers(args.required('c'))
-    const members = groups.flatMap(({ addresses }) => [...addresses.values()])
-    context.head(LINE, '#Address', '#ActiveKey', '#Outdated', '#KeysInFile', '#OldPasswords')
-    for (const address of args.has('b') ? [args.required('b')] : members)
+  options: TARGET,
+  async *run(context, options) {
+    for (const brokerAddr of await context.members(options))
       try {
-        const { activeKeyId, outdated, keyIds, usersWithOldPassword } =
-          await admin.auth.secretsStatus(address)
-        const [keys, users] = [keyIds.join(',') || '-', usersWithOldPassword.join(',') || '-']
-        context.print(LINE, address, activeKeyId || 'none', outdated, keys, users)
+        const status = await context.admin.auth.secretsStatus(brokerAddr)
+        yield { brokerAddr, ...status, activeKeyId: status.activeKeyId || null }
       } catch (error) {
-        context.warn(`${address} is missing: ${reasonOf(error)}`)
+        context.warn(`${brokerAddr} is missing: ${reasonOf(error)}`)
         context.status = 1
       }
+  },
+  head: SECRETS.head,
+  text({ brokerAddr, activeKeyId, outdated, keyIds, usersWithOldPassword }) {
+    const lists = [keyIds, usersWithOldPassword].map(names => names.join(',') || '-')
+    return SECRETS.row(brokerAddr, activeKeyId ?? 'none', outdated, ...lists)
   }
-}
+})

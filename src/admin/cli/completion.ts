@@ -1,22 +1,21 @@
 /** Completion of commands and options for bash and zsh. */
-import { type Command, CommandError } from './command.ts'
+import { type Command, command } from './command.ts'
+import { CommandError } from './errors.ts'
+import { argument } from './options.ts'
 import { acceptedOptions } from './usage.ts'
 
-/** Returns the command; it completes `commands()`, itself included. */
-export function completionCommand(commands: () => readonly Command[]): Command {
-  return {
-    name: 'completion',
-    description: 'Print the completion for a shell: source <(mqadmin completion bash), or zsh',
-    argument: 'shell',
-    options: [],
-    async run(context) {
-      const shell = context.args.get('')
-      if (shell !== 'bash' && shell !== 'zsh')
-        throw new CommandError('name your shell, bash or zsh: mqadmin completion bash')
-      context.write(shell === 'bash' ? bashText(commands()) : zshText(commands()))
-    }
-  }
-}
+/** Completes all commands of the program, itself included. */
+export const completion = command({
+  name: 'completion',
+  description: 'Print the completion for a shell: source <(mqadmin completion bash), or zsh',
+  options: { shell: argument() },
+  async *run({ invocation: { commands } }, { shell }) {
+    if (shell !== 'bash' && shell !== 'zsh')
+      throw new CommandError('name your shell, bash or zsh: mqadmin completion bash')
+    yield { shell, script: shell === 'bash' ? bashText(commands) : zshText(commands) }
+  },
+  text: ({ script }) => script
+})
 
 /** Returns `-x` and `--long` of each option. */
 function flagsOf(command: Command): string[] {

@@ -1,9 +1,11 @@
 /** Named clusters of a user (`mqadmin context`), so that commands need no addresses and keys. */
 import { dirname } from 'node:path'
-import { format } from '../text/format.ts'
-import { type Command, CommandError, flag, value } from './command.ts'
+import { table } from '../text/format.ts'
+import { command } from './command.ts'
+import { CommandError } from './errors.ts'
 import { readSecret } from './input.ts'
 import type { CommandIo, ToolCredentials } from './io.ts'
+import { argument, flag, NAME_SERVERS, value } from './options.ts'
 
 /** The file contains secret keys. */
 const MODE = 0o600
@@ -67,36 +69,31 @@ export async function accountFor(
   return null
 }
 
-export const context: Command = {
+const CONTEXTS = table('%-1s %-24s  %s%n', '#|#Name|#Name Servers')
+
+export const contextCommand = command({
   name: 'context',
   description: 'List named clusters, select one for the next commands, or create one with -n',
-  argument: 'name',
-  options: [
-    value('a', 'accessKey', 'with -n: account for this cluster'),
-    value('s', 'secretKey', 'with -n: its secret key; - reads standard input'),
-    flag('d', 'delete', 'remove it')
-  ],
-  async run(context) {
-    const { args, io } = context
+  options: {
+    name: argument(),
+    accessKey: value('a', 'with -n: account for this cluster'),
+    secretKey: value('s', 'with -n: its secret key; - reads standard input'),
+    delete: flag('d', 'remove it'),
+    ...NAME_SERVERS
+  },
+  async *run(context, options) {
+    const { io } = context
+    const { name, namesrvAddr: nameServers, accessKey } = options
     const contexts = await readContexts(io)
     const { clusters } = contexts
-    const name = args.get('')
     if (name === null) {
-      const line = '%-1s %-24s  %s%n'
-      context.head(line, '#', '#Name', '#Name Servers')
-      for (const [known, { nameServers }] of Object.entries(clusters)) {
-        const selected = known === contexts.selected
-        context.show({ name: known, nameServers, selected }, () =>
-          format(line, selected ? '*' : '', known, nameServers)
-        )
-      }
+      for (const [name, { nameServers }] of Object.entries(clusters))
+        yield { name, nameServers, selected: name === contexts.selected }
       return
     }
     if (!NAME.test(name)) throw new CommandError(`${name}: use letters, digits, _, - and .`)
-    const nameServers = args.get('n')
     if (nameServers !== null) {
-      const accessKey = args.get('a')
-      const secretKey = await readSecret(io, args.get('s'))
+      const secretKey = await readSecret(io, options.secretKey)
       if ((accessKey === null) !== (secretKey === null))
         throw new CommandError('specify both -a and -s, or neither')
       clusters[name] = {
@@ -104,19 +101,25 @@ export const context: Command = {
         ...(accessKey === null || secretKey === null ? {} : { accessKey, secretKey })
       }
     }
-    if (clusters[name] === undefined)
+    const cluster = clusters[name]
+    if (cluster === undefined)
       throw new CommandError(`there is no context ${name}: create it with -n host:port`)
-    if (args.has('d')) delete clusters[name]
-    contexts.selected = args.has('d') ? '' : name
+    if (options.delete) delete clusters[name]
+    contexts.selected = options.delete ? '' : name
     const path = pathOf(io)
     await io.platform.disk.makeDirectory(dirname(path))
     await io.platform.disk.writeFileAtomic(path, Buffer.from(JSON.stringify(contexts)), MODE)
-    if (args.has('d')) context.print('%s%n', `Removed ${name}.`)
-    else
-      context.print('%s%n', `Commands without -n now use ${name}, ${clusters[name]!.nameServers}.`)
-    if (!args.has('d') && (io.env['NAMESRV_ADDR'] ?? '') !== '')
+    yield { name, nameServers: cluster.nameServers, selected: !options.delete }
+    if (!options.delete && (io.env['NAMESRV_ADDR'] ?? '') !== '')
       context.warn(
         'NAMESRV_ADDR is set and takes precedence: unset it, or add --context to each command'
       )
+  },
+  head: ({ name }) => (name === null ? CONTEXTS.head() : ''),
+  text({ name, nameServers, selected }, options) {
+    if (options.name === null) return CONTEXTS.row(selected ? '*' : '', name, nameServers)
+    return selected
+      ? `Commands without -n now use ${name}, ${nameServers}.\n`
+      : `Removed ${name}.\n`
   }
-}
+})

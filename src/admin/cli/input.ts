@@ -1,5 +1,5 @@
 /** Files that a command reads; `-` is standard input. */
-import { CommandError } from './command.ts'
+import { CommandError } from './errors.ts'
 import type { CommandIo } from './io.ts'
 
 const CHUNK_BYTES = 256 * 1024

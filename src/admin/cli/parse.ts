@@ -1,10 +1,12 @@
 import { CommanderError, Command as Parser } from 'commander'
 import { withLongNames } from '../../protocol/index.ts'
-import { Arguments, type Command, UsageError } from './command.ts'
-import { acceptedOptions } from './usage.ts'
+import type { Command } from './command.ts'
+import { UsageError } from './errors.ts'
+import type { Words } from './options.ts'
+import { acceptedOptions, alternativesOf, argumentOf } from './usage.ts'
 
 /** Parses the arguments of a command. Returns null if help was requested. Throws UsageError. */
-export function parseArguments(command: Command, words: readonly string[]): Arguments | null {
+export function parseArguments(command: Command, words: readonly string[]): Words | null {
   const options = acceptedOptions(command)
   const parser = new Parser(command.name)
     .helpOption(false)
@@ -17,7 +19,8 @@ export function parseArguments(command: Command, words: readonly string[]): Argu
     const argument = takesValue === 'optional' ? ' [arg]' : takesValue ? ' <arg>' : ''
     parser.option(`${names}${argument}`)
   }
-  if (command.argument !== undefined) parser.argument(`[${command.argument}]`)
+  const positional = argumentOf(command)
+  if (positional !== undefined) parser.argument(`[${positional}]`)
   const named = withLongNames(words, parser.options)
   rejectMissingValues(named, parser.options)
   try {
@@ -28,23 +31,20 @@ export function parseArguments(command: Command, words: readonly string[]): Argu
     throw error
   }
   const values = new Map<string, string | true>()
-  if (parser.args[0] !== undefined) values.set('', parser.args[0])
+  if (parser.args[0] !== undefined) values.set(positional!, parser.args[0])
   for (const [at, option] of parser.options.entries()) {
     const provided: unknown = parser.getOptionValue(option.attributeName())
-    const { short, long } = options[at]!
-    if (typeof provided === 'string' || provided === true) values.set(short || long, provided)
+    if (typeof provided === 'string' || provided === true) values.set(options[at]!.long, provided)
   }
-  if (values.has('h')) return null
+  if (values.has('help')) return null
   for (const { short, long, required } of options) {
-    if (required && !values.has(short))
+    if (required && !values.has(long))
       throw new UsageError(`the option -${short} (--${long}) is missing`)
   }
-  const group = command.oneOf
-  if (group !== undefined) {
-    const provided = group.filter(short => values.has(short)).length
-    if (provided !== 1) throw new UsageError(`specify one of -${group[0]} and -${group[1]}`)
-  }
-  return new Arguments(values)
+  const group = alternativesOf(command)
+  if (group.length > 0 && group.filter(({ long }) => values.has(long)).length !== 1)
+    throw new UsageError(`specify one of -${group[0]!.short} and -${group[1]!.short}`)
+  return values
 }
 
 /**

@@ -1,6 +1,7 @@
 import { ClientError } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
-import { type CommandContext, CommandError } from './command.ts'
+import type { CommandContext } from './command.ts'
+import { CommandError } from './errors.ts'
 
 /**
  * Some brokers did not respond; the data of the others was shown. `failures` contains the reason
@@ -17,16 +18,15 @@ export class PartialResultError extends CommandError {
  * continues, so that a failover can be watched. If the first round shows nothing, the arguments are
  * assumed to be wrong and the command ends.
  */
-export async function inRounds(
+export async function* inRounds<R>(
   context: CommandContext,
   seconds: number,
-  round: () => Promise<void>
-): Promise<void> {
-  if (seconds <= 0) return round()
-  context.markStreaming()
+  round: () => AsyncIterable<R>
+): AsyncGenerator<R> {
+  if (seconds <= 0) return yield* round()
   for (let isFirst = true; ; isFirst = false) {
     try {
-      await round()
+      yield* round()
     } catch (error) {
       const isElection = error instanceof ClientError && error.code === 'NO_LEADER'
       if (isFirst && !isElection && !(error instanceof PartialResultError)) throw error

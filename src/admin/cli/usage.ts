@@ -1,30 +1,39 @@
 import { compareText } from '../../protocol/index.ts'
 import { format } from '../text/format.ts'
-import { type Command, flag, type OptionSpec, value } from './command.ts'
+import type { Command } from './command.ts'
+import { flag, NAME_SERVERS, type OptionSpec, specsOf, value } from './options.ts'
 
 const WIDTH = 110
 
 /** Options of every command. */
-const GLOBAL_OPTIONS: readonly OptionSpec[] = [
-  flag('h', 'help', 'Print help'),
-  value('n', 'namesrvAddr', "Name server address list, eg: '192.168.0.1:9876;192.168.0.2:9876'")
-]
+const GLOBAL_OPTIONS = { help: flag('h', 'Print help'), ...NAME_SERVERS }
 
 /** Global options that only the overview shows, because RocketMQ does not have them. */
-const LEDGERMQ_OPTIONS: readonly OptionSpec[] = [
-  value('', 'format', 'json: print machine-readable output'),
-  value('', 'context', 'use this named cluster: see mqadmin context')
-]
+export const LEDGERMQ_OPTIONS = {
+  format: value('', 'json: print machine-readable output'),
+  context: value('', 'use this named cluster: see mqadmin context')
+}
+
+/** Returns the name of the positional argument. */
+export function argumentOf({ options }: Command): string | undefined {
+  return specsOf(options).find(({ role }) => role === 'argument')?.long
+}
+
+export function alternativesOf({ options }: Command): OptionSpec[] {
+  return specsOf(options).filter(({ role }) => role === 'alternative')
+}
 
 /** Returns all options that a command accepts. */
 export function acceptedOptions(command: Command): readonly OptionSpec[] {
-  return [...allOptions(command), ...LEDGERMQ_OPTIONS]
+  return [...allOptions(command), ...specsOf(LEDGERMQ_OPTIONS)]
 }
 
 /** Returns the options that the usage shows, sorted by letter, ignoring case. */
-export function allOptions(command: Command): readonly OptionSpec[] {
+function allOptions(command: Command): readonly OptionSpec[] {
   const key = (option: OptionSpec): string => (option.short || option.long).toLowerCase()
-  return [...command.options, ...GLOBAL_OPTIONS].sort((a, b) => compareText(key(a), key(b)))
+  return specsOf({ ...command.options, ...GLOBAL_OPTIONS })
+    .filter(({ role }) => role !== 'argument')
+    .sort((a, b) => compareText(key(a), key(b)))
 }
 
 /**
@@ -34,16 +43,12 @@ export function allOptions(command: Command): readonly OptionSpec[] {
 export function usageText(command: Command): string {
   const options = allOptions(command)
   const words = ['usage: mqadmin', command.name]
-  if (command.argument !== undefined) words.push(`[${command.argument}]`)
-  const alternatives: readonly string[] = command.oneOf ?? []
+  if (argumentOf(command) !== undefined) words.push(`[${argumentOf(command)}]`)
+  const alternatives = alternativesOf(command)
   for (const option of options) {
-    if (option.short !== '' && alternatives.includes(option.short)) {
-      if (option.short !== alternatives[0]) continue
-      const both = alternatives.map(short => options.find(o => o.short === short)!)
-      words.push(both.map(plainForm).join(' | '))
-    } else {
+    if (option.long === alternatives[0]?.long) words.push(alternatives.map(plainForm).join(' | '))
+    else if (option.role !== 'alternative')
       words.push(option.required ? plainForm(option) : `[${plainForm(option)}]`)
-    }
   }
   const lines = wrap(words.join(' '), 'usage: '.length)
   const left = options.map(option => ` ${longForm(option)}`)
@@ -57,7 +62,7 @@ export function usageText(command: Command): string {
 /** Formats the overview that `mqadmin` prints without a command. */
 export function overviewText(commands: readonly Command[]): string {
   const lines = commands.map(command => format('   %-20s %s%n', command.name, command.description))
-  const own = LEDGERMQ_OPTIONS.map(({ long, description }) =>
+  const own = specsOf(LEDGERMQ_OPTIONS).map(({ long, description }) =>
     format('   --%-18s %s%n', long, description)
   )
   return (

@@ -1,6 +1,9 @@
 import { type MessageQueue, subscribeQueues } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { type Command, type CommandContext, CommandError, value } from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { integer, value } from '../cli/options.ts'
+import { table } from '../text/format.ts'
 
 const SECONDS = 10
 const BYTES = 1024
@@ -11,39 +14,50 @@ const MIB = 1024 * 1024
 const STEP = Math.log(1.02)
 const SHORTEST_MS = 0.01
 
-export const bench: Command = {
+const RATES = table(
+  '%-8s  %12s  %12s  %10s  %10s  %10s  %10s%n',
+  '#Test|#Messages/s|#MiB/s|#Median ms|#P99 ms|#P999 ms|#Longest ms',
+  '%-8s  %12s  %12.1f  %10.2f  %10.2f  %10.2f  %10.2f%n'
+)
+
+export const bench = command({
   name: 'bench',
   description: 'Measure the send and consume throughput and latency of a topic',
-  options: [
-    value('t', 'topic', 'topic to send to; its consumers get these messages (default: a new one)'),
-    value('c', 'clusterName', 'cluster for a new topic (default: the only one)'),
-    value('s', 'size', `bytes of each message (default ${BYTES})`),
-    value('o', 'open', `sends in flight (default ${DEFAULT_IN_FLIGHT}; 1: one after the other)`),
-    value('d', 'duration', `seconds of sending (default ${SECONDS})`)
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const seconds = args.integer('d', SECONDS)
-    const open = args.integer('o', DEFAULT_IN_FLIGHT)
-    const bytes = args.integer('s', BYTES)
+  options: {
+    topic: value('t', 'topic to send to; its consumers get these messages (default: a new one)'),
+    clusterName: value('c', 'cluster for a new topic (default: the only one)'),
+    size: value('s', `bytes of each message (default ${BYTES})`, integer, BYTES),
+    open: value(
+      'o',
+      `sends in flight (default ${DEFAULT_IN_FLIGHT}; 1: one after the other)`,
+      integer,
+      DEFAULT_IN_FLIGHT
+    ),
+    duration: value('d', `seconds of sending (default ${SECONDS})`, integer, SECONDS)
+  },
+  async *run(context, { duration: seconds, open, size: bytes, ...options }) {
+    const { admin } = context
     if (seconds < 1 || open < 1 || bytes < 1)
       throw new CommandError('-d, -o and -s need at least 1')
-    const topic = args.get('t') ?? `Bench-${context.platform.random.bytes(4).toString('hex')}`
+    const topic = options.topic ?? `Bench-${context.platform.random.bytes(4).toString('hex')}`
     const load = { topic, seconds, open, bytes }
     // Never delete a topic that the user named: it may exist without a route, for example after a
     // name server restart.
-    if (args.has('t')) return await measure(context, load)
-    const cluster = args.get('c') ?? (await soleCluster(context))
+    if (options.topic !== null) return yield* measure(context, load)
+    const cluster = options.clusterName ?? (await soleCluster(context))
     try {
       await admin.createTopic(cluster, topic)
-      await measure(context, load)
+      yield* measure(context, load)
     } finally {
       await admin
         .deleteTopic(cluster, topic)
         .catch(error => context.warn(`The topic ${topic} was not deleted: ${reasonOf(error)}`))
     }
-  }
-}
+  },
+  head: RATES.head,
+  text: ({ test, messagesPerSecond, mibPerSecond, medianMs, p99Ms, p999Ms, longestMs }) =>
+    RATES.row(test, messagesPerSecond, mibPerSecond, medianMs, p99Ms, p999Ms, longestMs)
+})
 
 async function soleCluster({ admin }: CommandContext): Promise<string> {
   const names = [...(await admin.nameServers.clusters()).clusters.keys()]
@@ -60,29 +74,12 @@ interface Load {
   readonly bytes: number
 }
 
-async function measure(context: CommandContext, load: Load): Promise<void> {
+async function* measure(context: CommandContext, load: Load) {
   const { admin } = context
   const queues = subscribeQueues(await admin.route(load.topic))
   const startOffsets = await Promise.all(queues.map(queue => admin.messages.maxOffset(queue)))
-  const line = '%-8s  %12s  %12s  %10s  %10s  %10s  %10s%n'
-  context.head(
-    line,
-    '#Test',
-    '#Messages/s',
-    '#MiB/s',
-    '#Median ms',
-    '#P99 ms',
-    '#P999 ms',
-    '#Longest ms'
-  )
-  printRates(context, line, 'send', await measureSends(context, load), load.bytes)
-  printRates(
-    context,
-    line,
-    'consume',
-    await measureReads(context, queues, startOffsets),
-    load.bytes
-  )
+  yield ratesOf('send', await measureSends(context, load), load.bytes)
+  yield ratesOf('consume', await measureReads(context, queues, startOffsets), load.bytes)
 }
 
 interface Measured {
@@ -91,25 +88,17 @@ interface Measured {
   readonly latencies: Latencies
 }
 
-function printRates(
-  context: CommandContext,
-  line: string,
-  what: string,
-  { count, tookMs, latencies }: Measured,
-  bytes: number
-): void {
+function ratesOf(test: 'send' | 'consume', { count, tookMs, latencies }: Measured, bytes: number) {
   const perSecond = (count * 1_000) / tookMs
-  const [median, p99, p999] = [0.5, 0.99, 0.999].map(quantile => latencies.at(quantile).toFixed(2))
-  context.print(
-    line,
-    what,
-    Math.round(perSecond),
-    ((perSecond * bytes) / MIB).toFixed(1),
-    median!,
-    p99!,
-    p999!,
-    latencies.longestMs.toFixed(2)
-  )
+  return {
+    test,
+    messagesPerSecond: Math.round(perSecond),
+    mibPerSecond: (perSecond * bytes) / MIB,
+    medianMs: latencies.at(0.5),
+    p99Ms: latencies.at(0.99),
+    p999Ms: latencies.at(0.999),
+    longestMs: latencies.longestMs
+  }
 }
 
 async function measureSends(

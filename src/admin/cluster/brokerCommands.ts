@@ -1,227 +1,183 @@
-import { compareText } from '../../client/index.ts'
-import type { ConsumeStats } from '../../protocol/index.ts'
-import {
-  BROKER_OR_CLUSTER,
-  type Command,
-  type CommandContext,
-  required,
-  UsageError,
-  value
-} from '../cli/command.ts'
-import { timeText } from '../text/format.ts'
-import { cleanEach } from '../topics/topicCommands.ts'
+import { type Admin, compareQueues, compareText } from '../../client/index.ts'
+import { command } from '../cli/command.ts'
+import { UsageError } from '../cli/errors.ts'
+import { BROKER_OR_CLUSTER, boolean, integer, required, TARGET, value } from '../cli/options.ts'
+import { format, table, textOf, timeOr } from '../text/format.ts'
+import { progressValue, SOURCE, serverValue, settingsText } from '../text/values.ts'
 
-export const brokerStatus: Command = {
+export const brokerStatus = command({
   name: 'brokerStatus',
   description: "Show a broker's runtime statistics",
-  oneOf: ['b', 'c'],
-  options: [...BROKER_OR_CLUSTER],
-  async run(context) {
-    const { args, admin } = context
-    const broker = args.get('b')
-    if (broker !== null) {
-      await printStatus(context, broker, false)
-      return
+  options: TARGET,
+  async *run(context, target) {
+    for (const brokerAddr of await context.members(target)) {
+      const info = [...(await context.admin.brokers.runtimeInfo(brokerAddr))]
+      info.sort(([a], [b]) => compareText(a, b))
+      yield serverValue({ brokerAddr }, info)
     }
-    for (const address of await admin.addresses(args.required('c'))) {
-      await printStatus(context, address, true)
-    }
+  },
+  text(status, { clusterName }) {
+    const address = clusterName === null ? '' : format('%-24s ', status.brokerAddr)
+    return textOf(status[SOURCE], entry => address + format('%-32s: %s%n', ...entry))
   }
-}
+})
 
-async function printStatus(
-  context: CommandContext,
-  address: string,
-  withAddress: boolean
-): Promise<void> {
-  const info = await context.admin.brokers.runtimeInfo(address)
-  for (const [name, text] of [...info].sort(([a], [b]) => compareText(a, b))) {
-    if (withAddress) context.print('%-24s %-32s: %s%n', address, name, text)
-    else context.print('%-32s: %s%n', name, text)
-  }
-}
-
-export const updateBrokerConfig: Command = {
+export const updateBrokerConfig = command({
   name: 'updateBrokerConfig',
   description: "Change a broker's setting",
-  oneOf: ['b', 'c'],
-  options: [
-    ...BROKER_OR_CLUSTER,
-    required('k', 'key', 'name of the setting'),
-    required('v', 'value', 'its new value'),
-    value('a', 'updateAllBroker', 'with -c: false changes leaders only (default true)')
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const cluster = args.get('c')
-    const all = cluster !== null && args.boolean('a', true)
-    const addresses = all ? await admin.addresses(cluster) : context.targets()
-    for await (const address of addresses) {
-      const left = await admin.brokers.updateConfig(address, args.required('k'), args.required('v'))
-      context.print('update broker config success, %s%n', address)
-      if (left !== null) context.print('%s%n', left)
+  options: {
+    ...TARGET,
+    key: required('k', 'name of the setting'),
+    value: required('v', 'its new value'),
+    updateAllBroker: value('a', 'with -c: false changes leaders only (default true)', boolean, true)
+  },
+  async *run(context, options) {
+    const { key, value, clusterName } = options
+    const all = clusterName !== null && options.updateAllBroker
+    for await (const brokerAddr of all
+      ? await context.members(options)
+      : context.targets(options)) {
+      const remark = await context.admin.brokers.updateConfig(brokerAddr, key, value)
+      yield { brokerAddr, key, remark }
     }
-  }
-}
+  },
+  text: ({ brokerAddr, remark }) =>
+    `update broker config success, ${brokerAddr}\n${remark === null ? '' : `${remark}\n`}`
+})
 
-export const getBrokerConfig: Command = {
+export const getBrokerConfig = command({
   name: 'getBrokerConfig',
   description: "Show a broker's settings",
-  oneOf: ['b', 'c'],
-  options: [...BROKER_OR_CLUSTER],
-  async run(context) {
-    const { args, admin } = context
-    const broker = args.get('b')
-    if (broker !== null) {
-      context.head('============%s============%n', broker)
-      await printConfig(context, broker)
-      return
-    }
-    for (const group of await admin.nameServers.clusterBrokers(args.required('c'))) {
-      const leader = group.addresses.get(0)
-      if (leader !== undefined) {
-        context.print('============Master: %s============%n', leader)
-        await printConfig(context, leader)
-      }
-      for (const [id, address] of group.addresses) {
-        if (id === 0) continue
-        const master = leader ?? 'NO_MASTER'
-        context.print('============My Master: %s=====Slave: %s============%n', master, address)
-        await printConfig(context, address)
+  options: TARGET,
+  async *run(context, { brokerAddr: only, clusterName }) {
+    const { brokers, nameServers } = context.admin
+    const read = async (brokerAddr: string) =>
+      serverValue({ brokerAddr }, await brokers.config(brokerAddr))
+    if (only !== null) return yield await read(only)
+    for (const { addresses } of await nameServers.clusterBrokers(clusterName)) {
+      const leader = addresses.get(0) ?? 'NO_MASTER'
+      for (const [id, address] of [...addresses].sort(
+        ([a], [b]) => Number(b === 0) - Number(a === 0)
+      )) {
+        // The title comes first, so that it also names a broker that does not respond.
+        const title = id === 0 ? `Master: ${leader}` : `My Master: ${leader}=====Slave: ${address}`
+        context.note('============%s============%n', title)
+        yield await read(address)
       }
     }
-  }
-}
+  },
+  head: ({ brokerAddr }) => (brokerAddr === null ? '' : `============${brokerAddr}============\n`),
+  text: config =>
+    `${settingsText(config[SOURCE]) || `Broker[${config.brokerAddr}] has no config property!\n`}\n`
+})
 
-async function printConfig(context: CommandContext, address: string): Promise<void> {
-  const config = await context.admin.brokers.config(address)
-  if (config.size === 0) context.print('Broker[%s] has no config property!%n', address)
-  for (const [name, text] of config) context.print('%-50s=  %s%n', name, text)
-  context.print('%n')
-}
+const STATS = table(
+  '%-64<64s  %-64s  %-32<32s  %-4s  %-20s  %-20s  %-20s  %s%n',
+  '#Topic|#Group|#Broker Name|#QID|#Broker Offset|#Consumer Offset|#Diff|#LastTime'
+)
 
-const STATS_LINE = '%-64<64s  %-64s  %-32<32s  %-4s  %-20s  %-20s  %-20s  %s%n'
-
-export const brokerConsumeStats: Command = {
+export const brokerConsumeStats = command({
   name: 'brokerConsumeStats',
   description: 'Show the progress of all consumer groups on one broker',
-  options: [
-    required('b', 'brokerAddr', 'address of the broker, host:port'),
-    value('t', 'timeoutMillis', 'timeout, ms (default 50000)'),
-    value('l', 'level', 'only queues with at least this lag, messages (default 0)'),
-    value('o', 'order', 'ordered topics only, true or false (default false)')
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const level = args.integer('l', 0)
-    const list = await admin.brokers.consumeStats(
-      args.required('b'),
-      args.boolean('o', false),
-      args.integer('t', 50_000)
-    )
-    context.head(
-      STATS_LINE,
-      '#Topic',
-      '#Group',
-      '#Broker Name',
-      '#QID',
-      '#Broker Offset',
-      '#Consumer Offset',
-      '#Diff',
-      '#LastTime'
-    )
-    for (const groups of list.consumeStatsList) {
-      for (const [group, topics] of groups) {
-        for (const stats of topics) printConsumeStats(context, group, stats, level)
+  options: {
+    brokerAddr: required('b', 'address of the broker, host:port'),
+    timeoutMillis: value('t', 'timeout, ms (default 50000)', integer, 50_000),
+    level: value('l', 'only queues with at least this lag, messages (default 0)', integer, 0),
+    order: value('o', 'ordered topics only, true or false (default false)', boolean, false)
+  },
+  async *run({ admin }, { brokerAddr, timeoutMillis, level, order }) {
+    const list = await admin.brokers.consumeStats(brokerAddr, order, timeoutMillis)
+    for (const [group, topics] of list.consumeStatsList.flatMap(groups => [...groups]))
+      for (const { offsetTable } of topics)
+        for (const [queue, offset] of offsetTable.sort(([a], [b]) => compareQueues(a, b))) {
+          const row = { type: 'queue' as const, group, ...queue, ...progressValue(offset) }
+          if (row.diff >= level && row.lastTimestamp !== null) yield row
+        }
+    yield { type: 'total' as const, diffTotal: list.totalDiff }
+  },
+  head: STATS.head,
+  text(row) {
+    if (row.type === 'total') return `\nDiff Total: ${row.diffTotal}\n`
+    const offsets = [row.brokerOffset, row.consumerOffset, row.diff, timeOr(row.lastTimestamp, '')]
+    return STATS.row(row.topic, row.group, row.brokerName, row.queueId, ...offsets)
+  }
+})
+
+/** Declares a cleanup of one broker, one cluster, or all clusters. */
+function cleanup(
+  name: string,
+  description: string,
+  clean: (admin: Admin, address: string) => Promise<void>
+) {
+  return command({
+    name,
+    description,
+    options: BROKER_OR_CLUSTER,
+    async *run(context, target) {
+      const isAll = target.brokerAddr === null && target.clusterName === null
+      const groups = isAll ? await context.admin.nameServers.clusterBrokers(null) : []
+      const all = groups.flatMap(({ addresses }) => [...addresses.values()])
+      for (const brokerAddr of isAll ? all : await context.members(target)) {
+        await clean(context.admin, brokerAddr)
+        yield { brokerAddr }
       }
-    }
-    context.print('%nDiff Total: %d%n', list.totalDiff)
-  }
+    },
+    text: () => '',
+    foot: () => 'success'
+  })
 }
 
-function printConsumeStats(
-  context: CommandContext,
-  group: string,
-  stats: ConsumeStats,
-  level: number
-): void {
-  const rows = [...stats.offsetTable].sort(
-    ([a], [b]) =>
-      compareText(a.topic, b.topic) ||
-      compareText(a.brokerName, b.brokerName) ||
-      a.queueId - b.queueId
-  )
-  for (const [queue, offset] of rows) {
-    const diff = offset.brokerOffset - offset.consumerOffset
-    if (diff < level || offset.lastTimestamp <= 0) continue
-    context.print(
-      STATS_LINE,
-      queue.topic,
-      group,
-      queue.brokerName,
-      queue.queueId,
-      offset.brokerOffset,
-      offset.consumerOffset,
-      diff,
-      timeText(offset.lastTimestamp)
-    )
-  }
-}
+export const cleanExpiredCQ = cleanup(
+  'cleanExpiredCQ',
+  'Delete expired consume queue files',
+  (admin, address) => admin.brokers.cleanExpiredConsumeQueues(address)
+)
 
-export const cleanExpiredCQ: Command = {
-  name: 'cleanExpiredCQ',
-  description: 'Delete expired consume queue files',
-  options: [...BROKER_OR_CLUSTER],
-  async run(context) {
-    await cleanEach(context, address => context.admin.brokers.cleanExpiredConsumeQueues(address))
-  }
-}
+export const cleanUnusedTopic = cleanup(
+  'cleanUnusedTopic',
+  'Delete the consume queues of deleted topics',
+  (admin, address) => admin.brokers.cleanUnusedTopics(address)
+)
 
-export const deleteExpiredCommitLog: Command = {
-  name: 'deleteExpiredCommitLog',
-  description: 'Delete expired log files',
-  options: [...BROKER_OR_CLUSTER],
-  async run(context) {
-    await cleanEach(context, address => context.admin.brokers.deleteExpiredCommitLog(address))
-  }
-}
+export const deleteExpiredCommitLog = cleanup(
+  'deleteExpiredCommitLog',
+  'Delete expired log files',
+  (admin, address) => admin.brokers.deleteExpiredCommitLog(address)
+)
 
-const CONTAINER = required('c', 'brokerContainerAddr', 'address of the broker container')
+const CONTAINER = { brokerContainerAddr: required('c', 'address of the broker container') }
 
-export const addBroker: Command = {
+export const addBroker = command({
   name: 'addBroker',
   description: 'Start a broker in a broker container',
-  options: [
-    CONTAINER,
-    required('b', 'brokerConfigPath', "the broker's configuration file on that machine")
-  ],
-  async run(context) {
-    const { args, admin } = context
-    await admin.brokers.addToContainer(args.required('c'), args.required('b'))
-    context.print('add broker to %s success%n', args.required('c'))
-  }
-}
+  options: {
+    ...CONTAINER,
+    brokerConfigPath: required('b', "the broker's configuration file on that machine")
+  },
+  async *run({ admin }, { brokerContainerAddr, brokerConfigPath }) {
+    await admin.brokers.addToContainer(brokerContainerAddr, brokerConfigPath)
+    yield { brokerContainerAddr, brokerConfigPath }
+  },
+  text: ({ brokerContainerAddr }) => `add broker to ${brokerContainerAddr} success\n`
+})
 
-export const removeBroker: Command = {
+export const removeBroker = command({
   name: 'removeBroker',
   description: 'Stop a broker in a broker container',
-  options: [
-    CONTAINER,
-    required(
+  options: {
+    ...CONTAINER,
+    brokerIdentity: required(
       'b',
-      'brokerIdentity',
       'clusterName:brokerName:brokerId; in a group the number of n0, n1 …'
     )
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const [brokerClusterName = '', brokerName = '', id = '', ...more] = args
-      .required('b')
-      .split(':')
+  },
+  async *run({ admin }, { brokerContainerAddr, brokerIdentity }) {
+    const [brokerClusterName = '', brokerName = '', id = '', ...more] = brokerIdentity.split(':')
     if (brokerName === '' || !/^\d+$/.test(id) || more.length > 0)
-      throw new UsageError(`-b ${args.required('b')}: use clusterName:brokerName:brokerId`)
+      throw new UsageError(`-b ${brokerIdentity}: use clusterName:brokerName:brokerId`)
     const broker = { brokerClusterName, brokerName, brokerId: Number(id) }
-    await admin.brokers.removeFromContainer(args.required('c'), broker)
-    context.print('remove broker from %s success%n', args.required('c'))
-  }
-}
+    await admin.brokers.removeFromContainer(brokerContainerAddr, broker)
+    yield { brokerContainerAddr, ...broker }
+  },
+  text: ({ brokerContainerAddr }) => `remove broker from ${brokerContainerAddr} success\n`
+})

@@ -1,5 +1,6 @@
 import type { BrokerData } from '../../client/index.ts'
-import { type CommandContext, CommandError } from '../cli/command.ts'
+import type { CommandContext } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
 
 /** Returns the brokers with this name. Rejects if the name server knows none. */
 export async function brokersNamed(context: CommandContext, name: string): Promise<BrokerData> {

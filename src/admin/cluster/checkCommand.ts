@@ -1,7 +1,8 @@
 import { type BrokerData, ClientError, isRejection, type RaftStatus } from '../../client/index.ts'
 import { isConnectionReset, pause, reasonOf } from '../../platform/index.ts'
 import { isSlave, ResponseCode } from '../../protocol/index.ts'
-import { type Command, type CommandContext, value } from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { value } from '../cli/options.ts'
 import { hasNoSpareVoter, memberState, NoStatusError, statusOfGroup } from './raftCommands.ts'
 import { siteStatus } from './siteCommands.ts'
 
@@ -23,30 +24,30 @@ interface Finding {
   readonly text: string
 }
 
-export const check: Command = {
+export const check = command({
   name: 'check',
   description:
     'Check all groups in one line, for monitoring systems. Exit status: 0 fine, 1 warning, 2 critical, 3 unknown',
-  options: [value('c', 'clusterName', 'only this cluster')],
+  options: { clusterName: value('c', 'only this cluster') },
   failureStatus: UNKNOWN,
-  async run(context) {
-    const findings = await findingsOf(context)
+  async *run(context, { clusterName }) {
+    const findings = await findingsOf(context, clusterName)
     findings.sort((a, b) => ORDER.indexOf(b.level) - ORDER.indexOf(a.level))
     const { level } = findings[0]!
     // OK results are omitted if there is any problem.
     const shown = findings.filter(finding => (level === 0 ? true : finding.level > 0))
-    const texts = shown.map(({ text }) => text)
-    context.show({ status: LEVELS[level], texts }, () => `${LEVELS[level]}: ${texts.join('; ')}\n`)
     context.status = level
-  }
-}
+    yield { status: LEVELS[level], texts: shown.map(({ text }) => text) }
+  },
+  text: ({ status, texts }) => `${status}: ${texts.join('; ')}\n`
+})
 
 /** Broker groups by name, for each name server that responds, keyed by its address. */
 type Listings = ReadonlyMap<string, ReadonlyMap<string, BrokerData>>
 
-async function findingsOf(context: CommandContext): Promise<Finding[]> {
+async function findingsOf(context: CommandContext, cluster: string | null): Promise<Finding[]> {
   const findings: Finding[] = []
-  const listings = await queryNameServers(context, findings)
+  const listings = await queryNameServers(context, cluster, findings)
   if (listings.size === 0) return findings
   const groups = new Map<string, BrokerData>()
   for (const listed of listings.values())
@@ -55,7 +56,7 @@ async function findingsOf(context: CommandContext): Promise<Finding[]> {
       groups.set(name, { ...group, addresses })
     }
   if (groups.size === 0) return [...findings, { level: 2, text: 'no broker is registered' }]
-  const checks = [...groups.values()].map(group => checkGroup(context, group, listings))
+  const checks = [...groups.values()].map(group => checkGroup(context, group, listings, cluster))
   return [...findings, ...(await Promise.all(checks)).flat()]
 }
 
@@ -63,9 +64,12 @@ async function findingsOf(context: CommandContext): Promise<Finding[]> {
  * Queries every name server, because clients may use any of them. Adds those that do not respond to
  * `findings`.
  */
-async function queryNameServers(context: CommandContext, findings: Finding[]): Promise<Listings> {
+async function queryNameServers(
+  context: CommandContext,
+  cluster: string | null,
+  findings: Finding[]
+): Promise<Listings> {
   const { nameServers } = context.admin
-  const cluster = context.args.get('c')
   const listings = new Map<string, ReadonlyMap<string, BrokerData>>()
   let unknown: unknown = null
   await Promise.all(
@@ -93,7 +97,8 @@ async function queryNameServers(context: CommandContext, findings: Finding[]): P
 async function checkGroup(
   context: CommandContext,
   group: BrokerData,
-  listings: Listings
+  listings: Listings,
+  cluster: string | null
 ): Promise<Finding[]> {
   const { brokerName } = group
   let status: RaftStatus
@@ -129,7 +134,7 @@ async function checkGroup(
   }
   if (hasNoSpareVoter(status))
     findings.push({ level: 1, text: `${brokerName} stops if one more voter is lost` })
-  findings.push(...(await findLeader(context, status, brokerName, listings)))
+  findings.push(...(await findLeader(context, status, brokerName, listings, cluster)))
   findings.push(...(await findNonMembers(context, group, status)))
   if (findings.length > 0) return findings
   const text = `${brokerName} is led by ${leaderId}, ${members.length} of ${members.length} members are up`
@@ -141,14 +146,15 @@ async function findLeader(
   context: CommandContext,
   { leaderId }: RaftStatus,
   brokerName: string,
-  listings: Listings
+  listings: Listings,
+  cluster: string | null
 ): Promise<Finding[]> {
   const lacking = (all: Listings): string[] =>
     [...all].flatMap(([at, groups]) => (groups.get(brokerName)?.addresses.has(0) ? [] : [at]))
   if (lacking(listings).length === 0) return []
   // A new leader registers within moments.
   await pause(context.platform.clock, REGISTERED_MS)
-  const now = await queryNameServers(context, [])
+  const now = await queryNameServers(context, cluster, [])
   const without = lacking(now)
   if (without.length === 0) return []
   const text = `clients do not find ${leaderId}, the leader of ${brokerName}, at the name server ${without.join(', ')}`

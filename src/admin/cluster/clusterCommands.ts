@@ -1,148 +1,121 @@
-import { type BrokerData, compareText } from '../../client/index.ts'
+import { compareText } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { type Command, type CommandContext, CommandError, flag, value } from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { flag, integer, value } from '../cli/options.ts'
 import { inRounds, PartialResultError } from '../cli/rounds.ts'
-import { format } from '../text/format.ts'
+import { format, table } from '../text/format.ts'
 
 const HOUR_MS = 3_600_000
-const BASE_LINE = '%-16s  %-22s  %-4s  %-22s %-16s %19s %19s %10s %5s %6s%n'
-const MORE_LINE = '%-16s  %-32s %14s %14s %14s %14s%n'
-
-/** Key in the runtime info. RocketMQ brokers do not report it. */
-const LEDGERMQ_VERSION_KEY = 'ledgermqVersion'
-
-type RuntimeInfo = ReadonlyMap<string, string>
+const BASE_LINE = '%-16s  %-22s  %-4s  %-22s %-16s %19s %19s %10s %5s %6s'
+const BASE_TITLES =
+  '#Cluster Name|#Broker Name|#BID|#Addr|#Version|#InTPS(LOAD)|#OutTPS(LOAD)|#PCWait(ms)|#Hour|#SPACE'
+const COUNTS = table(
+  '%-16s  %-32s %14s %14s %14s %14s%n',
+  '#Cluster Name|#Broker Name|#InTotalYest|#OutTotalYest|#InTotalToday|#OutTotalToday'
+)
 
 interface Row {
-  readonly cluster: string
-  readonly name: string
-  readonly id: number
-  readonly address: string
+  readonly clusterName: string
+  readonly brokerName: string
+  readonly brokerId: number
+  readonly brokerAddr: string
   /** Null if the broker did not respond. */
-  readonly info: RuntimeInfo | null
+  readonly stats: ReturnType<typeof statsOf> | null
 }
 
-export const clusterList: Command = {
+export const clusterList = command({
   name: 'clusterList',
   description: 'Show the brokers of all clusters',
-  options: [
-    flag('m', 'moreStats', 'message counts of yesterday and today'),
-    value('i', 'interval', 'repeat at this interval, seconds'),
-    value('c', 'clusterName', 'only this cluster')
-  ],
-  async run(context) {
-    const seconds = context.args.integer('i', 0)
-    await inRounds(context, seconds, async () => {
-      const failed = await printClusters(context)
-      if (seconds > 0) context.print('%n')
-      if (failed.length > 0) throw new PartialResultError(failed)
-    })
-  }
-}
+  options: {
+    moreStats: flag('m', 'message counts of yesterday and today'),
+    interval: value('i', 'repeat at this interval, seconds', integer, 0),
+    clusterName: value('c', 'only this cluster')
+  },
+  run: (context, { interval, clusterName }) =>
+    inRounds(context, interval, () => brokersOf(context, clusterName)),
+  isEndless: ({ interval }) => interval > 0,
+  text: (rows, { moreStats, interval }) =>
+    (moreStats ? countsText(rows) : statesText(rows)) + (interval > 0 ? '\n' : '')
+})
 
-/** Returns one error message for each broker that did not respond. */
-async function printClusters(context: CommandContext): Promise<readonly string[]> {
-  const { args, admin } = context
+/** Yields all brokers, and then throws if some did not respond. */
+async function* brokersOf({ admin, platform }: CommandContext, requested: string | null) {
   const { clusters, brokers } = await admin.nameServers.clusters()
-  const requested = args.get('c')
   if (requested !== null && !clusters.has(requested))
     throw new CommandError(
       `there is no cluster ${requested} (known: ${[...clusters.keys()].join(', ')})`
     )
   const failed: string[] = []
   const rows: Row[] = []
-  for (const [cluster, names] of clusters) {
-    if (requested !== null && cluster !== requested) continue
-    for (const name of [...names].sort(compareText))
-      for (const [id, address] of sortedAddresses(brokers.get(name))) {
-        const info = await infoOrNull(context, address, failed)
-        rows.push({ cluster, name, id, address, info })
+  for (const [clusterName, names] of clusters) {
+    if (requested !== null && clusterName !== requested) continue
+    for (const brokerName of [...names].sort(compareText)) {
+      const addresses = [...(brokers.get(brokerName)?.addresses ?? [])].sort(([a], [b]) => a - b)
+      for (const [brokerId, brokerAddr] of addresses) {
+        const info = await admin.brokers
+          .runtimeInfo(brokerAddr)
+          .catch(error => void failed.push(`${brokerAddr} (${reasonOf(error)})`))
+        const stats = info === undefined ? null : statsOf(info, platform.clock.wallMs())
+        rows.push({ clusterName, brokerName, brokerId, brokerAddr, stats })
       }
+    }
   }
-  if (args.has('m')) {
-    const titles = ['#InTotalYest', '#OutTotalYest', '#InTotalToday', '#OutTotalToday']
-    context.print(MORE_LINE, '#Cluster Name', '#Broker Name', ...titles)
-    for (const { cluster, name, info } of rows)
-      context.print(MORE_LINE, cluster, name, ...dailyCounts(info))
-  } else printStates(context, rows)
-  return failed
+  yield rows
+  if (failed.length > 0) throw new PartialResultError(failed)
 }
 
-/** Prints RocketMQ's table, with an extra column if any broker reports a LedgerMQ version. */
-function printStates(context: CommandContext, rows: readonly Row[]): void {
-  const hasLedgerMq = rows.some(({ info }) => info?.has(LEDGERMQ_VERSION_KEY))
-  const line = hasLedgerMq ? BASE_LINE.replace('%n', ' %9s%n') : BASE_LINE
-  context.print(
-    line,
-    '#Cluster Name',
-    '#Broker Name',
-    '#BID',
-    '#Addr',
-    '#Version',
-    '#InTPS(LOAD)',
-    '#OutTPS(LOAD)',
-    '#PCWait(ms)',
-    '#Hour',
-    '#SPACE',
-    ...(hasLedgerMq ? ['#LedgerMQ'] : [])
-  )
-  for (const { cluster, name, id, address, info } of rows) {
-    const own = hasLedgerMq ? [info?.get(LEDGERMQ_VERSION_KEY) ?? ''] : []
-    context.print(line, cluster, name, id, address, ...baseCells(context, info), ...own)
-  }
-}
-
-function sortedAddresses(broker: BrokerData | undefined): [number, string][] {
-  return [...(broker?.addresses ?? [])].sort(([a], [b]) => a - b)
-}
-
-/**
- * Returns null if a broker does not respond. It still gets a row, and the reason is printed after
- * the table.
- */
-async function infoOrNull(
-  context: CommandContext,
-  address: string,
-  failed: string[]
-): Promise<RuntimeInfo | null> {
-  try {
-    return await context.admin.brokers.runtimeInfo(address)
-  } catch (error) {
-    failed.push(`${address} (${reasonOf(error)})`)
-    return null
-  }
-}
-
-function dailyCounts(info: RuntimeInfo | null): number[] {
-  const count = (name: string): number => Number(info?.get(name) ?? 0)
-  const yesterday = (kind: string): number =>
-    count(`msg${kind}TotalTodayMorning`) - count(`msg${kind}TotalYesterdayMorning`)
-  const today = (kind: string): number =>
-    count(`msg${kind}TotalTodayNow`) - count(`msg${kind}TotalTodayMorning`)
-  return [yesterday('Put'), yesterday('Get'), today('Put'), today('Get')]
-}
-
-function baseCells(context: CommandContext, info: RuntimeInfo | null): string[] {
-  if (info === null) return ['', '', '', '', '', '']
-  const load = (tps: string | undefined, pool: string): string =>
-    format(
-      '%9.2f(%s,%sms)',
-      firstNumber(tps),
-      info.get(`${pool}ThreadPoolQueueSize`) ?? '0',
-      info.get(`${pool}ThreadPoolQueueHeadWaitTimeMills`) ?? '0'
-    )
-  const earliestMs = Number(info.get('earliestMessageTimeStamp') ?? 0)
-  // A store without messages has no age; RocketMQ prints the hours since 1970.
-  const ageMs = earliestMs > 0 ? context.platform.clock.wallMs() - earliestMs : 0
-  return [
-    info.get('brokerVersionDesc') ?? '',
-    load(info.get('putTps'), 'send'),
+function statsOf(info: ReadonlyMap<string, string>, nowMs: number) {
+  const figure = (name: string): number => Number(info.get(name) ?? 0)
+  const traffic = (tps: string | undefined, pool: string, kind: string) => ({
+    tps: firstNumber(tps),
+    queueSize: figure(`${pool}ThreadPoolQueueSize`),
+    waitMs: figure(`${pool}ThreadPoolQueueHeadWaitTimeMills`),
+    yesterday: figure(`msg${kind}TotalTodayMorning`) - figure(`msg${kind}TotalYesterdayMorning`),
+    today: figure(`msg${kind}TotalTodayNow`) - figure(`msg${kind}TotalTodayMorning`)
+  })
+  const earliestMs = figure('earliestMessageTimeStamp')
+  return {
+    version: info.get('brokerVersionDesc') ?? null,
+    ledgermqVersion: info.get('ledgermqVersion') ?? null,
+    in: traffic(info.get('putTps'), 'send', 'Put'),
     // 4.9 and 5.x spell the key differently.
-    load(info.get('getTransferedTps') ?? info.get('getTransferredTps'), 'pull'),
-    info.get('pageCacheLockTimeMills') ?? '0',
-    format('%.2f', ageMs / HOUR_MS),
-    format('%.4f', Number(info.get('commitLogDiskRatio') ?? 0))
-  ]
+    out: traffic(info.get('getTransferedTps') ?? info.get('getTransferredTps'), 'pull', 'Get'),
+    pageCacheWaitMs: figure('pageCacheLockTimeMills'),
+    // A store without messages has no age; RocketMQ prints the hours since 1970.
+    ageHours: earliestMs > 0 ? (nowMs - earliestMs) / HOUR_MS : null,
+    diskRatio: figure('commitLogDiskRatio')
+  }
+}
+
+function countsText(rows: readonly Row[]): string {
+  return COUNTS.of(rows, ({ clusterName, brokerName, stats }) => {
+    const counts = [stats?.in.yesterday, stats?.out.yesterday, stats?.in.today, stats?.out.today]
+    return [clusterName, brokerName, ...counts.map(count => count ?? 0)]
+  })
+}
+
+/** Formats RocketMQ's table, with an extra column if any broker reports a LedgerMQ version. */
+function statesText(rows: readonly Row[]): string {
+  const { of } = rows.some(({ stats }) => stats?.ledgermqVersion)
+    ? table(`${BASE_LINE} %9s%n`, `${BASE_TITLES}|#LedgerMQ`)
+    : table(`${BASE_LINE}%n`, BASE_TITLES)
+  return of(rows, ({ clusterName, brokerName, brokerId, brokerAddr, stats }) => {
+    const names = [clusterName, brokerName, brokerId, brokerAddr]
+    if (stats === null) return names
+    const loads = [stats.in, stats.out].map(each =>
+      format('%9.2f(%s,%sms)', each.tps, each.queueSize, each.waitMs)
+    )
+    const disk = [(stats.ageHours ?? 0).toFixed(2), stats.diskRatio.toFixed(4)]
+    return [
+      ...names,
+      stats.version,
+      ...loads,
+      stats.pageCacheWaitMs,
+      ...disk,
+      stats.ledgermqVersion
+    ]
+  })
 }
 
 function firstNumber(text: string | undefined): number {

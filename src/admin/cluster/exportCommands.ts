@@ -11,18 +11,12 @@ import {
   TopicList,
   versionName
 } from '../../protocol/index.ts'
-import {
-  BROKER_OR_CLUSTER,
-  type Command,
-  type CommandContext,
-  flag,
-  required,
-  value
-} from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { flag, required, TARGET, type Values, value } from '../cli/options.ts'
 import { connectionOf } from '../groups/groupCommands.ts'
 import { longestWindowSum } from './statisticsCommands.ts'
 
-const filePath = value('f', 'filePath', 'directory for the file (default /tmp/rocketmq/export)')
+const FILE_PATH = { filePath: value('f', 'directory for the file (default /tmp/rocketmq/export)') }
 const EMPTY_JSON = Buffer.from('{}')
 const CONFIG_KEYS = [
   'brokerClusterName',
@@ -43,26 +37,26 @@ const CONFIG_KEYS = [
   'autoCreateSubscriptionGroup'
 ] as const
 
-export const exportMetadata: Command = {
+export const exportMetadata = command({
   name: 'exportMetadata',
   description: 'Export the topics and consumer groups of a cluster, or of one broker, to a file',
-  oneOf: ['b', 'c'],
-  options: [
-    ...BROKER_OR_CLUSTER,
-    filePath,
-    flag('t', 'topic', 'only topics'),
-    flag('g', 'subscriptionGroup', 'only consumer groups'),
-    flag('s', 'specialTopic', 'retry and dead letter topics too')
-  ],
-  async run(context) {
-    const { args, platform } = context
-    const withTopics = args.has('t') || !args.has('g')
-    const withGroups = !args.has('t')
+  options: {
+    ...TARGET,
+    ...FILE_PATH,
+    topic: flag('t', 'only topics'),
+    subscriptionGroup: flag('g', 'only consumer groups'),
+    specialTopic: flag('s', 'retry and dead letter topics too')
+  },
+  async *run(context, options) {
+    const withTopics = options.topic || !options.subscriptionGroup
+    const withGroups = !options.topic
     const topics = new Map<string, TopicConfig>()
     const groups = new Map<string, SubscriptionGroupConfig>()
-    for await (const address of context.targets()) {
+    for await (const address of context.targets(options)) {
       // A topic's queue count is the sum over all broker groups.
-      for (const topic of withTopics ? await userTopics(context, address, args.has('s')) : []) {
+      for (const topic of withTopics
+        ? await userTopics(context, address, options.specialTopic)
+        : []) {
         const { readQueueNums = 0, writeQueueNums = 0 } = topics.get(topic.topicName) ?? {}
         topic.readQueueNums += readQueueNums
         topic.writeQueueNums += writeQueueNums
@@ -76,21 +70,22 @@ export const exportMetadata: Command = {
     const topicConfigTable = plain(topics, config => TopicConfig.write(config))
     const subscriptionGroupTable = plain(groups, config => SubscriptionGroupConfig.write(config))
     const name = !withGroups ? 'topic' : !withTopics ? 'subscriptionGroup' : 'metadata'
-    await write(context, `${name}.json`, {
+    yield await write(context, options, `${name}.json`, {
       ...(withTopics ? { topicConfigTable } : {}),
       ...(withGroups ? { subscriptionGroupTable } : {}),
-      exportTime: Math.round(platform.clock.wallMs())
+      exportTime: Math.round(context.platform.clock.wallMs())
     })
-  }
-}
+  },
+  text: exportText
+})
 
-export const exportConfigs: Command = {
+export const exportConfigs = command({
   name: 'exportConfigs',
   description: "Export the most important settings of a cluster's brokers to a file",
-  options: [required('c', 'clusterName', 'name of the cluster'), filePath],
-  async run(context) {
-    const { args, admin } = context
-    const groups = await admin.nameServers.clusterBrokers(args.required('c'))
+  options: { clusterName: required('c', 'name of the cluster'), ...FILE_PATH },
+  async *run(context, options) {
+    const { admin } = context
+    const groups = await admin.nameServers.clusterBrokers(options.clusterName)
     const brokerConfigs: Record<string, Record<string, string>> = {}
     for (const { brokerName, addresses } of groups) {
       const leader = addresses.get(0)
@@ -109,16 +104,17 @@ export const exportConfigs: Command = {
       masterBrokerSize: ids.filter(id => id === 0).length,
       slaveBrokerSize: ids.filter(id => id !== 0).length
     }
-    await write(context, 'configs.json', { brokerConfigs, clusterScale })
-  }
-}
+    yield await write(context, options, 'configs.json', { brokerConfigs, clusterScale })
+  },
+  text: exportText
+})
 
-export const exportMetrics: Command = {
+export const exportMetrics = command({
   name: 'exportMetrics',
   description: 'Export the traffic, disk usage and client versions of a cluster to a file',
-  options: [required('c', 'clusterName', 'name of the cluster'), filePath],
-  async run(context) {
-    const { args, admin } = context
+  options: { clusterName: required('c', 'name of the cluster'), ...FILE_PATH },
+  async *run(context, options) {
+    const { admin } = context
     const evaluateReport: Record<string, unknown> = {}
     const totalTps = { normalInTps: 0, normalOutTps: 0, transInTps: 0, scheduleInTps: 0 }
     const totalOneDayNum = {
@@ -128,7 +124,7 @@ export const exportMetrics: Command = {
       scheduleOneDayInNum: 0
     }
     for (const { brokerName, addresses } of await admin.nameServers.clusterBrokers(
-      args.required('c')
+      options.clusterName
     )) {
       const address = addresses.get(0)
       if (address === undefined) {
@@ -164,7 +160,7 @@ export const exportMetrics: Command = {
       }
     }
     const { normalInTps, normalOutTps, transInTps, scheduleInTps } = totalTps
-    await write(context, 'metrics.json', {
+    yield await write(context, options, 'metrics.json', {
       evaluateReport,
       totalData: {
         totalTps: {
@@ -176,8 +172,9 @@ export const exportMetrics: Command = {
         totalOneDayNum
       }
     })
-  }
-}
+  },
+  text: exportText
+})
 
 /** Warns that a broker group is missing from the export, and sets a failure status. */
 function warnOmitted(context: CommandContext, brokerName: string): void {
@@ -268,8 +265,16 @@ function plain<T>(
   )
 }
 
-async function write(context: CommandContext, name: string, content: unknown): Promise<void> {
-  const directory = context.args.get('f') ?? '/tmp/rocketmq/export'
+async function write(
+  context: CommandContext,
+  { filePath }: Values<typeof FILE_PATH>,
+  name: string,
+  content: unknown
+): Promise<{ path: string }> {
   const bytes = Buffer.from(JSON.stringify(content, null, '\t'))
-  context.print('export %s success%n', await context.save(directory, name, bytes))
+  return { path: await context.save(filePath ?? '/tmp/rocketmq/export', name, bytes) }
+}
+
+function exportText({ path }: { path: string }): string {
+  return `export ${path} success\n`
 }

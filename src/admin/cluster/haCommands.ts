@@ -1,8 +1,9 @@
 import type { HARuntimeInfo } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { BROKER_OR_CLUSTER, type Command, type CommandContext, value } from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { integer, oneOf, TARGET, value } from '../cli/options.ts'
 import { inRounds, PartialResultError } from '../cli/rounds.ts'
-import { timeWithMillis } from '../text/format.ts'
+import { fieldsText, table, textOf, timeWithMillis } from '../text/format.ts'
 import { brokersNamed } from './brokerNames.ts'
 
 /**
@@ -10,24 +11,27 @@ import { brokersNamed } from './brokerNames.ts'
  * raftStatus, in bytes.
  */
 
-const INTERVAL = value('i', 'interval', 'repeat at this interval, seconds')
-const SLAVE_LINE = '%-32s  %-16s %16s %16s %16s %16s%n'
+const INTERVAL = { interval: value('i', 'repeat at this interval, seconds', integer, 0) }
+const SLAVES = table(
+  '%-32s  %-16s %16s %16s %16s %16s%n',
+  '#SlaveAddr|#SlaveAckOffset|#Diff|#TransferSpeed(KB/s)|#Status|#TransferFromWhere'
+)
 
-export const haStatus: Command = {
+export const haStatus = command({
   name: 'haStatus',
   description: "Show the replication progress of a master's slaves, or of one slave",
-  options: [...BROKER_OR_CLUSTER, INTERVAL],
-  oneOf: ['b', 'c'],
-  async run(context) {
-    await inRounds(context, context.args.integer('i', 0), async () => {
-      await showEach(context.targets(0), async address => {
+  options: { ...TARGET, ...INTERVAL },
+  run: (context, options) =>
+    inRounds(context, options.interval, () =>
+      queryEach(context.targets(options, 0), async function* (address) {
         const info = await statusOf(context, address)
-        printStatus(context, address, info)
+        yield statusValue(address, info)
         if (info.master && info.inSyncSlaveNums === 0) await warnOfOnlyCopy(context, address)
       })
-    })
-  }
-}
+    ),
+  isEndless: ({ interval }) => interval > 0,
+  text: statusText
+})
 
 /**
  * Queries a broker, or its leader if the group replicates a RocketMQ master, because only the
@@ -51,68 +55,70 @@ async function warnOfOnlyCopy(context: CommandContext, address: string): Promise
     )
 }
 
-function printStatus(context: CommandContext, address: string, info: HARuntimeInfo): void {
+function statusValue(address: string, info: HARuntimeInfo) {
   if (!info.master) {
-    const { masterAddr = 'null', ...slave } = info.haClientRuntimeInfo
-    context.print('%n#MasterAddr\t%s%n', masterAddr)
-    context.print('#CommitLogMaxOffset\t%d%n', slave.maxOffset)
-    context.print('#TransferSpeed(KB/s)\t%.2f%n', slave.transferredByteInSecond / 1024)
-    context.print('#LastReadTime\t%s%n', timeWithMillis(slave.lastReadTimestamp))
-    context.print('#LastWriteTime\t%s%n', timeWithMillis(slave.lastWriteTimestamp))
-    context.print('#MasterFlushOffset\t%d%n', slave.masterFlushOffset)
-    if (slave.masterFlushOffset > 0)
-      context.print('#Diff\t%d%n', slave.masterFlushOffset - slave.maxOffset)
-    return
+    const { masterAddr = null, ...slave } = info.haClientRuntimeInfo
+    const diff = slave.masterFlushOffset > 0 ? slave.masterFlushOffset - slave.maxOffset : null
+    return { type: 'slave' as const, masterAddr, ...slave, diff }
   }
-  context.print('%n#MasterAddr\t%s%n', address)
-  context.print('#MasterCommitLogMaxOffset\t%d%n', info.masterCommitLogMaxOffset)
-  context.print('#SlaveNum\t%d%n', info.haConnectionInfo.length)
-  context.print('#InSyncSlaveNum\t%d%n', info.inSyncSlaveNums)
-  context.print(
-    SLAVE_LINE,
-    '#SlaveAddr',
-    '#SlaveAckOffset',
-    '#Diff',
-    '#TransferSpeed(KB/s)',
-    '#Status',
-    '#TransferFromWhere'
-  )
-  for (const slave of info.haConnectionInfo) {
-    context.print(
-      SLAVE_LINE,
-      slave.addr,
-      slave.slaveAckOffset,
-      slave.diff,
-      (slave.transferredByteInSecond / 1024).toFixed(2),
-      slave.inSync ? 'OK' : 'Fall Behind',
-      slave.transferFromWhere
-    )
+  return {
+    type: 'master' as const,
+    masterAddr: address,
+    masterCommitLogMaxOffset: info.masterCommitLogMaxOffset,
+    slaveNum: info.haConnectionInfo.length,
+    inSyncSlaveNum: info.inSyncSlaveNums,
+    slaves: info.haConnectionInfo
   }
 }
 
-export const getBrokerEpoch: Command = {
+function statusText(status: ReturnType<typeof statusValue>): string {
+  const speed = (of: { transferredByteInSecond: number }) =>
+    (of.transferredByteInSecond / 1024).toFixed(2)
+  if (status.type === 'slave')
+    return (
+      `\n#MasterAddr\t${status.masterAddr}\n#CommitLogMaxOffset\t${status.maxOffset}\n` +
+      `#TransferSpeed(KB/s)\t${speed(status)}\n#LastReadTime\t${timeWithMillis(status.lastReadTimestamp)}\n` +
+      `#LastWriteTime\t${timeWithMillis(status.lastWriteTimestamp)}\n#MasterFlushOffset\t${status.masterFlushOffset}\n` +
+      (status.diff === null ? '' : `#Diff\t${status.diff}\n`)
+    )
+  const slaves = SLAVES.of(status.slaves, each => {
+    const state = each.inSync ? 'OK' : 'Fall Behind'
+    return [each.addr, each.slaveAckOffset, each.diff, speed(each), state, each.transferFromWhere]
+  })
+  return (
+    `\n#MasterAddr\t${status.masterAddr}\n#MasterCommitLogMaxOffset\t${status.masterCommitLogMaxOffset}\n` +
+    `#SlaveNum\t${status.slaveNum}\n#InSyncSlaveNum\t${status.inSyncSlaveNum}\n${slaves}`
+  )
+}
+
+export const getBrokerEpoch = command({
   name: 'getBrokerEpoch',
   description: 'Show the start offset of each master epoch, on every broker',
-  options: [
-    value('b', 'brokerName', 'name of a broker group'),
-    value('c', 'clusterName', 'name of a cluster, for all of its broker groups'),
-    INTERVAL
-  ],
-  oneOf: ['b', 'c'],
-  async run(context) {
-    await inRounds(context, context.args.integer('i', 0), async () => {
-      await showEach(await replicas(context), address => printEpochs(context, address))
-    })
-  }
-}
+  options: {
+    ...oneOf({
+      brokerName: value('b', 'name of a broker group'),
+      clusterName: value('c', 'name of a cluster, for all of its broker groups')
+    }),
+    ...INTERVAL
+  },
+  run: (context, { brokerName, clusterName, interval }) =>
+    inRounds(context, interval, async function* () {
+      const addresses =
+        brokerName === null
+          ? await context.admin.addresses(clusterName!)
+          : (await brokersNamed(context, brokerName)).addresses.values()
+      yield* queryEach(addresses, address => epochsOf(context, address))
+    }),
+  isEndless: ({ interval }) => interval > 0,
+  text: ({ clusterName, brokerName, brokerAddr, brokerId, epochs }) =>
+    `\n#clusterName\t${clusterName}\n#brokerName\t${brokerName}\n#brokerAddr\t${brokerAddr}\n#brokerId\t${brokerId}\n` +
+    textOf(
+      epochs,
+      each => `#Epoch: EpochEntry{${fieldsText(each, 'epoch', 'startOffset', 'endOffset')}}\n`
+    )
+})
 
-async function replicas(context: CommandContext): Promise<readonly string[]> {
-  const name = context.args.get('b')
-  if (name === null) return context.admin.addresses(context.args.required('c'))
-  return [...(await brokersNamed(context, name)).addresses.values()]
-}
-
-async function printEpochs(context: CommandContext, address: string): Promise<void> {
+async function* epochsOf(context: CommandContext, address: string) {
   const cache = await context.admin.brokers.epochCache(address)
   const { clusterName, brokerName, brokerId, epochList, maxOffset } = cache
   const epochs = epochList.map(({ epoch, startOffset, endOffset }, at) => ({
@@ -120,27 +126,20 @@ async function printEpochs(context: CommandContext, address: string): Promise<vo
     startOffset,
     endOffset: at === epochList.length - 1 ? maxOffset : endOffset
   }))
-  context.show({ clusterName, brokerName, brokerAddr: address, brokerId, epochs }, () => {
-    const names = `\n#clusterName\t${clusterName}\n#brokerName\t${brokerName}\n`
-    const lines = epochs.map(
-      ({ epoch, startOffset, endOffset }) =>
-        `#Epoch: EpochEntry{epoch=${epoch}, startOffset=${startOffset}, endOffset=${endOffset}}\n`
-    )
-    return `${names}#brokerAddr\t${address}\n#brokerId\t${brokerId}\n${lines.join('')}`
-  })
+  yield { clusterName, brokerName, brokerAddr: address, brokerId, epochs }
 }
 
-/** Shows each broker. Those that do not respond are listed at the end. */
-async function showEach(
+/** Queries each broker. Those that do not respond are listed at the end. */
+async function* queryEach<R>(
   addresses: AsyncIterable<string> | Iterable<string>,
-  show: (address: string) => Promise<void>
-): Promise<void> {
+  query: (address: string) => AsyncIterable<R>
+): AsyncGenerator<R> {
   const failed: { address: string; error: unknown }[] = []
   let queried = 0
   for await (const address of addresses) {
     queried += 1
     try {
-      await show(address)
+      yield* query(address)
     } catch (error) {
       failed.push({ address, error })
     }

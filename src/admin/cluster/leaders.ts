@@ -1,6 +1,7 @@
 import { anyAddress, ClientError, leaderAddress } from '../../client/index.ts'
 import { pause } from '../../platform/index.ts'
-import { type CommandContext, CommandError } from '../cli/command.ts'
+import type { CommandContext } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
 
 /** Time to wait for a broker group to elect a leader, ms. */
 const ELECTION_WAIT_MS = 15_000

@@ -7,51 +7,52 @@ import {
   RequestCode,
   SubscriptionGroupList
 } from '../../protocol/index.ts'
-import {
-  BROKER_OR_CLUSTER,
-  type Command,
-  type CommandContext,
-  CommandError,
-  required
-} from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { required, TARGET } from '../cli/options.ts'
 
-const file = required('f', 'filename', 'file with a JSON list of their settings')
+const FILE_NAME = { filename: required('f', 'file with a JSON list of their settings') }
 
-export const updateTopicList: Command = {
+export const updateTopicList = command({
   name: 'updateTopicList',
   description: 'Create or change topics from a file',
-  oneOf: ['b', 'c'],
-  options: [...BROKER_OR_CLUSTER, file],
-  async run(context) {
-    const body = CreateTopicListRequestBody.decode(await listAs('topicConfigList', context))
-    await submit(
-      context,
-      RequestCode.UPDATE_AND_CREATE_TOPIC_LIST,
-      CreateTopicListRequestBody.encode(body),
-      'topic'
+  options: { ...TARGET, ...FILE_NAME },
+  async *run(context, { filename, ...target }) {
+    const list = CreateTopicListRequestBody.decode(
+      await listAs('topicConfigList', context, filename)
     )
-  }
-}
+    const body = CreateTopicListRequestBody.encode(list)
+    for await (const brokerAddr of context.targets(target)) {
+      await context.admin.invoke(brokerAddr, RequestCode.UPDATE_AND_CREATE_TOPIC_LIST, {}, body)
+      yield { brokerAddr, topics: list.topicConfigList.map(({ topicName }) => topicName) }
+    }
+  },
+  text: ({ brokerAddr }) => submittedText('topic', brokerAddr)
+})
 
-export const updateSubGroupList: Command = {
+export const updateSubGroupList = command({
   name: 'updateSubGroupList',
   description: 'Create or change consumer groups from a file',
-  oneOf: ['b', 'c'],
-  options: [...BROKER_OR_CLUSTER, file],
-  async run(context) {
-    const body = SubscriptionGroupList.decode(await listAs('groupConfigList', context))
-    await submit(
-      context,
-      RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST,
-      SubscriptionGroupList.encode(body),
-      context.args.has('b') ? 'group' : 'subscription group'
-    )
-  }
-}
+  options: { ...TARGET, ...FILE_NAME },
+  async *run(context, { filename, ...target }) {
+    const list = SubscriptionGroupList.decode(await listAs('groupConfigList', context, filename))
+    const body = SubscriptionGroupList.encode(list)
+    for await (const brokerAddr of context.targets(target)) {
+      await context.admin.invoke(
+        brokerAddr,
+        RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST,
+        {},
+        body
+      )
+      yield { brokerAddr, groups: list.groupConfigList.map(({ groupName }) => groupName) }
+    }
+  },
+  text: ({ brokerAddr }, { clusterName }) =>
+    submittedText(clusterName === null ? 'group' : 'subscription group', brokerAddr)
+})
 
 /** Encodes the file's list for the request. */
-async function listAs(name: string, { args, platform }: CommandContext): Promise<Buffer> {
-  const path = args.required('f')
+async function listAs(name: string, { platform }: CommandContext, path: string): Promise<Buffer> {
   if (!(await platform.disk.exists(path)))
     throw new CommandError(`the file path ${path} does not exists`)
   const text = (await platform.disk.readFile(path)).toString('utf8').trim()
@@ -59,18 +60,6 @@ async function listAs(name: string, { args, platform }: CommandContext): Promise
   return Buffer.from(`{"${name}":${text}}`)
 }
 
-async function submit(
-  context: CommandContext,
-  code: number,
-  body: Buffer,
-  what: string
-): Promise<void> {
-  for await (const address of context.targets()) {
-    await context.admin.invoke(address, code, {}, body)
-    context.print(
-      'submit batch of %s config to %s success, please check the result later.%n',
-      what,
-      address
-    )
-  }
+function submittedText(what: string, address: string): string {
+  return `submit batch of ${what} config to ${address} success, please check the result later.\n`
 }

@@ -11,7 +11,8 @@ import {
   type VerifyDepth,
   type VerifyReport
 } from '../../protocol/index.ts'
-import { type CommandContext, CommandError } from '../cli/command.ts'
+import type { CommandContext } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
 
 const POLL_MS = 100
 /** How long a group may be without a reachable leader, ms. */
@@ -225,14 +226,13 @@ export function durationText(seconds: number): string {
 }
 
 /**
- * Runs a step, and passes its outcome to `print`. Rejects if it has failed. If its outcome is
- * unknown, the exit status is 2.
+ * Runs a step and yields its outcome, then throws if it has failed. If its outcome is unknown, the
+ * exit status is 2.
  */
-export async function runMigrationStep(
+export async function* runMigrationStep(
   context: CommandContext,
-  { member, step, depth }: { member: string; step: MigrationStep; depth: VerifyDepth },
-  print: (outcome: StepOutcome) => void
-): Promise<void> {
+  { member, step, depth }: { member: string; step: MigrationStep; depth: VerifyDepth }
+): AsyncGenerator<StepOutcome> {
   let outcome: StepOutcome
   try {
     outcome = await new MigratingGroup(context, member).run(step, depth)
@@ -242,6 +242,6 @@ export async function runMigrationStep(
     context.status = UNKNOWN_OUTCOME
     return
   }
-  print(outcome)
+  yield outcome
   if (outcome.failure !== null) throw new CommandError(outcome.failure)
 }

@@ -1,46 +1,53 @@
 import { ClientError } from '../../client/index.ts'
+import { reasonOf } from '../../platform/index.ts'
 import { JobRequestCode, RepeatingJobList } from '../../protocol/index.ts'
-import { type Command, type CommandContext, CommandError, flag, required } from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { flag, required } from '../cli/options.ts'
+import { SOURCE, serverValue, settingsText } from '../text/values.ts'
 import { brokersNamed } from './brokerNames.ts'
 import { callAnyMember } from './leaders.ts'
 
-const namespace = required('s', 'namespace', 'namespace of the entry')
-const key = required('k', 'key', 'name of the entry')
-const brokerName = required('b', 'brokerName', 'name of the broker group')
+const ENTRY = {
+  namespace: required('s', 'namespace of the entry'),
+  key: required('k', 'name of the entry')
+}
+const BROKER_NAME = { brokerName: required('b', 'name of the broker group') }
 
-export const updateKvConfig: Command = {
+export const updateKvConfig = command({
   name: 'updateKvConfig',
   description: 'Create or change a key in the name servers',
-  options: [namespace, key, required('v', 'value', 'its value')],
-  async run(context) {
-    const { args, admin } = context
-    await admin.nameServers.putKv(args.required('s'), args.required('k'), args.required('v'))
-    context.print('create or update kv config to namespace success.%n')
-  }
-}
+  options: { ...ENTRY, value: required('v', 'its value') },
+  async *run({ admin }, { namespace, key, value }) {
+    await admin.nameServers.putKv(namespace, key, value)
+    yield { namespace, key, value }
+  },
+  text: () => 'create or update kv config to namespace success.\n'
+})
 
-export const deleteKvConfig: Command = {
+export const deleteKvConfig = command({
   name: 'deleteKvConfig',
   description: 'Delete a key from the name servers',
-  options: [namespace, key],
-  async run(context) {
-    const { args, admin } = context
-    if ((await admin.nameServers.kv(args.required('s'), args.required('k'))) === null)
-      throw new CommandError(`the namespace ${args.required('s')} has no key ${args.required('k')}`)
-    await admin.nameServers.deleteKv(args.required('s'), args.required('k'))
-    context.print('delete kv config from namespace success.%n')
-  }
-}
+  options: ENTRY,
+  async *run({ admin }, { namespace, key }) {
+    if ((await admin.nameServers.kv(namespace, key)) === null)
+      throw new CommandError(`the namespace ${namespace} has no key ${key}`)
+    await admin.nameServers.deleteKv(namespace, key)
+    yield { namespace, key }
+  },
+  text: () => 'delete kv config from namespace success.\n'
+})
 
-export const wipeWritePerm: Command = {
+export const wipeWritePerm = command({
   name: 'wipeWritePerm',
   description: "Revoke a broker group's write permission in the name servers",
-  options: [brokerName, flag('f', 'force', 'proceed even if the group has recurring jobs')],
-  async run(context) {
-    if (!context.args.has('f')) await checkNoRecurringJobs(context, context.args.required('b'))
-    await changeWritePerm(context, 'wipe')
-  }
-}
+  options: { ...BROKER_NAME, force: flag('f', 'proceed even if the group has recurring jobs') },
+  async *run(context, { brokerName, force }) {
+    if (!force) await checkNoRecurringJobs(context, brokerName)
+    yield* changeWritePerm(context, brokerName, 'wipeWritePerm')
+  },
+  text: result => `wipe ${writePermText(result)}`
+})
 
 /**
  * Rejects if the group has recurring jobs. They keep writing to it, and would end unnoticed when it
@@ -63,66 +70,65 @@ async function checkNoRecurringJobs(context: CommandContext, name: string): Prom
     )
 }
 
-export const addWritePerm: Command = {
+export const addWritePerm = command({
   name: 'addWritePerm',
   description: "Restore a broker group's write permission in the name servers",
-  options: [brokerName],
-  async run(context) {
-    await changeWritePerm(context, 'add')
-  }
-}
+  options: BROKER_NAME,
+  run: (context, { brokerName }) => changeWritePerm(context, brokerName, 'addWritePerm'),
+  text: result => `add ${writePermText(result)}`
+})
 
 /** Changes all name servers, even after a failure. The first failure is reported at the end. */
-async function changeWritePerm(context: CommandContext, verb: 'wipe' | 'add'): Promise<void> {
+async function* changeWritePerm(
+  context: CommandContext,
+  brokerName: string,
+  method: 'wipeWritePerm' | 'addWritePerm'
+): AsyncGenerator<WritePermChange> {
   const { nameServers } = context.admin
-  const name = context.args.required('b')
-  await brokersNamed(context, name)
+  await brokersNamed(context, brokerName)
   let failure: unknown = null
-  for (const server of nameServers.addresses) {
+  for (const namesrvAddr of nameServers.addresses) {
     try {
-      const changed =
-        verb === 'wipe'
-          ? await nameServers.wipeWritePerm(server, name)
-          : await nameServers.addWritePerm(server, name)
-      context.print(
-        '%s write perm of broker[%s] in name server[%s] OK, %d%n',
-        verb,
-        name,
-        server,
-        changed
-      )
+      const topics = await nameServers[method](namesrvAddr, brokerName)
+      yield { brokerName, namesrvAddr, topics, error: null }
     } catch (error) {
-      context.print('%s write perm of broker[%s] in name server[%s] Failed%n', verb, name, server)
+      yield { brokerName, namesrvAddr, topics: null, error: reasonOf(error) }
       failure ??= error
     }
   }
   if (failure !== null) throw failure
 }
 
-export const getNamesrvConfig: Command = {
-  name: 'getNamesrvConfig',
-  description: "Show the name servers' settings",
-  options: [],
-  async run(context) {
-    const { nameServers } = context.admin
-    for (const server of nameServers.addresses) {
-      context.head('============%s============%n', server)
-      for (const [name, text] of await nameServers.config(server)) {
-        context.print('%-50s=  %s%n', name, text)
-      }
-    }
-  }
+interface WritePermChange {
+  readonly brokerName: string
+  readonly namesrvAddr: string
+  readonly topics: number | null
+  readonly error: string | null
 }
 
-export const updateNamesrvConfig: Command = {
+function writePermText({ brokerName, namesrvAddr, topics }: WritePermChange): string {
+  return `write perm of broker[${brokerName}] in name server[${namesrvAddr}] ${topics === null ? 'Failed' : `OK, ${topics}`}\n`
+}
+
+export const getNamesrvConfig = command({
+  name: 'getNamesrvConfig',
+  description: "Show the name servers' settings",
+  options: {},
+  async *run({ admin: { nameServers } }) {
+    for (const namesrvAddr of nameServers.addresses)
+      yield serverValue({ namesrvAddr }, await nameServers.config(namesrvAddr))
+  },
+  text: config => `============${config.namesrvAddr}============\n${settingsText(config[SOURCE])}`
+})
+
+export const updateNamesrvConfig = command({
   name: 'updateNamesrvConfig',
   description: "Change the name servers' setting",
-  options: [required('k', 'key', 'name of the setting'), required('v', 'value', 'its new value')],
-  async run(context) {
-    const { args, admin } = context
-    const left = await admin.nameServers.updateConfig(args.required('k'), args.required('v'))
-    context.print('update name server config success!%s%n', admin.nameServers.addresses.join(';'))
-    context.print('%s : %s%n', args.required('k'), args.required('v'))
-    if (left !== null) context.print('%s%n', left)
-  }
-}
+  options: { key: required('k', 'name of the setting'), value: required('v', 'its new value') },
+  async *run({ admin: { nameServers } }, { key, value }) {
+    const remark = await nameServers.updateConfig(key, value)
+    yield { nameServers: nameServers.addresses, key, remark }
+  },
+  text: ({ nameServers, key, remark }, { value }) =>
+    `update name server config success!${nameServers.join(';')}\n${key} : ${value}\n${remark === null ? '' : `${remark}\n`}`
+})

@@ -1,5 +1,7 @@
 import { fileProblem, reasonOf } from '../../platform/index.ts'
-import { type Command, type CommandContext, CommandError, value } from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { value } from '../cli/options.ts'
 
 /** Size of the tail of each log file that is included, bytes. */
 const LOG_BYTES_MAX = 2 * 1024 * 1024
@@ -9,44 +11,45 @@ const SECRET =
   /((?:secret|password|token|credential|accesskey)\w*["']?\s*[=:]\s*["']?)[^\s"',;}]+/gi
 const SETTING = /(secret|password|credential|accesskey|initauthenticationuser)(?!required)/i
 
-export const report: Command = {
+export const report = command({
   name: 'report',
   description:
     'Write one archive for a bug report: versions, settings, status and logs, without messages and secrets',
-  options: [
-    value('c', 'clusterName', 'only this cluster'),
-    value('f', 'file', 'archive to write (default ledgermq-report-<time>.zip)'),
-    value('l', 'logDirectory', 'logs of this machine (default: where its brokers write them)')
-  ],
-  async run(context) {
-    const { args, platform } = context
+  options: {
+    clusterName: value('c', 'only this cluster'),
+    file: value('f', 'archive to write (default ledgermq-report-<time>.zip)'),
+    logDirectory: value('l', 'logs of this machine (default: where its brokers write them)')
+  },
+  async *run(context, { clusterName, file, logDirectory }) {
+    const { platform } = context
     const files = new Map<string, Buffer>()
-    await addCluster(context, files)
-    await addLogs(context, files)
+    await addCluster(context, clusterName, files)
+    await addLogs(context, logDirectory, files)
     const time = new Date(platform.clock.wallMs()).toISOString().slice(0, 19).replaceAll(':', '-')
-    const path = args.get('f') ?? `ledgermq-report-${time}.zip`
+    const path = file ?? `ledgermq-report-${time}.zip`
     const { zipSync } = await import('fflate')
     const archive = Buffer.from(zipSync(Object.fromEntries(files)))
     await platform.disk.writeFileAtomic(path, archive).catch((error: unknown) => {
       const problem = fileProblem(error, () => ': name another file with -f')
       throw problem === null ? error : new CommandError(problem, { cause: error })
     })
-    context.print('%s%n', `${path} has ${files.size} files: ${[...files.keys()].join(', ')}.`)
-    context.print(
-      '%s%n',
-      'It names hosts, topics, groups and clients. Review it before you publish it.'
-    )
-  }
-}
+    yield { path, files: [...files.keys()] }
+  },
+  text: ({ path, files }) =>
+    `${path} has ${files.length} files: ${files.join(', ')}.\nIt names hosts, topics, groups and clients. Review it before you publish it.\n`
+})
 
 /** Adds the responses of brokers and name servers, or their errors. */
-async function addCluster(context: CommandContext, files: Map<string, Buffer>): Promise<void> {
-  const { admin, args } = context
+async function addCluster(
+  context: CommandContext,
+  only: string | null,
+  files: Map<string, Buffer>
+): Promise<void> {
+  const { admin } = context
   const add = async (name: string, query: () => Promise<unknown>): Promise<void> => {
     const response = await query().catch((error: unknown) => ({ error: reasonOf(error) }))
     files.set(name, Buffer.from(`${JSON.stringify(response, plain, 2)}\n`))
   }
-  const only = args.get('c')
   const { nameServers, brokers } = admin
   await add('clusters.json', () => nameServers.clusters())
   for (const address of nameServers.addresses)
@@ -77,10 +80,12 @@ function plain(key: string, value: unknown): unknown {
   return value instanceof Map ? Object.fromEntries(value) : value
 }
 
-async function addLogs(context: CommandContext, files: Map<string, Buffer>): Promise<void> {
-  const { args, io, platform } = context
+async function addLogs(
+  { io, platform }: CommandContext,
+  requested: string | null,
+  files: Map<string, Buffer>
+): Promise<void> {
   const { disk } = platform
-  const requested = args.get('l')
   const directory =
     requested ?? io.env['LEDGERMQ_LOG_DIR'] ?? `${io.env['HOME'] ?? ''}/logs/rocketmqlogs`
   const names = (await disk.list(directory)).filter(({ name }) => LOG_FILE.test(name))

@@ -1,29 +1,34 @@
 /** Commands that measure sends: to a topic's queues, to one broker group, or to all repeatedly. */
 import type { Producer } from '../../client/index.ts'
 import { pause } from '../../platform/index.ts'
-import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
-import { sendResultText } from '../messages/messageQueries.ts'
-import { timeText } from '../text/format.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { boolean, integer, required, value } from '../cli/options.ts'
+import { format, table, timeText } from '../text/format.ts'
+import { sendResultText, sendValue } from '../text/messageText.ts'
 import { brokersNamed } from './brokerNames.ts'
 
-export const checkMsgSendRT: Command = {
+const SENDS = table('%-32s  %-4s  %-20s    %s%n', '#Broker Name|#QID|#Send Result|#RT')
+const ROUNDS = table(
+  '%-24s  %-24s  %-4s  %-8s  %-8s%n',
+  '#Cluster Name|#Broker Name|#RT|#successCount|#failCount',
+  '%-24s  %-24s  %-8.2f  %-16s  %-16s%n'
+)
+
+export const checkMsgSendRT = command({
   name: 'checkMsgSendRT',
   description: "Measure the send latency of a topic's queues",
-  options: [
-    required('t', 'topic', 'topic to send to'),
-    value('a', 'amount', 'number of messages (default 100)'),
-    value('s', 'size', 'bytes of each message (default 128)')
-  ],
-  async run(context) {
-    const { args } = context
-    const amount = args.integer('a', 100)
-    const body = Buffer.alloc(args.integer('s', 128), 'a')
+  options: {
+    topic: required('t', 'topic to send to'),
+    amount: value('a', 'number of messages (default 100)', integer, 100),
+    size: value('s', 'bytes of each message (default 128)', integer, 128)
+  },
+  async *run(context, { topic, amount, size }) {
+    const body = Buffer.alloc(size, 'a')
     const { clock } = context.platform
     const producer = await context.producer('PID_CHECKMSGSENDRT')
     try {
-      const line = '%-32s  %-4s  %-20s    %s%n'
-      context.head(line, '#Broker Name', '#QID', '#Send Result', '#RT')
-      const queues = await producer.queues(args.required('t'))
+      const queues = await producer.queues(topic)
       let totalMs = 0
       for (let at = 0; at < amount; at++) {
         const queue = queues[at % queues.length]!
@@ -32,102 +37,102 @@ export const checkMsgSendRT: Command = {
         const tookMs = Math.round(clock.monotonicMs() - startedMs)
         // The first send includes the time to connect.
         if (at > 0) totalMs += tookMs
-        context.print(line, queue.brokerName, queue.queueId, true, tookMs)
+        yield {
+          type: 'send' as const,
+          brokerName: queue.brokerName,
+          queueId: queue.queueId,
+          tookMs
+        }
       }
-      context.print('Avg RT: %.2f%n', amount > 1 ? totalMs / (amount - 1) : totalMs)
+      yield { type: 'total' as const, meanMs: totalMs / Math.max(amount - 1, 1) }
     } finally {
       await producer.close()
     }
-  }
-}
+  },
+  head: SENDS.head,
+  text: row =>
+    row.type === 'total'
+      ? format('Avg RT: %.2f%n', row.meanMs)
+      : SENDS.row(row.brokerName, row.queueId, true, row.tookMs)
+})
 
-export const sendMsgStatus: Command = {
+export const sendMsgStatus = command({
   name: 'sendMsgStatus',
   description: 'Send messages to a broker group, and show the result and latency of each',
-  options: [
-    required('b', 'brokerName', 'name of the broker group, which is a topic too'),
-    value('s', 'messageSize', 'bytes of each message (default 128)'),
-    value('c', 'count', 'number of messages (default 50)')
-  ],
-  async run(context) {
-    const { args, platform } = context
-    const topic = args.required('b')
+  options: {
+    brokerName: required('b', 'name of the broker group, which is a topic too'),
+    messageSize: value('s', 'bytes of each message (default 128)', integer, 128),
+    count: value('c', 'number of messages (default 50)', integer, 50)
+  },
+  async *run(context, { brokerName: topic, messageSize, count }) {
+    const { platform } = context
     // A send would create a topic with this name.
     await brokersNamed(context, topic)
-    const body = Buffer.alloc(args.integer('s', 128), 'hello jodie')
+    const body = Buffer.alloc(messageSize, 'hello jodie')
     const producer = await context.producer('PID_SMSC')
     try {
       // Opens the connection before the measurement.
       await producer.send({ topic, body: Buffer.alloc(16, 'hello jodie') })
-      for (let left = args.integer('c', 50); left > 0; left--) {
+      for (let left = count; left > 0; left--) {
         const startedMs = platform.clock.monotonicMs()
         const result = await producer.send({ topic, body })
         const tookMs = Math.round(platform.clock.monotonicMs() - startedMs)
-        context.print('rt=%sms, SendResult=%s%n', tookMs, sendResultText(result))
+        yield { tookMs, ...sendValue(result) }
       }
     } finally {
       await producer.close()
     }
-  }
-}
+  },
+  text: sent => `rt=${sent.tookMs}ms, SendResult=${sendResultText(sent)}\n`
+})
 
-export const clusterRT: Command = {
+export const clusterRT = command({
   name: 'clusterRT',
   description: 'Measure the send latency of all clusters repeatedly',
-  options: [
-    value('a', 'amount', 'messages to each broker group (default 100)'),
-    value('s', 'size', 'bytes of each message (default 128)'),
-    value('c', 'cluster', 'one cluster (default all)'),
-    value('p', 'printLog', 'as lines of a log, true or false (default false)'),
-    value('m', 'machineRoom', 'name in those lines (default noname)'),
-    value('i', 'interval', 'interval, seconds (default 10)'),
-    value('r', 'rounds', 'number of rounds (default: unlimited)')
-  ],
-  async run(context) {
-    const { args, admin, platform } = context
-    const asLog = args.boolean('p', false)
-    const requested = args.get('c')
-    const rounds = args.integer('r', Number.POSITIVE_INFINITY)
-    if (!Number.isFinite(rounds)) context.markStreaming()
+  options: {
+    amount: value('a', 'messages to each broker group (default 100)', integer, 100),
+    size: value('s', 'bytes of each message (default 128)', integer, 128),
+    cluster: value('c', 'one cluster (default all)'),
+    printLog: value('p', 'as lines of a log, true or false (default false)', boolean, false),
+    machineRoom: value('m', 'name in those lines (default noname)'),
+    interval: value('i', 'interval, seconds (default 10)', integer, 10),
+    rounds: value('r', 'number of rounds (default: unlimited)', integer)
+  },
+  async *run(context, options) {
+    const { cluster: requested, rounds } = options
     const producer = await context.producer('PID_CLUSTERRT')
     try {
-      const { clusters } = await admin.nameServers.clusters()
+      const { clusters } = await context.admin.nameServers.clusters()
       if (requested !== null && !clusters.has(requested))
         throw new CommandError(`cluster [${requested}] not exist`)
-      if (!asLog)
-        context.head(
-          '%-24s  %-24s  %-4s  %-8s  %-8s%n',
-          '#Cluster Name',
-          '#Broker Name',
-          '#RT',
-          '#successCount',
-          '#failCount'
-        )
       for (let round = 1; ; round++) {
-        for (const [cluster, brokerNames] of clusters) {
-          if (requested !== null && cluster !== requested) continue
-          for (const name of brokerNames) await measure(context, producer, cluster, name, asLog)
+        for (const [clusterName, brokerNames] of clusters) {
+          if (requested !== null && clusterName !== requested) continue
+          for (const name of brokerNames)
+            yield { clusterName, ...(await measure(context, producer, name, options)) }
         }
-        if (round >= rounds) return
-        await pause(platform.clock, args.integer('i', 10) * 1_000)
+        if (rounds !== null && round >= rounds) return
+        await pause(context.platform.clock, options.interval * 1_000)
       }
     } finally {
       await producer.close()
     }
-  }
-}
+  },
+  isEndless: ({ rounds }) => rounds === null,
+  head: ({ printLog }) => (printLog ? '' : ROUNDS.head()),
+  text: ({ timestamp, clusterName, brokerName, meanMs, successCount, failCount }, options) =>
+    options.printLog
+      ? `${timeText(timestamp)}|${options.machineRoom ?? 'noname'}|${clusterName}|${brokerName}|${Math.round(meanMs)}\n`
+      : ROUNDS.row(clusterName, brokerName, meanMs, successCount, failCount)
+})
 
 async function measure(
-  context: CommandContext,
+  { platform: { clock } }: CommandContext,
   producer: Producer,
-  cluster: string,
   brokerName: string,
-  asLog: boolean
-): Promise<void> {
-  const { args, platform } = context
-  const { clock } = platform
-  const amount = args.integer('a', 100)
-  const body = Buffer.alloc(args.integer('s', 128), 'a')
+  { amount, size }: { amount: number; size: number }
+) {
+  const body = Buffer.alloc(size, 'a')
   let failed = 0
   let totalMs = 0
   for (let i = 0; i < amount; i++) {
@@ -141,18 +146,6 @@ async function measure(
     if (i > 0) totalMs += clock.monotonicMs() - startedMs
   }
   const meanMs = totalMs / Math.max(amount - 1, 1)
-  if (asLog) {
-    const machineRoom = args.get('m') ?? 'noname'
-    const line = [timeText(clock.wallMs()), machineRoom, cluster, brokerName, Math.round(meanMs)]
-    context.write(`${line.join('|')}\n`)
-    return
-  }
-  context.print(
-    '%-24s  %-24s  %-8s  %-16s  %-16s%n',
-    cluster,
-    brokerName,
-    meanMs.toFixed(2),
-    amount - failed,
-    failed
-  )
+  const timestamp = Math.floor(clock.wallMs())
+  return { brokerName, timestamp, meanMs, successCount: amount - failed, failCount: failed }
 }

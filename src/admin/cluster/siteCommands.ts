@@ -7,7 +7,6 @@ import { pause, reasonOf } from '../../platform/index.ts'
 import {
   isSlave,
   isSlaveId,
-  quarantinedText,
   RaftRequestCode,
   RaftResponseBody,
   ResponseCode,
@@ -15,15 +14,11 @@ import {
   SLAVE_PRIORITY,
   TRANSIENT_REJECTIONS
 } from '../../protocol/index.ts'
-import {
-  type Command,
-  type CommandContext,
-  CommandError,
-  flag,
-  UsageError,
-  value
-} from '../cli/command.ts'
-import { zonedTimeText } from '../text/format.ts'
+import { type CommandContext, command, type Emit, emitted } from '../cli/command.ts'
+import { CommandError, UsageError } from '../cli/errors.ts'
+import { flag, oneOf, type Values, value } from '../cli/options.ts'
+import { timeOrNull } from '../text/values.ts'
+import { type GroupEvent, type SiteEvent, siteEventText } from './siteEvents.ts'
 
 /** A command times out after this long without progress, ms. */
 const TIMEOUT_MS = 60_000
@@ -39,58 +34,66 @@ interface Target {
   readonly site: SiteStatusBody
   /** Returns the ids of the site's members, given those of the group. */
   ids(members: readonly Member[]): string[]
-  report(text: string): void
+  report(event: SiteEvent): void
 }
 
-const TARGET_OPTIONS = [
-  value('b', 'brokerAddr', 'a broker of the site that is to lead, host:port'),
-  value('c', 'clusterName', 'with -i: all groups of this cluster'),
-  value(
+const TARGET_OPTIONS = {
+  ...oneOf({
+    brokerAddr: value('b', 'a broker of the site that is to lead, host:port'),
+    clusterName: value('c', 'with -i: all groups of this cluster')
+  }),
+  nodeId: value(
     'i',
-    'nodeId',
     'a member of that site in each group, such as s10 or n0; or exactly those that are to vote, separated by commas'
   )
-]
+}
 
-export const siteTakeOver: Command = {
+export const siteTakeOver = command({
   name: 'siteTakeOver',
   description:
     'Fail over to the slave in a second site: without loss if the first site responds, else with the data that the slave has',
-  options: [
+  options: {
     ...TARGET_OPTIONS,
-    flag('y', 'confirm', 'Proceed even if the first site does not respond.')
-  ],
-  oneOf: ['b', 'c'],
-  run: context =>
-    inEachGroup(context, async target => {
-      const status = await withRetries(context, async () => {
-        const { brokers } = context.admin
-        const status = await brokers.raftStatus(target.address)
-        // A slave still reports a dead leader until its election timeout has passed.
-        if (status.leaderId !== '') await brokers.raftStatus(status.leaderAddr)
-        return status
+    confirm: flag('y', 'Proceed even if the first site does not respond.')
+  },
+  run: (context, options) =>
+    emitted<GroupEvent>(emit =>
+      inEachGroup(context, options, emit, async target => {
+        const status = await withRetries(context, async () => {
+          const { brokers } = context.admin
+          const status = await brokers.raftStatus(target.address)
+          // A slave still reports a dead leader until its election timeout has passed.
+          if (status.leaderId !== '') await brokers.raftStatus(status.leaderAddr)
+          return status
+        })
+        if (status.leaderId === '') await force(context, target, status, options.confirm)
+        else await moveTo(context, target)
       })
-      if (status.leaderId === '') await force(context, target, status)
-      else await moveTo(context, target)
-    })
-}
+    ),
+  text: siteEventText
+})
 
-export const siteFailback: Command = {
+export const siteFailback = command({
   name: 'siteFailback',
   description:
     'Fail back to the first site without loss, and show the messages that it quarantined',
   options: TARGET_OPTIONS,
-  oneOf: ['b', 'c'],
-  run: context => inEachGroup(context, target => moveTo(context, target))
-}
+  run: (context, options) =>
+    emitted<GroupEvent>(emit =>
+      inEachGroup(context, options, emit, target => moveTo(context, target))
+    ),
+  text: siteEventText
+})
 
 /** Runs for all groups concurrently. A failure in one group does not stop the others. */
 async function inEachGroup(
   context: CommandContext,
+  { brokerAddr, clusterName, nodeId }: Values<typeof TARGET_OPTIONS>,
+  emit: Emit<GroupEvent>,
   run: (target: Target) => Promise<void>
 ): Promise<void> {
-  const { args, admin } = context
-  const named = args.get('i')?.split(/\s*,\s*/) ?? []
+  const { admin } = context
+  const named = nodeId?.split(/\s*,\s*/) ?? []
   const runAt = async (find: () => Promise<string>): Promise<void> => {
     const { address, site, group, selfId } = await withRetries(context, async () => {
       const address = await find()
@@ -99,7 +102,9 @@ async function inEachGroup(
         return { ...(await admin.brokers.raftStatus(address)), address, site }
       } catch (error) {
         // `find` has verified the credentials. A member with an empty store has no users yet.
-        throw args.has('b') ? error : new Error(`${address}: ${reasonOf(error)}`, { cause: error })
+        throw brokerAddr !== null
+          ? error
+          : new Error(`${address}: ${reasonOf(error)}`, { cause: error })
       }
     })
     // The first site may have grown beyond this broker's dLegerPeers.
@@ -108,12 +113,11 @@ async function inEachGroup(
       const peers = members.map(({ id }) => id).filter(id => !isSlaveId(id) && !isSlaveId(selfId))
       return [...new Set([...site.ids, ...peers])]
     }
-    const report = (text: string): void => context.print('%s%n', `${group}: ${text}`)
-    await run({ address, site, ids, report })
+    await run({ address, site, ids, report: event => emit({ group, ...event }) })
   }
-  if (args.has('b')) return await runAt(async () => args.required('b'))
-  if (!args.has('i')) throw new UsageError('-c needs -i: specify both')
-  const groups = await admin.nameServers.clusterBrokers(args.required('c'))
+  if (brokerAddr !== null) return await runAt(async () => brokerAddr)
+  if (nodeId === null) throw new UsageError('-c needs -i: specify both')
+  const groups = await admin.nameServers.clusterBrokers(clusterName)
   let failures = 0
   await Promise.all(
     groups.map(group =>
@@ -169,22 +173,19 @@ export async function siteStatus(
 }
 
 /** Forces a slave that has no leader to form its own group. */
-async function force(context: CommandContext, target: Target, status: RaftStatus): Promise<void> {
-  const { admin, args, platform } = context
+async function force(
+  context: CommandContext,
+  target: Target,
+  status: RaftStatus,
+  isConfirmed: boolean
+): Promise<void> {
+  const { admin, platform } = context
   const { address, site, report } = target
   const { selfId } = status
   await assertOtherSiteIsDown(context, status)
-  const newest =
-    site.newestMs === 0 ? '' : ` Its newest message is from ${zonedTimeText(site.newestMs)}.`
-  report(
-    `${selfId} has no leader.${newest} Later ones will be missing, until the other site recovers and quarantines them.`
-  )
-  report(
-    site.witness === ''
-      ? 'There is no siteWitness: make sure that the other site is down. If it is only partitioned, it accepts writes until it reaches this one.'
-      : `The witness ${site.witness} fences the other site if that is only partitioned. This takes 13 s.`
-  )
-  if (!args.has('y')) throw new CommandError('nothing was changed: add -y to proceed')
+  const [newestMs, witness] = [timeOrNull(site.newestMs), site.witness || null]
+  report({ type: 'leaderless', nodeId: selfId, newestMs, witness })
+  if (!isConfirmed) throw new CommandError('nothing was changed: add -y to proceed')
   const { body } = await admin.invoke(address, RaftRequestCode.SITE_TAKE_OVER)
   const { refusal, text } = RaftResponseBody.decode(body)
   if (refusal !== '') throw new CommandError(text)
@@ -194,7 +195,7 @@ async function force(context: CommandContext, target: Target, status: RaftStatus
       throw new CommandError(`${selfId} does not lead yet: see its log`)
     await pause(platform.clock, POLL_MS)
   }
-  report(`${selfId} leads, alone. When the other site is back: mqadmin siteFailback`)
+  report({ type: 'tookOver', leader: selfId })
 }
 
 /** Rejects if the voters are evidently still working without the slave. */
@@ -237,7 +238,7 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
       const next = nextStep(status, target.ids(status.members), targetIndex ?? status.commitIndex)
       if (next === null) {
         if (!hasMoved) await assertNoFailover(context, status)
-        report(`${status.leaderId} leads${hasMoved ? '. The move has lost nothing' : ' already'}.`)
+        report({ type: 'moved', leader: status.leaderId, isChanged: hasMoved })
         return await reportQuarantined(context, target, status)
       }
       step = next
@@ -259,7 +260,7 @@ async function moveTo(context: CommandContext, target: Target): Promise<void> {
     if (step.copied !== undefined) context.progress(step.state, ...step.copied)
     if (step.state !== lastState || step.copied !== undefined)
       endMs = clock.monotonicMs() + TIMEOUT_MS
-    if (step.state !== lastState) report(step.state)
+    if (step.state !== lastState) report({ type: 'waiting', reason: step.state })
     lastState = step.state
     if (clock.monotonicMs() > endMs)
       throw new CommandError(`${step.state}: see raftStatus, then repeat this command`)
@@ -328,15 +329,6 @@ async function reportQuarantined(
       context.warn(`${id} does not report what it has quarantined: ${reasonOf(error)}`)
       return null
     })
-    for (const quarantined of own?.setAside ?? []) {
-      const { directory, firstMs, lastMs } = quarantined
-      const when =
-        firstMs === 0
-          ? ''
-          : `, stored from ${zonedTimeText(firstMs)} (${firstMs}) to ${zonedTimeText(lastMs)}`
-      report(
-        `${id} has quarantined ${quarantinedText(quarantined)} that the group lacks${when}: ${directory}`
-      )
-    }
+    for (const each of own?.setAside ?? []) report({ type: 'quarantined', nodeId: id, ...each })
   }
 }

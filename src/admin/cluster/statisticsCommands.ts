@@ -1,13 +1,9 @@
 import { anyAddress, leaderAddress, type TopicRoute } from '../../client/index.ts'
 import { type BrokerStatsData, isGroupTopic } from '../../protocol/index.ts'
-import {
-  type Command,
-  type CommandContext,
-  CommandError,
-  flag,
-  required,
-  value
-} from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { flag, integer, required, value } from '../cli/options.ts'
+import { fieldsText, table, textOf } from '../text/format.ts'
 import { consumerGroupsOf, routeOrNull } from '../topics/topicQueries.ts'
 
 interface Traffic {
@@ -15,68 +11,54 @@ interface Traffic {
   readonly dayCount: number
 }
 
-export const statsAll: Command = {
+const STATS = table(
+  '%-64s  %-64s %12s %11s %11s %14s %14s%n',
+  '#Topic|#Consumer Group|#Accumulation|#InTPS|#OutTPS|#InMsg24Hour|#OutMsg24Hour',
+  '%-64<64s  %-64<64s %12d %11.2f %11s %14d %14s%n'
+)
+
+export const statsAll = command({
   name: 'statsAll',
   description: 'Show the traffic of topics and consumer groups',
-  options: [
-    flag('a', 'activeTopic', 'only topics that have traffic'),
-    value('t', 'topic', 'only this topic')
-  ],
-  async run(context) {
-    const only = context.args.get('t')
-    const line = '%-64s  %-64s %12s %11s %11s %14s %14s%n'
-    context.head(
-      line,
-      '#Topic',
-      '#Consumer Group',
-      '#Accumulation',
-      '#InTPS',
-      '#OutTPS',
-      '#InMsg24Hour',
-      '#OutMsg24Hour'
-    )
+  options: {
+    activeTopic: flag('a', 'only topics that have traffic'),
+    topic: value('t', 'only this topic')
+  },
+  async *run(context, { topic: only, activeTopic }) {
     const topics = await context.admin.nameServers.topics()
     if (only !== null && !topics.includes(only)) throw new CommandError(`there is no topic ${only}`)
     for (const topic of topics) {
       if (isGroupTopic(topic)) continue
       if (only !== null && topic !== only) continue
       const route = await routeOrNull(context, topic)
-      if (route !== null) await printTopic(context, route)
+      if (route !== null) yield* statsOf(context, route, activeTopic)
     }
+  },
+  head: STATS.head,
+  text({ topic, consumerGroup, accumulation, in: incoming, out }) {
+    const [tps, count] = out === null ? ['', 'NO_CONSUMER'] : [out.tps.toFixed(2), out.dayCount]
+    return STATS.row(
+      topic,
+      consumerGroup,
+      accumulation,
+      incoming.tps,
+      tps,
+      incoming.dayCount,
+      count
+    )
   }
-}
+})
 
-async function printTopic(context: CommandContext, route: TopicRoute): Promise<void> {
-  const incoming = await traffic(context, route, 'TOPIC_PUT_NUMS', route.topic)
-  const groups = await consumerGroupsOf(context, route)
-  const skipQuiet = context.args.has('a')
+async function* statsOf(context: CommandContext, route: TopicRoute, skipQuiet: boolean) {
   const { topic } = route
-  if (groups.length === 0) {
-    if (skipQuiet && incoming.dayCount === 0) return
-    context.print(
-      '%-64<64s  %-64s %12d %11.2f %11s %14d %14s%n',
-      topic,
-      '',
-      0,
-      incoming.tps,
-      '',
-      incoming.dayCount,
-      'NO_CONSUMER'
-    )
-  }
-  for (const group of groups) {
-    const outgoing = await traffic(context, route, 'GROUP_GET_NUMS', `${route.topic}@${group}`)
-    if (skipQuiet && incoming.dayCount === 0 && outgoing.dayCount === 0) continue
-    context.print(
-      '%-64<64s  %-64<64s %12d %11.2f %11.2f %14d %14d%n',
-      topic,
-      group,
-      await accumulation(context, route, group),
-      incoming.tps,
-      outgoing.tps,
-      incoming.dayCount,
-      outgoing.dayCount
-    )
+  const incoming = await traffic(context, route, 'TOPIC_PUT_NUMS', topic)
+  const groups = await consumerGroupsOf(context, route)
+  for (const group of groups.length === 0 ? [null] : groups) {
+    const out =
+      group === null ? null : await traffic(context, route, 'GROUP_GET_NUMS', `${topic}@${group}`)
+    if (skipQuiet && incoming.dayCount === 0 && !out?.dayCount) continue
+    const lag = group === null ? 0 : await accumulation(context, route, group)
+    yield { topic, consumerGroup: group, accumulation: lag, in: incoming, out }
   }
 }
 
@@ -119,44 +101,40 @@ async function accumulation(
   return Math.max(0, total)
 }
 
-export const queryCq: Command = {
+export const queryCq = command({
   name: 'queryCq',
   description: 'Show entries of a consume queue',
-  options: [
-    required('t', 'topic', 'name of the topic'),
-    required('q', 'queue', 'number of the queue'),
-    required('i', 'index', 'first entry'),
-    value('c', 'count', 'number of entries (default 10)'),
-    value('b', 'broker', 'query this broker, host:port'),
-    value('g', 'consumer', 'consumer group whose filter is shown')
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const topic = args.required('t')
-    const broker = args.get('b') ?? (await admin.topicBrokers(topic))[0] ?? ''
+  options: {
+    topic: required('t', 'name of the topic'),
+    queue: required('q', 'number of the queue', integer),
+    index: required('i', 'first entry', integer),
+    count: value('c', 'number of entries (default 10)', integer, 10),
+    broker: value('b', 'query this broker, host:port'),
+    consumer: value('g', 'consumer group whose filter is shown')
+  },
+  async *run({ admin }, { topic, queue: queueId, index, count, broker, consumer }) {
+    const address = broker ?? (await admin.topicBrokers(topic))[0] ?? ''
     const response = await admin.topics.consumeQueue(
-      broker,
-      { topic, queueId: args.integer('q', 0) },
-      { index: args.integer('i', 0), count: args.integer('c', 10) },
-      args.get('g')
+      address,
+      { topic, queueId },
+      { index, count },
+      consumer
     )
-    const rule = `${'='.repeat(38)}\n`
-    if (response.subscriptionData !== undefined) {
-      context.write(`Subscription data: \n${JSON.stringify(response.subscriptionData)}\n${rule}`)
-    }
-    if (response.filterData !== undefined) {
-      context.write(`Filter data: \n${response.filterData}\n${rule}`)
-    }
-    const { minQueueIndex, maxQueueIndex } = response
-    context.write(`Queue data: \nmax: ${maxQueueIndex}, min: ${minQueueIndex}\n${rule}`)
-    let index = args.integer('i', 0)
-    for (const entry of response.queueData ?? []) {
-      const { physicOffset, physicSize, tagsCode, extendDataJson, bitMap, msg } = entry
-      context.write(`idx: ${index++}\n`)
-      context.write(
-        `ConsumeQueueData{physicOffset=${physicOffset}, physicSize=${physicSize}, tagsCode=${tagsCode}, ` +
-          `extendDataJson='${extendDataJson ?? 'null'}', bitMap='${bitMap ?? 'null'}', eval=${entry.eval}, msg='${msg ?? 'null'}'}\n${rule}`
+    const { subscriptionData = null, filterData = null, queueData = [] } = response
+    const entries = queueData.map((entry, at) => ({ index: index + at, ...entry }))
+    yield { ...response, subscriptionData, filterData, queueData: entries }
+  },
+  text({ subscriptionData, filterData, minQueueIndex, maxQueueIndex, queueData }) {
+    const parts = [
+      ...(subscriptionData ? [`Subscription data: \n${JSON.stringify(subscriptionData)}`] : []),
+      ...(filterData === null ? [] : [`Filter data: \n${filterData}`]),
+      `Queue data: \nmax: ${maxQueueIndex}, min: ${minQueueIndex}`,
+      ...queueData.map(
+        entry =>
+          `idx: ${entry.index}\nConsumeQueueData{${fieldsText(entry, 'physicOffset', 'physicSize', 'tagsCode')}, ` +
+          `extendDataJson='${entry.extendDataJson ?? null}', bitMap='${entry.bitMap ?? null}', eval=${entry.eval}, msg='${entry.msg ?? null}'}`
       )
-    }
+    ]
+    return textOf(parts, part => `${part}\n${'='.repeat(38)}\n`)
   }
-}
+})

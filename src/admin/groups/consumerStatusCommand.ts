@@ -1,76 +1,85 @@
 import { compareText } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { ConsumerRunningInfo, versionName } from '../../protocol/index.ts'
-import { type Command, type CommandContext, flag, required, value } from '../cli/command.ts'
-import { processQueueProblems, runningInfoText } from '../text/runningInfoText.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { flag, required, value } from '../cli/options.ts'
+import { table, textOf } from '../text/format.ts'
+import { problemText, queueProblems, runningInfoText } from '../text/runningInfoText.ts'
+import { propertiesValue, SOURCE } from '../text/values.ts'
 import { brokerOf, connectionOf } from './groupCommands.ts'
 
 /** Time after which all members should have the latest subscription, ms. */
 const CONVERGENCE_MS = 120_000
-const LINE = '%-10s %-40s %-20s %s%n'
+const FILES = table('%-10s %-40s %-20s %s%n', '#Index|#ClientId|#Version|#ConsumerRunningInfoFile')
 
-export const consumerStatus: Command = {
+export const consumerStatus = command({
   name: 'consumerStatus',
   description: "Show the state of a consumer group's members",
-  options: [
-    required('g', 'consumerGroup', 'name of the consumer group'),
-    value('i', 'clientId', 'client id of one member (default: all, each into a file)'),
-    value('b', 'brokerAddr', 'query this broker for the members, host:port'),
-    flag('s', 'jstack', 'with thread stacks')
-  ],
-  async run(context) {
-    const { args } = context
-    const group = args.required('g')
-    const broker = args.get('b') ?? (await brokerOf(context, group))
-    const clientId = args.get('i')
-    if (clientId === null) await writeAll(context, broker, group)
-    else context.write(runningInfoText(await runningInfoOf(context, broker, group, clientId)))
+  options: {
+    consumerGroup: required('g', 'name of the consumer group'),
+    clientId: value('i', 'client id of one member (default: all, each into a file)'),
+    brokerAddr: value('b', 'query this broker for the members, host:port'),
+    jstack: flag('s', 'with thread stacks')
+  },
+  async *run(context, { consumerGroup: group, clientId, brokerAddr, jstack }) {
+    const broker = brokerAddr ?? (await brokerOf(context, group))
+    if (clientId === null) return yield* saveAll(context, broker, group, jstack)
+    const info = await runningInfoOf(context, broker, group, clientId, jstack)
+    yield {
+      type: 'member' as const,
+      clientId,
+      properties: propertiesValue(info.properties),
+      subscriptions: info.subscriptionSet,
+      queues: info.mqTable.map(([queue, state]) => ({ ...queue, ...state })),
+      rates: info.statusTable,
+      jstack: info.jstack ?? null,
+      [SOURCE]: info
+    }
+  },
+  head: ({ clientId }) => (clientId === null ? FILES.head() : ''),
+  text(row, _, index) {
+    if (row.type === 'member') return runningInfoText(row[SOURCE])
+    if (row.type === 'file') return FILES.row(index + 1, row.clientId, row.version, row.path)
+    return row.hasSameSubscriptions
+      ? `\n\nSame subscription in the same group of consumer\n\nRebalance OK\n${textOf(row.problems, problemText)}`
+      : '\n\nWARN: Different subscription in the same group of consumer!!!\n'
   }
-}
+})
 
-/** Returns a member's running info, with the stacks of its threads if `-s` was given. */
+/** Returns a member's running info; with `jstack`, also the stacks of its threads. */
 export async function runningInfoOf(
-  context: CommandContext,
+  { admin }: CommandContext,
   broker: string,
   group: string,
-  clientId: string
+  clientId: string,
+  jstack = false
 ): Promise<ConsumerRunningInfo> {
-  const { args, admin } = context
-  const text = await admin.offsets.runningInfoText(broker, group, clientId, args.has('s'))
+  const text = await admin.offsets.runningInfoText(broker, group, clientId, jstack)
   return ConsumerRunningInfo.decode(Buffer.from(text))
 }
 
-async function writeAll(context: CommandContext, broker: string, group: string): Promise<void> {
+async function* saveAll(context: CommandContext, broker: string, group: string, jstack: boolean) {
   const { connectionSet } = await connectionOf(context, group, broker)
   const directory = String(Math.round(context.platform.clock.wallMs()))
   const found = new Map<string, ConsumerRunningInfo>()
-  context.head(LINE, '#Index', '#ClientId', '#Version', '#ConsumerRunningInfoFile')
   for (const { clientId, version } of connectionSet) {
     try {
-      const info = await runningInfoOf(context, broker, group, clientId)
+      const info = await runningInfoOf(context, broker, group, clientId, jstack)
       const name = clientId.replaceAll('/', '_')
       const path = await context.save(directory, name, Buffer.from(runningInfoText(info)))
       found.set(clientId, info)
-      context.print(LINE, found.size, clientId, versionName(version), path)
+      yield { type: 'file' as const, clientId, version: versionName(version), path }
     } catch (error) {
       context.warn(`${clientId}: ${reasonOf(error)}`)
     }
   }
-  if (found.size > 0) printAnalysis(context, found)
-}
-
-function printAnalysis(
-  context: CommandContext,
-  found: ReadonlyMap<string, ConsumerRunningInfo>
-): void {
+  if (found.size === 0) return
   const nowMs = context.platform.clock.wallMs()
-  if (!haveSameSubscriptions(found, nowMs)) {
-    context.print('%n%nWARN: Different subscription in the same group of consumer!!!%n')
-    return
+  yield {
+    type: 'analysis' as const,
+    hasSameSubscriptions: haveSameSubscriptions(found, nowMs),
+    problems: byClientId(found).flatMap(([clientId, info]) => queueProblems(clientId, info, nowMs))
   }
-  context.print('%n%nSame subscription in the same group of consumer%n%nRebalance OK%n')
-  for (const [clientId, info] of byClientId(found))
-    context.write(processQueueProblems(clientId, info, nowMs))
 }
 
 function byClientId(

@@ -1,14 +1,11 @@
 /** Keys of topics that are ordered by key (docs/guides/order-by-key.md). */
-import {
-  type Admin,
-  isRejection,
-  type KeyInfo,
-  type KeyProgress,
-  leaderAddress
-} from '../../client/index.ts'
+import { type Admin, isRejection, type KeyProgress, leaderAddress } from '../../client/index.ts'
 import { isGroupTopic, ResponseCode } from '../../protocol/index.ts'
-import { type Command, type CommandContext, CommandError, required } from '../cli/command.ts'
-import { parseTime, printable, TIME_FORMATS, timeText } from '../text/format.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { required, timestamp } from '../cli/options.ts'
+import { printable, TIME_FORMATS, table, timeOr, timeText } from '../text/format.ts'
+import { timeOrNull } from '../text/values.ts'
 
 /** Maximum number of keys listed: stuck keys first, then the oldest. */
 const KEYS_LISTED = 100
@@ -68,41 +65,47 @@ export async function keyProgressOf(
   }
 }
 
-/** Prints the totals of a topic and its stuck keys; with `showsAll`, also its other listed keys. */
-export function printKeys(
-  context: CommandContext,
-  topic: string,
-  progress: KeyProgress,
-  showsAll: boolean
-): void {
-  const { lag, inFlight, keys, stuckKeys, oldestTimestamp } = progress
-  const sums = '%-32s  %-12s  %-12s  %-12s  %-12s  %s%n'
-  context.print('%n')
-  context.print(
-    sums,
-    '#Topic',
-    '#Lag',
-    '#In Flight',
-    '#Open Keys',
-    '#Stuck Keys',
-    '#Oldest Message'
-  )
-  context.print(sums, topic, lag, inFlight, keys, stuckKeys, timeOrNone(oldestTimestamp))
-  const list = progress.list.filter(({ isStuck }) => isStuck || showsAll)
-  if (list.length === 0) return
-  const line = '%-32s  %-10s  %-10s  %-20s  %s%n'
-  context.print('%n')
-  context.print(line, '#Key', '#State', '#Messages', '#Oldest Message', '#Reason')
-  for (const each of list) {
-    const { key, state, messages } = each
-    const oldest = timeOrNone(each.oldestTimestamp)
-    const reason = each.reason === '' ? reasonOf(each) : `${each.reason} (${reasonOf(each)})`
-    context.print(line, printable(key), state, messages, oldest, printable(reason))
-  }
+/** Returns the key progress of a topic as a result. */
+export function keysValue(topic: string, { list, oldestTimestamp, ...totals }: KeyProgress) {
+  const listed = list.map(each => ({
+    ...each,
+    oldestTimestamp: timeOrNull(each.oldestTimestamp),
+    nextDeliveryTimestamp: timeOrNull(each.nextDeliveryTimestamp),
+    clientId: each.clientId || null,
+    reason: each.reason || null,
+    stack: each.stack || null
+  }))
+  return { topic, ...totals, oldestTimestamp: timeOrNull(oldestTimestamp), list: listed }
 }
 
-function reasonOf({ state, deliveries, clientId, nextDeliveryTimestamp }: KeyInfo): string {
-  const next = nextDeliveryTimestamp > 0 ? `at ${timeText(nextDeliveryTimestamp)}` : 'now'
+type KeysValue = ReturnType<typeof keysValue>
+
+const TOTALS = table(
+  '%-32s  %-12s  %-12s  %-12s  %-12s  %s%n',
+  '#Topic|#Lag|#In Flight|#Open Keys|#Stuck Keys|#Oldest Message'
+)
+const KEYS = table(
+  '%-32s  %-10s  %-10s  %-20s  %s%n',
+  '#Key|#State|#Messages|#Oldest Message|#Reason'
+)
+
+/** Formats a topic's totals and stuck keys; with `showsAll`, also its other listed keys. */
+export function keysText(progress: KeysValue, showsAll: boolean): string {
+  const { topic, lag, inFlight, keys, stuckKeys, oldestTimestamp } = progress
+  const totals = TOTALS.row(topic, lag, inFlight, keys, stuckKeys, timeOr(oldestTimestamp, 'N/A'))
+  const list = progress.list.filter(({ isStuck }) => isStuck || showsAll)
+  const rows = KEYS.of(list, each => {
+    const reason = each.reason === null ? stateText(each) : `${each.reason} (${stateText(each)})`
+    const oldest = timeOr(each.oldestTimestamp, 'N/A')
+    return [printable(each.key), each.state, each.messages, oldest, printable(reason)]
+  })
+  return `\n${TOTALS.head()}${totals}${list.length === 0 ? '' : `\n${rows}`}`
+}
+
+function stateText(key: KeysValue['list'][number]): string {
+  const { state, deliveries, nextDeliveryTimestamp: nextMs } = key
+  const clientId = key.clientId ?? ''
+  const next = nextMs === null ? 'now' : `at ${timeText(nextMs)}`
   switch (state) {
     case 'HELD':
       return `retries exhausted after delivery ${deliveries} to ${clientId}: use retryKey or skipKey`
@@ -117,62 +120,46 @@ function reasonOf({ state, deliveries, clientId, nextDeliveryTimestamp }: KeyInf
   }
 }
 
-function timeOrNone(wallMs: number): string {
-  return wallMs > 0 ? timeText(wallMs) : 'N/A'
+const KEY_OPTIONS = {
+  group: required('g', 'consumer group'),
+  topic: required('t', 'topic that is ordered by key'),
+  key: required('k', 'the key, as consumerProgress shows it')
 }
 
-const KEY_OPTIONS = [
-  required('g', 'group', 'consumer group'),
-  required('t', 'topic', 'topic that is ordered by key'),
-  required('k', 'key', 'the key, as consumerProgress shows it')
-]
-
-export const skipKey: Command = {
+export const skipKey = command({
   name: 'skipKey',
   description: 'Dead-letter the first unacknowledged message of a key',
   options: KEY_OPTIONS,
-  run: context => changeKey(context, 'SKIP', 'its first unacknowledged message was dead-lettered')
-}
+  run: (context, key) => changeKey(context, { ...key, action: 'SKIP' }),
+  text: ({ key }) => `Key ${key}: its first unacknowledged message was dead-lettered\n`
+})
 
-export const retryKey: Command = {
+export const retryKey = command({
   name: 'retryKey',
   description: 'Redeliver the first unacknowledged message of a key now, and reset its retry count',
   options: KEY_OPTIONS,
-  run: context => changeKey(context, 'RETRY', 'its first unacknowledged message is redelivered')
-}
+  run: (context, key) => changeKey(context, { ...key, action: 'RETRY' }),
+  text: ({ key }) => `Key ${key}: its first unacknowledged message is redelivered\n`
+})
 
-export const rewindKey: Command = {
+export const rewindKey = command({
   name: 'rewindKey',
   description: 'Redeliver the messages of a key, starting at a timestamp',
-  options: [...KEY_OPTIONS, required('s', 'timestamp', TIME_FORMATS)],
-  async run(context) {
-    const text = context.args.required('s')
-    const timestamp = parseTime(text)
-    if (timestamp === null) throw new CommandError(`"${text}" is not a time: use ${TIME_FORMATS}`)
-    const done = `its messages since ${timeText(timestamp)} are delivered again`
-    await changeKey(context, 'REWIND', done, { timestamp })
-  }
-}
+  options: { ...KEY_OPTIONS, timestamp: required('s', TIME_FORMATS, timestamp) },
+  run: (context, key) => changeKey(context, { ...key, action: 'REWIND' }),
+  text: ({ key, timestamp }) =>
+    `Key ${key}: its messages since ${timeText(timestamp)} are delivered again\n`
+})
 
-async function changeKey(
-  context: CommandContext,
-  action: 'SKIP' | 'RETRY' | 'REWIND',
-  done: string,
-  more: { timestamp?: number } = {}
-): Promise<void> {
-  const { admin, args } = context
-  const change = {
-    group: args.required('g'),
-    topic: args.required('t'),
-    key: args.required('k'),
-    action
-  }
+type KeyChange = Parameters<Admin['offsets']['changeKey']>[1]
+
+async function* changeKey<const C extends KeyChange>({ admin }: CommandContext, change: C) {
   let isChanged = false
   for (const address of await admin.topicBrokers(change.topic))
-    isChanged = (await admin.offsets.changeKey(address, { ...change, ...more })) || isChanged
+    isChanged = (await admin.offsets.changeKey(address, change)) || isChanged
   if (!isChanged)
     throw new CommandError(
       `nothing to do for the key ${change.key}: see consumerProgress -g ${change.group} -k KEY`
     )
-  context.print('Key %s: %s%n', change.key, done)
+  yield change
 }

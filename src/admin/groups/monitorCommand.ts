@@ -9,52 +9,80 @@ import {
   ResponseCode,
   SystemTopic
 } from '../../protocol/index.ts'
-import type { Command, CommandContext } from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
 import { inRounds } from '../cli/rounds.ts'
-import { readQueue } from '../messages/printCommands.ts'
-import { timeWithMillis } from '../text/format.ts'
-import { processQueueProblems } from '../text/runningInfoText.ts'
+import { pullsOf } from '../messages/printCommands.ts'
+import { fieldsText, textOf, timeWithMillis } from '../text/format.ts'
+import { problemText, type QueueProblem, queueProblems } from '../text/runningInfoText.ts'
 import { haveSameSubscriptions, runningInfoOf } from './consumerStatusCommand.ts'
-import { brokerOf, connectionOf, diffOf, progressOf } from './groupCommands.ts'
+import { brokerOf, connectionOf } from './groupCommands.ts'
+import { diffOf, progressOf } from './progressCommand.ts'
 
 const ROUND_SECONDS = 60
 const RULE = '='.repeat(41)
 
+type Finding =
+  | { type: 'beginRound' | 'endRound' }
+  | {
+      type: 'lag'
+      group: string
+      topic: string
+      total: number
+      maxOfQueue: number
+      delayMs: number
+    }
+  | { type: 'subscriptionsDiffer'; group: string }
+  | { type: 'blocked'; group: string; clientId: string; problems: QueueProblem[] }
+  | ({ type: 'offsetMoved'; eventTimestamp: number } & ReturnType<typeof OffsetMovedEvent.decode>)
+
 /** Prints the lines that RocketMQ's tool writes to its client log. */
-export const startMonitoring: Command = {
+export const startMonitoring = command({
   name: 'startMonitoring',
   description:
     'Report lag and problems of all connected consumer groups every minute, until Ctrl-C',
-  options: [],
-  async run(context) {
+  options: {},
+  async *run(context) {
     const nextEventOffsets = new Map<string, number>()
-    await inRounds(context, ROUND_SECONDS, async () => {
-      const topics = await context.admin.nameServers.topics()
-      report(context, `${RULE}beginRound`)
-      const moved = SystemTopic.OFFSET_MOVED
-      await attempt(context, moved, () => reportMovedOffsets(context, moved, nextEventOffsets))
-      for (const topic of topics) {
-        if (!topic.startsWith(RETRY_PREFIX)) continue
-        const group = topic.slice(RETRY_PREFIX.length)
-        await attempt(context, group, () => reportGroup(context, group))
-      }
-      report(context, `${RULE}endRound`)
-    })
+    const rounds = inRounds(context, ROUND_SECONDS, () => round(context, nextEventOffsets))
+    for await (const finding of rounds)
+      yield { timestamp: Math.floor(context.platform.clock.wallMs()), ...finding }
+  },
+  isEndless: () => true,
+  text: finding => `${timeWithMillis(finding.timestamp)} [MONITOR] ${findingText(finding)}\n`
+})
+
+function findingText(finding: Finding): string {
+  const notice = ' [NOTIFY] reportConsumerRunningInfo: ConsumerGroup:'
+  switch (finding.type) {
+    case 'beginRound':
+    case 'endRound':
+      return `${RULE}${finding.type}`
+    case 'lag':
+      return `reportUndoneMsgs: UndoneMsgs [consumerGroup=${finding.group}, topic=${finding.topic}, undoneMsgsTotal=${finding.total}, undoneMsgsSingleMQ=${finding.maxOfQueue}, undoneMsgsDelayTimeMills=${finding.delayMs}]`
+    case 'subscriptionsDiffer':
+      return `${notice} ${finding.group}, Subscription different`
+    case 'blocked':
+      return `${notice} ${finding.group}, ClientId: ${finding.clientId}, ${textOf(finding.problems, problemText).trimEnd()}`
+    case 'offsetMoved':
+      return `reportDeleteMsgsEvent: DeleteMsgsEvent [offsetMovedEvent=OffsetMovedEvent [consumerGroup=${finding.consumerGroup}, messageQueue=${describeQueue(finding.messageQueue)}, ${fieldsText(finding, 'offsetRequest', 'offsetNew')}], eventTimestamp=${finding.eventTimestamp}]`
   }
 }
 
-function report(context: CommandContext, text: string): void {
-  context.write(`${timeWithMillis(context.platform.clock.wallMs())} [MONITOR] ${text}\n`)
+async function* round(context: CommandContext, read: Map<string, number>): AsyncGenerator<Finding> {
+  const topics = await context.admin.nameServers.topics()
+  yield { type: 'beginRound' }
+  yield* attempt(context, SystemTopic.OFFSET_MOVED, movedOffsets(context, read))
+  for (const topic of topics.filter(name => name.startsWith(RETRY_PREFIX))) {
+    const group = topic.slice(RETRY_PREFIX.length)
+    yield* attempt(context, group, checkGroup(context, group))
+  }
+  yield { type: 'endRound' }
 }
 
 /** Reports a failure and continues with the other groups. */
-async function attempt(
-  context: CommandContext,
-  what: string,
-  check: () => Promise<void>
-): Promise<void> {
+async function* attempt(context: CommandContext, what: string, findings: AsyncIterable<Finding>) {
   try {
-    await check()
+    yield* findings
   } catch (error) {
     // No member is connected, or the group was deleted after the list was fetched.
     if (isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)) return
@@ -63,17 +91,8 @@ async function attempt(
   }
 }
 
-async function reportGroup(context: CommandContext, group: string): Promise<void> {
+async function* checkGroup(context: CommandContext, group: string): AsyncGenerator<Finding> {
   const { connectionSet } = await connectionOf(context, group, null)
-  await reportUndone(context, group)
-  await reportMembers(
-    context,
-    group,
-    connectionSet.map(({ clientId }) => clientId)
-  )
-}
-
-async function reportUndone(context: CommandContext, group: string): Promise<void> {
   const byTopic = new Map<string, QueueTable<OffsetWrapper>>()
   for (const row of (await progressOf(context, group, null)).table) {
     const rows = byTopic.get(row[0].topic)
@@ -83,13 +102,11 @@ async function reportUndone(context: CommandContext, group: string): Promise<voi
   for (const [topic, table] of byTopic) {
     const undone = table.map(([, offset]) => Math.max(0, diffOf(offset)))
     const delaysMs = await Promise.all(table.map(row => delayMsOf(context, row)))
-    report(
-      context,
-      `reportUndoneMsgs: UndoneMsgs [consumerGroup=${group}, topic=${topic}, ` +
-        `undoneMsgsTotal=${undone.reduce((sum, count) => sum + count, 0)}, ` +
-        `undoneMsgsSingleMQ=${Math.max(...undone)}, undoneMsgsDelayTimeMills=${Math.max(...delaysMs)}]`
-    )
+    const total = undone.reduce((sum, count) => sum + count, 0)
+    const [maxOfQueue, delayMs] = [Math.max(...undone), Math.max(...delaysMs)]
+    yield { type: 'lag', group, topic, total, maxOfQueue, delayMs }
   }
+  yield* checkMembers(context, group, connectionSet)
 }
 
 /** Returns the time between the last consumed and the newest message, ms; 0 if unknown. */
@@ -108,25 +125,24 @@ async function delayMsOf(
   return newest === undefined ? 0 : Math.max(0, newest.storeTimestamp - offset.lastTimestamp)
 }
 
-async function reportMembers(
+async function* checkMembers(
   context: CommandContext,
   group: string,
-  clientIds: readonly string[]
-): Promise<void> {
+  members: readonly { clientId: string }[]
+): AsyncGenerator<Finding> {
   const broker = await brokerOf(context, group)
   const found = new Map<string, ConsumerRunningInfo>()
-  for (const clientId of clientIds) {
+  for (const { clientId } of members) {
     // Not every client supports this request.
     const info = await runningInfoOf(context, broker, group, clientId).catch(() => null)
     if (info !== null) found.set(clientId, info)
   }
   if (found.size === 0) return
   const nowMs = context.platform.clock.wallMs()
-  const notice = ` [NOTIFY] reportConsumerRunningInfo: ConsumerGroup: ${group}, `
-  if (!haveSameSubscriptions(found, nowMs)) report(context, `${notice}Subscription different`)
+  if (!haveSameSubscriptions(found, nowMs)) yield { type: 'subscriptionsDiffer', group }
   for (const [clientId, info] of found) {
-    const problems = processQueueProblems(clientId, info, nowMs).trimEnd()
-    if (problems !== '') report(context, `${notice}ClientId: ${clientId}, ${problems}`)
+    const problems = queueProblems(clientId, info, nowMs)
+    if (problems.length > 0) yield { type: 'blocked', group, clientId, problems }
   }
 }
 
@@ -134,25 +150,16 @@ async function reportMembers(
  * Reports consumers that requested deleted messages, which 4.9 brokers record. `read` contains the
  * next offset of each queue.
  */
-async function reportMovedOffsets(
+async function* movedOffsets(
   context: CommandContext,
-  topic: string,
   read: Map<string, number>
-): Promise<void> {
-  for (const queue of subscribeQueues(await context.admin.route(topic))) {
+): AsyncGenerator<Finding> {
+  for (const queue of subscribeQueues(await context.admin.route(SystemTopic.OFFSET_MOVED))) {
     const to = await context.admin.messages.maxOffset(queue)
     const from = read.get(queueKey(queue)) ?? to
-    await readQueue(context, queue, { from, to }, ({ messages }) => {
-      for (const { body, storeTimestamp } of messages) {
-        const { consumerGroup, messageQueue, ...offsets } = OffsetMovedEvent.decode(body)
-        report(
-          context,
-          `reportDeleteMsgsEvent: DeleteMsgsEvent [offsetMovedEvent=OffsetMovedEvent [consumerGroup=${consumerGroup}, ` +
-            `messageQueue=${describeQueue(messageQueue)}, offsetRequest=${offsets.offsetRequest}, ` +
-            `offsetNew=${offsets.offsetNew}], eventTimestamp=${storeTimestamp}]`
-        )
-      }
-    })
+    for await (const { messages } of pullsOf(context, queue, { from, to }))
+      for (const { body, storeTimestamp: eventTimestamp } of messages)
+        yield { type: 'offsetMoved', eventTimestamp, ...OffsetMovedEvent.decode(body) }
     read.set(queueKey(queue), to)
   }
 }

@@ -1,25 +1,40 @@
 import { anyAddress, isRejection, type MessageQueue, queueKey } from '../../client/index.ts'
 import { type OffsetWrapper, type QueueTable, ResponseCode } from '../../protocol/index.ts'
-import {
-  type Command,
-  type CommandContext,
-  CommandError,
-  flag,
-  ROUTE,
-  required,
-  UsageError,
-  value
-} from '../cli/command.ts'
-import { parseTime, TIME_FORMATS } from '../text/format.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError, UsageError } from '../cli/errors.ts'
+import { boolean, flag, integer, ROUTE, required, value } from '../cli/options.ts'
+import { parseTime, TIME_FORMATS, table } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
 import { groupBrokers } from './groupCommands.ts'
 
 /** Timestamp that means "to the end". */
 const NOW = -1
 
-const group = required('g', 'group', 'consumer group')
-const topic = required('t', 'topic', 'topic')
-const force = value('f', 'force', 'also move offsets forward, true or false (default true)')
+const RESET_OPTIONS = {
+  group: required('g', 'consumer group'),
+  topic: required('t', 'topic'),
+  force: value('f', 'also move offsets forward, true or false (default true)', boolean, true)
+}
+
+const ONLINE = table('%-40s  %-40s  %-40s%n', '#brokerName|#queueId|#offset')
+const OFFLINE = table(
+  '%-20s  %-20s  %-20s  %-20s  %-20s  %-20s%n',
+  '#brokerName|#queueId|#brokerOffset|#consumerOffset|#timestampOffset|#rollbackOffset'
+)
+
+/** The new offset of a queue. `before` is known only if no member is connected. */
+interface NewOffset {
+  readonly brokerName: string
+  readonly queueId: number
+  readonly offset: number
+  readonly before: { brokerOffset: number; consumerOffset: number; timestampOffset: number } | null
+}
+
+function newOffsetText({ brokerName, queueId, offset, before }: NewOffset, index: number): string {
+  const { head, row } = before === null ? ONLINE : OFFLINE
+  const cells = before ? [before.brokerOffset, before.consumerOffset, before.timestampOffset] : []
+  return (index === 0 ? head() : '') + row(brokerName, queueId, ...cells, offset)
+}
 
 interface Reset {
   readonly group: string
@@ -28,59 +43,52 @@ interface Reset {
   readonly isForce: boolean
 }
 
-export const resetOffsetByTime: Command = {
+export const resetOffsetByTime = command({
   name: 'resetOffsetByTime',
   description: "Set a consumer group's offsets by time",
-  options: [
-    group,
-    topic,
-    required('s', 'timestamp', `now, ${TIME_FORMATS}`),
-    force,
-    value('b', 'broker', 'only the queues of this broker, host:port'),
-    value('q', 'queue', 'with -b: only this queue'),
-    value('o', 'offset', 'with -q: to this offset, whatever the time is'),
+  options: {
+    ...RESET_OPTIONS,
+    timestamp: required('s', `now, ${TIME_FORMATS}`),
+    broker: value('b', 'only the queues of this broker, host:port'),
+    queue: value('q', 'with -b: only this queue', integer),
+    offset: value('o', 'with -q: to this offset, whatever the time is', integer),
     // A flag with another meaning in 4.9.
-    { ...ROUTE, takesValue: 'optional' },
-    flag('', 'cplus', 'ignored')
-  ],
-  async run(context) {
-    const { args } = context
-    const text = args.required('s')
-    const timestamp = text === 'now' ? NOW : parseTime(text)
-    if (timestamp === null) {
-      throw new CommandError(`"${text}" is not a time: use now, ${TIME_FORMATS}`)
+    cluster: { ...ROUTE.cluster, takesValue: 'optional' },
+    cplus: flag('', 'ignored')
+  },
+  async *run(context, options): AsyncGenerator<NewOffset> {
+    const { admin } = context
+    const { group, topic, timestamp: time, broker: address, cluster, queue: queueId } = options
+    const timestamp = time === 'now' ? NOW : parseTime(time)
+    if (timestamp === null)
+      throw new CommandError(`"${time}" is not a time: use now, ${TIME_FORMATS}`)
+    const reset = { group, topic, timestamp, isForce: options.force }
+    const times = `timestamp(string)[${time}], timestamp(long)[${timestamp}]`
+    if (queueId === null) {
+      if (options.offset !== null) throw new UsageError('-o needs -q')
+      const brokers = address === null ? await admin.topicBrokers(cluster ?? topic) : [address]
+      const headline = `[${group}], topic[${topic}], force[${reset.isForce}], ${times}`
+      return yield* resetOffsets(context, reset, brokers, name =>
+        context.note('rollback consumer offset by specified %s%s%n', name, headline)
+      )
     }
-    const reset = resetOf(context, timestamp)
-    if (args.has('o') && !args.has('q')) throw new UsageError('-o needs -q')
-    if (args.has('q')) await resetQueue(context, reset, text)
-    else await resetOffsets(context, reset, text)
-  }
-}
-
-/** Resets a group in one queue, to an offset or by time. */
-async function resetQueue(context: CommandContext, reset: Reset, timeText: string): Promise<void> {
-  const { args, admin } = context
-  const { group, topic, timestamp } = reset
-  const address = args.get('b')
-  if (address === null) throw new UsageError('-q needs -b')
-  const { brokers, logical } = await admin.messages.route(args.get('c') ?? topic)
-  if (logical) throw new CommandError(`${topic} is a static topic: reset all of its queues`)
-  const broker = brokers.find(({ addresses }) => [...addresses.values()].includes(address))
-  if (broker === undefined) throw new CommandError(`${address} has no queue of the topic ${topic}`)
-  const queue = { topic, brokerName: broker.brokerName, queueId: args.integer('q', 0) }
-  context.print(
-    'start reset consumer offset by specified, group[%s], topic[%s], queueId[%s], broker[%s], timestamp(string)[%s], timestamp(long)[%s]%n',
-    group,
-    topic,
-    queue.queueId,
-    address,
-    timeText,
-    timestamp
-  )
-  const offset = args.has('o') ? args.integer('o', 0) : await offsetAt(context, queue, timestamp)
-  await admin.offsets.reset(address, { ...reset, queueId: queue.queueId, offset })
-  context.print('reset consumer offset to %d%n', offset)
-}
+    if (address === null) throw new UsageError('-q needs -b')
+    const { brokers, logical } = await admin.messages.route(cluster ?? topic)
+    if (logical) throw new CommandError(`${topic} is a static topic: reset all of its queues`)
+    const { brokerName } =
+      brokers.find(each => [...each.addresses.values()].includes(address)) ?? {}
+    if (brokerName === undefined)
+      throw new CommandError(`${address} has no queue of the topic ${topic}`)
+    const headline = `group[${group}], topic[${topic}], queueId[${queueId}], broker[${address}], ${times}`
+    context.note('start reset consumer offset by specified, %s%n', headline)
+    const offset =
+      options.offset ?? (await offsetAt(context, { topic, brokerName, queueId }, timestamp))
+    await admin.offsets.reset(address, { ...reset, queueId, offset })
+    yield { brokerName, queueId, offset, before: null }
+  },
+  text: (row, { queue }, index) =>
+    queue === null ? newOffsetText(row, index) : `reset consumer offset to ${row.offset}\n`
+})
 
 function offsetAt(
   { admin }: CommandContext,
@@ -92,101 +100,52 @@ function offsetAt(
     : admin.messages.offsetByTime(queue, timestamp)
 }
 
-export const skipAccumulatedMessage: Command = {
+export const skipAccumulatedMessage = command({
   name: 'skipAccumulatedMessage',
   description: 'Skip the backlog of a consumer group',
-  options: [group, topic, force, ROUTE],
-  async run(context) {
-    await resetOffsets(context, resetOf(context, NOW), null)
-  }
-}
-
-function resetOf(context: CommandContext, timestamp: number): Reset {
-  const { args } = context
-  return {
-    group: args.required('g'),
-    topic: args.required('t'),
-    timestamp,
-    isForce: args.boolean('f', true)
-  }
-}
+  options: { ...RESET_OPTIONS, ...ROUTE },
+  async *run(context, { group, topic, force: isForce, cluster }) {
+    const brokers = await context.admin.topicBrokers(cluster ?? topic)
+    yield* resetOffsets(context, { group, topic, timestamp: NOW, isForce }, brokers)
+  },
+  text: (row, _, index) => newOffsetText(row, index)
+})
 
 /**
  * Resets offsets through the brokers, which notify the members; sets them directly if no member is
- * connected. A null `timeText` omits the headline.
+ * connected. `announce` receives the word for the group in RocketMQ's headline, which tells which.
  */
-async function resetOffsets(
+async function* resetOffsets(
   context: CommandContext,
   reset: Reset,
-  timeText: string | null
-): Promise<void> {
-  const headline = (name: string): void => {
-    if (timeText === null) return
-    context.print(
-      `rollback consumer offset by specified ${name}[%s], topic[%s], force[%s], timestamp(string)[%s], timestamp(long)[%s]%n`,
-      reset.group,
-      reset.topic,
-      reset.isForce,
-      timeText,
-      reset.timestamp
-    )
-  }
-  const { args, admin } = context
-  const only = args.get('b')
-  const brokers = only === null ? await admin.topicBrokers(args.get('c') ?? reset.topic) : [only]
-  const table: QueueTable<number> = []
+  brokers: readonly string[],
+  announce?: (name: string) => void
+): AsyncGenerator<NewOffset> {
+  const rows: QueueTable<number> = []
   try {
-    for (const address of brokers) {
-      table.push(...(await admin.offsets.reset(address, reset)))
-    }
+    for (const address of brokers) rows.push(...(await context.admin.offsets.reset(address, reset)))
   } catch (error) {
     if (!isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)) throw error
-    headline('consumerGroup')
-    await resetOffline(context, reset, brokers)
+    announce?.('consumerGroup')
+    for (const address of brokers) yield* resetOffline(context, reset, address)
     return
   }
-  headline('group')
-  const line = '%-40s  %-40s  %-40s%n'
-  context.print(line, '#brokerName', '#queueId', '#offset')
-  for (const [queue, offset] of javaQueueOrder(table, ([each]) => each)) {
-    context.print(line, queue.brokerName, queue.queueId, offset)
-  }
+  announce?.('group')
+  if (rows.length === 0) context.note(ONLINE.head())
+  for (const [{ brokerName, queueId }, offset] of javaQueueOrder(rows, ([each]) => each))
+    yield { brokerName, queueId, offset, before: null }
 }
 
-async function resetOffline(
-  context: CommandContext,
-  reset: Reset,
-  brokers: readonly string[]
-): Promise<void> {
-  const { admin } = context
-  const line = '%-20s  %-20s  %-20s  %-20s  %-20s  %-20s%n'
-  context.head(
-    line,
-    '#brokerName',
-    '#queueId',
-    '#brokerOffset',
-    '#consumerOffset',
-    '#timestampOffset',
-    '#rollbackOffset'
-  )
-  for (const address of brokers) {
-    const stats = await admin.offsets.consumeStats(address, reset.group, reset.topic)
-    const known = await offsetsOrDefaults(context, reset, address, stats.offsetTable)
-    for (const [queue, offset] of javaQueueOrder(known, ([each]) => each)) {
-      const target = await offsetAt(context, queue, reset.timestamp)
-      const rollback =
-        reset.isForce || target <= offset.consumerOffset ? target : offset.consumerOffset
-      await admin.offsets.set(address, reset.group, queue, rollback)
-      context.print(
-        line,
-        queue.brokerName,
-        queue.queueId,
-        offset.brokerOffset,
-        offset.consumerOffset,
-        target,
-        rollback
-      )
-    }
+async function* resetOffline(context: CommandContext, reset: Reset, address: string) {
+  const { offsets } = context.admin
+  const stats = await offsets.consumeStats(address, reset.group, reset.topic)
+  const known = await offsetsOrDefaults(context, reset, address, stats.offsetTable)
+  for (const [queue, { brokerOffset, consumerOffset }] of javaQueueOrder(known, ([each]) => each)) {
+    const timestampOffset = await offsetAt(context, queue, reset.timestamp)
+    const offset = reset.isForce ? timestampOffset : Math.min(timestampOffset, consumerOffset)
+    await offsets.set(address, reset.group, queue, offset)
+    const before = { brokerOffset, consumerOffset, timestampOffset }
+    yield { brokerName: queue.brokerName, queueId: queue.queueId, offset, before }
   }
 }
 
@@ -210,19 +169,17 @@ async function offsetsOrDefaults(
   ])
 }
 
-export const cloneGroupOffset: Command = {
+export const cloneGroupOffset = command({
   name: 'cloneGroupOffset',
   description: "Copy a consumer group's offsets to another group",
-  options: [
-    required('s', 'srcGroup', 'group to copy from'),
-    required('d', 'destGroup', 'group to copy to'),
-    required('t', 'topic', 'a topic whose route has the brokers'),
-    value('o', 'offline', 'ignored')
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const source = args.required('s')
-    const target = args.required('d')
+  options: {
+    srcGroup: required('s', 'group to copy from'),
+    destGroup: required('d', 'group to copy to'),
+    topic: required('t', 'a topic whose route has the brokers'),
+    offline: value('o', 'ignored')
+  },
+  async *run(context, { srcGroup: source, destGroup: target, topic }) {
+    const { admin } = context
     const offsets = new Map<string, [MessageQueue, number]>()
     let isLite = false
     for (const address of await groupBrokers(context, source)) {
@@ -240,16 +197,13 @@ export const cloneGroupOffset: Command = {
       }
     }
     if (offsets.size === 0 && !isLite) throw new CommandError(`the group ${source} has no offsets`)
-    const route = await admin.route(args.required('t'))
+    const route = await admin.route(topic)
     for (const [queue, offset] of offsets.values()) {
       const address = anyAddress(route.brokers.find(data => data.brokerName === queue.brokerName))
       if (address !== null && offset >= 0) await admin.offsets.set(address, target, queue, offset)
     }
-    context.print(
-      'clone group offset success. srcGroup[%s], destGroup=[%s], topic[%s]',
-      source,
-      target,
-      args.required('t')
-    )
-  }
-}
+    yield { srcGroup: source, destGroup: target, topic }
+  },
+  text: ({ srcGroup, destGroup, topic }) =>
+    `clone group offset success. srcGroup[${srcGroup}], destGroup=[${destGroup}], topic[${topic}]`
+})

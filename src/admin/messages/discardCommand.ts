@@ -1,29 +1,33 @@
 import type { Admin } from '../../client/index.ts'
 import { DISCARDED_MAX, dlqTopic } from '../../protocol/index.ts'
-import { type Command, CommandError, required, value } from '../cli/command.ts'
+import { command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { oneOf, required, value } from '../cli/options.ts'
 import { parseTime } from '../text/format.ts'
 import { commitResolved, deadLetterById, deadLetterQueues, leaderOf } from './resolvedLetters.ts'
 
-export const discardDeadLetters: Command = {
+export const discardDeadLetters = command({
   name: 'discardDeadLetters',
   description: 'Resolve dead letters without delivering them again',
-  oneOf: ['i', 'e'],
-  options: [
-    required('g', 'groupName', 'consumer group'),
-    value('i', 'msgId', 'offset message ids, separated by commas'),
-    value('e', 'end', 'all stored before this time: now, ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS')
-  ],
-  async run(context) {
-    const { admin, args } = context
-    const group = args.required('g')
-    const ids = args.get('i')?.split(',')
-    if (ids === undefined) await discardBefore(admin, group, args.required('e'))
-    else await discardEach(admin, group, ids)
+  options: {
+    groupName: required('g', 'consumer group'),
+    ...oneOf({
+      msgId: value('i', 'offset message ids, separated by commas'),
+      end: value('e', 'all stored before this time: now, ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS')
+    })
+  },
+  async *run(context, { groupName: group, msgId, end }) {
+    const ids = msgId?.split(',')
+    if (ids === undefined) await discardBefore(context.admin, group, end!)
+    else await discardEach(context.admin, group, ids)
     await commitResolved(context, group)
-    if (ids === undefined) context.print('Dead letters before that time are discarded%n')
-    else context.print('Dead letters discarded: %d%n', new Set(ids).size)
-  }
-}
+    yield { group, discarded: ids === undefined ? null : new Set(ids).size }
+  },
+  text: ({ discarded }) =>
+    discarded === null
+      ? 'Dead letters before that time are discarded\n'
+      : `Dead letters discarded: ${discarded}\n`
+})
 
 async function discardBefore(admin: Admin, group: string, time: string): Promise<void> {
   const endMs = time === 'now' ? Number.POSITIVE_INFINITY : parseTime(time)

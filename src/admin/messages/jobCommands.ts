@@ -1,87 +1,81 @@
 /** Commands for recurring jobs and delayed messages (docs/guides/node/scheduling.md). */
-import { type Command, CommandError, required, value } from '../cli/command.ts'
-import { printable, timeText } from '../text/format.ts'
 
-const TOPIC = required('t', 'topic', 'topic that the message was sent to')
+import { command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { oneOf, required, type Values, value } from '../cli/options.ts'
+import { printable, table, timeOr } from '../text/format.ts'
 
-export const listRepeatingJobs: Command = {
+const JOBS = table(
+  '%-24s  %-24s  %-20s  %-20s  %-20s  %-20s  %s%n',
+  '#Topic|#Key|#Cron|#Time Zone|#Next Tick|#Broker Name|#Account'
+)
+const OUTCOMES = table('%-32s  %-24s  %s%n', '#Message ID|#Retry Of Group|#Outcome')
+
+const MESSAGE = {
+  topic: required('t', 'topic that the message was sent to'),
+  ...oneOf({
+    msgId: value('i', 'message id that the producer received'),
+    key: value('k', 'one of the keys of the messages')
+  })
+}
+
+function selectorOf({ msgId, key }: Values<typeof MESSAGE>) {
+  return msgId === null ? { key: key! } : { messageId: msgId }
+}
+
+export const listRepeatingJobs = command({
   name: 'listRepeatingJobs',
   description: 'List recurring jobs with their next ticks',
-  options: [value('t', 'topic', 'topic (default: all)')],
-  async run(context) {
-    const jobs = await context.admin.jobs.repeating(context.args.get('t') ?? undefined)
-    const line = '%-24s  %-24s  %-20s  %-20s  %-20s  %-20s  %s%n'
-    context.print(
-      line,
-      '#Topic',
-      '#Key',
-      '#Cron',
-      '#Time Zone',
-      '#Next Tick',
-      '#Broker Name',
-      '#Account'
-    )
-    for (const { topic, key, cron, timeZone, nextAtMs, brokerName, account, isSuspended } of jobs) {
-      const next = isSuspended ? 'suspended' : timeText(nextAtMs)
-      context.print(
-        line,
-        topic,
-        printable(key),
-        cron,
-        timeZone,
-        next,
-        brokerName,
-        printable(account) || '-'
-      )
+  options: { topic: value('t', 'topic (default: all)') },
+  async *run({ admin }, options) {
+    for (const job of await admin.jobs.repeating(options.topic ?? undefined)) {
+      const { topic, key, cron, timeZone, brokerName, isSuspended } = job
+      const [nextAtMs, account] = [isSuspended ? null : job.nextAtMs, job.account || null]
+      yield { topic, key, cron, timeZone, isSuspended, nextAtMs, brokerName, account }
     }
+  },
+  head: JOBS.head,
+  text({ topic, key, cron, timeZone, nextAtMs, brokerName, account }) {
+    const [next, owner] = [timeOr(nextAtMs, 'suspended'), printable(account ?? '-')]
+    return JOBS.row(topic, printable(key), cron, timeZone, next, brokerName, owner)
   }
-}
+})
 
-export const removeRepeatingJob: Command = {
+export const removeRepeatingJob = command({
   name: 'removeRepeatingJob',
   description: 'Remove a recurring job',
-  options: [required('t', 'topic', 'topic'), required('k', 'key', 'key of the job')],
-  async run(context) {
-    const [topic, key] = [context.args.required('t'), context.args.required('k')]
-    if (!(await context.admin.jobs.removeRepeating(topic, key)))
+  options: { topic: required('t', 'topic'), key: required('k', 'key of the job') },
+  async *run({ admin }, { topic, key }) {
+    if (!(await admin.jobs.removeRepeating(topic, key)))
       throw new CommandError(`${topic} has no recurring job ${key}: see listRepeatingJobs`)
-    context.print('Recurring job %s removed%n', key)
-  }
-}
+    yield { topic, key }
+  },
+  text: ({ key }) => `Recurring job ${key} removed\n`
+})
 
-export const cancelMessage: Command = {
+export const cancelMessage = command({
   name: 'cancelMessage',
   description: 'Cancel messages that are delayed, waiting for a retry or still queued',
-  options: [
-    TOPIC,
-    value('i', 'msgId', 'message id that the producer received'),
-    value('k', 'key', 'one of the keys of the messages')
-  ],
-  oneOf: ['i', 'k'],
-  async run(context) {
-    const { admin, args } = context
-    const selector = args.has('i') ? { messageId: args.required('i') } : { key: args.required('k') }
-    const { inTime, messages } = await admin.jobs.cancel(args.required('t'), selector)
-    if (messages.length === 0) throw new CommandError(`${args.required('t')} has no such message`)
-    const line = '%-32s  %-24s  %s%n'
-    context.print(line, '#Message ID', '#Retry Of Group', '#Outcome')
-    for (const { messageId, group, outcome } of messages)
-      context.print(line, printable(messageId), group ?? '-', outcome)
+  options: MESSAGE,
+  async *run({ admin }, options) {
+    const { inTime, messages } = await admin.jobs.cancel(options.topic, selectorOf(options))
+    if (messages.length === 0) throw new CommandError(`${options.topic} has no such message`)
+    yield* messages
     const reasons = [...new Set(messages.flatMap(({ reason }) => reason ?? []))].join('; ')
     if (!inTime) throw new CommandError(`not all messages were cancelled in time: ${reasons}`)
-  }
-}
+  },
+  head: OUTCOMES.head,
+  text: ({ messageId, group, outcome }) => OUTCOMES.row(printable(messageId), group ?? '-', outcome)
+})
 
-export const deliverMessageNow: Command = {
+export const deliverMessageNow = command({
   name: 'deliverMessageNow',
   description: 'Deliver messages that are delayed or waiting for a retry now',
-  options: cancelMessage.options,
-  oneOf: ['i', 'k'],
-  async run(context) {
-    const { admin, args } = context
-    const selector = args.has('i') ? { messageId: args.required('i') } : { key: args.required('k') }
-    if (!(await admin.jobs.deliverNow(args.required('t'), selector)))
-      throw new CommandError(`${args.required('t')} has no such pending message`)
-    context.print('The message is delivered now%n')
-  }
-}
+  options: MESSAGE,
+  async *run({ admin }, options) {
+    if (!(await admin.jobs.deliverNow(options.topic, selectorOf(options))))
+      throw new CommandError(`${options.topic} has no such pending message`)
+    yield { topic: options.topic, messageId: options.msgId, key: options.key }
+  },
+  text: () => 'The message is delivered now\n'
+})

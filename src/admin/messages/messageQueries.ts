@@ -1,69 +1,80 @@
 import { join } from 'node:path'
-import { anyAddress, type Producer, type ReceivedMessage } from '../../client/index.ts'
+import { anyAddress, type ReceivedMessage } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { isLightQueue } from '../../protocol/index.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { boolean, commaList, flag, integer, ROUTE, required, value } from '../cli/options.ts'
+import { fieldsText, format, table, textOf } from '../text/format.ts'
 import {
-  type Command,
-  type CommandContext,
-  CommandError,
-  flag,
-  ROUTE,
-  required,
-  value
-} from '../cli/command.ts'
-import { messageLines, type QueueBounds } from '../text/messageText.ts'
-import { type MessageTrack, messageTracks } from './messageTrack.ts'
+  messageLines,
+  messageValue,
+  type QueueBounds,
+  sendResultText,
+  sendValue
+} from '../text/messageText.ts'
+import { messageTracks } from './messageTrack.ts'
 import { bodyDecoder } from './printCommands.ts'
 import { sendCopy } from './sendCopy.ts'
 
-const topic = required('t', 'topic', 'topic of the message')
-const group = value('g', 'consumerGroup', 'have a member of this consumer group consume it now')
-const client = value('d', 'clientId', 'client id of that member')
-const bodyFormat = value('f', 'bodyFormat', 'print the body too, in this encoding, e.g. UTF-8')
+const TOPIC = { topic: required('t', 'topic of the message') }
+const MEMBER = {
+  consumerGroup: value('g', 'have a member of this consumer group consume it now'),
+  clientId: value('d', 'client id of that member')
+}
+const BODY_FORMAT = { bodyFormat: value('f', 'print the body too, in this encoding, e.g. UTF-8') }
+const FOUND = table('%-50s %4s %40s%n', '#Message ID|#QID|#Offset')
 
-export const queryMsgById: Command = {
+export const queryMsgById = command({
   name: 'queryMsgById',
   description: 'Show messages by their offset message ids',
-  options: [
-    required('i', 'msgId', 'offset message ids, separated by commas'),
-    value('t', 'topic', 'topic of the message; with it, -i also takes unique ids'),
-    group,
-    client,
-    value('s', 'sendMessage', 'true: send it again'),
-    value('u', 'unitName', 'ignored'),
-    bodyFormat,
-    ROUTE
-  ],
-  async run(context) {
-    const { args } = context
-    for (const id of args
-      .required('i')
-      .split(',')
-      .map(each => each.trim())) {
-      const message = await messageOf(context, id)
-      if (args.has('g') && args.has('d')) await consumeDirectly(context, message)
-      else if (args.has('s')) {
-        if (args.boolean('s', false)) await resend(context, message, id)
-      } else await showMessage(context, message, { withId: true, bounds: null, suffix: '' })
+  options: {
+    msgId: required('i', 'offset message ids, separated by commas', commaList),
+    topic: value('t', 'topic of the message; with it, -i also takes unique ids'),
+    ...MEMBER,
+    sendMessage: value('s', 'true: send it again', boolean),
+    unitName: value('u', 'ignored'),
+    ...BODY_FORMAT,
+    ...ROUTE
+  },
+  async *run(context, options) {
+    const { consumerGroup, clientId, bodyFormat } = options
+    for (const id of options.msgId) {
+      const message = await messageOf(context, id, options)
+      if (consumerGroup !== null && clientId !== null)
+        yield await consumeDirectly(context, message, consumerGroup, clientId)
+      else if (options.sendMessage === null) yield await inspect(context, message, { bodyFormat })
+      else if (options.sendMessage) {
+        const producer = await context.producer('ReSendMsgById')
+        const sent = await sendCopy(producer, message).finally(() => producer.close())
+        yield { type: 'resent' as const, originalId: id, ...sendValue(sent) }
+      }
     }
+  },
+  text(result) {
+    if (result.type === 'resent')
+      return `prepare resend msg. originalMsgId=${result.originalId}${sendResultText(result)}\n`
+    return result.type === 'consumed' ? consumedText(result) : inspectedText(result, true)
   }
-}
+})
 
 /**
  * Finds a message by its offset id. The id returned to a producer looks similar, and also works if
  * the topic is specified.
  */
-async function messageOf(context: CommandContext, id: string): Promise<ReceivedMessage> {
-  const { args, admin } = context
+async function messageOf(
+  { admin }: CommandContext,
+  id: string,
+  { topic, cluster }: Record<'topic' | 'cluster', string | null>
+): Promise<ReceivedMessage> {
   try {
     return await admin.messages.byOffsetId(id)
   } catch (error) {
     if (!/^[0-9A-F]{32}$/i.test(id)) throw error
-    const topicName = args.get('t')
     const [message] =
-      topicName === null
+      topic === null
         ? []
-        : await admin.messages.byUniqueKey(topicName, id.toUpperCase(), args.get('c') ?? undefined)
+        : await admin.messages.byUniqueKey(topic, id.toUpperCase(), cluster ?? undefined)
     if (message !== undefined) return message
     throw new CommandError(
       `no broker has a message with the offset id ${id} (${reasonOf(error)}); ` +
@@ -73,188 +84,151 @@ async function messageOf(context: CommandContext, id: string): Promise<ReceivedM
   }
 }
 
-async function resend(
-  context: CommandContext,
+async function consumeDirectly(
+  { admin }: CommandContext,
   message: ReceivedMessage,
-  id: string
-): Promise<void> {
-  const producer: Producer = await context.producer('ReSendMsgById')
-  try {
-    const result = await sendCopy(producer, message)
-    context.print('prepare resend msg. originalMsgId=%s%s%n', id, sendResultText(result))
-  } finally {
-    await producer.close()
-  }
-}
-
-/** Formats the result of a send as RocketMQ 4.9 does. */
-export function sendResultText(result: Awaited<ReturnType<Producer['send']>>): string {
-  const { topic: name, brokerName, queueId } = result.queue
-  return (
-    `SendResult [sendStatus=${result.status}, msgId=${result.messageId}, offsetMsgId=${result.offsetMessageId}, ` +
-    `messageQueue=MessageQueue [topic=${name}, brokerName=${brokerName}, queueId=${queueId}], queueOffset=${result.queueOffset}]`
-  )
-}
-
-async function consumeDirectly(context: CommandContext, message: ReceivedMessage): Promise<void> {
-  const { args, admin } = context
+  group: string,
+  clientId: string
+) {
   // Consumers are connected to the leader. The broker that stored the message may be down.
-  const storingGroup = await admin.messages.keeper(message)
+  const broker = anyAddress(await admin.messages.keeper(message)) ?? message.storeHost
   const result = await admin.offsets.consumeDirectly(
-    anyAddress(storingGroup) ?? message.storeHost,
-    args.required('g'),
-    args.required('d'),
+    broker,
+    group,
+    clientId,
     message.offsetMessageId
   )
-  const { order, autoCommit, consumeResult, remark, spentTimeMills } = result
-  context.print(
-    'ConsumeMessageDirectlyResult [order=%s, autoCommit=%s, consumeResult=%s, remark=%s, spentTimeMills=%s]%n',
-    order,
-    autoCommit,
-    consumeResult ?? 'null',
-    remark ?? 'null',
-    spentTimeMills
-  )
+  const { order, autoCommit, consumeResult = null, remark = null, spentTimeMills } = result
+  return { type: 'consumed' as const, order, autoCommit, consumeResult, remark, spentTimeMills }
 }
 
-export const queryMsgByKey: Command = {
+function consumedText(result: Awaited<ReturnType<typeof consumeDirectly>>): string {
+  return `ConsumeMessageDirectlyResult [${fieldsText(result, 'order', 'autoCommit', 'consumeResult', 'remark', 'spentTimeMills')}]\n`
+}
+
+export const queryMsgByKey = command({
   name: 'queryMsgByKey',
   description: 'Find messages by their key',
-  options: [
-    topic,
-    required('k', 'msgKey', 'the key'),
-    value('b', 'beginTimestamp', 'stored at this time or later, ms since 1970'),
-    value('e', 'endTimestamp', 'stored at this time or earlier, ms since 1970'),
-    value('m', 'maxNum', 'maximum number of messages (default 64)'),
-    value('p', 'keyType', 'K: -k is a key (default); T: -k is a tag'),
-    ROUTE
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const type = args.get('p')?.trim() ?? 'K'
+  options: {
+    ...TOPIC,
+    msgKey: required('k', 'the key'),
+    beginTimestamp: value('b', 'stored at this time or later, ms since 1970', integer, 0),
+    endTimestamp: value(
+      'e',
+      'stored at this time or earlier, ms since 1970',
+      integer,
+      Number.MAX_SAFE_INTEGER
+    ),
+    maxNum: value('m', 'maximum number of messages (default 64)', integer, 64),
+    keyType: value('p', 'K: -k is a key (default); T: -k is a tag'),
+    ...ROUTE
+  },
+  async *run({ admin }, options) {
+    const { topic, msgKey: key } = options
+    const type = options.keyType ?? 'K'
     if (type !== 'K' && type !== 'T')
       throw new CommandError(`-p is ${type}: use K for a key, or T for a tag`)
     const keyType = type === 'T' ? 'tag' : 'key'
     const reasons: string[] = []
     const messages = await admin.messages.byKey({
-      topic: args.required('t'),
-      key: args.required('k'),
+      topic,
+      key,
       keyType,
-      route: args.get('c') ?? undefined,
-      maxMessages: args.integer('m', 64),
-      beginMs: args.integer('b', 0),
-      endMs: args.integer('e', Number.MAX_SAFE_INTEGER),
+      route: options.cluster ?? undefined,
+      maxMessages: options.maxNum,
+      beginMs: options.beginTimestamp,
+      endMs: options.endTimestamp,
       onIncomplete: reason => reasons.push(reason)
     })
-    if (messages.length === 0 && reasons.length === 0) {
-      throw new CommandError(
-        `no message of ${args.required('t')} has the ${keyType} ${args.required('k')}`
-      )
-    }
-    const line = '%-50s %4s %40s%n'
-    context.print(line, '#Message ID', '#QID', '#Offset')
-    for (const { messageId, queue, queueOffset } of messages) {
-      context.print(line, messageId, queue.queueId, queueOffset)
-    }
+    if (messages.length === 0 && reasons.length === 0)
+      throw new CommandError(`no message of ${topic} has the ${keyType} ${key}`)
+    yield messages.map(message => messageValue(message, null, null))
     if (reasons.length > 0) throw new CommandError(`older messages may be missing: ${reasons[0]}`)
-  }
-}
+  },
+  text: messages => FOUND.of(messages, each => [each.messageId, each.queueId, each.queueOffset])
+})
 
-export const queryMsgByUniqueKey: Command = {
+export const queryMsgByUniqueKey = command({
   name: 'queryMsgByUniqueKey',
   description: 'Show a message by its unique id',
-  options: [
-    required('i', 'msgId', 'unique id that the producer assigned to the message'),
-    topic,
-    group,
-    client,
-    flag('a', 'showAll', 'all messages with this id, not only the first'),
-    ROUTE
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const [name, id] = [args.required('t'), args.required('i')]
-    const found = await admin.messages.byUniqueKey(name, id, args.get('c') ?? undefined)
+  options: {
+    msgId: required('i', 'unique id that the producer assigned to the message'),
+    ...TOPIC,
+    ...MEMBER,
+    showAll: flag('a', 'all messages with this id, not only the first'),
+    ...ROUTE
+  },
+  async *run(context, { topic, msgId, cluster, consumerGroup, clientId, showAll }) {
+    const found = await context.admin.messages.byUniqueKey(topic, msgId, cluster ?? undefined)
     const first = found[0]
-    if (first === undefined) {
-      throw new CommandError(`no message of ${name} has the id ${id}`)
-    }
-    if (args.has('g') && args.has('d')) {
-      await consumeDirectly(context, first)
-      return
-    }
-    const shown = args.has('a') ? found : [first]
-    for (const [at, message] of shown.entries()) {
-      const suffix = shown.length > 1 ? `_${at}` : ''
-      await showMessage(context, message, { withId: false, bounds: null, suffix })
-    }
-  }
-}
+    if (first === undefined) throw new CommandError(`no message of ${topic} has the id ${msgId}`)
+    if (consumerGroup !== null && clientId !== null)
+      return yield await consumeDirectly(context, first, consumerGroup, clientId)
+    const shown = showAll ? found : [first]
+    for (const [at, message] of shown.entries())
+      yield await inspect(context, message, { suffix: shown.length > 1 ? `_${at}` : '' })
+  },
+  text: result => (result.type === 'consumed' ? consumedText(result) : inspectedText(result, false))
+})
 
-export const queryMsgByOffset: Command = {
+export const queryMsgByOffset = command({
   name: 'queryMsgByOffset',
   description: 'Show the message at a queue offset',
-  options: [
-    topic,
-    required('b', 'brokerName', 'broker group of the queue'),
-    required('i', 'queueId', 'number of the queue'),
-    required('o', 'offset', 'offset in the queue'),
-    bodyFormat
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const queue = {
-      topic: args.required('t'),
-      brokerName: args.required('b'),
-      queueId: args.integer('i', 0)
-    }
-    await admin.route(queue.topic)
-    const offset = args.integer('o', 0)
-    const result = await admin.messages.pull(queue, offset, { maxMessages: 1 })
-    const message = result.messages[0]
-    if (message === undefined) {
+  options: {
+    ...TOPIC,
+    brokerName: required('b', 'broker group of the queue'),
+    queueId: required('i', 'number of the queue', integer),
+    offset: required('o', 'offset in the queue', integer),
+    ...BODY_FORMAT
+  },
+  async *run(context, { offset, bodyFormat, ...queue }) {
+    await context.admin.route(queue.topic)
+    const bounds = await context.admin.messages.pull(queue, offset, { maxMessages: 1 })
+    const message = bounds.messages[0]
+    if (message === undefined)
       throw new CommandError(
-        `there is no message at ${args.required('o')}: the queue has offsets from ${result.minOffset} to before ${result.maxOffset}`
+        `there is no message at ${offset}: the queue has offsets from ${bounds.minOffset} to before ${bounds.maxOffset}`
       )
-    }
     // A pull in a gap returns the next message. Messages in light message queues have the offsets
     // of their parent topic.
     if (message.queueOffset > offset && !isLightQueue(queue.topic))
       throw new CommandError(
         `there is no message at ${offset}: the next one is at ${message.queueOffset}`
       )
-    await showMessage(context, message, { withId: true, bounds: result, suffix: '' })
-  }
-}
+    yield await inspect(context, message, { bounds, bodyFormat })
+  },
+  text: message => inspectedText(message, true)
+})
 
-/**
- * Prints the message's properties, saves its body to a file, and prints the state of each consumer
- * group.
- */
-async function showMessage(
+/** Saves the message's body to a file, and queries the state of each consumer group. */
+async function inspect(
   context: CommandContext,
   message: ReceivedMessage,
-  how: { withId: boolean; bounds: QueueBounds | null; suffix: string }
-): Promise<void> {
-  const line = '%-20s %s%n'
-  if (how.withId) context.print(line, 'OffsetID:', message.offsetMessageId)
-  for (const [label, text] of messageLines(message, how.bounds)) context.print(line, label, text)
-  context.print(line, 'Message Body Path:', await saveBody(context, message, how.suffix))
-  if (context.args.has('f'))
-    context.print(line, 'Message Body:', bodyDecoder(context, 'f')(message.body))
-  let tracks: readonly MessageTrack[]
-  try {
-    tracks = await messageTracks(context, message)
-  } catch (error) {
+  how: { bounds?: QueueBounds; bodyFormat?: string | null; suffix?: string }
+) {
+  const { bounds = null, bodyFormat = null, suffix = '' } = how
+  const bodyPath = await saveBody(context, message, suffix)
+  const body = bodyFormat === null ? null : bodyDecoder(bodyFormat)(message.body)
+  const tracks = await messageTracks(context, message).catch(error => {
     context.warn(`cannot determine who consumed the message: ${reasonOf(error)}`)
-    return
-  }
-  context.print('%n%n')
-  if (tracks.length === 0) context.write('WARN: No Consumer')
-  for (const { consumerGroup, trackType, exceptionDesc } of tracks)
-    context.write(
-      `MessageTrack [consumerGroup=${consumerGroup}, trackType=${trackType}, exceptionDesc=${exceptionDesc}]`
-    )
+    return null
+  })
+  const more = { type: 'message' as const, bodyPath, tracks }
+  return Object.assign(messageValue(message, bounds, body), more)
+}
+
+function inspectedText(message: Awaited<ReturnType<typeof inspect>>, withId: boolean): string {
+  const lines = messageLines(message)
+  if (withId) lines.unshift(['OffsetID:', message.offsetMessageId])
+  lines.push(['Message Body Path:', message.bodyPath])
+  if (message.body !== null) lines.push(['Message Body:', message.body])
+  const text = textOf(lines, line => format('%-20s %s%n', ...line))
+  if (message.tracks === null) return text
+  const tracks = textOf(
+    message.tracks,
+    track => `MessageTrack [${fieldsText(track, 'consumerGroup', 'trackType', 'exceptionDesc')}]`
+  )
+  return `${text}\n\n${tracks || 'WARN: No Consumer'}`
 }
 
 /** Saves the body below the temporary directory, as RocketMQ does. */

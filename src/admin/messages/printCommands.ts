@@ -4,49 +4,39 @@ import {
   type MessageQueue,
   type PullResult,
   queueKey,
-  type ReceivedMessage,
   subscribeQueues
 } from '../../client/index.ts'
-import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
-import { parseTime, TIME_FORMATS } from '../text/format.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { boolean, integer, required, timestamp, type Values, value } from '../cli/options.ts'
+import { format, TIME_FORMATS, textOf } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
-import { messageText, messageValue, type QueueBounds } from '../text/messageText.ts'
+import { messageValue, printedText } from '../text/messageText.ts'
 
 const PULL_MESSAGES = 32
 
 /** RocketMQ's names for the status of a pull. */
-export const STATUS_NAME: Record<PullResult['status'], string> = {
+const STATUS_NAME: Record<PullResult['status'], string> = {
   found: 'FOUND',
   noNewMessage: 'NO_NEW_MSG',
   noMatchedMessage: 'NO_MATCHED_MSG',
   offsetIllegal: 'OFFSET_ILLEGAL'
 }
 
-const charset = value('c', 'charsetName', 'encoding of the bodies (default UTF-8)')
-export const TAGS = value(
-  's',
-  'subExpression',
-  'only messages with these tags, e.g. "TagA || TagB"'
-)
-export const BEGIN = value('b', 'beginTimestamp', `from this time: ${TIME_FORMATS}`)
-export const END = value('e', 'endTimestamp', 'up to this time, likewise')
+const CHARSET = {
+  charsetName: value('c', 'encoding of the bodies (default UTF-8)')
+}
 
-/** Parses an option's time. Throws UsageError if it is invalid. */
-export function timeOption(context: CommandContext, short: string): number | null {
-  const text = context.args.get(short)
-  if (text === null) return null
-  const wallMs = parseTime(text)
-  if (wallMs === null) {
-    throw new CommandError(`"${text}" is not a time: use ${TIME_FORMATS}`)
-  }
-  return wallMs
+export const SELECTION = {
+  subExpression: value('s', 'only messages with these tags, e.g. "TagA || TagB"'),
+  beginTimestamp: value('b', `from this time: ${TIME_FORMATS}`, timestamp),
+  endTimestamp: value('e', 'up to this time, likewise', timestamp)
 }
 
 /** Returns a decoder for bodies. Throws for an unknown encoding. */
-export function bodyDecoder(context: CommandContext, short: string): (body: Buffer) => string {
-  const name = context.args.get(short) ?? 'UTF-8'
+export function bodyDecoder(name: string | null): (body: Buffer) => string {
   try {
-    const decoder = new TextDecoder(name)
+    const decoder = new TextDecoder(name ?? 'UTF-8')
     return body => decoder.decode(body)
   } catch (error) {
     throw new CommandError(`the encoding ${name} is unknown`, { cause: error })
@@ -57,11 +47,9 @@ export function bodyDecoder(context: CommandContext, short: string): (body: Buff
 export async function offsetRange(
   context: CommandContext,
   queue: MessageQueue,
-  times: { begin: string; end: string }
+  { beginTimestamp: beginMs, endTimestamp: endMs }: Omit<Values<typeof SELECTION>, 'subExpression'>
 ): Promise<{ from: number; to: number }> {
   const { messages } = context.admin
-  const beginMs = timeOption(context, times.begin)
-  const endMs = timeOption(context, times.end)
   const [from, to] = await Promise.all([
     beginMs === null ? messages.minOffset(queue) : messages.offsetByTime(queue, beginMs),
     endMs === null ? messages.maxOffset(queue) : messages.offsetByTime(queue, endMs)
@@ -69,77 +57,72 @@ export async function offsetRange(
   return { from, to }
 }
 
-export const printMsg: Command = {
+export const printMsg = command({
   name: 'printMsg',
   description: 'Print the messages of a topic',
-  options: [
-    required('t', 'topic', 'name of the topic'),
-    charset,
-    TAGS,
-    BEGIN,
-    END,
-    value('d', 'printBody', 'print the bodies, true or false (default true)'),
-    value('l', 'lmqParentTopic', 'if -t is a light message queue: its parent topic')
-  ],
-  async run(context) {
-    const { args } = context
-    const decode = bodyDecoder(context, 'c')
-    const withBody = args.boolean('d', true)
-    for (const queue of javaQueueOrder(await queuesToPrint(context), each => each)) {
-      const { from, to } = await offsetRange(context, queue, { begin: 'b', end: 'e' })
-      context.printTextOnly('minOffset=%s, maxOffset=%s, %s%n', from, to, describeQueue(queue))
-      await readQueue(context, queue, { from, to }, result => {
-        for (const message of result.messages) {
-          const body = withBody ? decode(message.body) : 'NOT PRINT BODY'
-          printMessage(context, message, result, body)
-        }
-      })
-      context.printTextOnly('%s%n', '-'.repeat(56))
+  options: {
+    topic: required('t', 'name of the topic'),
+    ...CHARSET,
+    ...SELECTION,
+    printBody: value('d', 'print the bodies, true or false (default true)', boolean, true),
+    lmqParentTopic: value('l', 'if -t is a light message queue: its parent topic')
+  },
+  async *run(context, options) {
+    const decode = bodyDecoder(options.charsetName)
+    const { topic, lmqParentTopic, printBody, subExpression } = options
+    const queues = await queuesToPrint(context, topic, lmqParentTopic)
+    for (const queue of javaQueueOrder(queues, each => each)) {
+      const { from, to } = await offsetRange(context, queue, options)
+      context.note('minOffset=%s, maxOffset=%s, %s%n', from, to, describeQueue(queue))
+      for await (const pull of pullsOf(context, queue, { from, to, subExpression }))
+        yield pull.messages.map(each =>
+          messageValue(each, pull, printBody ? decode(each.body) : null)
+        )
+      context.note('%s%n', '-'.repeat(56))
     }
-  }
-}
+  },
+  text: messages => textOf(messages, printedText)
+})
 
 /**
  * Returns the topic's queues. For a light message queue, returns its single queue on each broker of
  * `-l`.
  */
-async function queuesToPrint({ args, admin }: CommandContext): Promise<MessageQueue[]> {
-  const topic = args.required('t')
-  const parent = args.get('l')
+async function queuesToPrint(
+  { admin }: CommandContext,
+  topic: string,
+  parent: string | null
+): Promise<MessageQueue[]> {
   if (parent === null) return subscribeQueues(await admin.route(topic))
   const { brokers } = await admin.messages.route(parent)
   return brokers.map(({ brokerName }) => ({ topic, brokerName, queueId: 0 }))
 }
 
-/** Prints a message as RocketMQ's tools do. */
-export function printMessage(
-  context: CommandContext,
-  message: ReceivedMessage,
-  bounds: QueueBounds,
-  body: string
-): void {
-  const text = (): string =>
-    `MSGID: ${message.messageId} ${messageText(message, bounds)} BODY: ${body}\n`
-  context.show(messageValue(message, body), text)
-}
-
-/** Pulls a range of a queue and reports why if it ends early. `take` receives each pull result. */
-export async function readQueue(
+/** Notes why a pull has returned no messages, as RocketMQ's tools do. */
+export function noteEmptyPull(
   context: CommandContext,
   queue: MessageQueue,
-  range: QueueRange,
-  onResult: (result: PullResult) => void | Promise<void>
-): Promise<void> {
-  for await (const result of pullsOf(context, queue, range)) await onResult(result)
+  { status }: PullResult,
+  offset: number
+): void {
+  const text = status === 'noMatchedMessage' ? 'no matched msg' : 'print msg finished'
+  context.note(
+    '%s %s. status=%s, offset=%s%n',
+    describeQueue(queue),
+    text,
+    STATUS_NAME[status],
+    offset
+  )
 }
 
 interface QueueRange {
   readonly from: number
   readonly to: number
+  readonly subExpression?: string | null
   readonly skipCancelled?: boolean
 }
 
-/** Like `readQueue`, but yields the pull results. */
+/** Pulls a range of a queue, and notes why if it ends early. */
 export async function* pullsOf(
   context: CommandContext,
   queue: MessageQueue,
@@ -149,21 +132,13 @@ export async function* pullsOf(
   while (offset < range.to) {
     const result = await context.admin.messages.pull(queue, offset, {
       maxMessages: Math.min(PULL_MESSAGES, range.to - offset),
-      expression: context.args.get('s') ?? '*',
+      expression: range.subExpression ?? '*',
       skipCancelled: range.skipCancelled ?? false
     })
     const inRange = result.messages.filter(message => message.queueOffset < range.to)
     if (result.status === 'found') yield { ...result, messages: inRange }
     else {
-      const status = STATUS_NAME[result.status]
-      const text = result.status === 'noMatchedMessage' ? 'no matched msg' : 'print msg finished'
-      context.printTextOnly(
-        '%s %s. status=%s, offset=%s%n',
-        describeQueue(queue),
-        text,
-        status,
-        offset
-      )
+      noteEmptyPull(context, queue, result, offset)
       if (result.status !== 'noMatchedMessage') return
     }
     // Avoid an endless loop if a broker returns the same offset.
@@ -172,47 +147,46 @@ export async function* pullsOf(
   }
 }
 
-export const printMsgByQueue: Command = {
+export const printMsgByQueue = command({
   name: 'printMsgByQueue',
   description: 'Print or count the messages of a queue',
-  options: [
-    required('t', 'topic', 'name of the topic'),
-    required('a', 'brokerName', 'broker group of the queue'),
-    required('i', 'queueId', 'number of the queue'),
-    charset,
-    TAGS,
-    BEGIN,
-    END,
-    value('p', 'printMsg', 'print the messages, true or false (default false)'),
-    value('d', 'printBody', 'print the bodies, true or false (default false)'),
-    value('f', 'calculate', 'count the messages of each tag, true or false (default false)')
-  ],
-  async run(context) {
-    const { args } = context
-    const queue = {
-      topic: args.required('t'),
-      brokerName: args.required('a'),
-      queueId: args.integer('i', 0)
-    }
-    const queues = subscribeQueues(await context.admin.route(queue.topic))
+  options: {
+    topic: required('t', 'name of the topic'),
+    brokerName: required('a', 'broker group of the queue'),
+    queueId: required('i', 'number of the queue', integer),
+    ...CHARSET,
+    ...SELECTION,
+    printMsg: value('p', 'print the messages, true or false (default false)', boolean, false),
+    printBody: value('d', 'print the bodies, true or false (default false)', boolean, false),
+    calculate: value(
+      'f',
+      'count the messages of each tag, true or false (default false)',
+      boolean,
+      false
+    )
+  },
+  async *run(context, options) {
+    const { topic, brokerName, queueId, subExpression, printMsg, printBody } = options
+    const queue = { topic, brokerName, queueId }
+    const queues = subscribeQueues(await context.admin.route(topic))
     if (!queues.some(each => queueKey(each) === queueKey(queue)))
       throw new CommandError(`there is no ${describeQueue(queue)}`)
-    const decode = bodyDecoder(context, 'c')
-    const print = args.boolean('p', false)
-    const withBody = args.boolean('d', false)
-    const counts = new Map<string, number>()
-    const range = await offsetRange(context, queue, { begin: 'b', end: 'e' })
-    await readQueue(context, queue, range, result => {
-      for (const message of result.messages) {
-        const tag = message.tag ?? 'null'
-        counts.set(tag, (counts.get(tag) ?? 0) + 1)
-        if (!print) continue
-        const body = withBody ? decode(message.body) : 'NOT PRINT BODY'
-        printMessage(context, message, result, body)
-      }
-    })
-    if (!args.boolean('f', false)) return
-    const sorted = [...counts].sort(([a, m], [b, n]) => n - m || compareText(a, b))
-    for (const [tag, count] of sorted) context.print('Tag: %-30s Count: %s%n', tag, count)
-  }
-}
+    const decode = bodyDecoder(options.charsetName)
+    const counts = new Map<string | null, number>()
+    const range = await offsetRange(context, queue, options)
+    for await (const pull of pullsOf(context, queue, { ...range, subExpression })) {
+      for (const { tag } of pull.messages) counts.set(tag, (counts.get(tag) ?? 0) + 1)
+      if (printMsg)
+        yield pull.messages.map(each =>
+          messageValue(each, pull, printBody ? decode(each.body) : null)
+        )
+    }
+    if (!options.calculate) return
+    const sorted = [...counts].sort(([a, m], [b, n]) => n - m || compareText(`${a}`, `${b}`))
+    for (const [tag, count] of sorted) yield { tag, count }
+  },
+  text: result =>
+    Array.isArray(result)
+      ? textOf(result, printedText)
+      : format('Tag: %-30s Count: %s%n', result.tag ?? 'null', result.count)
+})

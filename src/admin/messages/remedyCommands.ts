@@ -2,17 +2,19 @@
 import type { Admin } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { currentCopy, type LocatedCopy, poppedTopicOf } from '../../protocol/index.ts'
-import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
+import { command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { required, value } from '../cli/options.ts'
 import { availableActions, trackMessage } from './clusterTrack.ts'
 import { commitResolved } from './resolvedLetters.ts'
 
 const SKIP_REASON = 'skipped by an operator'
 
-const OPTIONS = [
-  required('t', 'topic', 'topic that the message was sent to'),
-  required('g', 'group', 'consumer group'),
-  required('i', 'msgId', 'id that the producer received')
-]
+const OPTIONS = {
+  topic: required('t', 'topic that the message was sent to'),
+  group: required('g', 'consumer group'),
+  msgId: required('i', 'id that the producer received')
+}
 
 type OperatorAction = ReturnType<typeof availableActions>[number]
 
@@ -22,51 +24,47 @@ interface MessageRef {
   readonly uniqueKey: string
 }
 
-export const retryMessage: Command = {
+export const retryMessage = command({
   name: 'retryMessage',
   description: 'Deliver a message that waits for its next retry now',
   options: OPTIONS,
-  async run(context) {
-    const { admin } = context
-    const named = messageRefOf(context)
-    const { topic, group, uniqueKey } = named
+  async *run({ admin }, { topic, group, msgId: uniqueKey }) {
     if (!(await admin.jobs.retryNow(topic, group, uniqueKey))) {
-      const copy = await nonDelayedCopy(admin, named, 'retry')
+      const copy = await nonDelayedCopy(admin, { topic, group, uniqueKey }, 'retry')
       if (copy.key === '') await admin.tracking.release(copy.address, copy)
       else await changeKey(admin, copy, 'RETRY')
     }
-    context.print('Message %s is delivered now to %s%n', uniqueKey, group)
-  }
-}
+    yield { topic, group, messageId: uniqueKey }
+  },
+  text: ({ messageId, group }) => `Message ${messageId} is delivered now to ${group}\n`
+})
 
-export const skipMessage: Command = {
+export const skipMessage = command({
   name: 'skipMessage',
   description: 'Drop the pending retry of a message, or dead-letter a stuck message',
   options: OPTIONS,
-  async run(context) {
-    const { admin } = context
-    const named = messageRefOf(context)
-    const { topic, group, uniqueKey } = named
-    if (await admin.jobs.skipRetry(topic, group, uniqueKey))
-      return context.print('Message %s is not delivered again to %s%n', uniqueKey, group)
-    const copy = await nonDelayedCopy(admin, named, 'skip')
-    if (copy.key === '') await deadLetterAndSkip(admin, copy, named)
-    else await changeKey(admin, copy, 'SKIP')
-    context.print('Message %s is a dead letter of %s now%n', uniqueKey, group)
-  }
-}
+  async *run({ admin }, { topic, group, msgId: uniqueKey }) {
+    const named = { topic, group, uniqueKey }
+    const isDeadLetter = !(await admin.jobs.skipRetry(topic, group, uniqueKey))
+    if (isDeadLetter) {
+      const copy = await nonDelayedCopy(admin, named, 'skip')
+      if (copy.key === '') await deadLetterAndSkip(admin, copy, named)
+      else await changeKey(admin, copy, 'SKIP')
+    }
+    yield { topic, group, messageId: uniqueKey, isDeadLetter }
+  },
+  text: ({ messageId, group, isDeadLetter }) =>
+    `Message ${messageId} is ${isDeadLetter ? `a dead letter of ${group} now` : `not delivered again to ${group}`}\n`
+})
 
-export const resendMessage: Command = {
+export const resendMessage = command({
   name: 'resendMessage',
   description: 'Deliver a dead letter, or a message that waits for a retry, with all retries',
-  options: [...OPTIONS, value('p', 'body', 'corrected body (default: its own)')],
-  async run(context) {
-    const { admin, args } = context
-    const named = messageRefOf(context)
-    const { topic, group, uniqueKey } = named
-    const copy = await actionableCopy(admin, named, 'resend')
+  options: { ...OPTIONS, body: value('p', 'corrected body (default: its own)') },
+  async *run(context, { topic, group, msgId: uniqueKey, body }) {
+    const { admin } = context
+    const copy = await actionableCopy(admin, { topic, group, uniqueKey }, 'resend')
     const message = await admin.messages.byOffsetId(copy.id)
-    const body = args.get('p')
     // Skip first. Done after the resend, it could also drop a retry of the new copy.
     if (copy.state === 'DELAYED') assertChanged(await admin.jobs.skipRetry(topic, group, uniqueKey))
     try {
@@ -78,13 +76,10 @@ export const resendMessage: Command = {
       throw new CommandError(text, { cause: error })
     }
     if (copy.state === 'DEAD') await commitResolved(context, group, copy)
-    context.print('Message %s is resent to %s%n', uniqueKey, group)
-  }
-}
-
-function messageRefOf({ args }: CommandContext): MessageRef {
-  return { topic: args.required('t'), group: args.required('g'), uniqueKey: args.required('i') }
-}
+    yield { topic, group, messageId: uniqueKey }
+  },
+  text: ({ messageId, group }) => `Message ${messageId} is resent to ${group}\n`
+})
 
 /** Returns the group's current copy. Rejects if the action does not apply to its state. */
 async function actionableCopy(

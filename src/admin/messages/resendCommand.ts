@@ -1,17 +1,17 @@
-import { type Command, CommandError, required, value } from '../cli/command.ts'
+import { command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { required, value } from '../cli/options.ts'
 import { commitResolved, identityOf, resentMsOf } from './resolvedLetters.ts'
 
-export const resendDeadLetters: Command = {
+export const resendDeadLetters = command({
   name: 'resendDeadLetters',
   description: 'Deliver dead letters to their consumer group again',
-  options: [
-    required('g', 'groupName', 'consumer group'),
-    value('i', 'msgId', 'offset message ids, separated by commas (default: all not resent yet)')
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const group = args.required('g')
-    const ids = args.get('i')
+  options: {
+    groupName: required('g', 'consumer group'),
+    msgId: value('i', 'offset message ids, separated by commas (default: all not resent yet)')
+  },
+  async *run(context, { groupName: group, msgId: ids }) {
+    const { admin } = context
     const isSingle = ids !== null
     const requestedIds = new Set(ids?.split(',').map(id => id.trim().toUpperCase()))
     let resent = 0
@@ -34,10 +34,11 @@ export const resendDeadLetters: Command = {
       await client.close()
     }
     if (isSingle) await commitResolved(context, group)
-    context.print('Dead letters resent: %d%n', resent)
+    yield { group, resent, missingIds: [...requestedIds] }
     if (requestedIds.size > 0)
       throw new CommandError(
         `${group} has no dead letters with these ids: ${[...requestedIds].join(', ')}`
       )
-  }
-}
+  },
+  text: ({ resent }) => `Dead letters resent: ${resent}\n`
+})

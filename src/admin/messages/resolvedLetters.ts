@@ -16,7 +16,8 @@ import {
   ResponseCode,
   retryTopic
 } from '../../protocol/index.ts'
-import { type CommandContext, CommandError } from '../cli/command.ts'
+import type { CommandContext } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
 
 /** Resolves to the queues of a group's dead letters, with their leaders. */
 export async function deadLetterQueues(

@@ -1,80 +1,73 @@
 import type { MessageQueue, Producer } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import {
-  type Command,
-  type CommandContext,
-  CommandError,
-  flag,
-  required,
-  value
-} from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
 import { readLines, readWhole } from '../cli/input.ts'
+import { boolean, flag, integer, oneOf, required, type Values, value } from '../cli/options.ts'
+import { table } from '../text/format.ts'
+import { sendValue } from '../text/messageText.ts'
 
 /** Maximum number of sends in flight. Each queue receives them in input order. */
 const IN_FLIGHT_MAX = 256
 const RANDOM_BYTES = 16
 
-export const sendMessage: Command = {
+const SENT = table('%-32<32s  %-4s  %-20s    %s%n', '#Broker Name|#QID|#Send Result|#MsgId')
+
+const OPTIONS = {
+  topic: required('t', 'topic to send to'),
+  ...oneOf({
+    body: value('p', 'text of the message, sent as UTF-8'),
+    file: value('f', 'a message for each line of this file, or of standard input (-)')
+  }),
+  whole: flag('', 'with -f: the whole file is one message'),
+  count: value(
+    '',
+    'send everything so many times; {{count}}, {{time}} and {{random}} are replaced in body, key and tag',
+    integer
+  ),
+  key: value('k', 'key of the message'),
+  tags: value('c', 'tag of the message'),
+  broker: value('b', 'broker group to send to'),
+  qid: value('i', 'queue to send to, needs -b', integer),
+  msgTraceEnable: value('m', 'trace the message, true or false (default false)', boolean, false)
+}
+
+export const sendMessage = command({
   name: 'sendMessage',
   description: 'Send messages',
-  options: [
-    required('t', 'topic', 'topic to send to'),
-    value('p', 'body', 'text of the message, sent as UTF-8'),
-    value('f', 'file', 'a message for each line of this file, or of standard input (-)'),
-    flag('', 'whole', 'with -f: the whole file is one message'),
-    value(
-      '',
-      'count',
-      'send everything so many times; {{count}}, {{time}} and {{random}} are replaced in body, key and tag'
-    ),
-    value('k', 'key', 'key of the message'),
-    value('c', 'tags', 'tag of the message'),
-    value('b', 'broker', 'broker group to send to'),
-    value('i', 'qid', 'queue to send to, needs -b'),
-    value('m', 'msgTraceEnable', 'trace the message, true or false (default false)')
-  ],
-  oneOf: ['p', 'f'],
-  async run(context) {
-    const { args } = context
-    const broker = args.get('b')
-    if (broker === null && args.has('i')) {
+  options: OPTIONS,
+  async *run(context, options) {
+    const { broker, body, count, file } = options
+    if (broker === null && options.qid !== null)
       throw new CommandError('Broker name must be set if the queue is chosen!')
-    }
-    const count = args.integer('count', 1)
-    if (count < 1) throw new CommandError('--count needs at least 1')
-    if (count > 1 && args.get('f') === '-')
+    if (count !== null && count < 1) throw new CommandError('--count needs at least 1')
+    if (count !== null && count > 1 && file === '-')
       throw new CommandError('standard input can be sent only once: leave out --count')
-    const isOne = !args.has('f') && !args.has('count')
-    const producer = await context.producer('PID_SENDMESSAGE', {
-      trace: args.boolean('m', false)
-    })
+    const producer = await context.producer('PID_SENDMESSAGE', { trace: options.msgTraceEnable })
     try {
-      const send = sender(context, producer, broker)
-      if (isOne) {
-        const result = await send(args.required('p'), 1)
-        const line = '%-32<32s  %-4s  %-20s    %s%n'
-        context.print(line, '#Broker Name', '#QID', '#Send Result', '#MsgId')
-        const { brokerName, queueId } = result.queue
-        context.print(line, brokerName, queueId, result.status, result.messageId)
-      } else {
-        context.print('Messages sent: %d%n', await sendEach(roundsOf(context, count), send))
-      }
+      const send = sender(context, producer, options)
+      yield body !== null && count === null
+        ? { type: 'message' as const, ...sendValue(await send(body, 1)) }
+        : { type: 'total' as const, sent: await sendEach(bodiesOf(context, options), send) }
     } finally {
       await producer.close()
     }
-  }
-}
+  },
+  text: result =>
+    result.type === 'total'
+      ? `Messages sent: ${result.sent}\n`
+      : SENT.head() + SENT.row(result.brokerName, result.queueId, result.status, result.messageId)
+})
 
 type Send = (body: string | Buffer, number: number) => ReturnType<Producer['send']>
 
 function sender(
-  { args, platform }: CommandContext,
+  { platform }: CommandContext,
   producer: Producer,
-  broker: string | null
+  { topic, broker, qid, count, tags: tag, key }: Values<typeof OPTIONS>
 ): Send {
-  const expandsPlaceholders = args.has('count')
   const fill = (text: string, number: number): string => {
-    if (!expandsPlaceholders) return text
+    if (count === null) return text
     const values: Readonly<Record<string, () => string>> = {
       count: () => String(number),
       time: () => new Date(platform.clock.wallMs()).toISOString(),
@@ -82,19 +75,14 @@ function sender(
     }
     return text.replace(/\{\{(count|time|random)\}\}/g, (_, name: string) => values[name]!())
   }
-  const tag = args.get('c')
-  const key = args.get('k')
   const options =
     broker === null
       ? {}
-      : {
-          selectQueue: (queues: readonly MessageQueue[]) =>
-            chosen(queues, broker, args.integer('i', -1))
-        }
+      : { selectQueue: (queues: readonly MessageQueue[]) => chosen(queues, broker, qid ?? -1) }
   return (body, number) =>
     producer.send(
       {
-        topic: args.required('t'),
+        topic,
         body: typeof body === 'string' ? fill(body, number) : body,
         ...(tag === null ? {} : { tag: fill(tag, number) }),
         ...(key === null ? {} : { keys: fill(key, number) })
@@ -133,20 +121,15 @@ export async function sendEach<M>(
 }
 
 /** Returns the bodies of all rounds. */
-async function* roundsOf(context: CommandContext, count: number): AsyncGenerator<string | Buffer> {
+async function* bodiesOf(context: CommandContext, options: Values<typeof OPTIONS>) {
+  const { body, file, whole } = options
+  const count = options.count ?? 1
   for (let round = 1; round <= count; round++) {
-    yield* bodiesOf(context)
+    if (file === null) yield body!
+    else if (whole) yield await readWhole(context.io, file)
+    else yield* readLines(context.io, file)
     if (count > 1) context.progress('sending', round, count)
   }
-}
-
-/** Returns the bodies of one round. Standard input can be read only once. */
-async function* bodiesOf(context: CommandContext): AsyncGenerator<string | Buffer> {
-  const { args } = context
-  const file = args.get('f')
-  if (file === null) yield args.required('p')
-  else if (args.has('whole')) yield await readWhole(context.io, file)
-  else yield* readLines(context.io, file)
 }
 
 /** Returns the chosen queue; -1 means the broker group's first. */

@@ -1,53 +1,51 @@
 import type { MessageTrace } from '../../client/index.ts'
 import { SystemTopic } from '../../protocol/index.ts'
-import { type Command, CommandError, required, value } from '../cli/command.ts'
-import { TIME_FORMATS, timeText } from '../text/format.ts'
-import { timeOption } from './printCommands.ts'
+import { command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { integer, required, timestamp, value } from '../cli/options.ts'
+import { TIME_FORMATS, table, timeText } from '../text/format.ts'
 
 const MESSAGES_MAX = 64
 const LINE = '%-10s %-20s %-20s %-20s %-10s %-10s%n'
-export const queryMsgTraceById: Command = {
+const SENT = table(LINE, '#Type|#ProducerGroup|#ClientHost|#SendTime|#CostTimes|#Status')
+const CONSUMED = table(LINE, '#Type|#ConsumerGroup|#ClientHost|#ConsumerTime|#CostTimes|#Status')
+
+export const queryMsgTraceById = command({
   name: 'queryMsgTraceById',
   description: 'Show the trace of a message: its producer and its consumers',
-  options: [
-    required('i', 'msgId', 'id that the producer assigned to the message'),
-    value('t', 'traceTopic', 'topic of the traces (default RMQ_SYS_TRACE_TOPIC)'),
-    value('b', 'beginTimestamp', `traces from this time: ${TIME_FORMATS}`),
-    value('e', 'endTimestamp', 'up to this time, likewise'),
-    value('c', 'maxNum', 'maximum number of trace messages (default 64)')
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const id = args.required('i')
-    const beginMs = timeOption(context, 'b')
-    const endMs = timeOption(context, 'e')
+  options: {
+    msgId: required('i', 'id that the producer assigned to the message'),
+    traceTopic: value('t', 'topic of the traces (default RMQ_SYS_TRACE_TOPIC)'),
+    beginTimestamp: value('b', `traces from this time: ${TIME_FORMATS}`, timestamp),
+    endTimestamp: value('e', 'up to this time, likewise', timestamp),
+    maxNum: value('c', 'maximum number of trace messages (default 64)', integer, MESSAGES_MAX)
+  },
+  async *run(
+    { admin },
+    { msgId, traceTopic, beginTimestamp: beginMs, endTimestamp: endMs, maxNum }
+  ) {
     const traces = await admin.messages.traces({
-      topic: args.get('t') ?? SystemTopic.TRACE,
-      key: id,
-      maxMessages: args.integer('c', MESSAGES_MAX),
+      topic: traceTopic ?? SystemTopic.TRACE,
+      key: msgId,
+      maxMessages: maxNum,
       ...(beginMs === null ? {} : { beginMs }),
       ...(endMs === null ? {} : { endMs })
     })
     if (traces.length === 0)
-      throw new CommandError(`no trace of the message ${id}: is tracing enabled in its clients?`)
-    const table = (
-      who: string,
-      when: string,
-      type: string,
-      rows: readonly MessageTrace[]
-    ): void => {
-      context.print(LINE, '#Type', who, '#ClientHost', when, '#CostTimes', '#Status')
-      for (const { group, clientAddress, timeMs, costMs, success } of rows) {
-        const status = success ? 'success' : 'failed'
-        context.print(LINE, type, group, clientAddress, timeText(timeMs), `${costMs}ms`, status)
-      }
-      context.print('%n')
-    }
+      throw new CommandError(`no trace of the message ${msgId}: is tracing enabled in its clients?`)
     const consumed = new Map<string, MessageTrace[]>()
     for (const trace of traces) {
-      if (trace.kind === 'sent') table('#ProducerGroup', '#SendTime', 'Pub', [trace])
+      if (trace.kind === 'sent') yield [trace]
       else consumed.set(trace.group, [...(consumed.get(trace.group) ?? []), trace])
     }
-    for (const rows of consumed.values()) table('#ConsumerGroup', '#ConsumerTime', 'Sub', rows)
+    yield* consumed.values()
+  },
+  text(traces) {
+    const [{ of }, type] = traces[0]!.kind === 'sent' ? [SENT, 'Pub'] : [CONSUMED, 'Sub']
+    const rows = of(traces, ({ group, clientAddress, timeMs, costMs, success }) => {
+      const status = success ? 'success' : 'failed'
+      return [type, group, clientAddress, timeText(timeMs), `${costMs}ms`, status]
+    })
+    return `${rows}\n`
   }
-}
+})

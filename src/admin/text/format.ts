@@ -1,9 +1,11 @@
+export type Cell = string | number | boolean | null
+
 /**
  * Formats like the part of Java's printf that RocketMQ's tools use: `%s %d %f` with minus, zero,
  * width and precision, `%n` for a line break, `%%`. Texts longer than their column are not
  * truncated, but `%-32<32s` shows only the last 32 characters.
  */
-export function format(pattern: string, ...values: readonly (string | number | boolean)[]): string {
+export function format(pattern: string, ...values: readonly Cell[]): string {
   let next = 0
   return pattern.replace(
     /%(-?)(0?)(\d*)(?:<(\d+))?(?:\.(\d+))?([sdfn%])/g,
@@ -27,6 +29,34 @@ export function format(pattern: string, ...values: readonly (string | number | b
       return text.padStart(columns, zero === '0' ? '0' : ' ')
     }
   )
+}
+
+/** Declares a table; `|` separates the titles. RocketMQ aligns some rows unlike their titles. */
+export function table(pattern: string, titles: string, rowPattern = pattern) {
+  const head = (): string => format(pattern, ...titles.split('|'))
+  const row = (...cells: readonly Cell[]): string => format(rowPattern, ...cells)
+  const of = <T>(items: readonly T[], cells: (item: T, index: number) => readonly Cell[]): string =>
+    head() + textOf(items, (item, index) => row(...cells(item, index)))
+  return { head, row, of }
+}
+
+/** Concatenates the texts of all items. */
+export function textOf<T>(items: Iterable<T>, text: (item: T, index: number) => string): string {
+  return Array.from(items, text).join('')
+}
+
+/** Formats a list as Java prints it. */
+export function listText(items: readonly string[]): string {
+  return `[${items.join(', ')}]`
+}
+
+/** Formats fields as Java's `toString` does: `a=1, b=null`. */
+export function fieldsText<T>(item: T, ...names: readonly (keyof T & string)[]): string {
+  return names.map(name => `${name}=${item[name] ?? null}`).join(', ')
+}
+
+export function timeOr(wallMs: number | null, none: string, text = timeText): string {
+  return wallMs === null ? none : text(wallMs)
 }
 
 /** Formats a time as `yyyy-MM-dd HH:mm:ss,SSS` in local time. */

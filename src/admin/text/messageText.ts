@@ -1,7 +1,9 @@
 import type { ReceivedMessage } from '../../client/index.ts'
+import { describeQueue, type SendResult } from '../../client/index.ts'
 import { MessageProperty } from '../../protocol/index.ts'
-import { timeWithMillis } from './format.ts'
+import { type Cell, timeWithMillis } from './format.ts'
 import { javaMapText } from './javaOrder.ts'
+import { SOURCE } from './values.ts'
 
 /**
  * Bounds of the queue that a message was pulled from. RocketMQ's clients add them to its
@@ -36,27 +38,47 @@ export function messageText(message: ReceivedMessage, bounds: QueueBounds | null
   )
 }
 
-/** Returns a message for `--format json`. `body` is its text. */
-export function messageValue(message: ReceivedMessage, body: string): unknown {
+/** Returns a message as a result. `body` is its text, or null if that was not requested. */
+export function messageValue(
+  message: ReceivedMessage,
+  bounds: QueueBounds | null,
+  body: string | null
+): MessageValue {
+  return { ...fieldsOf(message), body, [SOURCE]: { message, bounds } }
+}
+
+function fieldsOf(message: ReceivedMessage) {
   const { messageId, offsetMessageId, topic, tag, keys, queue, queueOffset, properties } = message
   const { bornTimestamp, storeTimestamp, bornHost, storeHost, reconsumeTimes } = message
+  const { commitLogOffset, sysFlag } = message
+  // A message that was found by its offset id does not name its broker group.
+  const location = { topic, brokerName: queue.brokerName || null, queueId: queue.queueId }
   return {
-    messageId,
-    offsetMessageId,
-    topic,
-    brokerName: queue.brokerName,
-    queueId: queue.queueId,
-    queueOffset,
-    tag,
-    keys,
-    bornTimestamp,
-    bornHost,
-    storeTimestamp,
-    storeHost,
-    reconsumeTimes,
-    properties: Object.fromEntries(properties),
-    body
+    ...{ messageId, offsetMessageId, ...location, queueOffset, commitLogOffset, tag, keys },
+    ...{ bornTimestamp, bornHost, storeTimestamp, storeHost, reconsumeTimes, sysFlag, properties }
   }
+}
+
+export interface MessageValue extends ReturnType<typeof fieldsOf> {
+  readonly body: string | null
+  readonly [SOURCE]: { message: ReceivedMessage; bounds: QueueBounds | null }
+}
+
+/** Formats a message as `printMsg` does. */
+export function printedText({ body, [SOURCE]: { message, bounds } }: MessageValue): string {
+  return `MSGID: ${message.messageId} ${messageText(message, bounds)} BODY: ${body ?? 'NOT PRINT BODY'}\n`
+}
+
+export function sendValue({ status, messageId, offsetMessageId, queue, queueOffset }: SendResult) {
+  return { status, messageId, offsetMessageId, ...queue, queueOffset }
+}
+
+/** Formats the result of a send as RocketMQ 4.9 does. */
+export function sendResultText(sent: ReturnType<typeof sendValue>): string {
+  return (
+    `SendResult [sendStatus=${sent.status}, msgId=${sent.messageId}, offsetMsgId=${sent.offsetMessageId}, ` +
+    `messageQueue=${describeQueue(sent)}, queueOffset=${sent.queueOffset}]`
+  )
 }
 
 /** Converts a byte to Java's signed range. */
@@ -65,23 +87,20 @@ function signed(byte: number): number {
 }
 
 /** Formats the lines that queries for one message print, without the path of the body. */
-export function messageLines(
-  message: ReceivedMessage,
-  bounds: QueueBounds | null
-): readonly (readonly [string, string])[] {
+export function messageLines({ [SOURCE]: { message, bounds } }: MessageValue): [string, Cell][] {
   return [
     ['Topic:', message.topic],
     ['Tags:', `[${message.tag ?? 'null'}]`],
     ['Keys:', `[${message.properties.get(MessageProperty.KEYS) ?? 'null'}]`],
-    ['Queue ID:', String(message.queue.queueId)],
-    ['Queue Offset:', String(message.queueOffset)],
-    ['CommitLog Offset:', String(message.commitLogOffset)],
-    ['Reconsume Times:', String(message.reconsumeTimes)],
+    ['Queue ID:', message.queue.queueId],
+    ['Queue Offset:', message.queueOffset],
+    ['CommitLog Offset:', message.commitLogOffset],
+    ['Reconsume Times:', message.reconsumeTimes],
     ['Born Timestamp:', timeWithMillis(message.bornTimestamp)],
     ['Store Timestamp:', timeWithMillis(message.storeTimestamp)],
     ['Born Host:', message.bornHost],
     ['Store Host:', message.storeHost],
-    ['System Flag:', String(message.sysFlag)],
+    ['System Flag:', message.sysFlag],
     ['Properties:', propertiesMapText(message, bounds)]
   ]
 }

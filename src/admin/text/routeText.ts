@@ -1,19 +1,36 @@
 import type { LogicalQueues, TopicRoute } from '../../client/index.ts'
 
+/** Returns a route with the field names of RocketMQ. */
+export function routeValue({ brokers, queues, orderConf, logical }: TopicRoute) {
+  return {
+    brokerDatas: brokers.map(({ cluster, brokerName, addresses }) => ({
+      cluster,
+      brokerName,
+      brokerAddrs: addresses
+    })),
+    queueDatas: queues,
+    orderTopicConf: orderConf,
+    topicQueueMappingByBroker: logical?.registered ?? null
+  }
+}
+
+export type RouteValue = ReturnType<typeof routeValue>
+
 /**
  * Formats a route as RocketMQ's tools do: JSON indented by tabs, except that broker ids are bare
  * numbers in one line.
  */
-export function routeText(route: TopicRoute): string {
-  const brokers = route.brokers.map(broker => {
-    const pairs = [...broker.addresses].map(([id, address]) => `${id}:${JSON.stringify(address)}`)
+export function routeText(route: RouteValue): string {
+  const { orderTopicConf, topicQueueMappingByBroker: mappings } = route
+  const brokers = route.brokerDatas.map(broker => {
+    const pairs = [...broker.brokerAddrs].map(([id, address]) => `${id}:${JSON.stringify(address)}`)
     return object(3, [
       ['brokerAddrs', pairs.length === 0 ? '{}' : `{${pairs.join(',')}\n${tabs(3)}}`],
       ['brokerName', JSON.stringify(broker.brokerName)],
       ['cluster', JSON.stringify(broker.cluster)]
     ])
   })
-  const queues = route.queues.map(data =>
+  const queues = route.queueDatas.map(data =>
     object(3, [
       ['brokerName', JSON.stringify(data.brokerName)],
       ['perm', String(data.perm)],
@@ -26,13 +43,13 @@ export function routeText(route: TopicRoute): string {
     ['brokerDatas', list(brokers)],
     ['filterServerTable', '{}']
   ]
-  if (route.orderConf !== null) fields.push(['orderTopicConf', JSON.stringify(route.orderConf)])
+  if (orderTopicConf !== null) fields.push(['orderTopicConf', JSON.stringify(orderTopicConf)])
   fields.push(['queueDatas', list(queues)])
-  if (route.logical) fields.push(['topicQueueMappingByBroker', mappingsText(route.logical)])
+  if (mappings) fields.push(['topicQueueMappingByBroker', mappingsText(mappings)])
   return object(1, fields)
 }
 
-function mappingsText({ registered }: LogicalQueues): string {
+function mappingsText(registered: LogicalQueues['registered']): string {
   const mappings = [...registered].map(([brokerName, mapping]): [string, string] => {
     const pairs = [...mapping.currIdMap].map(([id, physicalId]) => `${id}:${physicalId}`)
     const text = object(3, [

@@ -1,19 +1,21 @@
 import { type MessageQueue, queueKey } from '../../client/index.ts'
 import type { Segment } from '../../protocol/index.ts'
-import { type CommandContext, CommandError } from '../cli/command.ts'
+import type { CommandContext } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { type Configs, leadingSegments } from './staticTopics.ts'
+import type { TopicChange } from './topicChanges.ts'
 
 /**
  * Removes the segments of moved queues whose messages have expired, so that their broker groups are
  * no longer needed. With `force`, also removes segments on groups that no name server knows.
  */
-export async function dropExpired(
+export async function* dropExpired(
   context: CommandContext,
   topic: string,
   configs: Configs,
   force: boolean
-): Promise<void> {
+): AsyncGenerator<TopicChange> {
   const moved = [...leadingSegments(configs)].filter(([, segments]) => segments.length > 1)
   const older = new Set(moved.flatMap(([, segments]) => segments.slice(0, -1).map(s => s.bname)))
   const nonEmptyQueues = new Set<string>()
@@ -39,11 +41,7 @@ export async function dropExpired(
     for (const segment of segments)
       if (!kept.includes(segment)) await migrateGroupOffsets(context, topic, segment, last)
     configs.get(last.bname)!.mappingDetail.hostedQueues.set(queueId, kept)
-    context.print(
-      'queue %d: %d expired parts are removed%n',
-      queueId,
-      segments.length - kept.length
-    )
+    yield { type: 'segmentsRemoved', topic, queueId, count: segments.length - kept.length }
   }
 }
 

@@ -1,4 +1,5 @@
 import { anyAddress } from '../../client/index.ts'
+import { reasonOf } from '../../platform/index.ts'
 import {
   BrokerLiteInfo,
   LiteClientInfo,
@@ -9,308 +10,267 @@ import {
   ParentTopicInfo,
   RequestCode
 } from '../../protocol/index.ts'
-import {
-  BROKER_OR_CLUSTER,
-  type Command,
-  type CommandContext,
-  CommandError,
-  flag,
-  required,
-  UsageError,
-  value
-} from '../cli/command.ts'
-import { timeWithMillis } from '../text/format.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError, UsageError } from '../cli/errors.ts'
+import { flag, integer, required, TARGET, value } from '../cli/options.ts'
+import { format, listText, table, timeOr, timeWithMillis } from '../text/format.ts'
+import { progressValue, timeOrNull } from '../text/values.ts'
 
 /** Commands for lite topics, in the format of RocketMQ 5.5. */
 
-const PARENT = required('p', 'parentTopic', 'parent of the lite topics')
-const GROUP = required('g', 'group', 'consumer group')
+const PARENT = { parentTopic: required('p', 'parent of the lite topics') }
+const GROUP = { group: required('g', 'consumer group') }
 const TOP = 20
 
-interface BrokerResponse {
-  readonly brokerName: string
-  readonly body: Buffer | null
-}
-
 /**
- * Sends a request to each broker group of the parent topic and calls `show` for each response.
- * Reports the brokers that failed, then throws the first error.
+ * Yields what `request` returns for each broker group of the parent topic, or its failure. Then
+ * throws the first error.
  */
-async function requestEach(
-  context: CommandContext,
-  code: number,
-  fields: Record<string, string | number>,
-  show: (selected: BrokerResponse) => void
-): Promise<void> {
-  const { brokers } = await context.admin.route(context.args.required('p'))
+async function* requestEach<T extends object>(
+  { admin }: CommandContext,
+  parentTopic: string,
+  request: (address: string) => Promise<T>
+): AsyncGenerator<({ type: 'broker'; brokerName: string } & T) | Failure> {
   const reasons: unknown[] = []
-  for (const broker of brokers) {
+  for (const broker of (await admin.route(parentTopic)).brokers) {
+    const { brokerName } = broker
     const address = anyAddress(broker)
     if (address === null) continue
     try {
-      const { body } = await context.admin.invoke(address, code, fields)
-      show({ brokerName: broker.brokerName, body })
+      yield { type: 'broker', brokerName, ...(await request(address)) }
     } catch (error) {
-      context.print('[%s] error.%n', broker.brokerName)
+      yield { type: 'failure', brokerName, error: reasonOf(error) }
       reasons.push(error)
     }
   }
   if (reasons.length > 0) throw reasons[0]
 }
 
-const BROKER_LINE = '%-30s %-17s %-10s %-14s %-20s %-17s %-15s %-18s %-15s%n'
+type Failure = { type: 'failure'; brokerName: string; error: string }
 
-export const getBrokerLiteInfo: Command = {
+const failureText = ({ brokerName }: Failure): string => `[${brokerName}] error.\n`
+const millisOr = (ms: number | null, none = '-'): string => timeOr(ms, none, timeWithMillis)
+
+const BROKERS = table(
+  '%-30s %-17s %-10s %-14s %-20s %-17s %-15s %-18s %-15s%n',
+  '#Broker|#Store Type|#Max LMQ|#Current LMQ|#SubscriptionCount|#OrderInfoCount|#CQTableSize|#OffsetTableSize|#eventMapSize'
+)
+
+export const getBrokerLiteInfo = command({
   name: 'getBrokerLiteInfo',
   description: 'Show how many lite topics and subscriptions a broker has',
-  options: [...BROKER_OR_CLUSTER, flag('d', 'showDetail', 'show parent topics and groups too')],
-  oneOf: ['b', 'c'],
-  async run(context) {
-    context.head(
-      BROKER_LINE,
-      '#Broker',
-      '#Store Type',
-      '#Max LMQ',
-      '#Current LMQ',
-      '#SubscriptionCount',
-      '#OrderInfoCount',
-      '#CQTableSize',
-      '#OffsetTableSize',
-      '#eventMapSize'
-    )
-    for await (const address of context.targets()) {
-      const { body } = await context.admin.invoke(address, RequestCode.GET_BROKER_LITE_INFO)
-      const info = BrokerLiteInfo.decode(body)
-      context.print(
-        BROKER_LINE,
-        address,
-        info.storeType,
-        info.maxLmqNum,
-        info.currentLmqNum,
-        info.liteSubscriptionCount,
-        info.orderInfoCount,
-        info.cqTableSize,
-        info.offsetTableSize,
-        info.eventMapSize
-      )
-      if (!context.args.has('d')) continue
-      context.print('Topic Meta: %s%n', JSON.stringify(Object.fromEntries(info.topicMeta)))
-      context.print('Group Meta: %s%n%n', JSON.stringify(Object.fromEntries(info.groupMeta)))
+  options: { ...TARGET, showDetail: flag('d', 'show parent topics and groups too') },
+  async *run(context, options) {
+    for await (const brokerAddr of context.targets(options)) {
+      const { body } = await context.admin.invoke(brokerAddr, RequestCode.GET_BROKER_LITE_INFO)
+      yield { brokerAddr, ...BrokerLiteInfo.decode(body) }
     }
+  },
+  head: BROKERS.head,
+  text(info, { showDetail }) {
+    const { brokerAddr, storeType, maxLmqNum, currentLmqNum, liteSubscriptionCount } = info
+    const sizes = [info.orderInfoCount, info.cqTableSize, info.offsetTableSize, info.eventMapSize]
+    const row = BROKERS.row(
+      brokerAddr,
+      storeType,
+      maxLmqNum,
+      currentLmqNum,
+      liteSubscriptionCount,
+      ...sizes
+    )
+    const [topics, groups] = [info.topicMeta, info.groupMeta].map(meta =>
+      JSON.stringify(Object.fromEntries(meta))
+    )
+    return showDetail ? `${row}Topic Meta: ${topics}\nGroup Meta: ${groups}\n\n` : row
   }
-}
+})
 
-const PARENT_LINE = '%-50<40s %-8s %-14s %-14s %-100s %n'
+const PARENTS = table(
+  '%-50<40s %-8s %-14s %-14s %-100s %n',
+  '#Broker Name|#TTL|#Lite Count|#LMQ NUM|#GROUPS'
+)
 
-export const getParentTopicInfo: Command = {
+export const getParentTopicInfo = command({
   name: 'getParentTopicInfo',
   description: 'Show the lite topics and groups of a parent topic',
-  options: [PARENT],
-  async run(context) {
-    const topic = context.args.required('p')
-    context.head('Parent Topic Info: [%s]%n', topic)
-    context.head(PARENT_LINE, '#Broker Name', '#TTL', '#Lite Count', '#LMQ NUM', '#GROUPS')
-    await requestEach(
-      context,
-      RequestCode.GET_PARENT_TOPIC_INFO,
-      { topic },
-      ({ brokerName, body }) => {
-        const info = ParentTopicInfo.decode(body)
-        context.print(
-          PARENT_LINE,
-          brokerName,
-          info.ttl,
-          info.liteTopicCount,
-          info.lmqNum,
-          listText(info.groups)
-        )
-      }
-    )
-  }
-}
+  options: PARENT,
+  run: (context, { parentTopic: topic }) =>
+    requestEach(context, topic, async address => {
+      const { body } = await context.admin.invoke(address, RequestCode.GET_PARENT_TOPIC_INFO, {
+        topic
+      })
+      return ParentTopicInfo.decode(body)
+    }),
+  head: ({ parentTopic }) => `Parent Topic Info: [${parentTopic}]\n${PARENTS.head()}`,
+  text: row =>
+    row.type === 'failure'
+      ? failureText(row)
+      : PARENTS.row(row.brokerName, row.ttl, row.liteTopicCount, row.lmqNum, listText(row.groups))
+})
 
-const TOPIC_LINE = '%-50<40s %-14s %-14s %-30s %-12s %-18s %n'
+const TOPICS = table(
+  '%-50<40s %-14s %-14s %-30s %-12s %-18s %n',
+  '#Broker Name|#MinOffset|#MaxOffset|#LastUpdate|#Sharding|#SubClientCount'
+)
 
-export const getLiteTopicInfo: Command = {
+export const getLiteTopicInfo = command({
   name: 'getLiteTopicInfo',
   description: 'Show offsets and subscribers of a lite topic',
-  options: [
-    PARENT,
-    required('l', 'liteTopic', 'lite topic'),
-    flag('s', 'showClientId', 'show the subscribers')
-  ],
-  async run(context) {
-    const parentTopic = context.args.required('p')
-    const liteTopic = context.args.required('l')
-    const queue = lightQueueOf(parentTopic, liteTopic)
-    context.head('Lite Topic Info: [%s] [%s] [%s]%n', parentTopic, liteTopic, queue)
-    context.head(
-      TOPIC_LINE,
-      '#Broker Name',
-      '#MinOffset',
-      '#MaxOffset',
-      '#LastUpdate',
-      '#Sharding',
-      '#SubClientCount'
-    )
-    await requestEach(
-      context,
-      RequestCode.GET_LITE_TOPIC_INFO,
-      { parentTopic, liteTopic },
-      ({ brokerName, body }) => {
-        const { topicOffset, shardingToBroker, subscriber } = LiteTopicInfo.decode(body)
-        context.print(
-          TOPIC_LINE,
-          brokerName,
-          topicOffset.minOffset,
-          topicOffset.maxOffset,
-          timeOr(topicOffset.lastUpdateTimestamp, '-'),
-          shardingToBroker,
-          subscriber.length
-        )
-        if (context.args.has('s'))
-          context.print(
-            '%s%n',
-            listText(subscriber.map(({ clientId, group }) => `${clientId}@${group}`))
-          )
+  options: {
+    ...PARENT,
+    liteTopic: required('l', 'lite topic'),
+    showClientId: flag('s', 'show the subscribers')
+  },
+  run: (context, { parentTopic, liteTopic }) =>
+    requestEach(context, parentTopic, async address => {
+      const fields = { parentTopic, liteTopic }
+      const { body } = await context.admin.invoke(address, RequestCode.GET_LITE_TOPIC_INFO, fields)
+      const { topicOffset, shardingToBroker, subscriber } = LiteTopicInfo.decode(body)
+      const { minOffset, maxOffset } = topicOffset
+      const lastUpdated = timeOrNull(topicOffset.lastUpdateTimestamp)
+      return {
+        minOffset,
+        maxOffset,
+        lastUpdated,
+        sharding: shardingToBroker,
+        subscribers: subscriber
       }
+    }),
+  head: ({ parentTopic, liteTopic }) =>
+    `Lite Topic Info: [${parentTopic}] [${liteTopic}] [${lightQueueOf(parentTopic, liteTopic)}]\n${TOPICS.head()}`,
+  text(row, { showClientId }) {
+    if (row.type === 'failure') return failureText(row)
+    const { brokerName, minOffset, maxOffset, lastUpdated, sharding } = row
+    const ids = row.subscribers.map(({ clientId, group }) => `${clientId}@${group}`)
+    const text = TOPICS.row(
+      brokerName,
+      minOffset,
+      maxOffset,
+      millisOr(lastUpdated),
+      sharding,
+      ids.length
     )
+    return showClientId ? `${text}${listText(ids)}\n` : text
   }
-}
+})
 
-const CLIENT_LINE = '%-30s %-20s %-30s %-30s %n'
+const CLIENTS = table(
+  '%-30s %-20s %-30s %-30s %n',
+  '#Broker|#LiteTopicCount|#LastAccessTime|#LastConsumeTime'
+)
 
-export const getLiteClientInfo: Command = {
+export const getLiteClientInfo = command({
   name: 'getLiteClientInfo',
   description: 'Show the lite topics to which a client subscribes',
-  options: [
-    PARENT,
-    GROUP,
-    required('c', 'clientId', 'client'),
-    flag('s', 'showDetail', 'show the names of the lite topics')
-  ],
-  async run(context) {
-    const parentTopic = context.args.required('p')
-    const group = context.args.required('g')
-    const clientId = context.args.required('c')
-    context.head('Lite Client Info: [%s] [%s] [%s]%n', parentTopic, group, clientId)
-    context.head(CLIENT_LINE, '#Broker', '#LiteTopicCount', '#LastAccessTime', '#LastConsumeTime')
-    await requestEach(
-      context,
-      RequestCode.GET_LITE_CLIENT_INFO,
-      { parentTopic, group, clientId, maxCount: 1_000 },
-      ({ brokerName, body }) => {
-        const info = LiteClientInfo.decode(body)
-        context.print(
-          CLIENT_LINE,
-          brokerName,
-          info.liteTopicCount > 0 ? info.liteTopicCount : 'N/A',
-          timeOr(info.lastAccessTime, 'N/A'),
-          timeOr(info.lastConsumeTime, 'N/A')
-        )
-        if (context.args.has('s')) context.print('Lite Topics: %s%n%n', listText(info.liteTopicSet))
+  options: {
+    ...PARENT,
+    ...GROUP,
+    clientId: required('c', 'client'),
+    showDetail: flag('s', 'show the names of the lite topics')
+  },
+  run: (context, { parentTopic, group, clientId }) =>
+    requestEach(context, parentTopic, async address => {
+      const fields = { parentTopic, group, clientId, maxCount: 1_000 }
+      const { body } = await context.admin.invoke(address, RequestCode.GET_LITE_CLIENT_INFO, fields)
+      const info = LiteClientInfo.decode(body)
+      return {
+        liteTopicCount: Math.max(0, info.liteTopicCount),
+        liteTopics: info.liteTopicSet,
+        lastAccessTime: timeOrNull(info.lastAccessTime),
+        lastConsumeTime: timeOrNull(info.lastConsumeTime)
       }
-    )
+    }),
+  head: ({ parentTopic, group, clientId }) =>
+    `Lite Client Info: [${parentTopic}] [${group}] [${clientId}]\n${CLIENTS.head()}`,
+  text(row, { showDetail }) {
+    if (row.type === 'failure') return failureText(row)
+    const times = [row.lastAccessTime, row.lastConsumeTime].map(ms => millisOr(ms, 'N/A'))
+    const text = CLIENTS.row(row.brokerName, row.liteTopicCount || 'N/A', ...times)
+    return showDetail ? `${text}Lite Topics: ${listText(row.liteTopics)}\n\n` : text
   }
-}
+})
 
-const PROGRESS_LINE = '%-50s %-16s %-16s %-16s %-30s%n'
-const LAG_LINE = '%-6s %-40s %-12s %-30s%n'
+const PROGRESS = table(
+  '%-50s %-16s %-16s %-16s %-30s%n',
+  '#Broker Name|#BrokerOffset|#ConsumeOffset|#LagCount|#LastUpdate'
+)
+const LAGS = table('%-6s %-40s %-12s %-30s%n', 'NO|Lite Topic|Lag Count|UnconsumedTimestamp')
 
-export const getLiteGroupInfo: Command = {
+export const getLiteGroupInfo = command({
   name: 'getLiteGroupInfo',
   description: 'Show the lag of a group in its lite topics',
-  options: [
-    PARENT,
-    GROUP,
-    value('l', 'liteTopic', 'only this lite topic'),
-    value('k', 'topK', `how many of the longest lags to show, default ${TOP}`)
-  ],
-  async run(context) {
-    const { args, platform } = context
-    const group = args.required('g')
-    const liteTopic = args.get('l') ?? ''
-    context.head('Lite Group Info: [%s] [%s]%n', group, args.required('p'))
-    if (liteTopic !== '')
-      context.head(
-        PROGRESS_LINE,
-        '#Broker Name',
-        '#BrokerOffset',
-        '#ConsumeOffset',
-        '#LagCount',
-        '#LastUpdate'
-      )
-    const nowMs = platform.clock.wallMs()
-    let total = 0
-    let earliestMs = Math.round(nowMs)
-    const byCount: LiteLag[] = []
-    const byTime: LiteLag[] = []
-    const fields = {
-      group,
-      topK: args.integer('k', TOP),
-      ...(liteTopic === '' ? {} : { liteTopic })
-    }
-    await requestEach(context, RequestCode.GET_LITE_GROUP_INFO, fields, ({ brokerName, body }) => {
+  options: {
+    ...PARENT,
+    ...GROUP,
+    liteTopic: value('l', 'only this lite topic'),
+    topK: value('k', `how many of the longest lags to show, default ${TOP}`, integer, TOP)
+  },
+  async *run(context, { parentTopic, group, liteTopic, topK }) {
+    const nowMs = context.platform.clock.wallMs()
+    const fields = { group, topK, ...(liteTopic ? { liteTopic } : {}) }
+    const infos: ReturnType<typeof LiteGroupInfo.decode>[] = []
+    yield* requestEach(context, parentTopic, async address => {
+      const { body } = await context.admin.invoke(address, RequestCode.GET_LITE_GROUP_INFO, fields)
       const info = LiteGroupInfo.decode(body)
-      total += Math.max(0, info.totalLagCount)
-      const { earliestUnconsumedTimestamp: firstMs } = info
-      if (firstMs > 0) earliestMs = Math.min(earliestMs, firstMs)
-      byCount.push(...info.lagCountTopK)
-      byTime.push(...info.lagTimestampTopK)
-      if (liteTopic === '') return
-      const progress = info.liteTopicOffsetWrapper
-      const { brokerOffset = 0, consumerOffset = 0, lastTimestamp = 0 } = progress ?? {}
-      const columns =
-        progress === undefined
-          ? ['-', '-', '-', '-']
-          : [
-              brokerOffset,
-              consumerOffset,
-              brokerOffset - consumerOffset,
-              timeOr(lastTimestamp, '-')
-            ]
-      context.print(PROGRESS_LINE, brokerName, ...columns)
+      infos.push(info)
+      const offsets = info.liteTopicOffsetWrapper
+      return { progress: offsets === undefined ? null : progressValue(offsets) }
     })
-    context.print('Total Lag Count: %d%n', total)
-    const agoS = Math.floor((nowMs - earliestMs) / 1_000)
-    context.print('Min Unconsumed Timestamp: %d (%d s ago)%n%n', earliestMs, Math.max(0, agoS))
-    if (liteTopic !== '') return
-    byCount.sort((a, b) => b.lagCount - a.lagCount)
+    const top = (lags: LiteLag[]) =>
+      lags.map(({ earliestUnconsumedTimestamp: ms, ...lag }) => ({
+        ...lag,
+        oldestTimestamp: timeOrNull(ms)
+      }))
+    const byCount = infos.flatMap(info => info.lagCountTopK).sort((a, b) => b.lagCount - a.lagCount)
+    const byTime = infos.flatMap(info => info.lagTimestampTopK)
     byTime.sort((a, b) => a.earliestUnconsumedTimestamp - b.earliestUnconsumedTimestamp)
-    printLags(context, '------TopK by lag count-----%n', byCount)
-    printLags(context, '%n------TopK by lag time------%n', byTime)
-  }
-}
-
-function printLags(context: CommandContext, title: string, lags: readonly LiteLag[]): void {
-  context.print(title)
-  context.print(LAG_LINE, 'NO', 'Lite Topic', 'Lag Count', 'UnconsumedTimestamp')
-  for (const [i, lag] of lags.entries())
-    context.print(
-      LAG_LINE,
-      i + 1,
-      lag.liteTopic,
-      lag.lagCount,
-      timeOr(lag.earliestUnconsumedTimestamp, '-')
+    const times = infos.flatMap(info => timeOrNull(info.earliestUnconsumedTimestamp) ?? [])
+    yield {
+      type: 'total' as const,
+      timestamp: Math.round(nowMs),
+      lagCount: infos.reduce((total, info) => total + Math.max(0, info.totalLagCount), 0),
+      oldestTimestamp: times.length === 0 ? null : Math.min(...times),
+      topByCount: top(byCount),
+      topByTime: top(byTime)
+    }
+  },
+  head: ({ group, parentTopic, liteTopic }) =>
+    `Lite Group Info: [${group}] [${parentTopic}]\n${liteTopic ? PROGRESS.head() : ''}`,
+  text(row, { liteTopic }) {
+    if (row.type === 'failure') return failureText(row)
+    if (row.type === 'broker') {
+      const {
+        brokerOffset = '-',
+        consumerOffset = '-',
+        diff = '-',
+        lastTimestamp = null
+      } = row.progress ?? {}
+      const cells = [row.brokerName, brokerOffset, consumerOffset, diff, millisOr(lastTimestamp)]
+      return liteTopic ? PROGRESS.row(...cells) : ''
+    }
+    const oldestMs = Math.min(row.timestamp, row.oldestTimestamp ?? row.timestamp)
+    const agoS = Math.floor((row.timestamp - oldestMs) / 1_000)
+    const total = `Total Lag Count: ${row.lagCount}\nMin Unconsumed Timestamp: ${oldestMs} (${agoS} s ago)\n\n`
+    const [byCount, byTime] = [row.topByCount, row.topByTime].map(lags =>
+      LAGS.of(lags, (lag, i) => [i + 1, lag.liteTopic, lag.lagCount, millisOr(lag.oldestTimestamp)])
     )
-}
+    return liteTopic
+      ? total
+      : `${total}------TopK by lag count-----\n${byCount}\n------TopK by lag time------\n${byTime}`
+  }
+})
 
-export const triggerLiteDispatch: Command = {
+export const triggerLiteDispatch = command({
   name: 'triggerLiteDispatch',
   description: 'Make clients poll all their lite topics again',
-  options: [
-    PARENT,
-    GROUP,
-    value('c', 'clientId', 'only this client'),
-    value('b', 'brokerName', 'only this broker group')
-  ],
-  async run(context) {
-    const { args } = context
-    const group = args.required('g')
-    context.head('Group And Topic Info: [%s] [%s]%n%n', group, args.required('p'))
-    const { brokers } = await context.admin.route(args.required('p'))
-    const clientId = args.get('c')
-    const only = args.get('b')
+  options: {
+    ...PARENT,
+    ...GROUP,
+    clientId: value('c', 'only this client'),
+    brokerName: value('b', 'only this broker group')
+  },
+  async *run({ admin }, { parentTopic, group, clientId, brokerName: only }) {
+    const { brokers } = await admin.route(parentTopic)
     const selected = brokers.filter(({ brokerName }) => only === null || only === brokerName)
     if (selected.length === 0)
       throw new CommandError(`no broker group ${only ?? ''} has this topic`)
@@ -318,41 +278,32 @@ export const triggerLiteDispatch: Command = {
       const address = anyAddress(broker)
       if (address === null) continue
       const fields = { group, ...(clientId === null ? {} : { clientId }) }
-      await context.admin.invoke(address, RequestCode.TRIGGER_LITE_DISPATCH, fields)
-      context.print('%-30s %-12s%n', broker.brokerName, 'dispatched')
+      await admin.invoke(address, RequestCode.TRIGGER_LITE_DISPATCH, fields)
+      yield { brokerName: broker.brokerName }
     }
-  }
-}
+  },
+  head: ({ group, parentTopic }) => `Group And Topic Info: [${group}] [${parentTopic}]\n\n`,
+  text: ({ brokerName }) => format('%-30s %-12s%n', brokerName, 'dispatched')
+})
 
 const ENGINES = new Map([
   ['R', 'ROCKSDB_TIMELINE'],
   ['F', 'FILE_TIME_WHEEL']
 ])
 
-export const switchTimerEngine: Command = {
+export const switchTimerEngine = command({
   name: 'switchTimerEngine',
   description: 'Choose the storage engine for timer messages, for brokers of RocketMQ 5.5',
-  options: [
-    ...BROKER_OR_CLUSTER,
-    required('e', 'engineType', 'R: RocksDB timeline, F: file time wheel')
-  ],
-  oneOf: ['b', 'c'],
-  async run(context) {
-    const type = context.args.required('e')
-    const name = ENGINES.get(type)
-    if (name === undefined) throw new UsageError('-e needs R or F')
-    for await (const address of context.targets()) {
-      await context.admin.invoke(address, RequestCode.SWITCH_TIMER_ENGINE, { E_T: type })
-      context.print('switchTimerEngine to %s success, %s%n', name, address)
+  options: { ...TARGET, engineType: required('e', 'R: RocksDB timeline, F: file time wheel') },
+  async *run(context, options) {
+    const engine = ENGINES.get(options.engineType)
+    if (engine === undefined) throw new UsageError('-e needs R or F')
+    for await (const brokerAddr of context.targets(options)) {
+      await context.admin.invoke(brokerAddr, RequestCode.SWITCH_TIMER_ENGINE, {
+        E_T: options.engineType
+      })
+      yield { brokerAddr, engine }
     }
-  }
-}
-
-function timeOr(ms: number, none: string): string {
-  return ms > 0 ? timeWithMillis(ms) : none
-}
-
-/** Formats a list as Java prints it. */
-function listText(items: readonly string[]): string {
-  return `[${items.join(', ')}]`
-}
+  },
+  text: ({ brokerAddr, engine }) => `switchTimerEngine to ${engine} success, ${brokerAddr}\n`
+})

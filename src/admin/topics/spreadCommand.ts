@@ -7,28 +7,35 @@ import {
   type TopicConfig,
   topicTypeOf
 } from '../../protocol/index.ts'
-import { type Command, type CommandContext, CommandError, required } from '../cli/command.ts'
+import { type CommandContext, command, type Emit, emitted } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { required } from '../cli/options.ts'
 import { userGroups, userTopics } from '../cluster/exportCommands.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { configsOf, finishStaticChange, moveStaticQueues } from './staticTopicCommands.ts'
 import { leadingSegments } from './staticTopics.ts'
+import { type SpreadChange, topicChangeText } from './topicChanges.ts'
 
 /** Gateways store their sessions on the single broker group that hosts their topic. */
 const GATEWAY_TOPICS = ['MQTT_GATEWAY', 'JMS_TEMPORARY']
 
-export const spreadTopics: Command = {
+export const spreadTopics = command({
   name: 'spreadTopics',
   description:
     "Copy a cluster's users, policies, consumer groups and topics to a new broker group, and rebalance the queues of static topics",
-  options: [required('b', 'brokerName', 'name of the new broker group')],
-  run: context => spreadTo(context, context.args.required('b'))
-}
+  options: { brokerName: required('b', 'name of the new broker group') },
+  run: (context, { brokerName }) => spreadTo(context, brokerName),
+  text: topicChangeText
+})
 
 /**
  * Copies the resources of a cluster's other broker groups to this one, without changing existing
  * ones. Idempotent.
  */
-export async function spreadTo(context: CommandContext, target: string): Promise<void> {
+export async function* spreadTo(
+  context: CommandContext,
+  target: string
+): AsyncGenerator<SpreadChange> {
   const all = await context.admin.nameServers.clusterBrokers(null)
   const names = all.map(({ brokerName }) => brokerName)
   const own = all.find(({ brokerName }) => brokerName === target)
@@ -40,11 +47,13 @@ export async function spreadTo(context: CommandContext, target: string): Promise
   for (const { cluster, brokerName: source } of all) {
     if (cluster !== own.cluster || source === target) continue
     // Clients connect as soon as a topic exists, so copy their accounts and groups first.
-    await callLeader(context, source, from =>
-      callLeader(context, target, async to => {
-        await copyAccounts(context, from, to)
-        await copyGroups(context, from, to)
-      })
+    yield* emitted<SpreadChange>(emit =>
+      callLeader(context, source, from =>
+        callLeader(context, target, async to => {
+          await copyAccounts(context, from, to, emit)
+          await copyGroups(context, from, to, emit)
+        })
+      )
     )
     for (const config of await callLeader(context, source, at => userTopics(context, at, false)))
       if (!topics.has(config.topicName)) topics.set(config.topicName, { config, source })
@@ -60,18 +69,17 @@ export async function spreadTo(context: CommandContext, target: string): Promise
     const { mappingDetail } = await callLeader(context, source, at =>
       context.admin.topics.config(at, name)
     )
-    if (mappingDetail !== undefined) await rebalanceStaticQueues(context, name, target)
+    if (mappingDetail !== undefined) yield* rebalanceStaticQueues(context, name, target)
     else if (!keepsOrder(config)) {
       if (!present.has(name)) {
         await callLeader(context, target, at => context.admin.topics.put(at, config))
-        context.print('topic %s has %d queues at %s%n', name, config.writeQueueNums, target)
+        yield { type: 'topicCopied', name, queues: config.writeQueueNums, brokerName: target }
       }
       // Do this for existing topics too, because the last run may have been interrupted here.
       for (const group of readers.get(name) ?? [])
         if (!offsets.has(`${name}@${group}`))
           await startAtZero(context, target, present.get(name) ?? config, group)
-    } else if (!present.has(name))
-      context.print('topic %s stays where it is: more queues would break its order%n', name)
+    } else if (!present.has(name)) yield { type: 'topicSkipped', name }
   }
 }
 
@@ -111,40 +119,46 @@ async function startAtZero(
   }
 }
 
-async function copyAccounts(context: CommandContext, from: string, to: string): Promise<void> {
+async function copyAccounts(
+  context: CommandContext,
+  from: string,
+  to: string,
+  emit: Emit<SpreadChange>
+): Promise<void> {
   const { auth } = context.admin
   const known = new Set((await auth.users(to, '', false)).map(({ username }) => username))
   for (const user of await auth.users(from)) {
     if (known.has(user.username)) continue
     await auth.createUser(to, user)
-    context.print('user %s is copied%n', user.username)
+    emit({ type: 'userCopied', name: user.username })
   }
   const subjects = new Set((await auth.acls(to)).map(({ subject }) => subject))
   for (const acl of await auth.acls(from))
     if (!subjects.has(acl.subject)) await auth.createAcl(to, acl.subject!, acl)
 }
 
-async function copyGroups(context: CommandContext, from: string, to: string): Promise<void> {
+async function copyGroups(
+  context: CommandContext,
+  from: string,
+  to: string,
+  emit: Emit<SpreadChange>
+): Promise<void> {
   const present = await context.admin.topics.groups(to)
   for (const group of await userGroups(context, from)) {
     if (present.has(group.groupName)) continue
     // The request expresses attributes as changes.
     const attributes = new Map([...group.attributes].map(([name, value]) => [`+${name}`, value]))
     await context.admin.topics.putGroup(to, { ...group, attributes })
-    context.print('consumer group %s is copied%n', group.groupName)
+    emit({ type: 'groupCopied', name: group.groupName })
   }
 }
 
-async function rebalanceStaticQueues(
-  context: CommandContext,
-  topic: string,
-  target: string
-): Promise<void> {
-  await finishStaticChange(context, topic)
+async function* rebalanceStaticQueues(context: CommandContext, topic: string, target: string) {
+  yield* finishStaticChange(context, topic)
   const segmentsByQueue = leadingSegments(await configsOf(context, topic, callLeader))
   const hosts = new Set([...segmentsByQueue.values()].map(segments => segments.at(-1)!.bname))
   if (!hosts.has(target) && hosts.size < segmentsByQueue.size)
-    await moveStaticQueues(context, topic, hosts.add(target))
+    yield* moveStaticQueues(context, topic, hosts.add(target))
 }
 
 /** Returns whether the topic declares that a key's messages stay in one queue. */

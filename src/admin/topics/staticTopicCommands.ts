@@ -6,7 +6,9 @@ import {
   type Segment,
   TopicRemappingDetailWrapper
 } from '../../protocol/index.ts'
-import { type Command, type CommandContext, CommandError, required, value } from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { boolean, commaList, integer, oneOf, required, type Values, value } from '../cli/options.ts'
 import { callAnyMember, callLeader } from '../cluster/leaders.ts'
 import { dropExpired } from './expiredSegments.ts'
 import {
@@ -21,6 +23,7 @@ import {
   planRemainingSteps,
   withoutQueues
 } from './staticTopics.ts'
+import { type TopicChange, topicChangeText } from './topicChanges.ts'
 
 /**
  * RocketMQ brokers may still store sends that they accepted before a queue moved away. Its tools
@@ -28,68 +31,83 @@ import {
  */
 const GAP = 10_000
 
-const options = [
-  value('b', 'brokers', 'names of the broker groups that get the queues, separated by commas'),
-  value('c', 'clusters', 'clusters that get the queues, separated by commas'),
-  required('t', 'topic', 'name of the topic'),
-  value('mf', 'mapFile', 'apply the mapping data in this file, e.g. of an interrupted change'),
-  value(
+const OPTIONS = {
+  ...oneOf({
+    brokers: value(
+      'b',
+      'names of the broker groups that get the queues, separated by commas',
+      commaList
+    ),
+    clusters: value('c', 'clusters that get the queues, separated by commas', commaList)
+  }),
+  topic: required('t', 'name of the topic'),
+  mapFile: value('mf', 'apply the mapping data in this file, e.g. of an interrupted change'),
+  forceReplace: value(
     'fr',
-    'forceReplace',
-    'replace a contradicting mapping (with -mf), or discard lost messages or queues'
+    'replace a contradicting mapping (with -mf), or discard lost messages or queues',
+    boolean,
+    false
   )
-]
+}
 
-export const updateStaticTopic: Command = {
+export const updateStaticTopic = command({
   name: 'updateStaticTopic',
   description: 'Create a static topic, which has a fixed number of queues, or add queues to it',
-  oneOf: ['b', 'c'],
-  options: [...options, required('qn', 'totalQueueNum', 'total number of queues')],
-  async run(context) {
-    const queues = context.args.integer('qn', 0)
+  options: { ...OPTIONS, totalQueueNum: required('qn', 'total number of queues', integer) },
+  async *run(context, options) {
+    const { topic, totalQueueNum: queues, mapFile, forceReplace } = options
     if (queues < 1) throw new CommandError(`-qn needs 1 or more, not ${queues}`)
-    await change(context, async (topic, targets) => {
-      const isForced = context.args.boolean('fr', false)
-      if (isForced && (await finishStaticChange(context, topic, targets)) === queues) return
-      await growStaticTopic(context, topic, targets, queues)
-    })
-  }
-}
+    if (mapFile !== null)
+      return yield* executePlan(context, await readPlan(context, topic, mapFile), forceReplace)
+    const targets = await targetsOf(context, options)
+    if (forceReplace && (yield* finishStaticChange(context, topic, targets)) === queues) return
+    yield* growStaticTopic(context, topic, targets, queues)
+  },
+  text: topicChangeText
+})
 
-export const remappingStaticTopic: Command = {
+export const remappingStaticTopic = command({
   name: 'remappingStaticTopic',
   description: 'Move queues of a static topic, so that these broker groups share them evenly',
-  oneOf: ['b', 'c'],
-  options,
-  async run(context) {
-    await change(context, (topic, targets) => moveStaticQueues(context, topic, targets))
-  }
-}
+  options: OPTIONS,
+  async *run(context, options) {
+    const { topic, mapFile, forceReplace } = options
+    yield* mapFile === null
+      ? moveStaticQueues(context, topic, await targetsOf(context, options), forceReplace)
+      : executePlan(context, await readPlan(context, topic, mapFile), forceReplace)
+  },
+  text: topicChangeText
+})
 
 /** Creates a static topic with `queues` queues on these broker groups, or grows it to that many. */
-export function growStaticTopic(
+export async function* growStaticTopic(
   context: CommandContext,
   topic: string,
   targets: ReadonlySet<string>,
   queues: number
-): Promise<void> {
-  return replan(context, 'CREATE_OR_UPDATE', topic, async configs =>
-    planQueues(topic, configs, { targets, queues, nowMs: context.platform.clock.wallMs() })
-  )
+): AsyncGenerator<TopicChange> {
+  const configs = yield* saveOldPlan(context, 'CREATE_OR_UPDATE', topic)
+  const plan = planQueues(topic, configs, {
+    targets,
+    queues,
+    nowMs: context.platform.clock.wallMs()
+  })
+  yield* saveAndExecute(context, 'CREATE_OR_UPDATE', plan)
 }
 
 /** Moves queues of a static topic, so that these broker groups share them evenly. */
-export function moveStaticQueues(
+export async function* moveStaticQueues(
   context: CommandContext,
   topic: string,
-  targets: ReadonlySet<string>
-): Promise<void> {
-  return replan(context, 'REMAPPING', topic, async configs => {
-    if (configs.size === 0) throw new CommandError(`no broker has the static topic ${topic}`)
-    checkConsistent(topic, configs)
-    await dropExpired(context, topic, configs, context.args.boolean('fr', false))
-    return planMoves(topic, configs, { targets, nowMs: context.platform.clock.wallMs() })
-  })
+  targets: ReadonlySet<string>,
+  force = false
+): AsyncGenerator<TopicChange> {
+  const configs = yield* saveOldPlan(context, 'REMAPPING', topic)
+  if (configs.size === 0) throw new CommandError(`no broker has the static topic ${topic}`)
+  checkConsistent(topic, configs)
+  yield* dropExpired(context, topic, configs, force)
+  const plan = planMoves(topic, configs, { targets, nowMs: context.platform.clock.wallMs() })
+  yield* saveAndExecute(context, 'REMAPPING', plan)
 }
 
 /**
@@ -97,11 +115,11 @@ export function moveStaticQueues(
  * change was interrupted. Unassigned queues go to `targets`; if there are no targets, the call
  * rejects.
  */
-export async function finishStaticChange(
+export async function* finishStaticChange(
   context: CommandContext,
   topic: string,
   targets: ReadonlySet<string> | null = null
-): Promise<number | null> {
+): AsyncGenerator<TopicChange, number | null> {
   const configs = await configsOf(context, topic, callLeader)
   if (isConsistent(configs)) return null
   const plan = planRemainingSteps(topic, configs, {
@@ -109,44 +127,35 @@ export async function finishStaticChange(
     nowMs: context.platform.clock.wallMs()
   })
   await addRemainingGroups(context, plan)
-  await executePlan(context, plan, false)
+  yield* executePlan(context, plan, false)
   return leadingSegments(configs).size
 }
 
-/**
- * Executes the plan in the `-mf` file. Without one, calls `run` with the topic and groups from the
- * options.
- */
-async function change(
-  context: CommandContext,
-  run: (topic: string, targets: ReadonlySet<string>) => Promise<void>
-): Promise<void> {
-  const { args } = context
-  const topic = args.required('t')
-  const file = args.get('mf')
-  if (file === null) await run(topic, await targetsOf(context))
-  else await executePlan(context, await readPlan(context, topic, file), args.boolean('fr', false))
-}
-
-async function replan(
-  context: CommandContext,
-  type: string,
-  topic: string,
-  planOf: (configs: Configs) => Promise<Plan>
-): Promise<void> {
+async function* saveOldPlan(context: CommandContext, type: string, topic: string) {
   const configs = await configsOf(context, topic, callLeader)
-  await savePlan(context, 'old', type, { topic, configs, mapIn: new Set(), mapOut: new Set() })
-  const plan = await planOf(configs)
-  await addRemainingGroups(context, plan)
-  await savePlan(context, 'new', type, plan)
-  await executePlan(context, plan, false)
+  yield await savePlan(context, 'old', type, {
+    topic,
+    configs,
+    mapIn: new Set(),
+    mapOut: new Set()
+  })
+  return configs
 }
 
-async function targetsOf({ args, admin }: CommandContext): Promise<ReadonlySet<string>> {
+async function* saveAndExecute(context: CommandContext, type: string, plan: Plan) {
+  await addRemainingGroups(context, plan)
+  yield await savePlan(context, 'new', type, plan)
+  yield* executePlan(context, plan, false)
+}
+
+async function targetsOf(
+  { admin }: CommandContext,
+  { brokers, clusters }: Values<typeof OPTIONS>
+): Promise<ReadonlySet<string>> {
   const groups = await admin.nameServers.clusterBrokers(null)
   const nameOf = ({ cluster, brokerName }: BrokerData): string =>
-    args.get('b') === null ? cluster : brokerName
-  const named = (args.get('b') ?? args.required('c')).split(',').map(name => name.trim())
+    brokers === null ? cluster : brokerName
+  const named = brokers ?? clusters!
   const known = new Set(groups.map(nameOf))
   const missing = named.find(name => !known.has(name))
   if (missing !== undefined)
@@ -213,7 +222,7 @@ async function savePlan(
   age: 'old' | 'new',
   type: string,
   { topic, configs, mapIn, mapOut }: Plan
-): Promise<void> {
+): Promise<TopicChange> {
   const epoch = [...configs.values()][0]?.mappingDetail.epoch ?? 0
   const body = TopicRemappingDetailWrapper.encode({
     brokerConfigMap: configs,
@@ -225,8 +234,7 @@ async function savePlan(
   })
   const directory = context.io.env['TMPDIR'] ?? '/tmp'
   const name = `${topic}-${epoch}.${age === 'old' ? 'before' : 'after'}`
-  const path = await context.save(directory, name, body)
-  context.print('The %s mapping data is written to file %s%n', age, path)
+  return { type: 'mappingSaved', age, path: await context.save(directory, name, body) }
 }
 
 async function readPlan(context: CommandContext, topic: string, path: string): Promise<Plan> {
@@ -251,7 +259,11 @@ async function readPlan(context: CommandContext, topic: string, path: string): P
  * stays writable: the new group starts accepting writes, the old one stops, and then the new group
  * learns its starting offset. Each step is idempotent.
  */
-async function executePlan(context: CommandContext, plan: Plan, force: boolean): Promise<void> {
+async function* executePlan(
+  context: CommandContext,
+  plan: Plan,
+  force: boolean
+): AsyncGenerator<TopicChange> {
   const { topic, configs, mapIn, mapOut } = plan
   const put = (brokerName: string): Promise<boolean> =>
     callLeader(context, brokerName, address =>
@@ -277,21 +289,14 @@ async function executePlan(context: CommandContext, plan: Plan, force: boolean):
       configs
         .get(last.bname)!
         .mappingDetail.hostedQueues.set(queueId, [...segments.slice(0, -1), moved])
-      const { logicOffset } = moved
-      context.print(
-        'queue %d moves from %s to %s at offset %d%n',
-        queueId,
-        brokerName,
-        last.bname,
-        logicOffset
-      )
+      const offset = moved.logicOffset
+      yield { type: 'queueMoved', topic, queueId, from: brokerName, to: last.bname, offset }
     }
   }
   for (const brokerName of mapIn) await put(brokerName)
   for (const brokerName of configs.keys())
     if (!mapIn.has(brokerName) && !mapOut.has(brokerName)) await put(brokerName)
-  const queues = segmentsByQueue.size
-  context.print('static topic %s has %d queues%n', topic, queues)
+  yield { type: 'staticTopic', topic, queues: segmentsByQueue.size }
 }
 
 /** Returns the logical offset of the segment after one that ends at `end`. */

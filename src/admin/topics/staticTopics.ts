@@ -6,7 +6,7 @@ import {
   TopicConfig,
   TopicQueueMappingDetail
 } from '../../protocol/index.ts'
-import { CommandError } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
 
 /** A static topic's settings by broker name, each with its mapping. */
 export type Configs = Map<string, StaticTopicConfig & { mappingDetail: TopicQueueMappingDetail }>

@@ -1,20 +1,15 @@
 import { isRejection, leaderAddress } from '../../client/index.ts'
 import { ResponseCode, TopicConfig, TopicSysFlag } from '../../protocol/index.ts'
-import {
-  BROKER_OR_CLUSTER,
-  type Command,
-  type CommandContext,
-  CommandError,
-  required,
-  value
-} from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError, UsageError } from '../cli/errors.ts'
+import { boolean, integer, required, TARGET, type Target, value } from '../cli/options.ts'
 import { permText } from '../text/format.ts'
 import { routeOrNull } from './topicQueries.ts'
 
 /** Name server namespace with the table of ordered topics. */
 const ORDER_NAMESPACE = 'ORDER_TOPIC_CONFIG'
 
-const topic = required('t', 'topic', 'name of the topic')
+const TOPIC = { topic: required('t', 'name of the topic') }
 
 /** Formats a topic's settings as RocketMQ 4.9 does, and its attributes, if any, as 5.x does. */
 export function topicConfigText(config: TopicConfig): string {
@@ -27,42 +22,44 @@ export function topicConfigText(config: TopicConfig): string {
   )
 }
 
-export const updateTopic: Command = {
+export const updateTopic = command({
   name: 'updateTopic',
   description: 'Create a topic or change it',
-  oneOf: ['b', 'c'],
-  options: [
-    ...BROKER_OR_CLUSTER,
-    topic,
-    value('r', 'readQueueNums', 'number of queues to read (default 8)'),
-    value('w', 'writeQueueNums', 'number of queues to write (default 8)'),
-    value('p', 'perm', 'permission: 2 write, 4 read, 6 both (default 6)'),
-    value('o', 'order', 'ordered topic, true or false (default false)'),
-    value('u', 'unit', 'unit topic, true or false (default false)'),
-    value('s', 'hasUnitSub', 'has unit subscriptions, true or false (default false)'),
-    value('a', 'attributes', 'attributes, e.g. +key=value,+key2=value2,-key3')
-  ],
-  async run(context) {
-    const { args } = context
+  options: {
+    ...TARGET,
+    ...TOPIC,
+    readQueueNums: value('r', 'number of queues to read (default 8)', integer, 8),
+    writeQueueNums: value('w', 'number of queues to write (default 8)', integer, 8),
+    perm: value('p', 'permission: 2 write, 4 read, 6 both (default 6)', integer, 6),
+    order: value('o', 'ordered topic, true or false (default false)', boolean, false),
+    unit: value('u', 'unit topic, true or false (default false)', boolean, false),
+    hasUnitSub: value('s', 'has unit subscriptions, true or false (default false)', boolean, false),
+    attributes: value('a', 'attributes, e.g. +key=value,+key2=value2,-key3')
+  },
+  async *run(context, options) {
+    const { topic: topicName, readQueueNums, writeQueueNums, perm, order } = options
     const config = TopicConfig.of({
-      topicName: args.required('t'),
-      readQueueNums: args.integer('r', 8),
-      writeQueueNums: args.integer('w', 8),
-      perm: args.integer('p', 6),
-      order: args.boolean('o', false),
+      ...{ topicName, readQueueNums, writeQueueNums, perm, order },
       topicSysFlag:
-        (args.boolean('u', false) ? TopicSysFlag.unit : 0) |
-        (args.boolean('s', false) ? TopicSysFlag.unitSub : 0),
-      attributes: parseAttributes(args.get('a'))
+        (options.unit ? TopicSysFlag.unit : 0) | (options.hasUnitSub ? TopicSysFlag.unitSub : 0),
+      attributes: parseAttributes(options.attributes)
     })
-    for await (const address of context.targets()) {
-      await context.admin.topics.put(address, config)
-      context.print('create topic to %s success.%n', address)
+    for await (const brokerAddr of context.targets(options)) {
+      await context.admin.topics.put(brokerAddr, config)
+      yield { type: 'topic' as const, brokerAddr, ...config }
     }
-    if (config.order) await storeOrderConf(context, config)
-    context.write(topicConfigText(config))
-  }
-}
+    if (order)
+      yield {
+        type: 'orderConf' as const,
+        orderConf: await storeOrderConf(context, options, config)
+      }
+  },
+  text: (result, { brokerAddr }) =>
+    result.type === 'topic'
+      ? `create topic to ${result.brokerAddr} success.\n`
+      : `set ${brokerAddr === null ? 'cluster' : 'broker'} orderConf. isOrder=true, orderConf=[${result.orderConf}]`,
+  foot: (_, first) => (first?.type === 'topic' ? topicConfigText(first) : '')
+})
 
 /** Parses attributes like RocketMQ's `AttributeParser`: names keep their sign. */
 export function parseAttributes(text: string | null): Map<string, string> {
@@ -81,13 +78,15 @@ export function parseAttributes(text: string | null): Map<string, string> {
  * Also stores an ordered topic's queues on the name servers, so that they stay the same when
  * brokers go offline.
  */
-async function storeOrderConf(context: CommandContext, config: TopicConfig): Promise<void> {
-  const { args, admin } = context
+async function storeOrderConf(
+  { admin }: CommandContext,
+  { brokerAddr: broker, clusterName }: Target,
+  config: TopicConfig
+): Promise<string> {
   const { brokers } = await admin.nameServers.clusters()
-  const broker = args.get('b')
   const names =
     broker === null
-      ? (await admin.nameServers.clusterBrokers(args.required('c'))).map(data => data.brokerName)
+      ? (await admin.nameServers.clusterBrokers(clusterName)).map(data => data.brokerName)
       : [...brokers.values()]
           .filter(data => [...data.addresses.values()].includes(broker))
           .map(data => data.brokerName)
@@ -100,22 +99,21 @@ async function storeOrderConf(context: CommandContext, config: TopicConfig): Pro
   for (const name of names) queues.set(name, String(config.writeQueueNums))
   const conf = [...queues].map(([name, count]) => `${name}:${count}`).join(';')
   await admin.nameServers.putKv(ORDER_NAMESPACE, config.topicName, conf)
-  const where = broker === null ? 'cluster' : 'broker'
-  context.print('set %s orderConf. isOrder=%s, orderConf=[%s]', where, config.order, conf)
+  return conf
 }
 
-export const deleteTopic: Command = {
+export const deleteTopic = command({
   name: 'deleteTopic',
   description: 'Delete a topic from the brokers of a cluster and from the name servers',
-  options: [topic, required('c', 'clusterName', 'name of the cluster')],
-  async run(context) {
-    const cluster = context.args.required('c')
-    const name = context.args.required('t')
-    if (!(await hasTopic(context, cluster, name)))
-      throw new CommandError(`the cluster ${cluster} has no topic ${name}`)
-    await deleteTopicEverywhere(context, cluster, name)
-  }
-}
+  options: { ...TOPIC, clusterName: required('c', 'name of the cluster') },
+  async *run(context, { topic, clusterName }) {
+    if (!(await hasTopic(context, clusterName, topic)))
+      throw new CommandError(`the cluster ${clusterName} has no topic ${topic}`)
+    await context.admin.deleteTopic(clusterName, topic)
+    yield { topic, clusterName }
+  },
+  text: ({ topic, clusterName }) => deletedTopicText(topic, clusterName)
+})
 
 /** Whether a leader of the cluster has the topic, or a name server still routes it there. */
 export async function hasTopic(
@@ -136,119 +134,72 @@ export async function hasTopic(
   return route?.brokers.some(broker => broker.cluster === cluster) ?? false
 }
 
-export async function deleteTopicEverywhere(
-  context: CommandContext,
-  cluster: string,
-  name: string
-): Promise<void> {
-  await context.admin.deleteTopic(cluster, name)
-  context.print('delete topic [%s] from cluster [%s] success.%n', name, cluster)
-  context.print('delete topic [%s] from NameServer success.%n', name)
+export function deletedTopicText(topic: string, cluster: string): string {
+  return `delete topic [${topic}] from cluster [${cluster}] success.\ndelete topic [${topic}] from NameServer success.\n`
 }
 
-export const updateTopicPerm: Command = {
+export const updateTopicPerm = command({
   name: 'updateTopicPerm',
   description: "Change a topic's permission",
-  oneOf: ['b', 'c'],
-  options: [
-    ...BROKER_OR_CLUSTER,
-    topic,
-    required('p', 'perm', 'new permission: 2 write, 4 read, 6 both')
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const name = args.required('t')
-    const perm = args.integer('p', 6)
-    const broker = args.get('b')
+  options: {
+    ...TARGET,
+    ...TOPIC,
+    perm: required('p', 'new permission: 2 write, 4 read, 6 both', integer)
+  },
+  async *run(context, options) {
+    const { topic: topicName, perm, brokerAddr: only } = options
     let isFound = false
-    for await (const address of context.targets()) {
-      const route = await admin.route(name)
-      const group = route.brokers.find(data => leaderAddress(data) === address)
+    for await (const brokerAddr of context.targets(options)) {
+      const route = await context.admin.route(topicName)
+      const group = route.brokers.find(data => leaderAddress(data) === brokerAddr)
       const before = route.queues.find(data => data.brokerName === group?.brokerName)
       if (before === undefined) continue
       isFound = true
-      if (broker !== null && before.perm === perm) {
-        context.print('new perm equals to the old one!%n')
-        return
-      }
-      const { readQueueNums, writeQueueNums, topicSysFlag } = before
-      const config = await admin.topics.put(address, {
-        topicName: name,
-        readQueueNums,
-        writeQueueNums,
-        topicSysFlag,
-        perm
-      })
-      context.print('update topic perm from %s to %s in %s success.%n', before.perm, perm, address)
-      if (broker !== null) context.print('%s.%n', topicConfigText(config))
+      const { readQueueNums, writeQueueNums, topicSysFlag, perm: oldPerm } = before
+      const settings = { topicName, readQueueNums, writeQueueNums, topicSysFlag, perm }
+      const isSkipped = only !== null && oldPerm === perm
+      const config = isSkipped ? null : await context.admin.topics.put(brokerAddr, settings)
+      yield { brokerAddr, oldPerm, perm, config }
     }
     if (isFound) return
     throw new CommandError(
-      broker === null
-        ? `the cluster ${args.required('c')} has no topic ${name}`
-        : `${broker} leads no broker group of the topic ${name}`
+      only === null
+        ? `the cluster ${options.clusterName} has no topic ${topicName}`
+        : `${only} leads no broker group of the topic ${topicName}`
     )
-  }
-}
+  },
+  text: ({ brokerAddr, oldPerm, perm, config }) =>
+    config === null
+      ? 'new perm equals to the old one!\n'
+      : `update topic perm from ${oldPerm} to ${perm} in ${brokerAddr} success.\n`,
+  foot: ({ brokerAddr }, first) =>
+    brokerAddr !== null && first?.config ? `${topicConfigText(first.config)}.\n` : ''
+})
 
-export const updateOrderConf: Command = {
+export const updateOrderConf = command({
   name: 'updateOrderConf',
   description: "Read or change the name servers' entry of an ordered topic",
-  options: [
-    topic,
-    required('m', 'method', 'put, get or delete'),
-    value('v', 'orderConf', 'for put: brokerName1:queues;brokerName2:queues')
-  ],
-  async run(context) {
-    const { args, admin } = context
-    const name = args.required('t')
-    const method = args.required('m')
-    if (method === 'get') {
-      const conf = await admin.nameServers.kv(ORDER_NAMESPACE, name)
-      if (conf === null) throw new CommandError(`the topic ${name} has no order configuration`)
-      context.print('get orderConf success. topic=[%s], orderConf=[%s] ', name, conf)
-    } else if (method === 'put') {
-      const conf = args.required('v')
-      await admin.nameServers.putKv(ORDER_NAMESPACE, name, conf)
-      context.print('update orderConf success. topic=[%s], orderConf=[%s]', name, conf)
-    } else if (method === 'delete') {
-      if ((await admin.nameServers.kv(ORDER_NAMESPACE, name)) === null)
-        throw new CommandError(`the topic ${name} has no order configuration`)
-      await admin.nameServers.deleteKv(ORDER_NAMESPACE, name)
-      context.print('delete orderConf success. topic=[%s]', name)
-    } else {
-      throw new CommandError(`-m needs put, get or delete, not "${method}"`)
+  options: {
+    ...TOPIC,
+    method: required('m', 'put, get or delete'),
+    orderConf: value('v', 'for put: brokerName1:queues;brokerName2:queues')
+  },
+  async *run({ admin: { nameServers } }, { topic, method, orderConf }) {
+    if (method === 'put') {
+      if (orderConf === null) throw new UsageError('the option -v is missing')
+      await nameServers.putKv(ORDER_NAMESPACE, topic, orderConf)
+      return yield { topic, orderConf }
     }
+    if (method !== 'get' && method !== 'delete')
+      throw new CommandError(`-m needs put, get or delete, not "${method}"`)
+    const stored = await nameServers.kv(ORDER_NAMESPACE, topic)
+    if (stored === null) throw new CommandError(`the topic ${topic} has no order configuration`)
+    if (method === 'delete') await nameServers.deleteKv(ORDER_NAMESPACE, topic)
+    yield { topic, orderConf: method === 'get' ? stored : null }
+  },
+  text({ topic, orderConf }, { method }) {
+    if (orderConf === null) return `delete orderConf success. topic=[${topic}]`
+    const text = `orderConf success. topic=[${topic}], orderConf=[${orderConf}]`
+    return method === 'get' ? `get ${text} ` : `update ${text}`
   }
-}
-
-export const cleanUnusedTopic: Command = {
-  name: 'cleanUnusedTopic',
-  description: 'Delete the consume queues of deleted topics',
-  options: [...BROKER_OR_CLUSTER],
-  async run(context) {
-    await cleanEach(context, address => context.admin.brokers.cleanUnusedTopics(address))
-  }
-}
-
-/**
- * Runs a cleanup on one broker, one cluster, or all clusters. Prints `success` if it succeeded
- * everywhere.
- */
-export async function cleanEach(
-  context: CommandContext,
-  clean: (address: string) => Promise<void>
-): Promise<void> {
-  const { args, admin } = context
-  const broker = args.get('b')
-  const cluster = args.get('c')
-  const { brokers } = broker === null ? await admin.nameServers.clusters() : { brokers: null }
-  const addresses =
-    broker !== null
-      ? [broker]
-      : cluster !== null
-        ? await admin.addresses(cluster)
-        : [...brokers!.values()].flatMap(data => [...data.addresses.values()])
-  for (const address of addresses) await clean(address)
-  context.write('success')
-}
+})

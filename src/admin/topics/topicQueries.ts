@@ -13,132 +13,107 @@ import {
   ResponseCode,
   type TopicOffset
 } from '../../protocol/index.ts'
-import {
-  type Command,
-  type CommandContext,
-  CommandError,
-  flag,
-  ROUTE,
-  required,
-  type WithAdmin
-} from '../cli/command.ts'
-import { timeWithMillis } from '../text/format.ts'
+import { command, type WithAdmin } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { flag, nameList, ROUTE, required } from '../cli/options.ts'
+import { table, timeOr, timeWithMillis } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
-import { routeText } from '../text/routeText.ts'
+import { type RouteValue, routeText, routeValue } from '../text/routeText.ts'
+import { timeOrNull } from '../text/values.ts'
 import { logicalStats } from './logicalRows.ts'
 import { configsOf } from './staticTopicCommands.ts'
 
-const topic = required('t', 'topic', 'topic name')
+const TOPIC = { topic: required('t', 'topic name') }
 
-const ROUTE_LINE = '%-45s %-32s %-50s %-10s %-11s %-5s%n'
+const ROUTES = table(
+  '%-45s %-32s %-50s %-10s %-11s %-5s%n',
+  '#ClusterName|#BrokerName|#BrokerAddrs|#ReadQueue|#WriteQueue|#Perm'
+)
+const OFFSETS = table(
+  '%-32<32s  %-4s  %-20s  %-20s    %s%n',
+  '#Broker Name|#QID|#Min Offset|#Max Offset|#Last Updated'
+)
+const TOPICS = table(
+  '%-20s  %-48s  %-48s%n',
+  '#Cluster Name|#Topic|#Consumer Group',
+  '%-20<20s  %-64<48s  %-64<48s%n'
+)
 
-export const topicRoute: Command = {
+export const topicRoute = command({
   name: 'topicRoute',
   description: 'Show the route of a topic',
-  options: [topic, flag('l', 'list', 'Use list format to print data')],
-  async run(context) {
-    const route = await context.admin.nameServers.route(context.args.required('t'))
-    if (!context.args.has('l')) {
-      context.write(`${routeText(route)}\n`)
-      return
-    }
-    printRouteList(context, route)
-  }
+  options: { ...TOPIC, list: flag('l', 'Use list format to print data') },
+  async *run({ admin }, { topic }) {
+    yield routeValue(await admin.nameServers.route(topic))
+  },
+  text: (route, { list }) => (list ? routeListText(route) : `${routeText(route)}\n`)
+})
+
+function routeListText({ brokerDatas, queueDatas }: RouteValue): string {
+  const rows = ROUTES.of(queueDatas, ({ brokerName, readQueueNums, writeQueueNums, perm }) => {
+    const { cluster = '', brokerAddrs = [] } =
+      brokerDatas.find(each => each.brokerName === brokerName) ?? {}
+    const addresses = [...brokerAddrs].map(([id, address]) => `${id}=${address}`)
+    return [cluster, brokerName, `{${addresses.join(', ')}}`, readQueueNums, writeQueueNums, perm]
+  })
+  const read = queueDatas.reduce((total, data) => total + data.readQueueNums, 0)
+  const write = queueDatas.reduce((total, data) => total + data.writeQueueNums, 0)
+  return `${rows}${'-'.repeat(158)}\n${ROUTES.row('Total:', queueDatas.length, '', read, write, '')}`
 }
 
-function printRouteList(context: CommandContext, route: TopicRoute): void {
-  const line = (...cells: (string | number)[]): void => context.print(ROUTE_LINE, ...cells)
-  line('#ClusterName', '#BrokerName', '#BrokerAddrs', '#ReadQueue', '#WriteQueue', '#Perm')
-  for (const data of route.queues) {
-    const broker = route.brokers.find(each => each.brokerName === data.brokerName)
-    const addresses = [...(broker?.addresses ?? [])].map(([id, address]) => `${id}=${address}`)
-    line(
-      broker?.cluster ?? '',
-      data.brokerName,
-      `{${addresses.join(', ')}}`,
-      data.readQueueNums,
-      data.writeQueueNums,
-      data.perm
-    )
-  }
-  context.write(`${'-'.repeat(158)}\n`)
-  const sum = (of: (data: TopicRoute['queues'][number]) => number): number =>
-    route.queues.reduce((total, data) => total + of(data), 0)
-  const read = sum(data => data.readQueueNums)
-  const write = sum(data => data.writeQueueNums)
-  line('Total:', route.queues.length, '', read, write, '')
-}
-
-export const topicStatus: Command = {
+export const topicStatus = command({
   name: 'topicStatus',
   description: "Show the offsets of a topic's queues",
-  options: [topic, ROUTE],
-  async run(context) {
-    const { admin, args } = context
-    const name = args.required('t')
-    const table: QueueTable<TopicOffset> = []
-    for (const address of await admin.topicBrokers(args.get('c') ?? name)) {
-      table.push(...(await admin.topics.stats(address, name)).offsetTable)
+  options: { ...TOPIC, ...ROUTE },
+  async *run(context, { topic, cluster }) {
+    const rows: QueueTable<TopicOffset> = []
+    for (const address of await context.admin.topicBrokers(cluster ?? topic))
+      rows.push(...(await context.admin.topics.stats(address, topic)).offsetTable)
+    if (rows.length === 0) throw new CommandError(`no broker has offsets of the topic ${topic}`)
+    if ((await routeOrNull(context, topic))?.logical)
+      rows.push(...logicalStats(topic, await configsOf(context, topic), rows))
+    for (const [{ brokerName, queueId }, offset] of rows.sort(([a], [b]) => compareQueues(a, b))) {
+      const lastUpdated = timeOrNull(offset.lastUpdateTimestamp)
+      const { minOffset, maxOffset } = offset
+      yield { brokerName, queueId, minOffset, maxOffset, lastUpdated }
     }
-    if (table.length === 0) throw new CommandError(`no broker has offsets of the topic ${name}`)
-    if ((await routeOrNull(context, name))?.logical)
-      table.push(...logicalStats(name, await configsOf(context, name), table))
-    const line = '%-32<32s  %-4s  %-20s  %-20s    %s%n'
-    context.print(line, '#Broker Name', '#QID', '#Min Offset', '#Max Offset', '#Last Updated')
-    for (const [queue, offset] of table.sort(([a], [b]) => compareQueues(a, b))) {
-      const updated = offset.lastUpdateTimestamp
-      context.print(
-        line,
-        queue.brokerName,
-        queue.queueId,
-        offset.minOffset,
-        offset.maxOffset,
-        updated > 0 ? timeWithMillis(updated) : ''
-      )
-    }
-  }
-}
+  },
+  head: OFFSETS.head,
+  text: ({ brokerName, queueId, minOffset, maxOffset, lastUpdated }) =>
+    OFFSETS.row(brokerName, queueId, minOffset, maxOffset, timeOr(lastUpdated, '', timeWithMillis))
+})
 
-export const topicClusterList: Command = {
+export const topicClusterList = command({
   name: 'topicClusterList',
   description: 'Show the clusters that hold a topic',
-  options: [topic],
-  async run(context) {
-    for (const cluster of clustersOf(await context.admin.route(context.args.required('t')))) {
-      context.print('%s%n', cluster)
-    }
-  }
-}
+  options: TOPIC,
+  async *run({ admin }, { topic }) {
+    yield* clustersOf(await admin.route(topic))
+  },
+  text: cluster => `${cluster}\n`
+})
 
-export const topicList: Command = {
+export const topicList = command({
   name: 'topicList',
   description: 'Show all topics',
-  options: [flag('c', 'clusterModel', 'with the cluster and the consumer groups of each topic')],
-  async run(context) {
+  options: { clusterModel: flag('c', 'with the cluster and the consumer groups of each topic') },
+  async *run(context, { clusterModel }) {
     const topics = await context.admin.nameServers.topics()
-    if (!context.args.has('c')) {
-      for (const name of topics) context.print('%s%n', name)
-      return
+    if (!clusterModel) return yield* topics
+    for (const topic of topics) {
+      const route = isGroupTopic(topic) ? null : await routeOrNull(context, topic)
+      // The topic may have been deleted after the list was fetched.
+      if (route === null) continue
+      const groups = await consumerGroupsOf(context, route)
+      for (const clusterName of clustersOf(route))
+        for (const consumerGroup of groups.length === 0 ? [null] : groups)
+          yield { clusterName, topic, consumerGroup }
     }
-    context.head('%-20s  %-48s  %-48s%n', '#Cluster Name', '#Topic', '#Consumer Group')
-    for (const name of topics) {
-      if (isGroupTopic(name)) continue
-      await printTopicOfClusters(context, name)
-    }
-  }
-}
-
-async function printTopicOfClusters(context: CommandContext, name: string): Promise<void> {
-  const route = await routeOrNull(context, name)
-  // The topic was deleted after the list was fetched.
-  if (route === null) return
-  const groups = await consumerGroupsOf(context, route)
-  for (const cluster of clustersOf(route)) {
-    for (const group of groups.length === 0 ? [''] : groups) {
-      context.print('%-20<20s  %-64<48s  %-64<48s%n', cluster, name, group)
-    }
-  }
-}
+  },
+  head: ({ clusterModel }) => (clusterModel ? TOPICS.head() : ''),
+  text: row =>
+    typeof row === 'string' ? `${row}\n` : TOPICS.row(row.clusterName, row.topic, row.consumerGroup)
+})
 
 /** Returns the groups that any broker of the topic knows, each once. */
 export async function consumerGroupsOf(
@@ -165,23 +140,18 @@ export async function routeOrNull(context: WithAdmin, name: string): Promise<Top
   }
 }
 
-export const allocateMQ: Command = {
+export const allocateMQ = command({
   name: 'allocateMQ',
   description: 'Compute how consumers would share a topic',
-  options: [topic, required('i', 'ipList', 'the consumers, separated by commas')],
-  async run(context) {
-    const route = await context.admin.route(context.args.required('t'))
-    const clients = context.args
-      .required('i')
-      .split(',')
-      .map(ip => ip.trim())
-      .filter(ip => ip !== '')
-    const queues = javaQueueOrder(subscribeQueues(route), queue => queue)
+  options: { ...TOPIC, ipList: required('i', 'the consumers, separated by commas', nameList) },
+  async *run({ admin }, { topic, ipList }) {
+    const queues = javaQueueOrder(subscribeQueues(await admin.route(topic)), queue => queue)
     const result: Record<string, readonly MessageQueue[]> = {}
-    for (const client of clients) result[client] = assignedQueues(queues, clients, client)
-    context.print('%s%n', JSON.stringify({ result }))
-  }
-}
+    for (const client of ipList) result[client] = assignedQueues(queues, ipList, client)
+    yield { result }
+  },
+  text: result => `${JSON.stringify(result)}\n`
+})
 
 /**
  * Assigns queues as consumers do, in the iteration order of RocketMQ's set, which this command

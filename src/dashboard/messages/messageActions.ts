@@ -1,6 +1,7 @@
 import { z } from 'zod'
+import { queryMsgById } from '../../admin/index.ts'
 import { compareText } from '../../client/index.ts'
-import { type Action, action, labelled, nameField } from '../action.ts'
+import { type Action, action, labelled, nameField, type ResultOf } from '../action.ts'
 import { TextError } from '../errors.ts'
 import { connections } from '../groups/groups.ts'
 import type { ClusterSource } from '../source.ts'
@@ -49,10 +50,19 @@ export const consumeMessage = action({
       ['queryMsgById', '-i', copyId, '-g', group, '-d', await memberOf(source, group, client)]
     ]
   },
-  summary: output => /remark=(?!null,)(.*), spentTimeMills/s.exec(output)?.[1] ?? '',
-  problem: output => (output.includes('consumeResult=CR_SUCCESS') ? null : 'The consumer failed.'),
+  summary: resultOf => consumerResult(resultOf).remark ?? '',
+  problem: resultOf =>
+    consumerResult(resultOf).consumeResult === 'CR_SUCCESS' ? null : 'The consumer failed.',
   next: ({ id }) => messagePath(id)
 })
+
+/** Returns the consumer's response to `consumeMessage`. */
+export function consumerResult(resultOf: ResultOf) {
+  const result = resultOf(queryMsgById)
+  if (result.type !== 'consumed') throw new Error('no consumer received the message')
+  const { type: _, ...response } = result
+  return response
+}
 
 export const MESSAGE_ACTIONS: readonly Action[] = [consumeMessage]
 

@@ -1,4 +1,4 @@
-import type { Action } from '../action.ts'
+import type { Action, ResultOf } from '../action.ts'
 import type { ClusterSource } from '../source.ts'
 
 /** A request to an endpoint of RocketMQ's dashboard API. */
@@ -13,8 +13,8 @@ export interface ReadCall {
 }
 
 export interface ChangeCall extends ReadCall {
-  /** Checks the fields, runs the action and returns the output of its commands. */
-  readonly run: (action: Action, fields: Readonly<Record<string, unknown>>) => Promise<string>
+  /** Checks the fields, runs the action and returns the results of its commands. */
+  readonly run: (action: Action, fields: Readonly<Record<string, unknown>>) => Promise<ResultOf>
 }
 
 /** Read handlers by path, which ends with `.query`. Readers may call them with any method. */

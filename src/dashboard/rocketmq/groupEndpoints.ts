@@ -172,7 +172,7 @@ export const GROUP_CHANGES: Changes = {
 
 async function forEachGroup(
   { list }: ChangeCall,
-  change: (group: string) => Promise<string>
+  change: (group: string) => Promise<unknown>
 ): Promise<Record<string, object>> {
   const results: Record<string, object> = {}
   for (const group of list('consumerGroupList')) {

@@ -6,7 +6,7 @@ import { resendDeadLetters } from '../deadLetters/deadLetterActions.ts'
 import { fileOf, missingRow, rowOf } from '../deadLetters/exportDeadLetters.ts'
 import { NotFoundError, TextError } from '../errors.ts'
 import { queueBoundsOf } from '../messages/edges.ts'
-import { consumeMessage } from '../messages/messageActions.ts'
+import { consumeMessage, consumerResult } from '../messages/messageActions.ts'
 import { findByKeyOrId } from '../messages/messages.ts'
 import { positionsOf, positionText } from '../messages/positions.ts'
 import { type Limits, messagesIn, queuesOf, searchBackwards } from '../messages/search.ts'
@@ -181,14 +181,14 @@ export const MESSAGE_CHANGES: Changes = {
   'message/consumeMessageDirectly.do': async call => {
     const { offsetMessageId } = await messageOf(call)
     const client = call.of('clientId')
-    const output = await call.run(consumeMessage, {
+    const resultOf = await call.run(consumeMessage, {
       // RocketMQ's dashboard allows this in any state.
       force: true,
       id: offsetMessageId,
       group: call.of('consumerGroup'),
       ...(client === '' ? {} : { client })
     })
-    return resultOf(output)
+    return consumerResult(resultOf)
   },
   'dlqMessage/batchResendDlqMessage.do': async call => {
     const results: object[] = []
@@ -242,19 +242,4 @@ async function deadLetterOf(
   const [deadLetter] = (await findByKeyOrId(source, dlqTopic(group), msgId)) ?? []
   if (deadLetter === undefined) throw new NotFoundError('No message {0}', [msgId])
   return deadLetter
-}
-
-/** Parses the line of `queryMsgById` that contains the consumer's result. */
-function resultOf(output: string): object {
-  const [, order, autoCommit, consumeResult, remark, spentTimeMills] =
-    /order=(\w+), autoCommit=(\w+), consumeResult=(\w+), remark=(.*), spentTimeMills=(\d+)\]/s.exec(
-      output
-    ) ?? []
-  return {
-    order: order === 'true',
-    autoCommit: autoCommit === 'true',
-    consumeResult,
-    remark: remark === 'null' ? null : remark,
-    spentTimeMills: Number(spentTimeMills)
-  }
 }

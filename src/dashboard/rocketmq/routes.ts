@@ -58,7 +58,7 @@ export function serveChanges(app: Hono<Env>, runner: Runner, logger: Logger): vo
       const { name } = context.get('viewer')
       const run: ChangeCall['run'] = async (action, fields) => {
         const scope = { source: context.get('source'), translate: translator('en') }
-        return (await runner.run(action, action.fields.parse(fields), scope, name)).output
+        return (await runner.run(action, action.fields.parse(fields), scope, name)).resultOf
       }
       return context.json(
         await enveloped(logger, async () => change({ ...(await callOf(context)), run }))

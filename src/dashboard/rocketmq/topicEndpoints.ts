@@ -1,3 +1,4 @@
+import { sendMessage as sendCommand } from '../../admin/index.ts'
 import { RequestCode, TopicRouteData, TYPE_ATTRIBUTE } from '../../protocol/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { kindOf, ownTopics, type TopicKind } from '../topics/kinds.ts'
@@ -98,16 +99,17 @@ export const TOPIC_CHANGES: Changes = {
     return true
   },
   'topic/sendTopicMessage.do': async ({ of, run }) => {
-    const output = await run(sendMessage, {
+    const resultOf = await run(sendMessage, {
       topic: of('topic'),
       ...(of('tag') === '' ? {} : { tag: of('tag') }),
       ...(of('key') === '' ? {} : { key: of('key') }),
       body: of('messageBody'),
       trace: of('traceEnabled') === 'true'
     })
-    const [brokerName, queueId, sendStatus, msgId] = output.trim().split('\n').at(-1)!.split(/\s+/)
-    const messageQueue = { topic: of('topic'), brokerName, queueId: Number(queueId) }
-    return { sendStatus, msgId, messageQueue }
+    const sent = resultOf(sendCommand)
+    if (sent.type !== 'message') throw new Error('several messages were sent')
+    const { status: sendStatus, messageId: msgId, brokerName, queueId } = sent
+    return { sendStatus, msgId, messageQueue: { topic: of('topic'), brokerName, queueId } }
   }
 }
 

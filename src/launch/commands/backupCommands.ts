@@ -1,12 +1,15 @@
 /** mqadmin backup and restore (docs/operating/backup.md). */
 import { join } from 'node:path'
 import {
-  type Command,
   type CommandContext,
   CommandError,
+  command,
   flag,
+  integer,
+  oneOf,
   parseTime,
   required,
+  type Target,
   TIME_FORMATS,
   timeText,
   value,
@@ -16,9 +19,9 @@ import type { LiveConfig, Settings } from '../../broker/index.ts'
 import { Admin, isRejection } from '../../client/index.ts'
 import { keepingOwner, reasonOf } from '../../platform/index.ts'
 import { hostText, ResponseCode } from '../../protocol/index.ts'
-import type { BackupOptions, BackupPlan, BackupSource, BackupTarget } from '../../store/index.ts'
+import type { BackupOptions, BackupSource, BackupTarget } from '../../store/index.ts'
 import { readEnvironment } from '../startup/environment.ts'
-import { assertConfirmed, loadStore, stderrLogger } from './storeAccess.ts'
+import { assertConfirmed, loadStore, startText, stderrLogger } from './storeAccess.ts'
 
 const DAY_MS = 86_400_000
 const MIB = 1024 * 1024
@@ -31,11 +34,12 @@ const LOCATION_HELP = 'a directory, or s3://bucket/path'
  * `config`, its endpoint and keys are used.
  */
 async function openTarget(
-  { args, io, platform }: CommandContext,
+  { io, platform }: CommandContext,
+  directory: string,
   group: string,
   config?: LiveConfig
 ): Promise<BackupTarget> {
-  const root = args.required('d').replace(/\/+$/, '')
+  const root = directory.replace(/\/+$/, '')
   const location = `${root}/${group}`
   if (location.startsWith('s3://')) {
     const { bucketOptions, S3Bucket } = await import('../../tiered/index.ts')
@@ -62,42 +66,33 @@ function sizeText(bytes: number): string {
   return `${(bytes / MIB).toFixed(1)} MiB`
 }
 
-const backup: Command = {
+export const backup = command({
   name: 'backup',
   description:
     'Back up running broker groups: messages, topics, groups and offsets. Later runs are incremental.',
-  options: [
-    value('b', 'brokerAddr', 'member to copy from, host:port'),
-    value('c', 'clusterName', 'copy every group of this cluster, from its leader'),
-    required('d', 'directory', `${LOCATION_HELP}; each group gets a directory of its own there`),
-    value('k', 'keepDays', 'then remove backups that are older (default: keep all)'),
-    value(
+  options: {
+    ...oneOf({
+      brokerAddr: value('b', 'member to copy from, host:port'),
+      clusterName: value('c', 'copy every group of this cluster, from its leader')
+    }),
+    directory: required('d', `${LOCATION_HELP}; each group gets a directory of its own there`),
+    keepDays: value('k', 'then remove backups that are older (default: keep all)', integer),
+    keepLast: value(
       'l',
-      'keepLast',
-      'then remove all but this many backups; with -k, those that neither option retains'
+      'then remove all but this many backups; with -k, those that neither option retains',
+      integer
     ),
-    flag(
-      'v',
-      'verify',
-      'Compare the checksums of all parts of earlier runs. Default: 1 GiB of them.'
-    )
-  ],
-  oneOf: ['b', 'c'],
-  async run(context) {
-    const { args } = context
-    const keepDays = args.integer('k', 0)
-    if (args.has('k') && keepDays < 1) throw new CommandError('-k needs at least 1 day')
-    const keepLast = args.integer('l', 0)
-    if (args.has('l') && keepLast < 1) throw new CommandError('-l needs at least 1 backup')
-    const keep = {
-      keepMs: keepDays === 0 ? null : keepDays * DAY_MS,
-      keepCount: keepLast === 0 ? null : keepLast
-    }
-    const brokers = await sourcesOf(context)
+    verify: flag('v', 'Compare the checksums of all parts of earlier runs. Default: 1 GiB of them.')
+  },
+  async *run(context, { keepDays, keepLast: keepCount, verify: verifyAll, directory, ...target }) {
+    if (keepDays !== null && keepDays < 1) throw new CommandError('-k needs at least 1 day')
+    if (keepCount !== null && keepCount < 1) throw new CommandError('-l needs at least 1 backup')
+    const how = { keepMs: keepDays === null ? null : keepDays * DAY_MS, keepCount, verifyAll }
+    const brokers = await sourcesOf(context, target)
     let failures = 0
     for (const broker of brokers) {
       try {
-        await backUp(context, broker, keep)
+        yield await backUp(context, broker, directory, how)
       } catch (error) {
         if (brokers.length === 1) throw error
         context.warn(`${broker}: ${reasonOf(error)}`)
@@ -106,22 +101,29 @@ const backup: Command = {
     }
     if (failures > 0)
       throw new CommandError(`${failures} of ${brokers.length} groups were not backed up`)
+  },
+  text({ group, timeMs, allBytes, copiedBytes, removedBackups, oldestMs }) {
+    const removed = removedBackups === 0 ? '' : `, removed old backups: ${removedBackups}`
+    return `${group}: everything up to ${timeText(timeMs)}, ${sizeText(allBytes)}, of which ${sizeText(copiedBytes)} were new${removed}. The oldest backup is from ${timeText(oldestMs)}.\n`
   }
-}
+})
 
 /** Returns the leader of each group, or else a follower, which has all committed entries. */
-async function sourcesOf({ args, admin }: CommandContext): Promise<string[]> {
-  const broker = args.get('b')
-  if (broker !== null) return [broker]
-  const groups = await admin.nameServers.clusterBrokers(args.required('c'))
+async function sourcesOf(
+  { admin }: CommandContext,
+  { brokerAddr, clusterName }: Target
+): Promise<string[]> {
+  if (brokerAddr !== null) return [brokerAddr]
+  const groups = await admin.nameServers.clusterBrokers(clusterName)
   return groups.map(({ addresses }) => addresses.get(Math.min(...addresses.keys()))!)
 }
 
 async function backUp(
   context: CommandContext,
   broker: string,
-  keep: Pick<BackupOptions, 'keepMs' | 'keepCount'>
-): Promise<void> {
+  directory: string,
+  how: Pick<BackupOptions, 'keepMs' | 'keepCount' | 'verifyAll'>
+) {
   const { takeBackup } = await loadStore()
   const { brokers } = context.admin
   const { group } = await brokers.raftStatus(broker)
@@ -137,9 +139,8 @@ async function backUp(
   }
   const { point, allBytes, copiedBytes, repaired, removedPoints, oldest } = await takeBackup({
     source,
-    target: await openTarget(context, group),
-    ...keep,
-    verifyAll: context.args.has('v'),
+    target: await openTarget(context, directory, group),
+    ...how,
     progress: (done, all) => context.progress(`copying ${group}`, done, all)
   })
   if (repaired.length > 0)
@@ -153,86 +154,78 @@ async function backUp(
       `${group}: the backup is complete, but the group was not notified: ${reasonOf(error)}`
     )
   })
-  const removed = removedPoints === 0 ? '' : `, removed old backups: ${removedPoints}`
-  context.print(
-    '%s%n',
-    `${group}: everything up to ${timeText(point.timeMs)}, ${sizeText(allBytes)}, of which ${sizeText(copiedBytes)} were new${removed}. The oldest backup is from ${timeText(oldest.timeMs)}.`
-  )
+  const [timeMs, oldestMs] = [point.timeMs, oldest.timeMs]
+  return { group, timeMs, allBytes, copiedBytes, removedBackups: removedPoints, oldestMs }
 }
 
-const restore: Command = {
+export const restore = command({
   name: 'restore',
   description:
     'Create a new broker from a backup. It is the first member of a new group: see docs/operating/backup.md.',
-  options: [
-    required('d', 'directory', `the backup location, or objectStoreBucket: ${LOCATION_HELP}`),
-    required(
+  options: {
+    directory: required('d', `the backup location, or objectStoreBucket: ${LOCATION_HELP}`),
+    configFile: required(
       'c',
-      'configFile',
       'Configuration file of the new broker, which must be stopped and have no store yet.'
     ),
-    value('g', 'group', 'group to restore (default: dLegerGroup of the configuration file)'),
-    value('t', 'time', `point in time to restore to: ${TIME_FORMATS} (default: the last backup)`),
-    flag(
+    group: value('g', 'group to restore (default: dLegerGroup of the configuration file)'),
+    time: value('t', `point in time to restore to: ${TIME_FORMATS} (default: the last backup)`),
+    ifNeeded: flag(
       'i',
-      'ifNeeded',
       'Succeed without a change if the broker has a store, or if its group runs without it.'
     ),
-    value(
+    members: value(
       'm',
-      'members',
-      'with -i: size of the group. The broker accepts no writes until a majority of members have joined (default: it waits 30 s for one)'
+      'with -i: size of the group. The broker accepts no writes until a majority of members have joined (default: it waits 30 s for one)',
+      integer
     ),
-    flag(
-      'f',
-      'force',
-      'Restore although the name servers list a running leader of this brokerName.'
-    ),
-    flag('y', 'confirm', 'Proceed. Default: only report what would be done.')
-  ],
-  async run(context) {
-    const { platform, args } = context
+    force: flag('f', 'Restore although the name servers list a running leader of this brokerName.'),
+    confirm: flag('y', 'Proceed. Default: only report what would be done.')
+  },
+  async *run(context, options) {
+    const { platform } = context
+    const { directory: location, configFile, time, ifNeeded } = options
     const { openBrokerConfig } = await import('../startup/brokerConfig.ts')
-    const configFile = args.required('c')
     const config = await openBrokerConfig(configFile, undefined, readEnvironment(), platform)
     const { settings } = config
     const { selfId, peers, raftGroup, rootDirectory: directory } = settings
     const self = peers.find(({ id }) => id === selfId)!
-    const time = args.get('t')
     const untilMs = time === null ? null : parseTime(time)
     if (time !== null && untilMs === null)
       throw new CommandError(`"${time}" is not a valid time: use ${TIME_FORMATS}`)
-    const skipReason = args.has('i') ? await reasonToSkip(context, settings) : null
-    if (skipReason !== null) {
-      context.write(`Nothing was restored: ${skipReason}.\n`)
-      return
-    }
-    if (!args.has('i') && !args.has('f')) await assertGroupNotRunning(context, settings)
+    const skipReason = ifNeeded ? await reasonToSkip(context, settings) : null
+    if (skipReason !== null) return yield { type: 'skipped' as const, reason: skipReason }
+    if (!ifNeeded && !options.force) await assertGroupNotRunning(context, settings)
     const { folderToRestore } = await import('../../tiered/index.ts')
-    const isTieredSource = isTieredBucket(args.required('d'), config)
-    if (!isTieredSource && settings.tiered !== null && args.required('d').startsWith('s3://'))
+    const isTieredSource = isTieredBucket(location, config)
+    if (!isTieredSource && settings.tiered !== null && location.startsWith('s3://'))
       context.warn(
         `-d is not the objectStoreBucket of ${configFile}: its endpoint and keys are not used`
       )
-    const open = (folder: string) => openTarget(context, folder, config)
-    const sourceFolder = await folderToRestore(args.get('g') ?? raftGroup, untilMs, open)
+    const open = (folder: string) => openTarget(context, location, folder, config)
+    const sourceFolder = await folderToRestore(options.group ?? raftGroup, untilMs, open)
     const target = await open(sourceFolder)
     const { assertNoStore, planBackupRestore, restoreBackup } = await loadStore()
     await assertNoStore(platform.disk, directory)
     const plan = await planBackupRestore(target, untilMs)
-    context.write(planText(plan, sourceFolder, untilMs))
-    // Only a tiered storage folder contains a slash.
-    if (sourceFolder.includes('/') && plan.manifest.start.index > 0)
-      context.write(
-        `Older messages stay in the bucket${isTieredSource ? '' : ': the broker needs it as its objectStoreBucket'}.\n`
-      )
-    assertConfirmed(context)
+    yield {
+      type: 'plan' as const,
+      folder: sourceFolder,
+      timeMs: plan.timeMs,
+      requestedMs: untilMs,
+      firstIndex: plan.manifest.start.index + 1,
+      lastIndex: plan.manifest.index,
+      // Only a tiered storage folder contains a slash.
+      hasOlderInBucket: sourceFolder.includes('/') && plan.manifest.start.index > 0,
+      isBucketConfigured: isTieredSource
+    }
+    assertConfirmed(options)
     const { recordRestore } = await import('../../broker/index.ts')
-    const isProvisional = args.has('i') && settings.part === 'member'
+    const isProvisional = ifNeeded && settings.part === 'member'
     await keepingOwner(directory, true, async () => {
       await recordRestore(platform.disk, directory, {
         restoredIndex: isProvisional ? plan.manifest.index : 0,
-        restoredMembers: args.integer('m', settings.joins || peers.length > 1 ? 0 : 1)
+        restoredMembers: options.members ?? (settings.joins || peers.length > 1 ? 0 : 1)
       })
       await restoreBackup({
         platform,
@@ -249,11 +242,21 @@ const restore: Command = {
           )
       })
     })
-    context.write(
-      `Restored into ${directory}. Start this broker${settings.part === 'member' ? ', then add the others with empty stores: mqadmin raftAddMember' : ''}.\n`
-    )
+    yield { type: 'restored' as const, directory, isMember: settings.part === 'member' }
+  },
+  text(step) {
+    if (step.type === 'skipped') return `Nothing was restored: ${step.reason}.\n`
+    if (step.type === 'restored')
+      return `Restored into ${step.directory}. ${startText(step.isMember)}`
+    const { folder, timeMs, requestedMs, firstIndex, lastIndex } = step
+    let text = `${folder} as of ${zonedTimeText(timeMs)}: entries ${firstIndex} to ${lastIndex}\n`
+    if (requestedMs !== null && requestedMs !== timeMs)
+      text += `Entries between this backup and the next one were deleted before they were copied: nothing closer to ${zonedTimeText(requestedMs)} can be restored.\n`
+    if (step.hasOlderInBucket)
+      text += `Older messages stay in the bucket${step.isBucketConfigured ? '' : ': the broker needs it as its objectStoreBucket'}.\n`
+    return text
   }
-}
+})
 
 /**
  * Returns why a broker needs no restore, or null if it needs one. Rejects if no name server
@@ -308,12 +311,3 @@ async function assertGroupNotRunning(
       `${brokerName} is running at ${leader}, and the restored broker would be a second log under its name. Stop that group, or set another brokerName or namesrvAddr. To restore now and start later, add -f`
     )
 }
-
-function planText({ manifest, timeMs }: BackupPlan, group: string, untilMs: number | null): string {
-  const { start, index } = manifest
-  const text = `${group} as of ${zonedTimeText(timeMs)}: entries ${start.index + 1} to ${index}\n`
-  if (untilMs === null || untilMs === timeMs) return text
-  return `${text}Entries between this backup and the next one were deleted before they were copied: nothing closer to ${zonedTimeText(untilMs)} can be restored.\n`
-}
-
-export const BACKUP_COMMANDS: readonly Command[] = [backup, restore]

@@ -1,47 +1,47 @@
 /** mqadmin checkBucket (docs/operating/object-stores.md). */
-import { type Command, type CommandContext, CommandError, value } from '../../admin/index.ts'
+
+import { type CommandContext, CommandError, command, oneOf, value } from '../../admin/index.ts'
 import type { S3Options } from '../../tiered/index.ts'
 import { readEnvironment } from '../startup/environment.ts'
 
 const RETRIES = 3
 
-export const checkBucket: Command = {
+export const checkBucket = command({
   name: 'checkBucket',
   description:
     'Probe whether an object store is suitable for tiered storage or backups. Writes and deletes a few small objects.',
-  options: [
-    value('c', 'configFile', "A broker's configuration file: probe its objectStoreBucket."),
-    value('d', 'directory', "s3://bucket/path, with the variables of AWS' tools, as for backup")
-  ],
-  oneOf: ['c', 'd'],
-  async run(context) {
+  options: {
+    ...oneOf({
+      configFile: value('c', "A broker's configuration file: probe its objectStoreBucket."),
+      directory: value('d', "s3://bucket/path, with the variables of AWS' tools, as for backup")
+    })
+  },
+  async *run(context, { configFile, directory }) {
     const { probeBucket, S3Bucket } = await import('../../tiered/index.ts')
-    const { folder, ...options } = await optionsOf(context)
+    const { folder, ...options } = await optionsOf(context, configFile, directory)
+    const { location } = options
     const variables = (name: string): string | undefined => context.io.env[name]
     const bucket = new S3Bucket({ ...options, variables, retries: RETRIES })
     try {
-      for await (const { title, result, details } of probeBucket(
-        bucket,
-        folder,
-        context.platform.random
-      )) {
-        context.write(`${result.padEnd(8)} ${title}${details === '' ? '' : `: ${details}`}\n`)
-        if (result === 'FAILED') throw new CommandError(`${options.location} is not suitable`)
+      for await (const probe of probeBucket(bucket, folder, context.platform.random)) {
+        yield { location, ...probe, details: probe.details || null }
+        if (probe.result === 'FAILED') throw new CommandError(`${location} is not suitable`)
       }
     } finally {
       bucket.close()
     }
-    context.write(`${options.location} is suitable.\n`)
-  }
-}
+  },
+  text: ({ title, result, details }) =>
+    `${result.padEnd(8)} ${title}${details === null ? '' : `: ${details}`}\n`,
+  foot: (_, first) => `${first?.location} is suitable.\n`
+})
 
-async function optionsOf({
-  args,
-  platform
-}: CommandContext): Promise<Omit<S3Options, 'variables'> & { folder: string }> {
-  const file = args.get('c')
-  if (file === null)
-    return { clock: platform.clock, location: args.required('d'), folder: 'probes' }
+async function optionsOf(
+  { platform }: CommandContext,
+  file: string | null,
+  directory: string | null
+): Promise<Omit<S3Options, 'variables'> & { folder: string }> {
+  if (file === null) return { clock: platform.clock, location: directory!, folder: 'probes' }
   const { openBrokerConfig } = await import('../startup/brokerConfig.ts')
   const { bucketOptions } = await import('../../tiered/index.ts')
   const config = await openBrokerConfig(file, undefined, readEnvironment(), platform)

@@ -1,14 +1,17 @@
 /** `mqadmin migrate`: the steps of a live migration from RocketMQ (docs/start/migration.md). */
 import { dirname, join, resolve } from 'node:path'
 import {
-  type Command,
+  argument,
   type CommandContext,
   CommandError,
+  command,
   flag,
+  integer,
   MigratingGroup,
   required,
   runMigrationStep,
   UsageError,
+  type Values,
   value
 } from '../../admin/index.ts'
 import type { NewMember } from '../../migration/index.ts'
@@ -22,81 +25,85 @@ const LISTEN_PORT_MAX = 35_535
 const STORE_DIRECTORY = '/var/lib/ledgermq/store'
 const SECRET_FILE_MODE = 0o600
 
+const OPTIONS = {
+  brokerAddr: required(
+    'b',
+    'check: a RocketMQ broker. copy, verify, cutover, rollback, status: any member of the new group.'
+  ),
+  members: value(
+    'm',
+    `check: the new members as host[:listenPort], separated by commas. Default port: ${LISTEN_PORT}.`
+  ),
+  output: value(
+    'o',
+    "check: directory for the new members' files. It must have the same path on their machines."
+  ),
+  store: value(
+    's',
+    `check: directory below which the members keep their stores. Default: ${STORE_DIRECTORY}.`
+  ),
+  rate: value('r', 'check, copy: limit of the copy in MiB per second; 0: none.', integer),
+  all: flag('a', 'verify, cutover: compare all messages. Default: a sample of each queue.')
+}
+
+type MigrateOptions = Values<typeof OPTIONS>
+
 /** The options that each step takes besides -b. */
-const OPTIONS: Readonly<Record<string, readonly string[]>> = {
-  check: ['m', 'o', 's', 'r'],
-  copy: ['r'],
-  verify: ['a'],
-  cutover: ['a'],
+const STEPS: Readonly<Record<string, readonly (keyof MigrateOptions)[]>> = {
+  check: ['members', 'output', 'store', 'rate'],
+  copy: ['rate'],
+  verify: ['all'],
+  cutover: ['all'],
   rollback: [],
   status: []
 }
 
-export const migrateCommand: Command = {
+export const migrateCommand = command({
   name: 'migrate',
   description:
     'Replace a running RocketMQ master, DLedger group or controller group, in the steps check, copy, verify and cutover; undo it with rollback; show its status. See docs/start/migration.md.',
-  argument: 'step',
-  options: [
-    required(
-      'b',
-      'brokerAddr',
-      'check: a RocketMQ broker. copy, verify, cutover, rollback, status: any member of the new group.'
-    ),
-    value(
-      'm',
-      'members',
-      `check: the new members as host[:listenPort], separated by commas. Default port: ${LISTEN_PORT}.`
-    ),
-    value(
-      'o',
-      'output',
-      "check: directory for the new members' files. It must have the same path on their machines."
-    ),
-    value(
-      's',
-      'store',
-      `check: directory below which the members keep their stores. Default: ${STORE_DIRECTORY}.`
-    ),
-    value('r', 'rate', 'check, copy: limit of the copy in MiB per second; 0: none.'),
-    flag('a', 'all', 'verify, cutover: compare all messages. Default: a sample of each queue.')
-  ],
-  async run(context) {
-    const { args } = context
-    const step = args.get('') ?? ''
-    if (!Object.hasOwn(OPTIONS, step))
-      throw new UsageError(`name a step: ${Object.keys(OPTIONS).join(', ')}`)
-    const other = Object.values(OPTIONS)
+  options: { step: argument(), ...OPTIONS },
+  async *run(context, options) {
+    const step = options.step ?? ''
+    if (!Object.hasOwn(STEPS, step))
+      throw new UsageError(`name a step: ${Object.keys(STEPS).join(', ')}`)
+    const other = Object.values(STEPS)
       .flat()
-      .find(option => args.has(option) && !OPTIONS[step]!.includes(option))
-    if (other !== undefined) throw new UsageError(`${step} does not take -${other}`)
-    const rateLimit = args.integer('r', 0)
-    if (rateLimit < 0) throw new UsageError('-r must not be negative')
-    if (step === 'check') return check(context, rateLimit)
-    if (step !== 'copy' && step !== 'status') return perform(context, step as MigrationStep)
-    const group = new MigratingGroup(context, args.required('b'))
+      .find(name => (options[name] ?? false) !== false && !STEPS[step]!.includes(name))
+    if (other !== undefined) throw new UsageError(`${step} does not take -${OPTIONS[other].short}`)
+    const { rate } = options
+    if (rate !== null && rate < 0) throw new UsageError('-r must not be negative')
+    if (step === 'check') return yield* check(context, options)
+    if (step !== 'copy' && step !== 'status')
+      return yield* perform(context, step as MigrationStep, options)
+    const group = new MigratingGroup(context, options.brokerAddr)
     if (step === 'copy') await group.awaitAccount()
-    if (args.has('r')) await group.limitRate(rateLimit)
-    const status = await (step === 'copy' ? group.awaitCopy() : group.status())
-    context.show({ step, ...status }, () => statusText(status))
+    if (rate !== null) await group.limitRate(rate)
+    yield { step, ...(await (step === 'copy' ? group.awaitCopy() : group.status())) } as const
+  },
+  text(result) {
+    if (result.step === 'check') return checkText(result, result.files)
+    if (result.step === 'rollback') return result.rollback ? rollbackText(result.rollback) : ''
+    if ('copy' in result) return statusText(result)
+    const { step, verification, phase, master } = result
+    const report = verification === null ? '' : verifyText(verification)
+    if (phase !== 'replaced') return report
+    const origin = step === 'verify' && report !== '' ? ' The report is that of the cutover.' : ''
+    return `${report}This group has replaced ${master}.${origin}\n`
   }
-}
+})
 
-function perform(context: CommandContext, step: MigrationStep): Promise<void> {
-  const depth = context.args.has('a') ? 'all' : 'sample'
-  const member = context.args.required('b')
-  return runMigrationStep(context, { member, step, depth }, ({ status, failure, verification }) => {
+async function* perform(context: CommandContext, step: MigrationStep, options: MigrateOptions) {
+  const request = {
+    member: options.brokerAddr,
+    step,
+    depth: options.all ? 'all' : 'sample'
+  } as const
+  for await (const { status, failure, verification } of runMigrationStep(context, request)) {
     const { phase, master, rollback } = status
-    const result = { step, succeeded: failure === null, failure, phase, master }
-    if (step === 'rollback')
-      return context.show({ ...result, rollback }, () => (rollback ? rollbackText(rollback) : ''))
-    context.show({ ...result, verification }, () => {
-      const report = verification === null ? '' : verifyText(verification)
-      if (phase !== 'replaced') return report
-      const origin = step === 'verify' && report !== '' ? ' The report is that of the cutover.' : ''
-      return `${report}This group has replaced ${master}.${origin}\n`
-    })
-  })
+    const result = { succeeded: failure === null, failure, phase, master }
+    yield step === 'rollback' ? { step, ...result, rollback } : { step, ...result, verification }
+  }
 }
 
 function parseMembers(text: string): NewMember[] {
@@ -111,23 +118,24 @@ function parseMembers(text: string): NewMember[] {
   })
 }
 
-async function check(context: CommandContext, rateLimit: number): Promise<void> {
-  const { args, platform } = context
+async function* check(context: CommandContext, options: MigrateOptions) {
+  const { platform } = context
   const { disk } = platform
-  if (args.has('m') !== args.has('o')) throw new UsageError('specify both -m and -o, or neither')
-  const members = args.has('m') ? parseMembers(args.required('m')) : []
-  const directory = resolve(args.get('o') ?? '.')
+  if ((options.members === null) !== (options.output === null))
+    throw new UsageError('specify both -m and -o, or neither')
+  const members = options.members === null ? [] : parseMembers(options.members)
+  const directory = resolve(options.output ?? '.')
   const { checkMigration, CheckClient, USERS_FILE } = await loadMigration()
   const client = new CheckClient(platform, text => context.warn(text))
   const { report, files } = await checkMigration({
     platform,
     client,
-    addresses: args.required('b').split(/[,;]/),
+    addresses: options.brokerAddr.split(/[,;]/),
     credentials: context.credentials,
     members,
     directory,
-    storeDirectory: resolve(args.get('s') ?? STORE_DIRECTORY),
-    rateLimit
+    storeDirectory: resolve(options.store ?? STORE_DIRECTORY),
+    rateLimit: options.rate ?? 0
   }).finally(() => client.close())
   const [written, kept]: [string[], string[]] = [[], []]
   for (const [name, text] of files) {
@@ -148,8 +156,6 @@ async function check(context: CommandContext, rateLimit: number): Promise<void> 
       `${directory} keeps its ${kept.join(', ')}. To apply another -m, -s or -r, first delete all broker-n*.conf`
     )
   const succeeded = report.problems.length === 0
-  context.show({ step: 'check', succeeded, ...report, warnings, files: written }, () =>
-    checkText({ ...report, warnings }, written)
-  )
+  yield { step: 'check' as const, succeeded, ...report, warnings, files: written }
   if (!succeeded) throw new CommandError(report.problems[0])
 }

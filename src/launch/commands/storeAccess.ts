@@ -1,4 +1,5 @@
 /** Code shared by all store and backup commands. */
+
 import { type CommandContext, CommandError } from '../../admin/index.ts'
 import { keepFilesPrivate, type Logger, silentLogger } from '../../platform/index.ts'
 
@@ -19,6 +20,11 @@ export function stderrLogger({ io }: CommandContext): Logger {
   return { ...silentLogger, error: text => io.stderr(`${text}\n`) }
 }
 
-export function assertConfirmed({ args }: CommandContext): void {
-  if (!args.has('y')) throw new CommandError('nothing was changed: add -y to proceed')
+export function assertConfirmed({ confirm }: { confirm: boolean }): void {
+  if (!confirm) throw new CommandError('nothing was changed: add -y to proceed')
+}
+
+/** Returns the advice for a broker with a new store. */
+export function startText(isMember: boolean): string {
+  return `Start this broker${isMember ? ', then add the others with empty stores: mqadmin raftAddMember' : ''}.\n`
 }

@@ -27,7 +27,7 @@ export function storeReportText(report: StoreReport): string {
 }
 
 /** Describes the contents of a new group, and what may be lost from the old one. */
-export function restorePlanText(plan: RestorePlan): string {
+export function restorePlanText(plan: Omit<RestorePlan, 'report'>): string {
   const { firstIndex, lastIndex, lastTerm, knownCommit, uncertainty, faults, cutFrom } = plan
   const kept = cutFrom === null ? lastIndex : cutFrom - 1
   const lines = [
@@ -155,34 +155,52 @@ function describeState({ log, state, derived }: StoreReport, lines: string[]): v
   }
 }
 
-/** Describes what an import would copy. */
-export function importPlanText(plan: ImportPlan): string {
-  const { settings, scan, missingBytes, users, usersProblem } = plan
-  const { messages, unknown, halves, timers, popped, firstTimeMs, lastTimeMs } = scan
-  const dates = [firstTimeMs, lastTimeMs].map(ms => new Date(ms).toISOString()).join(' to ')
+/** Counts what an import would copy. The plan itself contains passwords. */
+export function importSummary({ settings, scan, missingBytes, users, usersProblem }: ImportPlan) {
+  return {
+    firstTimeMs: scan.lastTimeMs === 0 ? null : scan.firstTimeMs,
+    lastTimeMs: scan.lastTimeMs || null,
+    topics: settings.topics.size,
+    groups: settings.groups.length,
+    consumerOffsets: settings.offsets.length,
+    users: users && { count: users.commands.size, time: users.time },
+    usersProblem,
+    messages: scan.messages,
+    delayedMessages: scan.timers.size,
+    openTransactions: scan.halves.size,
+    rereadQueues: scan.popped.length,
+    skippedMessages: scan.unknown,
+    missingBytes,
+    wasAborted: settings.wasAborted
+  }
+}
+
+export function importPlanText(plan: ReturnType<typeof importSummary>): string {
+  const { firstTimeMs, lastTimeMs, messages, missingBytes, users, usersProblem } = plan
+  const dates = [firstTimeMs, lastTimeMs].map(ms => new Date(ms ?? 0).toISOString()).join(' to ')
   const found: [what: string, count: number][] = [
-    ['topics', settings.topics.size],
-    ['groups', settings.groups.length],
-    ['consumer offsets', settings.offsets.length],
-    [`users, as of ${users?.time}`, users?.commands.size ?? 0],
+    ['topics', plan.topics],
+    ['groups', plan.groups],
+    ['consumer offsets', plan.consumerOffsets],
+    [`users, as of ${users?.time}`, users?.count ?? 0],
     ['messages', messages],
-    ['delayed messages that are not due yet', timers.size],
-    ['open transactions, to be checked with their producers', halves.size],
-    ['queues that a group rereads from its first unacknowledged POP message', popped.length],
-    ['messages of deleted topics (skipped)', unknown]
+    ['delayed messages that are not due yet', plan.delayedMessages],
+    ['open transactions, to be checked with their producers', plan.openTransactions],
+    ['queues that a group rereads from its first unacknowledged POP message', plan.rereadQueues],
+    ['messages of deleted topics (skipped)', plan.skippedMessages]
   ]
   const lines = [
-    lastTimeMs === 0 ? 'The log has no messages.' : `The log covers ${dates}.`,
+    lastTimeMs === null ? 'The log has no messages.' : `The log covers ${dates}.`,
     ...found.filter(([, count]) => count > 0).map(([what, count]) => `  ${what}: ${count}`)
   ]
-  if (settings.offsets.length === 0 && messages > 0)
+  if (plan.consumerOffsets === 0 && messages > 0)
     lines.push('No consumer offsets were found: groups will begin where new ones do.')
   if (usersProblem !== null) lines.push(`Users and policies ${usersProblem}.`)
   if (missingBytes > 0)
     lines.push(
       `The last ${missingBytes} bytes of the log are missing. That can happen in a power loss. If the log is on several disks, name all directories with -l.`
     )
-  if (settings.wasAborted)
+  if (plan.wasAborted)
     lines.push(
       'The broker crashed or is still running (its file "abort" exists). It MUST NOT RUN now.'
     )

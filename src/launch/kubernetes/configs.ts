@@ -64,7 +64,7 @@ export async function validateConfigs(context: CommandContext): Promise<void> {
   for (const { part, value, text, secretKeys } of files) {
     try {
       for (const warning of await VALIDATORS[part](text, context.platform))
-        context.print('WARNING: %s.config: %s%n', value, warning)
+        context.note('WARNING: %s.config: %s%n', value, warning)
     } catch (error) {
       // The Secrets may not exist yet, so a problem that involves one of their keys proves nothing.
       const definiteProblems = (

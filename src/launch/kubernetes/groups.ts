@@ -5,7 +5,9 @@ import {
   finishStaticChange,
   growStaticTopic,
   memberState,
-  spreadTo
+  type SpreadChange,
+  spreadTo,
+  topicChangeText
 } from '../../admin/index.ts'
 import {
   type DesiredGroup,
@@ -61,9 +63,9 @@ export async function healthyGroups(hook: Hook, seconds: number): Promise<Runnin
       running.push({ ...group, brokerName, cluster })
       return null
     })
-    hook.context.print('%s is healthy, with %d members%n', name, group.members)
+    hook.context.note('%s is healthy, with %d members%n', name, group.members)
     if (group.members === 2)
-      hook.context.print('WARNING: with two members, %s stops while either is down%n', name)
+      hook.context.note('WARNING: with two members, %s stops while either is down%n', name)
   }
   return running
 }
@@ -77,7 +79,7 @@ export async function spreadOnce({ context, api }: Hook, group: RunningGroup): P
   const service = await api.find<{ metadata: { uid: string } }>(`services/${group.name}`)
   const uid = service?.metadata.uid ?? ''
   if ((await context.admin.nameServers.kv(SPREAD, group.brokerName)) === uid) return
-  await spreadTo(context, group.brokerName)
+  await logChanges(context, spreadTo(context, group.brokerName))
   await context.admin.nameServers.putKv(SPREAD, group.brokerName, uid)
 }
 
@@ -132,10 +134,11 @@ export async function ensureTopic(
   if (isStatic) {
     // An earlier Job may have been killed. The queues of a paused group would count as missing.
     const isPaused = plan.groups.some(({ members }) => members === 0)
-    const finished = isPaused ? null : await finishStaticChange(context, name)
+    const finished = isPaused ? null : await logChanges(context, finishStaticChange(context, name))
     const present = finished ?? mapping?.totalQueues
     const total = queues ?? present ?? QUEUES
-    if (total !== present) await growStaticTopic(context, name, new Set(brokerNames), total)
+    if (total !== present)
+      await logChanges(context, growStaticTopic(context, name, new Set(brokerNames), total))
     return
   }
   for (const brokerName of hosts.length === 0 ? brokerNames : hosts) {
@@ -182,5 +185,17 @@ async function roundTrip(context: CommandContext, brokerName: string): Promise<v
   } finally {
     await producer.close()
   }
-  context.print('%s: a message was sent and received%n', brokerName)
+  context.note('%s: a message was sent and received%n', brokerName)
+}
+
+/** Runs changes to their end, and prints each. */
+async function logChanges<T>(
+  context: CommandContext,
+  changes: AsyncGenerator<SpreadChange, T>
+): Promise<T> {
+  for (;;) {
+    const next = await changes.next()
+    if (next.done) return next.value
+    context.note('%s', topicChangeText(next.value))
+  }
 }

@@ -97,6 +97,6 @@ export async function waitFor(
     const text = await blocker().catch(reasonOf)
     if (text === null) return
     if (clock.monotonicMs() >= untilMs) throw new Error(`timed out after ${seconds} s: ${text}`)
-    if (progress.hasChanged(text)) context.print('Waiting: %s%n', text)
+    if (progress.hasChanged(text)) context.note('Waiting: %s%n', text)
   }
 }

@@ -133,7 +133,7 @@ export async function reclaimReplicas(
   await api.patch(resource, { metadata: { managedFields: kept, resourceVersion } })
   const present = workload.spec.replicas
   if (present !== replicas)
-    context.print('%s was scaled to %d pods; the values set it to %d%n', name, present, replicas)
+    context.note('%s was scaled to %d pods; the values set it to %d%n', name, present, replicas)
 }
 
 /**
@@ -152,7 +152,7 @@ export async function alignClaims(hook: Hook, desired: DesiredSet): Promise<void
     if (ordinal < running) {
       assertReplaceable(desired, name, running)
       toReplace.push(ordinal)
-    } else hook.context.print('%s is unused, and its class cannot expand it%n', name)
+    } else hook.context.note('%s is unused, and its class cannot expand it%n', name)
   }
   // Expansion takes minutes, during which the set may have changed.
   const set = await hook.api.find<StatefulSet>(resource)
@@ -190,7 +190,7 @@ async function growClaim(
       if (NOT_EXPANDABLE.test(reasonOf(error))) return false
       throw new Error(`${name} cannot grow to ${storage}: ${reasonOf(error)}`, { cause: error })
     }
-    hook.context.print('%s grows from %s to %s%n', name, sizeOf(claim), storage)
+    hook.context.note('%s grows from %s to %s%n', name, sizeOf(claim), storage)
   }
   // The file system of an unused volume grows when it is mounted.
   if (!isInUse) return true
@@ -231,7 +231,7 @@ async function replaceClaim(
     return null
   })
   const name = claimName(desired, ordinal)
-  context.print('%s is replaced by a claim of %s%n', name, sizeOf(desired.claim))
+  context.note('%s is replaced by a claim of %s%n', name, sizeOf(desired.claim))
   // Kubernetes keeps the claim until its pod has ended, then creates a new one for the next pod.
   await api.remove(`persistentvolumeclaims/${name}`)
   await restartPod(hook, desired, ordinal)
@@ -258,7 +258,7 @@ async function replaceSet(hook: Hook, set: StatefulSet, claim: ClaimTemplate): P
   await waitFor(hook, plan.timeoutSeconds, () =>
     api.apply(resource, next, owner?.manager ?? 'helm').then(() => null)
   )
-  context.print('%s now requests volumes of %s%n', name, sizeOf(claim))
+  context.note('%s now requests volumes of %s%n', name, sizeOf(claim))
 }
 
 /**
@@ -270,7 +270,7 @@ async function attachClaim(hook: Hook, desired: DesiredSet, ordinal: number): Pr
   const pod = await hook.api.find<Pod>(`pods/${name}`)
   if (pod === null || pod.spec.volumes?.some(({ name }) => name === desired.claim.metadata.name))
     return
-  hook.context.print('%s restarts with a volume%n', name)
+  hook.context.note('%s restarts with a volume%n', name)
   await restartPod(hook, desired, ordinal)
 }
 

@@ -1,5 +1,11 @@
 /** The steps that the chart's hooks and pods run (deploy/kubernetes/ledgermq/README.md). */
-import { type Command, type CommandContext, callLeader, required } from '../../admin/index.ts'
+import {
+  type Command,
+  type CommandContext,
+  callLeader,
+  command,
+  required
+} from '../../admin/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import type { KubernetesApi } from './api.ts'
 import { validateConfigs } from './configs.ts'
@@ -22,31 +28,34 @@ const ADDRESS_SECONDS = 300
 
 /** Returns the steps as commands. They read their plan from the variable LEDGERMQ_PLAN. */
 export function chartSteps(api: KubernetesApi): Command[] {
-  const step = (
-    name: string,
-    description: string,
-    run: (hook: Hook) => Promise<void>
-  ): Command => ({
-    name,
-    description,
-    options: [],
-    async run(context) {
-      const text = context.io.env['LEDGERMQ_PLAN']
-      if (text === undefined) throw new Error('LEDGERMQ_PLAN is not set: only the chart runs this')
-      await run({ context, api, plan: JSON.parse(text) as Plan })
-    }
-  })
+  const step = (name: string, description: string, run: (hook: Hook) => Promise<void>): Command =>
+    command({
+      name,
+      description,
+      options: {},
+      async *run(context) {
+        const text = context.io.env['LEDGERMQ_PLAN']
+        if (text === undefined)
+          throw new Error('LEDGERMQ_PLAN is not set: only the chart runs this')
+        await run({ context, api, plan: JSON.parse(text) as Plan })
+        yield { step: name }
+      },
+      text: () => ''
+    })
   return [
     step('prepare', 'Validate settings, generate passwords, and expand volumes', prepare),
     step('revert', 'Let the StatefulSets accept an older release, ready or not', alignWorkloads),
     step('finish', 'Wait for healthy groups, then create their users and topics', finish),
     step('test', 'Send a message to each group, and read it back', test),
-    {
+    command({
       name: 'address',
       description: "Print the address of a Service's load balancer as soon as it has one",
-      options: [required('s', 'service', 'name of the Service')],
-      run: context => printAddress(context, api)
-    }
+      options: { service: required('s', 'name of the Service') },
+      async *run(context, { service }) {
+        yield await addressOf(context, api, service)
+      },
+      text: address => `${address}\n`
+    })
   ]
 }
 
@@ -86,7 +95,7 @@ async function ensureCredentials({ context, api, plan }: Hook): Promise<void> {
   const stringData = Object.fromEntries(SECRET_KEYS.map(key => [key, random()]))
   const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name }, stringData }
   await api.apply(`secrets/${name}`, secret, 'ledgermq')
-  context.print('The Secret %s has new passwords%n', name)
+  context.note('The Secret %s has new passwords%n', name)
 }
 
 async function finish(hook: Hook): Promise<void> {
@@ -103,12 +112,12 @@ async function finish(hook: Hook): Promise<void> {
     if (password === '') throw new Error(`the password of the user ${user.name} is empty`)
     for (const { brokerName } of all)
       await callLeader(context, brokerName, at => ensureUser(context, at, user, password))
-    context.print('The user %s is up to date%n', user.name)
+    context.note('The user %s is up to date%n', user.name)
   }
   const brokerNames = groups.map(({ brokerName }) => brokerName)
   for (const topic of plan.topics) {
     await ensureTopic(hook, brokerNames, topic)
-    context.print('The topic %s is up to date%n', topic.name)
+    context.note('The topic %s is up to date%n', topic.name)
   }
 }
 
@@ -118,18 +127,20 @@ async function test(hook: Hook): Promise<void> {
   await roundTrips(hook, groups)
 }
 
-/** Prints the address in its last line. */
-async function printAddress(context: CommandContext, api: KubernetesApi): Promise<void> {
-  const name = context.args.required('s')
+async function addressOf(
+  context: CommandContext,
+  api: KubernetesApi,
+  name: string
+): Promise<string> {
+  let address: string | undefined
   await waitFor({ context }, ADDRESS_SECONDS, async () => {
     const service = await api.find<{
       status?: { loadBalancer?: { ingress?: { hostname?: string; ip?: string }[] } }
     }>(`services/${name}`)
     if (service === null) return `there is no Service ${name}: set brokers.replicas in the chart`
     const [entry] = service.status?.loadBalancer?.ingress ?? []
-    const address = entry?.hostname ?? entry?.ip
-    if (address === undefined) return `the load balancer of ${name} has no address`
-    context.print('%s%n', address)
-    return null
+    address = entry?.hostname ?? entry?.ip
+    return address === undefined ? `the load balancer of ${name} has no address` : null
   })
+  return address!
 }

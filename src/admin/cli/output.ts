@@ -1,0 +1,48 @@
+/** Prints the results of a command as they come, as text or as JSON. */
+import type { Command, CommandContext } from './command.ts'
+
+/** Receives each result with its text. */
+export type ResultListener = (result: unknown, text: string) => void
+
+export async function printText(
+  context: CommandContext,
+  command: Command,
+  options: unknown,
+  onResult?: ResultListener
+): Promise<void> {
+  let head = command.head?.(options) ?? ''
+  let first: unknown
+  let index = 0
+  for await (const result of command.run(context, options)) {
+    const text = command.text(result, options, index++)
+    context.write(head + text)
+    onResult?.(result, text)
+    head = ''
+    first ??= result
+  }
+  context.write(head + (command.foot?.(options, first) ?? ''))
+}
+
+/** Prints one array, which is complete also after a failure, unless that precedes all results. */
+export async function printJson(
+  context: CommandContext,
+  command: Command,
+  options: unknown
+): Promise<void> {
+  const isEndless = command.isEndless?.(options) ?? false
+  let count = 0
+  try {
+    for await (const result of command.run(context, options))
+      for (const each of Array.isArray(result) ? result : [result]) {
+        const json = JSON.stringify(each, jsonValue)
+        context.write(isEndless ? `${json}\n` : `${count++ === 0 ? '[' : ','}\n${json}`)
+      }
+    if (count === 0 && !isEndless) context.write('[]\n')
+  } finally {
+    if (count > 0) context.write('\n]\n')
+  }
+}
+
+function jsonValue(_: string, value: unknown): unknown {
+  return value instanceof Map ? Object.fromEntries(value) : (value ?? null)
+}

@@ -1,0 +1,237 @@
+/** The progress of consumer groups. */
+import {
+  anyAddress,
+  type ConsumerConnection,
+  compareQueues,
+  isRejection,
+  type KeyProgress,
+  queueKey
+} from '../../client/index.ts'
+import {
+  type OffsetWrapper,
+  type QueueTable,
+  RETRY_PREFIX,
+  ResponseCode,
+  versionName
+} from '../../protocol/index.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { boolean, ROUTE, value } from '../cli/options.ts'
+import { format, table, textOf, timeOr } from '../text/format.ts'
+import { progressValue } from '../text/values.ts'
+import { logicalProgress } from '../topics/logicalRows.ts'
+import { configsOf } from '../topics/staticTopicCommands.ts'
+import { routeOrNull } from '../topics/topicQueries.ts'
+import { connectionOf, groupBrokers } from './groupCommands.ts'
+import { keyProgressOf, keysText, keysValue } from './keyCommands.ts'
+
+const GROUPS = table(
+  '%-64<64s  %-6s  %-24s %-5s  %-14s  %-7s  %s%n',
+  '#Group|#Count|#Version|#Type|#Model|#TPS|#Diff Total'
+)
+
+function queuesTable(withClient: boolean) {
+  return table(
+    `%-64<64s  %-32<32s  %-4s  %-20s  %-20s  ${withClient ? '%-20s ' : ''}%-20s  %s%n`,
+    `#Topic|#Broker Name|#QID|#Broker Offset|#Consumer Offset|${withClient ? '#Client IP|' : ''}#Diff|#LastTime`
+  )
+}
+
+export const consumerProgress = command({
+  name: 'consumerProgress',
+  description: 'Show the progress of consumer groups',
+  options: {
+    groupName: value('g', 'one consumer group (default: all)'),
+    showClientIP: value(
+      's',
+      'show the client that consumes each queue, true or false',
+      boolean,
+      false
+    ),
+    topicName: value('t', 'only this topic'),
+    key: value('k', 'with -g: show this key of topics that are ordered by key, not the stuck ones'),
+    ...ROUTE
+  },
+  async *run(context, options) {
+    const { groupName: group, topicName, cluster, key } = options
+    if (group === null) return yield* allProgress(context, key)
+    const { showClientIP } = options
+    const brokers = cluster === null ? undefined : await context.admin.topicBrokers(cluster)
+    const { table: stored, tps } = await progressOf(context, group, topicName, brokers)
+    const rows = await withLogicalQueues(context, stored)
+    if (rows.length === 0)
+      throw new CommandError(`the consumer group ${group} has not consumed anything yet`)
+    const owners = showClientIP ? await ownersOf(context, group) : new Map<string, string>()
+    const { total, keyed } = await lagOf(context, group, rows, key)
+    for (const [queue, offset] of rows.sort(([a], [b]) => compareQueues(a, b))) {
+      const clientIp = owners.get(queueKey(queue)) ?? null
+      yield { type: 'queue' as const, ...queue, ...progressValue(offset), clientIp }
+    }
+    const keyedTopics = [...keyed].map(([topic, keys]) => keysValue(topic, keys))
+    yield { type: 'total' as const, consumeTps: tps, diffTotal: total, keyedTopics }
+  },
+  head: options => (options.groupName === null ? GROUPS : queuesTable(options.showClientIP)).head(),
+  text(row, options) {
+    if (row.type === 'group') {
+      const { group, count, version, consumeType, model, tps, diffTotal } = row
+      return GROUPS.row(
+        group,
+        count,
+        version ?? 'OFFLINE',
+        consumeType,
+        model,
+        Math.round(tps),
+        diffTotal
+      )
+    }
+    if (row.type === 'total') {
+      const keys = textOf(row.keyedTopics, topic => keysText(topic, options.key !== null))
+      return format('%nConsume TPS: %.2f%nDiff Total: %d%n%s', row.consumeTps, row.diffTotal, keys)
+    }
+    const offsets = [row.topic, row.brokerName, row.queueId, row.brokerOffset, row.consumerOffset]
+    const client = options.showClientIP ? [row.clientIp ?? 'N/A'] : []
+    const last = timeOr(row.lastTimestamp, 'N/A')
+    return queuesTable(options.showClientIP).row(...offsets, ...client, row.diff, last)
+  }
+})
+
+interface Progress {
+  readonly table: QueueTable<OffsetWrapper>
+  readonly tps: number
+}
+
+/**
+ * Returns the group's progress in one topic, or in all. `brokers` defaults to all brokers of the
+ * group.
+ */
+export async function progressOf(
+  context: CommandContext,
+  group: string,
+  topic: string | null,
+  brokers?: readonly string[]
+): Promise<Progress> {
+  const table: QueueTable<OffsetWrapper> = []
+  let tps = 0
+  for (const address of brokers ?? (await groupBrokers(context, group))) {
+    const stats = await context.admin.offsets.consumeStats(address, group, topic)
+    table.push(...stats.offsetTable)
+    tps += stats.consumeTps
+  }
+  return { table, tps }
+}
+
+/** Returns the number of messages that the group has not consumed. */
+export function diffOf(offset: OffsetWrapper): number {
+  return offset.brokerOffset - offset.consumerOffset
+}
+
+/**
+ * Returns the group's lag in these queues, and its key progress in the topics that are ordered by
+ * key.
+ */
+async function lagOf(
+  { admin }: CommandContext,
+  group: string,
+  table: QueueTable<OffsetWrapper>,
+  key: string | null
+): Promise<{ total: number; keyed: Map<string, KeyProgress> }> {
+  const keyed = new Map<string, KeyProgress>()
+  for (const topic of new Set(table.map(([queue]) => queue.topic))) {
+    const keys = await keyProgressOf(admin, group, topic, key)
+    if (keys !== null) keyed.set(topic, keys)
+  }
+  // The offset stays at the oldest unacknowledged message even when other keys have advanced.
+  let total = [...keyed.values()].reduce((sum, { lag }) => sum + lag, 0)
+  for (const [queue, offset] of table) if (!keyed.has(queue.topic)) total += diffOf(offset)
+  return { total, keyed }
+}
+
+/** Shows static topics with their logical queues, as their consumers see them. */
+async function withLogicalQueues(
+  context: CommandContext,
+  table: QueueTable<OffsetWrapper>
+): Promise<QueueTable<OffsetWrapper>> {
+  const shown: QueueTable<OffsetWrapper> = []
+  for (const topic of new Set(table.map(([queue]) => queue.topic))) {
+    const rows = table.filter(([queue]) => queue.topic === topic)
+    const isStatic = Boolean((await routeOrNull(context, topic))?.logical)
+    shown.push(...(isStatic ? logicalProgress(topic, await configsOf(context, topic), rows) : rows))
+  }
+  return shown
+}
+
+/** Returns the owner of each queue: the part of the client id before the `@`. */
+async function ownersOf(context: CommandContext, group: string): Promise<Map<string, string>> {
+  const owners = new Map<string, string>()
+  const connection = await connectionOrNull(context, group)
+  const [address] = await groupBrokers(context, group)
+  if (connection === null || address === undefined) return owners
+  for (const topic of connection.subscriptionTable.keys()) {
+    const status = await context.admin.offsets.consumerStatus(address, topic, group)
+    for (const [clientId, table] of status) {
+      for (const [queue] of table) owners.set(queueKey(queue), clientId.split('@')[0]!)
+    }
+  }
+  return owners
+}
+
+async function connectionOrNull(
+  context: CommandContext,
+  group: string
+): Promise<ConsumerConnection | null> {
+  try {
+    return await connectionOf(context, group, null)
+  } catch (error) {
+    if (isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)) return null
+    throw error
+  }
+}
+
+/** Yields each group that has a retry topic, either a regular or a POP one. */
+async function* groupsWithRetries(context: CommandContext): AsyncGenerator<string> {
+  const { admin } = context
+  const topics = new Set(await admin.nameServers.topics())
+  const tables = new Map<string, ReadonlyMap<string, unknown>>()
+  const seen = new Set<string>()
+  for (const topic of topics) {
+    const route = topic.startsWith(RETRY_PREFIX) ? await routeOrNull(context, topic) : null
+    // This is not a retry topic, or it was deleted after the list was fetched.
+    if (route === null) continue
+    const name = topic.slice(RETRY_PREFIX.length)
+    const popGroups = [...name.matchAll(/[_+]/g)].flatMap(({ index }) =>
+      topics.has(name.slice(index + 1)) ? [name.slice(0, index)] : []
+    )
+    const address = anyAddress(route.brokers[0])
+    let group: string | undefined = name
+    // Only the brokers know whether `a_b` is a group, or the POP retry topic of group a for topic
+    // b.
+    if (address !== null && popGroups.length > 0) {
+      const known = tables.get(address) ?? (await admin.topics.groups(address))
+      tables.set(address, known)
+      group = [name, ...popGroups].find(each => known.has(each))
+    }
+    if (group === undefined || seen.has(group)) continue
+    seen.add(group)
+    yield group
+  }
+}
+
+async function* allProgress(context: CommandContext, key: string | null) {
+  for await (const group of groupsWithRetries(context)) {
+    const { table, tps } = await progressOf(context, group, null)
+    const connection = await connectionOrNull(context, group)
+    const behind = table.filter(([, offset]) => diffOf(offset) !== 0)
+    const versions = connection?.connectionSet.map(client => client.version) ?? []
+    const passive = connection?.consumeType === 'CONSUME_PASSIVELY'
+    yield {
+      type: 'group',
+      group,
+      count: versions.length,
+      version: versions.length === 0 ? null : versionName(Math.min(...versions)),
+      consumeType: connection === null ? null : passive ? 'PUSH' : 'PULL',
+      model: passive ? connection.messageModel : null,
+      tps,
+      diffTotal: (await lagOf(context, group, behind, key)).total
+    } as const
+  }
+}
