@@ -1,3 +1,5 @@
+import { parsePropertiesFile } from './propertiesFile.ts'
+
 /**
  * Formats the body of GET_BROKER_CONFIG and GET_NAMESRV_CONFIG: `key=value` lines without escapes,
  * as RocketMQ does.
@@ -16,4 +18,17 @@ export function readConfigText(text: string): Map<string, string> {
     if (at > 0) entries.set(line.slice(0, at).trim(), line.slice(at + 1))
   }
   return entries
+}
+
+/** Codec of such a body. */
+export const ConfigBody = {
+  encode: (entries: ReadonlyMap<string, string>): Buffer => Buffer.from(configText(entries)),
+  decode: (body: Buffer | null): ReadonlyMap<string, string> => readConfigText(String(body ?? ''))
+}
+
+/** Codec of a request that changes settings, which servers read as a properties file. */
+export const SettingsBody = {
+  encode: ConfigBody.encode,
+  decode: (body: Buffer | null): ReadonlyMap<string, string> =>
+    parsePropertiesFile(String(body ?? '')).entries
 }

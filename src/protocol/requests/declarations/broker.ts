@@ -1,0 +1,229 @@
+/** Requests about a broker, its accounts and its Raft group. */
+import * as bodies from '../../bodies/index.ts'
+import { ConfigBody, SettingsBody } from '../../config/configText.ts'
+import { define } from '../define.ts'
+import { flag, long, optInt, optLong, optText, text } from '../fields.ts'
+import { clusterGet, operators, servers } from '../permission.ts'
+
+const status = ['member', 'reads', 'aboutThisMember'] as const
+const write = ['leader', 'writes'] as const
+const forOperators = { permission: operators }
+/** `keepOldSeconds`: how long the replaced password stays valid. */
+const user = {
+  ...forOperators,
+  fields: { username: optText, keepOldSeconds: optText },
+  body: bodies.UserInfo
+}
+const acl = { ...forOperators, fields: { subject: optText }, body: bodies.AclInfo }
+/** The failure of such a change is a SUCCESS whose body names the rejection. */
+const groupChange = { ...forOperators, responseBody: bodies.RaftResponseBody }
+const step = {
+  ...groupChange,
+  fields: { step: optText, id: optText, depth: optText, rateLimit: optText }
+}
+const backup = { actions: ['Backup'], all: 'Cluster', audit: 'always' } as const
+
+export const brokerRequests = {
+  GET_BROKER_CONFIG: define(26, status, {
+    response: { version: optText },
+    responseBody: ConfigBody,
+    permission: clusterGet
+  }),
+  UPDATE_BROKER_CONFIG: define(25, ['member', 'writes', 'aboutThisMember', 'auditsBody'], {
+    body: SettingsBody,
+    permission: { ...operators, text: 'a super user for access control, paths and endpoints' }
+  }),
+  GET_BROKER_RUNTIME_INFO: define(28, status, {
+    responseBody: bodies.KVTable,
+    permission: clusterGet
+  }),
+  VIEW_BROKER_STATS_DATA: define(315, status, {
+    fields: { statsName: text, statsKey: text },
+    responseBody: bodies.BrokerStatsData,
+    permission: clusterGet
+  }),
+  GET_BROKER_HA_STATUS: define(907, [...status, 'servedAfterRemoval'], {
+    responseBody: bodies.HARuntimeInfo,
+    permission: clusterGet
+  }),
+  GET_BROKER_EPOCH_CACHE: define(1007, status, {
+    responseBody: bodies.EpochEntryCache,
+    permission: clusterGet
+  }),
+  CLEAN_EXPIRED_CONSUMEQUEUE: define(306, status, forOperators),
+  CLEAN_UNUSED_TOPIC: define(316, [...write, 'aboutThisMember'], forOperators),
+  DELETE_EXPIRED_COMMITLOG: define(329, [...write, 'aboutThisMember'], forOperators),
+  SWITCH_TIMER_ENGINE: define(5001, ['member', 'reads'], {
+    ...forOperators,
+    fields: { E_T: optText }
+  }),
+  ADD_BROKER: define(902, ['container', 'changes'], {
+    ...forOperators,
+    fields: { configPath: text }
+  }),
+  REMOVE_BROKER: define(903, ['container', 'changes'], {
+    ...forOperators,
+    fields: { brokerClusterName: text, brokerName: text, brokerId: long }
+  }),
+
+  AUTH_CREATE_USER: define(3001, [...write, 'auditsBody'], user),
+  AUTH_UPDATE_USER: define(3002, [...write, 'auditsBody'], user),
+  AUTH_DELETE_USER: define(3003, write, { ...forOperators, fields: { username: optText } }),
+  AUTH_GET_USER: define(3004, ['member', 'reads'], {
+    fields: { username: optText },
+    responseBody: bodies.UserInfo,
+    permission: { ...clusterGet, audit: 'always' }
+  }),
+  /** If `withPasswords` is false, no secret is read. */
+  AUTH_LIST_USER: define(3005, ['member', 'reads'], {
+    fields: { filter: optText, withPasswords: flag },
+    responseBody: bodies.UserInfos,
+    permission: {
+      ...clusterGet,
+      audit: ({ extFields }) => extFields?.['withPasswords'] !== 'false'
+    }
+  }),
+  AUTH_CREATE_ACL: define(3006, [...write, 'auditsBody'], acl),
+  AUTH_UPDATE_ACL: define(3007, [...write, 'auditsBody'], acl),
+  AUTH_DELETE_ACL: define(3008, write, {
+    ...forOperators,
+    fields: { subject: optText, policyType: optText, resource: optText }
+  }),
+  AUTH_GET_ACL: define(3009, ['member', 'reads'], {
+    fields: { subject: optText },
+    responseBody: bodies.AclInfo,
+    permission: clusterGet
+  }),
+  AUTH_LIST_ACL: define(3010, ['member', 'reads'], {
+    fields: { subjectFilter: optText, resourceFilter: optText },
+    responseBody: bodies.AclInfos,
+    permission: clusterGet
+  }),
+  UPDATE_AND_CREATE_ACL_CONFIG: define(50, write, {
+    fields: {
+      ...{ accessKey: optText, secretKey: optText, whiteRemoteAddress: optText, admin: flag },
+      ...{ defaultTopicPerm: optText, defaultGroupPerm: optText },
+      ...{ topicPerms: optText, groupPerms: optText, keepOldSeconds: optText }
+    },
+    permission: operators
+  }),
+  DELETE_ACL_CONFIG: define(51, write, { ...forOperators, fields: { accessKey: text } }),
+  GET_BROKER_CLUSTER_ACL_INFO: define(52, ['member', 'reads'], {
+    response: {
+      clusterName: text,
+      brokerName: text,
+      brokerAddr: text,
+      version: text,
+      allAclFileVersion: text
+    },
+    permission: clusterGet
+  }),
+  UPDATE_GLOBAL_WHITE_ADDRS_CONFIG: define(53, write, {
+    ...forOperators,
+    fields: { globalWhiteAddrs: optText, aclFileFullPath: optText }
+  }),
+  /**
+   * A proxy asks whether one of its clients may send a request; `refusal` is the reason if not.
+   * Without a body, it only fetches the users that changed `since` a count. `client` names the
+   * address for which the connection acts, and `demands` announces requests that require checks.
+   */
+  CHECK_ACCESS: define(710_005, ['member', 'reads'], {
+    fields: { since: optInt, client: optText, demands: flag },
+    body: bodies.AccessQuery,
+    response: { refusal: optText, quotas: optText },
+    responseBody: bodies.AccessUpdates,
+    permission: clusterGet
+  }),
+  GET_SECRETS_STATUS: define(710_082, [...status, 'sentByMembers'], {
+    responseBody: bodies.SecretsStatus,
+    permission: clusterGet
+  }),
+  /** Replaces the key with which the members of a group authenticate forwarded requests. */
+  RENEW_MEMBER_KEY: define(710_083, write, forOperators),
+  /** Returns the group's changes, or this member's `denials`, that contain `filter`, newest first. */
+  GET_AUDIT_TRAIL: define(710_080, ['member', 'reads'], {
+    fields: { denials: flag, filter: optText, limit: optInt },
+    responseBody: bodies.AuditEvents,
+    permission: clusterGet
+  }),
+  /** Sent by a member to its leader, which replicates the events. */
+  REPORT_AUDIT_EVENTS: define(710_081, ['member', 'writes', 'sentByMembers'], {
+    fields: { stream: optText },
+    body: bodies.AuditEvents,
+    permission: servers
+  }),
+  /** Changes the quotas of an account, or the default ones. */
+  PUT_QUOTAS: define(710_070, [...write, 'repeatable', 'auditsBody'], {
+    fields: { account: optText },
+    body: bodies.QuotaChange,
+    permission: operators
+  }),
+  GET_QUOTAS: define(710_071, ['leader', 'reads', 'repeatable'], {
+    fields: { account: optText },
+    responseBody: bodies.QuotaListBean,
+    permission: clusterGet
+  }),
+
+  RAFT_STATUS: define(710_001, [...status, 'servedAfterRemoval'], {
+    responseBody: bodies.RaftStatusBody,
+    permission: { ...clusterGet, actions: ['Get', 'Backup'] }
+  }),
+  /** `op` is add, remove or update. An omitted `raftAddr` or `priority` stays unchanged. */
+  RAFT_CHANGE_MEMBER: define(710_002, [...write, 'aboutThisMember'], {
+    ...groupChange,
+    fields: { op: optText, id: optText, raftAddr: optText, priority: optText },
+    permission: { ...operators, text: 'a super user to set an address' }
+  }),
+  /** Without an `id`, the best follower becomes the leader. */
+  RAFT_TRANSFER_LEADER: define(710_003, ['leader', 'changes', 'aboutThisMember'], {
+    ...groupChange,
+    fields: { id: optText }
+  }),
+  /** `ids` are the permanently lost voters, separated by commas. */
+  RAFT_FORCE_RECOVER: define(710_004, ['member', 'changes', 'aboutThisMember'], {
+    ...groupChange,
+    fields: { ids: optText }
+  }),
+  /**
+   * Takes a snapshot for a backup, and responds with its manifest. None of its messages was stored
+   * after `storeTime`, ms since 1970.
+   */
+  RAFT_MAKE_BACKUP: define(710_006, ['member', 'changes', 'aboutThisMember'], {
+    response: { storeTime: optLong },
+    permission: backup
+  }),
+  /** Reads at most 1 MiB of a file in the manifest. */
+  RAFT_READ_BACKUP: define(710_007, status, {
+    fields: { snapshotId: optText, name: optText, offset: long, length: long },
+    permission: { ...backup, audit: 'once' }
+  }),
+  /** Reports a complete backup, by the `storeTime` of RAFT_MAKE_BACKUP. */
+  RAFT_BACKUP_DONE: define(710_008, [...write, 'repeatable'], {
+    fields: { storeTime: long },
+    permission: backup
+  }),
+  /** Makes the group replace the RocketMQ master that it copies. Rejects with `running` meanwhile. */
+  RAFT_TAKE_OVER: define(
+    710_010,
+    ['member', 'changes', 'aboutThisMember', 'servedAfterRemoval'],
+    step
+  ),
+  /**
+   * Starts the `step` verify or rollback of a live migration, unless its `id` is repeated; or sets
+   * the `rateLimit` of the step copy.
+   */
+  MIGRATION_STEP: define(
+    710_017,
+    ['member', 'changes', 'aboutThisMember', 'servedAfterRemoval'],
+    step
+  ),
+  /** Returns the member's view of a live migration: a `MigrationStatus` in JSON. */
+  MIGRATION_STATUS: define(710_016, [...status, 'servedAfterRemoval'], { permission: clusterGet }),
+  /** Returns the broker's role in failovers between sites. */
+  SITE_STATUS: define(710_011, [...status, 'servedAfterRemoval'], {
+    responseBody: bodies.SiteStatusBody,
+    permission: clusterGet
+  }),
+  /** Turns a slave without a leader into a group of its own. It responds, and then restarts. */
+  SITE_TAKE_OVER: define(710_012, ['member', 'changes', 'aboutThisMember'], groupChange)
+}

@@ -1,0 +1,171 @@
+/** Requests about connected clients, their queues and their lite subscriptions. */
+import * as bodies from '../../bodies/index.ts'
+import { groupOfLock } from '../../names.ts'
+import { define } from '../define.ts'
+import { flag, optInt, optText, text } from '../fields.ts'
+import {
+  anyAccount,
+  clusterGet,
+  consuming,
+  GET,
+  LIST,
+  type Named,
+  operators,
+  READ,
+  SUB,
+  servers,
+  UPDATE
+} from '../permission.ts'
+
+const ofGroup = { consumerGroup: text }
+const inspects = { actions: GET, group: 'consumerGroup' } as const
+const locking = {
+  actions: SUB,
+  text: 'group and topics in the body',
+  more: (_: unknown, { consumerGroup, mqSet }: bodies.LockBatchRequestBody): Named[] => [
+    { group: groupOfLock(consumerGroup).group, topics: mqSet.map(({ topic }) => topic) }
+  ]
+}
+const lock = ['leader', 'writes', 'servedWithoutMaster', 'tracksClient', 'countsAsCommand'] as const
+
+export const clientRequests = {
+  HEART_BEAT: define(34, ['member', 'changes', 'everyGroup', 'claimsNothing'], {
+    body: bodies.HeartbeatData,
+    permission: {
+      actions: SUB,
+      text: 'consumer groups and their topics',
+      more: (_, { consumerDataSet }) =>
+        consumerDataSet.map(({ groupName, subscriptionDataSet }) => ({
+          group: groupName,
+          topics: subscriptionDataSet.map(({ topic }) => topic)
+        }))
+    }
+  }),
+  UNREGISTER_CLIENT: define(
+    35,
+    ['member', 'changes', 'everyGroup', 'tracksClient', 'claimsNothing'],
+    {
+      fields: { clientID: optText, producerGroup: optText, consumerGroup: optText },
+      permission: { actions: SUB, group: 'consumerGroup?' }
+    }
+  ),
+  CHECK_CLIENT_CONFIG: define(46, ['member', 'reads', 'anyGroup'], {
+    body: bodies.CheckClientRequestBody,
+    permission: anyAccount
+  }),
+  /** With `__LMQ_OWN`, another member asks only for the consumers that are connected here. */
+  GET_CONSUMER_LIST_BY_GROUP: define(
+    38,
+    ['member', 'reads', 'needsKnownConsumers', 'servedWithoutMaster', 'sentByMembers', 'anyGroup'],
+    {
+      fields: { ...ofGroup, __LMQ_OWN: flag },
+      responseBody: bodies.GetConsumerListByGroupResponseBody,
+      permission: { ...inspects, actions: READ }
+    }
+  ),
+  NOTIFY_CONSUMER_IDS_CHANGED: define(40, ['client', 'changes'], { fields: ofGroup }),
+  /** Asks another member of the group which user is connected to it with this client id. */
+  CLIENT_OWNER: define(710_030, ['member', 'reads', 'sentByMembers'], {
+    fields: { clientId: text },
+    response: { user: optText },
+    permission: servers
+  }),
+  LOCK_BATCH_MQ: define(41, lock, {
+    body: bodies.LockBatchRequestBody,
+    response: { heldByMember: flag },
+    responseBody: bodies.LockBatchResponseBody,
+    permission: locking
+  }),
+  UNLOCK_BATCH_MQ: define(42, lock, {
+    fields: { hasBegun: flag },
+    body: bodies.LockBatchRequestBody,
+    permission: locking
+  }),
+  /** With `orderOnly`, it assigns nothing, and the response's fields describe the topic. */
+  QUERY_ASSIGNMENT: define(400, ['member', 'reads', 'anyGroup'], {
+    fields: { orderOnly: flag },
+    body: bodies.QueryAssignmentRequestBody,
+    response: { orderBy: optText, priorities: flag, retryMaxTimes: optInt },
+    responseBody: bodies.QueryAssignmentResponseBody,
+    permission: {
+      actions: SUB,
+      text: 'group and topic in the body',
+      more: (_, { consumerGroup, topic }) => [{ group: consumerGroup, topics: [topic] }]
+    }
+  }),
+  SET_MESSAGE_REQUEST_MODE: define(
+    401,
+    ['leader', 'writes', 'repeatable', 'auditsBody', 'countsAsCommand'],
+    { body: bodies.SetMessageRequestModeRequestBody, permission: operators }
+  ),
+  GET_ALL_MESSAGE_REQUEST_MODE: define(402, ['member', 'reads'], {
+    responseBody: bodies.MessageRequestModeSerializeWrapper,
+    permission: { actions: LIST, all: 'Group' }
+  }),
+  GET_CONSUMER_CONNECTION_LIST: define(203, ['member', 'reads'], {
+    fields: ofGroup,
+    responseBody: bodies.ConsumerConnection,
+    permission: inspects
+  }),
+  GET_PRODUCER_CONNECTION_LIST: define(204, ['member', 'reads'], {
+    fields: { producerGroup: text },
+    responseBody: bodies.ProducerConnection,
+    permission: clusterGet
+  }),
+  GET_ALL_PRODUCER_INFO: define(328, ['member', 'reads'], {
+    responseBody: bodies.ProducerTableInfo,
+    permission: clusterGet
+  }),
+  /** The broker passes it on to the client. */
+  GET_CONSUMER_RUNNING_INFO: define(307, ['member', 'reads'], {
+    fields: { ...ofGroup, clientId: text, jstackEnable: flag },
+    responseBody: bodies.ConsumerRunningInfo,
+    permission: inspects
+  }),
+  /** The broker passes it on to the client, with `brokerName` and the stored message as its body. */
+  CONSUME_MESSAGE_DIRECTLY: define(309, ['member', 'changes', 'countsAsRead'], {
+    fields: { ...ofGroup, clientId: text, msgId: text, topic: optText, brokerName: optText },
+    responseBody: bodies.ConsumeMessageDirectlyResult,
+    permission: { ...consuming, topic: 'topic?', text: 'topic of the message', audit: 'always' }
+  }),
+  LITE_SUBSCRIPTION_CTL: define(200_071, ['leader', 'writes', 'repeatable', 'countsAsCommand'], {
+    body: bodies.LiteSubscriptionCtlRequestBody,
+    permission: {
+      actions: SUB,
+      text: 'groups and topics in the body',
+      more: (_, body) =>
+        body.subscriptionSet.map(({ group, topic }) => ({ group, topics: [topic] }))
+    }
+  }),
+  NOTIFY_UNSUBSCRIBE_LITE: define(200_073, ['client', 'changes'], {
+    fields: { ...ofGroup, clientId: text, liteTopic: optText }
+  }),
+  GET_BROKER_LITE_INFO: define(200_074, ['leader', 'reads'], {
+    responseBody: bodies.BrokerLiteInfo,
+    permission: clusterGet
+  }),
+  GET_PARENT_TOPIC_INFO: define(200_075, ['leader', 'reads'], {
+    fields: { topic: text },
+    responseBody: bodies.ParentTopicInfo,
+    permission: { actions: GET, topic: 'topic' }
+  }),
+  GET_LITE_TOPIC_INFO: define(200_076, ['leader', 'reads'], {
+    fields: { parentTopic: text, liteTopic: text },
+    responseBody: bodies.LiteTopicInfo,
+    permission: { actions: GET, topic: 'parentTopic' }
+  }),
+  GET_LITE_CLIENT_INFO: define(200_077, ['leader', 'reads'], {
+    fields: { parentTopic: text, group: text, clientId: text, maxCount: optInt },
+    responseBody: bodies.LiteClientInfo,
+    permission: { actions: GET, topic: 'parentTopic', group: 'group' }
+  }),
+  GET_LITE_GROUP_INFO: define(200_078, ['leader', 'reads'], {
+    fields: { group: text, liteTopic: optText, topK: optInt },
+    responseBody: bodies.LiteGroupInfo,
+    permission: { actions: GET, group: 'group', text: 'topic of the group' }
+  }),
+  TRIGGER_LITE_DISPATCH: define(200_079, ['leader', 'changes'], {
+    fields: { group: text, clientId: optText },
+    permission: { actions: UPDATE, group: 'group' }
+  })
+}

@@ -1,0 +1,23 @@
+/** Requests between the members of a group. The supervisor loads this file alone. */
+import { define } from '../define.ts'
+import { int, long, optText, text } from '../fields.ts'
+
+export const memberRequests = {
+  /**
+   * Wraps a client's request, whose own fields follow. `__LMQ_HELD` is the time that it has waited,
+   * ms; `__LMQ_FWD` is the group's key, from old members. `__LMQ_NL`: the receiver does not lead.
+   */
+  FORWARDED_REQUEST: define(9_900, ['peer', 'writes'], {
+    fields: { __LMQ_CODE: int, __LMQ_FWD: optText, __LMQ_ADDR: text, __LMQ_HELD: long },
+    response: { __LMQ_NL: optText }
+  }),
+  /** Returns a random nonce for the INTRODUCTION. */
+  CHALLENGE: define(9_902, ['peer', 'changes'], { response: { __LMQ_NUMBER: optText } }),
+  /**
+   * Proves that the sender knows the group's key, without containing it. A supervisor that relays a
+   * client also reports the client's address.
+   */
+  INTRODUCTION: define(9_901, ['peer', 'changes'], {
+    fields: { __LMQ_PROOF: optText, __LMQ_HOST: optText, __LMQ_PORT: optText }
+  })
+}

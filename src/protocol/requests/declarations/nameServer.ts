@@ -1,0 +1,94 @@
+/** Requests to name servers. Clients read routes and names before they know a broker. */
+import * as bodies from '../../bodies/index.ts'
+import { ConfigBody, SettingsBody } from '../../config/configText.ts'
+import { define } from '../define.ts'
+import { flag, int, long, optInt, optLong, optText, text } from '../fields.ts'
+import { anyAccount, clusterGet, LIST, operators, servers, unrestricted } from '../permission.ts'
+
+const read = ['nameServer', 'reads'] as const
+const change = ['nameServer', 'changes'] as const
+const broker = { brokerName: text, brokerAddr: text, clusterName: text, brokerId: long }
+const entry = { namespace: text, key: text }
+const topics = { responseBody: bodies.TopicList, permission: unrestricted }
+const allTopics = { ...topics, atProxy: { actions: LIST, all: 'Topic' } } as const
+const forClients = { permission: unrestricted, atProxy: anyAccount }
+const ofBroker = { fields: { brokerName: text }, permission: operators }
+
+export const nameServerRequests = {
+  GET_ROUTEINFO_BY_TOPIC: define(105, [...read, 'routes'], {
+    fields: { topic: text, acceptStandardJsonOnly: flag },
+    responseBody: bodies.TopicRouteData,
+    permission: unrestricted,
+    atProxy: { actions: ['Pub', 'Sub', 'Get'], topic: 'topic' }
+  }),
+  GET_BROKER_CLUSTER_INFO: define(106, [...read, 'routes'], {
+    ...forClients,
+    responseBody: bodies.ClusterInfo
+  }),
+  GET_BROKER_MEMBER_GROUP: define(901, read, {
+    fields: { brokerName: text, clusterName: text },
+    responseBody: bodies.GetBrokerMemberGroupResponseBody,
+    permission: unrestricted
+  }),
+  GET_ALL_TOPIC_LIST_FROM_NAMESERVER: define(206, read, allTopics),
+  GET_TOPICS_BY_CLUSTER: define(224, read, { ...allTopics, fields: { cluster: text } }),
+  GET_SYSTEM_TOPIC_LIST_FROM_NS: define(304, read, topics),
+  GET_UNIT_TOPIC_LIST: define(311, read, topics),
+  GET_HAS_UNIT_SUB_TOPIC_LIST: define(312, read, topics),
+  GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST: define(313, read, topics),
+  GET_KV_CONFIG: define(101, read, { ...forClients, fields: entry, response: { value: optText } }),
+  GET_KVLIST_BY_NAMESPACE: define(219, read, {
+    ...forClients,
+    fields: { namespace: text },
+    responseBody: bodies.KVTable
+  }),
+  PUT_KV_CONFIG: define(100, change, {
+    fields: { namespace: optText, key: optText, value: text },
+    permission: operators
+  }),
+  DELETE_KV_CONFIG: define(102, change, { fields: entry, permission: operators }),
+  /**
+   * `logId`, `empty` and `leaderAddress` are extensions, as are the response's fields from
+   * `otherLog` on. A name server sends it without fields to make a broker register again.
+   */
+  REGISTER_BROKER: define(103, change, {
+    fields: {
+      ...{ ...broker, haServerAddr: optText, compressed: flag, bodyCrc32: optInt },
+      ...{ heartbeatTimeoutMillis: optLong, enableActingMaster: flag, __ZONE_NAME: optText },
+      ...{ logId: optText, empty: optText, leaderAddress: optText }
+    },
+    response: {
+      ...{ haServerAddr: optText, masterAddr: optText },
+      ...{ otherLog: optText, nameHeldBy: optText, nameTakenFrom: optText }
+    },
+    permission: { ...operators, audit: 'once' }
+  }),
+  UNREGISTER_BROKER: define(104, change, { fields: broker, permission: operators }),
+  BROKER_HEARTBEAT: define(904, change, { fields: broker, permission: servers }),
+  QUERY_DATA_VERSION: define(322, change, {
+    fields: broker,
+    body: bodies.DataVersion,
+    response: { changed: flag },
+    responseBody: bodies.DataVersion,
+    permission: servers
+  }),
+  WIPE_WRITE_PERM_OF_BROKER: define(205, change, {
+    ...ofBroker,
+    response: { wipeTopicCount: int }
+  }),
+  ADD_WRITE_PERM_OF_BROKER: define(327, change, { ...ofBroker, response: { addTopicCount: int } }),
+  DELETE_TOPIC_IN_NAMESRV: define(216, change, {
+    fields: { topic: text, clusterName: optText },
+    permission: operators
+  }),
+  REGISTER_TOPIC_IN_NAMESRV: define(217, change, {
+    fields: { topic: text },
+    body: bodies.TopicRouteData,
+    permission: operators
+  }),
+  UPDATE_NAMESRV_CONFIG: define(318, [...change, 'auditsBody'], {
+    body: SettingsBody,
+    permission: operators
+  }),
+  GET_NAMESRV_CONFIG: define(319, read, { responseBody: ConfigBody, permission: clusterGet })
+}

@@ -1,0 +1,121 @@
+/** Requests that create, read and delete topics and consumer groups. */
+import * as bodies from '../../bodies/index.ts'
+import { define } from '../define.ts'
+import { flag, int, optInt, optText, text } from '../fields.ts'
+import { CREATE, DELETE, GET, LIST, UPDATE } from '../permission.ts'
+
+const settings = {
+  ...{ topic: text, defaultTopic: optText, readQueueNums: int, writeQueueNums: int, perm: int },
+  ...{ topicFilterType: optText, topicSysFlag: optInt, order: flag, attributes: optText }
+}
+const ofTopic = { fields: { topic: text }, permission: { actions: GET, topic: 'topic' } } as const
+const ofGroup = { fields: { group: text }, permission: { actions: GET, group: 'group' } } as const
+const allTopics = { actions: LIST, all: 'Topic' } as const
+const creation = ['leader', 'writes', 'auditsBody', 'countsAsStored'] as const
+
+export const topicRequests = {
+  UPDATE_AND_CREATE_TOPIC: define(17, ['leader', 'writes', 'countsAsStored'], {
+    fields: settings,
+    permission: { actions: CREATE, topic: 'topic' }
+  }),
+  UPDATE_AND_CREATE_STATIC_TOPIC: define(
+    513,
+    ['leader', 'writes', 'repeatable', 'countsAsStored'],
+    {
+      fields: { ...settings, force: flag },
+      body: bodies.TopicQueueMappingDetail,
+      response: { endsAreFinal: flag },
+      permission: { actions: CREATE, topic: 'topic' }
+    }
+  ),
+  UPDATE_AND_CREATE_TOPIC_LIST: define(18, creation, {
+    body: bodies.CreateTopicListRequestBody,
+    permission: {
+      actions: CREATE,
+      text: 'topics in the body',
+      more: (_, body) => [{ topics: body.topicConfigList.map(({ topicName }) => topicName) }]
+    }
+  }),
+  DELETE_TOPIC_IN_BROKER: define(215, ['leader', 'writes'], {
+    ...ofTopic,
+    permission: { actions: DELETE, topic: 'topic' }
+  }),
+  DELETE_TOPIC_IN_BROKER_LIST: define(5002, ['leader', 'writes'], {
+    body: bodies.TopicList,
+    permission: {
+      actions: DELETE,
+      text: 'topics in the body',
+      more: (_, { topicList }) => [{ topics: topicList }]
+    }
+  }),
+  GET_TOPIC_CONFIG: define(351, ['member', 'reads'], {
+    ...ofTopic,
+    responseBody: bodies.TopicConfigAndQueueMapping
+  }),
+  GET_TOPIC_STATS_INFO: define(202, ['member', 'reads'], {
+    ...ofTopic,
+    responseBody: bodies.TopicStatsTable
+  }),
+  QUERY_TOPIC_CONSUME_BY_WHO: define(300, ['member', 'reads'], {
+    ...ofTopic,
+    responseBody: bodies.GroupList
+  }),
+  GET_ALL_TOPIC_CONFIG: define(21, ['member', 'reads'], {
+    responseBody: bodies.TopicConfigSerializeWrapper,
+    permission: allTopics
+  }),
+  GET_SYSTEM_TOPIC_LIST_FROM_BROKER: define(305, ['member', 'reads'], {
+    responseBody: bodies.TopicList,
+    permission: allTopics
+  }),
+  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: define(200, creation, {
+    body: bodies.SubscriptionGroupConfig,
+    permission: {
+      actions: CREATE,
+      text: 'group in the body',
+      more: (_, { groupName }) => [{ group: groupName }]
+    }
+  }),
+  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST: define(225, creation, {
+    body: bodies.SubscriptionGroupList,
+    permission: {
+      actions: CREATE,
+      text: 'groups in the body',
+      more: (_, body) => body.groupConfigList.map(({ groupName }) => ({ group: groupName }))
+    }
+  }),
+  DELETE_SUBSCRIPTIONGROUP: define(207, ['leader', 'writes'], {
+    fields: { groupName: text, removeOffset: flag, cleanOffset: flag },
+    permission: { actions: DELETE, group: 'groupName' }
+  }),
+  DELETE_SUBSCRIPTION_GROUP_LIST: define(5003, ['leader', 'writes'], {
+    body: bodies.DeleteSubscriptionGroupListRequestBody,
+    permission: {
+      actions: DELETE,
+      text: 'groups in the body',
+      more: (_, { groupNameList }) => groupNameList.map(group => ({ group }))
+    }
+  }),
+  GET_SUBSCRIPTIONGROUP_CONFIG: define(352, ['member', 'reads'], {
+    ...ofGroup,
+    responseBody: bodies.SubscriptionGroupConfig
+  }),
+  QUERY_TOPICS_BY_CONSUMER: define(343, ['member', 'reads'], {
+    ...ofGroup,
+    responseBody: bodies.TopicList
+  }),
+  QUERY_SUBSCRIPTION_BY_CONSUMER: define(345, ['member', 'reads'], {
+    fields: { group: text, topic: optText },
+    responseBody: bodies.QuerySubscriptionResponseBody,
+    permission: { actions: GET, topic: 'topic', group: 'group' }
+  }),
+  UPDATE_AND_GET_GROUP_FORBIDDEN: define(353, ['leader', 'writes', 'countsAsCommand'], {
+    fields: { group: text, topic: text, readable: flag },
+    responseBody: bodies.GroupForbidden,
+    permission: { actions: UPDATE, topic: 'topic', group: 'group' }
+  }),
+  GET_ALL_SUBSCRIPTIONGROUP_CONFIG: define(201, ['member', 'reads'], {
+    responseBody: bodies.SubscriptionGroupWrapper,
+    permission: { actions: LIST, all: 'Group' }
+  })
+}

@@ -1,0 +1,142 @@
+import type { RemotingCommand } from '../frames/command.ts'
+import {
+  badField,
+  type Fields,
+  flag,
+  type Header,
+  type HeaderReader,
+  headerReader,
+  optText
+} from './fields.ts'
+import { type Rule, unrestricted } from './permission.ts'
+
+/** Who handles a request. */
+export const RECEIVERS = {
+  leader: 'The leader of a broker group. Other members forward it, and hold it during an election.',
+  member: 'Any member of a broker group, from its own state.',
+  nameServer: 'A name server.',
+  container: 'A broker container.',
+  client: 'A client, to which a broker sends it.',
+  peer: 'A member, before any dispatch. Only the members of its group send it.',
+  rocketMQ: "Only RocketMQ's servers. A migration sends it."
+} as const
+
+/** What a request does. Relays and timeouts depend on it. */
+export const EFFECTS = {
+  reads: 'Changes nothing.',
+  changes: 'Changes state, but usually responds without waiting for a commit.',
+  writes: "The response waits for a commit of the log, or for a broker's file.",
+  pulls: 'A long poll that a client repeats at once when it gets PULL_RETRY_IMMEDIATELY.',
+  polls: 'A long poll whose response must not be lost.'
+} as const
+
+/** Further traits, which most requests lack. */
+export const TRAITS = {
+  repeatable: 'It is idempotent: if its leader fails, it is sent to the next one.',
+  silentWithoutLeader:
+    'Gets no response instead of an error, which clients would read as "no offset".',
+  needsKnownConsumers:
+    "It is forwarded to the leader until the member knows the group's consumers.",
+  servedWithoutMaster: 'A slave handles it itself while its master is down.',
+  aboutThisMember: 'No other member responds for the addressed one while that restarts.',
+  servedAfterRemoval: 'A node that was removed from its group still handles it.',
+  sentByMembers: "Members also send it on their own behalf, authorized by the group's key.",
+  tracksClient: 'During a migration, it is both relayed to the RocketMQ master and handled here.',
+  anyGroup: 'A proxy passes it to any broker group.',
+  everyGroup: 'A proxy passes it to every broker group.',
+  routes: 'Every client needs it. A proxy without an account passes it on unchecked.',
+  searches: 'May read much of the log, so clients wait longer for it.',
+  auditsBody: 'Its body describes a change, and is recorded in the audit trail.',
+  countsAsRead: 'The response, or the message that it reads, counts against the read quota.',
+  countsAsStored: 'Its content is copied into the log, and counts against the storage quota.',
+  countsAsCommand: 'A flood of them counts against the storage quota.',
+  claimsNothing: 'Creates no topic or group for the quotas, or claims them itself.'
+} as const
+
+type Receiver = keyof typeof RECEIVERS
+type Effect = keyof typeof EFFECTS
+type Trait = keyof typeof TRAITS
+
+/** Fields that any request may have, besides those of its signature. */
+export const commonFields = {
+  /** Name of the broker group, for proxies. */
+  bname: optText,
+  /** Whether queue and offsets are the logical ones of a static topic. */
+  lo: flag,
+  /** ON_BEHALF_OF */
+  __account: optText
+}
+
+export interface BodyCodec<T> {
+  encode(value: T): Buffer
+  /** Throws ProtocolError LMQ_BAD_BODY. */
+  decode(body: Buffer | null): T
+}
+
+/** All that is known of a request. A body without a codec is passed as bytes. */
+export interface Declaration<
+  Code extends number = number,
+  F extends Fields = Fields,
+  Body = unknown,
+  R extends Fields = Fields,
+  ResponseBody = unknown
+> extends Readonly<Partial<Record<Trait, true>>> {
+  readonly code: Code
+  readonly receiver: Receiver
+  readonly effect: Effect
+  readonly fields: F
+  readonly body: BodyCodec<Body> | undefined
+  readonly response: R
+  readonly responseBody: BodyCodec<ResponseBody> | undefined
+  readonly permission: Rule
+  /** For name server requests that a proxy passes on: the permission that it checks. */
+  readonly atProxy: Rule | undefined
+  readonly readHeader: HeaderReader
+  readonly readResponse: HeaderReader
+}
+
+/** Requests that no server of ours checks need no permission. */
+type PermissionOf<By, R> = By extends 'client' | 'peer' | 'rocketMQ'
+  ? { permission?: never }
+  : { permission: R }
+type None = Record<never, never>
+
+/** Declares a request: its code, who handles it, what it does, further traits, and its content. */
+export function define<
+  const Code extends number,
+  By extends Receiver,
+  F extends Fields = None,
+  Body = never,
+  R extends Fields = None,
+  ResponseBody = never
+>(
+  code: Code,
+  [receiver, effect, ...traits]: readonly [By, Effect, ...Trait[]],
+  content: {
+    fields?: F
+    body?: BodyCodec<Body>
+    response?: R
+    responseBody?: BodyCodec<ResponseBody>
+    atProxy?: NoInfer<Rule<keyof F & string>>
+  } & NoInfer<PermissionOf<By, Rule<keyof F & string, [header: Header<F>, body: Body]>>>
+): Declaration<Code, F & typeof commonFields, Body, R, ResponseBody> {
+  const { body, responseBody, atProxy, response = {} as R } = content
+  const fields = { ...commonFields, ...(content.fields as F) }
+  const readHeader = lazily(fields)
+  const { more, ...rule } = (content.permission ?? unrestricted) as Rule<string, [unknown, unknown]>
+  const named = (request: RemotingCommand) =>
+    more!(readHeader(request.extFields, badField), body?.decode(request.body))
+  const permission = more === undefined ? rule : { ...rule, more: named }
+  const flags = Object.fromEntries(traits.map(trait => [trait, true]))
+  const parts = { fields, body, response, responseBody, readHeader, readResponse: lazily(response) }
+  return { code, receiver, effect, ...flags, ...parts, permission, atProxy }
+}
+
+/** Most programs read few kinds of headers, and start faster without the others' readers. */
+function lazily(fields: Fields): HeaderReader {
+  let read: HeaderReader | undefined
+  return (texts, error) => {
+    read ??= headerReader(fields)
+    return read(texts, error)
+  }
+}
