@@ -1,5 +1,6 @@
-import { RequestCode, ResponseCode, request, sendExtFields } from '../../src/protocol/index.ts'
+import { RequestCode, ResponseCode, request } from '../../src/protocol/index.ts'
 import type { RemotingClient } from '../../src/remoting/index.ts'
+import { sendExtFields } from '../../test/helpers/sendFields.ts'
 
 const TRY_MS = 1_000
 const PAUSE_MS = 10

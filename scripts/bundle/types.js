@@ -14,6 +14,8 @@ type Buffer = typeof globalThis extends { Buffer: { isBuffer(value: any): value 
     ? Real : { readonly aborted: boolean; readonly reason: any };
 `
 }
+/** Internal classes whose members would bring the types of all requests with them. */
+const HIDDEN = ['Caller', 'NameServers']
 const STATEMENT = /^(?:import|export|declare|type|interface|class|abstract|const|function|enum)\b/
 const DECLARATION =
   /^(?:export )?(?:declare )?(?:abstract )?(?:class|interface|type|const|function|enum) ([\w$]+)/
@@ -203,7 +205,9 @@ function take(file, path, statement, comment) {
   if (keyword === undefined) {
     const name = DECLARATION.exec(statement)?.[1]
     if (name === undefined) throw new Error(`${path}: cannot join ${statement}`)
-    const text = comment + statement.replace(/^export /, '')
+    
+const isHidden = HIDDEN.includes(name)
+const text = comment + (isHidden ? `declare class ${name} {\n    #private;\n}\n` : statement.replace(/^export /, ''))
     const isValue = /^(?:export )?(?:declare )?(?:const|function) /.test(statement)
     const declarations = isValue ? file.values : file.types
     declarations.set(name, (declarations.get(name) ?? '') + text)

@@ -1,9 +1,9 @@
 import { BoundedMap } from '../platform/index.ts'
-import { isHoldingTopic, SigningKey } from '../protocol/index.ts'
-import type { AccessRequirement, Action, ResourceType } from './model.ts'
+import { type Action, isHoldingTopic, SigningKey, SUB } from '../protocol/index.ts'
+import type { AccessRequirement, ResourceType } from './model.ts'
 import { decide, forDelayedMessages, isForClients, type Policies } from './policies.ts'
 import { groupOfDeadLetters } from './resources.ts'
-import { REPLY, SUB } from './rules.ts'
+import { REPLY } from './rules.ts'
 
 /**
  * Maximum number of cached decisions per account and address; beyond it they are computed again.

@@ -1,21 +1,23 @@
 import { reasonOf } from '../platform/index.ts'
 import {
   AccessField,
+  type Action,
   Enforcement,
   isSignedWith,
   ON_BEHALF_OF,
   type RemotingCommand,
   request as requestOf,
   response,
-  type SignedValues
+  type SignedValues,
+  UPDATE
 } from '../protocol/index.ts'
 import type { Account, Decision } from './account.ts'
 import type { HandlerResult } from './audit/trail.ts'
 import type { GateOptions } from './gateOptions.ts'
-import type { AccessRequirement, Action, Resource, ResourceType } from './model.ts'
+import type { AccessRequirement, Resource, ResourceType } from './model.ts'
 import { needsOf } from './needs.ts'
 import { provenAccount, type SecretVerifier } from './proof.ts'
-import { type Rules, UPDATE } from './rules.ts'
+import { type Rules } from './rules.ts'
 import { has, nameIn, type Origin, type Sender, senderOf } from './sender.ts'
 
 /** Replaces the name of a resource in a rejection that must not reveal it. */

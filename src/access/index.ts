@@ -1,5 +1,5 @@
 export { Account, type AccountOptions, type Decision } from './account.ts'
-export { type Attempt, actionOf, auditingOf, shortened } from './audit/describe.ts'
+export { type Attempt, auditingOf, shortened } from './audit/describe.ts'
 export {
   AUDIT_STREAMS,
   type AuditCopies,
@@ -7,7 +7,6 @@ export {
   type AuditStream,
   AuditTrail
 } from './audit/trail.ts'
-export { brokerRules } from './brokerRules.ts'
 export { AuthError } from './error.ts'
 export { AccessGate } from './gate.ts'
 export type { Accounts } from './gateOptions.ts'
@@ -18,7 +17,6 @@ export {
   innerCredentials
 } from './initialUsers.ts'
 export {
-  ACTIONS,
   type AccessRequirement,
   checkedAcl,
   isSameUser,
@@ -28,7 +26,6 @@ export {
   userInfo,
   usernameOf
 } from './model.ts'
-export { nameServerRules, proxyRules } from './nameServerRules.ts'
 export { needsOf } from './needs.ts'
 export { OperatorsGate } from './operatorsGate.ts'
 export { mayUseMessage, mayUseOwned } from './ownership.ts'
@@ -44,5 +41,5 @@ export {
 } from './protocolRules.ts'
 export { rejectionTexts4, rejectionTexts5 } from './rejectionTexts.ts'
 export { groupNeed, redeliveryNeeds, topicNeed } from './resources.ts'
-export { GET, PUB, READ, type Rule, type Rules, SUB, UPDATE } from './rules.ts'
+export { brokerRules, nameServerRules, proxyRules, type Rules } from './rules.ts'
 export { type Origin, type Sender, senderOf } from './sender.ts'

@@ -1,5 +1,7 @@
 import {
+  ACTIONS,
   type AclInfo,
+  type Action,
   encodeAddress,
   type PolicyEntryInfo,
   type UserInfo
@@ -13,17 +15,6 @@ export interface User {
   readonly enabled: boolean
 }
 
-export const ACTIONS = [
-  'Pub',
-  'Sub',
-  'Create',
-  'Update',
-  'Delete',
-  'Get',
-  'List',
-  'Backup'
-] as const
-export type Action = (typeof ACTIONS)[number]
 export const RESOURCE_TYPES = ['Cluster', 'Namespace', 'Topic', 'Group'] as const
 export type ResourceType = (typeof RESOURCE_TYPES)[number]
 

@@ -1,8 +1,14 @@
-import { optionalText, type RemotingCommand, replyTopic } from '../protocol/index.ts'
+import {
+  type Action,
+  type Named,
+  operators,
+  type RemotingCommand,
+  replyTopic
+} from '../protocol/index.ts'
 import { AuthError } from './error.ts'
 import type { AccessRequirement } from './model.ts'
-import { consumerNeeds, topicNeed } from './resources.ts'
-import { operators, REPLY, type Rule, type Rules } from './rules.ts'
+import { consumerNeeds, handleNeeds, topicNeed } from './resources.ts'
+import { REPLY, type Rules } from './rules.ts'
 
 /** Name that stands for all topics or groups. Policies for single ones do not match it. */
 const EVERYTHING = '*'
@@ -25,20 +31,23 @@ export function needsOf(
   const topic = nameIn(request, rule.topic, 'topic')
   const group = nameIn(request, rule.group, 'group')
   if (rule.replies === true && topic === replyTopic(cluster)) return [topicNeed(topic, REPLY)]
-  const needs = rule.more?.(request) ?? []
-  return [...needs, ...namedNeeds(topic, group, rule)]
+  const needs = rule.more?.(request).flatMap(named => namedNeeds(named, actions)) ?? []
+  const named = { ...(group === '' ? {} : { group }), topics: topic === '' ? [] : [topic] }
+  return [...needs, ...namedNeeds(named, actions)]
 }
 
-function namedNeeds(topic: string, group: string, { actions }: Rule): AccessRequirement[] {
-  if (group !== '') return consumerNeeds(group, topic === '' ? [] : [topic], actions)
-  return topic === '' ? [] : [topicNeed(topic, actions)]
+function namedNeeds(named: Named, ofRule: readonly Action[]): AccessRequirement[] {
+  const { group, topics = [], actions = ofRule } = named
+  if (group === undefined) return topics.map(topic => topicNeed(topic, actions))
+  if (named.byHandle) return topics.flatMap(topic => handleNeeds(group, topic))
+  return consumerNeeds(group, topics, actions)
 }
 
 function nameIn(request: RemotingCommand, field: string | undefined, what: string): string {
   if (field === undefined) return ''
   const isOptional = field.endsWith('?')
   // Handlers do not trim names either.
-  const name = optionalText(request.extFields, isOptional ? field.slice(0, -1) : field) ?? ''
+  const name = request.extFields?.[isOptional ? field.slice(0, -1) : field] ?? ''
   if (name.trim() === '' && !isOptional) throw new AuthError(`${what} is null.`)
   return name
 }

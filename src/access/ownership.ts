@@ -1,8 +1,7 @@
 /** `Pub` on a topic covers the account's own messages and jobs only. */
-import { SENT_BY, SENT_FOR } from '../protocol/index.ts'
+import { READ, SENT_BY, SENT_FOR, UPDATE } from '../protocol/index.ts'
 import type { AccessGate } from './gate.ts'
 import { topicNeed } from './resources.ts'
-import { READ, UPDATE } from './rules.ts'
 import type { Sender } from './sender.ts'
 
 /** The permissions that extend to the messages and jobs of other accounts. */

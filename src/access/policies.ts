@@ -1,6 +1,5 @@
-import { type AclInfo, type PolicyEntryInfo, SystemTopic } from '../protocol/index.ts'
+import { type AclInfo, type Action, type PolicyEntryInfo, SystemTopic } from '../protocol/index.ts'
 import {
-  type Action,
   type AddressRange,
   isInRange,
   parseRange,

@@ -1,8 +1,10 @@
 import {
   AccessField,
+  fieldText,
   isSameSecret,
   type RemotingCommand,
   RequestCode,
+  typedRequest,
   UserInfo
 } from '../protocol/index.ts'
 import type { Account } from './account.ts'
@@ -32,11 +34,15 @@ export function provenAccount(
  * Returns the new password in a request that changes its own account, or null. Tools send it to one
  * broker after another, so the later requests are still signed with the old password.
  */
-function ownNewPassword({ code, extFields, body }: RemotingCommand): string | null {
+function ownNewPassword(request: RemotingCommand): string | null {
+  const { code, extFields, body } = request
   const signer = extFields?.[AccessField.ACCESS_KEY]
-  if (code === RequestCode.UPDATE_AND_CREATE_ACL_CONFIG && extFields?.['accessKey'] === signer)
-    return extFields?.['secretKey'] ?? null
-  if (code !== RequestCode.AUTH_UPDATE_USER || extFields?.['username'] !== signer) return null
+  if (code === RequestCode.UPDATE_AND_CREATE_ACL_CONFIG) {
+    const { accessKey, secretKey = null } = typedRequest(code, request).header
+    return accessKey === signer ? secretKey : null
+  }
+  if (code !== RequestCode.AUTH_UPDATE_USER || fieldText(request, 'username') !== signer)
+    return null
   try {
     return UserInfo.decode(body).password ?? null
   } catch {

@@ -1,6 +1,5 @@
-import { RequestCode } from '../protocol/index.ts'
-import { proxyRules } from './nameServerRules.ts'
-import { anyAccount, operators, PUB, type Rule, type Rules, SUB } from './rules.ts'
+import { anyAccount, operators, PUB, RequestCode, type Rule, SUB } from '../protocol/index.ts'
+import { proxyRules, type Rules } from './rules.ts'
 
 /**
  * Permissions for the operations of clients of other protocols. A proxy or gateway queries a broker

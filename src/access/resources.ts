@@ -1,6 +1,13 @@
-import { DLQ_PREFIX, dlqTopic, liteTopicOf, RETRY_PREFIX, retryTopic } from '../protocol/index.ts'
-import type { AccessRequirement, Action } from './model.ts'
-import { SUB } from './rules.ts'
+import {
+  type Action,
+  DLQ_PREFIX,
+  dlqTopic,
+  liteTopicOf,
+  RETRY_PREFIX,
+  retryTopic,
+  SUB
+} from '../protocol/index.ts'
+import type { AccessRequirement } from './model.ts'
 
 /**
  * Returns the permission required for a topic. Retry topics belong to their group, whose consumers

@@ -22,7 +22,7 @@ import { PermitService, ReportService, SlotService } from './consume/workers/ind
 import { EarlierDeadLetters } from './core/earlierDeadLetters.ts'
 import { MetricFamilies } from './core/families.ts'
 import type { Feature } from './core/feature.ts'
-import { type Handler, withContext } from './core/handler.ts'
+import { type Handler, type Handlers, handlersOf } from './core/handler.ts'
 import { metered } from './core/quotas/index.ts'
 import { assignmentHandlers } from './metadata/assignment/index.ts'
 import { clientHandlers } from './metadata/clients/index.ts'
@@ -57,7 +57,7 @@ export interface Features {
 }
 
 /** Returns a feature that consists of request handlers. */
-function requests<Context>(...handlers: Handler<Context>[]): Feature<Context> {
+function requests<Context>(handlers: Handlers<Context>): Feature<Context> {
   return { handlers: () => handlers }
 }
 
@@ -89,13 +89,13 @@ export function createFeatures(
     broker.rates,
     broker.quotas,
     // metadata
-    { ...clientTracking, ...requests(...clientHandlers) },
+    { ...clientTracking, ...requests(clientHandlers) },
     {
-      ...requests(...withStaticTopics(offsetHandlers)),
+      ...requests(withStaticTopics(offsetHandlers)),
       lead: () => offsets.order.onBecameLeader()
     },
-    requests(...lockHandlers),
-    requests(...assignmentHandlers(broker)),
+    requests(lockHandlers),
+    requests(assignmentHandlers(broker)),
     // security
     { start: () => access?.start(secrets), stop: () => access?.stop() },
     broker.audit.feature,
@@ -103,11 +103,11 @@ export function createFeatures(
     secretRenewals(broker),
     // cluster
     routeUpdates(broker),
-    requests(...broker.sites.handlers()),
+    requests(broker.sites.handlers()),
     // produce
     sending(sends),
     requests(jobs.handler),
-    requests(...requestReplyHandlers(sends, broker.limits)),
+    requests(requestReplyHandlers(sends, broker.limits)),
     transactions(broker),
     // schedule
     delayedMessages(broker),
@@ -120,7 +120,7 @@ export function createFeatures(
     concurrent,
     keyed,
     lite,
-    requests(consumerSendBack(sends.validator), resendMessage),
+    requests({ ...consumerSendBack(sends.validator), ...resendMessage }),
     { lead: term => void term.hold(new EarlierDeadLetters(broker.store)) },
     { pinned: pinnedPops(broker) },
     new CompletionService(broker, sends),
@@ -128,11 +128,11 @@ export function createFeatures(
     new SlotService(broker),
     new ReportService(broker),
     requests(
-      ...gatewayHandlers(broker, sends, { gateways, acknowledgements: concurrent.acknowledgements })
+      gatewayHandlers(broker, sends, { gateways, acknowledgements: concurrent.acknowledgements })
     ),
     // admin
-    requests(...adminHandlers),
-    requests(...trackingHandlers(pops)),
+    requests(adminHandlers),
+    requests(trackingHandlers(pops)),
     { pinned: pinnedLastValues(broker) },
     new RelocationService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
     new ConditionLog(broker),
@@ -142,9 +142,7 @@ export function createFeatures(
   ]
   return {
     all,
-    handlers: all
-      .flatMap(feature => feature.handlers?.() ?? [])
-      .map(handler => metered(withContext(handler, broker))),
+    handlers: all.flatMap(feature => handlersOf(feature.handlers?.() ?? {}, broker)).map(metered),
     fastPaths: { send: sends.takeFrame, job: jobs.takeFrame, pull: pulls.takeFrame },
     lite,
     modes,

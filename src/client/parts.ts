@@ -18,7 +18,7 @@ export {
 } from './cluster/failoverRetries.ts'
 export { ClientInstance, type ConsumerMembership } from './cluster/instance.ts'
 export { LEADER_ID, publishGroups, subscribeQueues } from './cluster/route.ts'
-export { unknownGroup } from './consume/callbacks.ts'
+export { servingGroup } from './consume/callbacks.ts'
 export { runningInfoBody } from './consume/runningInfo.ts'
 export { unpackBody } from './message/compression.ts'
 export { type ReceivedMessage, readMessages } from './message/received.ts'

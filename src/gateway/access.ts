@@ -1,7 +1,7 @@
 import { type ProtocolPermission, protocolPermissions } from '../access/index.ts'
 import { type AnyBroker, TtlCache } from '../client/parts.ts'
 import { BoundedMap, type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
-import { AccessQuery, AccessUpdates, CHECK_ACCESS, type QuotaLimits } from '../protocol/index.ts'
+import { AccessQuery, AccessUpdates, type QuotaLimits, RequestCode } from '../protocol/index.ts'
 
 /**
  * How long a permission is cached, ms. Brokers of 0.1.0 report no changes, so it applies
@@ -151,20 +151,16 @@ export class AccessCheck {
   /** Sends an optional query, and applies the updates that come with each response. */
   async #request(body: Buffer | null): Promise<string | null> {
     const since = this.#known?.count ?? 0
-    const response = await this.#brokers.request(
-      CHECK_ACCESS,
-      { since },
-      body === null ? {} : { body }
-    )
+    const response = await this.#brokers.request(RequestCode.CHECK_ACCESS, { since }, { body })
     if (response.body === null || response.body.length === 0) this.#known = null
-    else this.#applyUpdates(AccessUpdates.decode(response.body))
-    const quotas = response.extFields?.['quotas']
+    else this.#applyUpdates(response.decodeBody())
+    const { quotas } = response.header
     if (body !== null && quotas !== undefined) {
       const { accessKey } = AccessQuery.decode(body)
       if (quotas === '{}') this.#quotas.delete(accessKey)
       else this.#quotas.set(accessKey, JSON.parse(quotas) as QuotaLimits)
     }
-    return response.extFields?.['refusal'] ?? null
+    return response.header.refusal ?? null
   }
 
   #applyUpdates({ epoch, count, users }: AccessUpdates): void {

@@ -16,13 +16,7 @@ import {
   withFailoverRetries
 } from '../client/parts.ts'
 import { type Clock, endOfTick, reasonOf, type Timer } from '../platform/index.ts'
-import {
-  encodeGatewayStore,
-  GATEWAY_STORE,
-  GatewayHead,
-  RequestCode,
-  SystemTopic
-} from '../protocol/index.ts'
+import { encodeGatewayStore, GatewayHead, RequestCode, SystemTopic } from '../protocol/index.ts'
 import { startOffsetOf } from './tail.ts'
 
 /** Time after which a message that is neither acknowledged nor renewed is redelivered, ms. */
@@ -185,7 +179,7 @@ export class GatewayPops {
       [...this.#poppedGroups].map(brokerName =>
         this.#backend
           .leader(ROUTE_TOPIC, brokerName)
-          .then(address => caller.request(address, GATEWAY_STORE, {}, { body }))
+          .then(address => caller.request(address, RequestCode.GATEWAY_STORE, {}, { body }))
           // The next heartbeat may reach another leader. RocketMQ brokers do not support the
           // request.
           .catch((error: unknown) => (isFailoverError(error) ? routes.refresh(ROUTE_TOPIC) : null))

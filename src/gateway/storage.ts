@@ -3,17 +3,17 @@ import { type ClientInstance, pause, readBody } from '../client/parts.ts'
 import { LogThrottle, reasonOf } from '../platform/index.ts'
 import {
   type BatchAck,
+  type CodeOf,
   encodeGatewayStore,
   GATEWAY_CHANGES_MAX,
-  GATEWAY_READ,
   GATEWAY_SPACE,
-  GATEWAY_STORE,
   type GatewayChange,
   GatewayHead,
   type GatewayMessage,
   GatewayQuery,
   GatewayStored,
   GatewayValues,
+  RequestCode,
   ResponseCode,
   SystemTopic
 } from '../protocol/index.ts'
@@ -274,7 +274,7 @@ export class GatewayStorage {
 
   async #readPart(query: Partial<GatewayQuery>): Promise<GatewayValues> {
     const body = GatewayQuery.encode(GatewayQuery.of(query))
-    const response = await this.#request(GATEWAY_READ, () => body)
+    const response = await this.#request(RequestCode.GATEWAY_READ, () => body)
     if (this.isForeign) return GatewayValues.of()
     return readBody(GatewayValues, response, this.brokerName)
   }
@@ -395,7 +395,7 @@ export class GatewayStorage {
   }
 
   async #store(bodyOf: (isLate: boolean) => Buffer, messages: number): Promise<GatewayStored> {
-    const response = await this.#request(GATEWAY_STORE, bodyOf)
+    const response = await this.#request(RequestCode.GATEWAY_STORE, bodyOf)
     if (this.isForeign)
       return GatewayStored.of({
         refused: Array.from({ length: messages }, (_, at) => ({ at, ...FOREIGN })),
@@ -411,7 +411,10 @@ export class GatewayStorage {
    * Retries a request until the group's leader has executed it, or does not support it. `bodyOf`
    * returns the body for the first attempt or a later one.
    */
-  async #request(code: number, bodyOf: (isLate: boolean) => Buffer): Promise<Buffer | null> {
+  async #request(
+    code: CodeOf<'GATEWAY_READ' | 'GATEWAY_STORE'>,
+    bodyOf: (isLate: boolean) => Buffer
+  ): Promise<Buffer | null> {
     const { caller, routes, platform } = this.#backend
     for (let isLate = false; ; isLate = true) {
       try {

@@ -10,9 +10,9 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  requiredText,
   response,
-  stringKey
+  stringKey,
+  typedRequest
 } from '../protocol/index.ts'
 import { RemotingServer, serverLimitsOn } from '../remoting/index.ts'
 import { BrokerContainer } from './container/brokerContainer.ts'
@@ -106,16 +106,16 @@ await main(async () => {
     })
     server.handle(RequestCode.ADD_BROKER, (request, connection) =>
       gate.pass(request, connection, () =>
-        respondWith(
-          async () => void (await container.add(requiredText(request.extFields, 'configPath')))
-        )
+        respondWith(async () => {
+          await container.add(typedRequest(RequestCode.ADD_BROKER, request).header.configPath)
+        })
       )
     )
     server.handle(RequestCode.REMOVE_BROKER, (request, connection) =>
       gate.pass(request, connection, () =>
         respondWith(async () => {
-          const names = ['brokerClusterName', 'brokerName', 'brokerId']
-          const identity = names.map(name => requiredText(request.extFields, name)).join(':')
+          const { header } = typedRequest(RequestCode.REMOVE_BROKER, request)
+          const identity = `${header.brokerClusterName}:${header.brokerName}:${header.brokerId}`
           if (await container.remove(identity)) return
           return response(ResponseCode.BROKER_NOT_EXIST, `Broker not exist: ${identity}`)
         })

@@ -1,4 +1,6 @@
 import type { Logger } from '../platform/index.ts'
+import type { RemotingCommand, RequestName, RequestOf } from '../protocol/index.ts'
+import type { Connection } from '../remoting/index.ts'
 import type { NamesrvConfig } from './config.ts'
 import type { KvTable } from './kvTable.ts'
 import type { LogClaims } from './logClaims.ts'
@@ -17,4 +19,12 @@ export interface NameServerContext {
   ready(): boolean
   /** Writes the configuration file. */
   saveConfig(): Promise<void>
+}
+
+/** Handlers by the name of their request. */
+export type NameServerHandlers = {
+  readonly [Name in RequestName]?: (
+    request: RequestOf<Name>,
+    connection: Connection
+  ) => RemotingCommand | Promise<RemotingCommand>
 }

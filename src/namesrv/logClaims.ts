@@ -1,5 +1,5 @@
 import type { Logger } from '../platform/index.ts'
-import { RequestCode, request } from '../protocol/index.ts'
+import { RequestCode, requestOf } from '../protocol/index.ts'
 import type { Connection } from '../remoting/index.ts'
 import type { Registration } from './routeTypes.ts'
 
@@ -119,5 +119,5 @@ export class LogClaims {
 
 /** Asks a broker to register now. */
 function requestRegistration({ connection }: Claim): void {
-  connection.oneway(request(RequestCode.REGISTER_BROKER))
+  connection.oneway(requestOf(RequestCode.REGISTER_BROKER))
 }

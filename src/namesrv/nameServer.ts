@@ -1,7 +1,12 @@
 import { dirname } from 'node:path'
 import { type AuditFiles, nameServerRules, OperatorsGate } from '../access/index.ts'
 import { type Logger, Mutex, type Platform, replaceFile, type Timer } from '../platform/index.ts'
-import { writePropertiesFile } from '../protocol/index.ts'
+import {
+  RequestCode,
+  type RequestName,
+  typedRequest,
+  writePropertiesFile
+} from '../protocol/index.ts'
 import { RemotingServer, serverLimitsOn } from '../remoting/index.ts'
 import type { NamesrvConfig } from './config.ts'
 import { configHandlers } from './configHandlers.ts'
@@ -80,10 +85,14 @@ export class NameServer {
     })
     const context = this.#context(this.#kv)
     const handlers = [registrationHandlers, routeHandlers, kvHandlers, configHandlers]
-    for (const [code, handler] of handlers.flatMap(make => make(context)))
+    for (const [name, handler] of handlers.flatMap(make => Object.entries(make(context)))) {
+      const code = RequestCode[name as RequestName]
       server.handle(code, (request, connection) =>
-        this.#gate.pass(request, connection, () => handler(request, connection))
+        this.#gate.pass(request, connection, () =>
+          handler(typedRequest(code, request) as never, connection)
+        )
       )
+    }
     server.onClose((connection, reason) => {
       context.claims.connectionLost(connection)
       const lost = this.#table.connectionLost(connection)

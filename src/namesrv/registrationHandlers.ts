@@ -1,23 +1,17 @@
 import { crc32 } from 'node:zlib'
 import { LogOnce } from '../platform/index.ts'
 import {
-  DataVersion,
   decodeRegisterBrokerBody,
-  optionalBoolean,
-  optionalInt,
-  optionalLong,
-  optionalText,
+  fieldText,
+  missing,
   ProtocolError,
-  type RemotingCommand,
-  RequestCode,
+  type RequestOf,
   ResponseCode,
-  requiredLong,
-  requiredText,
   response,
+  responseTo,
   sameDataVersion
 } from '../protocol/index.ts'
-import type { RequestHandler } from '../remoting/index.ts'
-import type { NameServerContext } from './context.ts'
+import type { NameServerContext, NameServerHandlers } from './context.ts'
 import { kvBody } from './kvHandlers.ts'
 import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
 import { NameHolders } from './nameHolders.ts'
@@ -28,7 +22,7 @@ const NAME_CHARACTERS_MAX = 255
 const FILTER_SERVERS_MAX = 64
 
 /** Handles registrations of brokers. */
-export function registrationHandlers(context: NameServerContext): [number, RequestHandler][] {
+export function registrationHandlers(context: NameServerContext): NameServerHandlers {
   const { table, claims, config, log } = context
   /**
    * A rejection repeats with every registration, so each is logged once until another one occurs.
@@ -53,88 +47,85 @@ export function registrationHandlers(context: NameServerContext): [number, Reque
       })
   }
 
-  const register: RequestHandler = (request, connection) => {
-    if (!crcMatches(request)) return response(ResponseCode.SYSTEM_ERROR, 'crc32 not match')
-    const registration = readRegistration(request, tableCache)
-    const { brokerName, brokerAddr, brokerId, clusterName, version } = registration
-    const leader = table.groups.get(brokerName)?.members.get(LEADER_ID)
-    const conflict = holders.conflict(registration, leader)
-    if (conflict?.isRejected === true) {
-      const reason = `it is empty, and the name belongs to ${conflict.address}`
-      tableCache.remove(brokerAddr)
-      if (rejections.hasChanged(reason, brokerAddr))
-        log.warn('LMQ7025: Broker registration rejected', { brokerName, brokerAddr, note: reason })
-      return response(ResponseCode.SUCCESS, null, { nameHeldBy: conflict.address })
-    }
-    const result = table.register(registration, connection, context.nowMs())
-    const otherLog = claims.register(registration, connection, context.nowMs())
-    const header: Record<string, string> = otherLog === null ? {} : { otherLog }
-    const fields = {
-      clusterName,
-      brokerName,
-      brokerId,
-      brokerAddr,
-      term: version.stateVersion,
-      note: result.note
-    }
-    if (result.outcome === 'refused') {
-      tableCache.remove(brokerAddr)
-      if (rejections.hasChanged(result.note, brokerAddr))
-        log.warn('LMQ7026: Broker registration rejected', fields)
-    } else {
-      if (result.outcome === 'new') log.info('Broker registered', fields)
-      if (result.outcome === 'changed') log.info('Broker registration changed', fields)
-      reportSkippedTopics(registration, result.overLimit)
-      holders.accepted(registration)
-      if (conflict !== null && brokerId === LEADER_ID) {
-        const before = conflict.address
-        header['nameTakenFrom'] = before
-        log.warn('LMQ7027: An empty broker took over a broker name', {
-          brokerName,
-          brokerAddr,
-          before
-        })
+  return {
+    REGISTER_BROKER(request, connection) {
+      if (!crcMatches(request)) return response(ResponseCode.SYSTEM_ERROR, 'crc32 not match')
+      const registration = readRegistration(request, tableCache)
+      const { brokerName, brokerAddr, brokerId, clusterName, version } = registration
+      const leader = table.groups.get(brokerName)?.members.get(LEADER_ID)
+      const conflict = holders.conflict(registration, leader)
+      if (conflict?.isRejected === true) {
+        const reason = `it is empty, and the name belongs to ${conflict.address}`
+        tableCache.remove(brokerAddr)
+        if (rejections.hasChanged(reason, brokerAddr))
+          log.warn('LMQ7025: Broker registration rejected', {
+            brokerName,
+            brokerAddr,
+            note: reason
+          })
+        return responseTo(request, { nameHeldBy: conflict.address })
       }
+      const result = table.register(registration, connection, context.nowMs())
+      const otherLog = claims.register(registration, connection, context.nowMs())
+      let nameTakenFrom: string | undefined
+      const fields = {
+        clusterName,
+        brokerName,
+        brokerId,
+        brokerAddr,
+        term: version.stateVersion,
+        note: result.note
+      }
+      if (result.outcome === 'refused') {
+        tableCache.remove(brokerAddr)
+        if (rejections.hasChanged(result.note, brokerAddr))
+          log.warn('LMQ7026: Broker registration rejected', fields)
+      } else {
+        if (result.outcome === 'new') log.info('Broker registered', fields)
+        if (result.outcome === 'changed') log.info('Broker registration changed', fields)
+        reportSkippedTopics(registration, result.overLimit)
+        holders.accepted(registration)
+        if (conflict !== null && brokerId === LEADER_ID) {
+          const before = conflict.address
+          nameTakenFrom = before
+          log.warn('LMQ7027: An empty broker took over a broker name', {
+            brokerName,
+            brokerAddr,
+            before
+          })
+        }
+      }
+      const { haServerAddr, masterAddr } = result
+      const body = config.values.returnOrderTopicConfigToBroker
+        ? kvBody(context, ORDER_TOPIC_CONFIG)
+        : null
+      return responseTo(request, { otherLog, nameTakenFrom, haServerAddr, masterAddr }, body)
+    },
+
+    UNREGISTER_BROKER(request) {
+      const { brokerName, brokerAddr } = request.header
+      tableCache.remove(brokerAddr)
+      claims.unregister(brokerName, brokerAddr)
+      if (table.unregister(brokerName, brokerAddr)) {
+        log.info('Broker unregistered', { brokerName, brokerAddr })
+      }
+      return response(ResponseCode.SUCCESS)
+    },
+
+    QUERY_DATA_VERSION(request) {
+      const { brokerName, brokerAddr } = request.header
+      const requested = request.body === null ? NO_VERSION : request.decodeBody()
+      const known = table.touch(brokerName, brokerAddr, context.nowMs())
+      const changed = known === null || !sameDataVersion(known, requested)
+      return responseTo(request, { changed }, known)
+    },
+
+    BROKER_HEARTBEAT(request) {
+      const { brokerName, brokerAddr } = request.header
+      table.touch(brokerName, brokerAddr, context.nowMs())
+      return response(ResponseCode.SUCCESS)
     }
-    if (result.haServerAddr !== null) header['haServerAddr'] = result.haServerAddr
-    if (result.masterAddr !== null) header['masterAddr'] = result.masterAddr
-    const body = config.values.returnOrderTopicConfigToBroker
-      ? kvBody(context, ORDER_TOPIC_CONFIG)
-      : null
-    return response(ResponseCode.SUCCESS, null, header, body)
   }
-
-  const unregister: RequestHandler = request => {
-    const { brokerName, brokerAddr } = readIdentity(request)
-    tableCache.remove(brokerAddr)
-    claims.unregister(brokerName, brokerAddr)
-    if (table.unregister(brokerName, brokerAddr)) {
-      log.info('Broker unregistered', { brokerName, brokerAddr })
-    }
-    return response(ResponseCode.SUCCESS)
-  }
-
-  const queryDataVersion: RequestHandler = request => {
-    const { brokerName, brokerAddr } = readIdentity(request)
-    const requested = request.body === null ? NO_VERSION : DataVersion.decode(request.body)
-    const known = table.touch(brokerName, brokerAddr, context.nowMs())
-    const changed = known === null || !sameDataVersion(known, requested)
-    const body = known === null ? null : DataVersion.encode(known)
-    return response(ResponseCode.SUCCESS, null, { changed: String(changed) }, body)
-  }
-
-  const heartbeat: RequestHandler = request => {
-    const { brokerName, brokerAddr } = readIdentity(request)
-    table.touch(brokerName, brokerAddr, context.nowMs())
-    return response(ResponseCode.SUCCESS)
-  }
-
-  return [
-    [RequestCode.REGISTER_BROKER, register],
-    [RequestCode.UNREGISTER_BROKER, unregister],
-    [RequestCode.QUERY_DATA_VERSION, queryDataVersion],
-    [RequestCode.BROKER_HEARTBEAT, heartbeat]
-  ]
 }
 
 const REJECTIONS_MAX = 1_000
@@ -143,22 +134,18 @@ const REJECTIONS_MAX = 1_000
  * Checks the CRC of the body as sent; 0 or a missing one matches. Ignores the top bit, because the
  * sender's Java int is made positive.
  */
-function crcMatches({ extFields, body }: RemotingCommand): boolean {
-  const expected = optionalInt(extFields, 'bodyCrc32') ?? 0
+function crcMatches({ header, body }: RequestOf<'REGISTER_BROKER'>): boolean {
+  const { bodyCrc32: expected = 0 } = header
   return expected === 0 || (crc32(body ?? '') & 0x7fff_ffff) === expected
 }
 
-function readIdentity({ extFields }: RemotingCommand): { brokerName: string; brokerAddr: string } {
-  return {
-    brokerName: requiredText(extFields, 'brokerName'),
-    brokerAddr: requiredText(extFields, 'brokerAddr')
-  }
-}
-
-function readRegistration(request: RemotingCommand, tableCache: TopicTableCache): Registration {
-  const { extFields } = request
-  const name = (field: string, min = 1): string => {
-    const value = requiredText(extFields, field)
+function readRegistration(
+  request: RequestOf<'REGISTER_BROKER'>,
+  tableCache: TopicTableCache
+): Registration {
+  const { header } = request
+  const name = (field: keyof typeof header, min = 1): string => {
+    const value = fieldText(request, field) ?? missing(header, field)
     if (value.length < min || value.length > NAME_CHARACTERS_MAX) {
       throw new ProtocolError(
         'LMQ_BAD_HEADER',
@@ -167,14 +154,13 @@ function readRegistration(request: RemotingCommand, tableCache: TopicTableCache)
     }
     return value
   }
-  const brokerId = requiredLong(extFields, 'brokerId')
+  const { brokerId } = header
   if (brokerId < 0 || !Number.isSafeInteger(brokerId)) {
     throw new ProtocolError('LMQ_BAD_HEADER', `brokerId is ${brokerId}: use 0 or above`)
   }
-  const optionalName = (field: string): string | null =>
-    optionalText(extFields, field) === null ? null : name(field, 0)
-  const timeoutMs = optionalLong(extFields, 'heartbeatTimeoutMillis')
-  const empty = optionalText(extFields, 'empty')
+  const optionalName = (field: keyof typeof header): string | null =>
+    header[field] === undefined ? null : name(field, 0)
+  const { heartbeatTimeoutMillis: timeoutMs = null, empty = null } = header
   return {
     logId: optionalName('logId') ?? undefined,
     empty: empty === 'new' || empty === 'replica' ? empty : undefined,
@@ -185,7 +171,7 @@ function readRegistration(request: RemotingCommand, tableCache: TopicTableCache)
     haServerAddr: optionalName('haServerAddr') ?? '',
     leaderAddress: optionalName('leaderAddress'),
     zoneName: optionalName('__ZONE_NAME'),
-    enableActingMaster: optionalBoolean(extFields, 'enableActingMaster'),
+    enableActingMaster: header.enableActingMaster ?? null,
     heartbeatTimeoutMs: timeoutMs !== null && timeoutMs > 0 ? timeoutMs : null,
     ...tableCache.read(request)
   }
@@ -206,10 +192,10 @@ class TopicTableCache {
   readonly #byAddress = new Map<string, { body: Buffer; version: number; tables: Tables }>()
   #bytes = 0
 
-  read(request: RemotingCommand): Tables {
-    const { body, version, extFields } = request
+  read(request: RequestOf<'REGISTER_BROKER'>): Tables {
+    const { body, version, header } = request
     if (body === null || body.length < CACHE_BODY_BYTES_MIN) return readTables(request)
-    const key = `${requiredText(extFields, 'brokerAddr')} ${requiredText(extFields, 'brokerName')}`
+    const key = `${header.brokerAddr} ${header.brokerName}`
     const last = this.#byAddress.get(key)
     if (last !== undefined && last.version === version && last.body.equals(body)) return last.tables
     const tables = readTables(request)
@@ -237,11 +223,10 @@ const ZLIB_FIRST_BYTE = 0x78
  * 5.3 brokers send `compressed` = false even if they compressed the body, but a zlib stream and
  * JSON begin differently.
  */
-function readTables({ extFields, body, version }: RemotingCommand): Tables {
+function readTables({ header, body, version }: RequestOf<'REGISTER_BROKER'>): Tables {
   if (body === null) return { version: NO_VERSION, topics: null, badTopics: [], filterServers: [] }
-  const brokerName = requiredText(extFields, 'brokerName')
-  const compressed =
-    optionalBoolean(extFields, 'compressed') === true || body[0] === ZLIB_FIRST_BYTE
+  const { brokerName } = header
+  const compressed = header.compressed === true || body[0] === ZLIB_FIRST_BYTE
   const decoded = decodeRegisterBrokerBody(body, version, compressed)
   const { dataVersion, topicConfigTable, topicQueueMappingInfoMap } =
     decoded.topicConfigSerializeWrapper

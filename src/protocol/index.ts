@@ -62,16 +62,6 @@ export {
   encodeCommand,
   peekCode
 } from './frames/commandCodec.ts'
-export {
-  type ExtFields,
-  optionalBoolean,
-  optionalInt,
-  optionalLong,
-  optionalText,
-  requiredInt,
-  requiredLong,
-  requiredText
-} from './frames/fields.ts'
 export { FRAME_BYTES_MAX, Frame, FrameReader } from './frames/frame.ts'
 export { LanguageCode, languageCode, languageName } from './frames/languageCodes.ts'
 export {
@@ -90,18 +80,13 @@ export { PullHeader, PullSysFlag, pullHeaderFromCommand, scanPullHeader } from '
 export { PULL_RESPONSE_HEAD_BYTES_MAX, PullResponseWriter } from './hot/pullResponse.ts'
 export { scanSendHeader } from './hot/scanSend.ts'
 export {
-  type SendFields,
   SendHeader,
-  sendExtFields,
   sendHeaderFromCommand
 } from './hot/sendHeader.ts'
 export { type SendResponse, SendResponseWriter } from './hot/sendResponse.ts'
 export { SignedValues, SigningKey } from './hot/signedValues.ts'
 export {
-  CHALLENGE,
-  challenge,
   challengeOf,
-  INTRODUCTION,
   introductionRequest,
   parseIntroduction,
   type RelayedClient
@@ -121,7 +106,6 @@ export {
   segmentAt,
   segmentOffset
 } from './logicalQueues.ts'
-export { POP_CODES, PULL_CODES } from './longPolls.ts'
 export { membershipProof } from './membershipProof.ts'
 export {
   COMPRESS_BODY_OVER_BYTES,
@@ -209,7 +193,6 @@ export {
   topicProblemText
 } from './names.ts'
 export {
-  ACK_LITE_MESSAGES,
   BULK_POP_MESSAGES_MAX,
   decodeLiteAcks,
   decodePopHandle,
@@ -235,12 +218,15 @@ export { type Gap, gapsOf, NO_GAPS, QueueGaps } from './queueGaps.ts'
 export {
   isSlave,
   isSlaveId,
-  RaftRequestCode,
   SLAVE_PRIORITY,
   SLOW_MS,
   TRANSIENT_REJECTIONS
-} from './raftCodes.ts'
-export { RequestCode } from './requestCodes.ts'
+} from './raftMembers.ts'
+export * from './requests/commands.ts'
+export type { Declaration } from './requests/define.ts'
+export { type ExtFields, type FieldError, textsOf } from './requests/fields.ts'
+export * from './requests/permission.ts'
+export * from './requests/registry.ts'
 export { NOT_COMMITTED_REMARK, ResponseCode } from './responseCodes.ts'
 export {
   AccessField,

@@ -1,22 +1,11 @@
-import { type RemotingCommand, request } from './frames/command.ts'
-
 /**
- * The handshake on a connection between members of a group, which no client uses. Its two requests
- * prove that the sender knows the group's key without containing it:
+ * The handshake on a connection between members of a group, which no client uses:
  *
  *   CHALLENGE ──▶ a random nonce ── INTRODUCTION with a proof for this nonce ──▶ accepted
- *
- * A supervisor that relays a client also reports the client's address.
  */
-export const INTRODUCTION = 9_901
-export const CHALLENGE = 9_902
-
-const fields = {
-  number: '__LMQ_NUMBER',
-  proof: '__LMQ_PROOF',
-  host: '__LMQ_HOST',
-  port: '__LMQ_PORT'
-} as const
+import type { RemotingCommand } from './frames/command.ts'
+import { requestOf, responseHeader, typedRequest } from './requests/commands.ts'
+import { RequestCode } from './requests/registry.ts'
 
 /** A client's address. */
 export interface RelayedClient {
@@ -24,30 +13,23 @@ export interface RelayedClient {
   readonly port: number
 }
 
-/** Returns the fields of the response to a CHALLENGE. */
-export function challenge(number: string): Record<string, string> {
-  return { [fields.number]: number }
-}
-
 /** Returns the nonce in the response to a CHALLENGE; '' if it has none. */
-export function challengeOf({ extFields }: RemotingCommand): string {
-  return extFields?.[fields.number] ?? ''
+export function challengeOf(response: RemotingCommand): string {
+  return responseHeader(RequestCode.CHALLENGE, response).__LMQ_NUMBER ?? ''
 }
 
 export function introductionRequest(proof: string, client: RelayedClient | null): RemotingCommand {
-  return request(INTRODUCTION, {
-    [fields.proof]: proof,
-    ...(client === null ? {} : { [fields.host]: client.host, [fields.port]: String(client.port) })
-  })
+  const address = { __LMQ_HOST: client?.host, __LMQ_PORT: client?.port.toString() }
+  return requestOf(RequestCode.INTRODUCTION, { __LMQ_PROOF: proof, ...address })
 }
 
 /** Returns the proof, and the client; null for a member's own connection. */
-export function parseIntroduction({ extFields }: RemotingCommand): {
+export function parseIntroduction(request: RemotingCommand): {
   proof: string
   client: RelayedClient | null
 } {
-  const proof = extFields?.[fields.proof] ?? ''
-  const host = extFields?.[fields.host]
-  const port = Number(extFields?.[fields.port])
+  const { header } = typedRequest(RequestCode.INTRODUCTION, request)
+  const { __LMQ_PROOF: proof = '', __LMQ_HOST: host } = header
+  const port = Number(header.__LMQ_PORT)
   return { proof, client: host === undefined || !Number.isInteger(port) ? null : { host, port } }
 }

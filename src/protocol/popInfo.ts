@@ -181,12 +181,6 @@ export function parseOrderCounts(text: string): Map<string, number> {
   return new Map(records(text).map(([mark, key, count]) => [`${mark} ${key}`, parseInteger(count)]))
 }
 
-/**
- * LedgerMQ's request that acknowledges messages of many lite topics, which BATCH_ACK_MESSAGE cannot
- * name. Fields: `consumerGroup` and `topic`, the parent. The body is that of `encodeLiteAcks`.
- */
-export const ACK_LITE_MESSAGES = 710_100
-
 /** Maximum number of messages in a bulk pop (field `bulkMsgNums`), which RocketMQ does not know. */
 export const BULK_POP_MESSAGES_MAX = 256
 

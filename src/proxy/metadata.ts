@@ -2,7 +2,6 @@ import {
   type AnyBroker,
   type ClientInstance,
   LEADER_WITHIN_MS,
-  readBody,
   TtlCache,
   withFailoverRetries
 } from '../client/parts.ts'
@@ -12,7 +11,6 @@ import {
   SubscriptionGroupConfig,
   SystemTopic,
   TOPIC_TYPES,
-  TopicConfigAndQueueMapping,
   type TopicType,
   TYPE_ATTRIBUTE
 } from '../protocol/index.ts'
@@ -66,8 +64,7 @@ export class Metadata {
     if (broker === undefined)
       throw new CallRejection(Code.TOPIC_NOT_FOUND, `no route exists for the topic ${topic}`)
     const address = await this.#backend.replica(topic, broker.brokerName)
-    const response = await caller.request(address, RequestCode.GET_TOPIC_CONFIG, { topic })
-    const { attributes } = readBody(TopicConfigAndQueueMapping, response.body, address)
+    const { attributes } = await caller.query(address, RequestCode.GET_TOPIC_CONFIG, { topic })
     const type = attributes.get(TYPE_ATTRIBUTE) ?? 'NORMAL'
     return {
       type: TOPIC_TYPES.find(known => known === type) ?? 'UNSPECIFIED',
@@ -79,6 +76,6 @@ export class Metadata {
     const response = await this.#brokers.request(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, {
       group
     })
-    return readBody(SubscriptionGroupConfig, response.body, 'a broker')
+    return response.decodeBody()
   }
 }

@@ -149,13 +149,17 @@ t.test("requests for name servers at the proxy's remoting port", async t => {
     await row(t, String(code), expectation, (user, { topic }) =>
       instances
         .get(user)!
-        .caller.request(address, code, {
-          topic,
-          queueId: 0,
-          cluster: 'C',
-          namespace: 'n',
-          key: 'k'
-        })
+        .caller.request(
+          address,
+          code as RequestCode,
+          {
+            topic,
+            queueId: 0,
+            cluster: 'C',
+            namespace: 'n',
+            key: 'k'
+          } as never
+        )
         .then(
           () => true,
           error => error.responseCode !== ResponseCode.NO_PERMISSION

@@ -4,7 +4,6 @@ import t from 'tap'
 import { Admin, Producer, TransactionProducer } from '../../src/client/index.ts'
 import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'
 import {
-  CHECK_ACCESS,
   encodeCommand,
   javaHash,
   parseOffsetMessageId,
@@ -327,7 +326,7 @@ t.test(
     t.match(await invoke(RequestCode.GET_MAX_OFFSET, foreign), 'Topic:B from 127.0.0.2')
     await teams.allow('alice', 'Cluster:C', ['Get'])
     t.match(
-      await invoke(CHECK_ACCESS, { client: '10.0.0.1:1' }),
+      await invoke(RequestCode.CHECK_ACCESS, { client: '10.0.0.1:1' }),
       'no permission',
       'nor can it choose'
     )
@@ -368,7 +367,7 @@ t.test('a proxy checks clients by its own settings, although brokers do not', as
     const options = resolveOptions({ nameServers, ...keys })
     const instance = new ClientInstance(options, { producerGroups: [], consumer: null })
     return instance.caller
-      .request(nameServers, code, fields, { body: Buffer.from('x') })
+      .request(nameServers, code as RequestCode, fields as never, { body: Buffer.from('x') })
       .finally(() => instance.close())
   }
   const sent = { a: 'P', b: 'B', c: 'TBW102', d: 1, e: 0, f: 0, g: 0, h: 0 }

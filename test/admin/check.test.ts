@@ -1,7 +1,7 @@
 /** Tests `mqadmin check` when brokers do not report the status of their Raft group. */
 import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
-import { RaftRequestCode, RequestCode, response } from '../../src/protocol/index.ts'
+import { RequestCode, response } from '../../src/protocol/index.ts'
 import { RecordedServer } from './recordedServer.ts'
 
 const NOT_SUPPORTED = response(3, ' request type 710001 not supported')
@@ -20,23 +20,23 @@ t.test('a check reports why brokers reject it', async t => {
     return `${status} ${out}`
   }
 
-  server.on(RaftRequestCode.RAFT_STATUS, () => NOT_SUPPORTED)
+  server.on(RequestCode.RAFT_STATUS, () => NOT_SUPPORTED)
   t.equal(await check(), '0 OK: RaftNode00 (RocketMQ) has a master and 2 slaves\n')
 
   let asked = 0
-  server.on(RaftRequestCode.RAFT_STATUS, () => {
+  server.on(RequestCode.RAFT_STATUS, () => {
     asked += 1
     return asked === 1 ? response(1, 'stopping') : NOT_SUPPORTED
   })
   t.equal(await check(), '2 CRITICAL: RaftNode00 (RocketMQ) has no master\n')
 
   const rejection = response(16, 'check signature failed.')
-  server.on(RaftRequestCode.RAFT_STATUS, () => rejection)
+  server.on(RequestCode.RAFT_STATUS, () => rejection)
   server.on(RequestCode.GET_BROKER_RUNTIME_INFO, () => rejection)
   t.equal(await check(), '3 UNKNOWN: RaftNode00 rejects this account: check signature failed.\n')
 
   const busy = response(2, 'too many requests')
-  server.on(RaftRequestCode.RAFT_STATUS, () => busy)
+  server.on(RequestCode.RAFT_STATUS, () => busy)
   t.match(
     await check(),
     /^2 CRITICAL: RaftNode00: no response from [\d.:]+ \(too many requests\), /

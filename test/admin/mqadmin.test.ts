@@ -7,7 +7,6 @@ import { acceptedOptions, alternativesOf } from '../../src/admin/cli/usage.ts'
 import { COMMANDS, runMqadmin } from '../../src/admin/index.ts'
 import { compareText } from '../../src/client/index.ts'
 import {
-  GET_KEY_PROGRESS,
   RequestCode,
   ResponseCode,
   response,
@@ -80,7 +79,7 @@ const EXACT: Record<string, (server: RecordedServer) => void> = {
   },
   'consumerProgress-g': server => {
     server.play(RequestCode.GET_ROUTEINFO_BY_TOPIC, 8)
-    server.on(GET_KEY_PROGRESS, () => response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED))
+    server.on(RequestCode.GET_KEY_PROGRESS, () => response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED))
   },
   brokerStatus: server => server.play(RequestCode.GET_BROKER_RUNTIME_INFO, 2),
   'clusterList-m': server => server.play(RequestCode.GET_BROKER_RUNTIME_INFO, 1),

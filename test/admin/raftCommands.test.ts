@@ -2,9 +2,9 @@ import t, { type Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import {
-  RaftRequestCode,
   RaftResponseBody,
   RaftStatusBody,
+  RequestCode,
   ResponseCode,
   response
 } from '../../src/protocol/index.ts'
@@ -49,11 +49,11 @@ async function member(t: Test, responses: ({ refusal: string; text: string } | n
     unlisted: false,
     problem: ''
   }
-  server.handle(RaftRequestCode.RAFT_STATUS, () => {
+  server.handle(RequestCode.RAFT_STATUS, () => {
     const body = RaftStatusBody.encode({ ...status, members: [{ ...voter, ...rest }] })
     return response(ResponseCode.SUCCESS, null, {}, Buffer.from(body))
   })
-  server.handle(RaftRequestCode.RAFT_CHANGE_MEMBER, (_request, connection) => {
+  server.handle(RequestCode.RAFT_CHANGE_MEMBER, (_request, connection) => {
     const reply = responses.shift() ?? null
     if (reply === null) connection.close('the leader dies')
     const body = RaftResponseBody.encode({ refusal: '', text: '', leaderId: 'n1', ...reply })

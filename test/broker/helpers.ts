@@ -17,16 +17,15 @@ import {
   type RemotingCommand,
   RequestCode,
   request,
-  type SendFields,
   type StoredMessage,
-  SubscriptionData,
-  sendExtFields
+  SubscriptionData
 } from '../../src/protocol/index.ts'
 import { openRaft } from '../../src/raft/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
 import { AdvanceableClock, logClockOf } from '../../src/testing/movedClock.ts'
 import { brokerTieredStore } from '../../src/tiered/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
+import { type SendFields, sendExtFields } from '../helpers/sendFields.ts'
 import { Mortal } from '../raft/node/killablePlatform.ts'
 
 /** Properties that a broker adds to every message. */

@@ -3,7 +3,7 @@ import { rejectionError } from '../../src/client/errors.ts'
 import { ClientError } from '../../src/client/index.ts'
 import { type Lease, type PopDelivery, PopLeases } from '../../src/client/parts.ts'
 import type { PopLeasesOptions } from '../../src/client/pop/popLeases.ts'
-import { ACK_LITE_MESSAGES, RequestCode, ResponseCode } from '../../src/protocol/index.ts'
+import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { handleAt, LeaseBroker } from '../helpers/leaseBroker.ts'
 
 const { ACK_MESSAGE, BATCH_ACK_MESSAGE, CHANGE_MESSAGE_INVISIBLETIME } = RequestCode
@@ -127,7 +127,7 @@ t.test('lite topics are acknowledged one by one if the broker knows no batches',
   await acknowledged('c')
   t.strictSame(
     broker.requests.map(({ code }) => code),
-    [ACK_LITE_MESSAGES, ACK_MESSAGE, ACK_MESSAGE, ACK_MESSAGE]
+    [RequestCode.ACK_LITE_MESSAGES, ACK_MESSAGE, ACK_MESSAGE, ACK_MESSAGE]
   )
 })
 

@@ -3,7 +3,7 @@ import { RateLimit } from '../../src/client/consume/rateLimit.ts'
 import { connect } from '../../src/client/index.ts'
 import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'
 import { silentLogger } from '../../src/platform/index.ts'
-import { GET_REPORTS, ResponseCode, response, TAKE_PERMITS } from '../../src/protocol/index.ts'
+import { RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { Collector } from './cluster.ts'
 import { ScriptedBroker, ScriptedNameServer } from './scriptedCluster.ts'
@@ -21,10 +21,12 @@ async function twoGroups(t: Test) {
   const names = new ScriptedNameServer(t)
   const [first, second] = [new ScriptedBroker(t), new ScriptedBroker(t)]
   const script: { refusal: number | null } = { refusal: null }
-  for (const code of [TAKE_PERMITS, GET_REPORTS]) {
+  for (const code of [RequestCode.TAKE_PERMITS, RequestCode.GET_REPORTS]) {
     first.server.handle(code, () => response(script.refusal ?? 0, null, { permits: '1' }))
     second.server.handle(code, () =>
-      code === GET_REPORTS ? response(script.refusal ?? 0) : response(0, null, { permits: '2' })
+      code === RequestCode.GET_REPORTS
+        ? response(script.refusal ?? 0)
+        : response(0, null, { permits: '2' })
     )
   }
   await Promise.all([names, first, second].map(({ server }) => server.start()))
@@ -72,7 +74,7 @@ async function heldRequests(t: Test) {
   const { names, first } = await twoGroups(t)
   const grants = new Collector<(permits: number) => void>()
   first.server.handle(
-    TAKE_PERMITS,
+    RequestCode.TAKE_PERMITS,
     () =>
       new Promise(resolve =>
         grants.add(permits => resolve(response(0, null, { permits: String(permits) })))

@@ -3,14 +3,7 @@ import t from 'tap'
 import type { DeadLetters } from '../../src/dashboard/deadLetters/deadLetters.ts'
 import type { Found } from '../../src/dashboard/messages/find.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
-import {
-  FIND_MESSAGES,
-  GET_OPEN_MESSAGES,
-  RequestCode,
-  ResponseCode,
-  response,
-  TRACK_MESSAGE
-} from '../../src/protocol/index.ts'
+import { RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
 import { PopClient } from '../broker/popClient.ts'
 import { type Cluster, startCluster, until } from '../client/cluster.ts'
 import { openConsole } from './console.ts'
@@ -40,7 +33,11 @@ t.test('brokers that lack the requests fall back to offsets', async t => {
   const cluster = await startCluster(t, 1)
   const broker = await cluster.settled()
   const ids = await fill(new PopClient(t, broker.address), cluster)
-  for (const code of [FIND_MESSAGES, TRACK_MESSAGE, GET_OPEN_MESSAGES])
+  for (const code of [
+    RequestCode.FIND_MESSAGES,
+    RequestCode.TRACK_MESSAGE,
+    RequestCode.GET_OPEN_MESSAGES
+  ])
     broker.server.handle(code, () => response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED))
   const console = await openConsole(t, cluster.nameServer)
   const stateOf = async (n: number) => (await console.json<Message>(`/messages/${ids[n]}`)).groups

@@ -4,13 +4,7 @@ import type { Group } from '../../src/dashboard/groups/groups.ts'
 import type { Found } from '../../src/dashboard/messages/find.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
 import { REMEDY_ACTIONS } from '../../src/dashboard/messages/remedyActions.ts'
-import {
-  FAILURE_STACK,
-  FIND_MESSAGES,
-  RETRY_REASON,
-  RequestCode,
-  ResponseCode
-} from '../../src/protocol/index.ts'
+import { FAILURE_STACK, RETRY_REASON, RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { movedPlatform, until } from '../broker/helpers.ts'
 import { PopClient } from '../broker/popClient.ts'
 import { makeTeams, secretOf, UserClient, withUsers } from '../broker/security/teams.ts'
@@ -164,10 +158,15 @@ t.test("one user's searches run sequentially, and block no other user", async t 
     }
     return search(topic, key, max)
   }
-  const many = Array.from({ length: 65 }, () => shop.invoke(FIND_MESSAGES, { key: 'slow' }))
+  const many = Array.from({ length: 65 }, () =>
+    shop.invoke(RequestCode.FIND_MESSAGES, { key: 'slow' })
+  )
   t.equal((await Promise.race(many)).code, ResponseCode.SYSTEM_BUSY)
   await until(() => begun > 0)
-  t.equal((await operator.invoke(FIND_MESSAGES, { key: 'k' })).code, ResponseCode.SUCCESS)
+  t.equal(
+    (await operator.invoke(RequestCode.FIND_MESSAGES, { key: 'k' })).code,
+    ResponseCode.SUCCESS
+  )
   t.equal(begun, 1)
   held.add(null)
   t.equal((await Promise.all(many)).filter(({ code }) => code === 0).length, 64)

@@ -12,12 +12,9 @@ import {
   trustLoadBalancers
 } from '../../src/platform/index.ts'
 import {
-  CHALLENGE,
-  challenge,
   decodeCommand,
   encodeCommand,
   FrameReader,
-  INTRODUCTION,
   membershipProof,
   parseIntroduction,
   type RemotingCommand,
@@ -46,11 +43,11 @@ async function startMember(
   const released = new Promise<void>(resolve => {
     release = resolve
   })
-  server.handle(CHALLENGE, async () => {
+  server.handle(RequestCode.CHALLENGE, async () => {
     await pause(clock, challengeMs)
-    return response(ResponseCode.SUCCESS, null, challenge('42'))
+    return response(ResponseCode.SUCCESS, null, { __LMQ_NUMBER: '42' })
   })
-  server.handle(INTRODUCTION, (command, connection) => {
+  server.handle(RequestCode.INTRODUCTION, (command, connection) => {
     const { proof, client } = parseIntroduction(command)
     const expected = membershipProof(KEY, `127.0.0.1:${server.port}`, '42', client)
     if (client === null || proof !== expected) return response(ResponseCode.NO_PERMISSION)
@@ -253,7 +250,7 @@ t.test('a client without a word, or with a TLS handshake, waits for the broker',
 t.test('a connection that another supervisor relays is rejected at once', async t => {
   const member = await startMember(t)
   const client = await Client.connect(t, [member.address])
-  client.send(INTRODUCTION, 0)
+  client.send(RequestCode.INTRODUCTION, 0)
   await client.closed
   await client.ended
 })

@@ -6,7 +6,6 @@ import { pause } from '../../src/platform/index.ts'
 import {
   type AuditEvent,
   propertiesText,
-  RaftRequestCode,
   RequestCode,
   ResponseCode,
   response,
@@ -82,9 +81,7 @@ t.test('the check waits for a slow broker, and says so', async t => {
 
 t.test('a step that is sent to RocketMQ says where it belongs', async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
-  master.handle(RaftRequestCode.RAFT_STATUS, () =>
-    response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
-  )
+  master.handle(RequestCode.RAFT_STATUS, () => response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED))
   const copy = await attempt('migrate', 'copy', '-b', master.address)
   t.match(copy, { status: 1, text: /pass a member of the new group/ })
 })

@@ -19,10 +19,10 @@ import {
   SerializeType,
   scanPullHeader,
   scanSendHeader,
-  sendExtFields,
   sendHeaderFromCommand,
   Version
 } from '../../src/protocol/index.ts'
+import { sendExtFields } from '../helpers/sendFields.ts'
 import { frameOf, recordedFrames } from './recorded.ts'
 
 const recorded = recordedFrames()

@@ -1,29 +1,22 @@
 /** Derives from the table of rules which requests are audited, and what their events contain. */
-import * as protocol from '../../protocol/index.ts'
 import {
   ACTOR,
   AccessField,
-  AclInfo,
   type AuditEvent,
   CancelList,
-  CreateTopicListRequestBody,
-  JobRequestCode,
+  declarations,
+  fieldText,
   ON_BEHALF_OF,
-  PUT_QUOTAS,
-  parsePropertiesFile,
-  QuotaChange,
-  RaftRequestCode,
+  operators,
   RaftResponseBody,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  SetMessageRequestModeRequestBody,
-  SubscriptionGroupConfig,
-  SubscriptionGroupList,
-  UserInfo
+  type Rule,
+  requestName
 } from '../../protocol/index.ts'
 import { needsOf } from '../needs.ts'
-import { operators, type Rule, type Rules } from '../rules.ts'
+import { type Rules } from '../rules.ts'
 
 /** The part of an event that the request determines. */
 export type Attempt = Pick<
@@ -36,45 +29,11 @@ const VALUE_MAX = 256
 const TEXT_MAX = 32_768
 /** Limit of an event's reason, characters. */
 export const REASON_MAX = 1_000
-/** LedgerMQ's own request codes lie in this range. */
-const OWN_CODES = { from: 710_000, to: 720_000 } as const
 
 /** Names of fields and settings whose values are secrets, or parts of a message. */
 const REDACTED_NAMES =
   /secret(?!sKeyPath|Required)|password|credential|token|AuthenticationUser|.AccessKey|^properties$/i
 const IDENTITY: readonly string[] = [...Object.values(AccessField), ACTOR, ON_BEHALF_OF]
-
-/**
- * Bodies that describe a change. They are decoded as their handlers decode them, so that neither
- * padding nor unusual syntax hides anything. Other bodies may be messages, and are never recorded.
- */
-const BODIES: Readonly<Record<number, { decode(body: Buffer): object }>> = {
-  [RequestCode.AUTH_CREATE_USER]: UserInfo,
-  [RequestCode.AUTH_UPDATE_USER]: UserInfo,
-  [RequestCode.AUTH_CREATE_ACL]: AclInfo,
-  [RequestCode.AUTH_UPDATE_ACL]: AclInfo,
-  [RequestCode.UPDATE_AND_CREATE_TOPIC_LIST]: CreateTopicListRequestBody,
-  [RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP]: SubscriptionGroupConfig,
-  [RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST]: SubscriptionGroupList,
-  [RequestCode.SET_MESSAGE_REQUEST_MODE]: SetMessageRequestModeRequestBody,
-  [PUT_QUOTAS]: QuotaChange,
-  [RequestCode.UPDATE_BROKER_CONFIG]: { decode: settingsIn },
-  [RequestCode.UPDATE_NAMESRV_CONFIG]: { decode: settingsIn }
-}
-
-/** Requests whose failure is a SUCCESS with a `RaftResponseBody`. */
-const RAFT_CHANGES: readonly number[] = [
-  RaftRequestCode.RAFT_CHANGE_MEMBER,
-  RaftRequestCode.RAFT_TRANSFER_LEADER,
-  RaftRequestCode.RAFT_FORCE_RECOVER,
-  RaftRequestCode.RAFT_TAKE_OVER,
-  RaftRequestCode.MIGRATION_STEP,
-  RaftRequestCode.SITE_TAKE_OVER
-]
-
-function settingsIn(body: Buffer): object {
-  return Object.fromEntries(parsePropertiesFile(body.toString('utf8')).entries)
-}
 
 /**
  * Returns when a request with this rule is recorded. A rule without `audit` is recorded unless the
@@ -84,21 +43,6 @@ export function auditingOf({ audit, actions }: Rule): NonNullable<Rule['audit']>
   if (audit !== undefined) return audit
   const isRead = actions.includes('Get') || actions.includes('List')
   return isRead || actions.every(action => action === 'Sub') ? 'never' : 'always'
-}
-
-let names: ReadonlyMap<number, string> | null = null
-
-/** Returns the name of a request code, or else its number. */
-export function actionOf(code: number): string {
-  names ??= new Map(
-    [
-      ...Object.entries<unknown>(protocol).filter(
-        ([, value]) => typeof value === 'number' && value >= OWN_CODES.from && value < OWN_CODES.to
-      ),
-      ...Object.entries({ ...RequestCode, ...RaftRequestCode, ...JobRequestCode })
-    ].map(([name, value]) => [value as number, name])
-  )
-  return names.get(code) ?? String(code)
 }
 
 /** Describes who requested what. Never throws, whatever the request contains. */
@@ -113,27 +57,24 @@ export function attemptOf(
   const actor =
     fields[ACTOR] ??
     fields[ON_BEHALF_OF] ??
-    (request.code === RequestCode.RECALL_MESSAGE && fields['account'])
+    (request.code === RequestCode.RECALL_MESSAGE && fieldText(request, 'account'))
   return {
     account: shortened(fields[AccessField.ACCESS_KEY] ?? ''),
     onBehalfOf: actor ? shortened(actor) : undefined,
     address,
-    action: actionOf(request.code),
+    action: requestName(request.code),
     resource: shortened(resourcesOf(request, rules, cluster).join(' '), TEXT_MAX)
   }
 }
 
 function resourcesOf(request: RemotingCommand, rules: Rules, cluster: string): string[] {
-  const { username, accessKey, subject, topic, brokerName } = request.extFields ?? {}
   if ((rules.get(request.code) ?? operators).all === 'Cluster') {
-    const { code } = request
-    const isAboutPolicy = code >= RequestCode.AUTH_CREATE_ACL && code <= RequestCode.AUTH_LIST_ACL
-    const isAboutUser = code >= RequestCode.AUTH_CREATE_USER && code <= RequestCode.AUTH_GET_USER
-    const isAboutAccount =
-      code === RequestCode.UPDATE_AND_CREATE_ACL_CONFIG || code === RequestCode.DELETE_ACL_CONFIG
-    if (isAboutPolicy && subject) return [subject.trim()]
-    if (isAboutUser) return [`User:${username?.trim() ?? ''}`]
-    if (isAboutAccount) return [`User:${accessKey ?? ''}`]
+    const { fields = {} } = declarations.get(request.code) ?? {}
+    const [subject, username] = [fieldText(request, 'subject'), fieldText(request, 'username')]
+    if ('subject' in fields && subject) return [subject.trim()]
+    if ('username' in fields) return [`User:${username?.trim() ?? ''}`]
+    if ('accessKey' in fields) return [`User:${fieldText(request, 'accessKey') ?? ''}`]
+    const [topic, brokerName] = [fieldText(request, 'topic'), fieldText(request, 'brokerName')]
     // Name servers belong to no cluster.
     if (cluster === '' && (topic || brokerName))
       return [topic ? `Topic:${topic}` : `Broker:${brokerName}`]
@@ -160,9 +101,16 @@ export function detailsOf({ code, extFields, body }: RemotingCommand): string | 
   return pairs.length === 0 ? undefined : shortened(pairs.join(' '), TEXT_MAX)
 }
 
+/**
+ * Decodes a body that describes a change as its handler does, so that neither padding nor unusual
+ * syntax hides anything. Other bodies may be messages, and are never recorded.
+ */
 function entriesOf(code: number, body: Buffer | null): [string, unknown][] {
+  const declaration = declarations.get(code)
+  if (body === null || declaration?.auditsBody !== true) return []
   try {
-    return body === null ? [] : Object.entries(BODIES[code]?.decode(body) ?? {})
+    const change = declaration.body!.decode(body) as object
+    return change instanceof Map ? [...change] : Object.entries(change)
   } catch {
     return [['body', 'unreadable']]
   }
@@ -190,13 +138,14 @@ export function outcomeOf(
     const reason = shortened(response.remark ?? `response code ${response.code}`, REASON_MAX)
     return { outcome: response.code === ResponseCode.NO_PERMISSION ? 'denied' : 'failed', reason }
   }
-  if (code === JobRequestCode.CANCEL_MESSAGES) {
+  if (code === RequestCode.CANCEL_MESSAGES) {
     const { messages } = CancelList.decode(response.body)
     const results = messages.map(({ messageId, outcome }) => `${messageId}:${outcome}`)
     const text = `results=${results.join(',') || 'none'} ${details}`
     return { outcome: 'done', details: shortened(text, TEXT_MAX) }
   }
-  const result = RAFT_CHANGES.includes(code) ? RaftResponseBody.decode(response.body) : null
+  const isGroupChange = declarations.get(code)?.responseBody === RaftResponseBody
+  const result = isGroupChange ? RaftResponseBody.decode(response.body) : null
   // The step has started. Its end has an event of its own.
   if (result?.refusal === 'running') return { outcome: 'done' }
   return result?.refusal ? { outcome: 'failed', reason: result.text } : { outcome: 'done' }

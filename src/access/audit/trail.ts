@@ -5,8 +5,13 @@ import {
   type Platform,
   reasonOf
 } from '../../platform/index.ts'
-import type { AuditEvent, RemotingCommand } from '../../protocol/index.ts'
-import { operators, type Rules } from '../rules.ts'
+import {
+  type AuditEvent,
+  operators,
+  type RemotingCommand,
+  type Rule
+} from '../../protocol/index.ts'
+import { type Rules } from '../rules.ts'
 import type { Denial } from '../sender.ts'
 import { Denials } from './denials.ts'
 import {
@@ -100,7 +105,7 @@ export class AuditTrail {
   /** Runs the handler of an admitted request, and records the request if its rule requires it. */
   watch(request: RemotingCommand, address: string, handle: () => HandlerResult): HandlerResult {
     const { rules, cluster } = this.#o
-    const rule = rules.get(request.code) ?? operators
+    const rule: Rule = rules.get(request.code) ?? operators
     const auditing = auditingOf(rule)
     if (auditing === 'never' || (typeof auditing === 'function' && !auditing(request)))
       return handle()

@@ -238,7 +238,10 @@ export async function userTopics(
   address: string,
   withSpecial: boolean
 ): Promise<TopicConfig[]> {
-  const response = await admin.invoke(address, RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER)
+  const response = await admin.caller.request(
+    address,
+    RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER
+  )
   const system = new Set(TopicList.decode(response.body ?? EMPTY_JSON).topicList)
   return [...(await admin.topics.all(address)).values()].filter(
     ({ topicName }) => !system.has(topicName) && (withSpecial || !isGroupTopic(topicName))
@@ -250,7 +253,7 @@ export async function userGroups(
   { admin }: CommandContext,
   address: string
 ): Promise<SubscriptionGroupConfig[]> {
-  const response = await admin.invoke(address, RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
+  const response = await admin.caller.request(address, RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
   const { subscriptionGroupTable } = SubscriptionGroupWrapper.decode(response.body ?? EMPTY_JSON)
   return [...subscriptionGroupTable.values()].filter(({ groupName }) => !isSystemGroup(groupName))
 }

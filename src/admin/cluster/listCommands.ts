@@ -23,7 +23,12 @@ export const updateTopicList = command({
     )
     const body = CreateTopicListRequestBody.encode(list)
     for await (const brokerAddr of context.targets(target)) {
-      await context.admin.invoke(brokerAddr, RequestCode.UPDATE_AND_CREATE_TOPIC_LIST, {}, body)
+      await context.admin.caller.request(
+        brokerAddr,
+        RequestCode.UPDATE_AND_CREATE_TOPIC_LIST,
+        {},
+        { body }
+      )
       yield { brokerAddr, topics: list.topicConfigList.map(({ topicName }) => topicName) }
     }
   },
@@ -38,11 +43,11 @@ export const updateSubGroupList = command({
     const list = SubscriptionGroupList.decode(await listAs('groupConfigList', context, filename))
     const body = SubscriptionGroupList.encode(list)
     for await (const brokerAddr of context.targets(target)) {
-      await context.admin.invoke(
+      await context.admin.caller.request(
         brokerAddr,
         RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST,
         {},
-        body
+        { body }
       )
       yield { brokerAddr, groups: list.groupConfigList.map(({ groupName }) => groupName) }
     }

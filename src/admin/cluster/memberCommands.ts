@@ -1,7 +1,7 @@
 /** Commands that change the members of a broker's Raft group (docs/operating/raft.md). */
 import { type Admin, ClientError, type RaftResponse } from '../../client/index.ts'
 import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
-import { RaftRequestCode, TRANSIENT_REJECTIONS } from '../../protocol/index.ts'
+import { RequestCode, TRANSIENT_REJECTIONS } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { commaList, integer, required, TARGET, type Target, value } from '../cli/options.ts'
@@ -167,7 +167,7 @@ export const raftPromote = command({
 
 /** Only a broker with rocketmqMaster in its file reports a migration. */
 function hasReplacedMaster({ admin }: CommandContext, node: string): Promise<boolean> {
-  return admin.invoke(node, RaftRequestCode.MIGRATION_STATUS).then(
+  return admin.caller.request(node, RequestCode.MIGRATION_STATUS).then(
     () => true,
     () => false
   )

@@ -3,10 +3,11 @@ import { ClientError, isRejection } from '../../client/index.ts'
 import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
 import {
   type CopyProgress,
+  type FieldsOf,
   type MigrationStatus,
   type MigrationStep,
-  RaftRequestCode,
   RaftResponseBody,
+  RequestCode,
   ResponseCode,
   type VerifyDepth,
   type VerifyReport
@@ -54,7 +55,10 @@ export class MigratingGroup {
   /** Resolves to the leader's view. */
   status(): Promise<MigrationStatus> {
     return this.#atLeader(async leader => {
-      const { body } = await this.#context.admin.invoke(leader, RaftRequestCode.MIGRATION_STATUS)
+      const { body } = await this.#context.admin.caller.request(
+        leader,
+        RequestCode.MIGRATION_STATUS
+      )
       return JSON.parse(String(body)) as MigrationStatus
     })
   }
@@ -146,11 +150,11 @@ export class MigratingGroup {
     }
   }
 
-  #send(fields: Record<string, string | number>): Promise<RaftResponseBody> {
-    const { RAFT_TAKE_OVER, MIGRATION_STEP } = RaftRequestCode
-    const code = fields['step'] === 'cutover' ? RAFT_TAKE_OVER : MIGRATION_STEP
+  #send(fields: FieldsOf<typeof RequestCode.MIGRATION_STEP>): Promise<RaftResponseBody> {
+    const { RAFT_TAKE_OVER, MIGRATION_STEP } = RequestCode
+    const code = fields.step === 'cutover' ? RAFT_TAKE_OVER : MIGRATION_STEP
     return this.#atLeader(async leader => {
-      const { body } = await this.#context.admin.invoke(leader, code, fields)
+      const { body } = await this.#context.admin.caller.request(leader, code, fields)
       const response = RaftResponseBody.decode(body)
       if (response.refusal === 'notLeader') throw new ClientError('NO_LEADER', response.text)
       return response

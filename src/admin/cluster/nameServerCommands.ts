@@ -1,6 +1,6 @@
 import { ClientError } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { JobRequestCode, RepeatingJobList } from '../../protocol/index.ts'
+import { RepeatingJobList, RequestCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { flag, required } from '../cli/options.ts'
@@ -56,7 +56,7 @@ export const wipeWritePerm = command({
 async function checkNoRecurringJobs(context: CommandContext, name: string): Promise<void> {
   await brokersNamed(context, name)
   const response = await callAnyMember(context, name, address =>
-    context.admin.invoke(address, JobRequestCode.LIST_REPEATING_JOBS)
+    context.admin.caller.request(address, RequestCode.LIST_REPEATING_JOBS)
   ).catch((error: unknown) => {
     // RocketMQ's brokers have no jobs, and a failing group must not prevent its own isolation.
     if (error instanceof ClientError) return null

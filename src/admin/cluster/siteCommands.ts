@@ -7,8 +7,8 @@ import { pause, reasonOf } from '../../platform/index.ts'
 import {
   isSlave,
   isSlaveId,
-  RaftRequestCode,
   RaftResponseBody,
+  RequestCode,
   ResponseCode,
   SiteStatusBody,
   SLAVE_PRIORITY,
@@ -169,7 +169,7 @@ export async function siteStatus(
   { admin }: CommandContext,
   address: string
 ): Promise<SiteStatusBody> {
-  return SiteStatusBody.decode((await admin.invoke(address, RaftRequestCode.SITE_STATUS)).body)
+  return SiteStatusBody.decode((await admin.caller.request(address, RequestCode.SITE_STATUS)).body)
 }
 
 /** Forces a slave that has no leader to form its own group. */
@@ -186,7 +186,7 @@ async function force(
   const [newestMs, witness] = [timeOrNull(site.newestMs), site.witness || null]
   report({ type: 'leaderless', nodeId: selfId, newestMs, witness })
   if (!isConfirmed) throw new CommandError('nothing was changed: add -y to proceed')
-  const { body } = await admin.invoke(address, RaftRequestCode.SITE_TAKE_OVER)
+  const { body } = await admin.caller.request(address, RequestCode.SITE_TAKE_OVER)
   const { refusal, text } = RaftResponseBody.decode(body)
   if (refusal !== '') throw new CommandError(text)
   const endMs = platform.clock.monotonicMs() + TIMEOUT_MS

@@ -1,15 +1,6 @@
 import { anyAddress } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import {
-  BrokerLiteInfo,
-  LiteClientInfo,
-  LiteGroupInfo,
-  type LiteLag,
-  LiteTopicInfo,
-  lightQueueOf,
-  ParentTopicInfo,
-  RequestCode
-} from '../../protocol/index.ts'
+import { LiteGroupInfo, type LiteLag, lightQueueOf, RequestCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { flag, integer, required, TARGET, value } from '../cli/options.ts'
@@ -62,8 +53,10 @@ export const getBrokerLiteInfo = command({
   options: { ...TARGET, showDetail: flag('d', 'show parent topics and groups too') },
   async *run(context, options) {
     for await (const brokerAddr of context.targets(options)) {
-      const { body } = await context.admin.invoke(brokerAddr, RequestCode.GET_BROKER_LITE_INFO)
-      yield { brokerAddr, ...BrokerLiteInfo.decode(body) }
+      yield {
+        brokerAddr,
+        ...(await context.admin.caller.query(brokerAddr, RequestCode.GET_BROKER_LITE_INFO))
+      }
     }
   },
   head: BROKERS.head,
@@ -96,10 +89,7 @@ export const getParentTopicInfo = command({
   options: PARENT,
   run: (context, { parentTopic: topic }) =>
     requestEach(context, topic, async address => {
-      const { body } = await context.admin.invoke(address, RequestCode.GET_PARENT_TOPIC_INFO, {
-        topic
-      })
-      return ParentTopicInfo.decode(body)
+      return await context.admin.caller.query(address, RequestCode.GET_PARENT_TOPIC_INFO, { topic })
     }),
   head: ({ parentTopic }) => `Parent Topic Info: [${parentTopic}]\n${PARENTS.head()}`,
   text: row =>
@@ -124,8 +114,11 @@ export const getLiteTopicInfo = command({
   run: (context, { parentTopic, liteTopic }) =>
     requestEach(context, parentTopic, async address => {
       const fields = { parentTopic, liteTopic }
-      const { body } = await context.admin.invoke(address, RequestCode.GET_LITE_TOPIC_INFO, fields)
-      const { topicOffset, shardingToBroker, subscriber } = LiteTopicInfo.decode(body)
+      const { topicOffset, shardingToBroker, subscriber } = await context.admin.caller.query(
+        address,
+        RequestCode.GET_LITE_TOPIC_INFO,
+        fields
+      )
       const { minOffset, maxOffset } = topicOffset
       const lastUpdated = timeOrNull(topicOffset.lastUpdateTimestamp)
       return {
@@ -171,8 +164,11 @@ export const getLiteClientInfo = command({
   run: (context, { parentTopic, group, clientId }) =>
     requestEach(context, parentTopic, async address => {
       const fields = { parentTopic, group, clientId, maxCount: 1_000 }
-      const { body } = await context.admin.invoke(address, RequestCode.GET_LITE_CLIENT_INFO, fields)
-      const info = LiteClientInfo.decode(body)
+      const info = await context.admin.caller.query(
+        address,
+        RequestCode.GET_LITE_CLIENT_INFO,
+        fields
+      )
       return {
         liteTopicCount: Math.max(0, info.liteTopicCount),
         liteTopics: info.liteTopicSet,
@@ -210,8 +206,11 @@ export const getLiteGroupInfo = command({
     const fields = { group, topK, ...(liteTopic ? { liteTopic } : {}) }
     const infos: ReturnType<typeof LiteGroupInfo.decode>[] = []
     yield* requestEach(context, parentTopic, async address => {
-      const { body } = await context.admin.invoke(address, RequestCode.GET_LITE_GROUP_INFO, fields)
-      const info = LiteGroupInfo.decode(body)
+      const info = await context.admin.caller.query(
+        address,
+        RequestCode.GET_LITE_GROUP_INFO,
+        fields
+      )
       infos.push(info)
       const offsets = info.liteTopicOffsetWrapper
       return { progress: offsets === undefined ? null : progressValue(offsets) }
@@ -277,8 +276,8 @@ export const triggerLiteDispatch = command({
     for (const broker of selected) {
       const address = anyAddress(broker)
       if (address === null) continue
-      const fields = { group, ...(clientId === null ? {} : { clientId }) }
-      await admin.invoke(address, RequestCode.TRIGGER_LITE_DISPATCH, fields)
+      const fields = { group, clientId }
+      await admin.caller.request(address, RequestCode.TRIGGER_LITE_DISPATCH, fields)
       yield { brokerName: broker.brokerName }
     }
   },
@@ -299,7 +298,7 @@ export const switchTimerEngine = command({
     const engine = ENGINES.get(options.engineType)
     if (engine === undefined) throw new UsageError('-e needs R or F')
     for await (const brokerAddr of context.targets(options)) {
-      await context.admin.invoke(brokerAddr, RequestCode.SWITCH_TIMER_ENGINE, {
+      await context.admin.caller.request(brokerAddr, RequestCode.SWITCH_TIMER_ENGINE, {
         E_T: options.engineType
       })
       yield { brokerAddr, engine }

@@ -89,7 +89,7 @@ async function offsetsAt(
   brokerName: string
 ): Promise<ReadonlyMap<string, unknown>> {
   const { body } = await callLeader(context, brokerName, at =>
-    context.admin.invoke(at, RequestCode.GET_ALL_CONSUMER_OFFSET)
+    context.admin.caller.request(at, RequestCode.GET_ALL_CONSUMER_OFFSET)
   )
   return ConsumerOffsetSerializeWrapper.decode(body ?? Buffer.alloc(0)).offsetTable
 }

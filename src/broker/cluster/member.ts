@@ -1,5 +1,5 @@
 import { endOfTick, Stalls } from '../../platform/index.ts'
-import { isSlave, JobRequestCode, RequestCode } from '../../protocol/index.ts'
+import { isSlave, RequestCode } from '../../protocol/index.ts'
 import type { Membership, RaftStatus } from '../../raft/index.ts'
 import type { FrameHandler } from '../../remoting/index.ts'
 import type { WritableStore } from '../../store/index.ts'
@@ -186,7 +186,7 @@ export class Member {
     server.handleFrame(RequestCode.SEND_MESSAGE, send)
     server.handleFrame(RequestCode.SEND_MESSAGE_V2, send)
     server.handleFrame(RequestCode.SEND_BATCH_MESSAGE, send)
-    server.handleFrame(JobRequestCode.SEND_JOB, job)
+    server.handleFrame(RequestCode.SEND_JOB, job)
     server.handleFrame(RequestCode.PULL_MESSAGE, pull)
     server.handleFrame(RequestCode.LITE_PULL_MESSAGE, pull)
   }

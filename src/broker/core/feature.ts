@@ -2,7 +2,7 @@ import type { RaftStatus } from '../../raft/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import type { CoreContext } from './context.ts'
 import type { MetricFamilies } from './families.ts'
-import type { Handler } from './handler.ts'
+import type { Handlers } from './handler.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
 import type { PinnedMessages } from './pinned.ts'
 
@@ -12,7 +12,7 @@ import type { PinnedMessages } from './pinned.ts'
  */
 export interface Feature<Context = CoreContext> {
   /** Returns the handlers of its request codes. Called once, before the start. */
-  handlers?(): readonly Handler<Context>[]
+  handlers?(): Handlers<Context>
   /**
    * Begins work that every member does. Called once, before the server accepts clients. The Raft
    * node runs already, so `roleChanged` and `lead` may have been called.

@@ -1,4 +1,12 @@
-import type { RemotingCommand } from '../../protocol/index.ts'
+import {
+  type Declaration,
+  declarations,
+  type RemotingCommand,
+  RequestCode,
+  type RequestName,
+  type RequestOf,
+  typedRequest
+} from '../../protocol/index.ts'
 import type { Caller } from './caller.ts'
 import type { CoreContext } from './context.ts'
 
@@ -8,50 +16,69 @@ export type { Caller }
 export type HandlerResult = RemotingCommand | null | Promise<RemotingCommand | null>
 
 /**
- * Handles one request code. An exception or rejection results in SYSTEM_ERROR (1) with its message.
- * If a handler that needs the leader throws NotLeaderError, the request is forwarded to the next
- * leader.
+ * Handles a request. An exception or rejection results in SYSTEM_ERROR (1) with its message. If the
+ * request is one for the leader, NotLeaderError forwards it to the next leader.
  */
-export interface Handler<Context = CoreContext> {
-  readonly code: number
-  /**
-   * Whether only the leader can handle it. Other members forward the request, and hold it for up to
-   * `forwardHoldMillis` while there is no leader.
-   */
-  readonly needsLeader: boolean
-  /** Whether it is forwarded to the leader until this member knows the group's consumers. */
-  readonly needsKnownConsumers?: true
-  /**
-   * The response if no leader is elected in time: `reject` (default) sends SERVICE_NOT_AVAILABLE
-   * (14). `silence` sends nothing, for requests whose clients interpret any error as "no offset".
-   */
-  readonly withoutLeader?: 'reject' | 'silence'
-  /** Whether a slave handles it itself while its master is down. */
-  readonly servedWithoutMaster?: true
-  /**
-   * Whether it concerns only this member, so that no other member responds for it while it
-   * restarts.
-   */
-  readonly aboutThisMember?: true
-  /** Whether a node that was removed from its group still handles it. */
-  readonly servedAfterRemoval?: true
-  /** Whether it is idempotent: if its leader fails, the request is sent to the next one. */
-  readonly repeatable?: true
-  /**
-   * Returns how long the leader may hold the request, ms. Members that forward it wait that much
-   * longer.
-   */
+export type Handle<Request, Context = CoreContext> = (
+  request: Request,
+  caller: Caller,
+  broker: Context
+) => HandlerResult
+
+export interface Handling<Request, Context> {
+  readonly handle: Handle<Request, Context>
+  /** Returns how long the leader may hold the request, ms. Forwarding members wait that long. */
   heldMs?(request: RemotingCommand): number
   /**
    * Handles a retry of a request that this member accepted as leader, of which its successor knows
    * nothing. Returns false if the request is none, and must be forwarded.
    */
   takesRetry?(request: RemotingCommand, caller: Caller): boolean
-  /** A property, so that the compiler rejects a handler that needs more than it is given. */
-  readonly handle: (request: RemotingCommand, caller: Caller, broker: Context) => HandlerResult
 }
 
-/** Returns the handler with its context filled in, for code in a lower layer. */
-export function withContext<Context>(handler: Handler<Context>, context: Context): Handler {
-  return { ...handler, handle: (request, caller) => handler.handle(request, caller, context) }
+/** Handlers by the name of their request, whose declaration says where and when they run. */
+export type Handlers<Context = CoreContext> = {
+  readonly [Name in RequestName]?:
+    | Handle<RequestOf<Name>, Context>
+    | Handling<RequestOf<Name>, Context>
+}
+
+/** A request's declaration and its handler, as the dispatcher uses them. */
+export interface Handler extends Declaration, Handling<RemotingCommand, CoreContext> {}
+
+/** Returns the handlers with their context filled in, for code in a lower layer. */
+export function handlersOf<Context>(handlers: Handlers<Context>, context: Context): Handler[] {
+  return Object.entries(handlers).map(([name, given]) => {
+    const code = RequestCode[name as RequestName]
+    const handling = typeof given === 'function' ? { handle: given } : given
+    const { handle, ...hooks } = handling as Handling<RemotingCommand, Context>
+    return {
+      ...declarations.get(code)!,
+      ...hooks,
+      handle: (request, caller) => handle(typedRequest(code, request), caller, context)
+    }
+  })
+}
+
+/** Returns the handlers, each of which is a function, with common behaviour around them. */
+export function wrapped<Context>(
+  handlers: Handlers<Context>,
+  wrap: (handle: Handle<RemotingCommand, Context>) => Handle<RemotingCommand, Context>
+): Handlers<Context> {
+  const entries = Object.entries(handlers) as [string, Handle<RemotingCommand, Context>][]
+  return Object.fromEntries(entries.map(([name, handle]) => [name, wrap(handle)]))
+}
+
+/** Returns the handlers with a response for the errors for which `respond` returns one. */
+export function catching<Context>(
+  respond: (error: unknown, request: RemotingCommand, caller: Caller) => RemotingCommand | false,
+  handlers: Handlers<Context>
+): Handlers<Context> {
+  return wrapped(handlers, handle => async (request, caller, broker) => {
+    try {
+      return await handle(request, caller, broker)
+    } catch (error) {
+      return respond(error, request, caller) || Promise.reject(error)
+    }
+  })
 }

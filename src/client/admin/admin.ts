@@ -1,6 +1,7 @@
+import { request, textsOf } from '../../protocol/index.ts'
+import { type Caller, succeeded } from '../cluster/caller.ts'
 import { ClientInstance } from '../cluster/instance.ts'
 import { anyAddress, leaderAddress, type TopicRoute, withoutReplaced } from '../cluster/route.ts'
-import { WRITE_TIMEOUT_MS } from '../cluster/writes.ts'
 import { ClientError } from '../errors.ts'
 import { type ClientOptions, resolveOptions } from '../options.ts'
 import { pause } from '../sleeper.ts'
@@ -14,6 +15,9 @@ import { OffsetAdmin } from './adminOffsets.ts'
 import { QuotaAdmin } from './adminQuotas.ts'
 import { TopicAdmin } from './adminTopics.ts'
 import { TrackingAdmin } from './adminTracking.ts'
+
+/** Longer than the minute after which a broker gives up on a commit and says so, ms. */
+const WRITE_TIMEOUT_MS = 65_000
 
 /** The timeout of RocketMQ's tools. */
 const ADMIN_TIMEOUT_MS = 5_000
@@ -66,6 +70,8 @@ export class Admin {
   readonly quotas: QuotaAdmin
   /** @internal */
   readonly tracking: TrackingAdmin
+  /** @internal */
+  readonly caller: Caller
   readonly #instance: ClientInstance
 
   constructor(options: ClientOptions) {
@@ -76,6 +82,7 @@ export class Admin {
     // An admin client belongs to no group: it sends no heartbeats, and no tool lists it as a
     // member.
     this.#instance = new ClientInstance(resolved, { producerGroups: [], consumer: null })
+    this.caller = this.#instance.caller
     this.nameServers = new NameServerAdmin(this.#instance)
     this.brokers = new BrokerAdmin(this.#instance)
     this.topics = new TopicAdmin(this.#instance)
@@ -254,7 +261,8 @@ export class Admin {
     fields: Record<string, string | number | boolean> = {},
     body: Buffer | null = null
   ): Promise<{ fields: Record<string, string>; body: Buffer | null; remark: string | null }> {
-    const response = await this.#instance.caller.request(address, code, fields, { body })
+    const command = request(code, textsOf(fields), body)
+    const response = succeeded(address, await this.caller.invoke(address, command))
     return { fields: response.extFields ?? {}, body: response.body, remark: response.remark }
   }
 

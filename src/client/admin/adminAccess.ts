@@ -1,6 +1,5 @@
 import { parseFileVersions, RequestCode } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
-import { field } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type * as Responses from './adminResponses.ts'
 
@@ -64,11 +63,11 @@ export class AccessAdmin {
   async versions(broker: string): Promise<Responses.AccessVersions> {
     const code = RequestCode.GET_BROKER_CLUSTER_ACL_INFO
     const response = await this.#instance.caller.request(broker, code)
-    const text = field(broker, response, 'allAclFileVersion')
+    const { allAclFileVersion: text } = response.header
     return {
-      clusterName: field(broker, response, 'clusterName'),
-      brokerName: field(broker, response, 'brokerName'),
-      brokerAddress: field(broker, response, 'brokerAddr'),
+      clusterName: response.header.clusterName,
+      brokerName: response.header.brokerName,
+      brokerAddress: response.header.brokerAddr,
       files: readBody({ decode: () => parseFileVersions(text) }, null, broker)
     }
   }

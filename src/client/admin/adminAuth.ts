@@ -1,19 +1,10 @@
 import {
-  AclInfo,
-  AclInfos,
-  AuditEvents,
-  GET_AUDIT_TRAIL,
-  GET_SECRETS_STATUS,
-  KEEP_OLD_SECONDS,
-  RENEW_MEMBER_KEY,
+  type BodyOf,
+  type Checked,
+  type FieldsOf,
   RequestCode,
-  SecretsStatus,
-  UserInfo,
-  UserInfos,
-  WITH_PASSWORDS
+  type ResponseBodyOf
 } from '../../protocol/index.ts'
-import { type Decoder, readBody } from '../cluster/bodies.ts'
-import type { Fields } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type * as Responses from './adminResponses.ts'
 
@@ -35,7 +26,7 @@ export class AuthAdmin {
    */
   createUser(broker: string, user: Responses.AuthUser): Promise<void> {
     const { username } = user
-    return this.#change(broker, RequestCode.AUTH_CREATE_USER, { username }, UserInfo.encode(user))
+    return this.#change(broker, RequestCode.AUTH_CREATE_USER, { username }, user)
   }
 
   /**
@@ -49,8 +40,8 @@ export class AuthAdmin {
     user: Responses.AuthUser,
     options: { keepOldSeconds?: number | undefined } = {}
   ): Promise<void> {
-    const fields = { username: user.username, [KEEP_OLD_SECONDS]: options.keepOldSeconds }
-    return this.#change(broker, RequestCode.AUTH_UPDATE_USER, fields, UserInfo.encode(user))
+    const fields = { username: user.username, keepOldSeconds: options.keepOldSeconds }
+    return this.#change(broker, RequestCode.AUTH_UPDATE_USER, fields, user)
   }
 
   /**
@@ -68,7 +59,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   user(broker: string, username: string): Promise<Responses.AuthUser | null> {
-    return this.#query(broker, RequestCode.AUTH_GET_USER, { username }, UserInfo)
+    return this.#query(broker, RequestCode.AUTH_GET_USER, { username })
   }
 
   /**
@@ -82,8 +73,8 @@ export class AuthAdmin {
     filter = '',
     withPasswords = true
   ): Promise<readonly Responses.AuthUser[]> {
-    const fields = { filter, [WITH_PASSWORDS]: withPasswords ? null : false }
-    return (await this.#query(broker, RequestCode.AUTH_LIST_USER, fields, UserInfos)) ?? []
+    const fields = { filter, withPasswords: withPasswords ? null : false }
+    return (await this.#query(broker, RequestCode.AUTH_LIST_USER, fields)) ?? []
   }
 
   /**
@@ -92,7 +83,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   createAcl(broker: string, subject: string, acl: Responses.AuthAcl): Promise<void> {
-    return this.#change(broker, RequestCode.AUTH_CREATE_ACL, { subject }, AclInfo.encode(acl))
+    return this.#change(broker, RequestCode.AUTH_CREATE_ACL, { subject }, acl)
   }
 
   /**
@@ -101,7 +92,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   updateAcl(broker: string, subject: string, acl: Responses.AuthAcl): Promise<void> {
-    return this.#change(broker, RequestCode.AUTH_UPDATE_ACL, { subject }, AclInfo.encode(acl))
+    return this.#change(broker, RequestCode.AUTH_UPDATE_ACL, { subject }, acl)
   }
 
   /**
@@ -120,7 +111,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   acl(broker: string, subject: string): Promise<Responses.AuthAcl | null> {
-    return this.#query(broker, RequestCode.AUTH_GET_ACL, { subject }, AclInfo)
+    return this.#query(broker, RequestCode.AUTH_GET_ACL, { subject })
   }
 
   /**
@@ -136,7 +127,7 @@ export class AuthAdmin {
     resourceFilter = ''
   ): Promise<readonly Responses.AuthAcl[]> {
     const fields = { subjectFilter, resourceFilter }
-    return (await this.#query(broker, RequestCode.AUTH_LIST_ACL, fields, AclInfos)) ?? []
+    return (await this.#query(broker, RequestCode.AUTH_LIST_ACL, fields)) ?? []
   }
 
   /**
@@ -150,7 +141,7 @@ export class AuthAdmin {
     broker: string,
     query: { denials?: boolean; filter?: string; limit?: number } = {}
   ): Promise<readonly Responses.AuditEvent[]> {
-    return (await this.#query(broker, GET_AUDIT_TRAIL, query, AuditEvents))?.events ?? []
+    return (await this.#query(broker, RequestCode.GET_AUDIT_TRAIL, query))?.events ?? []
   }
 
   /**
@@ -160,7 +151,7 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   renewMemberKey(broker: string): Promise<void> {
-    return this.#change(broker, RENEW_MEMBER_KEY, {})
+    return this.#change(broker, RequestCode.RENEW_MEMBER_KEY, {})
   }
 
   /**
@@ -169,21 +160,24 @@ export class AuthAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async secretsStatus(broker: string): Promise<Responses.SecretsStatus> {
-    const { body } = await this.#instance.caller.request(broker, GET_SECRETS_STATUS)
-    return readBody(SecretsStatus, body, broker)
+    return await this.#instance.caller.query(broker, RequestCode.GET_SECRETS_STATUS)
   }
 
-  async #change(broker: string, code: number, fields: Fields, body?: Buffer): Promise<void> {
-    await this.#instance.caller.request(broker, code, fields, { body: body ?? null })
-  }
-
-  async #query<T>(
+  async #change<C extends RequestCode, F extends FieldsOf<C>>(
     broker: string,
-    code: number,
-    fields: Fields,
-    form: Decoder<T>
-  ): Promise<T | null> {
-    const { body } = await this.#instance.caller.request(broker, code, fields)
-    return body === null || body.length === 0 ? null : readBody(form, body, broker)
+    code: C,
+    fields: Checked<C, F>,
+    body: BodyOf<C> | null = null
+  ): Promise<void> {
+    await this.#instance.caller.request<C, F>(broker, code, fields, { body })
+  }
+
+  async #query<C extends RequestCode, F extends FieldsOf<C>>(
+    broker: string,
+    code: C,
+    fields: Checked<C, F>
+  ): Promise<ResponseBodyOf<C> | null> {
+    const response = await this.#instance.caller.request<C, F>(broker, code, fields)
+    return response.body?.length ? response.decodeBody() : null
   }
 }

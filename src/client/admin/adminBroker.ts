@@ -1,20 +1,9 @@
 import {
-  BrokerStatsData,
-  ConsumeStatsList,
   configText,
-  EpochEntryCache,
-  HARuntimeInfo,
-  KVTable,
-  ProducerTableInfo,
-  RaftRequestCode,
-  RaftResponseBody,
-  RaftStatusBody,
   RequestCode,
   ResponseCode,
-  readConfigText,
   SetMessageRequestModeRequestBody
 } from '../../protocol/index.ts'
-import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { isRejection } from '../errors.ts'
 import type * as Responses from './adminResponses.ts'
@@ -57,7 +46,7 @@ export class BrokerAdmin {
       broker,
       RequestCode.GET_BROKER_RUNTIME_INFO
     )
-    return readBody(KVTable, response.body, broker).table
+    return response.decodeBody().table
   }
 
   /**
@@ -66,8 +55,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async config(broker: string): Promise<ReadonlyMap<string, string>> {
-    const response = await this.#instance.caller.request(broker, RequestCode.GET_BROKER_CONFIG)
-    return readConfigText(response.body?.toString('utf8') ?? '')
+    return await this.#instance.caller.query(broker, RequestCode.GET_BROKER_CONFIG)
   }
 
   /**
@@ -94,15 +82,10 @@ export class BrokerAdmin {
     statsKey: string
   ): Promise<Responses.BrokerStatsData | null> {
     try {
-      const response = await this.#instance.caller.request(
-        broker,
-        RequestCode.VIEW_BROKER_STATS_DATA,
-        {
-          statsName,
-          statsKey
-        }
-      )
-      return readBody(BrokerStatsData, response.body, broker)
+      return await this.#instance.caller.query(broker, RequestCode.VIEW_BROKER_STATS_DATA, {
+        statsName,
+        statsKey
+      })
     } catch (error) {
       if (isRejection(error, ResponseCode.SYSTEM_ERROR)) return null
       throw error
@@ -120,8 +103,7 @@ export class BrokerAdmin {
     timeoutMs: number
   ): Promise<Responses.ConsumeStatsList> {
     const code = RequestCode.GET_BROKER_CONSUME_STATS
-    const response = await this.#instance.caller.request(broker, code, { isOrder }, { timeoutMs })
-    return readBody(ConsumeStatsList, response.body, broker)
+    return await this.#instance.caller.query(broker, code, { isOrder }, { timeoutMs })
   }
 
   /**
@@ -133,8 +115,7 @@ export class BrokerAdmin {
   async consumeSums(broker: string, timeoutMs: number): Promise<Responses.ConsumeStatsList> {
     const code = RequestCode.GET_BROKER_CONSUME_STATS
     const fields = { isOrder: false, sums: true }
-    const response = await this.#instance.caller.request(broker, code, fields, { timeoutMs })
-    return readBody(ConsumeStatsList, response.body, broker)
+    return await this.#instance.caller.query(broker, code, fields, { timeoutMs })
   }
 
   /**
@@ -143,8 +124,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async producers(broker: string): Promise<ReadonlyMap<string, readonly Responses.ProducerInfo[]>> {
-    const response = await this.#instance.caller.request(broker, RequestCode.GET_ALL_PRODUCER_INFO)
-    return readBody(ProducerTableInfo, response.body, broker).data
+    return (await this.#instance.caller.query(broker, RequestCode.GET_ALL_PRODUCER_INFO)).data
   }
 
   /**
@@ -153,8 +133,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async haStatus(broker: string): Promise<Responses.HARuntimeInfo> {
-    const response = await this.#instance.caller.request(broker, RequestCode.GET_BROKER_HA_STATUS)
-    return readBody(HARuntimeInfo, response.body, broker)
+    return await this.#instance.caller.query(broker, RequestCode.GET_BROKER_HA_STATUS)
   }
 
   /**
@@ -163,8 +142,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async epochCache(broker: string): Promise<Responses.EpochEntryCache> {
-    const response = await this.#instance.caller.request(broker, RequestCode.GET_BROKER_EPOCH_CACHE)
-    return readBody(EpochEntryCache, response.body, broker)
+    return await this.#instance.caller.query(broker, RequestCode.GET_BROKER_EPOCH_CACHE)
   }
 
   /**
@@ -173,8 +151,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async raftStatus(broker: string): Promise<Responses.RaftStatus> {
-    const response = await this.#instance.caller.request(broker, RaftRequestCode.RAFT_STATUS)
-    return readBody(RaftStatusBody, response.body, broker)
+    return await this.#instance.caller.query(broker, RequestCode.RAFT_STATUS)
   }
 
   /**
@@ -189,13 +166,8 @@ export class BrokerAdmin {
     change: { op: 'add' | 'remove' | 'update'; id: string; raftAddr?: string; priority?: number }
   ): Promise<Responses.RaftResponse> {
     const { op, id, raftAddr, priority } = change
-    const fields = {
-      op,
-      id,
-      ...(raftAddr === undefined ? {} : { raftAddr }),
-      ...(priority === undefined ? {} : { priority })
-    }
-    return this.#raft(broker, RaftRequestCode.RAFT_CHANGE_MEMBER, fields)
+    const fields = { op, id, raftAddr, priority }
+    return this.#instance.caller.query(broker, RequestCode.RAFT_CHANGE_MEMBER, fields)
   }
 
   /**
@@ -204,7 +176,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   raftTransferLeader(broker: string, id: string): Promise<Responses.RaftResponse> {
-    return this.#raft(broker, RaftRequestCode.RAFT_TRANSFER_LEADER, { id }, SLOW_CALL)
+    return this.#instance.caller.query(broker, RequestCode.RAFT_TRANSFER_LEADER, { id }, SLOW_CALL)
   }
 
   /**
@@ -213,7 +185,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   raftForceRecover(broker: string, ids: readonly string[]): Promise<Responses.RaftResponse> {
-    return this.#raft(broker, RaftRequestCode.RAFT_FORCE_RECOVER, { ids: ids.join() })
+    return this.#instance.caller.query(broker, RequestCode.RAFT_FORCE_RECOVER, { ids: ids.join() })
   }
 
   /**
@@ -226,11 +198,11 @@ export class BrokerAdmin {
   async makeBackup(broker: string): Promise<{ manifest: Buffer; timeMs: number }> {
     const response = await this.#instance.caller.request(
       broker,
-      RaftRequestCode.RAFT_MAKE_BACKUP,
+      RequestCode.RAFT_MAKE_BACKUP,
       {},
       SLOW_CALL
     )
-    const timeMs = Number(response.extFields?.['storeTime'])
+    const timeMs = Number(response.header.storeTime)
     return { manifest: response.body ?? Buffer.alloc(0), timeMs }
   }
 
@@ -243,7 +215,7 @@ export class BrokerAdmin {
    */
   async backupDone(broker: string, timeMs: number): Promise<void> {
     const fields = { storeTime: Math.floor(timeMs) }
-    await this.#instance.caller.request(broker, RaftRequestCode.RAFT_BACKUP_DONE, fields)
+    await this.#instance.caller.request(broker, RequestCode.RAFT_BACKUP_DONE, fields)
   }
 
   /**
@@ -256,7 +228,7 @@ export class BrokerAdmin {
     broker: string,
     file: { snapshotId: string; name: string; offset: number; length: number }
   ): Promise<Buffer> {
-    const code = RaftRequestCode.RAFT_READ_BACKUP
+    const code = RequestCode.RAFT_READ_BACKUP
     const response = await this.#instance.caller.request(broker, code, file, SLOW_CALL)
     return response.body ?? Buffer.alloc(0)
   }
@@ -268,17 +240,7 @@ export class BrokerAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   raftTakeOver(broker: string): Promise<Responses.RaftResponse> {
-    return this.#raft(broker, RaftRequestCode.RAFT_TAKE_OVER, {})
-  }
-
-  async #raft(
-    broker: string,
-    code: number,
-    fields: Record<string, string | number>,
-    options?: typeof SLOW_CALL
-  ): Promise<Responses.RaftResponse> {
-    const response = await this.#instance.caller.request(broker, code, fields, options)
-    return readBody(RaftResponseBody, response.body, broker)
+    return this.#instance.caller.query(broker, RequestCode.RAFT_TAKE_OVER, {})
   }
 
   /**

@@ -1,24 +1,19 @@
 import {
-  CancelList,
+  type Checked,
+  type CodeOf,
   compareText,
-  DELIVER_NOW,
-  GET_JOB_SUMMARY,
-  GET_REPORTS,
-  HandlerReports,
-  JobRequestCode,
+  declarations,
+  type FieldsOf,
   JobSummary,
   mergeTracks,
   PENDING_LIST_MAX,
-  type RemotingCommand,
   RepeatingJobList,
+  RequestCode,
   ResponseCode,
-  SystemTopic,
-  TRACK_MESSAGE,
-  TrackedMessage,
-  WaitingList
+  responseHeader,
+  SystemTopic
 } from '../../protocol/index.ts'
-import { readBody } from '../cluster/bodies.ts'
-import type { Fields } from '../cluster/caller.ts'
+import type { ResponseOf } from '../cluster/caller.ts'
 import { LEADER_WITHIN_MS, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { anyAddress, type BrokerData, withoutReplaced } from '../cluster/route.ts'
@@ -37,7 +32,6 @@ import {
 
 /** Options of requests that search the brokers' indexes. */
 const SEARCHING = { timeoutMs: 15_000 }
-const SEARCHES: readonly number[] = [TRACK_MESSAGE, GET_JOB_SUMMARY, JobRequestCode.CANCEL_MESSAGES]
 const SELECTORS = ['messageId', 'key', 'deduplicationKey']
 
 /** A recurring job: a message that brokers send on a cron schedule. */
@@ -112,10 +106,12 @@ export interface CancelResult {
 }
 
 /** Sends a request to one broker group, and resolves to its response and address. */
-type Send = (
-  code: number,
-  fields: Fields
-) => Promise<{ response: RemotingCommand; address: string }>
+/** The fields of a request without those that `Send` adds. */
+type Own<C extends RequestCode> = Partial<FieldsOf<C>>
+type Send = <C extends RequestCode>(
+  code: C,
+  fields: Own<C>
+) => Promise<{ response: ResponseOf<C>; address: string }>
 
 /**
  * Manages recurring jobs, delayed messages and pending retries. Each call queries all broker groups
@@ -142,8 +138,8 @@ export class JobAdmin {
     const lists = await this.#onEachBrokerGroup(topic ?? null, async (send, brokerName) => {
       const jobs: RepeatingJob[] = []
       for (let after: string | null = null; after !== ''; ) {
-        const { response, address } = await send(JobRequestCode.LIST_REPEATING_JOBS, { key, after })
-        const page: RepeatingJobList = readBody(RepeatingJobList, response.body, address)
+        const { response } = await send(RequestCode.LIST_REPEATING_JOBS, { key, after })
+        const page: RepeatingJobList = response.decodeBody()
         for (const job of page.jobs)
           if (namespace.full(job.topic) === job.topic)
             jobs.push({
@@ -170,7 +166,7 @@ export class JobAdmin {
    */
   async removeRepeating(topic: string, key: string, brokerName?: string): Promise<boolean> {
     if (typeof key !== 'string') throw badArgument('pass the key of the recurring job')
-    return this.#change(topic, JobRequestCode.REMOVE_REPEATING_JOB, { key }, brokerName)
+    return this.#change(topic, RequestCode.REMOVE_REPEATING_JOB, { key }, brokerName)
   }
 
   /**
@@ -183,8 +179,8 @@ export class JobAdmin {
   async waiting(topic: string, selector: MessageSelector): Promise<WaitingMessage[]> {
     const fields = fieldsOf(selector)
     const lists = await this.#onEachBrokerGroup(topic, async send => {
-      const { response, address } = await send(JobRequestCode.LIST_WAITING_MESSAGES, fields)
-      return readBody(WaitingList, response.body, address).messages
+      const { response } = await send(RequestCode.LIST_WAITING_MESSAGES, fields)
+      return response.decodeBody().messages
     })
     return lists.flat().map(message => this.#withGroup(message))
   }
@@ -205,8 +201,8 @@ export class JobAdmin {
   async cancel(topic: string, selector: MessageSelector): Promise<CancelResult> {
     const fields = fieldsOf(selector)
     const lists = await this.#onEachBrokerGroup(topic, async send => {
-      const { response, address } = await send(JobRequestCode.CANCEL_MESSAGES, fields)
-      return readBody(CancelList, response.body, address).messages
+      const { response } = await send(RequestCode.CANCEL_MESSAGES, fields)
+      return response.decodeBody().messages
     })
     const messages = lists
       .flat()
@@ -226,11 +222,14 @@ export class JobAdmin {
       throw badArgument('pass the messageId that send returned')
     const groups = this.#fullGroup(group)
     const parts = await this.#onEachBrokerGroup(topic, async (send, brokerName) => {
-      const { response, address } = await send(TRACK_MESSAGE, { uniqueKey: messageId, groups })
-      const track = readBody(TrackedMessage, response.body, address)
+      const { response, address } = await send(RequestCode.TRACK_MESSAGE, {
+        uniqueKey: messageId,
+        groups
+      })
+      const track = response.decodeBody()
       const copies = track.copies.map(copy => ({ ...copy, brokerName, address }))
-      const reported = await send(GET_REPORTS, { messageId })
-      const { reports } = readBody(HandlerReports, reported.response.body, reported.address)
+      const reported = await send(RequestCode.GET_REPORTS, { messageId })
+      const { reports } = reported.response.decodeBody()
       return { ...track, copies, reports }
     })
     const found = mergeTracks(parts)
@@ -283,7 +282,7 @@ export class JobAdmin {
    * @throws {@link ClientError} as for `waiting`.
    */
   async deliverNow(topic: string, selector: MessageSelector): Promise<boolean> {
-    return this.#change(topic, DELIVER_NOW, fieldsOf(selector))
+    return this.#change(topic, RequestCode.DELIVER_NOW, fieldsOf(selector))
   }
 
   async #pending(
@@ -331,14 +330,19 @@ export class JobAdmin {
 
   #changeRetry(topic: string, group: string, messageId: string, action: string): Promise<boolean> {
     const fields = { group: this.#instance.namespace.full(group), messageId, action }
-    return this.#change(topic, JobRequestCode.CHANGE_RETRY, fields)
+    return this.#change(topic, RequestCode.CHANGE_RETRY, fields)
   }
 
-  async #change(topic: string, code: number, fields: Fields, only?: string): Promise<boolean> {
+  async #change<C extends CodeOf<'REMOVE_REPEATING_JOB' | 'DELIVER_NOW' | 'CHANGE_RETRY'>>(
+    topic: string,
+    code: C,
+    fields: Own<C>,
+    only?: string
+  ): Promise<boolean> {
     const changed = await this.#onEachBrokerGroup(topic, async (send, brokerName) => {
       if (brokerName !== (only ?? brokerName)) return false
       const { response } = await send(code, fields)
-      return response.extFields?.['changed'] === 'true'
+      return responseHeader(RequestCode.CHANGE_RETRY, response).changed === true
     })
     return changed.includes(true)
   }
@@ -361,7 +365,7 @@ export class JobAdmin {
     const senderFor = (first: BrokerData): Send => {
       const { brokerName } = first
       let known: BrokerData | undefined = first
-      return (code, fields) =>
+      return <C extends RequestCode>(code: C, fields: Own<C>) =>
         withRetries(async () => {
           // Followers forward the request while there is no leader.
           const address = anyAddress(
@@ -370,9 +374,14 @@ export class JobAdmin {
           known = undefined
           if (address === null)
             throw new ClientError('NO_LEADER', `no broker of ${brokerName} is registered`)
-          const all = { ...fields, topic, bname: brokerName }
+          const all = { ...fields, topic, bname: brokerName } as Checked<C, FieldsOf<C>>
           const response = await instance.caller
-            .request(address, code, all, SEARCHES.includes(code) ? SEARCHING : {})
+            .request<C, FieldsOf<C>>(
+              address,
+              code,
+              all,
+              declarations.get(code)?.searches ? SEARCHING : {}
+            )
             .catch(explainUnsupported)
           return { response, address }
         })
@@ -391,16 +400,16 @@ export class JobAdmin {
 }
 
 /** Repeats the request while the broker makes progress in reading its pending messages. */
-async function summaryOf(send: Send, fields: Fields): Promise<JobSummary> {
+async function summaryOf(send: Send, fields: Own<CodeOf<'GET_JOB_SUMMARY'>>): Promise<JobSummary> {
   for (let unread = Number.POSITIVE_INFINITY; ; ) {
-    const { response, address } = await send(GET_JOB_SUMMARY, fields)
-    const summary = readBody(JobSummary, response.body, address)
+    const { response } = await send(RequestCode.GET_JOB_SUMMARY, fields)
+    const summary = response.decodeBody()
     if (summary.unread === 0 || summary.unread >= unread) return summary
     unread = summary.unread
   }
 }
 
-function fieldsOf(selector: MessageSelector): Fields {
+function fieldsOf(selector: MessageSelector): Own<CodeOf<'CANCEL_MESSAGES'>> {
   const entries = Object.entries(typeof selector === 'object' ? (selector ?? {}) : {}).filter(
     ([name, value]) => SELECTORS.includes(name) && value !== undefined
   )

@@ -5,7 +5,6 @@ import {
   ResponseCode,
   TOOLS_GROUP
 } from '../../protocol/index.ts'
-import { numberField } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { anyAddress, type BrokerData, type TopicRoute } from '../cluster/route.ts'
@@ -256,7 +255,7 @@ export class MessageAdmin {
     const address = await this.#instance.leaderOf(queue)
     const code = RequestCode.GET_EARLIEST_MSG_STORETIME
     const response = await this.#instance.caller.request(address, code, queueFields(queue))
-    return numberField(address, response, 'timestamp')
+    return response.header.timestamp
   }
 
   async #query(query: KeyQuery, unique: boolean): Promise<ReceivedMessage[]> {

@@ -1,15 +1,6 @@
-import {
-  ClusterInfo,
-  compareText,
-  KVTable,
-  RequestCode,
-  ResponseCode,
-  readConfigText,
-  TopicList
-} from '../../protocol/index.ts'
-import { brokerDataOf, readBody, readTopicRoute } from '../cluster/bodies.ts'
+import { compareText, RequestCode, ResponseCode } from '../../protocol/index.ts'
+import { brokerDataOf, readTopicRoute } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { responseField } from '../cluster/nameServers.ts'
 import { type BrokerData, type TopicRoute, withoutReplaced } from '../cluster/route.ts'
 import { badArgument, ClientError } from '../errors.ts'
 
@@ -68,11 +59,10 @@ export class NameServerAdmin {
   async clusters(nameServer: string | null = null): Promise<Clusters> {
     const { nameServers, caller } = this.#instance
     const code = RequestCode.GET_BROKER_CLUSTER_INFO
-    const { address, command } =
+    const info =
       nameServer === null
-        ? await nameServers.request(code)
-        : { address: nameServer, command: await caller.request(nameServer, code) }
-    const info = readBody(ClusterInfo, command.body, address)
+        ? (await nameServers.request(code)).command.decodeBody()
+        : await caller.query(nameServer, code)
     return {
       clusters: info.clusterAddrTable,
       brokers: new Map([...info.brokerAddrTable].map(([name, data]) => [name, brokerDataOf(data)]))
@@ -107,7 +97,8 @@ export class NameServerAdmin {
    *   rejects the request.
    */
   async topics(): Promise<readonly string[]> {
-    return this.#topicList(RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, {})
+    const code = RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER
+    return (await this.#instance.nameServers.request(code)).command.decodeBody().topicList
   }
 
   /**
@@ -116,7 +107,9 @@ export class NameServerAdmin {
    *   rejects the request.
    */
   async topicsOfCluster(cluster: string): Promise<readonly string[]> {
-    return this.#topicList(RequestCode.GET_TOPICS_BY_CLUSTER, { cluster })
+    const code = RequestCode.GET_TOPICS_BY_CLUSTER
+    const { command } = await this.#instance.nameServers.request(code, { cluster })
+    return command.decodeBody().topicList
   }
 
   /**
@@ -134,7 +127,7 @@ export class NameServerAdmin {
         address: response.address
       })
     }
-    return response.command.extFields?.['value'] ?? null
+    return response.command.header.value ?? null
   }
 
   /**
@@ -145,7 +138,7 @@ export class NameServerAdmin {
   async kvList(namespace: string): Promise<ReadonlyMap<string, string>> {
     const { nameServers } = this.#instance
     const response = await nameServers.request(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
-    return readBody(KVTable, response.command.body, response.address).table
+    return response.command.decodeBody().table
   }
 
   /**
@@ -173,7 +166,9 @@ export class NameServerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async wipeWritePerm(nameServer: string, brokerName: string): Promise<number> {
-    return this.#writePerm(nameServer, RequestCode.WIPE_WRITE_PERM_OF_BROKER, brokerName, 'wipe')
+    const code = RequestCode.WIPE_WRITE_PERM_OF_BROKER
+    const { header } = await this.#instance.caller.request(nameServer, code, { brokerName })
+    return header.wipeTopicCount
   }
 
   /**
@@ -182,7 +177,9 @@ export class NameServerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async addWritePerm(nameServer: string, brokerName: string): Promise<number> {
-    return this.#writePerm(nameServer, RequestCode.ADD_WRITE_PERM_OF_BROKER, brokerName, 'add')
+    const code = RequestCode.ADD_WRITE_PERM_OF_BROKER
+    const { header } = await this.#instance.caller.request(nameServer, code, { brokerName })
+    return header.addTopicCount
   }
 
   /**
@@ -201,8 +198,7 @@ export class NameServerAdmin {
    *   `TIMEOUT` if it does not respond.
    */
   async config(nameServer: string): Promise<ReadonlyMap<string, string>> {
-    const response = await this.#instance.caller.request(nameServer, RequestCode.GET_NAMESRV_CONFIG)
-    return readConfigText(response.body?.toString('utf8') ?? '')
+    return await this.#instance.caller.query(nameServer, RequestCode.GET_NAMESRV_CONFIG)
   }
 
   /**
@@ -216,20 +212,5 @@ export class NameServerAdmin {
     const code = RequestCode.UPDATE_NAMESRV_CONFIG
     const responses = await this.#instance.nameServers.requestEach(code, {}, { body })
     return responses.map(({ command }) => command.remark).find(remark => remark) ?? null
-  }
-
-  async #topicList(code: number, fields: Record<string, string>): Promise<readonly string[]> {
-    const { address, command } = await this.#instance.nameServers.request(code, fields)
-    return readBody(TopicList, command.body, address).topicList
-  }
-
-  async #writePerm(
-    address: string,
-    code: number,
-    brokerName: string,
-    verb: 'wipe' | 'add'
-  ): Promise<number> {
-    const command = await this.#instance.caller.request(address, code, { brokerName })
-    return Number(responseField({ address, command }, `${verb}TopicCount`))
   }
 }

@@ -1,15 +1,4 @@
-import {
-  CHANGE_KEY,
-  ConsumeMessageDirectlyResult,
-  ConsumeStats,
-  GET_KEY_PROGRESS,
-  GetConsumerStatusBody,
-  KeyProgress,
-  QueryConsumeTimeSpanBody,
-  RequestCode,
-  ResetOffsetBody
-} from '../../protocol/index.ts'
-import { readBody } from '../cluster/bodies.ts'
+import { RequestCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { queryOffset, queueFields } from '../read/offsets.ts'
@@ -36,13 +25,12 @@ export class OffsetAdmin {
     consumerGroup: string,
     topic: string | null = null
   ): Promise<Responses.ConsumeStats> {
-    const response = await this.#instance.caller.request(
+    return await this.#instance.caller.query(
       broker,
       RequestCode.GET_CONSUME_STATS,
       { consumerGroup, topic: topic ?? '' },
       { timeoutMs: SLOW_CALL_TIMEOUT_MS }
     )
-    return readBody(ConsumeStats, response.body, broker)
   }
 
   /**
@@ -59,8 +47,7 @@ export class OffsetAdmin {
   ): Promise<Responses.KeyProgress> {
     const fields = { consumerGroup: group, ...more }
     const options = { timeoutMs: SLOW_CALL_TIMEOUT_MS }
-    const response = await this.#instance.caller.request(broker, GET_KEY_PROGRESS, fields, options)
-    return readBody(KeyProgress, response.body, broker)
+    return await this.#instance.caller.query(broker, RequestCode.GET_KEY_PROGRESS, fields, options)
   }
 
   /**
@@ -86,8 +73,13 @@ export class OffsetAdmin {
   ): Promise<boolean> {
     const fields = { consumerGroup: group, ...more }
     const options = { timeoutMs: SLOW_CALL_TIMEOUT_MS }
-    const response = await this.#instance.caller.request(broker, CHANGE_KEY, fields, options)
-    return response.extFields?.['changed'] === 'true'
+    const response = await this.#instance.caller.request(
+      broker,
+      RequestCode.CHANGE_KEY,
+      fields,
+      options
+    )
+    return response.header.changed === true
   }
 
   /**
@@ -102,7 +94,7 @@ export class OffsetAdmin {
   ): Promise<Responses.QueueTimeSpan[]> {
     const code = RequestCode.QUERY_CONSUME_TIME_SPAN
     const response = await this.#instance.caller.request(broker, code, { topic, group })
-    return readBody(QueryConsumeTimeSpanBody, response.body, broker).consumeTimeSpanSet
+    return response.decodeBody().consumeTimeSpanSet
   }
 
   /**
@@ -129,7 +121,7 @@ export class OffsetAdmin {
       offset: -1,
       ...where
     })
-    return readBody(ResetOffsetBody, response.body, broker).offsetTable
+    return response.decodeBody().offsetTable
   }
 
   /**
@@ -190,7 +182,7 @@ export class OffsetAdmin {
       { topic, group, clientAddr },
       { timeoutMs: SLOW_CALL_TIMEOUT_MS }
     )
-    return readBody(GetConsumerStatusBody, response.body, broker).consumerTable
+    return response.decodeBody().consumerTable
   }
 
   /**
@@ -226,12 +218,11 @@ export class OffsetAdmin {
     clientId: string,
     msgId: string
   ): Promise<Responses.ConsumeMessageDirectlyResult> {
-    const response = await this.#instance.caller.request(
+    return await this.#instance.caller.query(
       broker,
       RequestCode.CONSUME_MESSAGE_DIRECTLY,
       { consumerGroup, clientId, msgId },
       { timeoutMs: SLOW_CALL_TIMEOUT_MS }
     )
-    return readBody(ConsumeMessageDirectlyResult, response.body, broker)
   }
 }

@@ -1,13 +1,12 @@
 import {
-  GET_QUOTAS,
-  PUT_QUOTAS,
   QUOTA_KINDS,
   QuotaChange,
   type QuotaKind,
   type QuotaLimits,
   type QuotaList,
   QuotaListBean,
-  quotaProblem
+  quotaProblem,
+  RequestCode
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
@@ -60,7 +59,9 @@ export class QuotaAdmin {
    *   if the broker does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async list(broker: string, account?: string): Promise<QuotaList> {
-    const { body } = await this.#instance.caller.request(broker, GET_QUOTAS, { account })
+    const { body } = await this.#instance.caller.request(broker, RequestCode.GET_QUOTAS, {
+      account
+    })
     return readBody(QuotaListBean, body, broker)
   }
 
@@ -72,6 +73,6 @@ export class QuotaAdmin {
   ): Promise<void> {
     if (account === '') throw badArgument('the account is empty: pass null for the default quotas')
     const body = QuotaChange.encode({ account: account ?? '', set, unset: [...unset] })
-    await this.#instance.caller.request(broker, PUT_QUOTAS, { account }, { body })
+    await this.#instance.caller.request(broker, RequestCode.PUT_QUOTAS, { account }, { body })
   }
 }

@@ -1,20 +1,10 @@
 import {
-  ConsumerConnection,
-  GetConsumerListByGroupResponseBody,
-  GroupList,
-  ProducerConnection,
-  QueryConsumeQueueResponseBody,
+  type FieldsOf,
   RequestCode,
   SubscriptionGroupConfig,
-  SubscriptionGroupWrapper,
   TopicConfig,
-  TopicConfigAndQueueMapping,
-  TopicConfigSerializeWrapper,
-  TopicQueueMappingDetail,
-  TopicStatsTable
+  TopicQueueMappingDetail
 } from '../../protocol/index.ts'
-import { readBody } from '../cluster/bodies.ts'
-import type { Fields } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { ClientError } from '../errors.ts'
@@ -65,7 +55,7 @@ export class TopicAdmin {
       { ...headerOf(config), force },
       { body: TopicQueueMappingDetail.encode(TopicQueueMappingDetail.of(mappingDetail)) }
     )
-    return response.extFields?.['endsAreFinal'] === 'true'
+    return response.header.endsAreFinal === true
   }
 
   /**
@@ -75,8 +65,7 @@ export class TopicAdmin {
    */
   async config(broker: string, topic: string): Promise<Responses.StaticTopicConfig> {
     const code = RequestCode.GET_TOPIC_CONFIG
-    const response = await this.#instance.caller.request(broker, code, { topic, lo: true })
-    return readBody(TopicConfigAndQueueMapping, response.body, broker)
+    return await this.#instance.caller.query(broker, code, { topic, lo: true })
   }
 
   /**
@@ -95,7 +84,7 @@ export class TopicAdmin {
    */
   async all(broker: string): Promise<ReadonlyMap<string, Responses.TopicConfig>> {
     const response = await this.#instance.caller.request(broker, RequestCode.GET_ALL_TOPIC_CONFIG)
-    return readBody(TopicConfigSerializeWrapper, response.body, broker).topicConfigTable
+    return response.decodeBody().topicConfigTable
   }
 
   /**
@@ -104,10 +93,7 @@ export class TopicAdmin {
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
    */
   async stats(broker: string, topic: string): Promise<Responses.TopicStatsTable> {
-    const response = await this.#instance.caller.request(broker, RequestCode.GET_TOPIC_STATS_INFO, {
-      topic
-    })
-    return readBody(TopicStatsTable, response.body, broker)
+    return await this.#instance.caller.query(broker, RequestCode.GET_TOPIC_STATS_INFO, { topic })
   }
 
   /**
@@ -123,7 +109,7 @@ export class TopicAdmin {
         topic
       }
     )
-    return readBody(GroupList, response.body, broker).groupList
+    return response.decodeBody().groupList
   }
 
   /**
@@ -147,7 +133,7 @@ export class TopicAdmin {
         address: broker
       })
     }
-    return readBody(QueryConsumeQueueResponseBody, response.body, broker)
+    return response.decodeBody()
   }
 
   /**
@@ -187,8 +173,7 @@ export class TopicAdmin {
    */
   async groups(broker: string): Promise<ReadonlyMap<string, Responses.SubscriptionGroupConfig>> {
     const code = RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG
-    const response = await this.#instance.caller.request(broker, code)
-    return readBody(SubscriptionGroupWrapper, response.body, broker).subscriptionGroupTable
+    return (await this.#instance.caller.query(broker, code)).subscriptionGroupTable
   }
 
   /**
@@ -198,8 +183,7 @@ export class TopicAdmin {
    */
   async consumerIds(broker: string, consumerGroup: string): Promise<readonly string[]> {
     const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP
-    const response = await this.#instance.caller.request(broker, code, { consumerGroup })
-    return readBody(GetConsumerListByGroupResponseBody, response.body, broker).consumerIdList
+    return (await this.#instance.caller.query(broker, code, { consumerGroup })).consumerIdList
   }
 
   /**
@@ -212,8 +196,7 @@ export class TopicAdmin {
     consumerGroup: string
   ): Promise<Responses.ConsumerConnection> {
     const code = RequestCode.GET_CONSUMER_CONNECTION_LIST
-    const response = await this.#instance.caller.request(broker, code, { consumerGroup })
-    return readBody(ConsumerConnection, response.body, broker)
+    return await this.#instance.caller.query(broker, code, { consumerGroup })
   }
 
   /**
@@ -226,13 +209,14 @@ export class TopicAdmin {
     producerGroup: string
   ): Promise<Responses.ClientConnection[]> {
     const code = RequestCode.GET_PRODUCER_CONNECTION_LIST
-    const response = await this.#instance.caller.request(broker, code, { producerGroup })
-    return readBody(ProducerConnection, response.body, broker).connectionSet
+    return (await this.#instance.caller.query(broker, code, { producerGroup })).connectionSet
   }
 }
 
 /** Returns the settings as header fields, with attributes as changes (`+name=value`). */
-function headerOf(config: Responses.TopicConfig): Fields {
+function headerOf(
+  config: Responses.TopicConfig
+): FieldsOf<typeof RequestCode.UPDATE_AND_CREATE_TOPIC> {
   const attributes = [...config.attributes].map(([name, value]) =>
     /^[+-]/.test(name) ? (name.startsWith('+') ? `${name}=${value}` : name) : `+${name}=${value}`
   )

@@ -1,15 +1,11 @@
 import {
-  DISCARD_DEAD_LETTERS,
-  FIND_MESSAGES,
+  type FieldsOf,
   FoundMessages,
-  GET_OPEN_MESSAGES,
   type MessageCopy,
   OpenMessages,
   RequestCode,
-  TRACK_MESSAGE,
   TrackedMessage
 } from '../../protocol/index.ts'
-import { readBody } from '../cluster/bodies.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { createResendSender, resend } from './resend.ts'
@@ -40,27 +36,27 @@ export class TrackingAdmin {
   /** FIND_MESSAGES. */
   async find(broker: string, key: string, after: string): Promise<FoundMessages> {
     const options = { timeoutMs: SEARCH_TIMEOUT_MS }
-    const response = await this.#instance.caller.request(
+    return await this.#instance.caller.query(
       broker,
-      FIND_MESSAGES,
+      RequestCode.FIND_MESSAGES,
       { key, after },
       options
     )
-    return readBody(FoundMessages, response.body, broker)
   }
 
   /** TRACK_MESSAGE. */
   async track(broker: string, { groups, ...message }: Tracked): Promise<TrackedMessage> {
-    const fields = { ...message, groups: groups.join(',') }
+    const fields: FieldsOf<typeof RequestCode.TRACK_MESSAGE> = {
+      ...message,
+      groups: groups.join(',')
+    }
     const options = { timeoutMs: SEARCH_TIMEOUT_MS }
-    const response = await this.#instance.caller.request(broker, TRACK_MESSAGE, fields, options)
-    return readBody(TrackedMessage, response.body, broker)
+    return await this.#instance.caller.query(broker, RequestCode.TRACK_MESSAGE, fields, options)
   }
 
   /** GET_OPEN_MESSAGES. */
   async open(broker: string): Promise<OpenMessages> {
-    const response = await this.#instance.caller.request(broker, GET_OPEN_MESSAGES)
-    return readBody(OpenMessages, response.body, broker)
+    return await this.#instance.caller.query(broker, RequestCode.GET_OPEN_MESSAGES)
   }
 
   /**
@@ -84,7 +80,7 @@ export class TrackingAdmin {
   async discard(broker: string, group: string, positions: readonly number[]): Promise<void> {
     const fields = { group, positions: positions.join(' ') }
     const options = { timeoutMs: SEARCH_TIMEOUT_MS }
-    await this.#instance.caller.request(broker, DISCARD_DEAD_LETTERS, fields, options)
+    await this.#instance.caller.request(broker, RequestCode.DISCARD_DEAD_LETTERS, fields, options)
   }
 
   /** CONSUMER_SEND_MSG_BACK (36): dead-letters a copy for its group. */
@@ -109,7 +105,7 @@ export class TrackingAdmin {
   }
 }
 
-function handleFields(copy: MessageCopy): Record<string, string | number> {
+function handleFields(copy: MessageCopy): FieldsOf<typeof RequestCode.ACK_MESSAGE> {
   const { group, topic, queueId, queueOffset, handle } = copy
   return { consumerGroup: group, topic, queueId, offset: queueOffset, extraInfo: handle }
 }

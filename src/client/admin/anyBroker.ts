@@ -1,5 +1,5 @@
-import type { RemotingCommand } from '../../protocol/index.ts'
-import type { CallOptions, Fields } from '../cluster/caller.ts'
+import { type Checked, type FieldsOf, RequestCode } from '../../protocol/index.ts'
+import type { CallOptions, ResponseOf } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { ClientError } from '../errors.ts'
 import { TtlCache } from '../ttlCache.ts'
@@ -25,11 +25,15 @@ export class AnyBroker {
    * Resolves to the response of the first reachable broker. Rejects if that broker rejects the
    * request, or if none is reachable.
    */
-  async request(code: number, fields: Fields, options: CallOptions = {}): Promise<RemotingCommand> {
+  async request<C extends RequestCode, F extends FieldsOf<C>>(
+    code: C,
+    fields: Checked<C, F>,
+    options?: CallOptions<C>
+  ): Promise<ResponseOf<C>> {
     let failure: unknown = null
     for (const address of await this.#addresses.get('')) {
       try {
-        return await this.#backend.caller.request(address, code, fields, options)
+        return await this.#backend.caller.request<C, F>(address, code, fields, options)
       } catch (error) {
         if (!(error instanceof ClientError && error.retryable) || error.code === 'REFUSED')
           throw error

@@ -1,9 +1,9 @@
 import {
   BODY_CORRECTED,
-  JobRequestCode,
   keptProperties,
   MessageProperty,
   poppedTopicOf,
+  RequestCode,
   ResponseCode
 } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
@@ -62,10 +62,10 @@ export async function resend(
   }
   const isResent = await withFailoverRetries(instance, queue.topic, RETRY_WITHIN_MS, async () => {
     const address = broker ?? (await instance.leader(queue.topic, queue.brokerName))
-    const response = await instance.caller.request(address, JobRequestCode.RESEND_MESSAGE, fields, {
+    const response = await instance.caller.request(address, RequestCode.RESEND_MESSAGE, fields, {
       body: copy.body
     })
-    return response.extFields?.['resent'] === 'true'
+    return response.header.resent === true
   }).catch((error: unknown) => {
     if (UNKNOWN_REQUEST.some(code => isRejection(error, code))) return false
     throw error

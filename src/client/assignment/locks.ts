@@ -1,10 +1,4 @@
-import {
-  handoverName,
-  LockBatchRequestBody,
-  LockBatchResponseBody,
-  RequestCode
-} from '../../protocol/index.ts'
-import { readBody } from '../cluster/bodies.ts'
+import { handoverName, LockBatchRequestBody, RequestCode } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
@@ -45,11 +39,11 @@ export async function lockQueues(
     {},
     { body: lockBody({ instance, options }, queues), timeoutMs: LOCK_TIMEOUT_MS }
   )
-  const { lockOKMQSet } = readBody(LockBatchResponseBody, response.body, address)
-  const held = response.extFields?.['heldByMember']
+  const { lockOKMQSet } = response.decodeBody()
+
   return {
     granted: new Set(lockOKMQSet.map(queueKey)),
-    heldByMember: held === undefined ? null : held === 'true'
+    heldByMember: response.header.heldByMember ?? null
   }
 }
 
@@ -65,7 +59,7 @@ export async function unlockQueues(
 ): Promise<void> {
   const { topic, brokerName } = queues[0]!
   const body = lockBody({ instance, options }, queues)
-  const fields = hasBegun ? { hasBegun } : {}
+  const fields = { hasBegun: hasBegun || null }
   try {
     await withFailoverRetries(instance, topic, withinMs, async () => {
       const address = await instance.leaderOf(queues[0]!)

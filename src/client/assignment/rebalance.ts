@@ -1,9 +1,4 @@
-import {
-  compareText,
-  GetConsumerListByGroupResponseBody,
-  RequestCode
-} from '../../protocol/index.ts'
-import { readBody } from '../cluster/bodies.ts'
+import { compareText, RequestCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { anyAddress, leaderAddress, subscribeQueues, type TopicRoute } from '../cluster/route.ts'
@@ -83,15 +78,9 @@ async function groupMembers(
     const named = known.find(members => members.address === address)
     if (named !== undefined) return named
     try {
-      const response = await instance.caller.request(
-        address,
-        RequestCode.GET_CONSUMER_LIST_BY_GROUP,
-        {
-          consumerGroup: options.group
-        }
-      )
-      const form = GetConsumerListByGroupResponseBody
-      const clientIds = readBody(form, response.body, address).consumerIdList
+      const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP
+      const fields = { consumerGroup: options.group }
+      const { consumerIdList: clientIds } = await instance.caller.query(address, code, fields)
       if (!clientIds.includes(instance.clientId)) continue
       const members = { address, clientIds }
       known.push(members)

@@ -1,6 +1,5 @@
 import { LogOnce } from '../../platform/index.ts'
-import { ConsumerConnection, RETRY_PREFIX, RequestCode } from '../../protocol/index.ts'
-import { readBody } from '../cluster/bodies.ts'
+import { RETRY_PREFIX, RequestCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { asError, badArgument, ClientError } from '../errors.ts'
 import type { Members } from './rebalance.ts'
@@ -28,12 +27,11 @@ export class SubscriptionCheck {
     if (this.#rejected || clientIds.length < 2 || clientIds.length > MEMBERS_MAX) return
     try {
       // GET_CONSUMER_CONNECTION_LIST: brokers keep the subscriptions of the last heartbeat.
-      const response = await this.#instance.caller.request(
+      const { subscriptionTable } = await this.#instance.caller.query(
         address,
         RequestCode.GET_CONSUMER_CONNECTION_LIST,
         { consumerGroup: this.#group }
       )
-      const { subscriptionTable } = readBody(ConsumerConnection, response.body, address)
       const ours = new Set(topics())
       for (const topic of subscriptionTable.keys()) {
         if (!ours.has(topic) && !topic.startsWith(RETRY_PREFIX)) this.#report(topic)

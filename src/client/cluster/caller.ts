@@ -1,30 +1,46 @@
 import {
+  type BodyOf,
+  type Checked,
   type Credentials,
+  declarations,
+  type FieldsOf,
   ON_BEHALF_OF,
   type RemotingCommand,
+  RequestCode,
+  type ResponseBodyOf,
   ResponseCode,
-  request,
+  type ResponseHeaderOf,
+  requestOf,
   SerializeType,
-  signRequest
+  signRequest,
+  TypedCommand,
+  type TypedRequest,
+  typedRequest
 } from '../../protocol/index.ts'
 import {
+  type Connection,
   RemotingClient,
   RemotingError,
   type RemotingErrorCode,
+  type RequestHandler,
   type ResponseReceiver
 } from '../../remoting/index.ts'
 import { asError, ClientError, type ClientErrorCode, rejectionError } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
-import { WRITES } from './writes.ts'
+import { readBody } from './bodies.ts'
 
 /** Largest request code that a binary header can hold. Those of POP are larger. */
 const BINARY_CODE_MAX = 0x7fff
 
-/** Header fields of a request. Null and undefined fields are omitted. */
-export type Fields = Readonly<Record<string, string | number | boolean | null | undefined>>
+/** The response to the request `C`. Reading a malformed part of it throws MALFORMED_ANSWER. */
+export type ResponseOf<C extends RequestCode> = TypedCommand<
+  number,
+  ResponseHeaderOf<C>,
+  ResponseBodyOf<C>
+>
 
-export interface CallOptions {
-  body?: Buffer | null
+export interface CallOptions<C extends RequestCode = never> {
+  body?: NoInfer<BodyOf<C>> | Buffer | null
   /** Time limit, ms. Default: the client's `callTimeoutMs`. */
   timeoutMs?: number
 }
@@ -39,7 +55,9 @@ const CODE_OF: Record<RemotingErrorCode, ClientErrorCode> = {
   LMQ_CLOSED: 'CLOSED'
 }
 
-/** Sends requests by code and fields. Every failure is a `ClientError`. */
+/**
+ * Sends declared requests. Every failure is a `ClientError`.
+ */
 export class Caller {
   readonly remoting: RemotingClient
   /** The account of the client for which a proxy sends all requests; empty for none. */
@@ -62,28 +80,55 @@ export class Caller {
   }
 
   /** Resolves to the response, whatever its code. */
-  async call(
+  async call<C extends RequestCode, F extends FieldsOf<C>>(
     address: string,
-    code: number,
-    fields: Fields = {},
-    options: CallOptions = {}
-  ): Promise<RemotingCommand> {
-    const command = this.command(code, fields, options.body ?? null)
-    const writeTimeoutMs = WRITES.has(code) ? this.#writeTimeoutMs : null
-    return this.send(address, command, writeTimeoutMs ?? options.timeoutMs ?? this.#timeoutMs)
+    code: C,
+    fields?: Checked<C, F>,
+    options: CallOptions<C> = {}
+  ): Promise<ResponseOf<C>> {
+    const command = requestOf<C, F>(code, fields, options.body)
+    return typedResponse(code, await this.invoke(address, command, options.timeoutMs), address)
   }
 
   /** Resolves to the response if its code is SUCCESS, else rejects with REFUSED. */
-  async request(
+  async request<C extends RequestCode, F extends FieldsOf<C>>(
     address: string,
-    code: number,
-    fields: Fields = {},
-    options: CallOptions = {}
+    code: C,
+    fields?: Checked<C, F>,
+    options?: CallOptions<C>
+  ): Promise<ResponseOf<C>> {
+    return succeeded(address, await this.call<C, F>(address, code, fields, options))
+  }
+
+  /** Like `request`, but resolves to the decoded body. */
+  async query<C extends RequestCode, F extends FieldsOf<C>>(
+    address: string,
+    code: C,
+    fields?: Checked<C, F>,
+    options?: CallOptions<C>
+  ): Promise<ResponseBodyOf<C>> {
+    return (await this.request<C, F>(address, code, fields, options)).decodeBody()
+  }
+
+  /** Sends any command, with the header encoding and the timeout for its code. */
+  invoke(
+    address: string,
+    command: RemotingCommand,
+    timeoutMs = this.#timeoutMs
   ): Promise<RemotingCommand> {
-    const response = await this.call(address, code, fields, options)
-    if (response.code !== ResponseCode.SUCCESS)
-      throw rejectionError(address, response.code, response.remark)
-    return response
+    const isWrite = declarations.get(command.code)?.effect === 'writes'
+    const writeTimeoutMs = isWrite ? this.#writeTimeoutMs : null
+    return this.send(address, this.withEncoding(command), writeTimeoutMs ?? timeoutMs)
+  }
+
+  /** Handles a request that servers send to this client. */
+  onRequest<C extends RequestCode>(
+    code: C,
+    handle: (request: TypedRequest<C>, connection: Connection) => ReturnType<RequestHandler>
+  ): void {
+    this.remoting.onRequest(code, (request, connection) =>
+      handle(typedRequest(code, request), connection)
+    )
   }
 
   /** Sends a one-way request. Rejects if it could not be written to a connection. */
@@ -96,13 +141,10 @@ export class Caller {
     }
   }
 
-  command(code: number, fields: Fields, body: Buffer | null): RemotingCommand {
-    const texts: Record<string, string> = {}
-    for (const name in fields) {
-      const value = fields[name]
-      if (value !== null && value !== undefined) texts[name] = String(value)
-    }
-    const command = request(code, texts, body)
+  /** Gives the command the header encoding of this client, if its code allows. */
+  withEncoding(command: RemotingCommand): RemotingCommand {
+    const { code } = command
+    command.extFields ??= {}
     command.serializeType = code > BINARY_CODE_MAX ? SerializeType.JSON : this.#serializeType
     return command
   }
@@ -154,27 +196,25 @@ export function toClientError(address: string, thrown: unknown): ClientError {
   return new ClientError(code, asError(thrown).message, { address, cause: thrown })
 }
 
-/** Returns a required header field of the response. */
-export function field(address: string, response: RemotingCommand, name: string): string {
-  const value = response.extFields?.[name]
-  if (value === undefined) {
-    throw new ClientError(
-      'MALFORMED_ANSWER',
-      `the response from ${address} lacks the field ${name}`,
-      {
-        address
-      }
-    )
-  }
-  return value
+/** Returns the response if its code is SUCCESS, else throws REFUSED. */
+export function succeeded<T extends RemotingCommand>(address: string, response: T): T {
+  if (response.code === ResponseCode.SUCCESS) return response
+  throw rejectionError(address, response.code, response.remark)
 }
 
-export function numberField(address: string, response: RemotingCommand, name: string): number {
-  const value = Number(field(address, response, name))
-  if (!Number.isSafeInteger(value)) {
-    throw new ClientError('MALFORMED_ANSWER', `the field ${name} of ${address} is not a number`, {
-      address
-    })
-  }
-  return value
+/** Reads what `address` has sent as a response to the request `code`. */
+export function typedResponse<C extends RequestCode>(
+  code: C,
+  response: RemotingCommand,
+  address: string
+): ResponseOf<C> {
+  const { readResponse, responseBody } = declarations.get(code)!
+  const decode = (body: Buffer | null) => readBody(responseBody!, body, address)
+  return new TypedCommand(response, readResponse, { decode }, (name, text) => {
+    const problem =
+      text === undefined
+        ? `the response from ${address} lacks the field ${name}`
+        : `the field ${name} of ${address} is not a number`
+    return new ClientError('MALFORMED_ANSWER', problem, { address })
+  })
 }

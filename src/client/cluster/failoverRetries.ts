@@ -1,7 +1,6 @@
-import { ClusterInfo, RequestCode, ResponseCode, SystemTopic } from '../../protocol/index.ts'
+import { RequestCode, ResponseCode, SystemTopic } from '../../protocol/index.ts'
 import { asError, ClientError } from '../errors.ts'
 import { pause } from '../sleeper.ts'
-import { readBody } from './bodies.ts'
 import type { ClientInstance } from './instance.ts'
 
 const RETRY_PAUSE_MS = 100
@@ -66,12 +65,10 @@ export function awaitBrokers(
 ): Promise<void> {
   return withFailoverRetries(instance, topic, withinMs, async () => {
     if ((await instance.routes.get(topic)) !== null) return
-    const { address, command } = await instance.nameServers.call(
-      RequestCode.GET_BROKER_CLUSTER_INFO
-    )
+    const { command } = await instance.nameServers.call(RequestCode.GET_BROKER_CLUSTER_INFO)
     // Not every account may list the brokers.
     if (command.code !== ResponseCode.SUCCESS) return
-    const groups = [...readBody(ClusterInfo, command.body, address).brokerAddrTable.values()]
+    const groups = [...command.decodeBody().brokerAddrTable.values()]
     if (groups.length === 0 || groups.some(({ brokerAddrs }) => !brokerAddrs.has(0)))
       throw new ClientError('NO_LEADER', `no broker with the topic ${topic} is running at present`)
   })

@@ -201,7 +201,7 @@ export class ClientInstance {
     const { producerGroups, consumer } = this.#membership
     const unregistrations = [
       { producerGroup: producerGroups[0], consumerGroup: consumer?.group },
-      ...producerGroups.slice(1).map(producerGroup => ({ producerGroup }))
+      ...producerGroups.slice(1).map(producerGroup => ({ producerGroup, consumerGroup: undefined }))
     ].map(groups => ({ clientID: this.clientId, ...groups }))
     const unregister = async (address: string): Promise<void> => {
       // RocketMQ may process a heartbeat in flight last. It would then keep the consumer in its

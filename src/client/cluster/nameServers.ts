@@ -1,8 +1,13 @@
 import { isConnectionReset } from '../../platform/index.ts'
-import type { RemotingCommand } from '../../protocol/index.ts'
+import {
+  type Checked,
+  type FieldsOf,
+  type RemotingCommand,
+  RequestCode
+} from '../../protocol/index.ts'
 import { ClientError } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
-import { type Caller, type CallOptions, type Fields, field } from './caller.ts'
+import type { Caller, CallOptions, ResponseOf } from './caller.ts'
 
 /**
  * The configured name servers. Reads stick to one of them until it fails. Changes go to all,
@@ -21,8 +26,12 @@ export class NameServers {
   }
 
   /** Calls one name server, falling back to the next if it is unreachable. Rejects if all are. */
-  call(code: number, fields: Fields = {}, options: CallOptions = {}): Promise<NameServerResponse> {
-    return this.#any(address => this.#caller.call(address, code, fields, options))
+  call<C extends RequestCode, F extends FieldsOf<C>>(
+    code: C,
+    fields?: Checked<C, F>,
+    options?: CallOptions<C>
+  ): Promise<NameServerResponse<ResponseOf<C>>> {
+    return this.#any(address => this.#caller.call<C, F>(address, code, fields, options))
   }
 
   /** Forwards another client's request unchanged. */
@@ -30,7 +39,7 @@ export class NameServers {
     return this.#any(address => this.#caller.forward(address, { ...request }, timeoutMs))
   }
 
-  async #any(send: (address: string) => Promise<RemotingCommand>): Promise<NameServerResponse> {
+  async #any<T>(send: (address: string) => Promise<T>): Promise<NameServerResponse<T>> {
     let last: ClientError | null = null
     for (let tried = 0; tried < this.addresses.length; tried++) {
       const index = this.#current
@@ -59,12 +68,12 @@ export class NameServers {
   }
 
   /** Like `call`, but rejects unless the response code is SUCCESS. */
-  async request(
-    code: number,
-    fields: Fields = {},
-    options: CallOptions = {}
-  ): Promise<NameServerResponse> {
-    const response = await this.call(code, fields, options)
+  async request<C extends RequestCode, F extends FieldsOf<C>>(
+    code: C,
+    fields?: Checked<C, F>,
+    options?: CallOptions<C>
+  ): Promise<NameServerResponse<ResponseOf<C>>> {
+    const response = await this.call<C, F>(code, fields, options)
     if (response.command.code !== 0) {
       throw new ClientError('REFUSED', response.command.remark ?? `code ${response.command.code}`, {
         responseCode: response.command.code,
@@ -75,27 +84,23 @@ export class NameServers {
   }
 
   /** Calls every name server sequentially. Stops at the first rejection or failure. */
-  async requestEach(
-    code: number,
-    fields: Fields = {},
-    options: CallOptions = {}
-  ): Promise<NameServerResponse[]> {
-    const responses: NameServerResponse[] = []
+  async requestEach<C extends RequestCode, F extends FieldsOf<C>>(
+    code: C,
+    fields?: Checked<C, F>,
+    options?: CallOptions<C>
+  ): Promise<NameServerResponse<ResponseOf<C>>[]> {
+    const responses: NameServerResponse<ResponseOf<C>>[] = []
     for (const address of this.addresses) {
       responses.push({
         address,
-        command: await this.#caller.request(address, code, fields, options)
+        command: await this.#caller.request<C, F>(address, code, fields, options)
       })
     }
     return responses
   }
 }
 
-export interface NameServerResponse {
+export interface NameServerResponse<Command = RemotingCommand> {
   readonly address: string
-  readonly command: RemotingCommand
-}
-
-export function responseField(response: NameServerResponse, name: string): string {
-  return field(response.address, response.command, name)
+  readonly command: Command
 }

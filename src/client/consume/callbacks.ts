@@ -1,14 +1,15 @@
 import {
   ConsumeMessageDirectlyResult,
-  GET_PREFETCHED,
+  fieldText,
   Prefetched,
   type RemotingCommand,
   RequestCode,
-  ResetOffsetBody,
+  type RequestOf,
   ResponseCode,
-  response
+  response,
+  responseTo
 } from '../../protocol/index.ts'
-import { readBody } from '../cluster/bodies.ts'
+import type { Caller } from '../cluster/caller.ts'
 import { queueKey } from '../cluster/queue.ts'
 import { readMessages } from '../message/received.ts'
 import type { PoppedMessage } from '../read/pop.ts'
@@ -27,63 +28,41 @@ export interface BrokerRequestHooks {
 
 /** Handles the requests that brokers send to consumers (`ClientRemotingProcessor`). */
 export function serveBrokerRequests(group: ConsumerGroup, hooks: BrokerRequestHooks): void {
-  const { remoting } = group.instance.caller
+  const serve = servingGroup(group.instance.caller, group.options.group)
   const startedMs = Math.round(group.instance.platform.clock.wallMs())
-  const ours = (command: RemotingCommand, name: string): boolean =>
-    command.extFields?.[name] === group.options.group
 
-  remoting.onRequest(RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, command => {
-    if (ours(command, 'consumerGroup')) hooks.rebalance()
+  serve(RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, () => {
+    hooks.rebalance()
     return null
   })
-
-  remoting.onRequest(RequestCode.RESET_CONSUMER_CLIENT_OFFSET, (command, connection) => {
-    if (!ours(command, 'group')) return null
-    const { offsetTable } = readBody(ResetOffsetBody, command.body, connection.remoteAddress)
+  serve(RequestCode.RESET_CONSUMER_CLIENT_OFFSET, request => {
+    const { offsetTable } = request.decodeBody()
     hooks.resetOffsets(new Map(offsetTable.map(([queue, offset]) => [queueKey(queue), offset])))
     return null
   })
-
-  remoting.onRequest(RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT, command => {
-    if (!ours(command, 'group')) return unknownGroup(command, 'group')
+  serve(RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT, request => {
     const queues = [...group.queues.values()].map(process => process.queue)
-    const body = consumerStatusBody(queues, command.extFields?.['topic'] ?? '', queue =>
+    const body = consumerStatusBody(queues, request.header.topic, queue =>
       group.offsets.current(queue)
     )
-    return response(ResponseCode.SUCCESS, null, null, body)
+    return responseTo(request, {}, body)
   })
-
-  remoting.onRequest(RequestCode.GET_CONSUMER_RUNNING_INFO, command => {
-    if (!ours(command, 'consumerGroup')) return unknownGroup(command, 'consumerGroup')
-    const body = runningInfoBody(pushRunningInfo(group, startedMs))
-    return response(ResponseCode.SUCCESS, null, null, body)
-  })
-
-  remoting.onRequest(GET_PREFETCHED, command =>
-    ours(command, 'consumerGroup')
-      ? response(
-          ResponseCode.SUCCESS,
-          null,
-          null,
-          Prefetched.encode(prefetched(group, [...hooks.keyBatches()], command))
-        )
-      : unknownGroup(command, 'consumerGroup')
+  serve(RequestCode.GET_CONSUMER_RUNNING_INFO, request =>
+    responseTo(request, {}, runningInfoBody(pushRunningInfo(group, startedMs)))
   )
-
-  remoting.onRequest(RequestCode.CONSUME_MESSAGE_DIRECTLY, command =>
-    ours(command, 'consumerGroup')
-      ? consumeDirectly(group, command)
-      : unknownGroup(command, 'consumerGroup')
+  serve(RequestCode.GET_PREFETCHED, request =>
+    responseTo(request, {}, prefetched(group, [...hooks.keyBatches()], request))
   )
+  serve(RequestCode.CONSUME_MESSAGE_DIRECTLY, request => consumeDirectly(group, request))
 }
 
 /** GET_PREFETCHED: reports the states of messages, drops cancelled ones, and ends pauses. */
 function prefetched(
   { queues, offsets, options, instance }: ConsumerGroup,
   keyBatches: readonly KeyBatch[],
-  command: RemotingCommand
+  command: RequestOf<'GET_PREFETCHED'>
 ): Prefetched {
-  const { topic, bname, messages = '', revoke, retryNow } = command.extFields ?? {}
+  const { topic, bname, messages = '', revoke, retryNow } = command.header
   const held = [...queues.values()].filter(
     ({ queue, nextPullOffset }) =>
       queue.topic === topic && queue.brokerName === bname && nextPullOffset !== null
@@ -103,7 +82,7 @@ function prefetched(
   const retries = held.flatMap(({ queue: { queueId }, retry }) => {
     if (retry === null) return []
     const { offset, failures, reason, dueMs } = retry
-    if (retryNow === 'true' && messages.split(' ').includes(`${queueId}:${offset}`)) retry.start()
+    if (retryNow && messages.split(' ').includes(`${queueId}:${offset}`)) retry.start()
     return [{ queueId, offset, failures, reason, dueInMs: Math.max(0, Math.round(dueMs - nowMs)) }]
   })
   const states = (messages === '' ? [] : messages.split(' ')).map(text => {
@@ -113,12 +92,11 @@ function prefetched(
       const found = popped.get(text)
       if (found === undefined) return 'NONE'
       if (found.hasBegun) return 'RUNNING'
-      if (revoke === 'true')
-        found.keyBatch.revoked = (found.keyBatch.revoked ?? new Set()).add(found.message)
+      if (revoke) found.keyBatch.revoked = (found.keyBatch.revoked ?? new Set()).add(found.message)
       return 'WAITING'
     }
     const state = process.stateOf(offset)
-    const committable = revoke === 'true' && state === 'WAITING' ? process.revoke(offset) : null
+    const committable = revoke && state === 'WAITING' ? process.revoke(offset) : null
     if (committable !== null) offsets.update(process.queue, committable)
     return state
   })
@@ -147,9 +125,9 @@ const resultOf = {
  */
 async function consumeDirectly(
   group: ConsumerGroup,
-  command: RemotingCommand
+  command: RequestOf<'CONSUME_MESSAGE_DIRECTLY'>
 ): Promise<RemotingCommand> {
-  const message = readMessages(command.body, command.extFields?.['brokerName'] ?? '')[0]
+  const message = readMessages(command.body, command.header.brokerName ?? '')[0]
   if (message === undefined) {
     return response(ResponseCode.SYSTEM_ERROR, 'the request contains no message')
   }
@@ -163,14 +141,17 @@ async function consumeDirectly(
     ...(outcome.failure === null ? {} : { remark: outcome.failure.reason }),
     spentTimeMills: Math.round(outcome.durationMs)
   })
-  return response(ResponseCode.SUCCESS, null, null, result)
+  return responseTo(RequestCode.CONSUME_MESSAGE_DIRECTLY, {}, result)
 }
 
-/** Returns RocketMQ's response for a group that does not belong to this client. */
-export function unknownGroup(command: RemotingCommand, name: string): RemotingCommand {
-  const group = command.extFields?.[name] ?? ''
-  return response(
-    ResponseCode.SYSTEM_ERROR,
-    `The Consumer Group <${group}> not exist in this client`
-  )
+/** Returns a function like `Caller.onRequest`, whose handlers get only requests for this group. */
+export function servingGroup(caller: Caller, group: string): Caller['onRequest'] {
+  return (code, handle) =>
+    caller.onRequest(code, (request, connection) => {
+      const command: RemotingCommand = request
+      const named = fieldText(command, 'consumerGroup') ?? fieldText(command, 'group') ?? ''
+      if (named === group) return handle(request, connection)
+      const remark = `The Consumer Group <${named}> not exist in this client`
+      return response(ResponseCode.SYSTEM_ERROR, remark)
+    })
 }

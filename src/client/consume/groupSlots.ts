@@ -1,5 +1,5 @@
 import { endOfTick, type Timer } from '../../platform/index.ts'
-import type { Fields } from '../cluster/caller.ts'
+import { type FieldsOf, RequestCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { waitAtMost } from '../sleeper.ts'
 
@@ -9,7 +9,8 @@ const REPORT_MS = 2_000
 const LEAVE_WITHIN_MS = 1_000
 
 /** Sends TAKE_SLOTS. Resolves to the granted slots, 0 after a failure. Never rejects. */
-type Request = (fields: Fields) => Promise<number>
+export type SlotFields = Omit<FieldsOf<typeof RequestCode.TAKE_SLOTS>, 'consumerGroup'>
+type Request = (fields: SlotFields) => Promise<number>
 
 /**
  * The client side of `globalConcurrency`. Each request states how many slots this member holds, so
@@ -18,7 +19,7 @@ type Request = (fields: Fields) => Promise<number>
 export class GroupSlots {
   readonly #instance: ClientInstance
   readonly #request: Request
-  readonly #common: Fields
+  readonly #common: Pick<SlotFields, 'clientId' | 'limit'>
   /** Slots of this member, including the spare ones. */
   #held = 0
   #spare = 0
@@ -95,7 +96,7 @@ export class GroupSlots {
     if (this.#held !== this.#reported && !this.#isClosed) await this.#send({})
   }
 
-  #send(fields: Fields): Promise<number> {
+  #send(fields: { count?: number; waits?: boolean; leaves?: boolean }): Promise<number> {
     this.#reported = this.#held
     const state = { held: this.#held, sequence: ++this.#sequence, pending: this.#pending?.sequence }
     return this.#request({ ...this.#common, ...state, count: 0, ...fields })

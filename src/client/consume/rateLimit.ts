@@ -1,23 +1,27 @@
 import {
+  type CodeOf,
   compareText,
+  type FieldsOf,
   MessageProperty,
   orderKeyOf,
   PermitKeys,
   RETRY_PREFIX,
-  type RemotingCommand,
+  RequestCode,
   ResponseCode,
-  TAKE_PERMITS,
-  TAKE_SLOTS,
   WORKER_BATCH_MAX
 } from '../../protocol/index.ts'
-import type { Fields } from '../cluster/caller.ts'
+import type { ResponseOf } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { leaderAddress, withoutReplaced } from '../cluster/route.ts'
 import { ClientError, isRejection } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { pause } from '../sleeper.ts'
 import type { ResolvedConsumerOptions } from './consumerOptions.ts'
-import { GroupSlots } from './groupSlots.ts'
+import { GroupSlots, type SlotFields } from './groupSlots.ts'
+
+type Code = CodeOf<'TAKE_PERMITS' | 'TAKE_SLOTS'>
+type Fields = SlotFields | Omit<FieldsOf<CodeOf<'TAKE_PERMITS'>>, 'consumerGroup'>
+type Granted = Pick<ResponseOf<CodeOf<'TAKE_PERMITS'>>, 'header'>
 
 /** Lifetime of an unused permit, ms. Older ones would add up to a burst. */
 const PERMIT_TTL_MS = 250
@@ -72,8 +76,8 @@ export class RateLimit {
     this.#options = options
     this.#topics = topics
     const limit = options.globalConcurrency
-    const request = async (fields: Fields) =>
-      permitsIn(await this.#request(fields, null, TAKE_SLOTS))
+    const request = async (fields: SlotFields) =>
+      permitsIn(await this.#request(fields, null, RequestCode.TAKE_SLOTS))
     this.#slots = limit === null ? null : new GroupSlots(instance, limit, request)
   }
 
@@ -174,7 +178,7 @@ export class RateLimit {
     const keys = keyOfEach.filter(key => key !== undefined)
     if (keys.length === 0) return messages.map(() => 0)
     const response = await this.#request({ rate, inLine }, PermitKeys.encode({ keys }))
-    const waits = response?.extFields?.['waits']?.split(',').map(Number)
+    const waits = response?.header.waits?.split(',').map(Number)
     if (waits?.length !== keys.length) return null
     return keyOfEach.map(key => (key === undefined ? 0 : waits.shift()!))
   }
@@ -195,8 +199,8 @@ export class RateLimit {
   async #request(
     fields: Fields,
     body: Buffer | null,
-    code = TAKE_PERMITS
-  ): Promise<RemotingCommand | null> {
+    code: Code = RequestCode.TAKE_PERMITS
+  ): Promise<Granted | null> {
     const { outages, platform } = this.#instance
     try {
       const response = await this.#call(fields, body, this.#coordinator(), code)
@@ -218,8 +222,8 @@ export class RateLimit {
     fields: Fields,
     body: Buffer | null,
     name = this.#coordinator(),
-    code = TAKE_PERMITS
-  ): Promise<RemotingCommand> {
+    code: Code = RequestCode.TAKE_PERMITS
+  ): Promise<Granted> {
     const { routes, caller } = this.#instance
     const address = leaderAddress(routes.broker(name))
     const all = { ...fields, consumerGroup: this.#options.group, bname: name }
@@ -228,7 +232,7 @@ export class RateLimit {
       if (address === null) throw new ClientError('NO_LEADER', `${name} has no leader`)
       const response = await caller.request(address, code, all, options)
       this.#leaderless.delete(name)
-      return response
+      return response as Granted
     } catch (error) {
       // Routes list proxies and acting masters as leaders. A timeout does not count, because other
       // members may still reach that leader.
@@ -288,8 +292,8 @@ function interruptible(
   })
 }
 
-function permitsIn(response: RemotingCommand | null): number {
-  return Number(response?.extFields?.['permits']) || 0
+function permitsIn(response: Granted | null): number {
+  return response?.header.permits ?? 0
 }
 
 function isUnsupported(error: unknown): error is ClientError {

@@ -143,7 +143,7 @@ async function requestSendBack(
       },
       { timeoutMs: SEND_BACK_TIMEOUT_MS }
     )
-    return response.extFields?.['held'] === 'true' ? 'held' : 'stored'
+    return response.header.held === true ? 'held' : 'stored'
   } catch (error) {
     instance.logger.info('A message could not be sent back', {
       group: options.group,

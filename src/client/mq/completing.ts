@@ -2,8 +2,8 @@ import {
   COMPLETION_SENDS_MAX,
   encodeBatch,
   isLogicalBrokerName,
-  JobRequestCode,
-  javaHash
+  javaHash,
+  RequestCode
 } from '../../protocol/index.ts'
 import { explainUnsupported } from '../admin/adminJobs.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
@@ -135,10 +135,10 @@ export class Completer {
       const address = await instance.leader(topic, brokerName)
       const call = { body, timeoutMs: options.sendTimeoutMs }
       return instance.caller
-        .request(address, JobRequestCode.COMPLETE_MESSAGE, fields, call)
+        .request(address, RequestCode.COMPLETE_MESSAGE, fields, call)
         .catch(explainUnsupported)
     })
-    const { attemptId: firstId, messageIds = '' } = response.extFields ?? {}
+    const { attemptId: firstId, messageIds = '' } = response.header
     return { messageIds: messageIds.match(/\S+/g) ?? [], isDuplicate: firstId !== attemptId }
   }
 

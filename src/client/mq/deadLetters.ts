@@ -1,6 +1,5 @@
 import {
   DEAD_LETTER_REASON,
-  DISCARD_DEAD_LETTERS,
   dlqTopic,
   FAILURE_STACK,
   poppedTopicOf,
@@ -215,7 +214,7 @@ export class DeadLetters {
     const fields = { group, positions: String(commitLogOffset) }
     await this.#withRetries(queue, async () => {
       const address = await this.#instance.leader(queue.topic, queue.brokerName)
-      await this.#instance.caller.request(address, DISCARD_DEAD_LETTERS, fields)
+      await this.#instance.caller.request(address, RequestCode.DISCARD_DEAD_LETTERS, fields)
     }).catch((error: unknown) => {
       // RocketMQ's brokers do not know the request. The offset passes the dead letter later.
       if (!(error instanceof ClientError && error.code === 'REFUSED')) throw error

@@ -1,4 +1,10 @@
-import { JobRequestCode, ResponseCode, TOPIC_KINDS, type TopicKind } from '../../protocol/index.ts'
+import {
+  RequestCode,
+  ResponseCode,
+  type ResponseHeaderOf,
+  TOPIC_KINDS,
+  type TopicKind
+} from '../../protocol/index.ts'
 import { explainUnsupported } from '../admin/adminJobs.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { withoutReplaced } from '../cluster/route.ts'
@@ -63,20 +69,20 @@ export class DeclaredTopics {
     }
     const checkAt = async (brokerName: string): Promise<void> => {
       const fields = { topic, bname: brokerName, ...(isNew ? creation : {}) }
-      const { extFields } = await retrying(source, async () =>
+      const { header } = await retrying(source, async () =>
         instance.caller.request(
           await instance.leader(source, brokerName),
-          JobRequestCode.DECLARE_TOPIC,
+          RequestCode.DECLARE_TOPIC,
           fields
         )
       ).catch((error: unknown) => {
         if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) throw missing(name, features)
         return explainUnsupported(error)
       })
-      const difference = differenceOf(features, extFields ?? {})
+      const difference = differenceOf(features, header)
       if (difference === null) return
       // No command changes the queues or the kind of a compacted topic.
-      const remedy = [kindOf(features), extFields?.['kind']].includes('compacted')
+      const remedy = [kindOf(features), header.kind].includes('compacted')
         ? 'change the declaration, or use another name'
         : `change the declaration, use another name, or run ${commandOf(name, features)}`
       throw new ClientError(
@@ -102,15 +108,15 @@ function queuesOf({ priorities, queues }: TopicFeatures): number | undefined {
 /** Returns how an existing topic differs from its declaration, or null. */
 function differenceOf(
   features: TopicFeatures,
-  present: Readonly<Record<string, string>>
+  present: ResponseHeaderOf<typeof RequestCode.DECLARE_TOPIC>
 ): string | null {
   const kind = kindOf(features)
   const queues = queuesOf(features)
-  if (present['kind'] !== kind) {
-    const title = TOPIC_KINDS[present['kind'] as TopicKind]?.title ?? 'of another kind'
+  if (present.kind !== kind) {
+    const title = TOPIC_KINDS[present.kind as TopicKind]?.title ?? 'of another kind'
     return `is ${title}, but it is declared as ${TOPIC_KINDS[kind].title}`
   }
-  const counts = [present['writeQueues'], present['readQueues']].map(Number)
+  const counts = [present.writeQueues, present.readQueues]
   const other = counts.find(count => count !== (queues ?? count))
   if (other === undefined) return null
   return `has ${other} ${kind === 'priority' ? 'priorities' : 'queues'}, but it is declared with ${queues}`

@@ -1,5 +1,11 @@
 import { BoundedMap } from '../../platform/index.ts'
-import { compareText, JobRequestCode, ResponseCode } from '../../protocol/index.ts'
+import {
+  compareText,
+  type FieldTexts,
+  RequestCode,
+  ResponseCode,
+  requestFromTexts
+} from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
@@ -49,7 +55,7 @@ export async function duplicateElsewhere(
   instance: ClientInstance,
   target: MessageQueue,
   uniqueKeys: string,
-  fields: Readonly<Record<string, string>>
+  fields: FieldTexts<'SEND_JOB'>
 ): Promise<SendResult | null> {
   const { topic } = target
   const route = await instance.routes.get(topic)
@@ -58,13 +64,10 @@ export async function duplicateElsewhere(
     if (queue.brokerName !== target.brokerName) others.set(queue.brokerName, queue)
   const lookUp = async (queue: MessageQueue): Promise<SendResult | null> => {
     const address = await instance.leaderOf(queue)
-    const response = await instance.caller.call(
-      address,
-      JobRequestCode.SEND_JOB,
-      // Without properties, a broker that does not know `lookUpOnly` rejects it and stores nothing.
-      { ...fields, b: topic, n: queue.brokerName, lookUpOnly: true },
-      { timeoutMs: LOOKUP_WITHIN_MS }
-    )
+    // Without properties, a broker that does not know `lookUpOnly` rejects it and stores nothing.
+    const texts = { ...fields, b: topic, n: queue.brokerName, lookUpOnly: 'true' }
+    const command = requestFromTexts(RequestCode.SEND_JOB, texts, null)
+    const response = await instance.caller.invoke(address, command, LOOKUP_WITHIN_MS)
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
     return readSendResponse(address, response, { uniqueKeys }, queue)
   }

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto'
-import { JobRequestCode, javaHash, MessageProperty } from '../../protocol/index.ts'
+import { type FieldTexts, javaHash, MessageProperty, RequestCode } from '../../protocol/index.ts'
 import { explainUnsupported, JobAdmin, type RepeatingJob } from '../admin/adminJobs.ts'
-import { numberField } from '../cluster/caller.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { badArgument } from '../errors.ts'
@@ -40,18 +39,18 @@ export class Jobs {
     const { deduplicationKey: key, debounceMs } = options
     const properties = priorityProperty(options)
     const fields = deduplicationFields(options)
-    if (options.priority !== undefined) fields['priority'] = String(options.priority)
-    const isUnique = fields['mode'] !== undefined
+    if (options.priority !== undefined) fields.priority = String(options.priority)
+    const isUnique = fields.mode !== undefined
     let sending: SendOptions = options
     let findEarlier: DuplicateLookup | undefined
     if (key !== undefined) {
       const hasQueue = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
       if (!hasQueue) sending = { ...options, selectQueue: queues => this.#queueOfKey(queues, key) }
-      const windowMs = Number(fields['withinMs'])
+      const windowMs = Number(fields.withinMs)
       if (!isUnique && (hasQueue || this.#groupChanges.mayHaveMoved(message.topic, windowMs)))
         findEarlier = (target, id) => duplicateElsewhere(this.#parts.instance, target, id, fields)
     }
-    const code = isUnique ? JobRequestCode.SEND_UNIQUE : JobRequestCode.SEND_JOB
+    const code = isUnique ? RequestCode.SEND_UNIQUE : RequestCode.SEND_JOB
     const marks = { sysFlag: 0, properties, request: { code, fields } }
     const delayed = debounceMs === undefined ? message : { ...message, delayMs: debounceMs }
     return this.#parts
@@ -110,10 +109,9 @@ export class Jobs {
         bname: brokerName
       }
       const response = await instance.caller
-        .request(address, JobRequestCode.PUT_REPEATING_JOB, fields, { body })
+        .request(address, RequestCode.PUT_REPEATING_JOB, fields, { body })
         .catch(explainUnsupported)
-      const nextAtMs = numberField(address, response, 'nextAtMs')
-      const account = response.extFields?.['account'] ?? ''
+      const { nextAtMs, account = '' } = response.header
       return {
         topic: message.topic,
         key,
@@ -154,7 +152,7 @@ function isOneGroup(queues: readonly MessageQueue[]): boolean {
 }
 
 /** Throws BAD_ARGUMENT for an invalid or contradictory choice. */
-function deduplicationFields(options: JobOptions): Record<string, string> {
+function deduplicationFields(options: JobOptions): FieldTexts<'SEND_JOB' | 'SEND_UNIQUE'> {
   const { deduplicationKey: key, uniqueWhileWaiting = false, debounceMs } = options
   const windowMs = options.deduplicationWindowMs
   const isDebounced = debounceMs !== undefined

@@ -1,5 +1,5 @@
 import { pushTo, type Timer } from '../../platform/index.ts'
-import { ACK_LITE_MESSAGES, RequestCode, ResponseCode } from '../../protocol/index.ts'
+import { RequestCode, ResponseCode } from '../../protocol/index.ts'
 import { isFailoverError, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { asError, ClientError, rejectionError } from '../errors.ts'
@@ -147,9 +147,14 @@ export class AckBatcher {
       const address = await instance.leader(routeTopic, brokerName)
       const fields = { consumerGroup: group, topic, bname: brokerName }
       const body = liteAckBody(deliveries)
-      const { code, remark } = await instance.caller.call(address, ACK_LITE_MESSAGES, fields, {
-        body
-      })
+      const { code, remark } = await instance.caller.call(
+        address,
+        RequestCode.ACK_LITE_MESSAGES,
+        fields,
+        {
+          body
+        }
+      )
       if (code === ResponseCode.SUCCESS) return
       if (!UNKNOWN_REQUEST.includes(code)) throw rejectionError(address, code, remark)
     }

@@ -1,18 +1,17 @@
 import { Mutex } from '../../platform/index.ts'
 import {
+  type FieldsOf,
   isLogicalBrokerName,
-  OffsetsInFlight,
   type QueueTable,
   RequestCode,
   ResetOffsetBody,
   ResponseCode
 } from '../../protocol/index.ts'
-import { readBody } from '../cluster/bodies.ts'
-import { type Fields, numberField } from '../cluster/caller.ts'
+import { succeeded } from '../cluster/caller.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
-import { asError, badArgument, rejectionError } from '../errors.ts'
+import { asError, badArgument } from '../errors.ts'
 
 /** Time limit of offset requests, which take longer than small calls, ms. */
 const OFFSET_CALL_TIMEOUT_MS = 5_000
@@ -220,7 +219,11 @@ function anyQueueOf(topic: string): MessageQueue {
  * Returns the header fields that identify a queue. For a static topic, 5.x brokers treat the id as
  * a logical queue id unless `lo` is false.
  */
-export function queueFields({ topic, brokerName, queueId }: MessageQueue): Fields {
+export function queueFields({
+  topic,
+  brokerName,
+  queueId
+}: MessageQueue): FieldsOf<typeof RequestCode.GET_MAX_OFFSET> {
   const lo = isLogicalBrokerName(brokerName) ? null : false
   return { topic, queueId, bname: brokerName, lo }
 }
@@ -262,7 +265,10 @@ async function requestProgress(
   instance: ClientInstance,
   group: string,
   queue: MessageQueue,
-  fields: Fields
+  fields: Omit<
+    FieldsOf<typeof RequestCode.QUERY_CONSUMER_OFFSET>,
+    'consumerGroup' | 'topic' | 'queueId'
+  >
 ): Promise<QueueProgress | null> {
   const address = await instance.replica(queue.topic, queue.brokerName, queue.queueId)
   const response = await instance.caller.call(
@@ -272,12 +278,9 @@ async function requestProgress(
     { timeoutMs: OFFSET_CALL_TIMEOUT_MS }
   )
   if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
-  if (response.code !== ResponseCode.SUCCESS)
-    throw rejectionError(address, response.code, response.remark)
-  const offset = numberField(address, response, 'offset')
+  const { offset } = succeeded(address, response).header
   // Older brokers respond without a body.
-  const inFlight =
-    response.body === null ? [] : readBody(OffsetsInFlight, response.body, address).ranges
+  const inFlight = response.body === null ? [] : response.decodeBody().ranges
   return { offset, inFlight }
 }
 
@@ -323,7 +326,7 @@ export async function queryBoundaryOffset(
   const response = await instance.caller.request(address, code, queueFields(queue), {
     timeoutMs: OFFSET_QUERY_TIMEOUT_MS
   })
-  return numberField(address, response, 'offset')
+  return response.header.offset
 }
 
 /** SEARCH_OFFSET_BY_TIMESTAMP (29): the first message stored at `timestampMs` or later. */
@@ -339,5 +342,5 @@ export async function offsetByTime(
     { ...queueFields(queue), timestamp: timestampMs },
     { timeoutMs: OFFSET_QUERY_TIMEOUT_MS }
   )
-  return numberField(address, response, 'offset')
+  return response.header.offset
 }

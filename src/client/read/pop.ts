@@ -9,15 +9,14 @@ import {
   type PopQueueInfo,
   parseOrderCounts,
   parsePopInfo,
-  type RemotingCommand,
   RequestCode,
   ResponseCode,
   RetryMark,
   retryMarkOf
 } from '../../protocol/index.ts'
-import { field, numberField } from '../cluster/caller.ts'
+import { type ResponseOf, succeeded } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { malformedResponse, rejectionError } from '../errors.ts'
+import { malformedResponse } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import type { Subscription } from '../message/subscription.ts'
 
@@ -127,10 +126,9 @@ export async function pop(
     response.code === ResponseCode.PULL_NOT_FOUND
   )
     return []
-  if (response.code !== ResponseCode.SUCCESS)
-    throw rejectionError(address, response.code, response.remark)
+  succeeded(address, response)
   try {
-    return readPopped(address, response, target.brokerName)
+    return readPopped(response, target.brokerName)
   } catch (error) {
     throw malformedResponse(address, error)
   }
@@ -170,14 +168,12 @@ export async function popLite(
     },
     { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS }
   )
-  if (response.extFields?.['subscribed'] === 'false') call.onUnsubscribed?.()
+  if (response.header.subscribed === false) call.onUnsubscribed?.()
   if (response.code === ResponseCode.POLLING_TIMEOUT) return []
-  if (response.code !== ResponseCode.SUCCESS)
-    throw rejectionError(address, response.code, response.remark)
+  succeeded(address, response)
   try {
-    const popTime = numberField(address, response, 'popTime')
-    const invisibleMs = numberField(address, response, 'invisibleTime')
-    const counts = field(address, response, 'orderCountInfo').split(';')
+    const { popTime, invisibleTime: invisibleMs } = response.header
+    const counts = response.header.orderCountInfo.split(';')
     return readMessages(response.body, target.brokerName).map((message, i) => {
       // The message's own offset refers to its parent topic.
       const offset = Number(message.properties.get(MessageProperty.INNER_MULTI_QUEUE_OFFSET))
@@ -199,23 +195,19 @@ export async function popLite(
 }
 
 function readPopped(
-  address: string,
-  response: RemotingCommand,
+  { header, body }: ResponseOf<typeof RequestCode.POP_MESSAGE>,
   brokerName: string
 ): PoppedMessage[] {
-  const popTime = numberField(address, response, 'popTime')
-  const invisibleMs = numberField(address, response, 'invisibleTime')
-  const reviveQueueId = numberField(address, response, 'reviveQid')
-  const counts = parseOrderCounts(response.extFields?.['orderCountInfo'] ?? '')
+  const { popTime, invisibleTime: invisibleMs, reviveQid: reviveQueueId } = header
+  const counts = parseOrderCounts(header.orderCountInfo ?? '')
   const hasRetries = [...counts.values()].some(count => count > 0)
-  const queues = parsePopInfo(
-    field(address, response, 'startOffsetInfo'),
-    field(address, response, 'msgOffsetInfo')
-  ).map(({ mark, queueId, startOffset, offsets }) => {
-    const named = { mark, queueId, startOffset, popTime, invisibleMs, reviveQueueId, brokerName }
-    return { mark, queueId, startOffset, offsets, handle: encodePopHandle(named) }
-  })
-  return readMessages(response.body, brokerName).map(message => {
+  const queues = parsePopInfo(header.startOffsetInfo, header.msgOffsetInfo).map(
+    ({ mark, queueId, startOffset, offsets }) => {
+      const named = { mark, queueId, startOffset, popTime, invisibleMs, reviveQueueId, brokerName }
+      return { mark, queueId, startOffset, offsets, handle: encodePopHandle(named) }
+    }
+  )
+  return readMessages(body, brokerName).map(message => {
     const { properties, queueOffset } = message
     const handle =
       properties.get(MessageProperty.POP_CK) ?? `${queueOf(message, queues).handle} ${queueOffset}`
@@ -281,7 +273,7 @@ export async function popNotification(
     },
     { timeoutMs: waitMs + RESPONSE_MARGIN_MS }
   )
-  return response.extFields?.['hasMsg'] === 'true'
+  return response.header.hasMsg === true
 }
 
 /**
@@ -350,13 +342,13 @@ export async function changeInvisibleTime(
     {}
   )
   // An orderly message that was acknowledged meanwhile has no new handle.
-  if (response.extFields?.['popTime'] === undefined) return handle
-  const reviveQueueId = numberField(address, response, 'reviveQid')
+  if (response.header.popTime === undefined) return handle
+  const { reviveQid: reviveQueueId } = response.header
   return encodePopHandle({
     ...named,
     startOffset: reviveQueueId === POP_ORDER_REVIVE_QUEUE ? named.startOffset : offset,
-    popTime: numberField(address, response, 'popTime'),
-    invisibleMs: numberField(address, response, 'invisibleTime'),
+    popTime: response.header.popTime,
+    invisibleMs: response.header.invisibleTime,
     reviveQueueId,
     offset
   })

@@ -1,11 +1,5 @@
-import {
-  MEMBER_LAGS,
-  PullSysFlag,
-  type RemotingCommand,
-  RequestCode,
-  ResponseCode
-} from '../../protocol/index.ts'
-import { numberField } from '../cluster/caller.ts'
+import { MEMBER_LAGS, PullSysFlag, RequestCode, ResponseCode } from '../../protocol/index.ts'
+import type { ResponseOf } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { anyAddress, LEADER_ID } from '../cluster/route.ts'
@@ -133,21 +127,20 @@ async function pullOnce<Message>(
 function readPullResponse<Message>(
   address: string,
   queue: MessageQueue,
-  response: RemotingCommand,
+  response: ResponseOf<typeof RequestCode.PULL_MESSAGE>,
   read: PulledReader<Message>
 ): PullResult<Message> {
   const status = STATUS.get(response.code)
   if (status === undefined) throw rejectionError(address, response.code, response.remark)
-  const { body, extFields } = response
-  const delta = Number(extFields?.['offsetDelta'] ?? Number.NaN)
-  const offsetDelta = Number.isNaN(delta) ? null : delta
+  const { body, header } = response
+  const { offsetDelta = null } = header
   return {
     status,
     messages: status === 'found' && body !== null ? read(body, queue, offsetDelta) : [],
-    nextOffset: numberField(address, response, 'nextBeginOffset'),
-    minOffset: numberField(address, response, 'minOffset'),
-    maxOffset: numberField(address, response, 'maxOffset'),
-    suggestedBrokerId: numberField(address, response, 'suggestWhichBrokerId')
+    nextOffset: header.nextBeginOffset,
+    minOffset: header.minOffset,
+    maxOffset: header.maxOffset,
+    suggestedBrokerId: header.suggestWhichBrokerId
   }
 }
 

@@ -2,13 +2,10 @@ import {
   type CallReport,
   CallReports,
   compareText,
-  GET_REPORTS,
   type HandlerReport,
-  HandlerReports,
-  PUT_REPORTS,
+  RequestCode,
   ResponseCode
 } from '../../protocol/index.ts'
-import { readBody } from '../cluster/bodies.ts'
 import { isFailoverError } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { leaderAddress, withoutReplaced } from '../cluster/route.ts'
@@ -54,7 +51,7 @@ export async function putReports(
   for (const [i, { address, brokerName }] of leaders.entries()) {
     const fields = { consumerGroup, topic, clientId: instance.clientId, bname: brokerName }
     try {
-      await instance.caller.request(address, PUT_REPORTS, fields, { body })
+      await instance.caller.request(address, RequestCode.PUT_REPORTS, fields, { body })
       return
     } catch (error) {
       if (i === leaders.length - 1 || !isRejection(error, ResponseCode.SERVICE_NOT_AVAILABLE))
@@ -74,8 +71,7 @@ export async function getReports(
 ): Promise<HandlerReport[]> {
   const requests = (await leadersOf(instance, topic)).map(async ({ address, brokerName }) => {
     const fields = { topic, messageId, bname: brokerName }
-    const response = await instance.caller.request(address, GET_REPORTS, fields)
-    return readBody(HandlerReports, response.body, address).reports
+    return (await instance.caller.query(address, RequestCode.GET_REPORTS, fields)).reports
   })
   const responses = await Promise.allSettled(requests)
   const [first] = responses

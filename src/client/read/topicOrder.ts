@@ -28,8 +28,8 @@ export async function topicOrder(
   if (TRANSIENT.includes(response.code))
     throw rejectionError(address, response.code, response.remark)
   if (response.code !== ResponseCode.SUCCESS) return response.code
-  const limit = response.extFields?.['retryMaxTimes']
+  const { retryMaxTimes: limit } = response.header
   if (limit !== undefined) onRetryLimit?.(Number(limit))
-  if (response.extFields?.['orderBy'] === 'KEY') return 'KEY'
-  return response.extFields?.['priorities'] === 'true' ? 'PRIORITY' : 'QUEUE'
+  if (response.header.orderBy === 'KEY') return 'KEY'
+  return response.header.priorities === true ? 'PRIORITY' : 'QUEUE'
 }

@@ -1,5 +1,4 @@
 import { RequestCode } from '../../protocol/index.ts'
-import { field } from '../cluster/caller.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { badArgument } from '../errors.ts'
@@ -25,7 +24,7 @@ export async function recallMessage(
     const address = await instance.leader(topic, brokerName)
     const fields = { producerGroup: group, topic, recallHandle, bname: brokerName, account }
     const response = await instance.caller.request(address, RequestCode.RECALL_MESSAGE, fields)
-    return field(address, response, 'msgId')
+    return response.header.msgId
   })
 }
 

@@ -1,6 +1,7 @@
 import type { Timer } from '../../platform/index.ts'
 import {
   decodeProperties,
+  type FieldTexts,
   MessageProperty,
   type RemotingCommand,
   RequestCode,
@@ -14,6 +15,8 @@ import { unpackBody } from '../message/compression.ts'
 import { jsonOf } from '../message/json.ts'
 import type { SystemMetadata } from '../message/outgoing.ts'
 import { checkReceived, type ReceivedMessage } from '../message/received.ts'
+
+type PushedFields = FieldTexts<'PUSH_REPLY_MESSAGE_TO_CLIENT'>
 
 /** Maximum number of requests that wait for a reply. */
 const REQUESTS_MAX = 10_000
@@ -54,7 +57,7 @@ export class Requests {
 
   constructor(instance: ClientInstance) {
     this.#instance = instance
-    instance.caller.remoting.onRequest(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, command =>
+    instance.caller.onRequest(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, command =>
       this.#pushed(command)
     )
   }
@@ -108,8 +111,8 @@ export class Requests {
    * RocketMQ does.
    */
   #pushed(command: RemotingCommand): RemotingCommand {
-    const fields = command.extFields ?? {}
-    const properties = decodeProperties(Buffer.from(fields['properties'] ?? ''))
+    const fields: PushedFields = command.extFields ?? {}
+    const properties = decodeProperties(Buffer.from(fields.properties ?? ''))
     properties.set(
       MessageProperty.ARRIVE_TIME,
       String(Math.round(this.#instance.platform.clock.wallMs()))
@@ -186,19 +189,19 @@ export function failedReply(
 }
 
 function replyMessage(
-  fields: Readonly<Record<string, string>>,
+  fields: PushedFields,
   properties: ReadonlyMap<string, string>,
   pushed: Buffer | null
 ): ReceivedMessage {
-  const number = (name: string): number => Number(fields[name] ?? 0) || 0
+  const number = (name: keyof PushedFields): number => Number(fields[name] ?? 0) || 0
   const sysFlag = number('sysFlag')
   // The body is a view of the socket's buffer, so copy it.
   const { body, undecoded } = unpackBody(Buffer.from(pushed ?? []), sysFlag)
-  const topic = fields['topic'] ?? ''
+  const topic = fields.topic ?? ''
   const keys = properties.get(MessageProperty.KEYS) ?? ''
   return {
     topic,
-    queue: { topic, brokerName: fields['bname'] ?? '', queueId: number('queueId') },
+    queue: { topic, brokerName: fields.bname ?? '', queueId: number('queueId') },
     queueOffset: 0,
     body,
     undecoded,
@@ -211,9 +214,9 @@ function replyMessage(
     commitLogOffset: 0,
     reconsumeTimes: number('reconsumeTimes'),
     bornTimestamp: number('bornTimestamp'),
-    bornHost: fields['bornHost'] ?? '',
+    bornHost: fields.bornHost ?? '',
     storeTimestamp: number('storeTimestamp'),
-    storeHost: fields['storeHost'] ?? '',
+    storeHost: fields.storeHost ?? '',
     storeSizeBytes: 0,
     bodyCrc: 0,
     flag: number('flag'),

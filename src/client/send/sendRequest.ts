@@ -1,12 +1,14 @@
 import {
+  type FieldTexts,
   ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   request,
+  responseHeader,
   SerializeType
 } from '../../protocol/index.ts'
-import { numberField } from '../cluster/caller.ts'
+import { typedResponse } from '../cluster/caller.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { rejectionError } from '../errors.ts'
 import type { ExtensionRequest, PreparedMessage } from '../message/outgoing.ts'
@@ -108,7 +110,7 @@ export function sendCommand(
   sender: { group: string; newTopicQueues: number; binaryHeaders: boolean },
   queue: MessageQueue
 ): RemotingCommand {
-  const fields: Record<string, string> = {
+  const fields: FieldTexts<'SEND_MESSAGE_V2'> = {
     a: sender.group,
     b: parts.topic,
     c: TEMPLATE_TOPIC,
@@ -123,7 +125,7 @@ export function sendCommand(
     m: String(parts.batch),
     n: queue.brokerName
   }
-  if (parts.maxReconsumeTimes !== null) fields['l'] = String(parts.maxReconsumeTimes)
+  if (parts.maxReconsumeTimes !== null) fields.l = String(parts.maxReconsumeTimes)
   if (parts.onBehalfOf) fields[ON_BEHALF_OF] = parts.onBehalfOf
   if (parts.request !== undefined) Object.assign(fields, parts.request.fields)
   const single = parts.reply ? RequestCode.SEND_REPLY_MESSAGE_V2 : RequestCode.SEND_MESSAGE_V2
@@ -142,16 +144,17 @@ export function readSendResponse(
 ): SendResult {
   const status = STATUS.get(response.code)
   if (status === undefined) throw rejectionError(address, response.code, response.remark)
-  const queueId = numberField(address, response, 'queueId')
+  const { header } = typedResponse(RequestCode.SEND_MESSAGE_V2, response, address)
+  const { queueId } = header
   const result = {
     status,
     messageId: parts.uniqueKeys,
-    offsetMessageId: response.extFields?.['msgId'] ?? '',
+    offsetMessageId: header.msgId ?? '',
     queue: { topic: queue.topic, brokerName: queue.brokerName, queueId },
-    queueOffset: numberField(address, response, 'queueOffset'),
-    recallHandle: response.extFields?.['recallHandle'] ?? null
+    queueOffset: header.queueOffset,
+    recallHandle: header.recallHandle ?? null
   }
-  const firstId = response.extFields?.['firstId'] ?? parts.uniqueKeys
+  const firstId = header.firstId ?? parts.uniqueKeys
   return firstId === parts.uniqueKeys
     ? result
     : { ...result, messageId: firstId, isDuplicate: true }
@@ -162,6 +165,6 @@ export function responseRegion(response: RemotingCommand): {
   regionId: string | null
   traceOn: boolean
 } {
-  const fields = response.extFields ?? {}
-  return { regionId: fields['MSG_REGION'] ?? null, traceOn: fields['TRACE_ON'] !== 'false' }
+  const { MSG_REGION = null, TRACE_ON } = responseHeader(RequestCode.SEND_MESSAGE_V2, response)
+  return { regionId: MSG_REGION, traceOn: TRACE_ON !== false }
 }

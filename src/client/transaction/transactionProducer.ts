@@ -5,7 +5,9 @@ import {
   parseOffsetMessageId,
   type RemotingCommand,
   RequestCode,
-  ResponseCode
+  type RequestOf,
+  ResponseCode,
+  requestOf
 } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import { MessageAdmin } from '../admin/adminMessages.ts'
@@ -71,15 +73,15 @@ export interface TransactionResult extends SendResult {
   readonly discarded: boolean
 }
 
-type CheckFields = NonNullable<RemotingCommand['extFields']>
+type CheckFields = RequestOf<'CHECK_TRANSACTION_STATE'>['header']
 
 interface EndRequest {
   readonly topic: string
   readonly tags: string | null
   readonly keys: string | null
   readonly region: string | null
-  readonly halfQueueOffset: string
-  readonly commitLogOffset: string
+  readonly halfQueueOffset: number
+  readonly commitLogOffset: number
   readonly messageId: string
   readonly transactionId: string | null
   readonly fromCheck: boolean
@@ -122,12 +124,11 @@ export class TransactionProducer extends Producer {
     this.#awaitsEnd = options.awaitsEnd ?? false
     const producers = producersOf.get(this.instance) ?? new Map<string, TransactionProducer>()
     producersOf.set(this.instance, producers.set(this.group, this))
-    this.instance.caller.remoting.onRequest(
+    this.instance.caller.onRequest(
       RequestCode.CHECK_TRANSACTION_STATE,
-      ({ extFields, body }, connection) => {
-        const fields = extFields ?? {}
+      ({ header: fields, body }, connection) => {
         // The body is a view of the socket's buffer, so copy it.
-        const [message] = readMessages(body && Buffer.from(body), fields['bname'] ?? '')
+        const [message] = readMessages(body && Buffer.from(body), fields.bname ?? '')
         const producer = producers.get(message?.properties.get(MessageProperty.PGROUP) ?? '')
         if (producer !== undefined) producer.#onCheck(message!, fields, connection)
         return null
@@ -186,8 +187,8 @@ export class TransactionProducer extends Producer {
         tags: message.tag ?? null,
         keys: keysText(message.keys),
         region: null,
-        halfQueueOffset: String(stored.queueOffset),
-        commitLogOffset: String(position.physicalOffset),
+        halfQueueOffset: stored.queueOffset,
+        commitLogOffset: position.physicalOffset,
         messageId: stored.messageId,
         transactionId: stored.messageId,
         fromCheck: false
@@ -239,15 +240,15 @@ export class TransactionProducer extends Producer {
     const [plain] = this.instance.namespace.plainMessages([message])
     const verdict = await this.#callListener(() => this.#listener.checkLocal(plain ?? message))
     if (verdict === 'unknown') return
-    await this.#end(verdict, fields['bname'] ?? null, connection.remoteAddress, {
+    await this.#end(verdict, fields.bname ?? null, connection.remoteAddress, {
       topic: message.topic,
       tags: message.tag,
       keys: keysText(message.keys),
       region: message.properties.get(MessageProperty.MSG_REGION) ?? null,
-      halfQueueOffset: fields['tranStateTableOffset'] ?? '',
-      commitLogOffset: fields['commitLogOffset'] ?? '',
+      halfQueueOffset: fields.tranStateTableOffset,
+      commitLogOffset: fields.commitLogOffset,
       messageId: message.messageId,
-      transactionId: fields['transactionId'] ?? null,
+      transactionId: fields.transactionId ?? null,
       fromCheck: true
     })
   }
@@ -266,21 +267,18 @@ export class TransactionProducer extends Producer {
     const { caller, platform, logger } = this.instance
     const decision =
       verdict === 'commit' ? MessageSysFlag.transactionCommit : MessageSysFlag.transactionRollback
-    const command = caller.command(
-      RequestCode.END_TRANSACTION,
-      {
-        topic: end.topic,
-        producerGroup: this.group,
-        tranStateTableOffset: end.halfQueueOffset,
-        commitLogOffset: end.commitLogOffset,
-        commitOrRollback: decision,
-        fromTransactionCheck: end.fromCheck,
-        msgId: end.messageId,
-        transactionId: end.transactionId,
-        bname: brokerName
-      },
-      null
-    )
+    const command = requestOf(RequestCode.END_TRANSACTION, {
+      topic: end.topic,
+      producerGroup: this.group,
+      tranStateTableOffset: end.halfQueueOffset,
+      commitLogOffset: end.commitLogOffset,
+      commitOrRollback: decision,
+      fromTransactionCheck: end.fromCheck,
+      msgId: end.messageId,
+      transactionId: end.transactionId,
+      bname: brokerName
+    })
+    caller.withEncoding(command)
     const untilMs = platform.clock.monotonicMs() + END_WITHIN_MS
     for (;;) {
       try {

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { ACTIONS } from '../../access/index.ts'
+import { ACTIONS } from '../../protocol/index.ts'
 import {
   type Action,
   action,

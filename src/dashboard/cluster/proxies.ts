@@ -19,7 +19,7 @@ export function loadProxies(source: ClusterSource): Promise<ProxyRow[]> {
 async function probeProxy({ admin, clock }: ClusterSource, address: string): Promise<ProxyRow> {
   const startMs = clock.monotonicMs()
   try {
-    await admin.invoke(address, RequestCode.GET_BROKER_CLUSTER_INFO)
+    await admin.caller.request(address, RequestCode.GET_BROKER_CLUSTER_INFO)
   } catch (error) {
     // RocketMQ proxies reject this request, which still shows that they are up.
     const isRejection = error instanceof ClientError && error.code === 'REFUSED'

@@ -43,7 +43,7 @@ export const TOPIC_READS: Reads = {
     return { offsetTable: plain(offsets) }
   },
   'topic/route.query': async ({ source, of }) => {
-    const { body } = await source.admin.invoke(
+    const { body } = await source.admin.caller.request(
       source.admin.nameServers.addresses[0]!,
       RequestCode.GET_ROUTEINFO_BY_TOPIC,
       { topic: of('topic'), acceptStandardJsonOnly: true }

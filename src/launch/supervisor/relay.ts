@@ -12,14 +12,9 @@ import {
 import { decodeCommand, encodeCommand } from '../../protocol/frames/commandCodec.ts'
 import { FRAME_PREFIX_BYTES, type Frame, FrameReader } from '../../protocol/frames/frame.ts'
 import { parseHostText } from '../../protocol/hosts.ts'
-import {
-  CHALLENGE,
-  challengeOf,
-  INTRODUCTION,
-  introductionRequest
-} from '../../protocol/introduction.ts'
-import { POP_CODES, PULL_CODES } from '../../protocol/longPolls.ts'
 import { pullAgain } from '../../protocol/pullAgain.ts'
+import { memberRequests } from '../../protocol/requests/declarations/members.ts'
+import type { Declaration } from '../../protocol/requests/define.ts'
 import { ResponseCode } from '../../protocol/responseCodes.ts'
 
 /**
@@ -32,8 +27,9 @@ const CONNECT_TIMEOUT_MS_MAX = 4_000
 const RECONNECT_PAUSE_MS = 100
 /** Longest time for which a client waits for a member or the broker, ms. */
 const WAIT_MS = 10_000
+const { CHALLENGE, INTRODUCTION } = memberRequests
 /** Header prefixes of the first frame from another supervisor; 0.1.0 sent no CHALLENGE. */
-const RELAY_HEADER_PREFIXES = [CHALLENGE, INTRODUCTION].map(code => `{"code":${code},`)
+const RELAY_HEADER_PREFIXES = [CHALLENGE, INTRODUCTION].map(({ code }) => `{"code":${code},`)
 /** First byte of a TLS handshake; no frame begins with it. */
 const TLS_HANDSHAKE = 0x16
 
@@ -59,6 +55,8 @@ export class SupervisorRelay {
   readonly #pending = new Map<number, RemotingCommand>()
   /** A load balancer's header, or its beginning. The broker reads it again when it takes over. */
   #proxyHeader = Buffer.alloc(0)
+  /** Known once a member has been dialed. */
+  #declarations: ReadonlyMap<number, Declaration> | undefined
   #untilMs = 0
   #connectTimeoutMs = CONNECT_TIMEOUT_MS
   #member: net.Socket | null = null
@@ -150,10 +148,12 @@ export class SupervisorRelay {
   ): Promise<net.Socket> {
     // Loaded when a broker has died, to keep this process small.
     const { membershipProof } = await import('../../protocol/membershipProof.ts')
+    const { challengeOf, introductionRequest } = await import('../../protocol/introduction.ts')
+    this.#declarations = (await import('../../protocol/requests/registry.ts')).declarations
     const member = tls === null ? plain : await encrypted(plain, tls)
     const { remoteAddress = '', remotePort = 0 } = this.#client
     const client = { host: remoteAddress, port: remotePort }
-    const number = challengeOf(await this.#invoke(member, request(CHALLENGE)))
+    const number = challengeOf(await this.#invoke(member, request(CHALLENGE.code)))
     await this.#invoke(
       member,
       introductionRequest(membershipProof(key, address, number, client), client)
@@ -240,9 +240,9 @@ export class SupervisorRelay {
       return
     }
     const waiting = [...this.#pending.values()]
-    if (!waiting.some(({ code }) => POP_CODES.has(code))) this.#client.pause()
-    if (waiting.some(({ code }) => !PULL_CODES.has(code)) || this.#responses.pendingBytes > 0)
-      return
+    const effects = waiting.map(({ code }) => this.#declarations?.get(code)?.effect)
+    if (!effects.includes('polls')) this.#client.pause()
+    if (effects.some(effect => effect !== 'pulls') || this.#responses.pendingBytes > 0) return
     const retryResponses = waiting.flatMap(pull => encodeCommand(pullAgain(pull)))
     this.#client.pause()
     this.#disconnectMember()

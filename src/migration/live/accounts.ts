@@ -16,8 +16,6 @@ import type { Users } from '../files/savedUsers.ts'
 import type { Findings } from '../verify/findings.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
-/** GET_BROKER_CLUSTER_ACL_CONFIG, with which `mqadmin getAccessConfigSubCommand` of 4.9 reads. */
-const GET_ACL_CONFIG = 54
 /** Secret key of the accounts in the sample `plain_acl.yml`. */
 export const SAMPLE_SECRET_KEY = '12345678'
 
@@ -48,7 +46,7 @@ export function hasPlainAcl(settings: Settings): boolean {
 
 /** Resolves to null if the broker does not report its accounts, as newer versions do not. */
 export async function readPlainAcl(broker: RemoteBroker): Promise<PlainAcl | null> {
-  const { code, body } = await broker.call(GET_ACL_CONFIG, {})
+  const { code, body } = await broker.call(RequestCode.GET_BROKER_CLUSTER_ACL_CONFIG, {})
   if (code !== ResponseCode.SUCCESS || body === null) return null
   const { globalWhiteAddrs = [], plainAccessConfigs: accounts = [] } = parseLenientJson(
     body.toString()

@@ -4,7 +4,8 @@ import {
   EpochEntryCache,
   HARuntimeInfo,
   parseLenientJson,
-  RequestCode
+  RequestCode,
+  responseHeader
 } from '../../protocol/index.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
@@ -47,11 +48,9 @@ export async function readReplicas(settings: Settings, at: Connect): Promise<Rep
   const problems: string[] = []
   for (const address of (settings.get('controllerAddr') ?? '').split(';')) {
     try {
-      const { extFields } = await at(address.trim()).call(
-        RequestCode.CONTROLLER_GET_METADATA_INFO,
-        {}
-      )
-      const leader = at(extFields?.['controllerLeaderAddress'] ?? address.trim())
+      const code = RequestCode.CONTROLLER_GET_METADATA_INFO
+      const header = responseHeader(code, await at(address.trim()).call(code, {}))
+      const leader = at(header.controllerLeaderAddress ?? address.trim())
       const names = Buffer.from(JSON.stringify([name]))
       const body = await leader.request(RequestCode.CONTROLLER_GET_SYNC_STATE_DATA, {}, names)
       const { replicasInfoTable } = parseLenientJson(String(body)) as {

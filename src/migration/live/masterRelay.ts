@@ -2,9 +2,8 @@ import type { Caller, ClusterContext, Handler, Submit } from '../../broker/index
 import { reasonOf } from '../../platform/index.ts'
 import {
   HeartbeatData,
+  isLongPoll,
   isOneway,
-  POP_CODES,
-  PULL_CODES,
   pullAgain,
   type RemotingCommand,
   RequestCode,
@@ -16,15 +15,6 @@ import type { Masters } from './masters.ts'
 
 /** Longer than the clients' long-polling time, ms. */
 const TIMEOUT_MS = 60_000
-/**
- * Requests that are also handled locally: the group that replaces the master must know the clients
- * and locks.
- */
-const LOCAL_CODES: ReadonlySet<number> = new Set([
-  RequestCode.UNREGISTER_CLIENT,
-  RequestCode.LOCK_BATCH_MQ,
-  RequestCode.UNLOCK_BATCH_MQ
-])
 
 /**
  * Forwards clients' requests to the RocketMQ master that this group replicates. Clients refresh
@@ -74,7 +64,8 @@ export class MasterRelay {
       void this.#takeHeartbeat(handler, request, caller)
       return null
     }
-    if (LOCAL_CODES.has(request.code))
+    // The group that replaces the master must know the clients and locks.
+    if (handler.tracksClient)
       void Promise.resolve(handler.handle(request, caller, this.#broker)).catch(() => {})
     this.#forward(handler, request, caller)
     return null
@@ -116,7 +107,7 @@ export class MasterRelay {
     const link = this.#linkOf(caller.connection)
     if (isOneway(request)) link.oneway({ ...request })
     else {
-      const isWaiting = PULL_CODES.has(request.code) || POP_CODES.has(request.code)
+      const isWaiting = isLongPoll(request.code)
       if (!isWaiting) this.#inFlight += 1
       link.call({ ...request }, TIMEOUT_MS, this.#receiver(handler, request, caller, isWaiting))
     }
@@ -188,7 +179,7 @@ export class MasterRelay {
         done()
         connection.respond(
           request,
-          PULL_CODES.has(request.code)
+          handler.effect === 'pulls'
             ? pullAgain(request)
             : response(ResponseCode.SERVICE_NOT_AVAILABLE, message)
         )

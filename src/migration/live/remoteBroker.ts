@@ -1,8 +1,11 @@
 import { type Clock, pause } from '../../platform/index.ts'
 import {
+  type Checked,
   COPYING_GROUP,
+  type CodeOf,
   type Credentials,
   configText,
+  type FieldsOf,
   GetConsumerListByGroupResponseBody,
   getInt64,
   KVTable,
@@ -11,8 +14,10 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
+  type ResponseTexts,
   readConfigText,
-  request,
+  requestOf,
+  responseHeader,
   signRequest,
   TopicStatsTable
 } from '../../protocol/index.ts'
@@ -29,7 +34,7 @@ const WITH_SUBSCRIPTION = 4
 const MESSAGES_PER_PULL = 32
 const NO_SETTINGS = Buffer.from('{}')
 /** Makes RocketMQ 5 address the physical queues of a static topic. */
-const PHYSICAL = { lo: 'false' }
+const PHYSICAL = { lo: false }
 /** Responses to a pull that has found nothing at its offset. */
 const EMPTY_PULLS: readonly number[] = [
   ResponseCode.PULL_NOT_FOUND,
@@ -39,8 +44,6 @@ const EMPTY_PULLS: readonly number[] = [
 ]
 /** Remarks with which 4.x (code 1) and 5.x reject an account. */
 const ACCOUNT_PROBLEM = /AclException|accessKey|authentica|authoriz|signature|credential/i
-
-type Fields = Readonly<Record<string, string | number | boolean>>
 
 export interface LogState {
   readonly start: number
@@ -198,14 +201,15 @@ export class RemoteBroker {
 
   /** Returns the range of one queue; null if the broker does not report it. */
   async range(topic: string, queueId: number): Promise<QueueRange | null> {
-    const [first, end] = await Promise.all(
-      [RequestCode.GET_MIN_OFFSET, RequestCode.GET_MAX_OFFSET].map(async code => {
-        const offset = (await this.call(code, { topic, queueId, ...PHYSICAL })).extFields?.[
-          'offset'
-        ]
-        return offset === undefined ? undefined : Math.max(0, Number(offset))
-      })
-    )
+    const offsetOf = async (code: CodeOf<'GET_MIN_OFFSET' | 'GET_MAX_OFFSET'>) => {
+      const response = await this.call(code, { topic, queueId, ...PHYSICAL })
+      if (response.code !== ResponseCode.SUCCESS) return undefined
+      return Math.max(0, responseHeader(code, response).offset)
+    }
+    const [first, end] = await Promise.all([
+      offsetOf(RequestCode.GET_MIN_OFFSET),
+      offsetOf(RequestCode.GET_MAX_OFFSET)
+    ])
     return first === undefined || end === undefined ? null : { first, end }
   }
 
@@ -286,35 +290,40 @@ export class RemoteBroker {
       expressionType: 'TAG',
       ...PHYSICAL
     })
-    const { code, body, extFields } = response
+    const { code, body } = response
+    const header: ResponseTexts<'PULL_MESSAGE'> = response.extFields ?? {}
     if (code !== ResponseCode.SUCCESS && !EMPTY_PULLS.includes(code))
       throw new BrokerRejection(this.address, RequestCode.PULL_MESSAGE, response)
     return {
       bytes: (code === ResponseCode.SUCCESS ? body : null) ?? Buffer.alloc(0),
-      next: Number(extFields?.['nextBeginOffset'] ?? offset)
+      next: Number(header.nextBeginOffset ?? offset)
     }
   }
 
-  async #body(code: number): Promise<Buffer> {
+  async #body(code: RequestCode): Promise<Buffer> {
     return (await this.request(code)) ?? Buffer.alloc(0)
   }
 
   /** Resolves to the response's body. Rejects with BrokerRejection unless it is a SUCCESS. */
-  async request(
-    code: number,
-    fields: Fields = {},
+  async request<C extends RequestCode, F extends FieldsOf<C>>(
+    code: C,
+    fields?: Checked<C, F>,
     body: Buffer | null = null
   ): Promise<Buffer | null> {
-    const response = await this.call(code, fields, body)
+    const response = await this.call<C, F>(code, fields, body)
     if (response.code === ResponseCode.SUCCESS) return response.body
     throw new BrokerRejection(this.address, code, response)
   }
 
   /** Resolves to the response, whatever its code. */
-  async call(code: number, fields: Fields, body: Buffer | null = null): Promise<RemotingCommand> {
+  async call<C extends RequestCode, F extends FieldsOf<C>>(
+    code: C,
+    fields?: Checked<C, F>,
+    body: Buffer | null = null
+  ): Promise<RemotingCommand> {
     this.#check()
-    const texts = Object.entries(fields).map(([name, value]) => [name, String(value)])
-    const command = request(code, Object.fromEntries(texts), body)
+    const command = requestOf<C, F>(code, fields, body)
+    command.extFields ??= {}
     if (this.#credentials !== null) signRequest(command, this.#credentials)
     return await this.#client.invoke(this.address, command, TIMEOUT_MS)
   }

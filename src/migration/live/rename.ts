@@ -1,6 +1,6 @@
 import type { ClusterContext } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { RequestCode, request, signed } from '../../protocol/index.ts'
+import { RequestCode, requestOf, signed } from '../../protocol/index.ts'
 import type { RemoteBroker } from './remoteBroker.ts'
 
 const UNREGISTER_MS = 3_000
@@ -17,11 +17,11 @@ export async function rename(
   // Setting brokerPermission makes it register immediately.
   await broker.configure({ brokerName, brokerPermission: of('brokerPermission') })
   // RocketMQ's name servers keep the old name as long as the broker is connected.
-  const old = request(RequestCode.UNREGISTER_BROKER, {
+  const old = requestOf(RequestCode.UNREGISTER_BROKER, {
     brokerName: of('brokerName'),
     clusterName: of('brokerClusterName'),
     brokerAddr: `${of('brokerIP1')}:${of('listenPort')}`,
-    brokerId: of('brokerId')
+    brokerId: Number(of('brokerId'))
   })
   signed(old, config.settings.innerCredentials)
   for (const nameServer of config.settings.nameServers)

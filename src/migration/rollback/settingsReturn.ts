@@ -53,7 +53,10 @@ export class SettingsReturn {
         count += 1
     for (const topic of this.#original.topics.keys()) {
       if (topics.has(topic) || isSystemTopic(topic)) continue
-      if (await this.#changeTopic(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })) count += 1
+      if (
+        await this.#changeTopic(this.#master.request(RequestCode.DELETE_TOPIC_IN_BROKER, { topic }))
+      )
+        count += 1
     }
     return count
   }
@@ -96,28 +99,27 @@ export class SettingsReturn {
     if (isSystemTopic(topicName)) return false
     // Most attributes are LedgerMQ's own, or cannot be changed.
     const type = known === undefined ? topic.attributes?.['message.type'] : undefined
-    const isChanged = await this.#changeTopic(RequestCode.UPDATE_AND_CREATE_TOPIC, {
-      topic: topicName,
-      defaultTopic: SystemTopic.AUTO_CREATE,
-      readQueueNums,
-      writeQueueNums,
-      perm,
-      order,
-      topicFilterType: topic.topicFilterType,
-      topicSysFlag: topic.topicSysFlag,
-      ...(type === undefined ? {} : { attributes: `+message.type=${type}` })
-    })
+    const isChanged = await this.#changeTopic(
+      this.#master.request(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+        topic: topicName,
+        defaultTopic: SystemTopic.AUTO_CREATE,
+        readQueueNums,
+        writeQueueNums,
+        perm,
+        order,
+        topicFilterType: topic.topicFilterType,
+        topicSysFlag: topic.topicSysFlag,
+        ...(type === undefined ? {} : { attributes: `+message.type=${type}` })
+      })
+    )
     if (isChanged) this.#topics.set(topicName, topic)
     return isChanged
   }
 
   /** Resolves to false for the system topics that are named after a broker or its cluster. */
-  async #changeTopic(
-    code: number,
-    fields: Record<string, string | number | boolean>
-  ): Promise<boolean> {
+  async #changeTopic(request: Promise<unknown>): Promise<boolean> {
     try {
-      await this.#master.request(code, fields)
+      await request
       return true
     } catch (error) {
       if (error instanceof BrokerRejection && error.message.includes('system topic')) return false

@@ -74,17 +74,12 @@ export {
 export {
   AccessQuery,
   AccessUpdates,
-  CHECK_ACCESS,
-  CLIENT_OWNER,
   Enforcement
 } from './extensions/access.ts'
 export {
   ACTOR,
   type AuditEvent,
-  AuditEvents,
-  GET_AUDIT_TRAIL,
-  REPORT_AUDIT_EVENTS,
-  WITH_PASSWORDS
+  AuditEvents
 } from './extensions/audit.ts'
 export {
   type ClusterTrack,
@@ -97,9 +92,7 @@ export {
   encodeGatewayStore,
   FIRST_POSITION,
   GATEWAY_CHANGES_MAX,
-  GATEWAY_READ,
   GATEWAY_SPACE,
-  GATEWAY_STORE,
   GatewayChange,
   GatewayHead,
   type GatewayMessage,
@@ -111,9 +104,6 @@ export {
   SHARED_SUBSCRIPTIONS_NAMESPACE
 } from './extensions/gateway.ts'
 export {
-  DELIVER_NOW,
-  GET_JOB_SUMMARY,
-  GET_PREFETCHED,
   JobSummary,
   PENDING_LIST_MAX,
   type PendingEntry,
@@ -124,7 +114,6 @@ export {
 export {
   CancelList,
   COMPLETION_SENDS_MAX,
-  JobRequestCode,
   MISSED_TICKS,
   REPEATING_JOB,
   ReadOffsets,
@@ -135,8 +124,6 @@ export {
   WaitingList
 } from './extensions/jobs.ts'
 export {
-  CHANGE_KEY,
-  GET_KEY_PROGRESS,
   isOrderedByKey,
   KEYLESS_ORDER,
   KeyInfo,
@@ -156,9 +143,7 @@ export type {
 } from './extensions/migration.ts'
 export {
   type AccountQuotas,
-  GET_QUOTAS,
   ON_BEHALF_OF,
-  PUT_QUOTAS,
   QUOTA_KINDS,
   QuotaChange,
   type QuotaKind,
@@ -170,12 +155,7 @@ export {
   UNLIMITED
 } from './extensions/quotas.ts'
 export { RaftMemberInfo, RaftResponseBody, RaftStatusBody } from './extensions/raft.ts'
-export {
-  GET_SECRETS_STATUS,
-  KEEP_OLD_SECONDS,
-  RENEW_MEMBER_KEY,
-  SecretsStatus
-} from './extensions/secrets.ts'
+export { SecretsStatus } from './extensions/secrets.ts'
 export {
   type Fork,
   type QuarantinedStore,
@@ -185,16 +165,12 @@ export {
 } from './extensions/sites.ts'
 export {
   BODY_CORRECTED,
-  DISCARD_DEAD_LETTERS,
   DISCARDED_MAX,
-  FIND_MESSAGES,
   type FoundMessage,
   FoundMessages,
-  GET_OPEN_MESSAGES,
   MessageCopy,
   OpenMessages,
   OpenOfGroup,
-  TRACK_MESSAGE,
   type TrackedEvent,
   type TrackedGroup,
   TrackedMessage
@@ -202,16 +178,12 @@ export {
 export {
   type CallReport,
   CallReports,
-  GET_REPORTS,
   type HandlerReport,
   HandlerReports,
   PermitKeys,
   PROGRESS_CHARACTERS_MAX,
-  PUT_REPORTS,
   RATE_MAX,
   RATE_MIN,
-  TAKE_PERMITS,
-  TAKE_SLOTS,
   WORKER_BATCH_MAX
 } from './extensions/workers.ts'
 export {

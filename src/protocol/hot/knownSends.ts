@@ -5,7 +5,7 @@
  */
 import { DataViewCache } from '../bytes.ts'
 import type { Frame } from '../frames/frame.ts'
-import { RequestCode } from '../requestCodes.ts'
+import { RequestCode } from '../requests/registry.ts'
 import { AccessField } from '../signature.ts'
 import { scanText, stringEnd, text } from './scanJson.ts'
 import { SendHeader } from './sendHeader.ts'

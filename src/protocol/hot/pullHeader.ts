@@ -1,13 +1,7 @@
 import type { RemotingCommand } from '../frames/command.ts'
-import {
-  optionalInt,
-  optionalLong,
-  optionalText,
-  requiredInt,
-  requiredLong,
-  requiredText
-} from '../frames/fields.ts'
 import type { Frame } from '../frames/frame.ts'
+import { typedRequest } from '../requests/commands.ts'
+import { RequestCode } from '../requests/registry.ts'
 import { readInt, readLong } from './decimal.ts'
 import { HotHeader } from './hotHeader.ts'
 import { names } from './names.ts'
@@ -143,7 +137,7 @@ export function scanPullHeader(frame: Frame, into: PullHeader): boolean {
  * Reads the header from a decoded frame. Throws ProtocolError LMQ_BAD_HEADER with the field's name.
  */
 export function pullHeaderFromCommand(command: RemotingCommand, into: PullHeader): void {
-  const fields = command.extFields
+  const { header } = typedRequest(RequestCode.PULL_MESSAGE, command)
   into.reset()
   into.code = command.code
   into.language = command.language
@@ -151,16 +145,16 @@ export function pullHeaderFromCommand(command: RemotingCommand, into: PullHeader
   into.opaque = command.opaque
   into.commandFlag = command.flag
   into.serializeType = command.serializeType
-  into.consumerGroup = requiredText(fields, 'consumerGroup')
-  into.topic = requiredText(fields, 'topic')
-  into.queueId = requiredInt(fields, 'queueId')
-  into.queueOffset = requiredLong(fields, 'queueOffset')
-  into.maxMsgNums = requiredInt(fields, 'maxMsgNums')
-  into.sysFlag = optionalInt(fields, 'sysFlag') ?? 0
-  into.commitOffset = optionalLong(fields, 'commitOffset') ?? 0
-  into.suspendTimeoutMillis = optionalLong(fields, 'suspendTimeoutMillis') ?? 0
-  into.subscription = optionalText(fields, 'subscription')
-  into.subVersion = optionalLong(fields, 'subVersion') ?? 0
-  into.expressionType = optionalText(fields, 'expressionType') ?? 'TAG'
-  into.maxMsgBytes = optionalInt(fields, 'maxMsgBytes')
+  into.consumerGroup = header.consumerGroup
+  into.topic = header.topic
+  into.queueId = header.queueId
+  into.queueOffset = header.queueOffset
+  into.maxMsgNums = header.maxMsgNums
+  into.sysFlag = header.sysFlag ?? 0
+  into.commitOffset = header.commitOffset ?? 0
+  into.suspendTimeoutMillis = header.suspendTimeoutMillis ?? 0
+  into.subscription = header.subscription ?? null
+  into.subVersion = header.subVersion ?? 0
+  into.expressionType = header.expressionType ?? 'TAG'
+  into.maxMsgBytes = header.maxMsgBytes ?? null
 }

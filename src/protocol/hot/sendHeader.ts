@@ -1,13 +1,8 @@
 import type { RemotingCommand } from '../frames/command.ts'
-import {
-  optionalBoolean,
-  optionalInt,
-  optionalText,
-  requiredInt,
-  requiredLong,
-  requiredText
-} from '../frames/fields.ts'
-import { RequestCode } from '../requestCodes.ts'
+import { typedRequest } from '../requests/commands.ts'
+import { longSend } from '../requests/declarations/send.ts'
+import { badField, type Header, headerReader } from '../requests/fields.ts'
+import { RequestCode } from '../requests/registry.ts'
 import { readBoolean, readInt, readLong } from './decimal.ts'
 import { HotHeader } from './hotHeader.ts'
 import { names } from './names.ts'
@@ -175,22 +170,9 @@ export class SendHeader extends HotHeader {
 /** Fields a to h. */
 const REQUIRED = 0xff
 
-const longNames = [
-  'producerGroup',
-  'topic',
-  'defaultTopic',
-  'defaultTopicQueueNums',
-  'queueId',
-  'sysFlag',
-  'bornTimestamp',
-  'flag',
-  'properties',
-  'reconsumeTimes',
-  'unitMode',
-  'maxReconsumeTimes',
-  'batch'
-]
+const longNames = Object.keys(longSend)
 const shortNames = new Map(longNames.map((name, i) => [name, 0x61 + i]))
+const readShort = headerReader(longSend, name => String.fromCharCode(shortNames.get(name)!))
 
 function usesLongNames(code: number): boolean {
   return code === RequestCode.SEND_MESSAGE || code === RequestCode.SEND_REPLY_MESSAGE
@@ -200,9 +182,6 @@ function usesLongNames(code: number): boolean {
  * Reads the header from a decoded frame. Throws ProtocolError LMQ_BAD_HEADER with the field's name.
  */
 export function sendHeaderFromCommand(command: RemotingCommand, into: SendHeader): void {
-  const fields = command.extFields
-  const long = usesLongNames(command.code)
-  const name = (at: number): string => (long ? longNames[at]! : String.fromCharCode(0x61 + at))
   into.reset()
   into.code = command.code
   into.language = command.language
@@ -210,58 +189,21 @@ export function sendHeaderFromCommand(command: RemotingCommand, into: SendHeader
   into.opaque = command.opaque
   into.commandFlag = command.flag
   into.serializeType = command.serializeType
-  into.producerGroup = requiredText(fields, name(0))
-  into.topic = requiredText(fields, name(1))
-  into.defaultTopic = requiredText(fields, name(2))
-  into.defaultTopicQueueNums = requiredInt(fields, name(3))
-  into.queueId = requiredInt(fields, name(4))
-  into.sysFlag = requiredInt(fields, name(5))
-  into.bornTimestamp = requiredLong(fields, name(6))
-  into.flag = requiredInt(fields, name(7))
-  into.propertiesSource = Buffer.from(optionalText(fields, name(8)) ?? '')
+  const header = usesLongNames(command.code)
+    ? typedRequest(RequestCode.SEND_MESSAGE, command).header
+    : (readShort(command.extFields, badField) as Header<typeof longSend>)
+  into.producerGroup = header.producerGroup
+  into.topic = header.topic
+  into.defaultTopic = header.defaultTopic
+  into.defaultTopicQueueNums = header.defaultTopicQueueNums
+  into.queueId = header.queueId
+  into.sysFlag = header.sysFlag
+  into.bornTimestamp = header.bornTimestamp
+  into.flag = header.flag
+  into.propertiesSource = Buffer.from(header.properties ?? '')
   into.propertiesBytes = into.propertiesSource.length
-  into.reconsumeTimes = optionalInt(fields, name(9)) ?? 0
-  into.unitMode = optionalBoolean(fields, name(10)) ?? false
-  into.maxReconsumeTimes = optionalInt(fields, name(11))
-  into.batch = optionalBoolean(fields, name(12)) ?? false
-}
-
-/** Header fields that a client sends; null omits a field. */
-export interface SendFields {
-  producerGroup: string
-  topic: string
-  defaultTopic: string
-  defaultTopicQueueNums: number
-  queueId: number
-  sysFlag: number
-  bornTimestamp: number
-  flag: number
-  /** Text form, `propertiesText`. */
-  properties: string
-  reconsumeTimes: number
-  unitMode: boolean
-  maxReconsumeTimes: number | null
-  batch: boolean
-  brokerName: string | null
-}
-
-/** Creates the custom header of 310, 320 and 325. */
-export function sendExtFields(send: SendFields): Record<string, string> {
-  const fields: Record<string, string> = {
-    a: send.producerGroup,
-    b: send.topic,
-    c: send.defaultTopic,
-    d: String(send.defaultTopicQueueNums),
-    e: String(send.queueId),
-    f: String(send.sysFlag),
-    g: String(send.bornTimestamp),
-    h: String(send.flag),
-    i: send.properties,
-    j: String(send.reconsumeTimes),
-    k: String(send.unitMode)
-  }
-  if (send.maxReconsumeTimes !== null) fields['l'] = String(send.maxReconsumeTimes)
-  fields['m'] = String(send.batch)
-  if (send.brokerName !== null) fields['n'] = send.brokerName
-  return fields
+  into.reconsumeTimes = header.reconsumeTimes ?? 0
+  into.unitMode = header.unitMode ?? false
+  into.maxReconsumeTimes = header.maxReconsumeTimes ?? null
+  into.batch = header.batch ?? false
 }

@@ -1,5 +1,4 @@
 /** The reason for a failed delivery, as stored in retries and dead letters. */
-import { type ExtFields, optionalText } from '../frames/fields.ts'
 import { PROPERTIES_BYTES_MAX, propertiesText } from './properties.ts'
 
 /** Property of a dead letter: the reason of its last failure. */
@@ -38,9 +37,8 @@ export function boundedFailure(reason: string, stack = ''): Failure {
 }
 
 /** Reads the fields `reason` and `stack` of a request; null if it has no reason. */
-export function failureIn(fields: ExtFields): Failure | null {
-  const reason = optionalText(fields, 'reason')
-  return reason ? boundedFailure(reason, optionalText(fields, 'stack') ?? '') : null
+export function failureIn(header: Record<'reason' | 'stack', string | undefined>): Failure | null {
+  return header.reason ? boundedFailure(header.reason, header.stack) : null
 }
 
 /** Replaces the properties about earlier deliveries. Leaves out texts that do not fit. */

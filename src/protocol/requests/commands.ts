@@ -21,7 +21,9 @@ import {
 type Decoded<Codec> = Codec extends { decode(body: null): infer T } ? T : never
 type KeysOf<T> = T extends unknown ? keyof T : never
 /** Rejects unknown names also in variables and spreads, where the compiler would allow them. */
-type Exact<Given, Shape> = Given & NoInfer<Record<Exclude<KeysOf<Given>, KeysOf<Shape>>, never>>
+type Exact<Given, Shape> = [Exclude<KeysOf<Given>, KeysOf<Shape>>] extends [never]
+  ? Given
+  : { unknownField: Exclude<KeysOf<Given>, KeysOf<Shape>> }
 
 /** The fields with which a request is sent. */
 export type FieldsOf<C extends RequestCode> = C extends unknown
@@ -35,6 +37,13 @@ export type ResponseFieldsOf<C extends RequestCode> = C extends unknown
 export type ResponseBodyOf<C extends RequestCode> = Decoded<DeclarationOf[C]['responseBody']>
 export type ResponseHeaderOf<C extends RequestCode> = Header<DeclarationOf[C]['response']>
 type FieldName<C extends RequestCode> = KeysOf<DeclarationOf[C]['fields']> & string
+
+/** A header as it is on the wire, for hot paths and for code that passes fields on. */
+export type FieldTexts<Name extends RequestName> = Partial<Record<FieldName<CodeOf<Name>>, string>>
+
+export type ResponseTexts<Name extends RequestName> = Partial<
+  Record<KeysOf<DeclarationOf[CodeOf<Name>]['response']>, string>
+>
 
 /** A received command whose header and body are read by its declaration. */
 export class TypedCommand<Code extends number, Fields, Body> implements RemotingCommand {
@@ -115,10 +124,7 @@ export function fieldText<C extends number>(
 }
 
 /** Throws the error of a missing field, for one that only some uses of a request require. */
-export function missing<C extends RequestCode>(
-  _request: { code: C },
-  name: NoInfer<FieldName<C>>
-): never {
+export function missing<H>(_header: H, name: keyof H & string): never {
   throw badField(name)
 }
 
@@ -135,6 +141,15 @@ export function requestOf<C extends RequestCode, F extends FieldsOf<C>>(
 ): RemotingCommand {
   const texts = fields === undefined ? null : textsOf(fields)
   return request(code, texts, encoded(declarations.get(code)!.body, body))
+}
+
+/** Like `requestOf`, for fields that are texts already. Required ones may be missing. */
+export function requestFromTexts<C extends RequestCode>(
+  code: C,
+  texts: NoInfer<Partial<Record<FieldName<C>, string>>>,
+  body: Buffer | null
+): RemotingCommand {
+  return request(code, texts as Record<string, string>, body)
 }
 
 /** Returns a copy of a request in which these fields are replaced. */

@@ -11,7 +11,11 @@ interface Values {
   long: number
   /** By Java's rule: `true` in any case, everything else is false. */
   flag: boolean
+  /** A number that its handler parses, to reject it with a remark of its own. */
+  decimal: string
 }
+
+type Inputs = Omit<Values, 'decimal'> & { decimal: number | string }
 
 export interface Field<Kind extends keyof Values = keyof Values, Required = boolean> {
   readonly kind: Kind
@@ -25,6 +29,7 @@ export const long: Field<'long', true> = { kind: 'long', isRequired: true }
 export const optText: Field<'text', false> = { kind: 'text', isRequired: false }
 export const optInt: Field<'int', false> = { kind: 'int', isRequired: false }
 export const optLong: Field<'long', false> = { kind: 'long', isRequired: false }
+export const decimal: Field<'decimal', false> = { kind: 'decimal', isRequired: false }
 export const flag: Field<'flag', false> = { kind: 'flag', isRequired: false }
 
 /**
@@ -43,8 +48,8 @@ type RequiredNames<F extends Fields> = {
 }[keyof F]
 
 /** The values of a header to send. Null and undefined omit an optional field. */
-export type Input<F extends Fields> = { readonly [N in RequiredNames<F>]: Values[F[N]['kind']] } & {
-  readonly [N in keyof F]?: Values[F[N]['kind']] | null | undefined
+export type Input<F extends Fields> = { readonly [N in RequiredNames<F>]: Inputs[F[N]['kind']] } & {
+  readonly [N in keyof F]?: Inputs[F[N]['kind']] | null | undefined
 }
 
 /** Creates the error for a field that is missing, or whose `text` is not an integer. */
@@ -58,7 +63,7 @@ export const badField: FieldError = (name, text) => {
 export type HeaderReader = (texts: ExtFields, error: FieldError) => unknown
 
 /** Returns the reader of such headers, which allocates one small object for each. */
-export function headerReader(fields: Fields): HeaderReader {
+export function headerReader(fields: Fields, wireName = (name: string) => name): HeaderReader {
   class View {
     readonly #texts: ExtFields
     readonly #error: FieldError
@@ -69,12 +74,14 @@ export function headerReader(fields: Fields): HeaderReader {
     }
 
     static {
-      for (const [name, field] of Object.entries(fields))
-        Object.defineProperty(View.prototype, name, {
+      for (const [key, field] of Object.entries(fields)) {
+        const name = wireName(key)
+        Object.defineProperty(View.prototype, key, {
           get(this: View) {
             return parse(name, field, this.#texts?.[name], this.#error)
           }
         })
+      }
     }
   }
   return (texts, error) => new View(texts, error)
@@ -82,7 +89,7 @@ export function headerReader(fields: Fields): HeaderReader {
 
 function parse(name: string, field: Field, text: string | undefined, error: FieldError): unknown {
   if (text === undefined && field.isRequired) throw error(name)
-  if (text === undefined || field.kind === 'text') return text
+  if (text === undefined || field.kind === 'text' || field.kind === 'decimal') return text
   if (field.kind === 'flag') return text.toLowerCase() === 'true'
   const value = /^[+-]?\d{1,19}$/.test(text) ? Number(text) : Number.NaN
   const fits = field.kind === 'int' ? (value | 0) === value : Math.abs(value) <= 2 ** 63

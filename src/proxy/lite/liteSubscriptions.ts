@@ -60,8 +60,8 @@ export class LiteSubscriptions {
   /** Brokers reach a client through its own connections. */
   opened(client: ProxyClient): void {
     if (client.consumer?.isLite !== true) return
-    client.instance.caller.remoting.onRequest(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, command => {
-      const { liteTopic = '' } = command.extFields ?? {}
+    client.instance.caller.onRequest(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, command => {
+      const { liteTopic = '' } = command.header
       client.command({ notifyUnsubscribeLiteCommand: { liteTopic } })
       return null
     })

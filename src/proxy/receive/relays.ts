@@ -2,14 +2,16 @@ import {
   type ClientInstance,
   readMessages,
   runningInfoBody,
-  unknownGroup
+  servingGroup
 } from '../../client/parts.ts'
 import {
   ConsumeMessageDirectlyResult,
   type RemotingCommand,
   RequestCode,
+  type RequestOf,
   ResponseCode,
-  response
+  response,
+  responseTo
 } from '../../protocol/index.ts'
 import { clientMessage } from '../clientMessage.ts'
 import type { ProxyClient } from '../clients/client.ts'
@@ -51,18 +53,10 @@ export class Relays {
   opened(client: ProxyClient): void {
     if (client.group === null) return
     const startedMs = Math.round(this.#backend.platform.clock.wallMs())
-    const { remoting } = client.instance.caller
-    const isForClientGroup = (command: RemotingCommand): boolean =>
-      command.extFields?.['consumerGroup'] === client.group
-    remoting.onRequest(RequestCode.CONSUME_MESSAGE_DIRECTLY, command =>
-      isForClientGroup(command)
-        ? this.#consume(client, command)
-        : unknownGroup(command, 'consumerGroup')
-    )
-    remoting.onRequest(RequestCode.GET_CONSUMER_RUNNING_INFO, command =>
-      isForClientGroup(command)
-        ? this.#describe(client, command, startedMs)
-        : unknownGroup(command, 'consumerGroup')
+    const serve = servingGroup(client.instance.caller, client.group)
+    serve(RequestCode.CONSUME_MESSAGE_DIRECTLY, request => this.#consume(client, request))
+    serve(RequestCode.GET_CONSUMER_RUNNING_INFO, request =>
+      this.#describe(client, request, startedMs)
     )
   }
 
@@ -79,9 +73,12 @@ export class Relays {
       if (waiting.client === client) waiting.resolve(null)
   }
 
-  async #consume(client: ProxyClient, command: RemotingCommand): Promise<RemotingCommand> {
+  async #consume(
+    client: ProxyClient,
+    command: RequestOf<'CONSUME_MESSAGE_DIRECTLY'>
+  ): Promise<RemotingCommand> {
     const { clock } = this.#backend.platform
-    const [message] = readMessages(command.body, command.extFields?.['brokerName'] ?? '')
+    const [message] = readMessages(command.body, command.header.brokerName ?? '')
     if (message === undefined)
       return response(ResponseCode.SYSTEM_ERROR, 'the request has no message')
     const startMs = clock.monotonicMs()
@@ -98,17 +95,17 @@ export class Relays {
       ...(consumeResult === undefined ? { remark: textOf(reply) } : {}),
       spentTimeMills: Math.round(clock.monotonicMs() - startMs)
     })
-    return response(ResponseCode.SUCCESS, null, null, body)
+    return responseTo(RequestCode.CONSUME_MESSAGE_DIRECTLY, {}, body)
   }
 
   async #describe(
     client: ProxyClient,
-    command: RemotingCommand,
+    command: RequestOf<'GET_CONSUMER_RUNNING_INFO'>,
     startedMs: number
   ): Promise<RemotingCommand> {
     const { group, isPush, subscriptions } = client.consumer!
     const { consumeMessageOrderly } = await this.#metadata.group(group)
-    const includesThreads = command.extFields?.['jstackEnable'] === 'true'
+    const includesThreads = command.header.jstackEnable === true
     const reply = includesThreads
       ? await this.#request(client, nonce => ({ printThreadStackTraceCommand: { nonce } }))
       : null
@@ -128,7 +125,7 @@ export class Relays {
       subscriptions,
       jstack: reply?.threadStackTrace?.threadStackTrace
     })
-    return response(ResponseCode.SUCCESS, null, null, body)
+    return responseTo(RequestCode.GET_CONSUMER_RUNNING_INFO, {}, body)
   }
 
   /** Resolves to null if the client has no stream or does not respond. */

@@ -1,17 +1,16 @@
 import { anyAddress, type Clusters, NameServerAdmin } from '../../client/index.ts'
 import { type ClientInstance, onlyCluster, TtlCache } from '../../client/parts.ts'
-import { LockBatchRequestBody, type RemotingCommand, RequestCode } from '../../protocol/index.ts'
+import {
+  declarations,
+  fieldText,
+  LockBatchRequestBody,
+  type RemotingCommand,
+  topicIn
+} from '../../protocol/index.ts'
 import type { Connection, RemotingClient } from '../../remoting/index.ts'
 
 /** How long the leaders are cached, ms. */
 const TTL_MS = 1_000
-
-/** Requests that any broker can serve, because heartbeats go to all of them. */
-const ANY_BROKER_CODES: ReadonlySet<number> = new Set([
-  RequestCode.GET_CONSUMER_LIST_BY_GROUP,
-  RequestCode.CHECK_CLIENT_CONFIG,
-  RequestCode.QUERY_ASSIGNMENT
-])
 
 /** Finds the broker group of a request, and its leader. */
 export class Brokers {
@@ -40,16 +39,18 @@ export class Brokers {
    * Returns the broker group of a request. Clients of 5.x name it; for those of 4.x the topic must
    * identify it.
    */
-  async nameFor({ code, extFields, body }: RemotingCommand): Promise<string> {
+  async nameFor(request: RemotingCommand): Promise<string> {
     const names = await this.names()
-    if (ANY_BROKER_CODES.has(code)) return names[0]!
-    const named = isLock(code)
-      ? LockBatchRequestBody.decode(body).mqSet[0]?.brokerName
-      : (extFields?.['bname'] ?? extFields?.['n'])
+    const declaration = declarations.get(request.code)
+    // Heartbeats go to all groups, so each of them knows the clients.
+    if (declaration?.anyGroup) return names[0]!
+    const named =
+      declaration?.body === LockBatchRequestBody
+        ? LockBatchRequestBody.decode(request.body).mqSet[0]?.brokerName
+        : (fieldText(request, 'bname') ?? fieldText(request, 'n'))
     if (named !== undefined && names.includes(named)) return named
     if (names.length === 1) return names[0]!
-    // `b` is the topic's short name in the header of a send.
-    const topic = extFields?.['topic'] ?? extFields?.['b']
+    const topic = topicIn(request)
     const route = topic === undefined ? null : await this.#backend.routes.get(topic)
     if (route?.brokers.length === 1) return route.brokers[0]!.brokerName
     throw new Error(
@@ -72,8 +73,4 @@ export class Brokers {
   open(address: string): Connection {
     return this.#client.open(address)
   }
-}
-
-function isLock(code: number): boolean {
-  return code === RequestCode.LOCK_BATCH_MQ || code === RequestCode.UNLOCK_BATCH_MQ
 }

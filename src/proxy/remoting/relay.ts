@@ -1,14 +1,14 @@
 import { reasonOf } from '../../platform/index.ts'
 import {
-  CHECK_ACCESS,
   type Credentials,
+  declarations,
   HeartbeatData,
   hostText,
   isOneway,
-  request as newRequest,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
+  requestOf,
   response,
   signRequest
 } from '../../protocol/index.ts'
@@ -65,17 +65,15 @@ export class BrokerRelay {
       enforcementFields === null
         ? original
         : { ...original, extFields: { ...original.extFields, ...enforcementFields } }
+    const declaration = declarations.get(request.code)
     try {
-      if (request.code === RequestCode.HEART_BEAT) {
-        if (!HeartbeatData.decode(request.body).withoutSub)
-          this.#heartbeat = { ...request, body: Buffer.from(request.body ?? '') }
-        return await this.#toAll(request)
-      }
-      if (request.code === RequestCode.UNREGISTER_CLIENT) return await this.#toAll(request)
+      if (request.code === RequestCode.HEART_BEAT && !HeartbeatData.decode(request.body).withoutSub)
+        this.#heartbeat = { ...request, body: Buffer.from(request.body ?? '') }
+      if (declaration?.everyGroup) return await this.#toAll(request)
       return await this.#send(await this.#brokers.nameFor(request), request)
     } catch (error) {
       // A Java client treats any error as "no offset" and starts from its default position.
-      if (request.code === RequestCode.QUERY_CONSUMER_OFFSET) return null
+      if (declaration?.silentWithoutLeader) return null
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, reasonOf(error))
     }
   }
@@ -136,9 +134,9 @@ export class BrokerRelay {
     if (enforcementFields === null && this.#credentials === undefined) return
     try {
       const { remoteHost: address, remotePort: port } = this.#client
-      const query = newRequest(CHECK_ACCESS, {
+      const query = requestOf(RequestCode.CHECK_ACCESS, {
         client: hostText({ address, port }),
-        ...(enforcementFields === null ? {} : { enforcementFields: 'true' })
+        demands: enforcementFields === null ? null : true
       })
       if (this.#credentials !== undefined) signRequest(query, this.#credentials)
       const { code, body, remark } = await connection.invoke(query, CLIENT_TIMEOUT_MS)

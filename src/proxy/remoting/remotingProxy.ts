@@ -4,6 +4,8 @@ import type { ClientInstance } from '../../client/parts.ts'
 import type { AccessCheck } from '../../gateway/index.ts'
 import {
   AccessField,
+  declarations,
+  fieldText,
   hostText,
   type RemotingCommand,
   RequestCode,
@@ -27,11 +29,6 @@ import { BrokerRelay } from './relay.ts'
  */
 const CONNECTIONS_FRACTION = 1 / 4
 
-/** Requests that every client needs. Their responses contain broker addresses. */
-const ROUTE_CODES: ReadonlySet<number> = new Set([
-  RequestCode.GET_ROUTEINFO_BY_TOPIC,
-  RequestCode.GET_BROKER_CLUSTER_INFO
-])
 /** Topics whose routes clients request on their own: for new topics, traces and replies. */
 const COMMON_TOPIC = /^(TBW102|RMQ_SYS_TRACE_TOPIC|.+_REPLY_TOPIC)$/
 const NAME_SERVER_TIMEOUT_MS = 3_000
@@ -120,14 +117,14 @@ export class RemotingProxy {
     const { code, extFields: fields } = request
     // Without an account the proxy cannot check any client, and the brokers check all other
     // requests.
-    if (!this.#hasAccessControl && ROUTE_CODES.has(code)) return null
+    if (!this.#hasAccessControl && declarations.get(code)?.routes) return null
     const claimant = {
       accessKey: fields?.[AccessField.ACCESS_KEY] ?? '',
       address: connection.remoteHost,
       signature: Buffer.from(fields?.[AccessField.SIGNATURE] ?? '', 'base64').toString('hex'),
       signedText: signedValues(fields ?? {}, null)
     }
-    const topic = fields?.['topic'] ?? ''
+    const topic = fieldText(request, 'topic') ?? ''
     const isCommon = code === RequestCode.GET_ROUTEINFO_BY_TOPIC && COMMON_TOPIC.test(topic)
     try {
       if (isCommon) return await this.#check.rejection(claimant, { kind: 'use' })

@@ -1,6 +1,7 @@
 import { ClientError } from '../../client/index.ts'
 import { readMessages, withFailoverRetries } from '../../client/parts.ts'
 import {
+  type FieldTexts,
   MessageSysFlag,
   ON_BEHALF_OF,
   type RemotingCommand,
@@ -51,8 +52,8 @@ export class ProxyTransactions {
           // The client's permission was checked for this topic, and its id may name any message.
           onlyOfTopic: topic,
           [ON_BEHALF_OF]: userOf(call) || null,
-          tranStateTableOffset: halfQueueOffset,
-          commitLogOffset,
+          tranStateTableOffset: Number(halfQueueOffset),
+          commitLogOffset: Number(commitLogOffset),
           commitOrRollback: decision,
           fromTransactionCheck: source === TransactionSource.SERVER_CHECK,
           msgId: messageId,
@@ -74,7 +75,7 @@ export class ProxyTransactions {
   /** Lets brokers send transaction checks to this client. */
   opened(client: ProxyClient): void {
     if (client.group !== null) return
-    client.instance.caller.remoting.onRequest(RequestCode.CHECK_TRANSACTION_STATE, command => {
+    client.instance.caller.onRequest(RequestCode.CHECK_TRANSACTION_STATE, command => {
       this.#check(client, command)
       return null
     })
@@ -82,7 +83,8 @@ export class ProxyTransactions {
 
   /** The client responds by ending the transaction, or not at all. */
   #check(client: ProxyClient, { extFields, body }: RemotingCommand): void {
-    const { bname, tranStateTableOffset, commitLogOffset } = extFields ?? {}
+    const { bname, tranStateTableOffset, commitLogOffset }: FieldTexts<'CHECK_TRANSACTION_STATE'> =
+      extFields ?? {}
     // The body is a view of the socket's buffer, so copy it.
     const [message] = readMessages(body === null ? null : Buffer.from(body), bname ?? '')
     if (

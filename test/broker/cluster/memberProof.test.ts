@@ -2,7 +2,6 @@ import t from 'tap'
 import { memberKeyOf } from '../../../src/broker/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import {
-  CHALLENGE,
   challengeOf,
   introductionRequest,
   membershipProof,
@@ -64,7 +63,7 @@ t.test('the key of the members proves membership, once and to one broker', async
 
   t.test('knowing the key does not grant an account', async t => {
     const link = client.open(leader.address)
-    const number = challengeOf(await link.invoke(request(CHALLENGE), TIMEOUT_MS))
+    const number = challengeOf(await link.invoke(request(RequestCode.CHALLENGE), TIMEOUT_MS))
     const proof = membershipProof(key, leader.address, number, null)
     t.equal(
       (await link.invoke(introductionRequest(proof, null), TIMEOUT_MS)).code,
@@ -79,7 +78,7 @@ t.test('the key of the members proves membership, once and to one broker', async
 
   t.test('a proof that somebody has read is of no use', async t => {
     const first = client.open(leader.address)
-    const number = challengeOf(await first.invoke(request(CHALLENGE), TIMEOUT_MS))
+    const number = challengeOf(await first.invoke(request(RequestCode.CHALLENGE), TIMEOUT_MS))
     const proof = membershipProof(key, leader.address, number, null)
     await first.invoke(introductionRequest(proof, null), TIMEOUT_MS)
     const second = client.open(leader.address)
@@ -87,7 +86,7 @@ t.test('the key of the members proves membership, once and to one broker', async
       (await second.invoke(introductionRequest(proof, null), TIMEOUT_MS)).code,
       ResponseCode.NO_PERMISSION
     )
-    await second.invoke(request(CHALLENGE), TIMEOUT_MS)
+    await second.invoke(request(RequestCode.CHALLENGE), TIMEOUT_MS)
     t.equal(
       (await second.invoke(introductionRequest(proof, null), TIMEOUT_MS)).code,
       ResponseCode.NO_PERMISSION

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { RaftRequestCode, RaftStatusBody, ResponseCode } from '../../../src/protocol/index.ts'
+import { RaftStatusBody, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 
 import { halt, serving, TestClient, until } from '../helpers.ts'
 import { caughtUp, Pair } from './masterAndSlave.ts'
@@ -17,7 +17,7 @@ t.test('a SYNC_MASTER acknowledges what a slave has, as RocketMQ 4.9', async t =
   t.equal(await sent(), ResponseCode.SLAVE_NOT_AVAILABLE)
   t.equal(await sent({ WAIT: 'false' }), ResponseCode.SUCCESS)
   await until(() => master.lacksSlave())
-  const status = await client.invoke(RaftRequestCode.RAFT_STATUS)
+  const status = await client.invoke(RequestCode.RAFT_STATUS)
   t.equal(RaftStatusBody.decode(status.body).trouble, 'SYNC_MASTER without a slave')
 
   const slave = await pair.open(1)

@@ -6,7 +6,6 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  TRACK_MESSAGE,
   TrackedMessage,
   Version
 } from '../../../src/protocol/index.ts'
@@ -86,7 +85,9 @@ abstract class Consumer {
 
   async stateOf(body: string): Promise<string | undefined> {
     const fields = { topic: this.topic, uniqueKey: `${this.group}-${body}`, groups: this.group }
-    const { copies } = TrackedMessage.decode((await this.must(TRACK_MESSAGE, fields)).body)
+    const { copies } = TrackedMessage.decode(
+      (await this.must(RequestCode.TRACK_MESSAGE, fields)).body
+    )
     return copies.findLast(({ group }) => group === this.group)?.state
   }
 }

@@ -1,9 +1,6 @@
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import {
-  CHANGE_KEY,
-  GET_KEY_PROGRESS,
-  JobRequestCode,
   KeyProgress,
   LockBatchRequestBody,
   LockBatchResponseBody,
@@ -83,14 +80,14 @@ class KeyClient extends PopClient {
 
   async progress(more: { key?: string; limit?: number } = {}): Promise<KeyProgress> {
     const fields = { topic: this.name, consumerGroup: this.name, ...more }
-    const response = await this.invoke(GET_KEY_PROGRESS, fields)
+    const response = await this.invoke(RequestCode.GET_KEY_PROGRESS, fields)
     if (response.code !== 0) throw new Error(response.remark ?? '')
     return KeyProgress.decode(response.body)
   }
 
   async changeKey(key: string, action: string, timestamp = 0): Promise<boolean> {
     const fields = { topic: this.name, consumerGroup: this.name, key, action, timestamp }
-    const response = await this.invoke(CHANGE_KEY, fields)
+    const response = await this.invoke(RequestCode.CHANGE_KEY, fields)
     if (response.code !== 0) throw new Error(response.remark ?? '')
     return response.extFields?.['changed'] === 'true'
   }
@@ -123,7 +120,7 @@ class KeyClient extends PopClient {
     const properties = `${body.startsWith('-') ? 'KEYS' : '__SHARDINGKEY'}\u0001${body[0]}\u0002`
     const head = { properties, flag: 0, sysFlag: 0, bornTimestamp: 0, originId }
     const fields = { topic: this.name, group: this.name, ...head }
-    const response = await this.invoke(JobRequestCode.RESEND_MESSAGE, fields, Buffer.from(body))
+    const response = await this.invoke(RequestCode.RESEND_MESSAGE, fields, Buffer.from(body))
     if (response.extFields?.['resent'] !== 'true') throw new Error(response.remark ?? 'not resent')
   }
 

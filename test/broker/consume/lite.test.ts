@@ -1,7 +1,7 @@
 import t from 'tap'
 import { LiteExpiry } from '../../../src/broker/consume/lite/expiry.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
-import { JobRequestCode, lightQueueOf, RequestCode } from '../../../src/protocol/index.ts'
+import { lightQueueOf, RequestCode } from '../../../src/protocol/index.ts'
 import type { Command } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { nextTerm } from '../fakeTerm.ts'
@@ -98,7 +98,7 @@ t.test('lite topics', async t => {
     const head = { properties: '__LITE_TOPIC\u0001shared\u0002', flag: 0, sysFlag: 0 }
     const fields = { topic: 'P', group: other.group, bornTimestamp: 0, ...head }
     for (let i = 0; i < 20; i++)
-      await other.must(JobRequestCode.RESEND_MESSAGE, fields, Buffer.from('copy'))
+      await other.must(RequestCode.RESEND_MESSAGE, fields, Buffer.from('copy'))
     await one.sendLite('shared', 'own')
     await one.subscribe(['shared'])
     const offset = () =>

@@ -1,10 +1,5 @@
 import t from 'tap'
-import {
-  JobRequestCode,
-  parseOffsetMessageId,
-  RequestCode,
-  ResponseCode
-} from '../../../src/protocol/index.ts'
+import { parseOffsetMessageId, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { serving, startBroker, until } from '../helpers.ts'
 import { messagesOf, PopClient } from '../popClient.ts'
 
@@ -75,7 +70,7 @@ t.test('a group that changes from ordered POP to PULL', async t => {
   const resend = async () => {
     const head = { properties: 'KEYS\u0001k\u0002', flag: 0, sysFlag: 0, bornTimestamp: 0 }
     const fields = { topic: 'T', group: 'G', ...head }
-    const response = await client.invoke(JobRequestCode.RESEND_MESSAGE, fields, Buffer.from('copy'))
+    const response = await client.invoke(RequestCode.RESEND_MESSAGE, fields, Buffer.from('copy'))
     return response.extFields?.['resent']
   }
   t.equal(await resend(), 'true')

@@ -4,6 +4,7 @@ import { PermitService } from '../../../src/broker/consume/workers/permitService
 import { RateLimiter } from '../../../src/broker/consume/workers/rateLimiter.ts'
 import { ReportService } from '../../../src/broker/consume/workers/reportService.ts'
 import type { Caller } from '../../../src/broker/core/handler.ts'
+import { handlersOf } from '../../../src/broker/core/handler.ts'
 import { FairLimits } from '../../../src/broker/core/limits/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import {
@@ -11,6 +12,7 @@ import {
   HandlerReports,
   PermitKeys,
   type RemotingCommand,
+  RequestCode,
   ResponseCode,
   request
 } from '../../../src/protocol/index.ts'
@@ -86,8 +88,16 @@ t.test('permits', async t => {
   const service = new PermitService(broker)
   const invoke = async (fields: Record<string, string | number>, keys?: string[]) => {
     const texts = Object.entries(fields).map(([name, value]) => [name, String(value)])
-    const command = request(0, Object.fromEntries(texts), keys ? PermitKeys.encode({ keys }) : null)
-    return (await service.handlers()[0]!.handle(command, caller, broker)) as RemotingCommand
+    const command = request(
+      RequestCode.TAKE_PERMITS,
+      Object.fromEntries(texts),
+      keys ? PermitKeys.encode({ keys }) : null
+    )
+    return (await handlersOf(service.handlers(), broker)[0]!.handle(
+      command,
+      caller,
+      broker
+    )) as RemotingCommand
   }
   const take = async (consumerGroup: string, more: Record<string, number> = {}) =>
     Number((await invoke({ consumerGroup, rate: 10, count: 5, ...more })).extFields?.['permits'])
@@ -126,8 +136,16 @@ t.test('groups that fill the table of keys stop no other one', async t => {
   Object.assign(broker.gate, { isOn: false })
   const service = new PermitService(broker, 30_000)
   const invoke = (consumerGroup: string, keys: string[]) => {
-    const command = request(0, { consumerGroup, rate: '0.0001' }, PermitKeys.encode({ keys }))
-    return service.handlers()[0]!.handle(command, caller, broker) as RemotingCommand
+    const command = request(
+      RequestCode.TAKE_PERMITS,
+      { consumerGroup, rate: '0.0001' },
+      PermitKeys.encode({ keys })
+    )
+    return handlersOf(service.handlers(), broker)[0]!.handle(
+      command,
+      caller,
+      broker
+    ) as RemotingCommand
   }
   let next = 0
   const waitsOfNew = (group: string, length: number): string | undefined =>
@@ -161,14 +179,16 @@ t.test('a team with hundreds of groups leaves keys for the other teams', async t
     let next = 0
     const permitsOfNew = (team: string, group: string): number => {
       const body = PermitKeys.encode({ keys: Array.from({ length: 256 }, () => `${next++}`) })
-      const command = request(0, { ...fieldsOf(team, group), rate: '0.0001' }, body)
-      const { extFields } = service
-        .handlers()[0]!
-        .handle(
-          command,
-          { ...caller, account: broker.gate.isOn ? team : '' },
-          broker
-        ) as RemotingCommand
+      const command = request(
+        RequestCode.TAKE_PERMITS,
+        { ...fieldsOf(team, group), rate: '0.0001' },
+        body
+      )
+      const { extFields } = handlersOf(service.handlers(), broker)[0]!.handle(
+        command,
+        { ...caller, account: broker.gate.isOn ? team : '' },
+        broker
+      ) as RemotingCommand
       return extFields!['waits']!.split(',').filter(wait => wait === '0').length
     }
     service.lead(nextTerm(broker))
@@ -186,7 +206,11 @@ t.test('a team with hundreds of groups takes no reports from another team', asyn
     const report = { messageId, state: 'DONE', attempt: 1, progress: '1', pauseMs: -1 } as const
     const body = CallReports.encode({ reports: [{ ...report, reason: '', stack: '' }] })
     const fields = { consumerGroup, topic: 'T', clientId: 'c' }
-    return service.handlers()[0]!.handle(request(0, fields, body), { ...caller, account }, broker)
+    return handlersOf(service.handlers(), broker)[0]!.handle(
+      request(RequestCode.PUT_REPORTS, fields, body),
+      { ...caller, account },
+      broker
+    )
   }
   const ids = [...'abcdefghij']
   for (const id of ids) await put('bank', 'payments', id)
@@ -200,12 +224,12 @@ t.test('a team with hundreds of groups takes no reports from another team', asyn
 t.test('reports', async t => {
   const { broker, pass, caller } = leader(false)
   const service = new ReportService(broker, 20_000)
-  const [putting, getting] = service.handlers()
+  const [putting, getting] = handlersOf(service.handlers(), broker)
   const put = (consumerGroup: string, messageId: string, more: object = {}) => {
     const report = { messageId, state: 'DONE', attempt: 1, progress: '1', pauseMs: -1 } as const
     const body = CallReports.encode({ reports: [{ ...report, reason: '', stack: '', ...more }] })
     const fields = { consumerGroup, topic: 'T', clientId: 'c' }
-    return putting!.handle(request(0, fields, body), caller, broker)
+    return putting!.handle(request(RequestCode.PUT_REPORTS, fields, body), caller, broker)
   }
   const has = (messageId: string): boolean => service.find('T', messageId).length > 0
   service.lead(nextTerm(broker))
@@ -214,7 +238,7 @@ t.test('reports', async t => {
   for (let i = 0; i < 100; i++) await put('busy', `m${i}`)
   t.strictSame(['kept', 'm40', 'm99'].map(has), [true, false, true], 'a group loses its own oldest')
 
-  const asked = request(0, { topic: 'T', messageId: 'kept' })
+  const asked = request(RequestCode.GET_REPORTS, { topic: 'T', messageId: 'kept' })
   const { body } = (await getting!.handle(asked, caller, broker)) as RemotingCommand
   t.match(HandlerReports.decode(body).reports, [{ progress: '1', reason: /^$/, stack: /^$/ }])
 

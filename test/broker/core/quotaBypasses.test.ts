@@ -1,7 +1,6 @@
 import t from 'tap'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import {
-  JobRequestCode,
   offsetMessageId,
   type QuotaLimits,
   RequestCode,
@@ -74,7 +73,7 @@ t.test('duplicates of an account at its storage quota are dropped without a mark
   const { name, client, exhaust } = await team()
   const send = (id: string) =>
     client.invoke(
-      JobRequestCode.SEND_JOB,
+      RequestCode.SEND_JOB,
       {
         ...client.sendFields(name, { props: { UNIQ_KEY: id } }),
         deduplicationKey: 'k',
@@ -133,6 +132,6 @@ t.test('a resent message counts as sent', async t => {
   const properties = 'KEYS\u0001k\u0002'
   const fields = { topic: name, group: name, properties, flag: 0, sysFlag: 0, bornTimestamp: 0 }
   const resend = async () =>
-    (await client.invoke(JobRequestCode.RESEND_MESSAGE, fields, Buffer.alloc(50 * KB))).code
+    (await client.invoke(RequestCode.RESEND_MESSAGE, fields, Buffer.alloc(50 * KB))).code
   t.same([await resend(), await resend()], [SUCCESS, FLOW_CONTROL])
 })

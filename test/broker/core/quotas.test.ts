@@ -4,15 +4,11 @@ import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import {
-  GET_REPORTS,
-  JobRequestCode,
   ON_BEHALF_OF,
   type QuotaLimits,
   type RemotingCommand,
   RequestCode,
-  ResponseCode,
-  TAKE_SLOTS,
-  TRACK_MESSAGE
+  ResponseCode
 } from '../../../src/protocol/index.ts'
 import { thorough } from '../../helpers/needs.ts'
 import {
@@ -117,8 +113,8 @@ t.test('quotas of one broker', async t => {
       client.pull(name, 0, 0, { group: name }),
       popper(t, client).pop(name, { group: name }),
       client.invoke(RequestCode.VIEW_MESSAGE_BY_ID, { topic: name, offset }),
-      client.invoke(TRACK_MESSAGE, { topic: name, offset }),
-      client.invoke(GET_REPORTS, { topic: name, messageId: 'm' })
+      client.invoke(RequestCode.TRACK_MESSAGE, { topic: name, offset }),
+      client.invoke(RequestCode.GET_REPORTS, { topic: name, messageId: 'm' })
     ]
     t.same(
       await Promise.all(reads.map(codeOf)),
@@ -137,8 +133,8 @@ t.test('quotas of one broker', async t => {
       client.send(name, body, { props: { TIMER_DELAY_SEC: '60' } }),
       client.send(name, body, { props: { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: 'A' } }),
       client.send(`%RETRY%${name}`, body),
-      client.invoke(JobRequestCode.SEND_JOB, client.sendFields(name), body),
-      client.invoke(JobRequestCode.PUT_REPEATING_JOB, job, body),
+      client.invoke(RequestCode.SEND_JOB, client.sendFields(name), body),
+      client.invoke(RequestCode.PUT_REPEATING_JOB, job, body),
       client.invoke(
         RequestCode.SEND_MESSAGE_V2,
         { ...client.sendFields(name), [ON_BEHALF_OF]: 'bank' },
@@ -230,11 +226,7 @@ t.test('quotas of one broker', async t => {
       sysFlag: 0,
       bornTimestamp: 0
     }
-    const resent = await client.invoke(
-      JobRequestCode.RESEND_MESSAGE,
-      resend,
-      Buffer.alloc(100 * KB)
-    )
+    const resent = await client.invoke(RequestCode.RESEND_MESSAGE, resend, Buffer.alloc(100 * KB))
     t.equal(resent.code, FLOW_CONTROL)
     const slots = {
       consumerGroup: name,
@@ -246,8 +238,8 @@ t.test('quotas of one broker', async t => {
     }
     let code: number = SUCCESS
     for (let joins = 0; joins < 5_000 && code === SUCCESS; joins++) {
-      code = await codeOf(client.invoke(TAKE_SLOTS, slots))
-      await client.invoke(TAKE_SLOTS, { ...slots, leaves: 'true' })
+      code = await codeOf(client.invoke(RequestCode.TAKE_SLOTS, slots))
+      await client.invoke(RequestCode.TAKE_SLOTS, { ...slots, leaves: 'true' })
     }
     t.equal(code, FLOW_CONTROL)
   })

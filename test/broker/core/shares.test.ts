@@ -4,13 +4,7 @@ import { Backpressure } from '../../../src/broker/core/quotas/backpressure.ts'
 import { isPreSubscribed } from '../../../src/broker/metadata/groups/index.ts'
 import { OtherGroups } from '../../../src/broker/metadata/staticTopics/index.ts'
 import { endOfTick } from '../../../src/platform/index.ts'
-import {
-  JobRequestCode,
-  RequestCode,
-  ResponseCode,
-  request,
-  response
-} from '../../../src/protocol/index.ts'
+import { RequestCode, ResponseCode, request, response } from '../../../src/protocol/index.ts'
 import type { Connection, RemotingClient } from '../../../src/remoting/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { thorough } from '../../helpers/needs.ts'
@@ -62,7 +56,7 @@ t.test("another topic's pending messages do not hide a topic's own", async t => 
   await bank.put('Payments', 'delivered', { TIMER_DELAY_SEC: '1' })
   await bank.put('Payments', 'delivered', { DELAY: '1' })
   await bank.put('Payments', 'cancelled', { DELAY: '18', KEYS: 'k' })
-  await bank.invoke(JobRequestCode.CANCEL_MESSAGES, { topic: 'Payments', key: 'k' })
+  await bank.invoke(RequestCode.CANCEL_MESSAGES, { topic: 'Payments', key: 'k' })
   const timer = await bank.put('Payments', 'm', { TIMER_DELAY_SEC: '3600' })
   const delayed = await bank.put('Payments', 'm', { DELAY: '18' })
   platform.advance(2_000)

@@ -9,7 +9,6 @@ import {
 } from '../../../src/broker/schedule/cron/jobTable.ts'
 import {
   ConsumeStats,
-  JobRequestCode,
   MessageSysFlag,
   parseOffsetMessageId,
   type RemotingCommand,
@@ -192,7 +191,7 @@ t.test('a new leader removes the jobs of a deleted topic that is back already', 
   const { broker, client } = await start(t)
   const put = (key: string) =>
     client.invoke(
-      JobRequestCode.PUT_REPEATING_JOB,
+      RequestCode.PUT_REPEATING_JOB,
       {
         topic: 'T',
         key,

@@ -5,7 +5,6 @@ import {
   CancelList,
   decodeStoredMessages,
   encodeBatch,
-  JobRequestCode,
   MessageSysFlag,
   RequestCode,
   ResponseCode
@@ -137,7 +136,7 @@ t.test('compacted topics', async t => {
     await client.create('Cancelled')
     await client.put('Cancelled', 'a=1', { UNIQ_KEY: 'U' })
     const fields = { topic: 'Cancelled', messageId: 'U' }
-    const { body } = await client.invoke(JobRequestCode.CANCEL_MESSAGES, fields)
+    const { body } = await client.invoke(RequestCode.CANCEL_MESSAGES, fields)
     t.match(CancelList.decode(body).messages, [{ outcome: 'tooLate' }])
     t.equal(await client.table('Cancelled'), '0:a=1')
   })

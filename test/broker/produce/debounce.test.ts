@@ -1,5 +1,5 @@
 import t from 'tap'
-import { JobRequestCode } from '../../../src/protocol/index.ts'
+import { RequestCode } from '../../../src/protocol/index.ts'
 import { serving, startBroker, TestClient } from '../helpers.ts'
 
 t.test('the retry of a debounced send does not replace the send that replaced it', async t => {
@@ -10,7 +10,7 @@ t.test('the retry of a debounced send does not replace the send that replaced it
     const props = { UNIQ_KEY: id, TIMER_DELAY_MS: '3600000' }
     const debounce = { mode: 'DEBOUNCE', deduplicationKey: 'k' }
     const fields = { ...client.sendFields('T', { props, queueId: 0 }), ...debounce }
-    const response = await client.invoke(JobRequestCode.SEND_UNIQUE, fields, Buffer.from(id))
+    const response = await client.invoke(RequestCode.SEND_UNIQUE, fields, Buffer.from(id))
     t.equal(response.code, 0, response.remark ?? id)
     return response.extFields?.['msgId']
   }

@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { holdLog } from '../../../src/broker/produce/jobs/holdLog.ts'
-import { JobRequestCode, type RemotingCommand, ResponseCode } from '../../../src/protocol/index.ts'
+import { type RemotingCommand, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { Forking } from '../cluster/forking.ts'
 import { caughtUp } from '../cluster/masterAndSlave.ts'
@@ -34,7 +34,7 @@ class Jobs {
   send(topic: string, key: string, body = key, more = {}): Promise<RemotingCommand> {
     const fields = this.client.sendFields(topic, { props: { UNIQ_KEY: `id${ids++}`, ...more } })
     const job = { ...fields, deduplicationKey: key, withinMs: 3_600_000 }
-    return this.client.invoke(JobRequestCode.SEND_JOB, job, Buffer.from(body))
+    return this.client.invoke(RequestCode.SEND_JOB, job, Buffer.from(body))
   }
 
   /** Like `send`. Throws if the key was searched for, which only the general path does. */

@@ -7,10 +7,10 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  response,
-  sendExtFields
+  response
 } from '../../../src/protocol/index.ts'
 import { thorough } from '../../helpers/needs.ts'
+import { sendExtFields } from '../../helpers/sendFields.ts'
 import { halt, serving, startBroker, TestClient, until } from '../helpers.ts'
 import { Group } from '../threeMembers.ts'
 

@@ -2,7 +2,6 @@ import t from 'tap'
 import {
   encodeGatewayStore,
   encodeProperties,
-  GATEWAY_STORE,
   GatewayStored,
   RequestCode,
   ResponseCode
@@ -41,7 +40,7 @@ async function inAllWays(
     isStopping: false
   }
   const stored = await client.invoke(
-    GATEWAY_STORE,
+    RequestCode.GATEWAY_STORE,
     null,
     encodeGatewayStore({ ...head, gateway: topic, sequence: 1 }, [message])
   )

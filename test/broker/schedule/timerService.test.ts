@@ -1,4 +1,5 @@
 import t from 'tap'
+import { handlersOf } from '../../../src/broker/core/handler.ts'
 import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import { recallHandle } from '../../../src/broker/produce/validation/recallHandle.ts'
 import { TimerService } from '../../../src/broker/schedule/timer/index.ts'
@@ -384,7 +385,7 @@ function withoutMessage() {
   const dueMs = clock.wallMs() + 1_000
   const handle = recallHandle({ topic: 'T', brokerName: 'b', dueMs, uniqueKey: 'K' })
   const recall = async (): Promise<RemotingCommand | null> =>
-    await recallMessage(service).handle(
+    await handlersOf(recallMessage(service), broker as never)[0]!.handle(
       request(RequestCode.RECALL_MESSAGE, { topic: 'T', recallHandle: handle }),
       { connection: {}, origin: {}, user: null } as never,
       broker as never

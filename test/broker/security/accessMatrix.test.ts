@@ -1,14 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import {
-  actionOf,
-  auditingOf,
-  brokerRules,
-  nameServerRules,
-  type Rule,
-  type Rules
-} from '../../../src/access/index.ts'
-import { CHALLENGE, INTRODUCTION, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
+import { auditingOf, brokerRules, nameServerRules, type Rules } from '../../../src/access/index.ts'
+import { RequestCode, ResponseCode, type Rule, requestName } from '../../../src/protocol/index.ts'
 import { RemotingServer } from '../../../src/remoting/index.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { startNameServer } from '../../namesrv/helpers.ts'
@@ -36,7 +29,7 @@ import {
 
 const PAGE = 'docs/reference/permissions.md'
 /** Codes with which members prove themselves and forward; memberProof.test.ts has them. */
-const OF_MEMBERS = [9_900, CHALLENGE, INTRODUCTION]
+const OF_MEMBERS = [9_900, RequestCode.CHALLENGE, RequestCode.INTRODUCTION]
 const USERS: Readonly<Record<Level, string | null>> = {
   anybody: null,
   user: 'idle',
@@ -71,7 +64,7 @@ function rowsOf(t: Test, codes: number[], rules: Rules, expected: typeof AT_BROK
     'a rule for each handler'
   )
   t.strictSame(
-    codes.filter(code => CODES[actionOf(code)] !== code),
+    codes.filter(code => CODES[requestName(code)] !== code),
     [],
     'a name in the audit trail'
   )

@@ -5,9 +5,6 @@ import { silentLogger } from '../../../src/platform/index.ts'
 import {
   type AuditEvent,
   AuditEvents,
-  GET_AUDIT_TRAIL,
-  JobRequestCode,
-  REPORT_AUDIT_EVENTS,
   RequestCode,
   ResponseCode,
   request,
@@ -69,7 +66,7 @@ t.test('changes, readings of secrets and denials name their account, and no secr
   const plain = await operator!.invoke(RequestCode.AUTH_LIST_USER, { withPasswords: false })
   t.notMatch(String(plain.body), /secret/, 'a list that is not recorded has no passwords')
   await shop!.put('Orders', 'not recorded')
-  await shop!.invoke(JobRequestCode.CANCEL_MESSAGES, { topic: 'Orders', key: 'k' })
+  await shop!.invoke(RequestCode.CANCEL_MESSAGES, { topic: 'Orders', key: 'k' })
   t.match(files.events[''], [
     {
       account: 'operator',
@@ -94,7 +91,7 @@ t.test('changes, readings of secrets and denials name their account, and no secr
   await createUser(shop!, 'mole')
   await new UserClient(t, broker.address, 'nobody').send('Orders', 'm')
   const forged = AuditEvents.encode({ events: [files.events[''][0]!] })
-  t.match(await operator!.invoke(REPORT_AUDIT_EVENTS, { stream: 'cluster' }, forged), {
+  t.match(await operator!.invoke(RequestCode.REPORT_AUDIT_EVENTS, { stream: 'cluster' }, forged), {
     code: ResponseCode.NO_PERMISSION
   })
   t.equal(files.events[''].length, 5, 'denials have their own file')
@@ -104,7 +101,10 @@ t.test('changes, readings of secrets and denials name their account, and no secr
     { account: 'nobody', resource: 'Topic:Orders', outcome: 'unauthenticated' }
   ])
   t.notMatch(JSON.stringify(files.events), /new secret|secret of/)
-  const { body } = await operator!.invoke(GET_AUDIT_TRAIL, { denials: true, filter: 'MOLE' })
+  const { body } = await operator!.invoke(RequestCode.GET_AUDIT_TRAIL, {
+    denials: true,
+    filter: 'MOLE'
+  })
   t.match(AuditEvents.decode(body).events, { length: 1, 0: { account: 'shop' } })
 })
 
@@ -153,7 +153,7 @@ t.test('a flood displaces no event of another account, and is counted', async t 
     trail.deny({ account, address: '10.0.0.1:1', action: 'SEND_MESSAGE', resource }, 'no', true)
   const cancel = (AccessKey: string): unknown =>
     trail.watch(
-      request(JobRequestCode.CHANGE_RETRY, { AccessKey, topic: 'T', group: 'G' }),
+      request(RequestCode.CHANGE_RETRY, { AccessKey, topic: 'T', group: 'G' }),
       '10.0.0.1:1',
       () => response(0)
     )
@@ -208,7 +208,7 @@ t.test(
         'once'
       )
     }
-    const { body } = await operator.invoke(GET_AUDIT_TRAIL, { filter: 'night' })
+    const { body } = await operator.invoke(RequestCode.GET_AUDIT_TRAIL, { filter: 'night' })
     t.match(AuditEvents.decode(body).events, [{ action: 'AUTH_DELETE_USER' }, { outcome: 'done' }])
   }
 )

@@ -2,8 +2,6 @@ import t from 'tap'
 import { recallHandle } from '../../../src/broker/produce/validation/recallHandle.ts'
 import {
   CancelList,
-  DELIVER_NOW,
-  JobRequestCode,
   ON_BEHALF_OF,
   RepeatingJobList,
   RequestCode,
@@ -25,14 +23,9 @@ const [first, second, manager, operator] = ['first', 'second', 'manager', 'opera
 ) as [UserClient, UserClient, UserClient, UserClient]
 
 const define = (by: UserClient, key: string, cron = '0 0 1 1 *') =>
-  by.invoke(
-    JobRequestCode.PUT_REPEATING_JOB,
-    { topic, key, cron, timeZone: 'UTC' },
-    Buffer.from('1')
-  )
+  by.invoke(RequestCode.PUT_REPEATING_JOB, { topic, key, cron, timeZone: 'UTC' }, Buffer.from('1'))
 const jobsOf = async (by: UserClient) =>
-  RepeatingJobList.decode((await by.invoke(JobRequestCode.LIST_REPEATING_JOBS, { topic })).body)
-    .jobs
+  RepeatingJobList.decode((await by.invoke(RequestCode.LIST_REPEATING_JOBS, { topic })).body).jobs
 
 t.test('Pub lists and cancels only the messages of its own account', async t => {
   const waiting = { TIMER_DELAY_SEC: '3600', KEYS: 'k' }
@@ -41,19 +34,19 @@ t.test('Pub lists and cancels only the messages of its own account', async t => 
   await second.put(topic, 'b', { ...waiting, UNIQ_KEY: 'B' })
   const ids = async (by: UserClient, code: number): Promise<string[]> => {
     const { body } = await by.invoke(code, { topic, key: 'k' })
-    const list = code === JobRequestCode.CANCEL_MESSAGES ? CancelList : WaitingList
+    const list = code === RequestCode.CANCEL_MESSAGES ? CancelList : WaitingList
     return list
       .decode(body)
       .messages.map(({ messageId }) => messageId)
       .sort()
   }
-  t.same(await ids(second, JobRequestCode.LIST_WAITING_MESSAGES), ['B'])
-  t.same(await ids(manager, JobRequestCode.LIST_WAITING_MESSAGES), ['A', 'B'])
-  t.same(await ids(second, JobRequestCode.CANCEL_MESSAGES), ['B'])
+  t.same(await ids(second, RequestCode.LIST_WAITING_MESSAGES), ['B'])
+  t.same(await ids(manager, RequestCode.LIST_WAITING_MESSAGES), ['A', 'B'])
+  t.same(await ids(second, RequestCode.CANCEL_MESSAGES), ['B'])
   t.match(broker.audit.recentDenials, [
     { account: 'second', action: 'CANCEL_MESSAGES', resource: `Topic:${topic}`, outcome: 'denied' }
   ])
-  t.same(await ids(manager, JobRequestCode.CANCEL_MESSAGES), ['A', 'B', 'Q'])
+  t.same(await ids(manager, RequestCode.CANCEL_MESSAGES), ['A', 'B', 'Q'])
 })
 
 t.test(
@@ -85,7 +78,7 @@ t.test('a message without an account needs Update, to recall it as to cancel it'
   Reflect.deleteProperty(broker.gate, 'isOn')
   const { brokerName } = broker.config.settings
   const fields = { topic, recallHandle: recallHandle({ topic, brokerName, dueMs, uniqueKey: 'N' }) }
-  const { body } = await first.invoke(JobRequestCode.CANCEL_MESSAGES, { topic, messageId: 'N' })
+  const { body } = await first.invoke(RequestCode.CANCEL_MESSAGES, { topic, messageId: 'N' })
   t.same(CancelList.decode(body).messages, [])
   t.match(await first.invoke(RequestCode.RECALL_MESSAGE, fields), {
     code: ResponseCode.NO_PERMISSION
@@ -96,7 +89,7 @@ t.test('a message without an account needs Update, to recall it as to cancel it'
 t.test("Pub neither lists, replaces nor removes another account's job", async t => {
   await define(first, 'fee')
   const remove = (by: UserClient) =>
-    by.invoke(JobRequestCode.REMOVE_REPEATING_JOB, { topic, key: 'fee' })
+    by.invoke(RequestCode.REMOVE_REPEATING_JOB, { topic, key: 'fee' })
   t.same(await jobsOf(second), [])
   t.equal((await define(second, 'fee')).code, ResponseCode.NO_PERMISSION)
   t.equal((await remove(second)).code, ResponseCode.NO_PERMISSION)
@@ -127,7 +120,7 @@ t.test("another account's messages with the same key do not block a cancel", asy
   const waiting = { TIMER_DELAY_SEC: '3600', KEYS: 'crowded' }
   await first.put(topic, 'own', { ...waiting, UNIQ_KEY: 'OWN' })
   await Promise.all(Array.from({ length: 1_100 }, () => second.put(topic, 'x', waiting)))
-  const { body } = await first.invoke(JobRequestCode.CANCEL_MESSAGES, { topic, key: 'crowded' })
+  const { body } = await first.invoke(RequestCode.CANCEL_MESSAGES, { topic, key: 'crowded' })
   t.match(CancelList.decode(body).messages, [{ messageId: 'OWN', outcome: 'cancelled' }])
 })
 
@@ -161,10 +154,10 @@ t.test("delivering one's own message now is no denial, whoever consumes the topi
   await first.put(topic, 'later', { KEYS: 'now', UNIQ_KEY: 'L', TIMER_DELAY_SEC: '3600' })
   const denials = () =>
     broker.audit.recentDenials.filter(({ action }) => action === 'DELIVER_NOW').length
-  t.match(await first.invoke(DELIVER_NOW, { topic, key: 'now' }), {
+  t.match(await first.invoke(RequestCode.DELIVER_NOW, { topic, key: 'now' }), {
     extFields: { changed: 'true' }
   })
   t.equal(denials(), 0)
-  await second.invoke(DELIVER_NOW, { topic, key: 'now' })
+  await second.invoke(RequestCode.DELIVER_NOW, { topic, key: 'now' })
   t.equal(denials(), 1)
 })

@@ -3,7 +3,6 @@ import { type Origin, PasswordGuesses } from '../../../src/access/index.ts'
 import { memberKeyOf } from '../../../src/broker/index.ts'
 import {
   AclInfo,
-  RaftRequestCode,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -38,11 +37,11 @@ t.test('Update on the cluster reaches neither dangerous settings nor backups', a
   t.equal(await set(operator, 'authorizationWhitelist=25'), SUCCESS)
   t.equal(await set(archive, 'fileReservedTime=1'), NO_PERMISSION)
   const member = { op: 'add', id: 'n9', raftAddr: '127.0.0.1:1' }
-  t.equal((await tuner.invoke(RaftRequestCode.RAFT_CHANGE_MEMBER, member)).code, NO_PERMISSION)
+  t.equal((await tuner.invoke(RequestCode.RAFT_CHANGE_MEMBER, member)).code, NO_PERMISSION)
 
-  for (const code of [RaftRequestCode.RAFT_STATUS, RaftRequestCode.RAFT_MAKE_BACKUP])
+  for (const code of [RequestCode.RAFT_STATUS, RequestCode.RAFT_MAKE_BACKUP])
     t.equal((await archive.invoke(code)).code, SUCCESS)
-  t.equal((await tuner.invoke(RaftRequestCode.RAFT_MAKE_BACKUP)).code, NO_PERMISSION)
+  t.equal((await tuner.invoke(RequestCode.RAFT_MAKE_BACKUP)).code, NO_PERMISSION)
   const allow = async (resource: string, action: string): Promise<number> => {
     const entries = [{ resource, actions: [action], sourceIps: [], decision: 'allow' }]
     const body = AclInfo.encode({ policies: [{ entries }] })

@@ -10,7 +10,6 @@ import {
   writeMemberCertificates
 } from '../../../src/platform/index.ts'
 import {
-  CHALLENGE,
   challengeOf,
   introductionRequest,
   membershipProof,
@@ -67,7 +66,7 @@ function adminOf(t: Test, accessKey: string, secretKey = secretOf(accessKey), tl
 /** Returns whether the broker accepts a proof of membership with this key. */
 async function admitsMember(t: Test, { address }: Broker, key: string): Promise<boolean> {
   const link = new TestClient(t, address).remoting.open(address)
-  const number = challengeOf(await link.invoke(request(CHALLENGE), 30_000))
+  const number = challengeOf(await link.invoke(request(RequestCode.CHALLENGE), 30_000))
   const proof = introductionRequest(membershipProof(key, address, number, null), null)
   return (await link.invoke(proof, 30_000)).code === ResponseCode.SUCCESS
 }

@@ -1,8 +1,7 @@
 import t from 'tap'
 import {
-  FIND_MESSAGES,
   FoundMessages,
-  JobRequestCode,
+  RequestCode,
   ResponseCode,
   SystemTopic
 } from '../../../src/protocol/index.ts'
@@ -24,7 +23,7 @@ t.test("one team's keys neither hide nor reveal those of another", async t => {
   const shop = new UserClient(t, broker.address, 'shop')
   const bank = new UserClient(t, broker.address, 'bank')
   const find = async (client: UserClient, key: string) =>
-    FoundMessages.decode((await client.invoke(FIND_MESSAGES, { key })).body)
+    FoundMessages.decode((await client.invoke(RequestCode.FIND_MESSAGES, { key })).body)
   const flood = (count: number, props: Record<string, string>) =>
     Promise.all(Array.from({ length: count }, () => shop.send('Orders', 'x', { props })))
   const query = { beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER, maxMessages: 1 }
@@ -36,7 +35,7 @@ t.test("one team's keys neither hide nor reveal those of another", async t => {
   t.match(await find(bank, 'used'), { messages: [{ uniqueKey: 'B1' }], hasMore: false })
   const ofAll = { ...query, topic: SystemTopic.TIMER, key: 'used', maxMessages: 1_000 }
   t.equal((await broker.store.lookups.query(ofAll)).messages.length, 257, 'operators find all')
-  const cancelled = await bank.invoke(JobRequestCode.CANCEL_MESSAGES, {
+  const cancelled = await bank.invoke(RequestCode.CANCEL_MESSAGES, {
     topic: 'Payments',
     key: 'used'
   })
@@ -64,7 +63,7 @@ t.test(
     const [key, ofShop] = COLLIDING
     await bank.put('Payments', 'sent', { KEYS: key, UNIQ_KEY: 'B' })
     for (let i = 0; i < 70; i++) await shop.put('Orders', Buffer.alloc(1_000_000), { KEYS: ofShop })
-    const found = FoundMessages.decode((await bank.invoke(FIND_MESSAGES, { key })).body)
+    const found = FoundMessages.decode((await bank.invoke(RequestCode.FIND_MESSAGES, { key })).body)
     t.match(found, { messages: [{ uniqueKey: 'B' }], hasMore: false })
   }
 )

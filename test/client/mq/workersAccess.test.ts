@@ -1,16 +1,7 @@
 import t from 'tap'
 import { connect, RetryLater } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
-import {
-  CallReports,
-  GET_REPORTS,
-  PUT_REPORTS,
-  RequestCode,
-  ResponseCode,
-  SystemTopic,
-  TAKE_PERMITS,
-  TRACK_MESSAGE
-} from '../../../src/protocol/index.ts'
+import { CallReports, RequestCode, ResponseCode, SystemTopic } from '../../../src/protocol/index.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { grant, makeTeams, secretOf, UserClient, withUsers } from '../../broker/security/teams.ts'
 import { Collector, startCluster } from '../cluster.ts'
@@ -50,9 +41,9 @@ t.test('only those who may read a group see why its handlers failed', async t =>
   )
   const byKey = { key: messageId, maxNum: 32, beginTimestamp: 0, endTimestamp: 2 ** 50 }
   const ways = [
-    [GET_REPORTS, { topic: 'Orders', messageId }],
-    [TRACK_MESSAGE, { topic: 'Orders', uniqueKey: messageId, groups: 'shop' }],
-    [TRACK_MESSAGE, { offset }],
+    [RequestCode.GET_REPORTS, { topic: 'Orders', messageId }],
+    [RequestCode.TRACK_MESSAGE, { topic: 'Orders', uniqueKey: messageId, groups: 'shop' }],
+    [RequestCode.TRACK_MESSAGE, { offset }],
     [RequestCode.VIEW_MESSAGE_BY_ID, { topic: 'Orders', offset }],
     [RequestCode.QUERY_MESSAGE, { topic: 'Orders', ...byKey }],
     [RequestCode.QUERY_MESSAGE, { topic: SystemTopic.TIMER, ...byKey }]
@@ -71,8 +62,13 @@ t.test('only those who may read a group see why its handlers failed', async t =>
 
   const reader = new UserClient(t, broker.address, 'reader')
   const fields = { consumerGroup: 'shop', topic: 'Orders', clientId: 'c', rate: 1, count: 1 }
-  t.match(await reader.invoke(TAKE_PERMITS, fields), { code: ResponseCode.NO_PERMISSION })
-  t.match(await reader.invoke(PUT_REPORTS, fields, CallReports.encode({ reports: [] })), {
+  t.match(await reader.invoke(RequestCode.TAKE_PERMITS, fields), {
     code: ResponseCode.NO_PERMISSION
   })
+  t.match(
+    await reader.invoke(RequestCode.PUT_REPORTS, fields, CallReports.encode({ reports: [] })),
+    {
+      code: ResponseCode.NO_PERMISSION
+    }
+  )
 })

@@ -1,9 +1,9 @@
 import {
   ConfigError,
   parsePropertiesFile,
-  RequestCode,
   ResponseCode,
-  response
+  response,
+  responseTo
 } from '../../../protocol/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
 import {
@@ -15,38 +15,27 @@ import {
   needsSuperUser,
   reportWithoutEffect
 } from '../../config/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { rejectionUnlessSuper } from '../../security/auth/index.ts'
 import { invalidParameter, success } from './rejections.ts'
 
-/** GET_BROKER_CONFIG (26): settings of this node, with its current role and id. */
-const showConfig: Handler<ClusterContext> = {
-  code: RequestCode.GET_BROKER_CONFIG,
-  aboutThisMember: true,
-  needsLeader: false,
-  handle(_request, _caller, broker) {
+export const settingsAdminHandlers: Handlers<ClusterContext> = {
+  /** Settings of this node, with its current role and id. */
+  GET_BROKER_CONFIG(request, _caller, broker) {
     const { counter, timestampMs } = broker.config.version
     const version = JSON.stringify({ counter, stateVersion: 0, timestamp: timestampMs })
     const lines = broker.config.lines({
       brokerRole: broker.role(),
       brokerId: String(broker.brokerId())
     })
-    return response(ResponseCode.SUCCESS, null, { version }, Buffer.from(lines))
-  }
-}
+    return responseTo(request, { version }, Buffer.from(lines))
+  },
 
-/** Limit of the body, bytes. All keys together need a few hundred lines. */
-const BODY_BYTES_MAX = 65_536
-
-/**
- * UPDATE_BROKER_CONFIG (25): changes settings of this node, all lines or none. The changed keys are
- * written to the file given with `-c`; without one a change lasts until the next start.
- */
-const updateConfig: Handler<ClusterContext> = {
-  code: RequestCode.UPDATE_BROKER_CONFIG,
-  aboutThisMember: true,
-  needsLeader: false,
-  async handle(request, caller, broker) {
+  /**
+   * Changes settings of this node, all lines or none. The changed keys are
+   * written to the file given with `-c`; without one a change lasts until the next start.
+   */
+  async UPDATE_BROKER_CONFIG(request, caller, broker) {
     const body = request.body
     if (body === null || body.length === 0) return success()
     if (body.length > BODY_BYTES_MAX)
@@ -75,6 +64,9 @@ const updateConfig: Handler<ClusterContext> = {
     }
   }
 }
+
+/** Limit of the body, bytes. All keys together need a few hundred lines. */
+const BODY_BYTES_MAX = 65_536
 
 /**
  * Returns why parts of a change are not in effect yet; null if all are. Our mqadmin shows it,
@@ -118,5 +110,3 @@ function logUpdate(broker: ClusterContext, update: ConfigUpdate, by: string): vo
       { keys: update.atNextStart.join(' ') }
     )
 }
-
-export const settingsAdminHandlers: readonly Handler<ClusterContext>[] = [showConfig, updateConfig]

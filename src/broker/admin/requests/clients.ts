@@ -2,92 +2,68 @@ import { redeliveryNeeds } from '../../../access/index.ts'
 import { reasonOf } from '../../../platform/index.ts'
 import {
   ConsumerConnection,
-  request as clientRequest,
   GetConsumerStatusBody,
-  optionalText,
-  ProducerConnection,
   type ProducerInfo,
-  ProducerTableInfo,
   parseOffsetMessageId,
   type QueueTable,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   request,
-  requiredText,
+  requestOf,
   response,
+  responseTo,
   SubscriptionData,
   Version,
   versionName,
+  withFields,
   withoutCredentials
 } from '../../../protocol/index.ts'
 import { RemotingError } from '../../../remoting/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { ClientInfo, Subscription } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { messageRejection } from '../../security/auth/index.ts'
-import { success, systemError } from './rejections.ts'
+import { systemError } from './rejections.ts'
 
-/**
- * GET_CONSUMER_CONNECTION_LIST (203): members connected to this node. Tools use response code 206
- * to choose how to reset offsets.
- */
-const consumerConnections: Handler<MetadataContext> = {
-  code: RequestCode.GET_CONSUMER_CONNECTION_LIST,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const name = requiredText(request.extFields, 'consumerGroup')
+export const clientAdminHandlers: Handlers<MetadataContext> = {
+  /**
+   * Members connected to this node. Tools use response code 206
+   * to choose how to reset offsets.
+   */
+  GET_CONSUMER_CONNECTION_LIST(request, _caller, broker) {
+    const { consumerGroup: name } = request.header
     const group = broker.consumers.find(name)
     if (group === undefined)
       return response(ResponseCode.CONSUMER_NOT_ONLINE, `the consumer group[${name}] not online`)
     const subscriptionTable = new Map<string, SubscriptionData>()
     for (const [topic, subscription] of group.subscriptions)
       subscriptionTable.set(topic, subscriptionDataOf(subscription))
-    return success(
-      ConsumerConnection.encode({
+    return responseTo(
+      request,
+      {},
+      {
         connectionSet: [...group.members.values()].map(connectionOf),
         // Heartbeats are checked against the same enumerations.
         consumeType: group.consumeType as ConsumerConnection['consumeType'],
         messageModel: group.messageModel as ConsumerConnection['messageModel'],
         consumeFromWhere: group.consumeFromWhere as ConsumerConnection['consumeFromWhere'],
         subscriptionTable
-      })
+      }
     )
-  }
-}
+  },
 
-function connectionOf(client: ClientInfo): {
-  clientAddr: string
-  clientId: string
-  language: number
-  version: number
-} {
-  return {
-    clientAddr: client.connection.remoteAddress,
-    clientId: client.clientId,
-    language: client.language,
-    version: client.version
-  }
-}
-
-/** GET_PRODUCER_CONNECTION_LIST (204): members of a producer group connected to this node. */
-const producerConnections: Handler<MetadataContext> = {
-  code: RequestCode.GET_PRODUCER_CONNECTION_LIST,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const group = requiredText(request.extFields, 'producerGroup')
+  /** Members of a producer group connected to this node. */
+  GET_PRODUCER_CONNECTION_LIST(request, _caller, broker) {
+    const { producerGroup: group } = request.header
     const members = broker.producers.members(group)
     if (members.length === 0) return systemError(`the producer group[${group}] not exist`)
-    return success(ProducerConnection.encode({ connectionSet: members.map(connectionOf) }))
-  }
-}
+    return responseTo(request, {}, { connectionSet: members.map(connectionOf) })
+  },
 
-/** GET_ALL_PRODUCER_INFO (328): all producer groups connected to this node. */
-const allProducers: Handler<MetadataContext> = {
-  code: RequestCode.GET_ALL_PRODUCER_INFO,
-  needsLeader: false,
-  handle(_request, _caller, broker) {
+  /** All producer groups connected to this node. */
+  GET_ALL_PRODUCER_INFO(request, _caller, broker) {
     const data = new Map<string, ProducerInfo[]>()
     for (const group of broker.producers.groups())
       data.set(
@@ -100,37 +76,21 @@ const allProducers: Handler<MetadataContext> = {
           version: client.version
         }))
       )
-    return success(ProducerTableInfo.encode({ data }))
-  }
-}
+    return responseTo(request, {}, { data })
+  },
 
-/** GET_CONSUMER_RUNNING_INFO (307): forwarded to the client, which is connected here. */
-const runningInfo: Handler<MetadataContext> = {
-  code: RequestCode.GET_CONSUMER_RUNNING_INFO,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const group = requiredText(request.extFields, 'consumerGroup')
-    const clientId = requiredText(request.extFields, 'clientId')
-    return relayToConsumer(
-      { group, clientId },
-      { code: request.code, fields: { ...request.extFields }, body: null },
-      broker
-    )
-  }
-}
+  /** Forwarded to the client, which is connected here. */
+  GET_CONSUMER_RUNNING_INFO(request, _caller, broker) {
+    const { consumerGroup: group, clientId } = request.header
+    return relayToConsumer({ group, clientId }, request, null, broker)
+  },
 
-/**
- * CONSUME_MESSAGE_DIRECTLY (309): has one client consume the message with this id, and returns its
- * result. The id may name any member as host, since all have the same log.
- */
-const consumeDirectly: Handler<MetadataContext> = {
-  code: RequestCode.CONSUME_MESSAGE_DIRECTLY,
-  needsLeader: false,
-  async handle(request, caller, broker) {
-    const fields = request.extFields
-    const group = requiredText(fields, 'consumerGroup')
-    const clientId = requiredText(fields, 'clientId')
-    const messageId = requiredText(fields, 'msgId')
+  /**
+   * Has one client consume the message with this id, and returns its
+   * result. The id may name any member as host, since all have the same log.
+   */
+  async CONSUME_MESSAGE_DIRECTLY(request, caller, broker) {
+    const { consumerGroup: group, clientId, msgId: messageId } = request.header
     const parsed = parseOffsetMessageId(messageId)
     const body =
       parsed === null ? null : await broker.store.lookups.messageAtOrThrow(parsed.physicalOffset)
@@ -141,33 +101,18 @@ const consumeDirectly: Handler<MetadataContext> = {
     )
     if (rejection !== null) return rejection
     broker.quotas.of(caller.account)?.read(body.length)
-    return await relayToConsumer(
-      { group, clientId },
-      {
-        code: request.code,
-        fields: { ...fields, brokerName: broker.config.settings.brokerName },
-        body
-      },
-      broker
-    )
-  }
-}
+    const named = withFields(request, { brokerName: broker.config.settings.brokerName })
+    return await relayToConsumer({ group, clientId }, named, body, broker)
+  },
 
-const CLIENT_TIMEOUT_MS = 5_000
-/** Maximum number of members queried in parallel. */
-const PARALLEL_MAX = 64
-
-/**
- * INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223): queries one or all members for their offsets in a
- * topic (221).
- */
-const consumerStatus: Handler<MetadataContext> = {
-  code: RequestCode.INVOKE_BROKER_TO_GET_CONSUMER_STATUS,
-  needsLeader: false,
-  async handle(request, _caller, broker) {
-    const group = requiredText(request.extFields, 'group')
-    const fields = { topic: requiredText(request.extFields, 'topic'), group }
-    const only = optionalText(request.extFields, 'clientAddr') ?? ''
+  /**
+   * Queries one or all members for their offsets in a
+   * topic (221).
+   */
+  async INVOKE_BROKER_TO_GET_CONSUMER_STATUS(request, _caller, broker) {
+    const { group } = request.header
+    const fields = { topic: request.header.topic, group }
+    const { clientAddr: only = '' } = request.header
     const members = [...(broker.consumers.find(group)?.members.values() ?? [])].filter(
       member => only === '' || member.clientId === only
     )
@@ -186,9 +131,27 @@ const consumerStatus: Handler<MetadataContext> = {
           if (table !== null) consumerTable.set(member.clientId, table)
         })
       )
-    return success(GetConsumerStatusBody.encode({ consumerTable, messageQueueTable: [] }))
+    return responseTo(request, {}, { consumerTable, messageQueueTable: [] })
   }
 }
+
+function connectionOf(client: ClientInfo): {
+  clientAddr: string
+  clientId: string
+  language: number
+  version: number
+} {
+  return {
+    clientAddr: client.connection.remoteAddress,
+    clientId: client.clientId,
+    language: client.language,
+    version: client.version
+  }
+}
+
+const CLIENT_TIMEOUT_MS = 5_000
+/** Maximum number of members queried in parallel. */
+const PARALLEL_MAX = 64
 
 /**
  * Returns a member's offsets, or null if it does not respond, so that the other members are still
@@ -201,7 +164,7 @@ async function offsetsOf(
 ): Promise<QueueTable<number> | null> {
   try {
     const response = await member.connection.invoke(
-      clientRequest(RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT, fields),
+      requestOf(RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT, fields),
       CLIENT_TIMEOUT_MS
     )
     if (response.code !== ResponseCode.SUCCESS || response.body === null) return null
@@ -226,7 +189,8 @@ const RELAY_TIMEOUT_MS = 10_000
  */
 async function relayToConsumer(
   to: { group: string; clientId: string },
-  relayed: { code: number; fields: Record<string, string>; body: Buffer | null },
+  { code, extFields }: RemotingCommand,
+  body: Buffer | null,
   broker: MetadataContext
 ): Promise<RemotingCommand> {
   const { group, clientId } = to
@@ -239,7 +203,7 @@ async function relayToConsumer(
   try {
     const reply = await client.connection.invoke(
       // With the tool's signature the client could sign as the tool.
-      request(relayed.code, withoutCredentials(relayed.fields), relayed.body),
+      request(code, withoutCredentials(extFields ?? {}), body),
       RELAY_TIMEOUT_MS
     )
     return response(reply.code, reply.remark, reply.extFields, reply.body)
@@ -266,12 +230,3 @@ export function subscriptionDataOf(subscription: Subscription): SubscriptionData
     classFilterMode: subscription.classFilterMode
   })
 }
-
-export const clientAdminHandlers: readonly Handler<MetadataContext>[] = [
-  consumerConnections,
-  producerConnections,
-  allProducers,
-  runningInfo,
-  consumeDirectly,
-  consumerStatus
-]

@@ -2,33 +2,23 @@ import {
   ConsumeStats,
   ConsumeStatsList,
   type OffsetWrapper,
-  optionalBoolean,
-  optionalText,
   QueryConsumeTimeSpanBody,
-  QuerySubscriptionResponseBody,
   type QueueTimeSpan,
-  RequestCode,
-  requiredText,
-  TopicList
+  responseTo
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { StatName } from '../../core/stats/index.ts'
 import type { AdminContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'
-import { success, topicUnknown } from './rejections.ts'
+import { topicUnknown } from './rejections.ts'
 
-/** GET_CONSUME_STATS (208): a group's lag per queue. */
-const consumeStats: Handler<AdminContext> = {
-  code: RequestCode.GET_CONSUME_STATS,
-  needsLeader: false,
-  async handle(request, caller, broker) {
-    const group = requiredText(request.extFields, 'consumerGroup')
-    const topic = optionalText(request.extFields, 'topic') ?? ''
-    const topicList = (optionalText(request.extFields, 'topicList') ?? '')
-      .split(';')
-      .filter(name => name !== '')
+export const consumptionAdminHandlers: Handlers<AdminContext> = {
+  /** A group's lag per queue. */
+  async GET_CONSUME_STATS(request, caller, broker) {
+    const { consumerGroup: group, topic = '' } = request.header
+    const topicList = (request.header.topicList ?? '').split(';').filter(name => name !== '')
     // Includes offsets that this node received but has not proposed yet.
     if (broker.term.isActive) await broker.store.offsets.awaitApplied()
     const topics: TopicSettings[] = []
@@ -41,8 +31,76 @@ const consumeStats: Handler<AdminContext> = {
       const stats = ConsumeStats.of()
       for (const settings of topics)
         await addTopic(stats, group, settings, settings.readQueueNums, broker, yielder)
-      return success(ConsumeStats.encode(stats))
+      return responseTo(request, {}, stats)
     })
+  },
+
+  /**
+   * Progress of every group on every topic for which it has offsets.
+   * With `sums`, which RocketMQ does not know, a topic has one entry: on large clusters that cuts the
+   * cost to a tenth.
+   */
+  async GET_BROKER_CONSUME_STATS(request, caller, broker) {
+    const orderedOnly = request.header.isOrder === true
+    const isSummed = request.header.sums === true
+    if (broker.term.isActive) await broker.store.offsets.awaitApplied()
+    const topicsOf = topicsByGroup(broker, orderedOnly)
+    let queues = 0
+    for (const topics of topicsOf.values())
+      for (const { writeQueueNums } of topics) queues += isSummed ? 1 : writeQueueNums
+    return await broker.largeResponses.run(queues, caller, async yielder => {
+      const list = ConsumeStatsList.of({ brokerAddr: broker.address })
+      for (const [group, topics] of topicsOf) {
+        const ofTopics: ConsumeStats[] = []
+        const live = liveTopics(group, broker)
+        for (const settings of topics) {
+          if (live !== null && !live.has(settings.topicName)) continue
+          const stats = ConsumeStats.of()
+          if (isSummed) await addSum(stats, group, settings, broker, yielder)
+          else await addTopic(stats, group, settings, settings.writeQueueNums, broker, yielder)
+          for (const [, { brokerOffset, consumerOffset, pullOffset }] of stats.offsetTable) {
+            list.totalDiff += brokerOffset - consumerOffset
+            list.totalInflightDiff += pullOffset - consumerOffset
+          }
+          ofTopics.push(stats)
+        }
+        list.consumeStatsList.push(new Map([[group, ofTopics]]))
+      }
+      return responseTo(request, {}, list)
+    })
+  },
+
+  /** Oldest, newest and consumed store time of each queue. */
+  async QUERY_CONSUME_TIME_SPAN(request, _caller, broker) {
+    const { topic, group } = request.header
+    const settings = broker.topics.find(topic)
+    if (settings === undefined) return topicUnknown(topic)
+    const body = QueryConsumeTimeSpanBody.of()
+    for (let queueId = 0; queueId < settings.writeQueueNums; queueId++)
+      body.consumeTimeSpanSet.push(await spanOf(group, topic, queueId, broker))
+    return responseTo(request, {}, body)
+  },
+
+  /** Since 5.3. Topics for which a group has offsets. */
+  QUERY_TOPICS_BY_CONSUMER(request, _caller, broker) {
+    const { group } = request.header
+    const topicList = broker.store.tables.topicsOf(group)
+    return responseTo(request, {}, { brokerAddr: broker.address, topicList })
+  },
+
+  /** Since 5.3. A connected group's subscription to a topic. */
+  QUERY_SUBSCRIPTION_BY_CONSUMER(request, _caller, broker) {
+    const { group, topic = '' } = request.header
+    const subscription = broker.consumers.find(group)?.subscriptions.get(topic)
+    return responseTo(
+      request,
+      {},
+      {
+        group,
+        topic,
+        subscriptionData: subscription === undefined ? undefined : subscriptionDataOf(subscription)
+      }
+    )
   }
 }
 
@@ -122,45 +180,6 @@ async function queueProgress(
 const ALL_QUEUES = -1
 
 /**
- * GET_BROKER_CONSUME_STATS (317): progress of every group on every topic for which it has offsets.
- * With `sums`, which RocketMQ does not know, a topic has one entry: on large clusters that cuts the
- * cost to a tenth.
- */
-const brokerConsumeStats: Handler<AdminContext> = {
-  code: RequestCode.GET_BROKER_CONSUME_STATS,
-  needsLeader: false,
-  async handle(request, caller, broker) {
-    const orderedOnly = optionalBoolean(request.extFields, 'isOrder') === true
-    const isSummed = optionalBoolean(request.extFields, 'sums') === true
-    if (broker.term.isActive) await broker.store.offsets.awaitApplied()
-    const topicsOf = topicsByGroup(broker, orderedOnly)
-    let queues = 0
-    for (const topics of topicsOf.values())
-      for (const { writeQueueNums } of topics) queues += isSummed ? 1 : writeQueueNums
-    return await broker.largeResponses.run(queues, caller, async yielder => {
-      const list = ConsumeStatsList.of({ brokerAddr: broker.address })
-      for (const [group, topics] of topicsOf) {
-        const ofTopics: ConsumeStats[] = []
-        const live = liveTopics(group, broker)
-        for (const settings of topics) {
-          if (live !== null && !live.has(settings.topicName)) continue
-          const stats = ConsumeStats.of()
-          if (isSummed) await addSum(stats, group, settings, broker, yielder)
-          else await addTopic(stats, group, settings, settings.writeQueueNums, broker, yielder)
-          for (const [, { brokerOffset, consumerOffset, pullOffset }] of stats.offsetTable) {
-            list.totalDiff += brokerOffset - consumerOffset
-            list.totalInflightDiff += pullOffset - consumerOffset
-          }
-          ofTopics.push(stats)
-        }
-        list.consumeStatsList.push(new Map([[group, ofTopics]]))
-      }
-      return success(ConsumeStatsList.encode(list))
-    })
-  }
-}
-
-/**
  * Adds one entry for all queues of a topic, without in-flight counts. An offset beyond the end of
  * its queue does not hide the lag of the others.
  */
@@ -205,22 +224,6 @@ function topicsByGroup(broker: AdminContext, orderedOnly: boolean): Map<string, 
   return topics
 }
 
-/** QUERY_CONSUME_TIME_SPAN (303): oldest, newest and consumed store time of each queue. */
-const consumeTimeSpan: Handler<AdminContext> = {
-  code: RequestCode.QUERY_CONSUME_TIME_SPAN,
-  needsLeader: false,
-  async handle(request, _caller, broker) {
-    const topic = requiredText(request.extFields, 'topic')
-    const group = requiredText(request.extFields, 'group')
-    const settings = broker.topics.find(topic)
-    if (settings === undefined) return topicUnknown(topic)
-    const body = QueryConsumeTimeSpanBody.of()
-    for (let queueId = 0; queueId < settings.writeQueueNums; queueId++)
-      body.consumeTimeSpanSet.push(await spanOf(group, topic, queueId, broker))
-    return success(QueryConsumeTimeSpanBody.encode(body))
-  }
-}
-
 async function spanOf(
   group: string,
   topic: string,
@@ -245,40 +248,3 @@ async function spanOf(
     delayTime: next >= 0 ? Math.max(0, store.storeClock.wallMs() - next) : 0
   }
 }
-
-/** QUERY_TOPICS_BY_CONSUMER (343, 5.3): topics for which a group has offsets. */
-const topicsByConsumer: Handler<AdminContext> = {
-  code: RequestCode.QUERY_TOPICS_BY_CONSUMER,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const group = requiredText(request.extFields, 'group')
-    const topicList = broker.store.tables.topicsOf(group)
-    return success(TopicList.encode({ brokerAddr: broker.address, topicList }))
-  }
-}
-
-/** QUERY_SUBSCRIPTION_BY_CONSUMER (345, 5.3): a connected group's subscription to a topic. */
-const subscriptionByConsumer: Handler<AdminContext> = {
-  code: RequestCode.QUERY_SUBSCRIPTION_BY_CONSUMER,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const group = requiredText(request.extFields, 'group')
-    const topic = optionalText(request.extFields, 'topic') ?? ''
-    const subscription = broker.consumers.find(group)?.subscriptions.get(topic)
-    return success(
-      QuerySubscriptionResponseBody.encode({
-        group,
-        topic,
-        subscriptionData: subscription === undefined ? undefined : subscriptionDataOf(subscription)
-      })
-    )
-  }
-}
-
-export const consumptionAdminHandlers: readonly Handler<AdminContext>[] = [
-  consumeStats,
-  brokerConsumeStats,
-  consumeTimeSpan,
-  topicsByConsumer,
-  subscriptionByConsumer
-]

@@ -1,12 +1,11 @@
-import { PUB, topicNeed } from '../../../access/index.ts'
+import { topicNeed } from '../../../access/index.ts'
 import {
-  JobRequestCode,
-  optionalInt,
-  optionalText,
+  PUB,
   type RemotingCommand,
+  type RequestOf,
   ResponseCode,
-  requiredText,
   response,
+  responseTo,
   SystemTopic,
   TOPIC_KINDS,
   TopicConfig,
@@ -16,7 +15,7 @@ import {
 import type { TopicSettings } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handlers } from '../../core/handler.ts'
 import { parseAttributeChanges } from './attributes.ts'
 import { changeFailed, invalidParameter } from './rejections.ts'
 import { requireFeatures, topicRejection, topicSettingsOf } from './topicSettings.ts'
@@ -29,12 +28,9 @@ const KINDS = ['ordinary', 'priority', 'byKey', 'compacted'] as const
  * DECLARE_TOPIC: describes a topic. It creates a missing one under the conditions on which a send
  * would, and never changes an existing one.
  */
-export const declareTopic: Handler<ConsumeContext> = {
-  code: JobRequestCode.DECLARE_TOPIC,
-  needsLeader: true,
-  repeatable: true,
-  async handle(request, caller, broker) {
-    const name = requiredText(request.extFields, 'topic')
+export const declareTopic: Handlers<ConsumeContext> = {
+  async DECLARE_TOPIC(request, caller, broker) {
+    const { topic: name } = request.header
     try {
       const present = broker.topics.find(name)
       // `ensure` waits until the name servers know a topic that another client is creating.
@@ -42,10 +38,10 @@ export const declareTopic: Handler<ConsumeContext> = {
         ? create(name, request, caller, broker)
         : broker.topics.ensure(present))
       if ('code' in topic) return topic
-      return response(ResponseCode.SUCCESS, null, {
+      return responseTo(request, {
         kind: topicKindOf(topic),
-        readQueues: String(topic.readQueueNums),
-        writeQueues: String(topic.writeQueueNums)
+        readQueues: topic.readQueueNums,
+        writeQueues: topic.writeQueueNums
       })
     } catch (error) {
       return changeFailed(error)
@@ -55,13 +51,12 @@ export const declareTopic: Handler<ConsumeContext> = {
 
 async function create(
   topicName: string,
-  request: RemotingCommand,
+  request: RequestOf<'DECLARE_TOPIC'>,
   caller: Caller,
   broker: ConsumeContext
 ): Promise<TopicSettings | RemotingCommand> {
   const { term, topics, config, gate } = broker
-  const fields = request.extFields
-  const kind = KINDS.find(each => each === optionalText(fields, 'kind'))
+  const kind = KINDS.find(each => each === (request.header.kind ?? null))
   const template = topics.find(SystemTopic.AUTO_CREATE)
   const mayCreate =
     config.values.autoCreateTopicEnable &&
@@ -74,8 +69,7 @@ async function create(
   )
     return response(ResponseCode.TOPIC_NOT_EXIST, `the topic ${topicName} does not exist`)
   const queues =
-    optionalInt(fields, 'queues') ??
-    Math.min(optionalInt(fields, 'newTopicQueues') ?? 4, template.writeQueueNums)
+    request.header.queues ?? Math.min(request.header.newTopicQueues ?? 4, template.writeQueueNums)
   const max = Math.max(DECLARED_QUEUES_MAX, template.writeQueueNums)
   if (queues < 1 || queues > max)
     return invalidParameter(

@@ -1,11 +1,9 @@
 import { pause } from '../../../platform/index.ts'
 import {
   DeleteSubscriptionGroupListRequestBody,
-  type RemotingCommand,
-  RequestCode,
-  TopicList
+  type RemotingCommand
 } from '../../../protocol/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { AdminContext } from '../context.ts'
 import { removeGroup } from './groups.ts'
 import { groupProblemText, invalidParameter, success } from './rejections.ts'
@@ -18,46 +16,44 @@ const NAMES_MAX = 1_000
  */
 const HELD_MS = 500_000
 
-/**
- * DELETE_TOPIC_IN_BROKER_LIST (5002, 5.5.1): like 215 for each topic. If one may not be deleted,
- * none is.
- */
-const deleteTopicList: Handler<AdminContext> = {
-  code: RequestCode.DELETE_TOPIC_IN_BROKER_LIST,
-  needsLeader: true,
-  heldMs: () => HELD_MS,
-  async handle(request, caller, broker) {
-    const topics = request.body === null ? [] : TopicList.decode(request.body).topicList
-    const rejection = listRejection(request, topics, 'topic', topic =>
-      deletionRejection(request, topic, broker)
-    )
-    if (rejection !== null) return rejection
-    const { term } = broker
-    const rate = broker.config.values.batchDeleteTopicMaxRate
-    await removeThrottled(topics, rate, broker, topic => removeTopic(term, topic, caller, broker))
-    return success()
-  }
-}
+export const deleteListHandlers: Handlers<AdminContext> = {
+  /**
+   * Since 5.5.1. Like 215 for each topic. If one may not be deleted,
+   * none is.
+   */
+  DELETE_TOPIC_IN_BROKER_LIST: {
+    heldMs: () => HELD_MS,
+    async handle(request, caller, broker) {
+      const topics = request.body === null ? [] : request.decodeBody().topicList
+      const rejection = listRejection(request, topics, 'topic', topic =>
+        deletionRejection(request, topic, broker)
+      )
+      if (rejection !== null) return rejection
+      const { term } = broker
+      const rate = broker.config.values.batchDeleteTopicMaxRate
+      await removeThrottled(topics, rate, broker, topic => removeTopic(term, topic, caller, broker))
+      return success()
+    }
+  },
 
-/** DELETE_SUBSCRIPTION_GROUP_LIST (5003, 5.5.1): like 207 for each group. */
-const deleteGroupList: Handler<AdminContext> = {
-  code: RequestCode.DELETE_SUBSCRIPTION_GROUP_LIST,
-  needsLeader: true,
-  heldMs: () => HELD_MS,
-  async handle(request, caller, broker) {
-    const form = DeleteSubscriptionGroupListRequestBody
-    const { groupNameList: groups, cleanOffset } =
-      request.body === null ? form.of({}) : form.decode(request.body)
-    const rejection = listRejection(request, groups, 'group name', group =>
-      group.trim() === '' ? invalidParameter(request, groupProblemText('blank')) : null
-    )
-    if (rejection !== null) return rejection
-    const { term } = broker
-    const rate = broker.config.values.batchDeleteSubscriptionGroupMaxRate
-    await removeThrottled(groups, rate, broker, group =>
-      removeGroup(term, group, cleanOffset, caller, broker)
-    )
-    return success()
+  /** Since 5.5.1. Like 207 for each group. */
+  DELETE_SUBSCRIPTION_GROUP_LIST: {
+    heldMs: () => HELD_MS,
+    async handle(request, caller, broker) {
+      const form = DeleteSubscriptionGroupListRequestBody
+      const { groupNameList: groups, cleanOffset } =
+        request.body === null ? form.of({}) : form.decode(request.body)
+      const rejection = listRejection(request, groups, 'group name', group =>
+        group.trim() === '' ? invalidParameter(request, groupProblemText('blank')) : null
+      )
+      if (rejection !== null) return rejection
+      const { term } = broker
+      const rate = broker.config.values.batchDeleteSubscriptionGroupMaxRate
+      await removeThrottled(groups, rate, broker, group =>
+        removeGroup(term, group, cleanOffset, caller, broker)
+      )
+      return success()
+    }
   }
 }
 
@@ -93,8 +89,3 @@ async function removeThrottled(
     await remove(name)
   }
 }
-
-export const deleteListHandlers: readonly Handler<AdminContext>[] = [
-  deleteTopicList,
-  deleteGroupList
-]

@@ -2,21 +2,19 @@ import {
   GroupForbidden,
   type GroupRetryPolicy,
   groupProblem,
-  optionalBoolean,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  requiredText,
   response,
+  responseTo,
   SHARED_SUBSCRIPTIONS_NAMESPACE,
   SubscriptionGroupConfig,
-  SubscriptionGroupList,
   SubscriptionGroupWrapper
 } from '../../../protocol/index.ts'
 import { type GroupSettings, POP_MESSAGES_MAX } from '../../../store/index.ts'
 import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import { liteGroupOf } from '../../consume/lite/index.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
@@ -38,15 +36,13 @@ import {
   success
 } from './rejections.ts'
 
-/**
- * UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200). The retry topic is created by the group's first
- * heartbeat.
- */
-const updateGroup: Handler<AdminContext> = {
-  code: RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
-  needsLeader: true,
-  async handle(request, caller, broker) {
-    const requested = SubscriptionGroupConfig.decode(request.body)
+export const groupAdminHandlers: Handlers<AdminContext> = {
+  /**
+   * The retry topic is created by the group's first
+   * heartbeat.
+   */
+  async UPDATE_AND_CREATE_SUBSCRIPTIONGROUP(request, caller, broker) {
+    const requested = request.decodeBody()
     const rejection = groupRejection(request, requested)
     if (rejection !== null) return rejection
     try {
@@ -56,21 +52,14 @@ const updateGroup: Handler<AdminContext> = {
     } catch (error) {
       return changeFailed(error)
     }
-  }
-}
+  },
 
-/** Maximum number of groups in one request. */
-const GROUPS_MAX = 1_000
-
-/**
- * UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST (225, 5.3): like 200 for each group. If one is invalid,
- * none is changed.
- */
-const updateGroupList: Handler<AdminContext> = {
-  code: RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST,
-  needsLeader: true,
-  async handle(request, caller, broker) {
-    const list = SubscriptionGroupList.decode(request.body).groupConfigList
+  /**
+   * Since 5.3. Like 200 for each group. If one is invalid,
+   * none is changed.
+   */
+  async UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST(request, caller, broker) {
+    const list = request.decodeBody().groupConfigList
     if (list.length > GROUPS_MAX)
       return invalidParameter(
         request,
@@ -88,25 +77,79 @@ const updateGroupList: Handler<AdminContext> = {
     } catch (error) {
       return changeFailed(error)
     }
+  },
+
+  /**
+   * Also deletes the offsets if `removeOffset` (4.9) or `cleanOffset`
+   * (5.3) is set. An unknown group is not an error.
+   */
+  async DELETE_SUBSCRIPTIONGROUP(request, caller, broker) {
+    const { groupName: group } = request.header
+    const cleanOffsets = request.header.removeOffset === true || request.header.cleanOffset === true
+    await removeGroup(broker.term, group, cleanOffsets, caller, broker)
+    return success()
+  },
+
+  /** The replicated table. Any member can respond. */
+  GET_ALL_SUBSCRIPTIONGROUP_CONFIG(_request, _caller, broker) {
+    const { groups, groupsVersion } = broker.store.tables
+    const bans = [...broker.forbidden.byGroup()]
+    const encode = (): Buffer => {
+      const subscriptionGroupTable = new Map<string, SubscriptionGroupConfig>()
+      for (const [name, settings] of groups)
+        subscriptionGroupTable.set(name, groupConfigOf(settings))
+      const forbidden = bans.map(
+        ([group, topics]) => [group, new Map(topics.map(topic => [topic, READ_BIT]))] as const
+      )
+      return SubscriptionGroupWrapper.encode({
+        dataVersion: { ...groupsVersion, stateVersion: 0 },
+        subscriptionGroupTable,
+        ...(forbidden.length > 0 ? { forbiddenTable: new Map(forbidden) } : {})
+      })
+    }
+    const code = RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG
+    return success(broker.largeResponses.ofTable(code, [groupsVersion, bans], encode))
+  },
+
+  /**
+   * Since 5.x. Returns defaults for an unknown group that may be
+   * created, as proxies rely on it; RocketMQ creates the group.
+   */
+  GET_SUBSCRIPTIONGROUP_CONFIG(request, _caller, broker) {
+    const { group } = request.header
+    const settings = broker.groups.peek(group)
+    if (settings === undefined)
+      return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, 'No group in this broker')
+    return responseTo(request, {}, groupConfigOf(settings))
+  },
+
+  /**
+   * Since 5.3. Returns whether a group may read a topic; `readable`
+   * sets it.
+   */
+  async UPDATE_AND_GET_GROUP_FORBIDDEN(request, caller, broker) {
+    const { group, topic, readable = null } = request.header
+    if (readable !== null) {
+      // Rejects unknown names: each would add an entry to the log.
+      if (broker.groups.find(group) === undefined)
+        return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
+      if (broker.topics.find(topic) === undefined)
+        return response(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} does not exist`)
+      await broker.forbidden.set(broker.term, group, topic, !readable)
+      broker.logger.info('Read permission of a group changed', {
+        group,
+        topic,
+        readable,
+        by: caller.address
+      })
+    }
+    const body = { group, topic, readable: !broker.forbidden.isForbidden(group, topic) }
+    return responseTo(request, {}, GroupForbidden.of(body))
   }
 }
 
-/**
- * DELETE_SUBSCRIPTIONGROUP (207). Also deletes the offsets if `removeOffset` (4.9) or `cleanOffset`
- * (5.3) is set. An unknown group is not an error.
- */
-const deleteGroup: Handler<AdminContext> = {
-  code: RequestCode.DELETE_SUBSCRIPTIONGROUP,
-  needsLeader: true,
-  async handle(request, caller, broker) {
-    const group = requiredText(request.extFields, 'groupName')
-    const cleanOffsets =
-      optionalBoolean(request.extFields, 'removeOffset') === true ||
-      optionalBoolean(request.extFields, 'cleanOffset') === true
-    await removeGroup(broker.term, group, cleanOffsets, caller, broker)
-    return success()
-  }
-}
+/** Maximum number of groups in one request. */
+const GROUPS_MAX = 1_000
 
 export async function removeGroup(
   term: LeaderTerm,
@@ -140,77 +183,6 @@ export async function removeGroup(
 
 /** The bit for reading in RocketMQ's table of forbidden operations. */
 const READ_BIT = 4
-
-/** GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201): the replicated table. Any member can respond. */
-const groupTable: Handler<AdminContext> = {
-  code: RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
-  needsLeader: false,
-  handle(_request, _caller, broker) {
-    const { groups, groupsVersion } = broker.store.tables
-    const bans = [...broker.forbidden.byGroup()]
-    const encode = (): Buffer => {
-      const subscriptionGroupTable = new Map<string, SubscriptionGroupConfig>()
-      for (const [name, settings] of groups)
-        subscriptionGroupTable.set(name, groupConfigOf(settings))
-      const forbidden = bans.map(
-        ([group, topics]) => [group, new Map(topics.map(topic => [topic, READ_BIT]))] as const
-      )
-      return SubscriptionGroupWrapper.encode({
-        dataVersion: { ...groupsVersion, stateVersion: 0 },
-        subscriptionGroupTable,
-        ...(forbidden.length > 0 ? { forbiddenTable: new Map(forbidden) } : {})
-      })
-    }
-    const code = RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG
-    return success(broker.largeResponses.ofTable(code, [groupsVersion, bans], encode))
-  }
-}
-
-/**
- * GET_SUBSCRIPTIONGROUP_CONFIG (352, 5.x). Returns defaults for an unknown group that may be
- * created, as proxies rely on it; RocketMQ creates the group.
- */
-const groupConfig: Handler<AdminContext> = {
-  code: RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const group = requiredText(request.extFields, 'group')
-    const settings = broker.groups.peek(group)
-    if (settings === undefined)
-      return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, 'No group in this broker')
-    return success(SubscriptionGroupConfig.encode(groupConfigOf(settings)))
-  }
-}
-
-/**
- * UPDATE_AND_GET_GROUP_FORBIDDEN (353, 5.3): returns whether a group may read a topic; `readable`
- * sets it.
- */
-const groupForbidden: Handler<AdminContext> = {
-  code: RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN,
-  needsLeader: true,
-  async handle(request, caller, broker) {
-    const group = requiredText(request.extFields, 'group')
-    const topic = requiredText(request.extFields, 'topic')
-    const readable = optionalBoolean(request.extFields, 'readable')
-    if (readable !== null) {
-      // Rejects unknown names: each would add an entry to the log.
-      if (broker.groups.find(group) === undefined)
-        return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-      if (broker.topics.find(topic) === undefined)
-        return response(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} does not exist`)
-      await broker.forbidden.set(broker.term, group, topic, !readable)
-      broker.logger.info('Read permission of a group changed', {
-        group,
-        topic,
-        readable,
-        by: caller.address
-      })
-    }
-    const body = { group, topic, readable: !broker.forbidden.isForbidden(group, topic) }
-    return success(GroupForbidden.encode(GroupForbidden.of(body)))
-  }
-}
 
 const INT_MAX = 2_147_483_647
 
@@ -311,12 +283,3 @@ async function putGroup(
     by: caller.address
   })
 }
-
-export const groupAdminHandlers: readonly Handler<AdminContext>[] = [
-  updateGroup,
-  updateGroupList,
-  deleteGroup,
-  groupTable,
-  groupConfig,
-  groupForbidden
-]

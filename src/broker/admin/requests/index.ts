@@ -1,4 +1,4 @@
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { AdminContext } from '../context.ts'
 import { accessAdminHandlers, checkAccess } from './access.ts'
 import { authAdminHandlers } from './auth.ts'
@@ -21,9 +21,9 @@ import { topicAdminHandlers } from './topics.ts'
  * Handlers for topics, groups, accounts, statistics, queries, and requests that are forwarded to
  * clients.
  */
-export const adminHandlers: readonly Handler<AdminContext>[] = [
+export const adminHandlers: Handlers<AdminContext> = {
   ...topicAdminHandlers,
-  declareTopic,
+  ...declareTopic,
   ...groupAdminHandlers,
   ...deleteListHandlers,
   ...messageAdminHandlers,
@@ -38,5 +38,5 @@ export const adminHandlers: readonly Handler<AdminContext>[] = [
   ...accessAdminHandlers,
   ...authAdminHandlers,
   ...quotaAdminHandlers,
-  checkAccess
-]
+  ...checkAccess
+}

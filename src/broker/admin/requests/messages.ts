@@ -1,36 +1,30 @@
-import { READ, topicNeed } from '../../../access/index.ts'
+import { topicNeed } from '../../../access/index.ts'
 import {
   type ConsumeQueueData,
   FRAME_BYTES_MAX,
-  optionalBoolean,
-  optionalText,
   QueryConsumeQueueResponseBody,
+  READ,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  requiredInt,
-  requiredLong,
-  requiredText,
-  response
+  responseTo
 } from '../../../protocol/index.ts'
 import { queryByTag } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { isTagType, type Subscription } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { invalidParameter, success, systemError } from './rejections.ts'
 
-/**
- * VIEW_MESSAGE_BY_ID (33): sent to the address in the message id, which may be a follower by now,
- * so any member can respond.
- */
-const viewMessage: Handler<MetadataContext> = {
-  code: RequestCode.VIEW_MESSAGE_BY_ID,
-  needsLeader: false,
-  async handle(request, caller, broker) {
-    const offset = requiredLong(request.extFields, 'offset')
+export const messageAdminHandlers: Handlers<MetadataContext> = {
+  /**
+   * Sent to the address in the message id, which may be a follower by now,
+   * so any member can respond.
+   */
+  async VIEW_MESSAGE_BY_ID(request, caller, broker) {
+    const { offset } = request.header
     const message = await broker.store.lookups.messageAtOrThrow(offset)
     if (message === null) return systemError(`can not find message by the offset, ${offset}`)
     const sender = clientOf(request, caller)
@@ -38,37 +32,25 @@ const viewMessage: Handler<MetadataContext> = {
       topicNeed(topic, READ)
     ])
     return rejection ?? success(message)
-  }
-}
+  },
 
-/** Bytes of a frame reserved for the response header. */
-const HEADER_RESERVE_BYTES = 65_536
-
-const NOT_FOUND = 'can not find message, maybe time range not correct'
-
-/**
- * QUERY_MESSAGE (12): by key, or by unique key with `_UNIQUE_KEY_QUERY`. `indexType` (5.5) is K for
- * a key, U for a unique key, or T for a tag.
- */
-const queryMessage: Handler<MetadataContext> = {
-  code: RequestCode.QUERY_MESSAGE,
-  needsLeader: false,
-  async handle(request, _caller, broker) {
-    const fields = request.extFields
+  /**
+   * By key, or by unique key with `_UNIQUE_KEY_QUERY`. `indexType` (5.5) is K for
+   * a key, U for a unique key, or T for a tag.
+   */
+  async QUERY_MESSAGE(request, _caller, broker) {
+    const { header } = request
     const { defaultQueryMaxNum, maxMsgsNumBatch } = broker.config.values
-    const requested =
-      optionalBoolean(fields, '_UNIQUE_KEY_QUERY') === true
-        ? defaultQueryMaxNum
-        : requiredInt(fields, 'maxNum')
-    const indexType = optionalText(fields, 'indexType') || 'K'
+    const requested = header._UNIQUE_KEY_QUERY === true ? defaultQueryMaxNum : header.maxNum
+    const indexType = header.indexType || 'K'
     if (!['K', 'U', 'T'].includes(indexType))
       return invalidParameter(request, `indexType is ${indexType}, allowed are K, U and T`)
     const query = {
-      topic: requiredText(fields, 'topic'),
-      key: requiredText(fields, 'key'),
+      topic: header.topic,
+      key: header.key,
       maxMessages: Math.max(1, Math.min(requested, maxMsgsNumBatch)),
-      beginTimestamp: requiredLong(fields, 'beginTimestamp'),
-      endTimestamp: requiredLong(fields, 'endTimestamp')
+      beginTimestamp: header.beginTimestamp,
+      endTimestamp: header.endTimestamp
     }
     if (indexType === 'T') {
       const { messages, isComplete } = await queryByTag(broker.store, { ...query, tag: query.key })
@@ -85,51 +67,13 @@ const queryMessage: Handler<MetadataContext> = {
     const remark =
       found.incomplete === undefined ? null : `tiered storage was not searched: ${found.incomplete}`
     return queryResponse(found.messages, remark, found)
-  }
-}
+  },
 
-/** Builds the response to a query. `incompleteRemark` is null if everything was searched. */
-function queryResponse(
-  messages: readonly Buffer[],
-  incompleteRemark: string | null,
-  index: { lastUpdateTimestamp: number; lastUpdatePhysicalOffset: number }
-): RemotingCommand {
-  const position = {
-    indexLastUpdateTimestamp: String(index.lastUpdateTimestamp),
-    indexLastUpdatePhyoffset: String(index.lastUpdatePhysicalOffset)
-  }
-  if (messages.length === 0 && incompleteRemark !== null) return systemError(incompleteRemark)
-  if (messages.length === 0) return response(ResponseCode.QUERY_NOT_FOUND, NOT_FOUND, position)
-  const body = Buffer.concat(newestThatFit(messages))
-  return response(ResponseCode.SUCCESS, incompleteRemark, position, body)
-}
-
-/** Drops the oldest messages if all together exceed a frame. */
-function newestThatFit(messages: readonly Buffer[]): readonly Buffer[] {
-  let bytes = 0
-  let first = messages.length
-  while (first > 0) {
-    bytes += messages[first - 1]!.length
-    if (bytes > FRAME_BYTES_MAX - HEADER_RESERVE_BYTES && first < messages.length) break
-    first--
-  }
-  return messages.slice(first)
-}
-
-/** Maximum number of units in one response. Clients request more from a later index. */
-const UNITS_MAX = 10_000
-
-/** QUERY_CONSUME_QUEUE (321): units of a queue, and whether a group's filter accepts them. */
-const queryConsumeQueue: Handler<MetadataContext> = {
-  code: RequestCode.QUERY_CONSUME_QUEUE,
-  needsLeader: false,
-  async handle(request, _caller, broker) {
-    const fields = request.extFields
-    const topic = requiredText(fields, 'topic')
-    const queueId = requiredInt(fields, 'queueId')
-    const index = requiredLong(fields, 'index')
-    const count = Math.min(UNITS_MAX, requiredInt(fields, 'count'))
-    const group = fields?.['consumerGroup'] ?? ''
+  /** Units of a queue, and whether a group's filter accepts them. */
+  async QUERY_CONSUME_QUEUE(request, _caller, broker) {
+    const { topic, queueId, index } = request.header
+    const count = Math.min(UNITS_MAX, request.header.count)
+    const { consumerGroup: group = '' } = request.header
     if (!broker.store.queues.queueIds(topic).includes(queueId))
       return systemError(`${queueId}@${topic} is not exist!`)
     const maxQueueIndex = broker.store.queues.maxOffset(topic, queueId)
@@ -148,9 +92,46 @@ const queryConsumeQueue: Handler<MetadataContext> = {
       body.subscriptionData = subscriptionDataOf(subscription)
       body.filterData = filterText(group, subscription)
     } else if (group !== '') body.filterData = `${group}@${topic} is not online!`
-    return success(QueryConsumeQueueResponseBody.encode(body))
+    return responseTo(request, {}, body)
   }
 }
+
+/** Bytes of a frame reserved for the response header. */
+const HEADER_RESERVE_BYTES = 65_536
+
+const NOT_FOUND = 'can not find message, maybe time range not correct'
+
+/** Builds the response to a query. `incompleteRemark` is null if everything was searched. */
+function queryResponse(
+  messages: readonly Buffer[],
+  incompleteRemark: string | null,
+  index: { lastUpdateTimestamp: number; lastUpdatePhysicalOffset: number }
+): RemotingCommand {
+  const found = responseTo(RequestCode.QUERY_MESSAGE, {
+    indexLastUpdateTimestamp: index.lastUpdateTimestamp,
+    indexLastUpdatePhyoffset: index.lastUpdatePhysicalOffset
+  })
+  if (messages.length === 0 && incompleteRemark !== null) return systemError(incompleteRemark)
+  if (messages.length === 0)
+    return { ...found, code: ResponseCode.QUERY_NOT_FOUND, remark: NOT_FOUND }
+  const body = Buffer.concat(newestThatFit(messages))
+  return { ...found, remark: incompleteRemark, body }
+}
+
+/** Drops the oldest messages if all together exceed a frame. */
+function newestThatFit(messages: readonly Buffer[]): readonly Buffer[] {
+  let bytes = 0
+  let first = messages.length
+  while (first > 0) {
+    bytes += messages[first - 1]!.length
+    if (bytes > FRAME_BYTES_MAX - HEADER_RESERVE_BYTES && first < messages.length) break
+    first--
+  }
+  return messages.slice(first)
+}
+
+/** Maximum number of units in one response. Clients request more from a later index. */
+const UNITS_MAX = 10_000
 
 /** Returns the group's filter as JSON; `null` if it has none or the expression does not compile. */
 function filterText(group: string, subscription: Subscription): string {
@@ -200,9 +181,3 @@ async function unitsFrom(
   }
   return data
 }
-
-export const messageAdminHandlers: readonly Handler<MetadataContext>[] = [
-  viewMessage,
-  queryMessage,
-  queryConsumeQueue
-]

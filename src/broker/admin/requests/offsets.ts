@@ -1,28 +1,20 @@
-import { topicNeed, UPDATE } from '../../../access/index.ts'
+import { topicNeed } from '../../../access/index.ts'
 import {
-  ConsumerOffsetSerializeWrapper,
-  DelayOffsetSerializeWrapper,
-  optionalBoolean,
-  optionalInt,
-  optionalLong,
-  optionalText,
-  QueryCorrectionOffsetBody,
   type QueueTable,
   type RemotingCommand,
-  RequestCode,
   ResetOffsetBody,
   ResponseCode,
-  requiredLong,
-  requiredText,
   response,
+  responseTo,
   retryTopic,
+  UPDATE,
   Version
 } from '../../../protocol/index.ts'
 import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
 import type { Reset } from '../../consume/delivery/index.ts'
 import { notifyMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handlers } from '../../core/handler.ts'
 import { recordRedelivery } from '../../metadata/clients/redeliveries.ts'
 import { isStatic, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { queueCount } from '../../metadata/topics/index.ts'
@@ -35,28 +27,26 @@ const OFFSETS_PER_QUEUE_OF_STATS = 10
 
 type Target = Pick<Reset, 'term' | 'topic' | 'group' | 'timestamp' | 'force'>
 
-/**
- * INVOKE_BROKER_TO_RESET_OFFSET (222): resets a group by time, or one queue to an offset with
- * `queueId` and `offset` (5.3). The group's delivery mode performs the reset. Pulling members are
- * notified (220). If none is connected, 4.9 tools set the offsets themselves after code 206; for
- * 5.x tools the broker does it. With useServerSideResetOffset the broker always does it, offsets
- * may move forward, and the next pull returns the new offset.
- */
-const resetOffset: Handler<AdminContext> = {
-  code: RequestCode.INVOKE_BROKER_TO_RESET_OFFSET,
-  needsLeader: true,
-  async handle(request, caller, broker) {
+export const offsetAdminHandlers: Handlers<AdminContext> = {
+  /**
+   * Resets a group by time, or one queue to an offset with
+   * `queueId` and `offset` (5.3). The group's delivery mode performs the reset. Pulling members are
+   * notified (220). If none is connected, 4.9 tools set the offsets themselves after code 206; for
+   * 5.x tools the broker does it. With useServerSideResetOffset the broker always does it, offsets
+   * may move forward, and the next pull returns the new offset.
+   */
+  async INVOKE_BROKER_TO_RESET_OFFSET(request, caller, broker) {
     const { term, store } = broker
-    const fields = request.extFields
-    const name = requiredText(fields, 'topic')
+    const { header } = request
+    const { topic: name } = header
     const topic = broker.topics.find(name)
     if (topic === undefined) return noTopic(request, name)
     const reset: Target = {
       term,
       topic,
-      group: requiredText(fields, 'group'),
-      timestamp: requiredLong(fields, 'timestamp'),
-      force: optionalBoolean(fields, 'isForce') ?? false
+      group: header.group,
+      timestamp: header.timestamp,
+      force: header.isForce ?? false
     }
     await store.offsets.awaitApplied()
     if (isStatic(topic)) return await resetStatic(topic, reset, caller, broker)
@@ -64,8 +54,7 @@ const resetOffset: Handler<AdminContext> = {
     const isAtBroker = broker.config.values.useServerSideResetOffset
     if (isAtBroker && broker.groups.find(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-    const queueId = optionalInt(fields, 'queueId') ?? -1
-    const offset = optionalLong(fields, 'offset') ?? -1
+    const { queueId = -1, offset = -1 } = header
     let offsets: QueueTable<number> | RemotingCommand
     if (queueId >= 0 && offset >= 0) offsets = oneQueue(reset, queueId, offset, broker)
     else if (isAtBroker) offsets = await byTimeAtBroker(reset, queueId, broker)
@@ -86,7 +75,100 @@ const resetOffset: Handler<AdminContext> = {
       : { members: broker.consumers.find(group)?.members.size ?? 0 }
     const text = isAtBroker ? 'Consumer offsets reset at the broker' : 'Consumer offsets reset'
     broker.logger.info(text, { group, topic: name, timestamp, ...reach, by: caller.address })
-    return success(ResetOffsetBody.encode({ offsetTable: offsets }))
+    return responseTo(request, {}, { offsetTable: offsets })
+  },
+
+  /**
+   * Copies another group's offsets of a topic, or of all its topics except
+   * retries. Without `offline`, a connected group's current subscriptions limit the topics.
+   */
+  async CLONE_GROUP_OFFSET(request, caller, broker) {
+    const { srcGroup: from, destGroup: group, topic = '' } = request.header
+    const offline = request.header.offline === true
+    if (broker.groups.findOrDefault(group) === undefined)
+      return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
+    const { store, term } = broker
+    await store.offsets.awaitApplied()
+    const live = offline ? undefined : broker.consumers.find(from)?.subscriptions
+    const bound = broker.modes.all.flatMap(mode => mode.subQueues?.topicsOf(from) ?? [])
+    const all = (): string[] =>
+      [...new Set(store.tables.topicsOf(from).concat(bound))].filter(
+        name => name !== retryTopic(from)
+      )
+    const names = topic === '' ? all() : [topic]
+    const needs = names.map(name => topicNeed(name, UPDATE))
+    const rejection =
+      topic === '' ? broker.gate.checkPermissions(clientOf(request, caller), needs) : null
+    if (rejection !== null) return rejection
+    for (const name of names) {
+      const failure =
+        (await broker.modes.forGroup(name, from).subQueues?.clone(term, name, from, group)) ?? null
+      if (failure !== null) return failure
+    }
+    for (const name of names) {
+      if (broker.topics.find(name) === undefined) continue
+      if (live !== undefined && live.size > 0 && !live.has(name)) continue
+      const queues = store.tables.offsets.get(`${name}@${from}`) ?? new Map<number, number>()
+      const offsets: ConsumerOffset[] = []
+      for (const [queueId, offset] of queues) offsets.push({ group, topic: name, queueId, offset })
+      if (offsets.length > 0) await term.execute({ type: 'setOffsets', offsets })
+    }
+    broker.logger.info('Consumer offsets cloned', { from, group, topic, by: caller.address })
+    return success()
+  },
+
+  /**
+   * Smallest offset of all groups by queue, without `filterGroups`.
+   * RocketMQ also deletes the offsets of those groups.
+   */
+  QUERY_CORRECTION_OFFSET(request, _caller, broker) {
+    const { topic, compareGroup } = request.header
+    const filtered = new Set((request.header.filterGroups ?? '').split(','))
+    const { store } = broker
+    const smallest = new Map<number, number>()
+    for (const group of store.tables.groupsOf(topic)) {
+      if (filtered.has(group)) continue
+      for (const [queueId, offset] of store.tables.offsets.get(`${topic}@${group}`) ?? [])
+        if (offset >= store.queues.minOffset(topic, queueId))
+          smallest.set(queueId, Math.min(offset, smallest.get(queueId) ?? offset))
+    }
+    for (const [queueId, offset] of smallest) {
+      const compared = store.tables.consumerOffset(compareGroup, topic, queueId)
+      if (compared >= 0 && compared < offset) smallest.set(queueId, NOTHING_TO_CORRECT)
+    }
+    return responseTo(request, {}, { correctionOffsets: smallest })
+  },
+
+  /** RocketMQ's replicas copy offsets with it; here it is for tools. */
+  async GET_ALL_CONSUMER_OFFSET(request, caller, broker) {
+    const { offsets, light } = broker.store.tables
+    let count = light.count
+    for (const queues of offsets.values()) count += queues.size
+    const size = Math.ceil(count / OFFSETS_PER_QUEUE_OF_STATS)
+    return await broker.largeResponses.run(size, caller, async yielder => {
+      const offsetTable = new Map<string, Map<number, number>>()
+      for (const [key, queues] of offsets) {
+        offsetTable.set(key, new Map(queues))
+        await yielder.step()
+      }
+      for (const { name, readers } of light.all()) {
+        for (let reader = readers; reader !== null; reader = reader.next)
+          if (reader.offset >= 0)
+            offsetTable.set(`${name}@${reader.group}`, new Map([[0, reader.offset]]))
+        await yielder.step()
+      }
+      return responseTo(request, {}, { offsetTable })
+    })
+  },
+
+  /** Delivered offset of each delay level in use. */
+  GET_ALL_DELAY_OFFSET(request, _caller, broker) {
+    const offsetTable = new Map<number, number>()
+    for (let level = 1; level <= broker.config.settings.delayLevelsMs.length; level++) {
+      const offset = broker.store.tables.delayProgress(level)
+      if (offset > 0) offsetTable.set(level, offset)
+    }
+    return responseTo(request, {}, { offsetTable })
   }
 }
 
@@ -205,126 +287,5 @@ async function byTime(
   return table
 }
 
-/**
- * CLONE_GROUP_OFFSET (314): copies another group's offsets of a topic, or of all its topics except
- * retries. Without `offline`, a connected group's current subscriptions limit the topics.
- */
-const cloneOffset: Handler<AdminContext> = {
-  code: RequestCode.CLONE_GROUP_OFFSET,
-  needsLeader: true,
-  async handle(request, caller, broker) {
-    const fields = request.extFields
-    const from = requiredText(fields, 'srcGroup')
-    const group = requiredText(fields, 'destGroup')
-    const topic = optionalText(fields, 'topic') ?? ''
-    const offline = optionalBoolean(fields, 'offline') === true
-    if (broker.groups.findOrDefault(group) === undefined)
-      return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-    const { store, term } = broker
-    await store.offsets.awaitApplied()
-    const live = offline ? undefined : broker.consumers.find(from)?.subscriptions
-    const bound = broker.modes.all.flatMap(mode => mode.subQueues?.topicsOf(from) ?? [])
-    const all = (): string[] =>
-      [...new Set(store.tables.topicsOf(from).concat(bound))].filter(
-        name => name !== retryTopic(from)
-      )
-    const names = topic === '' ? all() : [topic]
-    const needs = names.map(name => topicNeed(name, UPDATE))
-    const rejection =
-      topic === '' ? broker.gate.checkPermissions(clientOf(request, caller), needs) : null
-    if (rejection !== null) return rejection
-    for (const name of names) {
-      const failure =
-        (await broker.modes.forGroup(name, from).subQueues?.clone(term, name, from, group)) ?? null
-      if (failure !== null) return failure
-    }
-    for (const name of names) {
-      if (broker.topics.find(name) === undefined) continue
-      if (live !== undefined && live.size > 0 && !live.has(name)) continue
-      const queues = store.tables.offsets.get(`${name}@${from}`) ?? new Map<number, number>()
-      const offsets: ConsumerOffset[] = []
-      for (const [queueId, offset] of queues) offsets.push({ group, topic: name, queueId, offset })
-      if (offsets.length > 0) await term.execute({ type: 'setOffsets', offsets })
-    }
-    broker.logger.info('Consumer offsets cloned', { from, group, topic, by: caller.address })
-    return success()
-  }
-}
-
 /** Represents Long.MAX_VALUE: the compared group lags behind, so nothing needs correction. */
 const NOTHING_TO_CORRECT = 2 ** 63
-
-/**
- * QUERY_CORRECTION_OFFSET (308): smallest offset of all groups by queue, without `filterGroups`.
- * RocketMQ also deletes the offsets of those groups.
- */
-const correctionOffset: Handler<AdminContext> = {
-  code: RequestCode.QUERY_CORRECTION_OFFSET,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const topic = requiredText(request.extFields, 'topic')
-    const compareGroup = requiredText(request.extFields, 'compareGroup')
-    const filtered = new Set((optionalText(request.extFields, 'filterGroups') ?? '').split(','))
-    const { store } = broker
-    const smallest = new Map<number, number>()
-    for (const group of store.tables.groupsOf(topic)) {
-      if (filtered.has(group)) continue
-      for (const [queueId, offset] of store.tables.offsets.get(`${topic}@${group}`) ?? [])
-        if (offset >= store.queues.minOffset(topic, queueId))
-          smallest.set(queueId, Math.min(offset, smallest.get(queueId) ?? offset))
-    }
-    for (const [queueId, offset] of smallest) {
-      const compared = store.tables.consumerOffset(compareGroup, topic, queueId)
-      if (compared >= 0 && compared < offset) smallest.set(queueId, NOTHING_TO_CORRECT)
-    }
-    return success(QueryCorrectionOffsetBody.encode({ correctionOffsets: smallest }))
-  }
-}
-
-/** GET_ALL_CONSUMER_OFFSET (43): RocketMQ's replicas copy offsets with it; here it is for tools. */
-const allConsumerOffsets: Handler<AdminContext> = {
-  code: RequestCode.GET_ALL_CONSUMER_OFFSET,
-  needsLeader: false,
-  async handle(_request, caller, broker) {
-    const { offsets, light } = broker.store.tables
-    let count = light.count
-    for (const queues of offsets.values()) count += queues.size
-    const size = Math.ceil(count / OFFSETS_PER_QUEUE_OF_STATS)
-    return await broker.largeResponses.run(size, caller, async yielder => {
-      const offsetTable = new Map<string, Map<number, number>>()
-      for (const [key, queues] of offsets) {
-        offsetTable.set(key, new Map(queues))
-        await yielder.step()
-      }
-      for (const { name, readers } of light.all()) {
-        for (let reader = readers; reader !== null; reader = reader.next)
-          if (reader.offset >= 0)
-            offsetTable.set(`${name}@${reader.group}`, new Map([[0, reader.offset]]))
-        await yielder.step()
-      }
-      return success(ConsumerOffsetSerializeWrapper.encode({ offsetTable }))
-    })
-  }
-}
-
-/** GET_ALL_DELAY_OFFSET (45): delivered offset of each delay level in use. */
-const allDelayOffsets: Handler<AdminContext> = {
-  code: RequestCode.GET_ALL_DELAY_OFFSET,
-  needsLeader: false,
-  handle(_request, _caller, broker) {
-    const offsetTable = new Map<number, number>()
-    for (let level = 1; level <= broker.config.settings.delayLevelsMs.length; level++) {
-      const offset = broker.store.tables.delayProgress(level)
-      if (offset > 0) offsetTable.set(level, offset)
-    }
-    return success(DelayOffsetSerializeWrapper.encode({ offsetTable }))
-  }
-}
-
-export const offsetAdminHandlers: readonly Handler<AdminContext>[] = [
-  resetOffset,
-  cloneOffset,
-  correctionOffset,
-  allConsumerOffsets,
-  allDelayOffsets
-]

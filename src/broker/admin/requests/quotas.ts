@@ -1,30 +1,24 @@
 import {
   type AccountQuotas,
   compareText,
-  GET_QUOTAS,
-  optionalText,
-  PUT_QUOTAS,
   QUOTA_KINDS,
-  QuotaChange,
   type QuotaKind,
   type QuotaLimits,
-  QuotaListBean,
   type QuotaValues,
   quotaProblem,
+  RequestCode,
   ResponseCode,
-  response
+  response,
+  responseTo
 } from '../../../protocol/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { type AccountUsage, DEFAULT_QUOTAS, QUOTAS } from '../../core/quotas/index.ts'
 import { invalidParameter, success } from './rejections.ts'
 
-const putQuotas: Handler = {
-  code: PUT_QUOTAS,
-  needsLeader: true,
-  repeatable: true,
-  async handle(request, _caller, { quotas, gate, logger }) {
-    const { account, set, unset } = QuotaChange.decode(request.body)
+export const quotaAdminHandlers: Handlers = {
+  async PUT_QUOTAS(request, _caller, { quotas, gate, logger }) {
+    const { account, set, unset } = request.decodeBody()
     const unknown = unset.find(kind => !QUOTA_KINDS.includes(kind as QuotaKind))
     if (unknown !== undefined)
       return invalidParameter(request, `${unknown} is not one of ${QUOTA_KINDS.join(', ')}`)
@@ -41,16 +35,11 @@ const putQuotas: Handler = {
     })
     logger.info('Quotas changed', { account, set: JSON.stringify(set), unset: unset.join(',') })
     return success()
-  }
-}
+  },
 
-const getQuotas: Handler = {
-  code: GET_QUOTAS,
-  needsLeader: true,
-  repeatable: true,
-  handle({ extFields }, _caller, broker) {
+  GET_QUOTAS({ header }, _caller, broker) {
     const { tables } = broker.store
-    const requested = optionalText(extFields, 'account')
+    const { account: requested = null } = header
     const one = requested ? broker.quotas.of(requested) : undefined
     if (one === null)
       return response(ResponseCode.USER_NOT_EXIST, `there is no account ${requested}`)
@@ -64,7 +53,11 @@ const getQuotas: Handler = {
       })
     )
     const defaults = QUOTAS.get(tables, DEFAULT_QUOTAS) ?? {}
-    return success(QuotaListBean.encode({ isEnforced: broker.gate.isOn, defaults, accounts }))
+    return responseTo(
+      RequestCode.GET_QUOTAS,
+      {},
+      { isEnforced: broker.gate.isOn, defaults, accounts }
+    )
   }
 }
 
@@ -95,5 +88,3 @@ export function usedBy(usage: AccountUsage, { quotas }: CoreContext): QuotaValue
     groups: storage?.groups.counts.of(name) ?? 0
   }
 }
-
-export const quotaAdminHandlers: readonly Handler[] = [putQuotas, getQuotas]

@@ -1,16 +1,14 @@
 import {
   type RaftMemberInfo,
-  RaftRequestCode,
   RaftResponseBody,
-  RaftStatusBody,
   type RemotingCommand,
-  ResponseCode,
-  response,
+  type RequestOf,
+  responseTo,
   SLAVE_PRIORITY
 } from '../../../protocol/index.ts'
 import type { MemberStatus, MembershipChange } from '../../../raft/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { rejectionUnlessSuper } from '../../security/auth/index.ts'
 import { recordBackup } from '../conditions/index.ts'
 import { invalidParameter, success, systemError } from './rejections.ts'
@@ -50,16 +48,61 @@ function memberInfo(member: MemberStatus): RaftMemberInfo {
   }
 }
 
-const raftStatus: Handler<ClusterContext> = {
-  code: RaftRequestCode.RAFT_STATUS,
-  aboutThisMember: true,
-  needsLeader: false,
-  servedAfterRemoval: true,
-  handle(_request, _caller, broker) {
+/** Parses a membership change. Returns an error message if the fields are invalid. */
+function parseChange({ header }: RequestOf<'RAFT_CHANGE_MEMBER'>): MembershipChange | string {
+  const { op = '', id = '', raftAddr = '', priority = '' } = header
+  if (!ID.test(id)) return `id = ${id}: use a name as in dLegerSelfId, such as n3`
+  if (op === 'remove') return { op, id }
+  if (op !== 'add' && op !== 'update') return `op = ${op}: use add, remove or update`
+  const port = Number(raftAddr.slice(raftAddr.lastIndexOf(':') + 1))
+  if (raftAddr !== '' && (!ADDRESS.test(raftAddr) || port < 1 || port > 65_535))
+    return `raftAddr = ${raftAddr}: use host:port of the group's own traffic, as in dLegerPeers`
+  const requestedPriority = Number(priority)
+  if (
+    !Number.isInteger(requestedPriority) ||
+    requestedPriority < SLAVE_PRIORITY ||
+    requestedPriority > PRIORITY_MAX
+  )
+    return `priority = ${priority}: use a whole number from ${SLAVE_PRIORITY} to ${PRIORITY_MAX}`
+  return {
+    op,
+    id,
+    raftAddress: raftAddr === '' ? null : raftAddr,
+    priority: priority === '' ? null : requestedPriority
+  }
+}
+
+const NO_MIGRATION =
+  'this group copies no master: rocketmqMaster is not in the configuration file of this broker'
+
+/** Returns a handler that starts a step of a live migration, by default the one in the request. */
+async function migrationStep(
+  request: RequestOf<'RAFT_TAKE_OVER' | 'MIGRATION_STEP'>,
+  { migration, store }: ClusterContext,
+  fixedStep?: 'cutover'
+): Promise<RemotingCommand> {
+  const { leaderId } = store.raft
+  if (migration === null)
+    return raftResponse({ refusal: 'notCopying', text: NO_MIGRATION, leaderId })
+  const { step = '', id = '', depth = 'sample', rateLimit = '' } = request.header
+  if (id !== '' && !ID.test(id)) return invalidParameter(request, 'id: use up to 32 letters')
+  if (depth !== 'all' && depth !== 'sample')
+    return invalidParameter(request, `depth = ${depth}: use all or sample`)
+  const named = fixedStep ?? (step === 'verify' || step === 'rollback' ? step : null)
+  if (named !== null) return raftResponse({ ...migration.start(named, id, depth), leaderId })
+  if (step !== 'copy' || !WHOLE_NUMBER.test(rateLimit))
+    return invalidParameter(request, 'step: use verify, rollback, or copy with a rateLimit')
+  return raftResponse({ ...(await migration.limitRate(Number(rateLimit))), leaderId })
+}
+
+export const raftAdminHandlers: Handlers<ClusterContext> = {
+  RAFT_STATUS(request, _caller, broker) {
     const status = broker.store.raft.status()
     const members = status.members.map(memberInfo)
-    return success(
-      RaftStatusBody.encode({
+    return responseTo(
+      request,
+      {},
+      {
         group: status.group,
         selfId: status.selfId,
         role: status.role,
@@ -83,41 +126,12 @@ const raftStatus: Handler<ClusterContext> = {
           (broker.lacksSlave() ? 'SYNC_MASTER without a slave' : ''),
         ...(broker.migration?.isCopying === true ? { copiedMaster: broker.migration.master } : {}),
         members
-      })
+      }
     )
-  }
-}
+  },
 
-/** Parses a membership change. Returns an error message if the fields are invalid. */
-function parseChange(fields: Record<string, string>): MembershipChange | string {
-  const { op = '', id = '', raftAddr = '', priority = '' } = fields
-  if (!ID.test(id)) return `id = ${id}: use a name as in dLegerSelfId, such as n3`
-  if (op === 'remove') return { op, id }
-  if (op !== 'add' && op !== 'update') return `op = ${op}: use add, remove or update`
-  const port = Number(raftAddr.slice(raftAddr.lastIndexOf(':') + 1))
-  if (raftAddr !== '' && (!ADDRESS.test(raftAddr) || port < 1 || port > 65_535))
-    return `raftAddr = ${raftAddr}: use host:port of the group's own traffic, as in dLegerPeers`
-  const requestedPriority = Number(priority)
-  if (
-    !Number.isInteger(requestedPriority) ||
-    requestedPriority < SLAVE_PRIORITY ||
-    requestedPriority > PRIORITY_MAX
-  )
-    return `priority = ${priority}: use a whole number from ${SLAVE_PRIORITY} to ${PRIORITY_MAX}`
-  return {
-    op,
-    id,
-    raftAddress: raftAddr === '' ? null : raftAddr,
-    priority: priority === '' ? null : requestedPriority
-  }
-}
-
-const changeMember: Handler<ClusterContext> = {
-  code: RaftRequestCode.RAFT_CHANGE_MEMBER,
-  aboutThisMember: true,
-  needsLeader: true,
-  async handle(request, caller, broker) {
-    const change = parseChange(request.extFields ?? {})
+  async RAFT_CHANGE_MEMBER(request, caller, broker) {
+    const change = parseChange(request)
     if (typeof change === 'string') return invalidParameter(request, change)
     // The log is sent to that address.
     const hasAddress = change.op !== 'remove' && change.raftAddress !== null
@@ -126,15 +140,10 @@ const changeMember: Handler<ClusterContext> = {
     if (rejection) return rejection
     broker.logger.info('Membership change requested', { ...change, by: caller.address })
     return raftResponse(await broker.store.raft.changeMembership(change))
-  }
-}
+  },
 
-const transferLeader: Handler<ClusterContext> = {
-  code: RaftRequestCode.RAFT_TRANSFER_LEADER,
-  aboutThisMember: true,
-  needsLeader: true,
-  async handle(request, caller, broker) {
-    const id = request.extFields?.['id'] ?? ''
+  async RAFT_TRANSFER_LEADER(request, caller, broker) {
+    const { id = '' } = request.header
     if (id !== '' && !ID.test(id))
       return invalidParameter(request, `id = ${id}: use a name such as n1`)
     const { selfId } = broker.store.raft.status()
@@ -148,15 +157,10 @@ const transferLeader: Handler<ClusterContext> = {
         ? { refusal: null, text: `leadership moved from ${selfId} to ${leaderId ?? id}`, leaderId }
         : { refusal: 'transferFailed', text: `${selfId} still leads: ${reason}`, leaderId }
     )
-  }
-}
+  },
 
-const forceRecover: Handler<ClusterContext> = {
-  code: RaftRequestCode.RAFT_FORCE_RECOVER,
-  aboutThisMember: true,
-  needsLeader: false,
-  handle(request, caller, broker) {
-    const ids = (request.extFields?.['ids'] ?? '').split(',').map(id => id.trim())
+  RAFT_FORCE_RECOVER(request, caller, broker) {
+    const ids = (request.header.ids ?? '').split(',').map(id => id.trim())
     if (ids.length > IDS_MAX || !ids.every(id => ID.test(id)))
       return invalidParameter(request, `ids = ${ids}: use names such as n1,n2`)
     broker.logger.warn('LMQ3008: Forced recovery requested: voters declared permanently lost', {
@@ -164,27 +168,17 @@ const forceRecover: Handler<ClusterContext> = {
       by: caller.address
     })
     return raftResponse(broker.store.raft.forceRecover(ids))
-  }
-}
+  },
 
-const createBackup: Handler<ClusterContext> = {
-  code: RaftRequestCode.RAFT_MAKE_BACKUP,
-  aboutThisMember: true,
-  needsLeader: false,
-  async handle(_request, caller, broker) {
+  async RAFT_MAKE_BACKUP(request, caller, broker) {
     broker.logger.info('Backup requested', { by: caller.address })
     const manifest = await broker.store.raft.snapshotForBackup()
-    const storeTime = String(broker.store.storeClock.maxStoreTimeMs())
-    return response(ResponseCode.SUCCESS, null, { storeTime }, manifest)
-  }
-}
+    const storeTime = broker.store.storeClock.maxStoreTimeMs()
+    return responseTo(request, { storeTime }, manifest)
+  },
 
-const readBackup: Handler<ClusterContext> = {
-  code: RaftRequestCode.RAFT_READ_BACKUP,
-  aboutThisMember: true,
-  needsLeader: false,
-  async handle(request, _caller, broker) {
-    const { snapshotId = '', name = '', offset = '', length = '' } = request.extFields ?? {}
+  async RAFT_READ_BACKUP(request, _caller, broker) {
+    const { snapshotId = '', name = '', offset = '', length = '' } = request.header
     if (!WHOLE_NUMBER.test(offset) || !WHOLE_NUMBER.test(length))
       return invalidParameter(request, `offset = ${offset}, length = ${length}: use whole numbers`)
     const range = { snapshotId, name, offset: Number(offset), length: Number(length) }
@@ -192,69 +186,21 @@ const readBackup: Handler<ClusterContext> = {
     if (bytes === null)
       return systemError(`the snapshot ${snapshotId} is no longer available: restart the backup`)
     return success(bytes)
-  }
-}
+  },
 
-const backupDone: Handler<ClusterContext> = {
-  code: RaftRequestCode.RAFT_BACKUP_DONE,
-  needsLeader: true,
-  repeatable: true,
-  async handle(request, _caller, broker) {
-    const { storeTime = '' } = request.extFields ?? {}
+  async RAFT_BACKUP_DONE(request, _caller, broker) {
+    const { storeTime = '' } = request.header
     if (!WHOLE_NUMBER.test(storeTime))
       return invalidParameter(request, `storeTime = ${storeTime}: use ms since 1970`)
     await recordBackup(broker, Number(storeTime))
     return success()
-  }
-}
+  },
 
-const NO_MIGRATION =
-  'this group copies no master: rocketmqMaster is not in the configuration file of this broker'
-
-/** Returns a handler that starts a step of a live migration, by default the one in the request. */
-function migrationStep(code: number, fixedStep?: 'cutover'): Handler<ClusterContext> {
-  return {
-    code,
-    aboutThisMember: true,
-    needsLeader: false,
-    servedAfterRemoval: true,
-    async handle(request, _caller, { migration, store }) {
-      const { leaderId } = store.raft
-      if (migration === null)
-        return raftResponse({ refusal: 'notCopying', text: NO_MIGRATION, leaderId })
-      const { step = '', id = '', depth = 'sample', rateLimit = '' } = request.extFields ?? {}
-      if (id !== '' && !ID.test(id)) return invalidParameter(request, 'id: use up to 32 letters')
-      if (depth !== 'all' && depth !== 'sample')
-        return invalidParameter(request, `depth = ${depth}: use all or sample`)
-      const named = fixedStep ?? (step === 'verify' || step === 'rollback' ? step : null)
-      if (named !== null) return raftResponse({ ...migration.start(named, id, depth), leaderId })
-      if (step !== 'copy' || !WHOLE_NUMBER.test(rateLimit))
-        return invalidParameter(request, 'step: use verify, rollback, or copy with a rateLimit')
-      return raftResponse({ ...(await migration.limitRate(Number(rateLimit))), leaderId })
-    }
-  }
-}
-
-const migrationStatus: Handler<ClusterContext> = {
-  code: RaftRequestCode.MIGRATION_STATUS,
-  aboutThisMember: true,
-  needsLeader: false,
-  servedAfterRemoval: true,
-  async handle(_request, _caller, { migration }) {
+  async MIGRATION_STATUS(_request, _caller, { migration }) {
     if (migration === null) return systemError(NO_MIGRATION)
     return success(Buffer.from(JSON.stringify(await migration.report())))
-  }
-}
+  },
 
-export const raftAdminHandlers: readonly Handler<ClusterContext>[] = [
-  migrationStep(RaftRequestCode.RAFT_TAKE_OVER, 'cutover'),
-  migrationStep(RaftRequestCode.MIGRATION_STEP),
-  migrationStatus,
-  raftStatus,
-  changeMember,
-  transferLeader,
-  forceRecover,
-  createBackup,
-  readBackup,
-  backupDone
-]
+  RAFT_TAKE_OVER: (request, _caller, broker) => migrationStep(request, broker, 'cutover'),
+  MIGRATION_STEP: (request, _caller, broker) => migrationStep(request, broker)
+}

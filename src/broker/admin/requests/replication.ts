@@ -1,14 +1,12 @@
 import {
-  EpochEntryCache,
   HAClientRuntimeInfo,
   type HAConnectionRuntimeInfo,
   HARuntimeInfo,
-  RequestCode
+  responseTo
 } from '../../../protocol/index.ts'
 import type { FollowerProgress } from '../../../raft/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
-import type { Handler } from '../../core/handler.ts'
-import { success } from './rejections.ts'
+import type { Handlers } from '../../core/handler.ts'
 
 /**
  * Handlers that show the Raft group to tools of RocketMQ 5: the leader as master, followers as
@@ -38,12 +36,8 @@ function connectionOf(
   }
 }
 
-const haStatus: Handler<ClusterContext> = {
-  code: RequestCode.GET_BROKER_HA_STATUS,
-  aboutThisMember: true,
-  needsLeader: false,
-  servedAfterRemoval: true,
-  async handle(_request, _caller, { store, config, migration }) {
+export const replicationAdminHandlers: Handlers<ClusterContext> = {
+  async GET_BROKER_HA_STATUS(request, _caller, { store, config, migration }) {
     const copy = await migration?.status()
     if (copy) {
       const {
@@ -59,7 +53,7 @@ const haStatus: Handler<ClusterContext> = {
         masterFlushOffset,
         ...times
       })
-      return success(HARuntimeInfo.encode(HARuntimeInfo.of({ haClientRuntimeInfo })))
+      return responseTo(request, {}, HARuntimeInfo.of({ haClientRuntimeInfo }))
     }
     const masterAddr = store.raft.status().leaderBrokerAddress ?? undefined
     const replication = await store.raft.replication()
@@ -73,35 +67,32 @@ const haStatus: Handler<ClusterContext> = {
         lastWriteTimestamp: leaderPingedMs,
         transferredByteInSecond: replication.receivedBytesInSecond
       })
-      return success(HARuntimeInfo.encode(HARuntimeInfo.of({ haClientRuntimeInfo })))
+      return responseTo(request, {}, HARuntimeInfo.of({ haClientRuntimeInfo }))
     }
     const haConnectionInfo = replication.followers.map(follower =>
       connectionOf(follower, endPosition, config.values.haMaxGapNotInSync)
     )
-    return success(
-      HARuntimeInfo.encode(
-        HARuntimeInfo.of({
-          master: true,
-          masterCommitLogMaxOffset: endPosition,
-          inSyncSlaveNums: haConnectionInfo.filter(({ inSync }) => inSync).length,
-          haConnectionInfo
-        })
-      )
+    return responseTo(
+      request,
+      {},
+      HARuntimeInfo.of({
+        master: true,
+        masterCommitLogMaxOffset: endPosition,
+        inSyncSlaveNums: haConnectionInfo.filter(({ inSync }) => inSync).length,
+        haConnectionInfo
+      })
     )
-  }
-}
+  },
 
-const epochCache: Handler<ClusterContext> = {
-  code: RequestCode.GET_BROKER_EPOCH_CACHE,
-  aboutThisMember: true,
-  needsLeader: false,
-  async handle(_request, _caller, broker) {
+  async GET_BROKER_EPOCH_CACHE(request, _caller, broker) {
     const { raft } = broker.store
     const { clusterName, brokerName } = broker.config.settings
     const terms = await raft.termPositions()
     const { endPosition } = await raft.replication()
-    return success(
-      EpochEntryCache.encode({
+    return responseTo(
+      request,
+      {},
+      {
         clusterName,
         brokerName,
         brokerId: broker.brokerId(),
@@ -111,9 +102,7 @@ const epochCache: Handler<ClusterContext> = {
           endOffset: terms[at + 1]?.position ?? OPEN_END
         })),
         maxOffset: endPosition
-      })
+      }
     )
   }
 }
-
-export const replicationAdminHandlers: readonly Handler<ClusterContext>[] = [haStatus, epochCache]

@@ -1,17 +1,19 @@
 import {
-  request as brokerRequest,
+  fieldText,
   logicalBrokerName,
   type QueueTable,
+  type RemotingCommand,
   RequestCode,
   ResponseCode,
-  requiredLong
+  requestOf,
+  responseHeader
 } from '../../../protocol/index.ts'
-import type { Caller } from '../../core/handler.ts'
+import { type Caller, handlersOf } from '../../core/handler.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { offsetHandlers } from '../../metadata/offsets/index.ts'
 import { type StaticTopic, withStaticTopics } from '../../metadata/staticTopics/index.ts'
 
-const handlers = new Map(withStaticTopics(offsetHandlers).map(each => [each.code, each]))
+const handlers = withStaticTopics(offsetHandlers)
 
 /**
  * Returns the offsets to which a group is reset in the logical queues that this group leads.
@@ -27,10 +29,16 @@ export async function logicalOffsetsByTime(
   const table: QueueTable<number> = []
   for (const [id, segments] of Object.entries(mapping.queues)) {
     if (segments.at(-1)?.bname !== broker.config.settings.brokerName) continue
-    const code = timestamp < 0 ? RequestCode.GET_MAX_OFFSET : RequestCode.SEARCH_OFFSET_BY_TIMESTAMP
-    const fields = { topic, queueId: id, timestamp: String(timestamp) }
-    const response = await invoke(code, fields, caller, broker)
-    table.push([{ brokerName, queueId: Number(id), topic }, requiredLong(response, 'offset')])
+    const queue = { topic, queueId: Number(id) }
+    const query =
+      timestamp < 0
+        ? requestOf(RequestCode.GET_MAX_OFFSET, queue)
+        : requestOf(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, { ...queue, timestamp })
+    const { offset } = responseHeader(
+      RequestCode.GET_MAX_OFFSET,
+      await invoke(query, caller, broker)
+    )
+    table.push([{ brokerName, ...queue }, offset])
   }
   return table
 }
@@ -43,23 +51,19 @@ export async function storeLogicalOffsets(
   broker: MetadataContext
 ): Promise<void> {
   for (const [{ topic, queueId }, offset] of table) {
-    const fields = { topic, queueId: String(queueId), commitOffset: String(offset) }
-    await invoke(
-      RequestCode.UPDATE_CONSUMER_OFFSET,
-      { consumerGroup: group, ...fields },
-      caller,
-      broker
-    )
+    const fields = { consumerGroup: group, topic, queueId, commitOffset: offset }
+    await invoke(requestOf(RequestCode.UPDATE_CONSUMER_OFFSET, fields), caller, broker)
   }
 }
 
 async function invoke(
-  code: number,
-  fields: Record<string, string>,
+  request: RemotingCommand,
   caller: Caller,
   broker: MetadataContext
-): Promise<Record<string, string>> {
-  const response = await handlers.get(code)!.handle(brokerRequest(code, fields), caller, broker)
-  if (response?.code === ResponseCode.SUCCESS) return response.extFields ?? {}
-  throw new Error(response?.remark ?? `queue ${fields['queueId']} cannot be queried now, try again`)
+): Promise<RemotingCommand> {
+  const handler = handlersOf(handlers, broker).find(({ code }) => code === request.code)!
+  const response = await handler.handle(request, caller, broker)
+  if (response?.code === ResponseCode.SUCCESS) return response
+  const queueId = fieldText(request, 'queueId')
+  throw new Error(response?.remark ?? `queue ${queueId} cannot be queried now, try again`)
 }

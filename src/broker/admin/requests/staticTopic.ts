@@ -1,12 +1,5 @@
-import {
-  optionalBoolean,
-  type RemotingCommand,
-  RequestCode,
-  ResponseCode,
-  response,
-  TopicQueueMappingDetail
-} from '../../../protocol/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import { responseTo } from '../../../protocol/index.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { mappingProblem, mergedMapping } from '../../metadata/staticTopics/index.ts'
 import type { AdminContext } from '../context.ts'
 import { changeFailed, invalidParameter } from './rejections.ts'
@@ -19,22 +12,19 @@ import { putTopic, requestedTopic, topicRejection, topicSettingsOf } from './top
  * `endsAreFinal` in the response states that the end offsets of queues that have left this group
  * will not change: all sends that it accepted earlier are stored. RocketMQ cannot guarantee that.
  */
-export const updateStaticTopic: Handler<AdminContext> = {
-  code: RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC,
-  needsLeader: true,
-  repeatable: true,
-  async handle(request, caller, broker) {
+export const updateStaticTopic: Handlers<AdminContext> = {
+  async UPDATE_AND_CREATE_STATIC_TOPIC(request, caller, broker) {
     const { term } = broker
     const { brokerName } = broker.config.settings
-    const detail = TopicQueueMappingDetail.decode(request.body)
+    const detail = request.decodeBody()
     try {
-      const requested = requestedTopic(request.extFields)
+      const requested = requestedTopic(request.header)
       const { topicName } = requested
       const present = broker.topics.find(topicName)
       const problem =
         detail.bname !== brokerName || detail.topic !== topicName
           ? `it is for ${detail.topic} at ${detail.bname}, not for ${topicName} at ${brokerName}`
-          : mappingProblem(detail, present?.mapping, isForced(request))
+          : mappingProblem(detail, present?.mapping, request.header.force === true)
       if (problem !== null)
         return invalidParameter(request, `the mapping of ${topicName} is invalid: ${problem}`)
       const mapping = mergedMapping(detail, present?.mapping)
@@ -45,13 +35,9 @@ export const updateStaticTopic: Handler<AdminContext> = {
       // Sends that were accepted under the old mapping precede the barrier in the log.
       await term.barrier()
       await broker.registration.topicsChanged([topicName])
-      return response(ResponseCode.SUCCESS, null, { endsAreFinal: 'true' })
+      return responseTo(request, { endsAreFinal: true })
     } catch (error) {
       return changeFailed(error)
     }
   }
-}
-
-function isForced({ extFields }: RemotingCommand): boolean {
-  return optionalBoolean(extFields, 'force') === true
 }

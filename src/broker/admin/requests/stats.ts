@@ -1,33 +1,27 @@
 import { expiryOf, ownVersion } from '../../../platform/index.ts'
 import {
-  BrokerStatsData,
   compareText,
   javaDouble,
-  KVTable,
-  RequestCode,
-  requiredText,
+  responseTo,
   SystemTopic,
   Version
 } from '../../../protocol/index.ts'
 import { PENDING_SENDS_MAX, PUT_LATENCY_BUCKETS } from '../../../store/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { findings } from '../conditions/index.ts'
 import type { AdminContext } from '../context.ts'
-import { success, systemError } from './rejections.ts'
+import { systemError } from './rejections.ts'
 
 /** RocketMQ's value for "no buffer pool". */
 const NO_BUFFER_POOL = 2_147_483_647
 
-/**
- * GET_BROKER_RUNTIME_INFO (28): every key of 4.9 and 5.3, so that tools of both find theirs
- * (`AdminBrokerProcessor.prepareRuntimeInfo`). Keys about thread pools show sends that wait for
- * their commit, or 0.
- */
-const runtimeInfo: Handler<AdminContext> = {
-  code: RequestCode.GET_BROKER_RUNTIME_INFO,
-  aboutThisMember: true,
-  needsLeader: false,
-  async handle(_request, _caller, broker) {
+export const statsAdminHandlers: Handlers<AdminContext> = {
+  /**
+   * Every key of 4.9 and 5.3, so that tools of both find theirs
+   * (`AdminBrokerProcessor.prepareRuntimeInfo`). Keys about thread pools show sends that wait for
+   * their commit, or 0.
+   */
+  async GET_BROKER_RUNTIME_INFO(request, _caller, broker) {
     const values: Record<string, string | number> = {
       ...identity(broker),
       ...dailyTotals(broker),
@@ -44,7 +38,16 @@ const runtimeInfo: Handler<AdminContext> = {
     }
     const table = new Map<string, string>()
     for (const name of Object.keys(values).sort(compareText)) table.set(name, String(values[name]))
-    return success(KVTable.encode({ table }))
+    return responseTo(request, {}, { table })
+  },
+
+  /** This node's counts of the last minute, hour and day. */
+  VIEW_BROKER_STATS_DATA(request, _caller, broker) {
+    const { statsName: name, statsKey: key } = request.header
+    const item = broker.stats.find(name, key)
+    if (item === null) return systemError(`The stats <${name}> <${key}> not exist`)
+    const { minute, hour, day } = item.spans()
+    return responseTo(request, {}, { statsMinute: minute, statsHour: hour, statsDay: day })
   }
 }
 
@@ -215,21 +218,6 @@ async function capacity(broker: AdminContext): Promise<string> {
   return `Total : ${bytesText(totalBytes)}, Free : ${bytesText(freeBytes)}.`
 }
 
-/** VIEW_BROKER_STATS_DATA (315): this node's counts of the last minute, hour and day. */
-const statsData: Handler<AdminContext> = {
-  code: RequestCode.VIEW_BROKER_STATS_DATA,
-  aboutThisMember: true,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const name = requiredText(request.extFields, 'statsName')
-    const key = requiredText(request.extFields, 'statsKey')
-    const item = broker.stats.find(name, key)
-    if (item === null) return systemError(`The stats <${name}> <${key}> not exist`)
-    const { minute, hour, day } = item.spans()
-    return success(BrokerStatsData.encode({ statsMinute: minute, statsHour: hour, statsDay: day }))
-  }
-}
-
 /** Upper bounds of the buckets, ms; the last bucket has none. */
 const BUCKET_ENDS_MS = [1, 10, 50, 100, 200, 500, 1_000, 2_000, 3_000, 4_000, 5_000, 10_000]
 
@@ -285,5 +273,3 @@ export function bytesText(bytes: number): string {
   }
   return `${scaled.toFixed(1)} ${UNITS[unit]}`
 }
-
-export const statsAdminHandlers: readonly Handler<AdminContext>[] = [runtimeInfo, statsData]

@@ -2,20 +2,15 @@ import { isDeepStrictEqual } from 'node:util'
 import {
   CLEANUP_POLICY,
   compareText,
-  type ExtFields,
   isCompacted,
   isLightQueue,
   isOrderedByKey,
   KEYLESS_ORDER,
   ORDER_BY,
-  optionalBoolean,
-  optionalInt,
-  optionalText,
   type QueueMapping,
   type RemotingCommand,
+  type RequestOf,
   ResponseCode,
-  requiredInt,
-  requiredText,
   response,
   TOPIC_TYPES,
   TopicConfig,
@@ -66,17 +61,18 @@ const attributeRules: AttributeRules = {
 }
 
 /** Reads the header of a request that creates or changes a topic. Throws AttributeError. */
-export function requestedTopic(fields: ExtFields): TopicConfig {
+export function requestedTopic(
+  header: RequestOf<'UPDATE_AND_CREATE_TOPIC' | 'UPDATE_AND_CREATE_STATIC_TOPIC'>['header']
+): TopicConfig {
   return {
-    topicName: requiredText(fields, 'topic'),
-    readQueueNums: requiredInt(fields, 'readQueueNums'),
-    writeQueueNums: requiredInt(fields, 'writeQueueNums'),
-    perm: requiredInt(fields, 'perm'),
-    topicFilterType:
-      optionalText(fields, 'topicFilterType') === 'MULTI_TAG' ? 'MULTI_TAG' : 'SINGLE_TAG',
-    topicSysFlag: optionalInt(fields, 'topicSysFlag') ?? 0,
-    order: optionalBoolean(fields, 'order') ?? false,
-    attributes: parseAttributeChanges(optionalText(fields, 'attributes') ?? '')
+    topicName: header.topic,
+    readQueueNums: header.readQueueNums,
+    writeQueueNums: header.writeQueueNums,
+    perm: header.perm,
+    topicFilterType: header.topicFilterType === 'MULTI_TAG' ? 'MULTI_TAG' : 'SINGLE_TAG',
+    topicSysFlag: header.topicSysFlag ?? 0,
+    order: header.order ?? false,
+    attributes: parseAttributeChanges(header.attributes ?? '')
   }
 }
 

@@ -1,27 +1,23 @@
 import {
-  CreateTopicListRequestBody,
-  GroupList,
   isForbiddenForSending,
-  optionalBoolean,
   popRetryTopics,
   RETRY_PREFIX,
   type RemotingCommand,
   RequestCode,
   replyTopic,
-  requiredText,
+  responseTo,
   retainedSpace,
   SystemTopic,
   type TopicConfig,
   TopicConfigAndQueueMapping,
   TopicConfigSerializeWrapper,
-  TopicList,
   type TopicOffset,
   type TopicQueueMappingDetail,
   TopicStatsTable,
   topicProblemText
 } from '../../../protocol/index.ts'
 import { gatewayValues } from '../../consume/gateways/quotas.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { removePreSubscriptions } from '../../metadata/groups/index.ts'
@@ -46,74 +42,10 @@ import {
   topicSettingsOf
 } from './topicSettings.ts'
 
-/** UPDATE_AND_CREATE_TOPIC (17). Name servers are notified before the response is sent. */
-const updateTopic: Handler<AdminContext> = {
-  code: RequestCode.UPDATE_AND_CREATE_TOPIC,
-  needsLeader: true,
-  async handle(request, caller, broker) {
-    try {
-      const requested = requestedTopic(request.extFields)
-      const rejection = topicRejection(request, requested, broker)
-      if (rejection !== null) return rejection
-      await putTopic(broker.term, topicSettingsOf(requested, broker), caller, broker)
-      await broker.registration.topicsChanged([requested.topicName])
-      return success()
-    } catch (error) {
-      return changeFailed(error)
-    }
-  }
-}
-
 /** Maximum number of topics in one request. */
 const TOPICS_MAX = 1_000
 /** Removals of retained messages that are proposed together. */
 const RETAINED_PER_ENTRY = 1_000
-
-/**
- * UPDATE_AND_CREATE_TOPIC_LIST (18, 5.3): like 17 for each topic. If one is invalid, none is
- * changed.
- */
-const updateTopicList: Handler<AdminContext> = {
-  code: RequestCode.UPDATE_AND_CREATE_TOPIC_LIST,
-  needsLeader: true,
-  async handle(request, caller, broker) {
-    const list = CreateTopicListRequestBody.decode(request.body).topicConfigList
-    if (list.length > TOPICS_MAX)
-      return invalidParameter(
-        request,
-        `${list.length} topics in one request, at most ${TOPICS_MAX}`
-      )
-    try {
-      const topics = []
-      for (const requested of list) {
-        const rejection = topicRejection(request, requested, broker)
-        if (rejection !== null) return rejection
-        topics.push(topicSettingsOf(requested, broker))
-      }
-      await Promise.all(topics.map(topic => putTopic(broker.term, topic, caller, broker)))
-      await broker.registration.topicsChanged(topics.map(topic => topic.topicName))
-      return success()
-    } catch (error) {
-      return changeFailed(error)
-    }
-  }
-}
-
-/**
- * DELETE_TOPIC_IN_BROKER (215): deletes settings, queues and all groups' offsets (5.3; 4.9 leaves
- * the offsets). A recreated topic inherits none of them (R-P3). An unknown topic is not an error.
- */
-const deleteTopic: Handler<AdminContext> = {
-  code: RequestCode.DELETE_TOPIC_IN_BROKER,
-  needsLeader: true,
-  async handle(request, caller, broker) {
-    const topic = requiredText(request.extFields, 'topic')
-    const rejection = deletionRejection(request, topic, broker)
-    if (rejection !== null) return rejection
-    await removeTopic(broker.term, topic, caller, broker)
-    return success()
-  }
-}
 
 /** Returns the rejection if the topic may not be deleted, or null. */
 export function deletionRejection(
@@ -188,11 +120,83 @@ async function deleteRetryTopics(
         )
 }
 
-/** GET_ALL_TOPIC_CONFIG (21): the replicated table. Any member can respond. */
-const topicTable: Handler<AdminContext> = {
-  code: RequestCode.GET_ALL_TOPIC_CONFIG,
-  needsLeader: false,
-  handle(_request, _caller, broker) {
+function detailOf(
+  { topicName, mapping }: StaticTopic,
+  broker: AdminContext
+): TopicQueueMappingDetail {
+  return mappingDetailOf(topicName, broker.config.settings.brokerName, mapping)
+}
+
+async function queueRange(
+  topic: string,
+  queueId: number,
+  broker: AdminContext
+): Promise<TopicOffset> {
+  const { store } = broker
+  const maxOffset = store.queues.maxOffset(topic, queueId)
+  const minOffset = store.queues.minOffset(topic, queueId)
+  const lastUpdateTimestamp =
+    maxOffset > 0 ? await store.lookups.storeTimeAt(topic, queueId, maxOffset - 1) : 0
+  const gaps = store.tables.gaps.of(topic, queueId).list.filter(([, to]) => to > minOffset)
+  const range = { lastUpdateTimestamp, maxOffset, minOffset }
+  return gaps.length === 0 ? range : { ...range, gaps: gaps.map(gap => [...gap]) }
+}
+
+export const topicAdminHandlers: Handlers<AdminContext> = {
+  /** Name servers are notified before the response is sent. */
+  async UPDATE_AND_CREATE_TOPIC(request, caller, broker) {
+    try {
+      const requested = requestedTopic(request.header)
+      const rejection = topicRejection(request, requested, broker)
+      if (rejection !== null) return rejection
+      await putTopic(broker.term, topicSettingsOf(requested, broker), caller, broker)
+      await broker.registration.topicsChanged([requested.topicName])
+      return success()
+    } catch (error) {
+      return changeFailed(error)
+    }
+  },
+
+  /**
+   * Since 5.3. Like 17 for each topic. If one is invalid, none is
+   * changed.
+   */
+  async UPDATE_AND_CREATE_TOPIC_LIST(request, caller, broker) {
+    const list = request.decodeBody().topicConfigList
+    if (list.length > TOPICS_MAX)
+      return invalidParameter(
+        request,
+        `${list.length} topics in one request, at most ${TOPICS_MAX}`
+      )
+    try {
+      const topics = []
+      for (const requested of list) {
+        const rejection = topicRejection(request, requested, broker)
+        if (rejection !== null) return rejection
+        topics.push(topicSettingsOf(requested, broker))
+      }
+      await Promise.all(topics.map(topic => putTopic(broker.term, topic, caller, broker)))
+      await broker.registration.topicsChanged(topics.map(topic => topic.topicName))
+      return success()
+    } catch (error) {
+      return changeFailed(error)
+    }
+  },
+
+  /**
+   * Deletes settings, queues and all groups' offsets (5.3; 4.9 leaves
+   * the offsets). A recreated topic inherits none of them (R-P3). An unknown topic is not an error.
+   */
+  async DELETE_TOPIC_IN_BROKER(request, caller, broker) {
+    const { topic } = request.header
+    const rejection = deletionRejection(request, topic, broker)
+    if (rejection !== null) return rejection
+    await removeTopic(broker.term, topic, caller, broker)
+    return success()
+  },
+
+  /** The replicated table. Any member can respond. */
+  GET_ALL_TOPIC_CONFIG(_request, _caller, broker) {
     const { topics, topicsVersion } = broker.store.tables
     if (topics.size === 0) return systemError('No topic in this broker')
     const encode = (): Buffer => {
@@ -211,39 +215,24 @@ const topicTable: Handler<AdminContext> = {
     }
     const code = RequestCode.GET_ALL_TOPIC_CONFIG
     return success(broker.largeResponses.ofTable(code, topicsVersion, encode))
-  }
-}
+  },
 
-function detailOf(
-  { topicName, mapping }: StaticTopic,
-  broker: AdminContext
-): TopicQueueMappingDetail {
-  return mappingDetailOf(topicName, broker.config.settings.brokerName, mapping)
-}
-
-/**
- * GET_TOPIC_CONFIG (351, 5.x): one topic, with `lo` its logical queues too. Tools of 5.x accept
- * only code 17 for an unknown one.
- */
-const topicConfig: Handler<AdminContext> = {
-  code: RequestCode.GET_TOPIC_CONFIG,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const topic = requiredText(request.extFields, 'topic')
+  /**
+   * Since 5.x. One topic, with `lo` its logical queues too. Tools of 5.x accept
+   * only code 17 for an unknown one.
+   */
+  GET_TOPIC_CONFIG(request, _caller, broker) {
+    const { topic } = request.header
     const settings = broker.topics.find(topic)
     if (settings === undefined) return noSuchTopic(topic)
     const config: TopicConfigAndQueueMapping = topicConfigOf(settings)
-    if (isStatic(settings) && optionalBoolean(request.extFields, 'lo') === true)
+    if (isStatic(settings) && request.header.lo === true)
       config.mappingDetail = detailOf(settings, broker)
-    return success(TopicConfigAndQueueMapping.encode(config))
-  }
-}
+    return responseTo(request, {}, config)
+  },
 
-/** GET_SYSTEM_TOPIC_LIST_FROM_BROKER (305): tools hide these topics from users. */
-const systemTopics: Handler<AdminContext> = {
-  code: RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER,
-  needsLeader: false,
-  handle(_request, _caller, broker) {
+  /** Tools hide these topics from users. */
+  GET_SYSTEM_TOPIC_LIST_FROM_BROKER(request, _caller, broker) {
     const { clusterName, brokerName } = broker.config.settings
     const names = new Set<string>([
       ...Object.values(SystemTopic),
@@ -253,19 +242,15 @@ const systemTopics: Handler<AdminContext> = {
     ])
     for (const name of broker.store.tables.topics.keys())
       if (broker.topics.isSystem(name)) names.add(name)
-    return success(TopicList.encode({ topicList: [...names].sort() }))
-  }
-}
+    return responseTo(request, {}, { topicList: [...names].sort() })
+  },
 
-/**
- * GET_TOPIC_STATS_INFO (202): every queue, also empty ones, since tools wait for them after they
- * created a topic.
- */
-const topicStats: Handler<AdminContext> = {
-  code: RequestCode.GET_TOPIC_STATS_INFO,
-  needsLeader: false,
-  async handle(request, caller, broker) {
-    const topic = requiredText(request.extFields, 'topic')
+  /**
+   * Every queue, also empty ones, since tools wait for them after they
+   * created a topic.
+   */
+  async GET_TOPIC_STATS_INFO(request, caller, broker) {
+    const { topic } = request.header
     const settings = broker.topics.find(topic)
     if (settings === undefined) return topicUnknown(topic)
     const { brokerName } = broker.config.settings
@@ -281,51 +266,22 @@ const topicStats: Handler<AdminContext> = {
           await queueRange(topic, queueId, broker)
         ])
       }
-      return success(TopicStatsTable.encode(stats))
+      return responseTo(request, {}, stats)
     })
-  }
-}
+  },
 
-async function queueRange(
-  topic: string,
-  queueId: number,
-  broker: AdminContext
-): Promise<TopicOffset> {
-  const { store } = broker
-  const maxOffset = store.queues.maxOffset(topic, queueId)
-  const minOffset = store.queues.minOffset(topic, queueId)
-  const lastUpdateTimestamp =
-    maxOffset > 0 ? await store.lookups.storeTimeAt(topic, queueId, maxOffset - 1) : 0
-  const gaps = store.tables.gaps.of(topic, queueId).list.filter(([, to]) => to > minOffset)
-  const range = { lastUpdateTimestamp, maxOffset, minOffset }
-  return gaps.length === 0 ? range : { ...range, gaps: gaps.map(gap => [...gap]) }
-}
-
-/**
- * QUERY_TOPIC_CONSUME_BY_WHO (300): groups that subscribe to the topic now, and those with an
- * offset for it.
- */
-const topicGroups: Handler<AdminContext> = {
-  code: RequestCode.QUERY_TOPIC_CONSUME_BY_WHO,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const topic = requiredText(request.extFields, 'topic')
+  /**
+   * Groups that subscribe to the topic now, and those with an
+   * offset for it.
+   */
+  QUERY_TOPIC_CONSUME_BY_WHO(request, _caller, broker) {
+    const { topic } = request.header
     const groups = new Set([
       ...broker.consumers.groupsOfTopic(topic),
       ...broker.store.tables.groupsOf(topic)
     ])
-    return success(GroupList.encode({ groupList: [...groups] }))
-  }
-}
+    return responseTo(request, {}, { groupList: [...groups] })
+  },
 
-export const topicAdminHandlers: readonly Handler<AdminContext>[] = [
-  updateTopic,
-  updateStaticTopic,
-  updateTopicList,
-  deleteTopic,
-  topicTable,
-  topicConfig,
-  systemTopics,
-  topicStats,
-  topicGroups
-]
+  ...updateStaticTopic
+}

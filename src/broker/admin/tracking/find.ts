@@ -1,18 +1,15 @@
-import { READ, type Sender, topicNeed } from '../../../access/index.ts'
+import { type Sender, topicNeed } from '../../../access/index.ts'
 import {
   compareText,
-  FIND_MESSAGES,
   FoundMessages,
   isGroupTopic,
   isSystemTopic,
-  optionalText,
-  ResponseCode,
-  requiredText,
-  response
+  READ,
+  responseTo
 } from '../../../protocol/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
 
 /**
@@ -27,10 +24,8 @@ const PER_STAGING_TOPIC_MAX = 256
 const FOUND_MAX = 32
 
 /** FIND_MESSAGES: searches the key index for each topic that the sender may read. */
-export const findMessages: Handler<ConsumeContext> = {
-  code: FIND_MESSAGES,
-  needsLeader: false,
-  async handle(request, caller, broker) {
+export const findMessages: Handlers<ConsumeContext> = {
+  async FIND_MESSAGES(request, caller, broker) {
     const { gate, store } = broker
     const sender = clientOf(request, caller)
     const all = [...store.tables.topics.keys()].filter(topic => !isSystemTopic(topic))
@@ -39,14 +34,13 @@ export const findMessages: Handler<ConsumeContext> = {
       const rejection = gate.checkPermissions(sender, [topicNeed(all[0] ?? '', READ)], true)
       if (rejection !== null) return rejection
     }
-    const key = requiredText(request.extFields, 'key')
-    const after = optionalText(request.extFields, 'after') ?? ''
+    const { key, after = '' } = request.header
     const ranks = readable
       .map(sortKeyOf)
       .filter(rank => rank > after)
       .sort(compareText)
     const found = await search(broker, { sender, key, ranks })
-    return response(ResponseCode.SUCCESS, null, null, FoundMessages.encode(found))
+    return responseTo(request, {}, found)
   }
 }
 

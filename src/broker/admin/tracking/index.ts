@@ -1,5 +1,5 @@
 import type { ConsumeContext } from '../../consume/context.ts'
-import type { Handler } from '../../core/handler.ts'
+import { type Handlers, wrapped } from '../../core/handler.ts'
 import { findMessages } from './find.ts'
 import { jobSummary } from './jobSummary.ts'
 import { openMessages } from './openMessages.ts'
@@ -8,8 +8,10 @@ import { serialPerUser } from './serialPerUser.ts'
 import { type Pops, trackMessage } from './track.ts'
 
 /** Creates the handlers that find a message and report its state for each group. */
-export function trackingHandlers(pops: Pops): Handler<ConsumeContext>[] {
+export function trackingHandlers(pops: Pops): Handlers<ConsumeContext> {
   const index = new PendingIndex()
-  const handlers = [findMessages, trackMessage(pops), openMessages(pops, index), jobSummary(index)]
-  return handlers.map(serialPerUser)
+  return wrapped(
+    { ...findMessages, ...trackMessage(pops), ...openMessages(pops, index), ...jobSummary(index) },
+    serialPerUser
+  )
 }

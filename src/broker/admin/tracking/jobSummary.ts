@@ -1,24 +1,21 @@
 import {
   decodeStoredMessage,
   dlqTopic,
-  GET_JOB_SUMMARY,
   JobSummary,
   MessageProperty,
   offsetIdOf,
-  optionalInt,
-  optionalLong,
-  optionalText,
   PENDING_LIST_MAX,
   type PendingEntry,
   popRetryTopics,
   RETRY_REASON,
+  RequestCode,
   ResponseCode,
-  requiredText,
   response,
+  responseTo,
   retryTopic
 } from '../../../protocol/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import { queryPrefetched } from '../../metadata/clients/prefetched.ts'
 import { CopyReader } from './copies.ts'
@@ -42,15 +39,9 @@ interface Listed {
 }
 
 /** GET_JOB_SUMMARY: counts a topic's messages by state, and lists pending ones. */
-export const jobSummary = (index: PendingIndex): Handler<ConsumeContext> => ({
-  code: GET_JOB_SUMMARY,
-  needsLeader: true,
-  repeatable: true,
-  async handle({ extFields: fields }, _caller, broker) {
-    const topic = requiredText(fields, 'topic')
-    const group = optionalText(fields, 'group') ?? ''
-    const limit = optionalInt(fields, 'limit') ?? 0
-    const dueFromMs = optionalLong(fields, 'dueFromMs') ?? 0
+export const jobSummary = (index: PendingIndex): Handlers<ConsumeContext> => ({
+  async GET_JOB_SUMMARY({ header }, _caller, broker) {
+    const { topic, group = '', limit = 0, dueFromMs = 0 } = header
     if (limit < 0 || limit > PENDING_LIST_MAX)
       return response(ResponseCode.INVALID_PARAMETER, `limit must be 0 to ${PENDING_LIST_MAX}`)
     const { pending, unread, isCut } = await index.scanTopic(broker, topic, PER_SOURCE_MAX)
@@ -72,7 +63,7 @@ export const jobSummary = (index: PendingIndex): Handler<ConsumeContext> => ({
     }
     const due = listed.filter(({ dueMs }) => dueMs >= dueFromMs).sort((a, b) => a.dueMs - b.dueMs)
     summary.messages = await entriesOf(due.slice(0, limit), group, broker)
-    return response(ResponseCode.SUCCESS, null, null, JobSummary.encode(summary))
+    return responseTo(RequestCode.GET_JOB_SUMMARY, {}, summary)
   }
 })
 

@@ -1,14 +1,7 @@
-import {
-  DLQ_PREFIX,
-  GET_OPEN_MESSAGES,
-  OpenMessages,
-  OpenOfGroup,
-  ResponseCode,
-  response
-} from '../../../protocol/index.ts'
+import { DLQ_PREFIX, OpenMessages, OpenOfGroup, responseTo } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { PendingIndex } from './pendingIndex.ts'
 import type { Pops } from './track.ts'
@@ -19,11 +12,9 @@ const PER_SOURCE_MAX = 10_000
 const LISTED_RETRIES_MAX = 5
 
 /** GET_OPEN_MESSAGES. */
-export function openMessages(pops: Pops, index: PendingIndex): Handler<ConsumeContext> {
+export function openMessages(pops: Pops, index: PendingIndex): Handlers<ConsumeContext> {
   return {
-    code: GET_OPEN_MESSAGES,
-    needsLeader: false,
-    async handle(_request, _caller, broker) {
+    async GET_OPEN_MESSAGES(request, _caller, broker) {
       const { store } = broker
       const groups = new Map<string, OpenOfGroup>()
       const of = (name: string): OpenOfGroup => {
@@ -60,7 +51,7 @@ export function openMessages(pops: Pops, index: PendingIndex): Handler<ConsumeCo
         delayed: Array.from(delayed, ([topic, count]) => ({ topic, count })),
         isComplete
       })
-      return response(ResponseCode.SUCCESS, null, null, body)
+      return responseTo(request, {}, body)
     }
   }
 }

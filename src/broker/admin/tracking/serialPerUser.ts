@@ -1,8 +1,8 @@
 import { endOfTick, KeyedMutex } from '../../../platform/index.ts'
-import { ResponseCode, response } from '../../../protocol/index.ts'
+import { type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { CoreContext } from '../../core/context.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handle } from '../../core/handler.ts'
 import { hostOf } from '../../core/limits/index.ts'
 
 /** Maximum number of running or queued requests per user. */
@@ -13,24 +13,18 @@ const PER_USER_MAX = 64
  * tens of megabytes, and a single shared queue would let one user starve the others.
  */
 export function serialPerUser<Context extends CoreContext>(
-  handler: Handler<Context>
-): Handler<Context> {
+  handle: Handle<RemotingCommand, Context>
+): Handle<RemotingCommand, Context> {
   const mutex = new KeyedMutex()
-  return {
-    ...handler,
-    handle(request, caller, broker) {
-      const user = broker.gate.isOn ? clientOf(request, caller).user : ''
-      const mutexKey = user === '' ? `host ${hostOf(caller.address)}` : `user ${user}`
-      if (mutex.pending(mutexKey) >= PER_USER_MAX)
-        return response(
-          ResponseCode.SYSTEM_BUSY,
-          `you already have ${PER_USER_MAX} pending searches`
-        )
-      return mutex.run(mutexKey, async () => {
-        // In-memory searches would otherwise run back to back without yielding to other requests.
-        await endOfTick(broker.platform.clock)
-        return caller.connection.closed ? null : await handler.handle(request, caller, broker)
-      })
-    }
+  return (request, caller, broker) => {
+    const user = broker.gate.isOn ? clientOf(request, caller).user : ''
+    const mutexKey = user === '' ? `host ${hostOf(caller.address)}` : `user ${user}`
+    if (mutex.pending(mutexKey) >= PER_USER_MAX)
+      return response(ResponseCode.SYSTEM_BUSY, `you already have ${PER_USER_MAX} pending searches`)
+    return mutex.run(mutexKey, async () => {
+      // In-memory searches would otherwise run back to back without yielding to other requests.
+      await endOfTick(broker.platform.clock)
+      return caller.connection.closed ? null : await handle(request, caller, broker)
+    })
   }
 }

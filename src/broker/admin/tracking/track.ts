@@ -1,4 +1,4 @@
-import { groupNeed, READ, type Sender, topicNeed } from '../../../access/index.ts'
+import { groupNeed, type Sender, topicNeed } from '../../../access/index.ts'
 import {
   BODY_CORRECTED,
   compareText,
@@ -7,24 +7,24 @@ import {
   FAILURE_STACK,
   isSystemGroup,
   MessageCopy,
-  optionalLong,
-  optionalText,
+  missing,
   popRetryTopics,
   RATE_LIMITED,
+  READ,
   RETRY_PREFIX,
   RETRY_REASON,
   type RemotingCommand,
+  type RequestOf,
   ResponseCode,
-  requiredText,
   response,
+  responseTo,
   retryTopic,
-  TRACK_MESSAGE,
   TrackedMessage
 } from '../../../protocol/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { PopService } from '../../consume/delivery/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
 import { eventsOf } from './events.ts'
@@ -52,17 +52,14 @@ interface TrackTarget {
 }
 
 /** TRACK_MESSAGE: all copies of a message in this log, with their states. */
-export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
-  code: TRACK_MESSAGE,
-  needsLeader: true,
-  repeatable: true,
-  async handle(request, caller, broker) {
+export const trackMessage = (pops: Pops): Handlers<ConsumeContext> => ({
+  async TRACK_MESSAGE(request, caller, broker) {
     const sender = clientOf(request, caller)
     const reader = new CopyReader(broker)
     const target = await targetOf(request, sender, reader, broker)
     if ('code' in target) return target
     const { topic, uniqueKey, named } = target
-    const requestedGroups = optionalText(request.extFields, 'groups')?.split(',', GROUPS_MAX) ?? []
+    const requestedGroups = request.header.groups?.split(',', GROUPS_MAX) ?? []
     const all = [
       ...new Set([named?.group ?? '', ...requestedGroups, ...groupsOf(topic, broker)])
     ].filter(group => group !== '' && broker.gate.allows(sender, groupNeed(group, READ)))
@@ -97,20 +94,23 @@ export const trackMessage = (pops: Pops): Handler<ConsumeContext> => ({
       events,
       isComplete: reader.isComplete && uniqueKey !== ''
     })
-    return response(ResponseCode.SUCCESS, null, null, body)
+    return responseTo(request, {}, body)
   }
 })
 
 async function targetOf(
-  { extFields: fields }: RemotingCommand,
+  { header }: RequestOf<'TRACK_MESSAGE'>,
   sender: Sender,
   reader: CopyReader,
   broker: ConsumeContext
 ): Promise<TrackTarget | RemotingCommand> {
   const needsOf = (topic: string) => [topicNeed(topic, READ)]
-  const offset = optionalLong(fields, 'offset')
+  const { offset = null } = header
   if (offset === null) {
-    const [topic, uniqueKey] = [requiredText(fields, 'topic'), requiredText(fields, 'uniqueKey')]
+    const [topic, uniqueKey] = [
+      header.topic ?? missing(header, 'topic'),
+      header.uniqueKey ?? missing(header, 'uniqueKey')
+    ]
     return broker.gate.checkPermissions(sender, needsOf(topic)) ?? { topic, uniqueKey, named: null }
   }
   const bytes = await broker.store.lookups.messageAtOrThrow(offset)

@@ -1,13 +1,9 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
   AccessField,
-  CHALLENGE,
-  CLIENT_OWNER,
-  GET_SECRETS_STATUS,
-  INTRODUCTION,
+  declarations,
+  fieldText,
   isOneway,
-  RaftRequestCode,
-  REPORT_AUDIT_EVENTS,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -19,29 +15,11 @@ import { StoreError, UpgradeRequiredError } from '../../../store/index.ts'
 import { originOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import { isOldKey } from '../../core/members/keys.ts'
-import {
-  directCaller,
-  FORWARDED_REQUEST,
-  markNotLeader,
-  unwrapForwarded
-} from '../../core/members/mark.ts'
+import { directCaller, markNotLeader, unwrapForwarded } from '../../core/members/mark.ts'
 import { quotaResponse, REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ClusterContext } from '../context.ts'
 import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
-
-/**
- * Requests that members also send on their own behalf, without a client's signature. Knowing the
- * group's key authorizes only these.
- */
-const OWN_CODES: ReadonlySet<number> = new Set([
-  CLIENT_OWNER,
-  GET_SECRETS_STATUS,
-  REPORT_AUDIT_EVENTS,
-  RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
-  RequestCode.GET_CONSUMER_LIST_BY_GROUP,
-  RequestCode.UPDATE_CONSUMER_OFFSET
-])
 
 /** Passes requests to their handlers, on this node or at the leader. */
 export class Dispatcher {
@@ -86,9 +64,13 @@ export class Dispatcher {
         )
       )
     }
-    server.handle(FORWARDED_REQUEST, (request, connection) => this.#unwrap(request, connection))
-    server.handle(CHALLENGE, (_, connection) => this.#handshakes.challenge(connection))
-    server.handle(INTRODUCTION, (request, connection) => this.#onIntroduction(request, connection))
+    server.handle(RequestCode.FORWARDED_REQUEST, (request, connection) =>
+      this.#unwrap(request, connection)
+    )
+    server.handle(RequestCode.CHALLENGE, (_, connection) => this.#handshakes.challenge(connection))
+    server.handle(RequestCode.INTRODUCTION, (request, connection) =>
+      this.#onIntroduction(request, connection)
+    )
   }
 
   /** Accepts a member's connection, or one of a client that a member's supervisor relays. */
@@ -166,7 +148,7 @@ export class Dispatcher {
    */
   #rejectionOfForwarded(request: RemotingCommand, caller: Caller): RemotingCommand | null {
     const isSigned = request.extFields?.[AccessField.ACCESS_KEY] !== undefined
-    if (!isSigned && OWN_CODES.has(request.code)) return null
+    if (!isSigned && declarations.get(request.code)?.sentByMembers) return null
     return this.#broker.gate.rejection(request, originOf(caller))
   }
 
@@ -217,7 +199,7 @@ export class Dispatcher {
     if (handler.aboutThisMember === true && caller.connection.isRelayed)
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'this broker is restarting')
     const needsLeader =
-      handler.needsLeader ||
+      handler.receiver === 'leader' ||
       (handler.needsKnownConsumers === true && !caller.forwarded && !this.#broker.knowsConsumers())
     if (needsLeader && !this.#acceptsNewWrites() && !this.#confirmsRestore(handler)) {
       const isLocal = handler.servedWithoutMaster === true && this.#broker.lacksMaster()
@@ -277,7 +259,7 @@ export class Dispatcher {
       error instanceof StoreError
     )
       return response(ResponseCode.SYSTEM_ERROR, error.message)
-    if (!(error instanceof NotLeaderError) || !handler.needsLeader) throw error
+    if (!(error instanceof NotLeaderError) || handler.receiver !== 'leader') throw error
     return this.#forwardToLeader(handler, request, caller)
   }
 
@@ -324,7 +306,7 @@ export class Dispatcher {
   #confirmsRestore({ code }: Handler): boolean {
     const broker = this.#broker
     return (
-      code === RaftRequestCode.RAFT_CHANGE_MEMBER &&
+      code === RequestCode.RAFT_CHANGE_MEMBER &&
       broker.sites.restored.awaitsMembers &&
       broker.term.isActive
     )
@@ -332,10 +314,11 @@ export class Dispatcher {
 }
 
 /** Tools reset offsets by committing them, so only those of a group's consumers are exempt. */
-function isAudited({ code, extFields }: RemotingCommand, broker: ClusterContext): boolean {
+function isAudited(request: RemotingCommand, broker: ClusterContext): boolean {
+  const { code, extFields } = request
   if (code !== RequestCode.UPDATE_CONSUMER_OFFSET) return broker.audit.covers(code)
   const user = extFields?.[AccessField.ACCESS_KEY] ?? ''
-  const group = broker.consumers.find(extFields?.['consumerGroup'] ?? '')
+  const group = broker.consumers.find(fieldText(request, 'consumerGroup') ?? '')
   for (const member of group?.members.values() ?? [])
     if (user === '' || member.user === user) return false
   return broker.gate.isOn

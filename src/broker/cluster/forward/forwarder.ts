@@ -293,8 +293,8 @@ export class Forwarder {
   #retryOrReject(item: ForwardedRequest, error: Error): void {
     const mayHaveRun = !(error instanceof RemotingError) || error.mayHaveRun
     // Only queries are retried. A send may have been stored, so its client decides.
-    const { repeatable, withoutLeader } = item.handler
-    if (!mayHaveRun || repeatable === true || withoutLeader === 'silence') {
+    const { repeatable, silentWithoutLeader } = item.handler
+    if (!mayHaveRun || repeatable === true || silentWithoutLeader === true) {
       this.#hold(item)
       return
     }
@@ -306,7 +306,7 @@ export class Forwarder {
   }
 
   #reject(item: ForwardedRequest): void {
-    if (item.handler.withoutLeader === 'silence') return
+    if (item.handler.silentWithoutLeader) return
     const reply = response(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
     item.caller.connection.respond(item.request, reply)
   }

@@ -1,13 +1,12 @@
 import type { Random } from '../../../platform/index.ts'
 import {
-  challenge,
   isSameSecret,
   membershipProof,
   parseIntroduction,
   type RelayedClient,
   type RemotingCommand,
-  ResponseCode,
-  response
+  RequestCode,
+  responseTo
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { acceptedKeysOf, memberKeyOf } from '../../core/members/keys.ts'
@@ -43,7 +42,7 @@ export class MemberHandshakes {
   challenge(connection: Connection): RemotingCommand {
     const nonce = this.#random.bytes(NONCE_BYTES).toString('hex')
     this.#nonces.set(connection, nonce)
-    return response(ResponseCode.SUCCESS, null, challenge(nonce))
+    return responseTo(RequestCode.CHALLENGE, { __LMQ_NUMBER: nonce })
   }
 
   /**

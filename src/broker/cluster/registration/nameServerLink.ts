@@ -5,7 +5,13 @@ import {
   reasonOf,
   type Timer
 } from '../../../platform/index.ts'
-import { type RemotingCommand, ResponseCode } from '../../../protocol/index.ts'
+import {
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  responseHeader,
+  typedRequest
+} from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
 import type { RegistrationRequests } from './requests.ts'
 
@@ -196,26 +202,28 @@ export class NameServerLink {
     this.#isTableDue = false
     this.#topics.clear()
     const { command, ...sent } = this.#host.requests.table()
-    const { body, version, extFields } = await this.#invoke(command)
+    const response = await this.#invoke(command)
+    const { body, version } = response
+    const header = responseHeader(RequestCode.REGISTER_BROKER, response)
     this.#version = version
-    this.otherLog = extFields?.['otherLog'] ?? null
-    const other = extFields?.['nameHeldBy'] ?? extFields?.['nameTakenFrom']
-    if (other !== undefined) this.#host.nameConflict(other, extFields?.['nameHeldBy'] === other)
+    this.otherLog = header.otherLog ?? null
+    const other = header.nameHeldBy ?? header.nameTakenFrom
+    if (other !== undefined) this.#host.nameConflict(other, header.nameHeldBy === other)
     const isLeader = sent.brokerId === 0
-    this.#compareLeader(command, isLeader ? extFields?.['masterAddr'] : undefined)
+    this.#compareLeader(command, isLeader ? header.masterAddr : undefined)
     this.#tableTerm = isLeader && this.#conflictingAddress === null ? sent.term : null
     this.#host.logger.debug('Registered', { nameServer: this.address, ...sent })
     if (body !== null && body.length > 0) this.#host.onResponse(body)
   }
 
   /** Warns once if another broker is the leader for clients. `leader` is missing if this one is. */
-  #compareLeader({ extFields }: RemotingCommand, leader: string | undefined): void {
-    const conflictingAddress =
-      leader === undefined || leader === extFields?.['brokerAddr'] ? null : leader
+  #compareLeader(command: RemotingCommand, leader: string | undefined): void {
+    const { header } = typedRequest(RequestCode.REGISTER_BROKER, command)
+    const conflictingAddress = leader === undefined || leader === header.brokerAddr ? null : leader
     if (conflictingAddress !== null && conflictingAddress !== this.#conflictingAddress)
       this.#host.logger.warn(
         `LMQ3012: Clients do not see this broker: ${conflictingAddress} has the same brokerName. If it replaced this broker, start this one with an empty storePathRootDir, as its slave; if both are members of one group, ignore this; else set another brokerName`,
-        { nameServer: this.address, brokerName: extFields?.['brokerName'] ?? '' }
+        { nameServer: this.address, brokerName: header.brokerName }
       )
     this.#conflictingAddress = conflictingAddress
   }

@@ -1,7 +1,7 @@
 /** Keeps an empty broker from taking the name of another one, whose messages it would hide. */
 import { join } from 'node:path'
 import type { Disk } from '../../../platform/index.ts'
-import { ClusterInfo, parseHostText, RequestCode, request } from '../../../protocol/index.ts'
+import { ClusterInfo, parseHostText, RequestCode, requestOf } from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
 import type { Settings } from '../../config/index.ts'
 
@@ -33,7 +33,7 @@ export async function listedLeaders(
 ): Promise<string[]> {
   const responses = await Promise.allSettled(
     nameServers.map(async nameServer => {
-      const command = request(RequestCode.GET_BROKER_CLUSTER_INFO)
+      const command = requestOf(RequestCode.GET_BROKER_CLUSTER_INFO)
       const { body } = await client.invoke(nameServer, command, QUERY_TIMEOUT_MS)
       return ClusterInfo.decode(body).brokerAddrTable.get(brokerName)?.brokerAddrs.get(LEADER_ID)
     })

@@ -3,13 +3,14 @@ import {
   type DataVersion,
   encodePackedRegisterBrokerBody,
   encodeRegistration,
+  type FieldsOf,
   OWN_VERSION,
   REGISTER_FRAME_BYTES_MAX,
   RegisterBrokerBody,
   type RemotingCommand,
   RequestCode,
   registrationText,
-  request,
+  requestOf,
   signed,
   TopicConfig,
   TopicConfigSerializeWrapper,
@@ -129,14 +130,14 @@ export class RegistrationRequests {
 
   unregister(): RemotingCommand {
     return signed(
-      request(RequestCode.UNREGISTER_BROKER, this.#identity(this.#brokerId())),
+      requestOf(RequestCode.UNREGISTER_BROKER, this.#identity(this.#brokerId())),
       this.#config.settings.innerCredentials
     )
   }
 
-  #identity(brokerId: number): Record<string, string> {
+  #identity(brokerId: number): FieldsOf<typeof RequestCode.UNREGISTER_BROKER> {
     const { brokerName, clusterName } = this.#config.settings
-    return { brokerName, brokerAddr: this.#address, clusterName, brokerId: String(brokerId) }
+    return { brokerName, brokerAddr: this.#address, clusterName, brokerId }
   }
 
   #register(brokerId: number, body: Buffer, compressed: boolean): RemotingCommand {
@@ -148,17 +149,17 @@ export class RegistrationRequests {
       ...this.#logFields(),
       ...(leaderAddress === null || !this.advertisesLeaderAddress ? {} : { leaderAddress }),
       haServerAddr: `${self.host}:${self.port}`,
-      compressed: String(compressed),
-      bodyCrc32: String(crc32(body) & 0x7fffffff)
+      compressed,
+      bodyCrc32: crc32(body) & 0x7fffffff
     }
     return signed(
-      request(RequestCode.REGISTER_BROKER, header, body),
+      requestOf(RequestCode.REGISTER_BROKER, header, body),
       this.#config.settings.innerCredentials
     )
   }
 
   /** Lets name servers distinguish an empty broker from the one whose name it uses. */
-  #logFields(): Record<string, string> {
+  #logFields(): { logId?: string; empty?: string } {
     const { logId } = this.#store.raft.status()
     if (logId === '') return {}
     const { values, settings } = this.#config
@@ -174,7 +175,7 @@ export class RegistrationRequests {
     const queues = { brokerName, perm, readQueueNums, writeQueueNums, topicSysFlag }
     const body = TopicRouteData.encode(TopicRouteData.of({ queueDatas: [queues] }))
     return signed(
-      request(RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: topicName }, body),
+      requestOf(RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: topicName }, body),
       this.#config.settings.innerCredentials
     )
   }

@@ -1,4 +1,9 @@
-import { RaftRequestCode, RaftStatusBody, type RemotingCommand } from '../../../protocol/index.ts'
+import {
+  RaftStatusBody,
+  type RemotingCommand,
+  RequestCode,
+  requestOf
+} from '../../../protocol/index.ts'
 import type { ClusterContext } from '../context.ts'
 import type { SiteFile } from './siteFile.ts'
 
@@ -22,14 +27,14 @@ export class RestoredStore {
   readonly #broker: Needs
   readonly #file: SiteFile
   readonly #otherLogs: () => readonly string[]
-  readonly #invoke: (address: string, code: number) => Promise<RemotingCommand>
+  readonly #invoke: (address: string, request: RemotingCommand) => Promise<RemotingCommand>
   readonly #beganMs: number
 
   constructor(
     broker: Needs,
     file: SiteFile,
     otherLogs: () => readonly string[],
-    invoke: (address: string, code: number) => Promise<RemotingCommand>
+    invoke: (address: string, request: RemotingCommand) => Promise<RemotingCommand>
   ) {
     this.#broker = broker
     this.#file = file
@@ -76,7 +81,7 @@ export class RestoredStore {
 
   async #hasLeaderAndMember(address: string, selfId: string): Promise<boolean> {
     try {
-      const { body } = await this.#invoke(address, RaftRequestCode.RAFT_STATUS)
+      const { body } = await this.#invoke(address, requestOf(RequestCode.RAFT_STATUS))
       const { leaderId, members } = RaftStatusBody.decode(body)
       return leaderId !== '' && members.length > 1 && members.some(({ id }) => id === selfId)
     } catch {

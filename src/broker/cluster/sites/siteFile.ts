@@ -2,9 +2,9 @@ import { join } from 'node:path'
 import { type Disk, type Logger, type Platform, reasonOf } from '../../../platform/index.ts'
 import {
   isSlaveId,
-  RaftRequestCode,
   RaftStatusBody,
-  request,
+  RequestCode,
+  requestOf,
   SiteFileBody,
   signed
 } from '../../../protocol/index.ts'
@@ -129,7 +129,7 @@ async function isEmptyWhileOtherSiteLeads({
   const { selfId, rootDirectory, raftGroup, innerCredentials } = settings
   if (isSlaveId(selfId) || (await platform.disk.exists(join(rootDirectory, 'raft')))) return false
   for (const address of await listedLeaders(settings, client)) {
-    const command = signed(request(RaftRequestCode.RAFT_STATUS), innerCredentials)
+    const command = signed(requestOf(RequestCode.RAFT_STATUS), innerCredentials)
     const status = await client
       .invoke(address, command, QUERY_TIMEOUT_MS)
       .then(({ body }) => RaftStatusBody.decode(body))

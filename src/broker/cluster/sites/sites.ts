@@ -6,18 +6,17 @@ import {
   membershipProof,
   type QuarantinedStore,
   quarantinedText,
-  RaftRequestCode,
-  RaftResponseBody,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  request,
-  response,
+  requestOf,
+  responseHeader,
+  responseTo,
   SiteStatusBody,
   signed
 } from '../../../protocol/index.ts'
 import { forkedMessages } from '../../../store/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { knownKeysOf, memberKeyOf } from '../../core/members/keys.ts'
 import type { ClusterContext } from '../context.ts'
 import { RestoredStore } from './restoredStore.ts'
@@ -71,7 +70,7 @@ export class Sites {
     restart: (reason: string) => void,
     otherLogs: () => readonly string[]
   ) {
-    this.restored = new RestoredStore(broker, file, otherLogs, (at, code) => this.#invoke(at, code))
+    this.restored = new RestoredStore(broker, file, otherLogs, (...call) => this.#invoke(...call))
     this.#broker = broker
     this.#poll = new PeriodicTask(broker.platform.clock, () => this.#pollSites())
     this.#file = file
@@ -182,16 +181,16 @@ export class Sites {
   /** Returns the address of the new primary that the witness has recorded, or null. */
   async #recordedPrimary(logId: string): Promise<string | null> {
     const fields = { namespace: WITNESS_NAMESPACE, key: logId }
-    const response = await this.#invoke(this.#witness, RequestCode.GET_KV_CONFIG, fields)
+    const response = await this.#invoke(this.#witness, requestOf(RequestCode.GET_KV_CONFIG, fields))
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
-    return succeeded(response).extFields?.['value'] ?? ''
+    return responseHeader(RequestCode.GET_KV_CONFIG, succeeded(response)).value ?? ''
   }
 
   /** Returns whether the slave still follows this log. Yields to it if it has taken over. */
   async #querySlave(address: string, logId: string): Promise<boolean> {
     let status: SiteStatusBody
     try {
-      const response = await this.#invoke(address, RaftRequestCode.SITE_STATUS)
+      const response = await this.#invoke(address, requestOf(RequestCode.SITE_STATUS))
       if (response.code !== ResponseCode.SUCCESS) return false
       status = SiteStatusBody.decode(response.body)
     } catch {
@@ -279,7 +278,7 @@ export class Sites {
         if (newPrimary !== null && newPrimary !== address)
           throw new Error(`${newPrimary} has taken over`)
         const fields = { namespace: WITNESS_NAMESPACE, key: logId, value: address }
-        succeeded(await this.#invoke(witness, RequestCode.PUT_KV_CONFIG, fields))
+        succeeded(await this.#invoke(witness, requestOf(RequestCode.PUT_KV_CONFIG, fields)))
       }
     } catch (error) {
       this.#isTakingOver = false
@@ -308,24 +307,16 @@ export class Sites {
     this.#restart('Taking over: restarting as the leader.')
   }
 
-  #invoke(
-    address: string,
-    code: number,
-    fields?: Record<string, string>
-  ): Promise<RemotingCommand> {
+  #invoke(address: string, request: RemotingCommand): Promise<RemotingCommand> {
     const { client, config } = this.#broker
-    const command = signed(request(code, fields), config.settings.innerCredentials)
+    const command = signed(request, config.settings.innerCredentials)
     return client.invoke(address, command, QUERY_TIMEOUT_MS)
   }
 
-  handlers(): Handler<ClusterContext>[] {
+  handlers(): Handlers<ClusterContext> {
     const { store, config, logger } = this.#broker
-    const ofThisMember = { aboutThisMember: true, needsLeader: false } as const
-    const status: Handler<ClusterContext> = {
-      ...ofThisMember,
-      code: RaftRequestCode.SITE_STATUS,
-      servedAfterRemoval: true,
-      handle: async () => {
+    return {
+      SITE_STATUS: async request => {
         const quarantined = await this.quarantinedStores()
         const body = SiteStatusBody.encode({
           logId: store.raft.status().logId,
@@ -336,20 +327,15 @@ export class Sites {
           forks: this.#file.content.forks,
           setAside: quarantined
         })
-        return response(ResponseCode.SUCCESS, null, null, body)
-      }
-    }
-    const takeOver: Handler<ClusterContext> = {
-      ...ofThisMember,
-      code: RaftRequestCode.SITE_TAKE_OVER,
-      handle: async (_request, caller) => {
+        return responseTo(request, {}, body)
+      },
+      SITE_TAKE_OVER: async (request, caller) => {
         logger.info('Failover requested', { by: caller.address })
         const text = await this.#takeOver()
         const body = { refusal: text === null ? '' : 'refused', text: text ?? '', leaderId: '' }
-        return response(ResponseCode.SUCCESS, null, null, RaftResponseBody.encode(body))
+        return responseTo(request, {}, body)
       }
     }
-    return [status, takeOver]
   }
 }
 

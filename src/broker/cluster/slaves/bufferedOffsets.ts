@@ -6,7 +6,7 @@ import {
   reasonOf,
   type Timer
 } from '../../../platform/index.ts'
-import { RequestCode, ResponseCode, request } from '../../../protocol/index.ts'
+import { RequestCode, ResponseCode, requestOf } from '../../../protocol/index.ts'
 import type { ConsumerOffset, Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { MemberLinks } from '../../core/members/memberLinks.ts'
@@ -144,11 +144,8 @@ export class BufferedOffsets {
 
   async #send(master: string, offset: ConsumerOffset): Promise<void> {
     const { group, topic, queueId } = offset
-    const fields = { consumerGroup: group, topic, queueId: String(queueId) }
-    const command = request(RequestCode.UPDATE_CONSUMER_OFFSET, {
-      ...fields,
-      commitOffset: String(offset.offset)
-    })
+    const fields = { consumerGroup: group, topic, queueId, commitOffset: offset.offset }
+    const command = requestOf(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
     const { code, remark } = await this.#members.invoke(master, command, FLUSH_TIMEOUT_MS)
     // Other codes are final: the topic or the group was deleted.
     if (code !== ResponseCode.SERVICE_NOT_AVAILABLE && code !== ResponseCode.SYSTEM_BUSY) return

@@ -1,15 +1,15 @@
 import { LogOnce, PeriodicTask, pause, reasonOf } from '../../../platform/index.ts'
 import {
   ClusterInfo,
+  type FieldsOf,
   hostText,
   parseHostText,
-  RaftRequestCode,
   RaftResponseBody,
   RaftStatusBody,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  request,
+  requestOf,
   SLAVE_PRIORITY,
   signRequest,
   TRANSIENT_REJECTIONS
@@ -203,7 +203,7 @@ export class MasterLink {
     const { raft } = this.#broker.store
     const { settings } = this.#broker.config
     const address = await this.#masterAddress()
-    const response = await this.#invoke(address, request(RaftRequestCode.RAFT_STATUS))
+    const response = await this.#invoke(address, requestOf(RequestCode.RAFT_STATUS))
     const { group, leaderId, members } = RaftStatusBody.decode(response.body)
     if (group !== settings.raftGroup)
       throw new Error(`${address} is a broker of ${group}, not of ${settings.raftGroup}`)
@@ -228,7 +228,7 @@ export class MasterLink {
         op: 'add',
         id: selfId,
         raftAddr: this.#raftAddress,
-        priority: String(staysLearner ? SLAVE_PRIORITY : 0)
+        priority: staysLearner ? SLAVE_PRIORITY : 0
       })
       if (refusal === '' || refusal === 'isMember') return
       if (!TRANSIENT_REJECTIONS.includes(refusal)) throw new Error(text)
@@ -239,11 +239,11 @@ export class MasterLink {
     }
   }
 
-  async #change(address: string, fields: Record<string, string>): Promise<RaftResponseBody> {
-    const response = await this.#invoke(
-      address,
-      request(RaftRequestCode.RAFT_CHANGE_MEMBER, fields)
-    )
+  async #change(
+    address: string,
+    fields: FieldsOf<typeof RequestCode.RAFT_CHANGE_MEMBER>
+  ): Promise<RaftResponseBody> {
+    const response = await this.#invoke(address, requestOf(RequestCode.RAFT_CHANGE_MEMBER, fields))
     return RaftResponseBody.decode(response.body)
   }
 
@@ -265,7 +265,7 @@ export class MasterLink {
     const failures: string[] = []
     for (const nameServer of nameServers) {
       try {
-        const command = request(RequestCode.GET_BROKER_CLUSTER_INFO)
+        const command = requestOf(RequestCode.GET_BROKER_CLUSTER_INFO)
         const response = await this.#broker.client.invoke(nameServer, command, CALL_TIMEOUT_MS)
         const { brokerAddrTable } = ClusterInfo.decode(response.body)
         const address = brokerAddrTable.get(brokerName)?.brokerAddrs.get(LEADER_ID)

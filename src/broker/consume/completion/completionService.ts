@@ -2,14 +2,14 @@ import { KeyedMutex, pause } from '../../../platform/index.ts'
 import {
   decodeStoredMessage,
   featureProblem,
-  JobRequestCode,
   MessageProperty,
   offsetIdOf,
   type RemotingCommand,
+  RequestCode,
+  type RequestOf,
   ResponseCode,
-  requiredLong,
-  requiredText,
   response,
+  responseTo,
   retryTopic,
   SENT_BY,
   SENT_FOR,
@@ -17,7 +17,7 @@ import {
 } from '../../../protocol/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { meterCommand, quotaResponse } from '../../core/quotas/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
@@ -54,31 +54,23 @@ export class CompletionService implements Feature<ConsumeContext> {
     this.#marks.lead(term)
   }
 
-  handlers(): Handler<ConsumeContext>[] {
-    return [
-      {
-        code: JobRequestCode.COMPLETE_MESSAGE,
-        needsLeader: true,
-        repeatable: true,
-        handle: (request, caller) => this.#handle(request, caller)
-      }
-    ]
+  handlers(): Handlers<ConsumeContext> {
+    return {
+      COMPLETE_MESSAGE: (request, caller) => this.#handle(request, caller)
+    }
   }
 
-  async #handle(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+  async #handle(request: RequestOf<'COMPLETE_MESSAGE'>, caller: Caller): Promise<RemotingCommand> {
     const { topics, groups } = this.#broker
-    const fields = request.extFields
-    const group = requiredText(fields, 'consumerGroup')
-    const topic = requiredText(fields, 'topic')
-    const attemptId = requiredText(fields, 'attemptId')
+    const { consumerGroup: group, topic, attemptId } = request.header
     if (!/^\w{8,64}$/.test(attemptId))
       return illegal('attemptId must have 8 to 64 letters or digits')
     const problem = featureProblem(topics.find(topic) ?? { topicName: topic }, 'completion')
     if (problem !== null) return illegal(problem)
     if (groups.find(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-    const message = await this.#messageAt(requiredLong(fields, 'offset'), topic, group)
-    const messageId = requiredText(fields, 'messageId')
+    const message = await this.#messageAt(request.header.offset, topic, group)
+    const { messageId } = request.header
     const ownId = message?.properties.get(MessageProperty.UNIQ_KEY)
     if (message === null || (ownId ?? offsetIdOf(message)) !== messageId)
       return illegal(`the message ${messageId} of ${topic} is no longer stored`)
@@ -106,7 +98,7 @@ export class CompletionService implements Feature<ConsumeContext> {
 
   async #complete(
     { name, topic, group, attemptId, message }: Step,
-    request: RemotingCommand,
+    request: RequestOf<'COMPLETE_MESSAGE'>,
     caller: Caller
   ): Promise<RemotingCommand> {
     const broker = this.#broker
@@ -155,7 +147,7 @@ interface Step {
 /** `result` is the body of a marker: the attempt's id, then those of its messages. */
 function responseOf(result: string): RemotingCommand {
   const [attemptId = '', ...ids] = result.split(' ')
-  return response(ResponseCode.SUCCESS, null, { attemptId, messageIds: ids.join(' ') })
+  return responseTo(RequestCode.COMPLETE_MESSAGE, { attemptId, messageIds: ids.join(' ') })
 }
 
 function illegal(remark: string): RemotingCommand {

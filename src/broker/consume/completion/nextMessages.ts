@@ -6,9 +6,7 @@ import {
   featureProblem,
   hasPriorities,
   MessageProperty,
-  optionalInt,
-  optionalText,
-  type RemotingCommand,
+  type RequestOf,
   SystemTopic,
   TopicPerm
 } from '../../../protocol/index.ts'
@@ -37,22 +35,26 @@ export class NextMessages {
   ids: string[] = []
   readonly #path: SendPath
   readonly #broker: ConsumeContext
-  readonly #request: RemotingCommand
+  readonly #request: RequestOf<'COMPLETE_MESSAGE'>
   readonly #caller: Caller
   readonly #usage: AccountUsage | null
   readonly #topics: readonly string[]
   readonly #queueIds: readonly number[]
 
-  constructor(path: SendPath, broker: ConsumeContext, request: RemotingCommand, caller: Caller) {
+  constructor(
+    path: SendPath,
+    broker: ConsumeContext,
+    request: RequestOf<'COMPLETE_MESSAGE'>,
+    caller: Caller
+  ) {
     this.#path = path
     this.#broker = broker
     this.#request = request
     this.#caller = caller
     this.#usage = broker.quotas.of(caller.account)
-    const listOf = (name: string): string[] =>
-      (optionalText(request.extFields, name) ?? '').split(';').filter(each => each !== '')
-    this.#topics = listOf('topics')
-    this.#queueIds = listOf('queueIds').map(Number)
+    const listOf = (list = ''): string[] => list.split(';').filter(each => each !== '')
+    this.#topics = listOf(request.header.topics)
+    this.#queueIds = listOf(request.header.queueIds).map(Number)
   }
 
   /**
@@ -63,7 +65,7 @@ export class NextMessages {
     const { validator } = this.#path
     if (this.#topics.length > COMPLETION_SENDS_MAX)
       return illegal(`a completion can send up to ${COMPLETION_SENDS_MAX} messages`)
-    const queues = optionalInt(this.#request.extFields, 'newTopicQueues') ?? 4
+    const queues = this.#request.header.newTopicQueues ?? 4
     const requested = { template: SystemTopic.AUTO_CREATE, queues, sysFlag: 0 }
     for (const name of new Set(this.#topics)) {
       const problem = featureProblem(

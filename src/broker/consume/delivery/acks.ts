@@ -6,14 +6,11 @@ import {
   decodePopHandle,
   markedTopic,
   type RemotingCommand,
-  RequestCode,
   ResponseCode,
-  requiredLong,
-  requiredText,
   response
 } from '../../../protocol/index.ts'
 import type { PopAck, PopQueueRef } from '../../../store/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { DeliveryMode } from './mode.ts'
 
@@ -24,51 +21,38 @@ const NOTHING_NAMED = 'the batch names no message'
  * once the acknowledgements are committed. Messages that are no longer in flight are ignored, as in
  * RocketMQ: they were already acknowledged or redelivered.
  */
-export const ackHandlers: readonly Handler<ConsumeContext>[] = [
-  {
-    code: RequestCode.ACK_MESSAGE,
-    needsLeader: true,
-    repeatable: true,
-    async handle(request, caller, broker) {
-      const queue = await broker.modes.queueOf(request)
-      const offset = requiredLong(request.extFields, 'offset')
-      const extraInfo = requiredText(request.extFields, 'extraInfo')
-      const end = broker.store.queues.maxOffset(queue.topic, queue.queueId) + 1
-      const rejection =
-        checkQueue(queue, broker, caller.connection.remoteAddress) ??
-        checkOffset(queue, offset, extraInfo, end, broker)
-      if (rejection !== null) return rejection
-      const handle = decodePopHandle(extraInfo)
-      const { startOffset, popTime } = handle
-      broker.stats.acknowledged(queue.group, queue.topic, 1)
-      const ack = extended(queue, { startOffset, popTime, offsets: [offset] })
-      return (
-        (await broker.modes.forHandle(queue, handle).ack(ack)) ?? response(ResponseCode.SUCCESS)
-      )
-    }
+export const ackHandlers: Handlers<ConsumeContext> = {
+  async ACK_MESSAGE(request, caller, broker) {
+    const queue = await broker.modes.queueOf(request)
+    const { offset, extraInfo } = request.header
+    const end = broker.store.queues.maxOffset(queue.topic, queue.queueId) + 1
+    const rejection =
+      checkQueue(queue, broker, caller.connection.remoteAddress) ??
+      checkOffset(queue, offset, extraInfo, end, broker)
+    if (rejection !== null) return rejection
+    const handle = decodePopHandle(extraInfo)
+    const { startOffset, popTime } = handle
+    broker.stats.acknowledged(queue.group, queue.topic, 1)
+    const ack = extended(queue, { startOffset, popTime, offsets: [offset] })
+    return (await broker.modes.forHandle(queue, handle).ack(ack)) ?? response(ResponseCode.SUCCESS)
   },
-  {
-    code: RequestCode.BATCH_ACK_MESSAGE,
-    needsLeader: true,
-    repeatable: true,
-    async handle({ body }, _caller, { modes, stats }) {
-      const records = body === null ? [] : BatchAckMessageRequestBody.decode(body).acks
-      if (records.length === 0) return response(ResponseCode.NO_MESSAGE, NOTHING_NAMED)
-      const open: { mode: DeliveryMode; ack: PopAck }[] = []
-      for (const record of records) {
-        const named = ackOf(record)
-        const mode = modes.forHandle(named, record)
-        const offsets = mode.inFlight(named)
-        if (offsets.length === 0) continue
-        const isWhole = offsets.length === named.offsets.length
-        open.push({ mode, ack: isWhole ? named : { ...named, offsets } })
-      }
-      for (const { ack } of open) stats.acknowledged(ack.group, ack.topic, ack.offsets.length)
-      const rejections = await Promise.all(open.map(({ mode, ack }) => mode.ack(ack)))
-      return rejections.find(rejection => rejection !== null) ?? response(ResponseCode.SUCCESS)
+  async BATCH_ACK_MESSAGE({ body }, _caller, { modes, stats }) {
+    const records = body === null ? [] : BatchAckMessageRequestBody.decode(body).acks
+    if (records.length === 0) return response(ResponseCode.NO_MESSAGE, NOTHING_NAMED)
+    const open: { mode: DeliveryMode; ack: PopAck }[] = []
+    for (const record of records) {
+      const named = ackOf(record)
+      const mode = modes.forHandle(named, record)
+      const offsets = mode.inFlight(named)
+      if (offsets.length === 0) continue
+      const isWhole = offsets.length === named.offsets.length
+      open.push({ mode, ack: isWhole ? named : { ...named, offsets } })
     }
+    for (const { ack } of open) stats.acknowledged(ack.group, ack.topic, ack.offsets.length)
+    const rejections = await Promise.all(open.map(({ mode, ack }) => mode.ack(ack)))
+    return rejections.find(rejection => rejection !== null) ?? response(ResponseCode.SUCCESS)
   }
-]
+}
 
 /** Returns the messages that a record of BATCH_ACK_MESSAGE names. */
 export function ackOf(record: BatchAck): PopAck {

@@ -1,14 +1,5 @@
-import {
-  decodePopHandle,
-  failureIn,
-  optionalInt,
-  RequestCode,
-  ResponseCode,
-  requiredLong,
-  requiredText,
-  response
-} from '../../../protocol/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import { decodePopHandle, failureIn, ResponseCode, response } from '../../../protocol/index.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkOffset, checkQueue } from './acks.ts'
 import { checkInvisible } from './checks.ts'
@@ -32,17 +23,11 @@ const FAILURES_MAX = 10_000
  * one: gateways requeue messages that no client has seen. `gateway` names the gateway that holds
  * the message, as in POP_MESSAGE. An ordering key records the `reason` and `stack` of its failure.
  */
-export const changeInvisibleTime: Handler<ConsumeContext> = {
-  code: RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
-  needsLeader: true,
-  repeatable: true,
-  async handle(request, caller, broker) {
-    const fields = request.extFields
+export const changeInvisibleTime: Handlers<ConsumeContext> = {
+  async CHANGE_MESSAGE_INVISIBLETIME(request, caller, broker) {
+    const { header } = request
     const queue = await broker.modes.queueOf(request)
-    const offset = requiredLong(fields, 'offset')
-    const invisibleMs = requiredLong(fields, 'invisibleTime')
-    const extraInfo = requiredText(fields, 'extraInfo')
-    const failures = optionalInt(fields, 'failures')
+    const { offset, invisibleTime: invisibleMs, extraInfo, failures = null } = header
     if (failures !== null && (failures < 0 || failures > FAILURES_MAX))
       return response(
         ResponseCode.INVALID_PARAMETER,
@@ -60,11 +45,11 @@ export const changeInvisibleTime: Handler<ConsumeContext> = {
       offset,
       handle,
       invisibleMs,
-      keepsHandle: fields?.['keepHandle'] === 'true',
-      suspends: fields?.['suspend'] === 'true',
+      keepsHandle: header.keepHandle === true,
+      suspends: header.suspend === true,
       failures,
-      failure: failureIn(fields),
-      gateway: gatewayOf(fields)
+      failure: failureIn(header),
+      gateway: gatewayOf(header.gateway)
     })
   }
 }

@@ -4,13 +4,14 @@ import type {
   PopHandle,
   QueueTable,
   RemotingCommand,
+  RequestOf,
   StoredMessage
 } from '../../../protocol/index.ts'
 import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Caller } from '../../core/caller.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { PopRequest } from './popRequest.ts'
+import type { PollRequest, PopRequest } from './popRequest.ts'
 
 /**
  * Tracks the progress of groups that consume in one mode. For pulling groups this is all that the
@@ -131,9 +132,12 @@ export interface KeyOrder {
 /** Groups read queues below the topic, and have no offsets in the topic itself. */
 export interface SubQueues {
   /** Parses a pop or notification in the mode's own format. Returns null for other requests. */
-  parse(request: RemotingCommand, caller: Caller): PopRequest | null
+  parse(request: PollRequest, caller: Caller): PopRequest | null
   /** Resolves to the queue that delivered a message, if it isn't the one that the request names. */
-  queueOf(request: RemotingCommand, named: PopQueueRef): Promise<PopQueueRef | null>
+  queueOf(
+    request: RequestOf<'ACK_MESSAGE' | 'CHANGE_MESSAGE_INVISIBLETIME'>,
+    named: PopQueueRef
+  ): Promise<PopQueueRef | null>
   /** Returns where the group reads a message. */
   readAt(message: Tracked, at: QueuePosition): QueuePosition
   groupsOf(topic: string): string[]

@@ -1,8 +1,7 @@
 import {
   POP_ORDER_REVIVE_QUEUE,
   type RemotingCommand,
-  requiredInt,
-  requiredText
+  type RequestOf
 } from '../../../protocol/index.ts'
 import type { PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { DeliveryMode, GroupProgress, Reset } from './mode.ts'
@@ -42,11 +41,13 @@ export class DeliveryModes {
   }
 
   /** Resolves to the queue of the message in flight that a request names. */
-  async queueOf(request: RemotingCommand): Promise<PopQueueRef> {
+  async queueOf(
+    request: RequestOf<'ACK_MESSAGE' | 'CHANGE_MESSAGE_INVISIBLETIME'>
+  ): Promise<PopQueueRef> {
     const named = {
-      group: requiredText(request.extFields, 'consumerGroup'),
-      topic: requiredText(request.extFields, 'topic'),
-      queueId: requiredInt(request.extFields, 'queueId')
+      group: request.header.consumerGroup,
+      topic: request.header.topic,
+      queueId: request.header.queueId
     }
     for (const mode of this.all) {
       const queue = await mode.subQueues?.queueOf(request, named)

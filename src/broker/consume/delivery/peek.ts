@@ -1,12 +1,6 @@
-import {
-  RequestCode,
-  ResponseCode,
-  requiredInt,
-  requiredText,
-  response
-} from '../../../protocol/index.ts'
+import { ResponseCode, type ResponseTexts, response, responseTo } from '../../../protocol/index.ts'
 import { PullStatus } from '../../../store/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkRead } from './checks.ts'
@@ -23,18 +17,15 @@ interface Peeked {
 }
 
 /** PEEK_MESSAGE (200052): returns the messages that a pop would find, without consuming them. */
-export const peekMessage: Handler<ConsumeContext> = {
-  code: RequestCode.PEEK_MESSAGE,
-  needsLeader: true,
-  repeatable: true,
-  async handle(request, caller, broker) {
-    const fields = request.extFields
+export const peekMessage: Handlers<ConsumeContext> = {
+  async PEEK_MESSAGE(request, caller, broker) {
+    const { header } = request
     const requested = {
-      group: requiredText(fields, 'consumerGroup'),
-      topic: requiredText(fields, 'topic'),
-      queueId: requiredInt(fields, 'queueId')
+      group: header.consumerGroup,
+      topic: header.topic,
+      queueId: header.queueId
     }
-    const maxMessages = Math.min(MESSAGES_MAX, requiredInt(fields, 'maxMsgNums'))
+    const maxMessages = Math.min(MESSAGES_MAX, header.maxMsgNums)
     const topic = checkRead(requested, broker, caller.connection.remoteAddress)
     if ('code' in topic) return topic
     const { platform, topics } = broker
@@ -52,7 +43,7 @@ export const peekMessage: Handler<ConsumeContext> = {
     const peeked: Peeked = { chunks: [], count: 0, bytes: 0, restNum: 0 }
     for (const [name, queueId] of queues)
       await peek(broker, requested.group, name, queueId, maxMessages, peeked)
-    const restNum = { restNum: String(peeked.restNum) }
+    const restNum: ResponseTexts<'PEEK_MESSAGE'> = { restNum: String(peeked.restNum) }
     if (peeked.count === 0)
       return response(ResponseCode.PULL_NOT_FOUND, PullStatus.NO_MESSAGE_IN_QUEUE, restNum)
     return response(ResponseCode.SUCCESS, PullStatus.FOUND, restNum, Buffer.concat(peeked.chunks))
@@ -95,21 +86,15 @@ async function peek(
 }
 
 /** POLLING_INFO (200055): counts the pops that wait for a topic, group and queue. */
-export function pollingInfo(holds: PopHolds): Handler<ConsumeContext> {
+export function pollingInfo(holds: PopHolds): Handlers<ConsumeContext> {
   return {
-    code: RequestCode.POLLING_INFO,
-    needsLeader: true,
-    repeatable: true,
-    handle(request, caller, broker) {
-      const fields = request.extFields
-      const group = requiredText(fields, 'consumerGroup')
-      const topic = requiredText(fields, 'topic')
-      const queueId = requiredInt(fields, 'queueId')
+    POLLING_INFO(request, caller, broker) {
+      const { consumerGroup: group, topic, queueId } = request.header
       const checked = checkRead({ group, topic, queueId }, broker, caller.connection.remoteAddress)
       if ('code' in checked) return checked
       let waiting = holds.waitingOf(topic, group, queueId)
       for (const mode of broker.modes.all) waiting += mode.keyOrder?.waitingOf(topic, group) ?? 0
-      return response(ResponseCode.SUCCESS, null, { pollingNum: String(waiting) })
+      return responseTo(request, { pollingNum: waiting })
     }
   }
 }

@@ -1,4 +1,4 @@
-import type { RemotingCommand } from '../../../protocol/index.ts'
+import { fieldText, type RemotingCommand } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { PollQuota } from '../../core/longPolling/index.ts'
@@ -49,7 +49,7 @@ export class PopPolls {
   /** Records that the request's group polls. */
   record(request: RemotingCommand): void {
     const { store, platform } = this.#broker
-    const group = store.tables.groups.get(request.extFields?.['consumerGroup'] ?? '')
+    const group = store.tables.groups.get(fieldText(request, 'consumerGroup') ?? '')
     if (group === undefined) return
     const untilMs = platform.clock.monotonicMs() + pollMsOf(request)
     this.#polledUntil.set(group, Math.max(untilMs, this.#polledUntil.get(group) ?? 0))

@@ -1,19 +1,17 @@
 import { crc32 } from 'node:zlib'
 import {
   BULK_POP_MESSAGES_MAX,
-  optionalInt,
-  optionalLong,
-  optionalText,
+  fieldText,
   type RemotingCommand,
-  requiredInt,
-  requiredLong,
-  requiredText
+  type RequestOf
 } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { MessageFilter } from '../../../store/index.ts'
 import type { Caller } from '../../core/handler.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { FromMax } from './fromMax.ts'
+
+export type PollRequest = RequestOf<'POP_MESSAGE' | 'POP_LITE_MESSAGE' | 'NOTIFICATION'>
 
 /** One POP_MESSAGE or NOTIFICATION while it is handled or held, with the fields of its header. */
 export class PopRequest implements RequestHead {
@@ -76,39 +74,44 @@ export class PopRequest implements RequestHead {
   /** Set while it is held: the log time at which a blocked queue is unblocked. */
   unblockAtMs = Number.POSITIVE_INFINITY
 
-  constructor(request: RemotingCommand, caller: Caller, nowMs: number, wallMs: number) {
-    const fields = request.extFields
+  constructor(
+    request: RequestOf<'POP_MESSAGE' | 'NOTIFICATION'>,
+    caller: Caller,
+    nowMs: number,
+    wallMs: number
+  ) {
+    const { header } = request
     this.connection = caller.connection
     this.account = caller.account
     this.code = request.code
     this.opaque = request.opaque
     this.flag = request.flag
     this.serializeType = request.serializeType
-    this.group = requiredText(fields, 'consumerGroup')
-    this.topic = requiredText(fields, 'topic')
-    this.queueId = requiredInt(fields, 'queueId')
-    this.maxMsgNums = optionalInt(fields, 'maxMsgNums') ?? 0
-    const bulk = optionalInt(fields, 'bulkMsgNums')
+    this.group = header.consumerGroup
+    this.topic = header.topic
+    this.queueId = header.queueId
+    this.maxMsgNums = header.maxMsgNums ?? 0
+    const { bulkMsgNums: bulk = null } = header
     this.isBulk = bulk !== null
     this.maxMessages = bulk === null ? this.maxMsgNums : Math.min(bulk, BULK_POP_MESSAGES_MAX)
-    this.invisibleMs = optionalLong(fields, 'invisibleTime') ?? 0
-    this.pollMs = requiredLong(fields, 'pollTime')
-    this.bornMs = (optionalLong(fields, 'bornTime') ?? 0) || wallMs
-    const fromMax = (optionalInt(fields, 'initMode') ?? 0) !== 0
-    this.fromMax = fromMax && (optionalText(fields, 'prefersFirst') === 'true' ? 'ifTrimmed' : true)
-    this.fromNext = optionalText(fields, 'fromNext') === 'true'
-    this.subscription = optionalText(fields, 'exp') || null
-    this.expressionType = optionalText(fields, 'expType')
-    this.order = optionalText(fields, 'order')?.toLowerCase() === 'true'
+    this.invisibleMs = header.invisibleTime ?? 0
+    this.pollMs = header.pollTime
+    this.bornMs = header.bornTime || wallMs
+    const fromMax = (header.initMode ?? 0) !== 0
+    this.fromMax = fromMax && (header.prefersFirst === true ? 'ifTrimmed' : true)
+    this.fromNext = header.fromNext === true
+    this.subscription = header.exp || null
+    this.expressionType = header.expType ?? null
+    this.order = header.order === true
     // An ordered pop writes it to the log, once for each queue.
-    const attemptId = optionalText(fields, 'attemptId')
+    const { attemptId = null } = header
     this.attemptId = attemptId === null ? null : shortName(attemptId)
-    this.gateway = gatewayOf(fields)
-    this.worker = optionalText(fields, 'clientId')
-    this.maxKeys = Math.max(1, optionalInt(fields, 'maxKeys') ?? this.maxMessages)
-    this.retriesSeparately = optionalText(fields, 'retriesAlone') === 'true'
-    this.pullsRetries = optionalText(fields, 'pullsRetries') === 'true'
-    this.retriesFirst = optionalText(fields, 'retriesFirst') === 'true'
+    this.gateway = gatewayOf(header.gateway)
+    this.worker = header.clientId ?? null
+    this.maxKeys = Math.max(1, header.maxKeys ?? this.maxMessages)
+    this.retriesSeparately = header.retriesAlone === true
+    this.pullsRetries = header.pullsRetries === true
+    this.retriesFirst = header.retriesFirst === true
     this.arrivedMs = nowMs
     const ageMs = Math.max(0, wallMs - this.bornMs)
     this.deadlineMs = nowMs + Math.min(this.pollMs - ageMs, POLL_MS_MAX)
@@ -126,14 +129,13 @@ export class PopRequest implements RequestHead {
 }
 
 /** Returns the gateway that a request names, as in `PopTake`; undefined if it names none. */
-export function gatewayOf(fields: RemotingCommand['extFields']): number | undefined {
-  const name = optionalText(fields, 'gateway')
-  return name === null ? undefined : crc32(name)
+export function gatewayOf(name: string | undefined): number | undefined {
+  return name === undefined ? undefined : crc32(name)
 }
 
 /** Returns how long the leader may hold a forwarded poll, ms. */
 export function pollMsOf(request: RemotingCommand): number {
-  const pollMs = Number(request.extFields?.['pollTime'] ?? 0)
+  const pollMs = Number(fieldText(request, 'pollTime') ?? 0)
   return pollMs > 0 ? Math.min(pollMs, POLL_MS_MAX) : 0
 }
 
@@ -143,8 +145,8 @@ export const POLL_CHECK_MS = 50
 export const POLL_MS_MAX = 600_000
 
 /** Throws ProtocolError if a POP_MESSAGE lacks a field that only it must have. */
-export function requirePopFields(request: RemotingCommand): void {
-  requiredInt(request.extFields, 'maxMsgNums')
-  requiredLong(request.extFields, 'invisibleTime')
-  requiredInt(request.extFields, 'initMode')
+export function requirePopFields({ header }: RequestOf<'POP_MESSAGE'>): void {
+  void header.maxMsgNums
+  void header.invisibleTime
+  void header.initMode
 }

@@ -2,6 +2,7 @@ import { reasonOf } from '../../../platform/index.ts'
 import {
   type RemotingCommand,
   RequestCode,
+  type RequestOf,
   ResponseCode,
   response
 } from '../../../protocol/index.ts'
@@ -9,7 +10,7 @@ import { NotLeaderError } from '../../../raft/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
 import { type Caller, clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { untilReadable } from '../../core/quotas/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -18,7 +19,7 @@ import { changeInvisibleTime } from './changeInvisible.ts'
 import { Gateways } from './gateways.ts'
 import { peekMessage, pollingInfo } from './peek.ts'
 import { PopPolls } from './polls.ts'
-import { PopRequest, pollMsOf, requirePopFields } from './popRequest.ts'
+import { type PollRequest, PopRequest, pollMsOf, requirePopFields } from './popRequest.ts'
 import { emptyResponse } from './responses.ts'
 
 /** Time after the end of its last poll for which a group counts as popping, ms. */
@@ -45,24 +46,23 @@ export class PopService implements Feature<ConsumeContext> {
     })
   }
 
-  handlers(): Handler<ConsumeContext>[] {
-    const poll = { needsLeader: true, heldMs: pollMsOf } as const
-    const pop = (request: RemotingCommand, caller: Caller) =>
-      this.#take(this.#parse(request, caller))
-    return [
-      { ...poll, code: RequestCode.POP_MESSAGE, handle: pop },
-      { ...poll, code: RequestCode.POP_LITE_MESSAGE, handle: pop },
-      {
-        ...poll,
-        code: RequestCode.NOTIFICATION,
-        repeatable: true,
+  handlers(): Handlers<ConsumeContext> {
+    const pop = {
+      heldMs: pollMsOf,
+      handle: (request: PollRequest, caller: Caller) => this.#take(this.#parse(request, caller))
+    }
+    return {
+      POP_MESSAGE: pop,
+      POP_LITE_MESSAGE: pop,
+      NOTIFICATION: {
+        ...pop,
         handle: (request, caller) => this.#notify(this.#parse(request, caller))
       },
       ...ackHandlers,
-      changeInvisibleTime,
-      peekMessage,
-      pollingInfo(this.polls.pops)
-    ]
+      ...changeInvisibleTime,
+      ...peekMessage,
+      ...pollingInfo(this.polls.pops)
+    }
   }
 
   lead(term: LeaderTerm): void {
@@ -89,7 +89,7 @@ export class PopService implements Feature<ConsumeContext> {
     return this.#running.of(group) > 0
   }
 
-  #parse(request: RemotingCommand, caller: Caller): PopRequest {
+  #parse(request: PollRequest, caller: Caller): PopRequest {
     const { platform, store, gate, modes } = this.#broker
     this.polls.record(request)
     for (const mode of modes.all) {
@@ -99,7 +99,8 @@ export class PopService implements Feature<ConsumeContext> {
     const takes = request.code === RequestCode.POP_MESSAGE
     if (takes) requirePopFields(request)
     const pop = new PopRequest(
-      request,
+      // The lite mode has claimed POP_LITE_MESSAGE.
+      request as RequestOf<'POP_MESSAGE' | 'NOTIFICATION'>,
       caller,
       platform.clock.monotonicMs(),
       store.storeClock.wallMs()

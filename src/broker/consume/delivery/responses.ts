@@ -6,7 +6,9 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
+  type ResponseTexts,
   response,
+  responseTo,
   startOffsetInfo
 } from '../../../protocol/index.ts'
 import type { PopRequest } from './popRequest.ts'
@@ -55,7 +57,7 @@ function fieldsOf(
   pop: PopRequest,
   { popTime, reviveQueueId, restNum }: PopHead,
   queues: readonly DeliveredQueue[]
-): Record<string, string> {
+): ResponseTexts<'POP_MESSAGE'> {
   const times = { popTime: String(popTime), invisibleTime: String(pop.invisibleMs) }
   // This request has a different response header: each message contains its own offset.
   if (pop.code === RequestCode.POP_LITE_MESSAGE) {
@@ -90,10 +92,7 @@ export function logBusyResponse(): RemotingCommand {
 }
 
 export function notificationResponse(hasMsg: boolean, pollingFull = false): RemotingCommand {
-  return response(ResponseCode.SUCCESS, null, {
-    hasMsg: String(hasMsg),
-    pollingFull: String(pollingFull)
-  })
+  return responseTo(RequestCode.NOTIFICATION, { hasMsg, pollingFull })
 }
 
 /** Returns the response to a change of the invisible time. `visibleMs` is wall clock time. */
@@ -102,10 +101,10 @@ export function changedResponse(
   popTime: number,
   visibleMs: number
 ): RemotingCommand {
-  return response(ResponseCode.SUCCESS, null, {
-    popTime: String(popTime),
-    invisibleTime: String(visibleMs - popTime),
-    reviveQid: String(reviveQueueId)
+  return responseTo(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
+    popTime,
+    invisibleTime: visibleMs - popTime,
+    reviveQid: reviveQueueId
   })
 }
 

@@ -1,13 +1,14 @@
 import { crc32 } from 'node:zlib'
 import {
-  GATEWAY_READ,
   GATEWAY_SPACE,
   GatewayQuery,
   GatewayValues,
+  RequestCode,
   ResponseCode,
-  response
+  response,
+  responseTo
 } from '../../../protocol/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { GatewayPops } from './pops.ts'
 import { gatewayValues } from './quotas.ts'
@@ -17,11 +18,8 @@ import { untilLogApplied } from './untilLogApplied.ts'
 const RESPONSE_LENGTH_MAX = 2 * 1024 * 1024
 
 /** GATEWAY_READ: returns values that gateways have stored, and which gateways are dead. */
-export const gatewayRead = (pops: GatewayPops): Handler<ConsumeContext> => ({
-  code: GATEWAY_READ,
-  needsLeader: true,
-  repeatable: true,
-  async handle({ body }, _caller, broker) {
+export const gatewayRead = (pops: GatewayPops): Handlers<ConsumeContext> => ({
+  async GATEWAY_READ({ body }, _caller, broker) {
     const { space, keys, after, gateways } = GatewayQuery.decode(body)
     if (!space.startsWith(GATEWAY_SPACE))
       return response(ResponseCode.NO_PERMISSION, `gateways only read values in ${GATEWAY_SPACE}…`)
@@ -44,6 +42,6 @@ export const gatewayRead = (pops: GatewayPops): Handler<ConsumeContext> => ({
     result.more = length > RESPONSE_LENGTH_MAX
     result.dead = gateways.filter(name => pops.gateways.isDead(crc32(name)))
     result.term = store.raft.term
-    return response(ResponseCode.SUCCESS, null, null, GatewayValues.encode(result))
+    return responseTo(RequestCode.GATEWAY_READ, {}, result)
   }
 })

@@ -6,7 +6,6 @@ import {
   findProperty,
   GATEWAY_CHANGES_MAX,
   GATEWAY_SPACE,
-  GATEWAY_STORE,
   type GatewayChange,
   type GatewayHead,
   type GatewayMessage,
@@ -15,8 +14,10 @@ import {
   MessageProperty,
   queueOfPriority,
   type RemotingCommand,
+  RequestCode,
   ResponseCode,
   response,
+  responseTo,
   SystemTopic,
   TopicPerm,
   Version
@@ -31,7 +32,7 @@ import {
   ValueMap
 } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import {
@@ -110,16 +111,13 @@ export function gatewayStore(
   path: SendPath,
   pops: GatewayPops,
   quotas: GatewayQuotas
-): Handler<ConsumeContext> {
+): Handlers<ConsumeContext> {
   /** Serializes each gateway's requests with messages: a retry waits for the first attempt. */
   const sending = new KeyedMutex()
   /** Two gateways may have the same message, so the second must see what the first stored. */
   const mutex = new KeyedMutex()
   return {
-    code: GATEWAY_STORE,
-    needsLeader: true,
-    repeatable: true,
-    async handle({ body }, { address, connection }, broker) {
+    async GATEWAY_STORE({ body }, { address, connection }, broker) {
       const { head, messages } = decodeGatewayStore(body)
       pops.gateways.recordHeartbeat(crc32(head.gateway), connection, head.isStopping)
       const problem = changesProblem(head.changes)
@@ -189,7 +187,7 @@ async function change(
   }
   await Promise.all(executing)
   Object.assign(result, sessionCapacity(store.tables))
-  return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
+  return responseTo(RequestCode.GATEWAY_STORE, {}, result)
 }
 
 /** Returns the last stored request of a gateway; its sequence number is 0 if there is none. */
@@ -294,7 +292,7 @@ class GatewayRequest {
         if (isTransaction) return rolledBack('the transaction is too large')
         // Retrying the request would not help, and would block all later messages.
         result.refused = messages.map((_, at) => rejectionEntry(at, ILLEGAL))
-        return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
+        return responseTo(RequestCode.GATEWAY_STORE, {}, result)
       }
       if (typeof outcome === 'string') return this.#path.responses.rejected(outcome, Version.V5_0_0)
       // A retained message is in the log a second time.
@@ -310,7 +308,7 @@ class GatewayRequest {
       const reasons = new Map(result.refused.map(rejection => [rejection.at, rejection]))
       result.refused = refused.map(at => reasons.get(at) ?? rejectionEntry(at, REJECTED_BEFORE))
     }
-    return response(ResponseCode.SUCCESS, null, null, GatewayStored.encode(result))
+    return responseTo(RequestCode.GATEWAY_STORE, {}, result)
   }
 
   /** Returns the indexes of those `repeated` messages whose ids are in the log. */

@@ -1,4 +1,4 @@
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { gatewayRead } from './gatewayRead.ts'
@@ -13,6 +13,6 @@ export function gatewayHandlers(
   broker: ConsumeContext,
   path: SendPath,
   pops: GatewayPops
-): readonly Handler<ConsumeContext>[] {
-  return [gatewayStore(path, pops, new GatewayQuotas(broker)), gatewayRead(pops)]
+): Handlers<ConsumeContext> {
+  return { ...gatewayStore(path, pops, new GatewayQuotas(broker)), ...gatewayRead(pops) }
 }

@@ -19,7 +19,7 @@ import {
 } from '../../../store/index.ts'
 import type { MetricFamilies } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
@@ -104,7 +104,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return this.#broker.term.get(KeyDispatcherPool)
   }
 
-  handlers(): readonly Handler<ConsumeContext>[] {
+  handlers(): Handlers<ConsumeContext> {
     return keyHandlers
   }
 

@@ -1,12 +1,5 @@
-import {
-  ACK_LITE_MESSAGES,
-  decodeLiteAcks,
-  lightQueueOf,
-  ResponseCode,
-  requiredText,
-  response
-} from '../../../protocol/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import { decodeLiteAcks, lightQueueOf, ResponseCode, response } from '../../../protocol/index.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { LiteMode } from './liteMode.ts'
 
@@ -17,14 +10,10 @@ const ACKS_MAX = 4_096
  * ACK_LITE_MESSAGES: acknowledges messages of a parent's lite topics with one command. Like
  * BATCH_ACK_MESSAGE, it ignores messages that are no longer in flight.
  */
-export function ackLiteMessages(mode: LiteMode): Handler<ConsumeContext> {
+export function ackLiteMessages(mode: LiteMode): Handlers<ConsumeContext> {
   return {
-    code: ACK_LITE_MESSAGES,
-    needsLeader: true,
-    repeatable: true,
-    async handle({ extFields, body }, _caller, { store, term, stats }) {
-      const group = requiredText(extFields, 'consumerGroup')
-      const parent = requiredText(extFields, 'topic')
+    async ACK_LITE_MESSAGES({ header, body }, _caller, { store, term, stats }) {
+      const { consumerGroup: group, topic: parent } = header
       const open = new Map<string, [topic: string, popTime: number, offsets: number[]]>()
       let count = 0
       for (const { liteTopic, popTime, offset } of decodeLiteAcks(body, ACKS_MAX)) {

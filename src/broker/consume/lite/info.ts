@@ -1,24 +1,20 @@
-import { GET, topicNeed } from '../../../access/index.ts'
+import { topicNeed } from '../../../access/index.ts'
 import {
-  BrokerLiteInfo,
-  LiteClientInfo,
+  GET,
   LiteGroupInfo,
   type LiteLag,
-  LiteTopicInfo,
   lightQueueOf,
   liteTopicOf,
-  optionalInt,
-  optionalText,
-  ParentTopicInfo,
   type RemotingCommand,
   RequestCode,
+  type RequestOf,
   ResponseCode,
-  requiredText,
-  response
+  response,
+  responseTo
 } from '../../../protocol/index.ts'
 import type { LightQueue, TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
+import type { Caller, Handlers } from '../../core/handler.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { type LiteGroup, liteGroupOf } from './liteGroup.ts'
@@ -34,37 +30,22 @@ const TOP = 20
  * GET_BROKER_LITE_INFO (200074) to TRIGGER_LITE_DISPATCH (200079): the queries of mqadmin 5.5
  * (`LiteManagerProcessor`).
  */
-export function liteInfoHandlers(subscribers: () => Subscribers): Handler<ConsumeContext>[] {
-  const handler = (
-    code: number,
-    respond: (request: RemotingCommand, broker: ConsumeContext, caller: Caller) => HandlerResult
-  ): Handler<ConsumeContext> => ({
-    code,
-    needsLeader: true,
-    handle: (request, caller, broker) => respond(request, broker, caller)
-  })
-  return [
-    handler(RequestCode.GET_BROKER_LITE_INFO, (_, broker) => brokerInfo(broker, subscribers())),
-    handler(RequestCode.GET_PARENT_TOPIC_INFO, parentInfo),
-    handler(RequestCode.GET_LITE_TOPIC_INFO, topicInfo),
-    handler(RequestCode.GET_LITE_CLIENT_INFO, (request, broker) =>
-      clientInfo(request, broker, subscribers())
-    ),
-    handler(RequestCode.GET_LITE_GROUP_INFO, groupInfo),
-    handler(RequestCode.TRIGGER_LITE_DISPATCH, (request, broker) => {
-      const found = liteGroup(requiredText(request.extFields, 'group'), broker)
+export function liteInfoHandlers(subscribers: () => Subscribers): Handlers<ConsumeContext> {
+  return {
+    GET_BROKER_LITE_INFO: (_request, _caller, broker) => brokerInfo(broker, subscribers()),
+    GET_PARENT_TOPIC_INFO: (request, _caller, broker) => parentInfo(request, broker),
+    GET_LITE_TOPIC_INFO: (request, _caller, broker) => topicInfo(request, broker),
+    GET_LITE_CLIENT_INFO: (request, _caller, broker) => clientInfo(request, broker, subscribers()),
+    GET_LITE_GROUP_INFO: (request, caller, broker) => groupInfo(request, broker, caller),
+    TRIGGER_LITE_DISPATCH(request, _caller, broker) {
+      const { group, clientId = '' } = request.header
+      const found = liteGroup(group, broker)
       if ('code' in found) return found
-      const group = requiredText(request.extFields, 'group')
-      const clientId = optionalText(request.extFields, 'clientId') ?? ''
       for (const id of clientId === '' ? subscribers().clientsOf(group) : [clientId])
         subscribers().search(group, id)
       return response(ResponseCode.SUCCESS)
-    })
-  ]
-}
-
-function success(body: Buffer): RemotingCommand {
-  return response(ResponseCode.SUCCESS, null, null, body)
+    }
+  }
 }
 
 function brokerInfo(broker: ConsumeContext, subscribers: Subscribers): RemotingCommand {
@@ -86,8 +67,10 @@ function brokerInfo(broker: ConsumeContext, subscribers: Subscribers): RemotingC
       const order = { group: reader.group, topic: queue.name, queueId: 0 }
       if (tables.popOrder(order) !== undefined) orderInfoCount += 1
     }
-  return success(
-    BrokerLiteInfo.encode({
+  return responseTo(
+    RequestCode.GET_BROKER_LITE_INFO,
+    {},
+    {
       storeType: config.values.storeType,
       maxLmqNum: config.values.maxLmqConsumeQueueNum,
       currentLmqNum: tables.light.count,
@@ -98,7 +81,7 @@ function brokerInfo(broker: ConsumeContext, subscribers: Subscribers): RemotingC
       eventMapSize: subscribers.size,
       topicMeta,
       groupMeta
-    })
+    }
   )
 }
 
@@ -131,29 +114,33 @@ function liteGroup(name: string, { groups }: ConsumeContext): LiteGroup | Remoti
   )
 }
 
-function parentInfo({ extFields }: RemotingCommand, broker: ConsumeContext): RemotingCommand {
-  const parent = liteParent(requiredText(extFields, 'topic'), broker)
+function parentInfo(
+  { header }: RequestOf<'GET_PARENT_TOPIC_INFO'>,
+  broker: ConsumeContext
+): RemotingCommand {
+  const parent = liteParent(header.topic, broker)
   if ('code' in parent) return parent
   const topic = parent.topicName
   let liteTopicCount = 0
   for (const queue of queuesOf(broker.store, topic)) if (queue.maxOffset > 0) liteTopicCount += 1
-  return success(
-    ParentTopicInfo.encode({
+  return responseTo(
+    RequestCode.GET_PARENT_TOPIC_INFO,
+    {},
+    {
       topic,
       ttl: minutesOf(parent),
       groups: groupsOf(topic, broker),
       lmqNum: broker.store.tables.light.count,
       liteTopicCount
-    })
+    }
   )
 }
 
 async function topicInfo(
-  { extFields }: RemotingCommand,
+  { header }: RequestOf<'GET_LITE_TOPIC_INFO'>,
   broker: ConsumeContext
 ): Promise<RemotingCommand> {
-  const parentTopic = requiredText(extFields, 'parentTopic')
-  const liteTopic = requiredText(extFields, 'liteTopic')
+  const { parentTopic, liteTopic } = header
   const parent = liteParent(parentTopic, broker)
   if ('code' in parent) return parent
   const { store, groups } = broker
@@ -167,25 +154,25 @@ async function topicInfo(
   const minOffset = store.queues.minOffset(name, 0)
   const maxOffset = store.queues.maxOffset(name, 0)
   const storedMs = maxOffset > 0 ? await store.lookups.storeTimeAt(name, 0, maxOffset - 1) : 0
-  return success(
-    LiteTopicInfo.encode({
+  return responseTo(
+    RequestCode.GET_LITE_TOPIC_INFO,
+    {},
+    {
       parentTopic,
       liteTopic,
       subscriber,
       topicOffset: { minOffset, maxOffset, lastUpdateTimestamp: Math.max(0, storedMs) },
       shardingToBroker: queue !== undefined
-    })
+    }
   )
 }
 
 function clientInfo(
-  { extFields }: RemotingCommand,
+  { header }: RequestOf<'GET_LITE_CLIENT_INFO'>,
   broker: ConsumeContext,
   subscribers: Subscribers
 ): RemotingCommand {
-  const parentTopic = requiredText(extFields, 'parentTopic')
-  const group = requiredText(extFields, 'group')
-  const clientId = requiredText(extFields, 'clientId')
+  const { parentTopic, group, clientId } = header
   const parent = liteParent(parentTopic, broker)
   if ('code' in parent) return parent
   const lite = broker.groups.find(group)
@@ -196,7 +183,7 @@ function clientInfo(
       ResponseCode.INVALID_PARAMETER,
       `Subscription [${group}]-[${parentTopic}] not match.`
     )
-  const max = Math.min(optionalInt(extFields, 'maxCount') ?? CLIENT_TOPICS, RETURN_MAX)
+  const max = Math.min(header.maxCount ?? CLIENT_TOPICS, RETURN_MAX)
   const queues = broker.store.tables.light.client(group, clientId)?.queues
   const subscriberState = subscribers.find(group, clientId)
   const liteTopicSet: string[] = []
@@ -204,8 +191,10 @@ function clientInfo(
     if (liteTopicSet.length >= max) break
     liteTopicSet.push(name)
   }
-  return success(
-    LiteClientInfo.encode({
+  return responseTo(
+    RequestCode.GET_LITE_CLIENT_INFO,
+    {},
+    {
       parentTopic,
       group,
       clientId,
@@ -213,17 +202,16 @@ function clientInfo(
       lastConsumeTime: 0,
       liteTopicCount: queues?.size ?? (subscriberState === undefined ? -1 : 0),
       liteTopicSet
-    })
+    }
   )
 }
 
 async function groupInfo(
-  request: RemotingCommand,
+  request: RequestOf<'GET_LITE_GROUP_INFO'>,
   broker: ConsumeContext,
   caller: Caller
 ): Promise<RemotingCommand> {
-  const { extFields } = request
-  const group = requiredText(extFields, 'group')
+  const { group } = request.header
   const lite = liteGroup(group, broker)
   if ('code' in lite) return lite
   // A group's creator can bind it to any topic, so the permission for that topic is checked.
@@ -231,10 +219,10 @@ async function groupInfo(
     topicNeed(lite.parent, GET)
   ])
   if (rejection !== null) return rejection
-  const liteTopic = optionalText(extFields, 'liteTopic') ?? ''
+  const { liteTopic = '' } = request.header
   const body = LiteGroupInfo.of({ group, parentTopic: lite.parent })
   if (liteTopic !== '') return await topicLag(body, liteTopic, broker)
-  const topK = Math.min(optionalInt(extFields, 'topK') ?? TOP, RETURN_MAX)
+  const topK = Math.min(request.header.topK ?? TOP, RETURN_MAX)
   const lags: { queue: LightQueue; count: number }[] = []
   let totalLagCount = 0
   for (const queue of queuesOf(broker.store, lite.parent)) {
@@ -255,14 +243,16 @@ async function groupInfo(
     lags.slice(0, topK).map(({ queue, count }) => lagOf(queue, count, broker))
   )
   lagTimestampTopK.sort((a, b) => a.earliestUnconsumedTimestamp - b.earliestUnconsumedTimestamp)
-  return success(
-    LiteGroupInfo.encode({
+  return responseTo(
+    request,
+    {},
+    {
       ...body,
       totalLagCount,
       earliestUnconsumedTimestamp: lagTimestampTopK[0]?.earliestUnconsumedTimestamp ?? -1,
       lagCountTopK,
       lagTimestampTopK
-    })
+    }
   )
 }
 
@@ -296,8 +286,10 @@ async function topicLag(
   const isRead = exists && consumerOffset >= 0
   const before = isRead ? store.queues.advance(name, 0, consumerOffset, -1) : -1
   const lastMs = before < 0 ? 0 : await store.lookups.storeTimeAt(name, 0, before)
-  return success(
-    LiteGroupInfo.encode({
+  return responseTo(
+    RequestCode.GET_LITE_GROUP_INFO,
+    {},
+    {
       ...body,
       liteTopic,
       totalLagCount: exists ? (isRead ? store.queues.count(name, 0, consumerOffset) : 0) : -1,
@@ -317,6 +309,6 @@ async function topicLag(
             }
           }
         : {})
-    })
+    }
   )
 }

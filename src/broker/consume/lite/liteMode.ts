@@ -6,7 +6,9 @@ import {
   poppedTopicOf,
   type RemotingCommand,
   RequestCode,
+  type RequestOf,
   ResponseCode,
+  type ResponseTexts,
   response,
   type StoredMessage
 } from '../../../protocol/index.ts'
@@ -34,7 +36,7 @@ import type {
   Tracked
 } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
-import { POLL_CHECK_MS, type PopRequest } from '../delivery/popRequest.ts'
+import { POLL_CHECK_MS, type PollRequest, type PopRequest } from '../delivery/popRequest.ts'
 import { messageIdAt, queuePositionOf } from '../delivery/queueProgress.ts'
 import {
   emptyResponse,
@@ -159,13 +161,10 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
   }
 
   /** Parses POP_LITE_MESSAGE, and the NOTIFICATION of a lite consumer (5.5.1). */
-  parse(request: RemotingCommand, caller: Caller): PopRequest | null {
+  parse(request: PollRequest, caller: Caller): PopRequest | null {
     const { platform, store } = this.broker
-    const isLite =
-      request.code === RequestCode.NOTIFICATION
-        ? request.extFields?.['isLiteConsumer'] === 'true'
-        : request.code === RequestCode.POP_LITE_MESSAGE
-    if (!isLite) return null
+    if (request.code === RequestCode.POP_MESSAGE) return null
+    if (request.code === RequestCode.NOTIFICATION && !request.header.isLiteConsumer) return null
     return new LitePopRequest(
       request,
       caller,
@@ -227,7 +226,10 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     return this.#holdOrRespond(notification, subscriber)
   }
 
-  queueOf(request: RemotingCommand, named: PopQueueRef): Promise<PopQueueRef | null> {
+  queueOf(
+    request: RequestOf<'ACK_MESSAGE' | 'CHANGE_MESSAGE_INVISIBLETIME'>,
+    named: PopQueueRef
+  ): Promise<PopQueueRef | null> {
     return queueInFlight(request, named, this.broker)
   }
 
@@ -347,6 +349,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     if (tables.light.client(pop.group, pop.clientId) !== undefined) return empty
     // Deleting the parent or the group ends subscriptions. RocketMQ lacks this field, so its
     // clients receive nothing until their next periodic resend.
-    return { ...empty, extFields: { ...empty.extFields, subscribed: 'false' } }
+    const unsubscribed: ResponseTexts<'POP_LITE_MESSAGE'> = { subscribed: 'false' }
+    return { ...empty, extFields: { ...empty.extFields, ...unsubscribed } }
   }
 }

@@ -1,10 +1,10 @@
 import type { Sender } from '../../../access/index.ts'
 import {
-  type RemotingCommand,
+  type FieldTexts,
+  missing,
   RequestCode,
-  requiredInt,
-  requiredLong,
-  requiredText
+  type RequestOf,
+  typedRequest
 } from '../../../protocol/index.ts'
 import { type Caller, clientOf } from '../../core/caller.ts'
 import { PopRequest } from '../delivery/popRequest.ts'
@@ -15,15 +15,25 @@ export class LitePopRequest extends PopRequest {
   /** The sender; null once it is recorded in its `Subscriber`. */
   origin: { readonly sender: Sender; readonly caller: Caller } | null
 
-  constructor(request: RemotingCommand, caller: Caller, nowMs: number, wallMs: number) {
+  constructor(
+    request: RequestOf<'POP_LITE_MESSAGE' | 'NOTIFICATION'>,
+    caller: Caller,
+    nowMs: number,
+    wallMs: number
+  ) {
     // Lite topics are not released when a gateway dies, so it is not named.
-    const { gateway: _, ...fields } = request.extFields ?? {}
+    const { gateway: _, ...fields }: FieldTexts<'NOTIFICATION'> = request.extFields ?? {}
     const takes = request.code === RequestCode.POP_LITE_MESSAGE
-    if (takes) requiredLong(fields, 'invisibleTime')
-    const maxMsgNums = String(takes ? requiredInt(fields, 'maxMsgNum') : 0)
-    const extFields = { ...fields, queueId: '-1', maxMsgNums, order: 'true' }
-    super({ ...request, extFields }, caller, nowMs, wallMs)
-    this.clientId = requiredText(fields, 'clientId')
+    if (takes) void request.header.invisibleTime
+    const maxMsgNums = String(takes ? request.header.maxMsgNum : 0)
+    const extFields = {
+      ...fields,
+      queueId: '-1',
+      maxMsgNums,
+      order: 'true'
+    } satisfies FieldTexts<'NOTIFICATION'>
+    super(typedRequest(RequestCode.NOTIFICATION, { ...request, extFields }), caller, nowMs, wallMs)
+    this.clientId = request.header.clientId ?? missing(request.header, 'clientId')
     this.origin = { sender: clientOf(request, caller), caller }
   }
 }

@@ -1,5 +1,5 @@
 import type { MetricFamilies } from '../../core/families.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext, LightUse } from '../context.ts'
 import type { PopPolls } from '../delivery/polls.ts'
@@ -33,12 +33,12 @@ export class LiteService implements LightUse {
     this.#subscribers = this.#newSubscribers()
   }
 
-  handlers(): Handler<ConsumeContext>[] {
-    return [
-      this.#subscriptions.handler,
-      ackLiteMessages(this.mode),
+  handlers(): Handlers<ConsumeContext> {
+    return {
+      ...this.#subscriptions.handler,
+      ...ackLiteMessages(this.mode),
       ...liteInfoHandlers(() => this.#subscribers)
-    ]
+    }
   }
 
   get waiting(): number {

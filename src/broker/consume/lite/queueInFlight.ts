@@ -2,10 +2,8 @@ import {
   decodeStoredMessage,
   lightQueueOf,
   MessageProperty,
-  optionalText,
   poppedTopicOf,
-  type RemotingCommand,
-  requiredText
+  type RequestOf
 } from '../../../protocol/index.ts'
 import type { PopQueueRef } from '../../../store/index.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
@@ -20,14 +18,14 @@ const POSITION_FIELD = 8
  * it is read from the message.
  */
 export async function queueInFlight(
-  { extFields }: RemotingCommand,
+  { header }: RequestOf<'ACK_MESSAGE' | 'CHANGE_MESSAGE_INVISIBLETIME'>,
   { group, topic }: PopQueueRef,
   broker: Pick<ConsumeContext, 'store' | 'topics'>
 ): Promise<PopQueueRef | null> {
-  const liteTopic = optionalText(extFields, 'liteTopic') ?? ''
+  const { liteTopic = '' } = header
   if (liteTopic !== '') return { group, topic: lightQueueOf(topic, liteTopic), queueId: 0 }
   if (!isLiteParent(broker.topics.find(topic))) return null
-  const position = Number(requiredText(extFields, 'extraInfo').split(' ')[POSITION_FIELD])
+  const position = Number(header.extraInfo.split(' ')[POSITION_FIELD])
   const bytes = Number.isSafeInteger(position)
     ? await broker.store.lookups.messageAt(position)
     : null

@@ -2,18 +2,18 @@ import type { Sender } from '../../../access/index.ts'
 import {
   isLiteTopicName,
   type LiteSubscription,
-  LiteSubscriptionCtlRequestBody,
   lightQueueOf,
   liteTopicOf,
   type RemotingCommand,
   RequestCode,
+  type RequestOf,
   ResponseCode,
   request as requestOf,
   response
 } from '../../../protocol/index.ts'
 import type { TakenOver } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -64,19 +64,19 @@ export class LiteSubscriptions {
    * is committed. Clients resend their whole subscription every 30 s, which writes nothing to the
    * log.
    */
-  get handler(): Handler<ConsumeContext> {
+  get handler(): Handlers<ConsumeContext> {
     return {
-      code: RequestCode.LITE_SUBSCRIPTION_CTL,
-      needsLeader: true,
-      repeatable: true,
-      handle: (request, caller) => this.#change(request, caller)
+      LITE_SUBSCRIPTION_CTL: (request, caller) => this.#change(request, caller)
     }
   }
 
-  async #change(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+  async #change(
+    request: RequestOf<'LITE_SUBSCRIPTION_CTL'>,
+    caller: Caller
+  ): Promise<RemotingCommand> {
     if (request.body === null)
       return response(ResponseCode.ILLEGAL_OPERATION, 'Request body is null.')
-    const { subscriptionSet } = LiteSubscriptionCtlRequestBody.decode(request.body)
+    const { subscriptionSet } = request.decodeBody()
     if (subscriptionSet.length === 0)
       return response(ResponseCode.ILLEGAL_OPERATION, 'LiteSubscriptionCtlRequestBody is empty.')
     if (subscriptionSet.length > CHANGES_MAX)

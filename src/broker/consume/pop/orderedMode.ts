@@ -2,8 +2,10 @@ import {
   POP_ORDER_REVIVE_QUEUE,
   poppedTopicOf,
   type RemotingCommand,
+  RequestCode,
   ResponseCode,
   response,
+  responseTo,
   retryTopic
 } from '../../../protocol/index.ts'
 import {
@@ -73,7 +75,7 @@ export class OrderedMode extends PopMode implements DeliveryMode {
     // Order records outlive a group's move to pulling consumers, which read only %RETRY%group.
     const pulls = this.broker.consumers.find(group)?.subscriptions.has(retryTopic(group)) === true
     if (pulls && !readsByPop(this.broker, topic, group))
-      return response(ResponseCode.SUCCESS, null, { resent: 'false' })
+      return responseTo(RequestCode.RESEND_MESSAGE, { resent: false })
     await store()
     // An arrival in the retry topic wakes only one pop, which may be for another queue.
     this.polls.pops.wakeAll(topic, group)

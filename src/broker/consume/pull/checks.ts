@@ -7,6 +7,7 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
+  type ResponseTexts,
   response,
   TopicPerm
 } from '../../../protocol/index.ts'
@@ -254,7 +255,8 @@ const FORBIDDEN_TYPES = {
 }
 
 function forbidden(by: keyof typeof FORBIDDEN_TYPES, remark: string): RemotingCommand {
-  return response(ResponseCode.NO_PERMISSION, remark, { forbiddenType: FORBIDDEN_TYPES[by] })
+  const fields: ResponseTexts<'PULL_MESSAGE'> = { forbiddenType: FORBIDDEN_TYPES[by] }
+  return response(ResponseCode.NO_PERMISSION, remark, fields)
 }
 
 function notSupported(expressionType: string): RemotingCommand {

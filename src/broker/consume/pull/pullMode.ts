@@ -1,5 +1,4 @@
 import {
-  request as clientRequest,
   decodeStoredMessage,
   LanguageCode,
   MessageProperty,
@@ -8,6 +7,7 @@ import {
   ResetOffsetBody,
   ResetOffsetBodyForC,
   ResponseCode,
+  requestOf,
   response,
   retryTopic,
   type StoredMessage,
@@ -111,8 +111,8 @@ export function notifyMembers(
   const fields = {
     topic: reset.topic.topicName,
     group: reset.group,
-    timestamp: String(reset.timestamp),
-    isForce: String(reset.force)
+    timestamp: reset.timestamp,
+    isForce: reset.force
   }
   const body = ResetOffsetBody.encode({ offsetTable: table })
   const bodyForC = ResetOffsetBodyForC.encode({
@@ -120,7 +120,7 @@ export function notifyMembers(
   })
   for (const member of members)
     member.connection.oneway(
-      clientRequest(
+      requestOf(
         RequestCode.RESET_CONSUMER_CLIENT_OFFSET,
         fields,
         member.language === LanguageCode.CPP ? bodyForC : body

@@ -13,7 +13,7 @@ import {
   PullResponseWriter,
   PullSysFlag,
   pullHeaderFromCommand,
-  RequestCode,
+  type RemotingCommand,
   ResponseCode,
   response,
   SignedValues,
@@ -22,7 +22,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handle, Handlers } from '../../core/handler.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import {
   isLogical,
@@ -170,19 +170,16 @@ export class PullPath {
   }
 
   /** Returns the general path, for static topics and headers that the scanner does not read. */
-  handlers(): Handler<ConsumeContext>[] {
-    return [RequestCode.PULL_MESSAGE, RequestCode.LITE_PULL_MESSAGE].map(code => ({
-      code,
-      needsLeader: false,
-      handle: (request, caller) => {
-        const header = this.#header
-        pullHeaderFromCommand(request, header)
-        const topic = this.#broker.topics.find(header.topic)
-        if (isLogical(topic, request)) return this.#static.take(topic, request, header, caller)
-        this.#scheduler.submit(this.#newPull(header, caller.connection, caller.account), true)
-        return null
-      }
-    }))
+  handlers(): Handlers<ConsumeContext> {
+    const pull: Handle<RemotingCommand> = (request, caller) => {
+      const header = this.#header
+      pullHeaderFromCommand(request, header)
+      const topic = this.#broker.topics.find(header.topic)
+      if (isLogical(topic, request)) return this.#static.take(topic, request, header, caller)
+      this.#scheduler.submit(this.#newPull(header, caller.connection, caller.account), true)
+      return null
+    }
+    return { PULL_MESSAGE: pull, LITE_PULL_MESSAGE: pull }
   }
 
   /** Re-evaluates a pull that was held. It always gets a response. */

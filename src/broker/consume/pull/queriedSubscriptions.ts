@@ -3,7 +3,7 @@ import {
   ConsumerRunningInfo,
   RequestCode,
   ResponseCode,
-  request,
+  requestOf,
   type SubscriptionData
 } from '../../../protocol/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
@@ -70,11 +70,10 @@ export class QueriedSubscriptions {
   async #query(pull: Pull, key: string): Promise<void> {
     try {
       const response = await pull.connection.invoke(
-        request(RequestCode.GET_CONSUMER_RUNNING_INFO, {
+        requestOf(RequestCode.GET_CONSUMER_RUNNING_INFO, {
           consumerGroup: pull.group,
-          // Required, but not read by RocketMQ's `ClientRemotingProcessor`.
           clientId: pull.connection.remoteAddress,
-          jstackEnable: 'false'
+          jstackEnable: false
         }),
         RESPONSE_TIMEOUT_MS
       )

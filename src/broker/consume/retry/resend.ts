@@ -2,28 +2,25 @@ import { pause } from '../../../platform/index.ts'
 import {
   decodeProperties,
   decodeStoredMessage,
-  type ExtFields,
   encodeProperties,
   hostBits,
-  JobRequestCode,
   keptProperties,
   MessageProperty,
   MessageSysFlag,
   offsetIdOf,
-  optionalText,
   PROPERTIES_BYTES_MAX,
   parseOffsetMessageId,
   RESENT_MARK,
+  RequestCode,
+  type RequestOf,
   ResponseCode,
-  requiredInt,
-  requiredLong,
-  requiredText,
   response,
+  responseTo,
   retryTopic
 } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
@@ -38,15 +35,11 @@ const DISPATCH_NAME = `${MessageProperty.INNER_MULTI_DISPATCH}\u0001`
  * RESEND_MESSAGE: stores a copy for a group that pops in order. The copy goes to the group's POP
  * retry topic, from which the group's delivery mode delivers it in order.
  */
-export const resendMessage: Handler<ConsumeContext> = {
-  code: JobRequestCode.RESEND_MESSAGE,
-  needsLeader: true,
-  async handle({ extFields: fields, body }, caller, broker) {
-    const name = requiredText(fields, 'topic')
-    const group = requiredText(fields, 'group')
+export const resendMessage: Handlers<ConsumeContext> = {
+  async RESEND_MESSAGE({ header, body }, caller, broker) {
+    const { topic: name, group } = header
     const topic = broker.topics.find(name)
-    const done = (isResent: boolean) =>
-      response(ResponseCode.SUCCESS, null, { resent: String(isResent) })
+    const done = (isResent: boolean) => responseTo(RequestCode.RESEND_MESSAGE, { resent: isResent })
     if (topic === undefined)
       // Only members that pull the retry topic receive messages of a topic that does not exist.
       return broker.consumers.find(group)?.subscriptions.has(retryTopic(group)) === true
@@ -55,7 +48,7 @@ export const resendMessage: Handler<ConsumeContext> = {
     broker.term.find(EarlierDeadLetters)?.resent()
     const { resends } = broker.modes.forGroup(name, group)
     if (resends === undefined) return done(false)
-    const text = Buffer.from(requiredText(fields, 'properties'))
+    const text = Buffer.from(header.properties)
     const properties = keptProperties(decodeProperties(text), 'resend')
     const { maxMessageSize } = broker.config.values
     if (body === null || body.length > maxMessageSize)
@@ -68,7 +61,7 @@ export const resendMessage: Handler<ConsumeContext> = {
     if (overQuota !== null) return quotaResponse(overQuota)
     const delayMs = usage?.sent(1, bytes) ?? 0
     const store = (lightQueue?: string) =>
-      storeCopy({ topic, group, fields, body, properties, lightQueue }, broker)
+      storeCopy({ topic, group, header, body, properties, lightQueue }, broker)
     const result = await resends.resend({ topic: name, group, properties, store })
     if (delayMs > 0) await pause(broker.platform.clock, delayMs)
     return result ?? done(true)
@@ -78,14 +71,14 @@ export const resendMessage: Handler<ConsumeContext> = {
 interface Copy {
   readonly topic: TopicSettings
   readonly group: string
-  readonly fields: ExtFields
+  readonly header: RequestOf<'RESEND_MESSAGE'>['header']
   readonly body: Buffer
   readonly properties: Map<string, string>
   readonly lightQueue: string | undefined
 }
 
 async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
-  const { topic, group, fields, lightQueue } = copy
+  const { topic, group, header, lightQueue } = copy
   const { term, storeHost, stats, store } = broker
   const { topicName } = topic
   const queueId = lightQueue === undefined ? await originalQueueOf(copy, broker) : 0
@@ -96,13 +89,13 @@ async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
     copy.properties.set(MessageProperty.INNER_MULTI_DISPATCH, lightQueue)
   const properties = encodeProperties(copy.properties)
   const { compressed, compressionMask } = MessageSysFlag
-  const sysFlag = requiredInt(fields, 'sysFlag') & (compressed | compressionMask)
+  const sysFlag = header.sysFlag & (compressed | compressionMask)
   const message: MessageInput = {
     topic: retry,
     queueId,
-    flag: requiredInt(fields, 'flag'),
+    flag: header.flag,
     sysFlag: hostBits(sysFlag, storeHost, storeHost),
-    bornTimestamp: requiredLong(fields, 'bornTimestamp'),
+    bornTimestamp: header.bornTimestamp,
     bornHost: storeHost,
     storeHost,
     reconsumeTimes: 0,
@@ -124,10 +117,10 @@ async function storeCopy(copy: Copy, broker: ConsumeContext): Promise<void> {
 
 /** Resolves to the queue of the original message; 0 if that message or queue no longer exists. */
 async function originalQueueOf(
-  { topic, group, fields }: Copy,
+  { topic, group, header }: Copy,
   broker: ConsumeContext
 ): Promise<number> {
-  const originId = optionalText(fields, 'originId') ?? ''
+  const originId = header.originId ?? ''
   const position = parseOffsetMessageId(originId)?.physicalOffset
   const bytes =
     position === undefined ? null : await broker.store.lookups.messageAtOrThrow(position)

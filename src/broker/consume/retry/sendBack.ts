@@ -1,7 +1,6 @@
-import { redeliveryNeeds, type Sender, SUB, topicNeed } from '../../../access/index.ts'
+import { redeliveryNeeds, type Sender, topicNeed } from '../../../access/index.ts'
 import {
   decodeStoredMessage,
-  type ExtFields,
   encodeHost,
   encodeProperties,
   type Failure,
@@ -10,30 +9,26 @@ import {
   keptProperties,
   MessageProperty,
   offsetIdOf,
-  optionalBoolean,
-  optionalInt,
-  optionalText,
   parseOffsetMessageId,
   poppedTopicOf,
   type RemotingCommand,
-  RequestCode,
+  type RequestOf,
   ResponseCode,
-  requiredInt,
-  requiredLong,
-  requiredText,
   response,
   retriesOf,
   type StoredMessage,
   type StoreReason,
+  SUB,
   setFailure,
   TopicPerm,
-  Version
+  Version,
+  responseTo
 } from '../../../protocol/index.ts'
 import { dropIfHidden, type GroupSettings, subjectOf } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
@@ -71,15 +66,11 @@ interface SendBack {
  * `extraInfo`, the receipt handle of a popped message, and `reconsumeTimes`, which includes the
  * retries in place that the stored message does not count.
  */
-export function consumerSendBack(validator: SendValidator): Handler<ConsumeContext> {
+export function consumerSendBack(validator: SendValidator): Handlers<ConsumeContext> {
   return {
-    code: RequestCode.CONSUMER_SEND_MSG_BACK,
-    needsLeader: true,
-    async handle(request, caller, broker) {
-      const fields = request.extFields
-      const offset = requiredLong(fields, 'offset')
-      const groupName = requiredText(fields, 'group')
-      const delayLevel = requiredInt(fields, 'delayLevel')
+    async CONSUMER_SEND_MSG_BACK(request, caller, broker) {
+      const { header } = request
+      const { offset, group: groupName, delayLevel } = header
       const group = broker.groups.findOrDefault(groupName)
       if (group === undefined)
         return response(
@@ -99,23 +90,23 @@ export function consumerSendBack(validator: SendValidator): Handler<ConsumeConte
         ? broker.modes.forGroup(poppedTopicOf(message.topic, groupName), groupName).keyOrder
         : undefined
       if (group.retryQueueNums <= 0 && keyOrder === undefined) return response(ResponseCode.SUCCESS)
-      if (bytes === null || message === null || isOfLostTail(fields, message, broker))
+      if (bytes === null || message === null || isOfLostTail(header, message, broker))
         return response(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`)
       const sender = clientOf(request, caller)
       const needsOf = (topic: string) => redeliveryNeeds(groupName, topic)
       const rejection = await messageRejection(bytes, sender, broker, needsOf)
       if (rejection !== null) return rejection
       broker.quotas.of(caller.account)?.read(bytes.length)
-      const failure = failureIn(fields)
+      const failure = failureIn(header)
       if (!keepsOrigin(message, sender, broker))
         message.properties.delete(MessageProperty.RETRY_TOPIC)
       // A message in a retry topic of POP does not name the topic that it was popped from.
-      const origin = optionalText(fields, 'originTopic')
+      const { originTopic: origin = null } = header
       if (origin !== null && retryTopicsOfPop(origin, groupName, broker).includes(message.topic))
         message.properties.set(MessageProperty.RETRY_TOPIC, origin)
       const requested =
-        request.version >= Version.V3_4_9 ? optionalInt(fields, 'maxReconsumeTimes') : null
-      const retried = Math.min(optionalInt(fields, 'reconsumeTimes') ?? 0, RECONSUME_TIMES_MAX)
+        request.version >= Version.V3_4_9 ? (header.maxReconsumeTimes ?? null) : null
+      const retried = Math.min(header.reconsumeTimes ?? 0, RECONSUME_TIMES_MAX)
       const back: SendBack = {
         group,
         bytes,
@@ -124,12 +115,12 @@ export function consumerSendBack(validator: SendValidator): Handler<ConsumeConte
         delayLevel,
         failure,
         maxReconsumeTimes: retriesOf({ retryMaxTimes: requested ?? group.retryMaxTimes }),
-        unitMode: optionalBoolean(fields, 'unitMode') ?? false,
-        owner: fields?.['Owner']
+        unitMode: header.unitMode ?? false,
+        owner: header.Owner
       }
-      const handle = optionalText(fields, 'extraInfo') || null
+      const handle = header.extraInfo || null
       if (await keyOrder?.holdsKey({ group: groupName, message, handle, failure }))
-        return response(ResponseCode.SUCCESS, null, { held: 'true' })
+        return responseTo(request, { held: true })
       return await putBack(broker, validator, back)
     }
   }
@@ -139,8 +130,12 @@ export function consumerSendBack(validator: SendValidator): Handler<ConsumeConte
  * Returns whether the client refers to a message that a fork has lost. Log positions are reused
  * after a fork, so `found` may be any other message, even of another topic (R-F3).
  */
-function isOfLostTail(fields: ExtFields, found: StoredMessage, { store }: ConsumeContext): boolean {
-  const id = optionalText(fields, 'originMsgId')
+function isOfLostTail(
+  header: RequestOf<'CONSUMER_SEND_MSG_BACK'>['header'],
+  found: StoredMessage,
+  { store }: ConsumeContext
+): boolean {
+  const { originMsgId: id = null } = header
   if (!id || store.tables.epochs.current === null) return false
   return (
     id !== found.properties.get(MessageProperty.UNIQ_KEY) &&

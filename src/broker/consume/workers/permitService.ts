@@ -1,19 +1,19 @@
 import { getOrInsert, type Timer } from '../../../platform/index.ts'
 import {
-  optionalInt,
+  missing,
   PermitKeys,
   RATE_MAX,
   RATE_MIN,
   type RemotingCommand,
+  RequestCode,
+  type RequestOf,
   ResponseCode,
-  requiredInt,
-  requiredText,
   response,
-  TAKE_PERMITS,
+  responseTo,
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
-import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
+import type { Caller, HandlerResult, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { shortName } from '../../core/shortName.ts'
@@ -91,28 +91,25 @@ export class PermitService {
     term.onEnd(() => this.#sweep(Number.POSITIVE_INFINITY))
   }
 
-  handlers(): Handler<ConsumeContext>[] {
-    return [
-      {
-        code: TAKE_PERMITS,
-        needsLeader: true,
-        repeatable: true,
+  handlers(): Handlers<ConsumeContext> {
+    return {
+      TAKE_PERMITS: {
         heldMs: () => SWEEP_MS,
         handle: (request, caller) => this.#handle(request, caller)
       }
-    ]
+    }
   }
 
-  #handle(request: RemotingCommand, caller: Caller): HandlerResult {
-    const { extFields: fields, body } = request
+  #handle(request: RequestOf<'TAKE_PERMITS'>, caller: Caller): HandlerResult {
+    const { header, body } = request
     const { term, groups } = this.#broker
     term.throwIfEnded()
-    const group = requiredText(fields, 'consumerGroup')
-    const rate = Number(requiredText(fields, 'rate'))
+    const { consumerGroup: group } = header
+    const rate = Number(header.rate ?? missing(header, 'rate'))
     if (!(rate >= RATE_MIN && rate <= RATE_MAX))
       return invalid(`rate is ${rate}, allowed are ${RATE_MIN} to ${RATE_MAX}`)
     const keys = body === null || body.length === 0 ? null : PermitKeys.decode(body).keys
-    const count = keys?.length ?? requiredInt(fields, 'count')
+    const count = keys?.length ?? header.count ?? missing(header, 'count')
     if (count < 0 || count > WORKER_BATCH_MAX)
       return invalid(`${count} permits were requested, allowed are 0 to ${WORKER_BATCH_MAX}`)
     if (count === 0) return granted(0)
@@ -124,10 +121,10 @@ export class PermitService {
     const intervalMs = 1_000 / rate
     const limited = this.#getOrCreate(group, tenantOf(group, caller))
     if (keys === null)
-      return this.#take(limited, count, intervalMs, optionalInt(fields, 'waitedMs'), caller)
-    const isInLine = fields?.['inLine'] === 'true'
+      return this.#take(limited, count, intervalMs, header.waitedMs ?? null, caller)
+    const isInLine = header.inLine === true
     const waits = keys.map(key => this.#takeOfKey(limited, shortName(key), intervalMs, isInLine))
-    return response(ResponseCode.SUCCESS, null, { waits: waits.join() })
+    return responseTo(request, { waits: waits.join() })
   }
 
   #take(
@@ -244,7 +241,7 @@ export class PermitService {
 }
 
 function granted(permits: number): RemotingCommand {
-  return response(ResponseCode.SUCCESS, null, { permits: String(permits) })
+  return responseTo(RequestCode.TAKE_PERMITS, { permits })
 }
 
 function invalid(remark: string): RemotingCommand {

@@ -1,22 +1,21 @@
-import { groupNeed, READ } from '../../../access/index.ts'
+import { groupNeed } from '../../../access/index.ts'
 import {
   boundedFailure,
   type CallReport,
   CallReports,
-  GET_REPORTS,
   type HandlerReport,
-  HandlerReports,
   PROGRESS_CHARACTERS_MAX,
-  PUT_REPORTS,
+  READ,
   type RemotingCommand,
+  type RequestOf,
   ResponseCode,
-  requiredText,
   response,
+  responseTo,
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -73,12 +72,11 @@ export class ReportService {
     term.onEnd(() => this.#removeExpired(Number.POSITIVE_INFINITY))
   }
 
-  handlers(): Handler<ConsumeContext>[] {
-    const common = { needsLeader: true, repeatable: true } as const
-    return [
-      { ...common, code: PUT_REPORTS, handle: (request, caller) => this.#put(request, caller) },
-      { ...common, code: GET_REPORTS, handle: (request, caller) => this.#get(request, caller) }
-    ]
+  handlers(): Handlers<ConsumeContext> {
+    return {
+      PUT_REPORTS: (request, caller) => this.#put(request, caller),
+      GET_REPORTS: (request, caller) => this.#get(request, caller)
+    }
   }
 
   /** Returns the last report of each group about a message. */
@@ -91,11 +89,11 @@ export class ReportService {
     })
   }
 
-  #put(request: RemotingCommand, caller: Caller): RemotingCommand {
-    const { extFields: fields, body } = request
-    const group = requiredText(fields, 'consumerGroup')
-    const topic = shortName(requiredText(fields, 'topic'))
-    const clientId = shortName(requiredText(fields, 'clientId'))
+  #put(request: RequestOf<'PUT_REPORTS'>, caller: Caller): RemotingCommand {
+    const { header, body } = request
+    const { consumerGroup: group } = header
+    const topic = shortName(header.topic)
+    const clientId = shortName(header.clientId)
     const { reports } = CallReports.decode(body)
     if (
       reports.length > WORKER_BATCH_MAX ||
@@ -169,16 +167,15 @@ export class ReportService {
    * Hides failures from a caller that may only send: stack traces reveal much about the consumer's
    * program.
    */
-  #get(request: RemotingCommand, caller: Caller): RemotingCommand {
+  #get(request: RequestOf<'GET_REPORTS'>, caller: Caller): RemotingCommand {
     const { gate } = this.#broker
-    const fields = request.extFields
-    const topic = shortName(requiredText(fields, 'topic'))
-    const reports = this.find(topic, requiredText(fields, 'messageId')).map(report =>
+    const topic = shortName(request.header.topic)
+    const reports = this.find(topic, request.header.messageId).map(report =>
       !gate.isOn || gate.allows(clientOf(request, caller), groupNeed(report.group, READ))
         ? report
         : { ...report, reason: '', stack: '', clientId: '' }
     )
-    return response(ResponseCode.SUCCESS, null, null, HandlerReports.encode({ reports }))
+    return responseTo(request, {}, { reports })
   }
 
   #remove(group: string, reports: Map<string, StoredReport>, name: string): void {

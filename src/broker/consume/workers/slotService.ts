@@ -1,17 +1,14 @@
 import {
-  optionalBoolean,
-  optionalLong,
   type RemotingCommand,
+  RequestCode,
+  type RequestOf,
   ResponseCode,
-  requiredInt,
-  requiredLong,
-  requiredText,
   response,
-  TAKE_SLOTS,
+  responseTo,
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
 import { FLAG_VALUES, QuotaUsage, ValueMap } from '../../../store/index.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { meterCommand, quotaResponse } from '../../core/quotas/index.ts'
@@ -92,33 +89,27 @@ export class SlotService {
     })
   }
 
-  handlers(): Handler<ConsumeContext>[] {
-    return [
-      {
-        code: TAKE_SLOTS,
-        needsLeader: true,
-        repeatable: true,
+  handlers(): Handlers<ConsumeContext> {
+    return {
+      TAKE_SLOTS: {
         heldMs: () => SWEEP_MS,
         handle: (request, caller) => this.#handle(request, caller)
       }
-    ]
+    }
   }
 
-  async #handle(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+  async #handle(request: RequestOf<'TAKE_SLOTS'>, caller: Caller): Promise<RemotingCommand> {
     const { term, groups, store, platform } = this.#broker
-    const fields = request.extFields
+    const { header } = request
     term.throwIfEnded()
-    const name = requiredText(fields, 'consumerGroup')
-    const key = `${name} ${shortName(requiredText(fields, 'clientId'))}`
-    const limit = requiredInt(fields, 'limit')
-    const held = requiredInt(fields, 'held')
-    const count = requiredInt(fields, 'count')
-    const sequence = requiredLong(fields, 'sequence')
+    const { consumerGroup: name } = header
+    const key = `${name} ${shortName(header.clientId)}`
+    const { limit, held, count, sequence } = header
     if (limit < 1 || held < 0 || count < 0 || count > WORKER_BATCH_MAX)
       return response(ResponseCode.INVALID_PARAMETER, 'limit, held or count is out of range')
     if (groups.find(name) === undefined)
       return response(ResponseCode.SYSTEM_BUSY, `Group ${name} is not stored yet, try again`)
-    if (optionalBoolean(fields, 'leaves') === true) {
+    if (header.leaves === true) {
       this.#remove(name, key, term)
       return granted(0)
     }
@@ -136,7 +127,7 @@ export class SlotService {
     // A forwarded request may have been overtaken.
     if (sequence <= member.sequence) return granted(0)
     const { lastGrant } = member
-    const isGrantInFlight = lastGrant?.sequence === optionalLong(fields, 'pending')
+    const isGrantInFlight = lastGrant?.sequence === (header.pending ?? null)
     member.sequence = sequence
     member.held = held + (isGrantInFlight ? lastGrant!.count : 0)
     if (!HOLDERS.has(store.tables, key)) await term.execute(HOLDERS.put(key, true))
@@ -149,7 +140,7 @@ export class SlotService {
       endWait(group, member, 0)
       group.waiters.set(member, { sequence, count, limit, caller, respond })
       serve(group)
-      if (optionalBoolean(fields, 'waits') !== true) endWait(group, member, 0)
+      if (header.waits !== true) endWait(group, member, 0)
     })
   }
 
@@ -211,5 +202,5 @@ function endWaits(group: Group): void {
 }
 
 function granted(permits: number): RemotingCommand {
-  return response(ResponseCode.SUCCESS, null, { permits: String(permits) })
+  return responseTo(RequestCode.TAKE_SLOTS, { permits })
 }

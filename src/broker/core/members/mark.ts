@@ -1,38 +1,30 @@
-import { encodeHost, parseHostText, type RemotingCommand } from '../../../protocol/index.ts'
+import {
+  encodeHost,
+  type FieldTexts,
+  parseHostText,
+  type RemotingCommand,
+  RequestCode,
+  requestOf,
+  responseHeader,
+  responseTo
+} from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { Caller } from '../caller.ts'
 
-/**
- * Code of a forwarded request. No client uses it, and the hot path ignores it. The real code and
- * the client's address are in header fields. Only members of the group may send it.
- */
-export const FORWARDED_REQUEST = 9_900
-
-const fields = {
-  code: '__LMQ_CODE',
-  oldKey: '__LMQ_FWD',
-  address: '__LMQ_ADDR',
-  heldMs: '__LMQ_HELD',
-  /** In a response: the receiver does not lead and did nothing. */
-  notLeader: '__LMQ_NL'
-} as const
+const NOT_LEADER = responseTo(RequestCode.FORWARDED_REQUEST, { __LMQ_NL: '1' })
 
 /** Returns a copy of the request for another member. */
 export function wrapForwarded(
   request: RemotingCommand,
   mark: { oldKey: string | null; address: string; heldMs: number }
 ): RemotingCommand {
-  return {
-    ...request,
-    code: FORWARDED_REQUEST,
-    extFields: {
-      ...request.extFields,
-      [fields.code]: String(request.code),
-      ...(mark.oldKey === null ? {} : { [fields.oldKey]: mark.oldKey }),
-      [fields.address]: mark.address,
-      [fields.heldMs]: String(Math.round(mark.heldMs))
-    }
-  }
+  const { code, extFields } = requestOf(RequestCode.FORWARDED_REQUEST, {
+    __LMQ_CODE: request.code,
+    __LMQ_FWD: mark.oldKey,
+    __LMQ_ADDR: mark.address,
+    __LMQ_HELD: Math.round(mark.heldMs)
+  })
+  return { ...request, code, extFields: { ...request.extFields, ...extFields } }
 }
 
 /** Returns the caller of a request that was not forwarded: the other end of the connection. */
@@ -55,13 +47,14 @@ export function unwrapForwarded(
   request: RemotingCommand,
   connection: Connection
 ): { request: RemotingCommand; caller: Caller; oldKey: string | undefined } | null {
+  const texts: FieldTexts<'FORWARDED_REQUEST'> = request.extFields ?? {}
   const {
-    [fields.code]: code,
-    [fields.oldKey]: oldKey,
-    [fields.address]: address,
-    [fields.heldMs]: held,
+    __LMQ_CODE: code,
+    __LMQ_FWD: oldKey,
+    __LMQ_ADDR: address,
+    __LMQ_HELD: held,
     ...rest
-  } = request.extFields ?? {}
+  } = texts
   if (code === undefined || address === undefined) return null
   const hostBytes = hostBytesOf(address)
   const heldMs = Number(held)
@@ -85,10 +78,10 @@ function hostBytesOf(address: string): Buffer | null {
 
 /** Marks a response to state that this node does not lead and did nothing. */
 export function markNotLeader(response: RemotingCommand): RemotingCommand {
-  response.extFields = { ...response.extFields, [fields.notLeader]: '1' }
+  response.extFields = { ...response.extFields, ...NOT_LEADER.extFields }
   return response
 }
 
 export function isNotLeaderResponse(response: RemotingCommand): boolean {
-  return response.extFields?.[fields.notLeader] === '1'
+  return responseHeader(RequestCode.FORWARDED_REQUEST, response).__LMQ_NL === '1'
 }

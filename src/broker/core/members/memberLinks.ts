@@ -1,11 +1,11 @@
 import {
-  CHALLENGE,
   challengeOf,
   introductionRequest,
   membershipProof,
   type RemotingCommand,
+  RequestCode,
   ResponseCode,
-  request
+  requestOf
 } from '../../../protocol/index.ts'
 import type { Connection, RemotingClient } from '../../../remoting/index.ts'
 import type { Secrets } from '../secrets/index.ts'
@@ -83,7 +83,10 @@ export class MemberLinks {
   async #authenticate(address: string, open: Connection | null): Promise<MemberLink> {
     const connection = open ?? this.#client.open(address)
     try {
-      const challengeResponse = await connection.invoke(request(CHALLENGE), OPEN_TIMEOUT_MS)
+      const challengeResponse = await connection.invoke(
+        requestOf(RequestCode.CHALLENGE),
+        OPEN_TIMEOUT_MS
+      )
       const key = memberKeyOf(this.#secrets)
       if (challengeResponse.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
         return { connection, key, oldKey: oldKeyOf(this.#secrets) ?? '' }

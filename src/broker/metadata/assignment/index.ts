@@ -1,19 +1,18 @@
 import {
   hasPriorities,
   isLightQueue,
-  MessageRequestModeSerializeWrapper,
   ORDER_BY,
   QueryAssignmentRequestBody,
   QueryAssignmentResponseBody,
   RETRY_PREFIX,
-  RequestCode,
   ResponseCode,
   response,
+  responseTo,
   retriesOf,
   SetMessageRequestModeRequestBody
 } from '../../../protocol/index.ts'
 import { REQUEST_MODES, type RequestMode } from '../../../store/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 // Imported from its file: that folder's index.ts exports handlers, which need the context.
 import { consumerIds } from '../clients/consumerIds.ts'
 import type { MetadataContext } from '../context.ts'
@@ -27,9 +26,9 @@ const modesMax = 100_000
  * Handlers of 400 to 402: how the clients of a group read a topic, and which queues each of them
  * gets (RocketMQ's `QueryAssignmentProcessor`).
  */
-export function assignmentHandlers(broker: MetadataContext): Handler<MetadataContext>[] {
+export function assignmentHandlers(broker: MetadataContext): Handlers<MetadataContext> {
   const routes = new SubscribeRoutes(broker)
-  return [queryAssignment(routes), setMessageRequestMode, allRequestModes]
+  return { ...queryAssignment(routes), ...setMessageRequestMode, ...allRequestModes }
 }
 
 /**
@@ -37,22 +36,23 @@ export function assignmentHandlers(broker: MetadataContext): Handler<MetadataCon
  * `orderOnly`, which RocketMQ ignores, the response only states whether the topic is ordered by key
  * or has priorities, and for order by key the group's retry limit.
  */
-function queryAssignment(routes: SubscribeRoutes): Handler<MetadataContext> {
+function queryAssignment(routes: SubscribeRoutes): Handlers<MetadataContext> {
   return {
-    code: RequestCode.QUERY_ASSIGNMENT,
-    needsLeader: false,
-    async handle(request, _caller, broker) {
-      const body = QueryAssignmentRequestBody.decode(request.body)
-      if (request.extFields?.['orderOnly'] === 'true') {
+    async QUERY_ASSIGNMENT(request, _caller, broker) {
+      const body = request.decodeBody()
+      if (request.header.orderOnly === true) {
         const topic = broker.topics.find(body.topic)
         if (topic === undefined && !isLightQueue(body.topic))
           return response(ResponseCode.TOPIC_NOT_EXIST, `topic[${body.topic}] not exist`)
         const orderBy = topic?.attributes?.[ORDER_BY] ?? 'QUEUE'
-        const more = hasPriorities(topic) ? { priorities: 'true' } : {}
+        const priorities = hasPriorities(topic) || null
         const group =
           orderBy === 'KEY' ? broker.groups.findOrDefault(body.consumerGroup) : undefined
-        const limit = group === undefined ? {} : { retryMaxTimes: String(retriesOf(group)) }
-        return response(ResponseCode.SUCCESS, null, { orderBy, ...more, ...limit })
+        return responseTo(request, {
+          orderBy,
+          priorities,
+          retryMaxTimes: group && retriesOf(group)
+        })
       }
       const { mode, popShareQueueNum } = modeOf(broker, body.topic, body.consumerGroup)
       const share = mode === 'POP' ? popShareQueueNum : null
@@ -62,7 +62,7 @@ function queryAssignment(routes: SubscribeRoutes): Handler<MetadataContext> {
           ? {}
           : { messageQueueAssignments: queues.map(messageQueue => ({ messageQueue, mode })) }
       )
-      return response(ResponseCode.SUCCESS, null, null, QueryAssignmentResponseBody.encode(reply))
+      return responseTo(request, {}, reply)
     }
   }
 }
@@ -106,13 +106,9 @@ export function readsByPop(broker: MetadataContext, topic: string, group: string
  * SET_MESSAGE_REQUEST_MODE (401), used by `mqadmin setConsumeMode`. The mode is in the log, so that
  * all members respond to 400 identically.
  */
-const setMessageRequestMode: Handler<MetadataContext> = {
-  code: RequestCode.SET_MESSAGE_REQUEST_MODE,
-  needsLeader: true,
-  repeatable: true,
-  async handle(request, _caller, broker) {
-    const { topic, consumerGroup, mode, popShareQueueNum } =
-      SetMessageRequestModeRequestBody.decode(request.body)
+const setMessageRequestMode: Handlers<MetadataContext> = {
+  async SET_MESSAGE_REQUEST_MODE(request, _caller, broker) {
+    const { topic, consumerGroup, mode, popShareQueueNum } = request.decodeBody()
     if (topic.startsWith(RETRY_PREFIX))
       return response(ResponseCode.NO_PERMISSION, 'retry topic is not allowed to set mode')
     if (broker.topics.find(topic) === undefined)
@@ -132,10 +128,8 @@ const setMessageRequestMode: Handler<MetadataContext> = {
 }
 
 /** GET_ALL_MESSAGE_REQUEST_MODE (402): for tools that copy a broker. */
-const allRequestModes: Handler<MetadataContext> = {
-  code: RequestCode.GET_ALL_MESSAGE_REQUEST_MODE,
-  needsLeader: false,
-  handle(_request, _caller, broker) {
+const allRequestModes: Handlers<MetadataContext> = {
+  GET_ALL_MESSAGE_REQUEST_MODE(request, _caller, broker) {
     const byTopic = new Map<string, Map<string, SetMessageRequestModeRequestBody>>()
     for (const [key, mode] of REQUEST_MODES.entries(broker.store.tables)) {
       const [topic = '', consumerGroup = ''] = key.split('@')
@@ -143,7 +137,6 @@ const allRequestModes: Handler<MetadataContext> = {
       byTopic.set(topic, groups)
       groups.set(consumerGroup, { topic, consumerGroup, ...mode })
     }
-    const body = MessageRequestModeSerializeWrapper.encode({ messageRequestModeMap: byTopic })
-    return response(ResponseCode.SUCCESS, null, null, body)
+    return responseTo(request, {}, { messageRequestModeMap: byTopic })
   }
 }

@@ -4,7 +4,7 @@ import {
   type MessageQueue,
   RequestCode,
   ResponseCode,
-  request,
+  requestOf,
   TopicPerm,
   TopicRouteData
 } from '../../../protocol/index.ts'
@@ -72,7 +72,7 @@ export class SubscribeRoutes {
     const { client, config } = this.#broker
     for (const address of config.settings.nameServers) {
       try {
-        const command = request(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
+        const command = requestOf(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
         const response = await client.invoke(address, command, timeoutMs)
         if (response.code === ResponseCode.TOPIC_NOT_EXIST) return 'unknown'
         if (response.code !== ResponseCode.SUCCESS) continue

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../platform/index.ts'
-import { RequestCode, request } from '../../../protocol/index.ts'
+import { RequestCode, requestOf } from '../../../protocol/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { GroupService } from '../groups/index.ts'
 import type { ConsumerGroup, ConsumerTable } from './consumers.ts'
@@ -67,7 +67,7 @@ export class ChangeNotifier {
     for (const name of this.#changed) {
       for (const member of consumers.find(name)?.members.values() ?? [])
         member.connection.oneway(
-          request(RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, { consumerGroup: name })
+          requestOf(RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, { consumerGroup: name })
         )
     }
     this.#changed.clear()

@@ -1,10 +1,5 @@
-import {
-  CheckClientRequestBody,
-  RequestCode,
-  ResponseCode,
-  response
-} from '../../../protocol/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import { ResponseCode, response } from '../../../protocol/index.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { FilterSyntaxError, SQL92 } from '../filter/index.ts'
 import { isTagType } from './subscription.ts'
@@ -14,13 +9,9 @@ import { isTagType } from './subscription.ts'
  * with 23 and the compiler's message for an invalid expression, and with 1 and RocketMQ's remark
  * while `enablePropertyFilter` is off.
  */
-export const checkClientConfig: Handler<MetadataContext> = {
-  code: RequestCode.CHECK_CLIENT_CONFIG,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const { expressionType, subString } = CheckClientRequestBody.decode(
-      request.body
-    ).subscriptionData
+export const checkClientConfig: Handlers<MetadataContext> = {
+  CHECK_CLIENT_CONFIG(request, _caller, broker) {
+    const { expressionType, subString } = request.decodeBody().subscriptionData
     if (isTagType(expressionType)) return response(ResponseCode.SUCCESS)
     if (!broker.config.values.enablePropertyFilter)
       return response(

@@ -1,13 +1,12 @@
 import type { Sender } from '../../../access/index.ts'
 import {
-  CLIENT_OWNER,
   type RemotingCommand,
-  ResponseCode,
-  request,
-  requiredText,
-  response
+  RequestCode,
+  requestOf,
+  responseHeader,
+  responseTo
 } from '../../../protocol/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { queryOtherMembers } from './consumerIds.ts'
 
@@ -44,17 +43,18 @@ export function ownerElsewhere(
   broker: MetadataContext
 ): Promise<string | undefined> | null {
   if (!broker.gate.knowsUsers || ownerOf(clientId, broker) !== undefined) return null
-  return queryOtherMembers(broker, request(CLIENT_OWNER, { clientId })).then(responses =>
-    responses.map(({ extFields }) => extFields?.['user']).find(user => user !== undefined)
+  return queryOtherMembers(broker, requestOf(RequestCode.CLIENT_OWNER, { clientId })).then(
+    responses =>
+      responses
+        .map(response => responseHeader(RequestCode.CLIENT_OWNER, response).user)
+        .find(user => user !== undefined)
   )
 }
 
 /** CLIENT_OWNER, from another member. */
-export const clientOwner: Handler<MetadataContext> = {
-  code: CLIENT_OWNER,
-  needsLeader: false,
-  handle({ extFields }, _caller, broker) {
-    const user = ownerOf(requiredText(extFields, 'clientId'), broker)
-    return response(ResponseCode.SUCCESS, null, user === undefined ? null : { user })
+export const clientOwner: Handlers<MetadataContext> = {
+  CLIENT_OWNER({ header }, _caller, broker) {
+    const user = ownerOf(header.clientId, broker)
+    return responseTo(RequestCode.CLIENT_OWNER, { user })
   }
 }

@@ -3,15 +3,12 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  request
+  requestOf
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../context.ts'
 
 /** Timeout for the other members' responses, in ms. */
 const QUERY_TIMEOUT_MS = 500
-
-/** Marks a GET_CONSUMER_LIST_BY_GROUP that must be handled without querying other members. */
-export const OWN_CONSUMERS_ONLY = '__LMQ_OWN'
 
 /** Returns the client ids of a group's consumers whose heartbeats this member has received. */
 export function localConsumerIds(broker: MetadataContext, group: string): string[] {
@@ -27,9 +24,9 @@ export function localConsumerIds(broker: MetadataContext, group: string): string
 export async function consumerIds(broker: MetadataContext, group: string): Promise<string[]> {
   const ids = localConsumerIds(broker, group)
   if (broker.knowsConsumers()) return ids
-  const query = request(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
+  const query = requestOf(RequestCode.GET_CONSUMER_LIST_BY_GROUP, {
     consumerGroup: group,
-    [OWN_CONSUMERS_ONLY]: 'true'
+    __LMQ_OWN: true
   })
   const responses = await queryOtherMembers(broker, query)
   const more = responses.flatMap(

@@ -1,14 +1,12 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
   type ConsumerData,
-  HeartbeatData,
-  RequestCode,
   ResponseCode,
   response,
   type SubscriptionData
 } from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { type FilterCache, SQL92, SqlFilter } from '../filter/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
@@ -32,16 +30,14 @@ const bodyBytesMax = 2_097_152
  * is reached. Each member receives its own heartbeats. Only the leader creates groups and retry
  * topics for them; clients send heartbeats to it too.
  */
-export const heartbeat: Handler<MetadataContext> = {
-  code: RequestCode.HEART_BEAT,
-  needsLeader: false,
-  async handle(request, caller, broker) {
+export const heartbeat: Handlers<MetadataContext> = {
+  async HEART_BEAT(request, caller, broker) {
     if ((request.body?.length ?? 0) > bodyBytesMax)
       return response(
         ResponseCode.SYSTEM_ERROR,
         `the heartbeat has ${request.body?.length} bytes, limit ${bodyBytesMax}`
       )
-    const data = HeartbeatData.decode(request.body)
+    const data = request.decodeBody()
     if (data.clientID.length > nameCharactersMax)
       return response(
         ResponseCode.SYSTEM_ERROR,

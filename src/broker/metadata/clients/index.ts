@@ -1,4 +1,4 @@
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { checkClientConfig } from './checkClientConfig.ts'
 import { clientOwner } from './clientIds.ts'
@@ -19,10 +19,10 @@ export {
 } from './subscription.ts'
 export { clientTables } from './tables.ts'
 
-export const clientHandlers: readonly Handler<MetadataContext>[] = [
-  heartbeat,
-  unregisterClient,
-  consumerList,
-  checkClientConfig,
-  clientOwner
-]
+export const clientHandlers: Handlers<MetadataContext> = {
+  ...heartbeat,
+  ...unregisterClient,
+  ...consumerList,
+  ...checkClientConfig,
+  ...clientOwner
+}

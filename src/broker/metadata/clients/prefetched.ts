@@ -1,13 +1,13 @@
 import {
-  GET_PREFETCHED,
   OWN_LANGUAGE,
   OWN_VERSION,
   Prefetched,
   type PrefetchedQueue,
   type PrefetchedState,
   type RemotingCommand,
+  RequestCode,
   ResponseCode,
-  request
+  requestOf
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../context.ts'
 
@@ -61,13 +61,13 @@ export async function queryPrefetched(
     topic,
     bname: config.settings.brokerName,
     messages: messages.map(({ queueId, offset }) => `${queueId}:${offset}`).join(' '),
-    revoke: String(revoke),
-    retryNow: String(retryNow)
+    revoke,
+    retryNow
   }
   const responses = await Promise.all(
     members.map(({ connection }) =>
       connection
-        .invoke(request(GET_PREFETCHED, fields), RESPONSE_TIMEOUT_MS)
+        .invoke(requestOf(RequestCode.GET_PREFETCHED, fields), RESPONSE_TIMEOUT_MS)
         .then(({ code, body }) => (code === ResponseCode.SUCCESS ? Prefetched.decode(body) : null))
         .catch(() => null)
     )

@@ -3,7 +3,7 @@
  * member is running has never begun.
  */
 
-import { handoverName, type RemotingCommand } from '../../../protocol/index.ts'
+import { handoverName, type RequestOf } from '../../../protocol/index.ts'
 import {
   NUMBER_VALUES,
   type PopQueueRef,
@@ -48,10 +48,10 @@ export async function recordUnlock(
   term: LeaderTerm,
   store: Store,
   group: string,
-  request: RemotingCommand
+  request: RequestOf<'UNLOCK_BATCH_MQ'>
 ): Promise<void> {
   const { groups } = store.tables
-  if (request.extFields?.['hasBegun'] === 'true') await recordRedelivery(term, store, group)
+  if (request.header.hasBegun === true) await recordRedelivery(term, store, group)
   const known = cleanlyUnlocked.get(term) ?? new Set()
   cleanlyUnlocked.set(term, known)
   if (isOwnClient(request) && groups.has(group)) known.add(group)

@@ -1,19 +1,16 @@
-import { optionalText, RequestCode, ResponseCode, response } from '../../../protocol/index.ts'
+import { ResponseCode, response } from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { idRejection } from './clientIds.ts'
 
 /** UNREGISTER_CLIENT (35): responds after the client's offsets are committed (R-A2). */
-export const unregisterClient: Handler<MetadataContext> = {
-  code: RequestCode.UNREGISTER_CLIENT,
-  needsLeader: false,
-  async handle(request, caller, broker) {
-    const clientId = optionalText(request.extFields, 'clientID') ?? ''
+export const unregisterClient: Handlers<MetadataContext> = {
+  async UNREGISTER_CLIENT(request, caller, broker) {
+    const { clientID: clientId = '' } = request.header
     const rejection = idRejection(clientId, clientOf(request, caller), broker)
     if (rejection !== null) return rejection
-    const producerGroup = optionalText(request.extFields, 'producerGroup')
-    const consumerGroup = optionalText(request.extFields, 'consumerGroup')
+    const { producerGroup = null, consumerGroup = null } = request.header
     if (producerGroup !== null) broker.producers.unregister(producerGroup, caller.connection)
     if (consumerGroup !== null) {
       broker.consumers.unregister(consumerGroup, caller.connection)

@@ -1,5 +1,5 @@
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { lockQueues, unlockQueues } from './lockQueues.ts'
 
-export const lockHandlers: readonly Handler<MetadataContext>[] = [lockQueues, unlockQueues]
+export const lockHandlers: Handlers<MetadataContext> = { ...lockQueues, ...unlockQueues }

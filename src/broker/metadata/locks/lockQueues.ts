@@ -3,13 +3,13 @@ import {
   LockBatchRequestBody,
   LockBatchResponseBody,
   type MessageQueue,
-  RequestCode,
   ResponseCode,
-  response
+  response,
+  responseTo
 } from '../../../protocol/index.ts'
 import type { QueueRef } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { idRejection } from '../clients/index.ts'
 import { recordRedelivery, recordUnlock } from '../clients/redeliveries.ts'
@@ -61,20 +61,16 @@ function queuesOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: MetadataCon
  * LOCK_BATCH_MQ (41), as RocketMQ's `RebalanceLockManager`. Locks are in the log (R-A4), so a new
  * leader knows their owners. They expire in log time, 60 s after the last renewal.
  */
-export const lockQueues: Handler<MetadataContext> = {
-  code: RequestCode.LOCK_BATCH_MQ,
-  needsLeader: true,
-  servedWithoutMaster: true,
-  async handle(request, caller, broker) {
+export const lockQueues: Handlers<MetadataContext> = {
+  async LOCK_BATCH_MQ(request, caller, broker) {
     const { term, store } = broker
-    const body = LockBatchRequestBody.decode(request.body)
+    const body = request.decodeBody()
     const rejection = idRejection(body.clientId, clientOf(request, caller), broker)
     if (rejection !== null) return rejection
     const { group, isHandover } = groupOfLock(body.consumerGroup)
     // Locks stay in the table until their group's next request, so only known groups may hold any.
     if (broker.actingLocks === null && broker.groups.find(group) === undefined) {
-      if (!broker.groups.mayBeCreated(group))
-        return response(ResponseCode.SUCCESS, null, null, LockBatchResponseBody.encode(nothing))
+      if (!broker.groups.mayBeCreated(group)) return responseTo(request, {}, nothing)
       await broker.groups.ensure(group)
     }
     const onlyFromMembers = isHandover && broker.actingLocks === null
@@ -87,8 +83,8 @@ export const lockQueues: Handler<MetadataContext> = {
       .filter(({ queue }) => granted.has(keyOf(queue)))
       .map(({ named }) => named)
     const isHeld = lockOKMQSet.length < requested.length
-    const head = onlyFromMembers ? { heldByMember: String(isHeld) } : null
-    return response(ResponseCode.SUCCESS, null, head, LockBatchResponseBody.encode({ lockOKMQSet }))
+    const head = { heldByMember: onlyFromMembers ? isHeld : null }
+    return responseTo(request, head, { lockOKMQSet })
   }
 }
 
@@ -146,13 +142,10 @@ async function lock(
 }
 
 /** UNLOCK_BATCH_MQ (42): releases the queues that the client owns. Often one-way. */
-export const unlockQueues: Handler<MetadataContext> = {
-  code: RequestCode.UNLOCK_BATCH_MQ,
-  needsLeader: true,
-  servedWithoutMaster: true,
-  async handle(request, caller, broker) {
+export const unlockQueues: Handlers<MetadataContext> = {
+  async UNLOCK_BATCH_MQ(request, caller, broker) {
     const { term, store } = broker
-    const body = LockBatchRequestBody.decode(request.body)
+    const body = request.decodeBody()
     const rejection = idRejection(body.clientId, clientOf(request, caller), broker)
     if (rejection !== null) return rejection
     const { consumerGroup: group, clientId } = body

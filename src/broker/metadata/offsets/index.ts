@@ -1,4 +1,4 @@
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { queryConsumerOffset } from './queryConsumerOffset.ts'
 import { getEarliestStoreTime, getMaxOffset, getMinOffset, searchOffset } from './queueOffsets.ts'
@@ -8,11 +8,11 @@ export { CommitOrder } from './commitOrder.ts'
 export { OffsetService } from './offsetService.ts'
 export { PendingResets } from './pendingResets.ts'
 
-export const offsetHandlers: readonly Handler<MetadataContext>[] = [
-  queryConsumerOffset,
-  updateConsumerOffset,
-  searchOffset,
-  getMaxOffset,
-  getMinOffset,
-  getEarliestStoreTime
-]
+export const offsetHandlers: Handlers<MetadataContext> = {
+  ...queryConsumerOffset,
+  ...updateConsumerOffset,
+  ...searchOffset,
+  ...getMaxOffset,
+  ...getMinOffset,
+  ...getEarliestStoreTime
+}

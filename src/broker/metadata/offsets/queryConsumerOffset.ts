@@ -1,15 +1,7 @@
 import { reasonOf } from '../../../platform/index.ts'
-import {
-  OffsetsInFlight,
-  optionalBoolean,
-  RequestCode,
-  ResponseCode,
-  requiredInt,
-  requiredText,
-  response
-} from '../../../protocol/index.ts'
+import { OffsetsInFlight, ResponseCode, response, responseTo } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { isHeadInMemory, precedesTopic, recentForkOffset } from '../groups/index.ts'
 
@@ -21,23 +13,17 @@ import { isHeadInMemory, precedesTopic, recentForkOffset } from '../groups/index
  * acknowledged (`OffsetsInFlight`). With `prefersFirst=true`, a new group starts at the first
  * message of a queue that still has it, however old it is.
  */
-export const queryConsumerOffset: Handler<MetadataContext> = {
-  code: RequestCode.QUERY_CONSUMER_OFFSET,
-  needsLeader: true,
-  servedWithoutMaster: true,
-  withoutLeader: 'silence',
-  async handle(request, _caller, broker) {
-    const group = requiredText(request.extFields, 'consumerGroup')
-    const topic = requiredText(request.extFields, 'topic')
-    const queueId = requiredInt(request.extFields, 'queueId')
-    const reportsNotFound = optionalBoolean(request.extFields, 'setZeroIfNotFound') === false
+export const queryConsumerOffset: Handlers<MetadataContext> = {
+  async QUERY_CONSUMER_OFFSET(request, _caller, broker) {
+    const { consumerGroup: group, topic, queueId } = request.header
+    const reportsNotFound = request.header.setZeroIfNotFound === false
     let offset: number
     let startsAtFirst: boolean
     let afterFork: number | null = null
     try {
       offset = await broker.offsets.query(group, topic, queueId)
       const { store } = broker
-      const prefersFirst = optionalBoolean(request.extFields, 'prefersFirst') === true
+      const prefersFirst = request.header.prefersFirst === true
       startsAtFirst =
         offset < 0 &&
         !reportsNotFound &&
@@ -62,12 +48,12 @@ export const queryConsumerOffset: Handler<MetadataContext> = {
     }
     if (offset >= 0) {
       const body =
-        optionalBoolean(request.extFields, 'inFlight') === true
+        request.header.inFlight === true
           ? OffsetsInFlight.encode({
               ranges: broker.store.tables.pops.ranges({ group, topic, queueId })
             })
           : null
-      return response(ResponseCode.SUCCESS, null, { offset: String(offset) }, body)
+      return responseTo(request, { offset }, body)
     }
     if (reportsNotFound)
       return response(
@@ -78,10 +64,9 @@ export const queryConsumerOffset: Handler<MetadataContext> = {
     // consumer requested. So it does on a compacted one, or it would get only part of the table.
     if (startsAtFirst || precedesTopic(broker.store, group, topic)) {
       const first = Math.max(0, broker.store.queues.minOffset(topic, queueId))
-      return response(ResponseCode.SUCCESS, null, { offset: String(first) })
+      return responseTo(request, { offset: first })
     }
-    if (afterFork !== null)
-      return response(ResponseCode.SUCCESS, null, { offset: String(afterFork) })
+    if (afterFork !== null) return responseTo(request, { offset: afterFork })
     return response(
       ResponseCode.QUERY_NOT_FOUND,
       'Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first'

@@ -1,43 +1,24 @@
-import {
-  optionalText,
-  RequestCode,
-  ResponseCode,
-  requiredInt,
-  requiredLong,
-  requiredText,
-  response
-} from '../../../protocol/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import { responseTo } from '../../../protocol/index.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 
 /**
  * GET_MAX_OFFSET (30): the queue's end; 0 for a queue that was never written. Uses the read index,
  * because clients choose their first offset by it.
  */
-export const getMaxOffset: Handler<MetadataContext> = {
-  code: RequestCode.GET_MAX_OFFSET,
-  needsLeader: true,
-  servedWithoutMaster: true,
-  async handle(request, _caller, broker) {
-    const topic = requiredText(request.extFields, 'topic')
-    const queueId = requiredInt(request.extFields, 'queueId')
+export const getMaxOffset: Handlers<MetadataContext> = {
+  async GET_MAX_OFFSET(request, _caller, broker) {
+    const { topic, queueId } = request.header
     await broker.offsets.awaitEndOffsets()
-    return response(ResponseCode.SUCCESS, null, {
-      offset: String(broker.store.queues.maxOffset(topic, queueId))
-    })
+    return responseTo(request, { offset: broker.store.queues.maxOffset(topic, queueId) })
   }
 }
 
 /** GET_MIN_OFFSET (31): the first offset that the queue still has. */
-export const getMinOffset: Handler<MetadataContext> = {
-  code: RequestCode.GET_MIN_OFFSET,
-  needsLeader: false,
-  handle(request, _caller, broker) {
-    const topic = requiredText(request.extFields, 'topic')
-    const queueId = requiredInt(request.extFields, 'queueId')
-    return response(ResponseCode.SUCCESS, null, {
-      offset: String(broker.store.queues.minOffset(topic, queueId))
-    })
+export const getMinOffset: Handlers<MetadataContext> = {
+  GET_MIN_OFFSET(request, _caller, broker) {
+    const { topic, queueId } = request.header
+    return responseTo(request, { offset: broker.store.queues.minOffset(topic, queueId) })
   }
 }
 
@@ -45,15 +26,10 @@ export const getMinOffset: Handler<MetadataContext> = {
  * SEARCH_OFFSET_BY_TIMESTAMP (29), with the same results as RocketMQ 5.3.3. Uses the read index
  * near the end, where clients choose their first offset by it.
  */
-export const searchOffset: Handler<MetadataContext> = {
-  code: RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,
-  needsLeader: true,
-  servedWithoutMaster: true,
-  async handle(request, _caller, broker) {
-    const topic = requiredText(request.extFields, 'topic')
-    const queueId = requiredInt(request.extFields, 'queueId')
-    const timestamp = requiredLong(request.extFields, 'timestamp')
-    const upper = optionalText(request.extFields, 'boundaryType')?.toLowerCase() === 'upper'
+export const searchOffset: Handlers<MetadataContext> = {
+  async SEARCH_OFFSET_BY_TIMESTAMP(request, _caller, broker) {
+    const { topic, queueId, timestamp } = request.header
+    const upper = request.header.boundaryType?.toLowerCase() === 'upper'
     await broker.offsets.awaitEndOffsets()
     const offset = await broker.store.lookups.offsetByTime(
       topic,
@@ -61,18 +37,15 @@ export const searchOffset: Handler<MetadataContext> = {
       timestamp,
       upper ? 'upper' : 'lower'
     )
-    return response(ResponseCode.SUCCESS, null, { offset: String(offset) })
+    return responseTo(request, { offset })
   }
 }
 
 /** GET_EARLIEST_MSG_STORETIME (32): -1 for an empty queue. */
-export const getEarliestStoreTime: Handler<MetadataContext> = {
-  code: RequestCode.GET_EARLIEST_MSG_STORETIME,
-  needsLeader: false,
-  async handle(request, _caller, broker) {
-    const topic = requiredText(request.extFields, 'topic')
-    const queueId = requiredInt(request.extFields, 'queueId')
+export const getEarliestStoreTime: Handlers<MetadataContext> = {
+  async GET_EARLIEST_MSG_STORETIME(request, _caller, broker) {
+    const { topic, queueId } = request.header
     const timestamp = await broker.store.lookups.earliestStoreTime(topic, queueId)
-    return response(ResponseCode.SUCCESS, null, { timestamp: String(timestamp) })
+    return responseTo(request, { timestamp })
   }
 }

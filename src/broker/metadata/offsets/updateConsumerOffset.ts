@@ -1,13 +1,5 @@
-import {
-  isOneway,
-  RequestCode,
-  ResponseCode,
-  requiredInt,
-  requiredLong,
-  requiredText,
-  response
-} from '../../../protocol/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import { isOneway, ResponseCode, response } from '../../../protocol/index.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { queueCount } from '../topics/index.ts'
 
@@ -15,15 +7,9 @@ import { queueCount } from '../topics/index.ts'
  * UPDATE_CONSUMER_OFFSET (15). A one-way request joins the next coalesced command; others get a
  * response once committed.
  */
-export const updateConsumerOffset: Handler<MetadataContext> = {
-  code: RequestCode.UPDATE_CONSUMER_OFFSET,
-  needsLeader: true,
-  servedWithoutMaster: true,
-  async handle(request, caller, broker) {
-    const group = requiredText(request.extFields, 'consumerGroup')
-    const topic = requiredText(request.extFields, 'topic')
-    const queueId = requiredInt(request.extFields, 'queueId')
-    const offset = requiredLong(request.extFields, 'commitOffset')
+export const updateConsumerOffset: Handlers<MetadataContext> = {
+  async UPDATE_CONSUMER_OFFSET(request, caller, broker) {
+    const { consumerGroup: group, topic, queueId, commitOffset: offset } = request.header
     // As in 5.3. RocketMQ 4.9 stores every name, so that its table grows without bound.
     if (broker.groups.findOrDefault(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} not exist!`)

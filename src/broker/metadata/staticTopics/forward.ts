@@ -1,18 +1,26 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
+  type CodeOf,
   CommandFlag,
+  type FieldsOf,
   ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  request,
-  requiredLong,
+  requestOf,
   response,
-  type Segment
+  responseHeader,
+  type Segment,
+  textsOf
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../context.ts'
 import type { StaticTopic } from './mapping.ts'
 import type { InvokeOptions } from './otherGroups.ts'
+
+/** Fields that differ between a request for a logical queue and that for one of its segments. */
+export type SegmentFields = Partial<
+  FieldsOf<CodeOf<'PULL_MESSAGE' | 'QUERY_CONSUMER_OFFSET' | 'SEARCH_OFFSET_BY_TIMESTAMP'>>
+>
 
 /**
  * Remark prefix of a request that another group forwarded, followed by the generation of its queue.
@@ -55,7 +63,7 @@ export async function forwardToOwner(
 export async function querySegment(
   command: RemotingCommand,
   { bname, queueId }: Segment,
-  fields: Readonly<Record<string, number | boolean | string>>,
+  fields: SegmentFields,
   broker: Pick<MetadataContext, 'otherGroups'>
 ): Promise<RemotingCommand> {
   // This broker signs the request, so the other group would believe any account that it names.
@@ -78,15 +86,9 @@ export async function endOf(
 ): Promise<number> {
   if (segment.bname === broker.config.settings.brokerName)
     return broker.store.queues.maxOffset(topic, segment.queueId)
-  const command = request(RequestCode.GET_MAX_OFFSET, { topic })
+  const command = requestOf(RequestCode.GET_MAX_OFFSET, { topic, queueId: segment.queueId })
   const response = await querySegment(command, segment, {}, broker)
-  return requiredLong(response.extFields, 'offset')
-}
-
-export function textsOf(
-  fields: Readonly<Record<string, number | boolean | string>>
-): Record<string, string> {
-  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)]))
+  return responseHeader(RequestCode.GET_MAX_OFFSET, response).offset
 }
 
 /** Rejects a queue id that the topic does not have, or that this group does not know. */

@@ -7,8 +7,7 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  request,
-  sendExtFields
+  requestOf
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import type { MetadataContext } from '../context.ts'
@@ -68,21 +67,10 @@ function sendOf(message: MessageInput, queueId: number, sentOn: string): Remotin
   const properties = keptProperties(decodeProperties(message.properties), 'relocation')
   properties.set(FORWARDED_FROM, sentOn)
   if (!properties.has(MessageProperty.UNIQ_KEY)) properties.set(MessageProperty.UNIQ_KEY, sentOn)
-  const fields = sendExtFields({
-    producerGroup: FORWARDER_GROUP,
-    topic: message.topic,
-    defaultTopic: '',
-    defaultTopicQueueNums: 0,
-    queueId,
-    sysFlag: message.sysFlag,
-    bornTimestamp: message.bornTimestamp,
-    flag: message.flag,
-    properties: propertiesText(properties),
-    reconsumeTimes: message.reconsumeTimes,
-    unitMode: false,
-    maxReconsumeTimes: null,
-    batch: false,
-    brokerName: null
-  })
-  return request(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from(message.body))
+  const fields = {
+    ...{ a: FORWARDER_GROUP, b: message.topic, c: '', d: 0, e: queueId, f: message.sysFlag },
+    ...{ g: message.bornTimestamp, h: message.flag, i: propertiesText(properties) },
+    ...{ j: message.reconsumeTimes, k: false, m: false }
+  }
+  return requestOf(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from(message.body))
 }

@@ -1,9 +1,10 @@
 import {
-  type ExtFields,
+  fieldText,
   hasLogicalOffset,
   isLogicalBrokerName,
   type MessageQueue,
   type QueueMapping,
+  type RemotingCommand,
   type Segment,
   TopicQueueMappingDetail,
   TopicQueueMappingInfo,
@@ -34,11 +35,11 @@ export function isStatic(topic: TopicSettings): topic is StaticTopic {
  */
 export function isLogical(
   topic: TopicSettings | undefined,
-  { version, extFields }: { version: number; extFields: ExtFields }
+  request: { version: number; extFields: RemotingCommand['extFields'] }
 ): topic is StaticTopic {
   if (topic?.mapping === undefined) return false
-  const named = extFields?.['lo']
-  return named === undefined ? version >= Version.V5_0_0 : named === 'true'
+  const named = fieldText(request, 'lo')
+  return named === undefined ? request.version >= Version.V5_0_0 : named === 'true'
 }
 
 /** Returns the segments of a logical queue, oldest first; empty if this group does not know it. */

@@ -1,29 +1,30 @@
 import {
+  declarations,
   hasLogicalOffset,
   logicalOffset,
-  optionalLong,
-  optionalText,
   type RemotingCommand,
   RequestCode,
+  type RequestOf,
   ResponseCode,
-  requiredInt,
-  requiredLong,
-  requiredText,
+  requestName,
   response,
+  responseHeader,
+  responseTo,
   type Segment,
   segmentAt,
-  segmentOffset
+  segmentOffset,
+  textsOf,
+  topicIn,
+  typedRequest
 } from '../../../protocol/index.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import { type Caller, type Handle, type Handlers, wrapped } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
-import { endOf, forwardToOwner, querySegment, textsOf, unknownQueue } from './forward.ts'
+import { endOf, forwardToOwner, querySegment, type SegmentFields, unknownQueue } from './forward.ts'
 import { isLogical, type StaticTopic, segmentsOf } from './mapping.ts'
 
-type QueryFields = Readonly<Record<string, number | boolean | string>>
-
 /** A request about a logical queue that this group leads. */
-interface LogicalRequest {
-  readonly request: RemotingCommand
+interface LogicalRequest<Request = RemotingCommand> {
+  readonly request: Request
   readonly caller: Caller
   readonly broker: MetadataContext
   readonly topic: StaticTopic
@@ -32,42 +33,29 @@ interface LogicalRequest {
    * Sends the same request for the physical queue of a segment. Resolves to null if there is no
    * response.
    */
-  query(segment: Segment, fields?: QueryFields): Promise<RemotingCommand | null>
+  query(segment: Segment, fields?: SegmentFields): Promise<RemotingCommand | null>
 }
 
 /** Handles a request about a logical queue; resolves to null for no response. */
-type LogicalHandler = (request: LogicalRequest) => Promise<RemotingCommand | null>
+type LogicalHandler<Request = RemotingCommand> = (
+  request: LogicalRequest<Request>
+) => Promise<RemotingCommand | null>
 
 /**
  * Adds static topics to handlers of requests for offsets. The handlers themselves know physical
  * queues only.
  */
-export function withStaticTopics(
-  handlers: readonly Handler<MetadataContext>[]
-): Handler<MetadataContext>[] {
-  return handlers.map(handler => {
-    const logicalHandler = handlersByCode.get(handler.code)
-    return logicalHandler === undefined ? handler : withStaticTopic(handler, logicalHandler)
+export function withStaticTopics(handlers: Handlers<MetadataContext>): Handlers<MetadataContext> {
+  return wrapped(handlers, handle => (request, caller, broker) => {
+    const topic = broker.topics.find(topicIn(request) ?? '')
+    if (!isLogical(topic, request)) return handle(request, caller, broker)
+    const response = handleLogically(handle, topic, request as OffsetRequest, caller, broker)
+    if (!declarations.get(request.code)?.silentWithoutLeader) return response
+    return response.then(
+      sent => (sent !== null && transientCodes.includes(sent.code) ? null : sent),
+      () => null
+    )
   })
-}
-
-function withStaticTopic(
-  handler: Handler<MetadataContext>,
-  logicalHandler: LogicalHandler
-): Handler<MetadataContext> {
-  return {
-    ...handler,
-    handle(request, caller, broker) {
-      const topic = broker.topics.find(optionalText(request.extFields, 'topic') ?? '')
-      if (!isLogical(topic, request)) return handler.handle(request, caller, broker)
-      const response = handleLogically(handler, logicalHandler, topic, request, caller, broker)
-      if (handler.withoutLeader !== 'silence') return response
-      return response.then(
-        sent => (sent !== null && transientCodes.includes(sent.code) ? null : sent),
-        () => null
-      )
-    }
-  }
 }
 
 /** Codes of a group that is temporarily unavailable. Clients would mistake them for a result. */
@@ -77,15 +65,14 @@ const transientCodes: readonly number[] = [
 ]
 
 async function handleLogically(
-  handler: Handler<MetadataContext>,
-  logicalHandler: LogicalHandler,
+  handle: Handle<RemotingCommand, MetadataContext>,
   topic: StaticTopic,
-  request: RemotingCommand,
+  request: OffsetRequest,
   caller: Caller,
   broker: MetadataContext
 ): Promise<RemotingCommand | null> {
   const { brokerName } = broker.config.settings
-  const queueId = requiredInt(request.extFields, 'queueId')
+  const { queueId } = request.header
   const segments = segmentsOf(topic, queueId)
   const last = segments.at(-1)
   if (last === undefined) return unknownQueue(topic, queueId, brokerName)
@@ -93,22 +80,24 @@ async function handleLogically(
     return await forwardToOwner(request, last, broker, { repeatable: true })
   const query: LogicalRequest['query'] = async (segment, fields = {}) => {
     if (segment.bname !== brokerName) return await querySegment(request, segment, fields, broker)
-    const changes = textsOf({ ...fields, queueId: segment.queueId, lo: false })
-    const extFields = { ...request.extFields, ...changes }
-    return await handler.handle({ ...request, extFields }, caller, broker)
+    const physical = { ...fields, queueId: segment.queueId, lo: false }
+    const extFields = { ...request.extFields, ...textsOf(physical) }
+    return await handle(typedRequest(request.code, { ...request, extFields }), caller, broker)
   }
+  const logicalHandler = logicalHandlers[requestName(request.code) as OffsetName] as LogicalHandler
   return await logicalHandler({ request, caller, broker, topic, segments, query })
 }
 
 /** Returns the response with the logical offset; responses without an offset are unchanged. */
 function atOffset(response: RemotingCommand | null, segment: Segment): RemotingCommand | null {
-  const offset = optionalLong(response?.extFields ?? null, 'offset')
-  if (response?.code !== ResponseCode.SUCCESS || offset === null || offset < 0) return response
+  if (response?.code !== ResponseCode.SUCCESS) return response
+  const { offset } = responseHeader(RequestCode.GET_MAX_OFFSET, response)
+  if (offset < 0) return response
   return offsetResponse(logicalOffset(segment, offset))
 }
 
 function offsetResponse(offset: number): RemotingCommand {
-  return response(ResponseCode.SUCCESS, null, { offset: String(offset) })
+  return responseTo(RequestCode.GET_MAX_OFFSET, { offset })
 }
 
 /** While the queue moves, its end is that of the previous segment. */
@@ -125,21 +114,24 @@ const minOffset: LogicalHandler = async ({ segments, query }) => {
 const earliestStoreTime: LogicalHandler = async ({ segments, query }) => {
   for (const segment of segments) {
     const response = await query(segment)
-    const isEmpty = optionalLong(response?.extFields ?? null, 'timestamp') === -1
+    const isEmpty =
+      response?.code === ResponseCode.SUCCESS &&
+      responseHeader(RequestCode.GET_EARLIEST_MSG_STORETIME, response).timestamp === -1
     if (!isEmpty || segment === segments.at(-1)) return response
   }
   return null
 }
 
 /** Finds the first message at or after the time; with `upper`, the last one at or before it. */
-const searchOffset: LogicalHandler = async ({ request, broker, topic, segments, query }) => {
-  const upper = optionalText(request.extFields, 'boundaryType')?.toLowerCase() === 'upper'
-  const timestamp = requiredLong(request.extFields, 'timestamp') + (upper ? 1 : 0)
+async function searchOffset(logical: LogicalRequest<RequestOf<'SEARCH_OFFSET_BY_TIMESTAMP'>>) {
+  const { request, broker, topic, segments, query } = logical
+  const upper = request.header.boundaryType?.toLowerCase() === 'upper'
+  const timestamp = request.header.timestamp + (upper ? 1 : 0)
   const positioned = segments.filter(hasLogicalOffset)
   for (const segment of positioned) {
     const response = await query(segment, { timestamp, boundaryType: 'lower' })
-    const offset = optionalLong(response?.extFields ?? null, 'offset')
-    if (response?.code !== ResponseCode.SUCCESS || offset === null) return response
+    if (response?.code !== ResponseCode.SUCCESS) return response
+    const { offset } = responseHeader(request.code, response)
     const isPast =
       segment !== positioned.at(-1) && offset >= (await endOf(segment, topic.topicName, broker))
     if (!isPast)
@@ -160,10 +152,11 @@ function resetMarkerOf({ gen }: Segment): number {
  * Consumer offsets are stored at the segment that they point to, so that tools and clients before
  * 5.0 find them there.
  */
-const queryConsumerOffset: LogicalHandler = async ({ request, broker, topic, segments, query }) => {
+async function queryConsumerOffset(logical: LogicalRequest<RequestOf<'QUERY_CONSUMER_OFFSET'>>) {
+  const { request, broker, topic, segments, query } = logical
   const positioned = segments.filter(hasLogicalOffset)
   if (segments.length > 1) {
-    const group = requiredText(request.extFields, 'consumerGroup')
+    const { consumerGroup: group } = request.header
     const { queueId } = segments.at(-1)!
     const known = await broker.offsets.query(group, topic.topicName, queueId)
     const named = positioned.find(segment => resetMarkerOf(segment) === known)
@@ -178,19 +171,13 @@ const queryConsumerOffset: LogicalHandler = async ({ request, broker, topic, seg
   return atOffset(await query(first), first)
 }
 
-const updateConsumerOffset: LogicalHandler = async ({
-  request,
-  caller,
-  broker,
-  topic,
-  segments,
-  query
-}) => {
+async function updateConsumerOffset(logical: LogicalRequest<RequestOf<'UPDATE_CONSUMER_OFFSET'>>) {
+  const { request, caller, broker, topic, segments, query } = logical
   const { term } = broker
-  const offset = requiredLong(request.extFields, 'commitOffset')
+  const { commitOffset: offset } = request.header
   const segment = segmentAt(segments, offset)!
   const last = segments.at(-1)!
-  const group = requiredText(request.extFields, 'consumerGroup')
+  const { consumerGroup: group } = request.header
   const queue = { group, topic: topic.topicName, queueId: last.queueId }
   const known = broker.offsets.known(group, queue.topic, queue.queueId)
   if (segment === last) {
@@ -211,11 +198,13 @@ const updateConsumerOffset: LogicalHandler = async ({
   return await query(segment, { commitOffset: segmentOffset(segment, offset) })
 }
 
-const handlersByCode = new Map<number, LogicalHandler>([
-  [RequestCode.GET_MAX_OFFSET, maxOffset],
-  [RequestCode.GET_MIN_OFFSET, minOffset],
-  [RequestCode.GET_EARLIEST_MSG_STORETIME, earliestStoreTime],
-  [RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, searchOffset],
-  [RequestCode.QUERY_CONSUMER_OFFSET, queryConsumerOffset],
-  [RequestCode.UPDATE_CONSUMER_OFFSET, updateConsumerOffset]
-])
+const logicalHandlers = {
+  GET_MAX_OFFSET: maxOffset,
+  GET_MIN_OFFSET: minOffset,
+  GET_EARLIEST_MSG_STORETIME: earliestStoreTime,
+  SEARCH_OFFSET_BY_TIMESTAMP: searchOffset,
+  QUERY_CONSUMER_OFFSET: queryConsumerOffset,
+  UPDATE_CONSUMER_OFFSET: updateConsumerOffset
+}
+type OffsetName = keyof typeof logicalHandlers
+type OffsetRequest = RequestOf<OffsetName>

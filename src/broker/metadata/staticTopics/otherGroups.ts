@@ -5,8 +5,9 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  request,
-  signRequest
+  requestOf,
+  signRequest,
+  topicIn
 } from '../../../protocol/index.ts'
 import { RemotingError } from '../../../remoting/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
@@ -69,8 +70,7 @@ export class OtherGroups {
     command: RemotingCommand,
     options: InvokeOptions = {}
   ): Promise<RemotingCommand | null> {
-    // The compact header of a send names its topic `b`.
-    const topic = command.extFields?.['topic'] ?? command.extFields?.['b'] ?? ''
+    const topic = topicIn(command) ?? ''
     if (!this.#limit.admits(topic))
       throw new RemotingError(
         'LMQ_TOO_MANY_REQUESTS',
@@ -131,7 +131,7 @@ export class OtherGroups {
     const { clock } = this.#broker.platform
     for (const nameServer of this.#broker.config.settings.nameServers) {
       try {
-        const command = request(RequestCode.GET_BROKER_CLUSTER_INFO)
+        const command = requestOf(RequestCode.GET_BROKER_CLUSTER_INFO)
         const response = await this.#broker.client.invoke(
           nameServer,
           command,

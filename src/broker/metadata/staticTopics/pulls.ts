@@ -2,18 +2,22 @@ import {
   hasLogicalOffset,
   logicalOffset,
   ON_BEHALF_OF,
-  optionalLong,
   type PullHeader,
   PullSysFlag,
   type RemotingCommand,
+  RequestCode,
   ResponseCode,
+  type ResponseTexts,
+  responseHeader,
   type Segment,
   segmentAt,
-  segmentOffset
+  segmentOffset,
+  textsOf,
+  topicIn
 } from '../../../protocol/index.ts'
 import type { Caller } from '../../core/caller.ts'
 import type { MetadataContext } from '../context.ts'
-import { endOf, forwardToOwner, querySegment, textsOf, unknownQueue } from './forward.ts'
+import { endOf, forwardToOwner, querySegment, unknownQueue } from './forward.ts'
 import { type StaticTopic, segmentsOf } from './mapping.ts'
 import { logicalResponse, type QueuePart } from './queuePart.ts'
 
@@ -108,14 +112,16 @@ export class StaticPulls {
       ...(account === '' ? {} : { [ON_BEHALF_OF]: account })
     }
     const response = await querySegment(request, part.segment, fields, this.#broker)
-    const nextBeginOffset = optionalLong(response.extFields, 'nextBeginOffset')
+    const texts: ResponseTexts<'PULL_MESSAGE'> = response.extFields ?? {}
     // Rejections have no positions.
-    if (nextBeginOffset === null) return response
-    const minOffset = optionalLong(response.extFields, 'minOffset') ?? 0
-    let maxOffset = optionalLong(response.extFields, 'maxOffset') ?? 0
+    if (texts.nextBeginOffset === undefined) return response
+    let { nextBeginOffset, minOffset, maxOffset } = responseHeader(
+      RequestCode.PULL_MESSAGE,
+      response
+    )
     // A member that lags does not know the end, and the client would skip the rest.
     if (response.code !== ResponseCode.SUCCESS && part.nextOffset !== null)
-      maxOffset = await endOf(part.segment, request.extFields!['topic']!, this.#broker)
+      maxOffset = await endOf(part.segment, topicIn(request)!, this.#broker)
     const positions = { code: response.code, nextBeginOffset, minOffset, maxOffset }
     const { code, ...logical } = logicalResponse(positions, part, offset)
     response.code = code

@@ -3,7 +3,9 @@ import {
   logicalOffset,
   type RemotingCommand,
   RequestCode,
-  type Segment
+  type Segment,
+  typedRequest,
+  withFields
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../context.ts'
 import { forwardToOwner, unknownQueue } from './forward.ts'
@@ -84,9 +86,7 @@ function anyQueue(
 
 /** Converts a send to a physical queue into one to a logical queue. */
 function withQueue(request: RemotingCommand, queueId: number): RemotingCommand {
-  const name = request.code === RequestCode.SEND_MESSAGE ? 'queueId' : 'e'
-  return {
-    ...request,
-    extFields: { ...request.extFields, [name]: String(queueId), lo: 'true' }
-  }
+  return request.code === RequestCode.SEND_MESSAGE
+    ? withFields(typedRequest(request.code, request), { queueId, lo: true })
+    : withFields(typedRequest(RequestCode.SEND_MESSAGE_V2, request), { e: queueId, lo: true })
 }

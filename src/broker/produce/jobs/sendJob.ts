@@ -3,22 +3,21 @@ import {
   ByteRange,
   decodeProperties,
   type Frame,
+  fieldText,
   findProperty,
   JobHeader,
-  JobRequestCode,
   MessageProperty,
+  missing,
   offsetMessageId,
-  optionalInt,
-  optionalText,
   type RemotingCommand,
+  type RequestOf,
   ResponseCode,
-  requiredLong,
-  requiredText,
   response,
-  type TopicFeature
+  type TopicFeature,
+  withFields
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
+import type { Caller, HandlerResult, Handlers } from '../../core/handler.ts'
 import { meterCommand } from '../../core/quotas/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { type SendPath, type StoredSend, sendWith } from '../send/index.ts'
@@ -68,10 +67,8 @@ export class JobSends {
   }
 
   /** The general path. With `lookUpOnly`, it only looks for a duplicate. */
-  readonly handler: Handler<ProduceContext> = {
-    code: JobRequestCode.SEND_JOB,
-    needsLeader: true,
-    handle: (request, caller) => this.#handle(request, caller)
+  readonly handler: Handlers<ProduceContext> = {
+    SEND_JOB: (request, caller) => this.#handle(request, caller)
   }
 
   /**
@@ -105,13 +102,13 @@ export class JobSends {
     return keyRejection('deduplicationKey', deduplicationKey) ?? tooLong(withinMs ?? 0, config)
   }
 
-  #handle(original: RemotingCommand, caller: Caller): HandlerResult {
+  #handle(original: RequestOf<'SEND_JOB'>, caller: Caller): HandlerResult {
     const path = this.#path
-    const fields = original.extFields
-    const topic = requiredText(fields, 'b')
-    const priority = optionalInt(fields, 'priority')
-    const deduplicationKey = optionalText(fields, 'deduplicationKey')
-    const withinMs = deduplicationKey === null ? 0 : requiredLong(fields, 'withinMs')
+    const { b: topic, priority = null, deduplicationKey = null } = original.header
+    const withinMs =
+      deduplicationKey === null
+        ? 0
+        : (original.header.withinMs ?? missing(original.header, 'withinMs'))
     const rejection = this.#rejection({ topic, priority, deduplicationKey, withinMs })
     if (rejection !== null) return path.responses.rejection(rejection, original.version)
     const request = asSend(original, priority)
@@ -119,7 +116,7 @@ export class JobSends {
     const key = { name: markerName('sent', topic, deduplicationKey), withinMs }
     return this.#mutex.run(key.name, async () => {
       await this.#marked.awaitOutcome(key.name)
-      const isLookup = optionalText(fields, 'lookUpOnly') === 'true'
+      const isLookup = original.header.lookUpOnly === true
       return await (isLookup ? this.#lookUp(key, caller) : this.#sendOnce(request, caller, key))
     })
   }
@@ -129,16 +126,14 @@ export class JobSends {
    * is a duplicate of that message. Sends with one key run one after the other.
    */
   async sendUnique(
-    original: RemotingCommand,
+    original: RequestOf<'SEND_UNIQUE'>,
     caller: Caller,
     feature: TopicFeature,
     decide: (last: StoredSend, store: StoreUnique) => Promise<void>
   ): Promise<RemotingCommand | null> {
     const path = this.#path
     const broker = this.#broker
-    const topic = requiredText(original.extFields, 'b')
-    const priority = optionalInt(original.extFields, 'priority')
-    const key = requiredText(original.extFields, 'deduplicationKey')
+    const { b: topic, priority = null, deduplicationKey: key } = original.header
     const request = asSend(original, priority)
     const ownId = ownIdOf(request)
     const rejection =
@@ -212,14 +207,16 @@ export class JobSends {
   }
 }
 
-function asSend(request: RemotingCommand, priority: number | null): RemotingCommand {
+function asSend(
+  request: RequestOf<'SEND_JOB' | 'SEND_UNIQUE'>,
+  priority: number | null
+): RemotingCommand {
   // A delayed message loses its priority, but keeps the queue.
-  const queue = priority === null ? {} : { e: String(priority) }
-  return { ...request, extFields: { ...request.extFields, ...queue, m: 'false' } }
+  return withFields(request, { ...(priority === null ? {} : { e: priority }), m: false })
 }
 
-function ownIdOf({ extFields }: RemotingCommand): string | undefined {
-  const properties = decodeProperties(Buffer.from(optionalText(extFields, 'i') ?? ''))
+function ownIdOf(request: RemotingCommand): string | undefined {
+  const properties = decodeProperties(Buffer.from(fieldText(request, 'i') ?? ''))
   return properties.get(MessageProperty.UNIQ_KEY)
 }
 

@@ -1,4 +1,4 @@
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { FairLimits } from '../../core/limits/index.ts'
 import type { ProduceContext } from '../context.ts'
 import type { SendPath } from '../send/index.ts'
@@ -9,9 +9,6 @@ import { replyHandlers } from './replyHandler.ts'
  * Request-reply: stores replies from consumers and pushes them to the client that sent the request,
  * through the member that it is connected to.
  */
-export function requestReplyHandlers(
-  path: SendPath,
-  limits: FairLimits
-): Handler<ProduceContext>[] {
-  return [...replyHandlers(path, limits), relayedPush]
+export function requestReplyHandlers(path: SendPath, limits: FairLimits): Handlers<ProduceContext> {
+  return { ...replyHandlers(path, limits), ...relayedPush }
 }

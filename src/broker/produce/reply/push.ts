@@ -1,12 +1,15 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
+  type FieldTexts,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  request,
-  response
+  requestFromTexts,
+  response,
+  responseHeader,
+  responseTo
 } from '../../../protocol/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { ProduceContext } from '../context.ts'
 
 type Needs = Pick<
@@ -16,15 +19,13 @@ type Needs = Pick<
 
 /** Timeout for the client, and for the member that it is connected to, ms. */
 const pushTimeoutMs = 10_000
-const outcomeField = 'outcome'
-const clientField = 'replyToClient'
 
 /** `absent`: the client is not connected. `failed`: it is, but did not accept the reply. */
 export type PushOutcome = 'pushed' | 'failed' | 'absent'
 
 /** Fields of PUSH_REPLY_MESSAGE_TO_CLIENT (326) and the reply's body. */
 export interface Push {
-  readonly fields: Readonly<Record<string, string>>
+  readonly fields: FieldTexts<'PUSH_REPLY_MESSAGE_TO_CLIENT'>
   readonly body: Buffer | null
 }
 
@@ -41,7 +42,11 @@ export async function pushReply(broker: Needs, clientId: string, push: Push): Pr
 async function pushLocally(broker: Needs, clientId: string, push: Push): Promise<PushOutcome> {
   const client = broker.producers.findClient(clientId)
   if (client === undefined) return 'absent'
-  const command = request(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, { ...push.fields }, push.body)
+  const command = requestFromTexts(
+    RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
+    { ...push.fields },
+    push.body
+  )
   try {
     const response = await client.connection.invoke(command, pushTimeoutMs)
     if (response.code === ResponseCode.SUCCESS) return 'pushed'
@@ -61,11 +66,11 @@ async function pushElsewhere(broker: Needs, clientId: string, push: Push): Promi
     if (brokerAddress === null || brokerAddress === broker.address || !connected) continue
     const leftMs = deadlineMs - clock.monotonicMs()
     if (leftMs <= 0) return 'failed'
-    const fields = { ...push.fields, [clientField]: clientId }
-    const command = request(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, fields, push.body)
+    const fields: Push['fields'] = { ...push.fields, replyToClient: clientId }
+    const command = requestFromTexts(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, fields, push.body)
     try {
       const response = await broker.members.invoke(brokerAddress, command, leftMs)
-      const outcome = response.extFields?.[outcomeField]
+      const { outcome } = responseHeader(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, response)
       if (outcome === 'pushed' || outcome === 'failed') return outcome
     } catch (error) {
       const reason = reasonOf(error)
@@ -79,17 +84,15 @@ async function pushElsewhere(broker: Needs, clientId: string, push: Push): Promi
  * Handles 326 from another member: pushes to a client that is connected here. Clients only receive
  * this code.
  */
-export const relayedPush: Handler<ProduceContext> = {
-  code: RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT,
-  needsLeader: false,
-  async handle(command, caller, broker): Promise<RemotingCommand> {
-    const { [clientField]: clientId, ...fields } = command.extFields ?? {}
+export const relayedPush: Handlers<ProduceContext> = {
+  async PUSH_REPLY_MESSAGE_TO_CLIENT(command, caller, broker): Promise<RemotingCommand> {
+    const { replyToClient: clientId, ...fields }: Push['fields'] = command.extFields ?? {}
     if (!caller.forwarded || clientId === undefined)
       return response(
         ResponseCode.REQUEST_CODE_NOT_SUPPORTED,
         ` request type ${command.code} not supported`
       )
     const outcome = await pushLocally(broker, clientId, { fields, body: command.body })
-    return response(ResponseCode.SUCCESS, null, { [outcomeField]: outcome })
+    return responseTo(command, { outcome })
   }
 }

@@ -2,20 +2,21 @@ import type { Sender } from '../../../access/index.ts'
 import { pause } from '../../../platform/index.ts'
 import {
   decodeProperties,
+  type FieldTexts,
   hostText,
   MessageProperty,
   offsetMessageId,
   propertiesText,
   type RemotingCommand,
-  RequestCode,
   ResponseCode,
+  type ResponseTexts,
   SendHeader,
   sendHeaderFromCommand,
   TopicSysFlag
 } from '../../../protocol/index.ts'
 import { QuotaUsage, type TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import type { Caller, Handle, Handlers } from '../../core/handler.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { ProduceContext } from '../context.ts'
@@ -48,7 +49,7 @@ const waitingMax = 4_096
 const waitingBytesMax = 64 * 1_048_576
 
 /** SEND_REPLY_MESSAGE (324) and its short form (325), as RocketMQ's `ReplyMessageProcessor`. */
-export function replyHandlers(path: SendPath, limits: FairLimits): Handler<ProduceContext>[] {
+export function replyHandlers(path: SendPath, limits: FairLimits): Handlers<ProduceContext> {
   const load = { replies: new QuotaUsage(), bytes: new QuotaUsage() }
   const limitOf = (name: string, usage: QuotaUsage, max: number): FairLimit =>
     limits.add({
@@ -60,25 +61,21 @@ export function replyHandlers(path: SendPath, limits: FairLimits): Handler<Produ
     })
   const replyLimit = limitOf('pending replies', load.replies, waitingMax)
   const byteLimit = limitOf('pending replies (bytes)', load.bytes, waitingBytesMax)
-  const codes = [RequestCode.SEND_REPLY_MESSAGE, RequestCode.SEND_REPLY_MESSAGE_V2]
-  return codes.map(code => ({
-    code,
-    needsLeader: true,
-    async handle(request, caller, broker) {
-      const bytes = request.body?.length ?? 0
-      const { account: user } = caller
-      if (!replyLimit.admits(user) || !byteLimit.admits(user, bytes))
-        return path.responses.rejected('busy', request.version)
-      load.replies.add(user)
-      if (bytes > 0) load.bytes.add(user, bytes)
-      try {
-        return await new Reply(path, request, caller, broker).run()
-      } finally {
-        load.replies.remove(user)
-        if (bytes > 0) load.bytes.remove(user, bytes)
-      }
+  const handle: Handle<RemotingCommand, ProduceContext> = async (request, caller, broker) => {
+    const bytes = request.body?.length ?? 0
+    const { account: user } = caller
+    if (!replyLimit.admits(user) || !byteLimit.admits(user, bytes))
+      return path.responses.rejected('busy', request.version)
+    load.replies.add(user)
+    if (bytes > 0) load.bytes.add(user, bytes)
+    try {
+      return await new Reply(path, request, caller, broker).run()
+    } finally {
+      load.replies.remove(user)
+      if (bytes > 0) load.bytes.remove(user, bytes)
     }
-  }))
+  }
+  return { SEND_REPLY_MESSAGE: handle, SEND_REPLY_MESSAGE_V2: handle }
 }
 
 /**
@@ -154,7 +151,10 @@ class Reply {
     }
   }
 
-  #pushFields(queueId: number, properties: Map<string, string>): Record<string, string> {
+  #pushFields(
+    queueId: number,
+    properties: Map<string, string>
+  ): FieldTexts<'PUSH_REPLY_MESSAGE_TO_CLIENT'> {
     const header = this.#header
     const { config, platform, address } = this.#broker
     const nowText = String(platform.clock.wallMs())
@@ -219,6 +219,6 @@ class Reply {
       msgId: offsetMessageId(storeHost, outcome.positions.physicalOffset),
       queueId: String(queueId),
       queueOffset: String(outcome.positions.queueOffset)
-    })
+    } satisfies ResponseTexts<'SEND_REPLY_MESSAGE'>)
   }
 }

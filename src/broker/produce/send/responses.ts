@@ -4,6 +4,7 @@ import {
   OWN_VERSION,
   type RemotingCommand,
   ResponseCode,
+  type ResponseTexts,
   response,
   SendResponseWriter,
   Version
@@ -27,7 +28,7 @@ export class SendResponses {
   readonly #storeHost: Buffer
   readonly #fullRemark: () => string
   #writer: SendResponseWriter
-  #fields: Readonly<Record<string, string>>
+  #fields: ResponseTexts<'SEND_MESSAGE'>
 
   /** `fullRemark` returns the end of the remark for a full disk. */
   constructor(config: LiveConfig, storeHost: Buffer, fullRemark: () => string) {
@@ -57,7 +58,7 @@ export class SendResponses {
     })
   }
 
-  #newFields(): Readonly<Record<string, string>> {
+  #newFields(): ResponseTexts<'SEND_MESSAGE'> {
     const { regionId, traceOn } = this.#config.settings
     return { MSG_REGION: regionId, TRACE_ON: traceOn }
   }
@@ -70,7 +71,7 @@ export class SendResponses {
   withFields(
     code: number,
     remark: string | null,
-    fields: Readonly<Record<string, string>>
+    fields: ResponseTexts<'SEND_MESSAGE'>
   ): RemotingCommand {
     return response(code, remark, { ...fields, ...this.#fields })
   }

@@ -3,7 +3,6 @@ import {
   offsetIdOf,
   RETRY_PREFIX,
   type RemotingCommand,
-  RequestCode,
   ResponseCode,
   retriesOf,
   SendHeader,
@@ -14,7 +13,7 @@ import {
 import type { TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
-import type { Caller, Handler, HandlerResult } from '../../core/handler.ts'
+import type { Caller, HandlerResult, Handlers, Handling } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { isRollingBack, ROLLED_BACK } from '../../core/migrationState.ts'
 import {
@@ -43,16 +42,9 @@ const EMPTY = Buffer.alloc(0)
  * that the hot path does not handle: new topics, last retries, static topics, forwarded sends,
  * rejections.
  */
-export function sendHandlers(path: SendPath): Handler<ProduceContext>[] {
-  const codes = [
-    RequestCode.SEND_MESSAGE,
-    RequestCode.SEND_MESSAGE_V2,
-    RequestCode.SEND_BATCH_MESSAGE
-  ]
+export function sendHandlers(path: SendPath): Handlers<ProduceContext> {
   const arrivals = new ForwardDeduplicator()
-  return codes.map(code => ({
-    code,
-    needsLeader: true,
+  const send: Handling<RemotingCommand, ProduceContext> = {
     takesRetry(request, { connection }) {
       if (path.open.size === 0) return false
       const header = new SendHeader()
@@ -61,7 +53,8 @@ export function sendHandlers(path: SendPath): Handler<ProduceContext>[] {
     },
     handle: (request, caller, broker) =>
       new GeneralSend(path, arrivals, request, caller, broker, null).run()
-  }))
+  }
+  return { SEND_MESSAGE: send, SEND_MESSAGE_V2: send, SEND_BATCH_MESSAGE: send }
 }
 
 /** Handles a request with the header of a send, to a topic that is not static. */

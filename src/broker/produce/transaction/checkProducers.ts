@@ -1,11 +1,12 @@
-import { PUB, topicNeed } from '../../../access/index.ts'
+import { topicNeed } from '../../../access/index.ts'
 import {
   decodeStoredMessage,
   MessageProperty,
   offsetMessageId,
+  PUB,
   type RemotingCommand,
   RequestCode,
-  request,
+  requestOf,
   storeHostAt,
   storeHostBytes
 } from '../../../protocol/index.ts'
@@ -77,16 +78,14 @@ export function checkCommand(
   const hostAt = storeHostAt(stored.sysFlag)
   const storeHost = bytes.subarray(hostAt, hostAt + storeHostBytes(stored.sysFlag))
   const uniqueKey = stored.properties.get(MessageProperty.UNIQ_KEY)
-  const fields: Record<string, string> = {
+  const fields = {
     topic: half.realTopic,
     bname: brokerName,
-    tranStateTableOffset: String(stored.queueOffset),
-    commitLogOffset: String(stored.physicalOffset),
-    offsetMsgId: offsetMessageId(storeHost, stored.physicalOffset)
+    tranStateTableOffset: stored.queueOffset,
+    commitLogOffset: stored.physicalOffset,
+    offsetMsgId: offsetMessageId(storeHost, stored.physicalOffset),
+    msgId: uniqueKey,
+    transactionId: uniqueKey
   }
-  if (uniqueKey !== undefined) {
-    fields['msgId'] = uniqueKey
-    fields['transactionId'] = uniqueKey
-  }
-  return request(RequestCode.CHECK_TRANSACTION_STATE, fields, checkBody(half, checks))
+  return requestOf(RequestCode.CHECK_TRANSACTION_STATE, fields, checkBody(half, checks))
 }

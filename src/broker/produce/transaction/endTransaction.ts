@@ -1,22 +1,18 @@
-import { PUB, type Sender, topicNeed } from '../../../access/index.ts'
+import { type Sender, topicNeed } from '../../../access/index.ts'
 import {
   getQueueOffset,
   MessageProperty,
   MessageSysFlag,
-  optionalBoolean,
+  PUB,
   type RemotingCommand,
-  RequestCode,
   ResponseCode,
-  requiredInt,
-  requiredLong,
-  requiredText,
   response,
   storedPropertyOf
 } from '../../../protocol/index.ts'
 import { type AppendRejection, QuotaUsage } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { forwardIfQueueMoved } from '../../metadata/staticTopics/lateMessages.ts'
 import type { ProduceContext } from '../context.ts'
 import type { TransactionCloser } from './endings.ts'
@@ -47,7 +43,7 @@ interface EndRequest {
 export function endTransaction(
   endings: TransactionCloser,
   { limits, config }: Pick<ProduceContext, 'limits' | 'config'>
-): Handler<ProduceContext> {
+): Handlers<ProduceContext> {
   const running = new QuotaUsage()
   const limit = limits.add({
     name: 'endTransactionPoolQueueCapacity',
@@ -57,21 +53,18 @@ export function endTransaction(
     isOnlyForAccounts: true
   })
   return {
-    code: RequestCode.END_TRANSACTION,
-    needsLeader: true,
-    repeatable: true,
-    handle(request, caller, broker) {
-      const fields = request.extFields
-      const decision = requiredInt(fields, 'commitOrRollback')
+    END_TRANSACTION(request, caller, broker) {
+      const { header } = request
+      const { commitOrRollback: decision } = header
       const end = {
         sender: clientOf(request, caller),
         account: caller.account,
-        group: requiredText(fields, 'producerGroup'),
-        halfQueueOffset: requiredLong(fields, 'tranStateTableOffset'),
-        physicalOffset: requiredLong(fields, 'commitLogOffset'),
+        group: header.producerGroup,
+        halfQueueOffset: header.tranStateTableOffset,
+        physicalOffset: header.commitLogOffset,
         commits: decision === MessageSysFlag.transactionCommit,
-        fromCheck: optionalBoolean(fields, 'fromTransactionCheck') ?? false,
-        onlyOfTopic: fields?.['onlyOfTopic']
+        fromCheck: header.fromTransactionCheck ?? false,
+        onlyOfTopic: header.onlyOfTopic
       }
       // Without a decision no response is due, but a member that forwarded the request must not
       // wait.

@@ -15,7 +15,7 @@ export function transactions(broker: ProduceContext): Feature<ProduceContext> {
       broker.term.find(TransactionChecks)?.refill()
   })
   return {
-    handlers: () => [endTransaction(endings, broker), resumeCheck],
+    handlers: () => ({ ...endTransaction(endings, broker), ...resumeCheck }),
     lead: term => term.hold(new TransactionChecks(broker, term, endings)),
     pinned: pinnedHalfMessages(broker),
     metrics: families => transactionMetrics(broker, families)

@@ -1,14 +1,14 @@
-import { PUB, topicNeed, UPDATE } from '../../../access/index.ts'
+import { topicNeed } from '../../../access/index.ts'
 import {
+  PUB,
   parseOffsetMessageId,
-  RequestCode,
   ResponseCode,
-  requiredText,
-  response
+  response,
+  UPDATE
 } from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ProduceContext } from '../context.ts'
@@ -20,12 +20,10 @@ const IMPOSSIBLE = 'Exception was thrown when putting message back to RMQ_SYS_TR
 /**
  * RESUME_CHECK_HALF_MESSAGE (323): an operator turns an abandoned message into a new half message.
  */
-export const resumeCheck: Handler<ProduceContext> = {
-  code: RequestCode.RESUME_CHECK_HALF_MESSAGE,
-  needsLeader: true,
-  async handle(request, caller, broker) {
+export const resumeCheck: Handlers<ProduceContext> = {
+  async RESUME_CHECK_HALF_MESSAGE(request, caller, broker) {
     const { store } = broker
-    const id = parseOffsetMessageId(requiredText(request.extFields, 'msgId'))
+    const id = parseOffsetMessageId(request.header.msgId)
     const bytes = id === null ? null : await store.lookups.messageAt(id.physicalOffset)
     if (bytes === null) return response(ResponseCode.SYSTEM_ERROR, IMPOSSIBLE)
     const rejection = await messageRejection(bytes, clientOf(request, caller), broker, topic => [

@@ -1,16 +1,16 @@
 import {
   type AccessGate,
   type AccessRequirement,
-  PUB,
   type Sender,
-  SUB,
   topicNeed
 } from '../../../access/index.ts'
 import {
   decodeProperties,
   isGroupTopic,
   isLightQueue,
-  MessageProperty
+  MessageProperty,
+  PUB,
+  SUB
 } from '../../../protocol/index.ts'
 import type { PropertyScan } from './propertyScan.ts'
 import type { SendRejection } from './rejection.ts'

@@ -2,14 +2,13 @@ import { pause } from '../../../platform/index.ts'
 import {
   isCompacted,
   isOrderedByKey,
-  JobRequestCode,
   MessageProperty,
-  optionalText,
   ReadOffsets,
+  RequestCode,
   ResponseCode,
-  request,
-  requiredText,
+  requestOf,
   response,
+  responseTo,
   type StoredMessage,
   SystemTopic,
   TOOLS_GROUP
@@ -22,7 +21,7 @@ import {
   subjectOf
 } from '../../../store/index.ts'
 import { type Mark, storeOnce } from '../../core/due/index.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { queryOtherMembers } from '../../metadata/clients/consumerIds.ts'
@@ -242,7 +241,7 @@ export class CancelMarks {
       .map(({ physicalOffset }) => physicalOffset)
       .filter(position => hasMark(store, topic, position))
       .join(' ')
-    const query = request(JobRequestCode.GET_READ_OFFSETS, { topic, positions })
+    const query = requestOf(RequestCode.GET_READ_OFFSETS, { topic, positions })
     const own = readOffsets(store, topic)
     const responses = await queryOtherMembers(this.#broker, query)
     const others = responses.map(({ body }) => ReadOffsets.decode(body))
@@ -325,17 +324,14 @@ function readOffsets({ reader, queues }: Store, topic: string): ReadOffsets {
 }
 
 /** GET_READ_OFFSETS, from the leader. */
-export const getReadOffsets: Handler<ScheduleContext> = {
-  code: JobRequestCode.GET_READ_OFFSETS,
-  needsLeader: false,
-  aboutThisMember: true,
-  async handle({ extFields }, _caller, { store, platform }) {
-    const topic = requiredText(extFields, 'topic')
-    const positions = optionalText(extFields, 'positions')?.match(/\d+/g)?.map(Number) ?? []
+export const getReadOffsets: Handlers<ScheduleContext> = {
+  async GET_READ_OFFSETS({ header }, _caller, { store, platform }) {
+    const { topic } = header
+    const positions = header.positions?.match(/\d+/g)?.map(Number) ?? []
     for (let polls = 0; !positions.every(at => hasMark(store, topic, at)); polls++) {
       if (polls === POLLS_MAX) return response(ResponseCode.SYSTEM_BUSY, 'this member lags')
       await pause(platform.clock, POLL_INTERVAL_MS)
     }
-    return response(ResponseCode.SUCCESS, null, null, ReadOffsets.encode(readOffsets(store, topic)))
+    return responseTo(RequestCode.GET_READ_OFFSETS, {}, readOffsets(store, topic))
   }
 }

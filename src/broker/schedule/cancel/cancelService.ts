@@ -1,26 +1,27 @@
-import { GET, groupNeed, mayUseMessage, SUB, topicNeed, UPDATE } from '../../../access/index.ts'
+import { groupNeed, mayUseMessage, topicNeed } from '../../../access/index.ts'
 import {
   CancelList,
-  DELIVER_NOW,
-  DISCARD_DEAD_LETTERS,
+  GET,
   isOrderedByKey,
-  JobRequestCode,
+  missing,
   offsetIdOf,
-  optionalText,
   popRetryTopics,
   type RemotingCommand,
+  type RequestOf,
   ResponseCode,
-  requiredText,
   response,
+  responseTo,
   retryTopic,
+  SUB,
   SystemTopic,
+  UPDATE,
   WaitingList
 } from '../../../protocol/index.ts'
 import type { MessageInput } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { DueJob } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import { holdLog } from '../../produce/jobs/holdLog.ts'
 import {
   markerName,
@@ -97,41 +98,34 @@ export class CancelService implements Feature<ScheduleContext> {
     this.#marks.onBecameLeader()
   }
 
-  handlers(): Handler<ScheduleContext>[] {
-    type Handle = (request: RemotingCommand, caller: Caller) => Promise<RemotingCommand>
-    const handler = (code: number, handle: Handle): Handler<ScheduleContext> => ({
-      code,
-      needsLeader: true,
-      repeatable: true,
-      handle: (request, caller) =>
-        handle(request, caller).catch((error: unknown) => {
-          if (error instanceof TooManyCopiesError || error instanceof TooManyMarksError)
-            return response(ResponseCode.ILLEGAL_OPERATION, error.message)
-          throw error
-        })
-    })
-    return [
-      handler(JobRequestCode.LIST_WAITING_MESSAGES, (...args) => this.#list(...args)),
-      handler(JobRequestCode.CANCEL_MESSAGES, (...args) => this.#cancel(...args)),
-      handler(JobRequestCode.CHANGE_RETRY, (...args) => this.#changeRetry(...args)),
-      handler(DELIVER_NOW, (...args) => this.#deliverNow(...args)),
-      handler(DISCARD_DEAD_LETTERS, request =>
-        discardDeadLetters(request, this.#broker.store, this.#marks)
-      ),
-      this.#unique.handler,
-      getReadOffsets
-    ]
+  handlers(): Handlers<ScheduleContext> {
+    const tooMany = (error: unknown) =>
+      (error instanceof TooManyCopiesError || error instanceof TooManyMarksError) &&
+      response(ResponseCode.ILLEGAL_OPERATION, error.message)
+    return {
+      ...catching(tooMany, {
+        LIST_WAITING_MESSAGES: (request, caller) => this.#list(request, caller),
+        CANCEL_MESSAGES: (request, caller) => this.#cancel(request, caller),
+        CHANGE_RETRY: (request, caller) => this.#changeRetry(request, caller),
+        DELIVER_NOW: (request, caller) => this.#deliverNow(request, caller),
+        DISCARD_DEAD_LETTERS: request =>
+          discardDeadLetters(request, this.#broker.store, this.#marks)
+      }),
+      ...this.#unique.handler,
+      ...getReadOffsets
+    }
   }
 
   /** Resolves to several selections for a deduplication key that was reused, newest first. */
-  async #selections({ extFields: fields }: RemotingCommand): Promise<Selection[]> {
+  async #selections({
+    header
+  }: RequestOf<'LIST_WAITING_MESSAGES' | 'CANCEL_MESSAGES' | 'DELIVER_NOW'>): Promise<Selection[]> {
     const { store } = this.#broker
-    const topic = requiredText(fields, 'topic')
-    const key = optionalText(fields, 'key')
+    const { topic, key = null } = header
     if (key !== null) return [{ topic, key, isId: false }]
-    const deduplicationKey = optionalText(fields, 'deduplicationKey')
+    const { deduplicationKey = null } = header
     if (deduplicationKey === null)
-      return [{ topic, key: requiredText(fields, 'messageId'), isId: true }]
+      return [{ topic, key: header.messageId ?? missing(header, 'messageId'), isId: true }]
     const selections: Selection[] = []
     // Earlier uses of the key that are done would make every cancellation too late.
     for (const selection of await sentWith(store, topic, deduplicationKey))
@@ -139,7 +133,10 @@ export class CancelService implements Feature<ScheduleContext> {
     return selections
   }
 
-  async #list(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+  async #list(
+    request: RequestOf<'LIST_WAITING_MESSAGES'>,
+    caller: Caller
+  ): Promise<RemotingCommand> {
     const { store, gate } = this.#broker
     const sender = clientOf(request, caller)
     const selections = await this.#selections(request)
@@ -172,7 +169,7 @@ export class CancelService implements Feature<ScheduleContext> {
         isCancelled: !isWaiting
       })
     }
-    return response(ResponseCode.SUCCESS, null, null, WaitingList.encode(result))
+    return responseTo(request, {}, result)
   }
 
   /** Returns a filter for the copies that the sender may end. It may audit the first denial. */
@@ -192,12 +189,12 @@ export class CancelService implements Feature<ScheduleContext> {
     }
   }
 
-  async #cancel(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+  async #cancel(request: RequestOf<'CANCEL_MESSAGES'>, caller: Caller): Promise<RemotingCommand> {
     const mayEnd = this.#mayEnd(request, caller)
     const messages: CancelList['messages'] = []
     for (const selection of await this.#selections(request))
       messages.push(...(await this.#cancelAll(selection, mayEnd)))
-    return response(ResponseCode.SUCCESS, null, null, CancelList.encode({ messages }))
+    return responseTo(request, {}, { messages })
   }
 
   /** Follows the path of a message: delay levels, timer messages, its queue. */
@@ -257,7 +254,7 @@ export class CancelService implements Feature<ScheduleContext> {
     await holdLog(term, store, Math.min(...copies.map(copy => copy.physicalOffset)), forMs)
   }
 
-  async #deliverNow(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
+  async #deliverNow(request: RequestOf<'DELIVER_NOW'>, caller: Caller): Promise<RemotingCommand> {
     const { logger } = this.#broker
     const mayEnd = this.#mayEnd(request, caller)
     // This one is asked for each group of the topic, even if the group has no retry.
@@ -265,9 +262,9 @@ export class CancelService implements Feature<ScheduleContext> {
     let ended = 0
     for (const selection of await this.#selections(request))
       ended += await this.#deliver(selection, mayEnd, mayRetry)
-    const topic = requiredText(request.extFields, 'topic')
+    const { topic } = request.header
     if (ended > 0) logger.info('Messages delivered early', { topic, ended, by: caller.address })
-    return response(ResponseCode.SUCCESS, null, { changed: String(ended > 0) })
+    return responseTo(request, { changed: ended > 0 })
   }
 
   /** Delivers the chosen copies that are pending. Resolves to their number. */
@@ -309,12 +306,8 @@ export class CancelService implements Feature<ScheduleContext> {
     return copies
   }
 
-  async #changeRetry(request: RemotingCommand, caller: Caller): Promise<RemotingCommand> {
-    const fields = request.extFields
-    const topic = requiredText(fields, 'topic')
-    const group = requiredText(fields, 'group')
-    const messageId = requiredText(fields, 'messageId')
-    const action = requiredText(fields, 'action')
+  async #changeRetry(request: RequestOf<'CHANGE_RETRY'>, caller: Caller): Promise<RemotingCommand> {
+    const { topic, group, messageId, action } = request.header
     if (action !== 'RETRY' && action !== 'SKIP')
       return response(ResponseCode.INVALID_PARAMETER, 'action must be RETRY or SKIP')
     const selection = { topic, key: messageId, isId: true }
@@ -327,7 +320,7 @@ export class CancelService implements Feature<ScheduleContext> {
         : (await this.#end(selection, isChosen, action === 'SKIP' ? 'cancel' : 'deliver')).ended
     const change = { topic, group, messageId, action, by: caller.address }
     if (ended > 0) this.#broker.logger.info('Retry changed', change)
-    return response(ResponseCode.SUCCESS, null, { changed: String(ended > 0) })
+    return responseTo(request, { changed: ended > 0 })
   }
 
   /** Ends the chosen copies that are pending. Resolves to all chosen ones, and how many ended. */

@@ -3,8 +3,8 @@ import {
   decodeStoredMessage,
   dlqTopic,
   type RemotingCommand,
+  type RequestOf,
   ResponseCode,
-  requiredText,
   response
 } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
@@ -18,12 +18,12 @@ const NO_BODY = Buffer.alloc(0)
  * one, so these are hidden like cancelled messages.
  */
 export async function discardDeadLetters(
-  { extFields: fields }: RemotingCommand,
+  { header }: RequestOf<'DISCARD_DEAD_LETTERS'>,
   store: Store,
   marks: CancelMarks
 ): Promise<RemotingCommand> {
-  const topic = dlqTopic(requiredText(fields, 'group'))
-  const positions = requiredText(fields, 'positions').split(' ').map(Number)
+  const topic = dlqTopic(header.group)
+  const positions = header.positions.split(' ').map(Number)
   if (positions.length > DISCARDED_MAX || !positions.every(Number.isSafeInteger))
     return response(ResponseCode.INVALID_PARAMETER, `pass 1 to ${DISCARDED_MAX} log positions`)
   const copies: Copy[] = []

@@ -1,13 +1,7 @@
 import { AuthError, mayUseMessage, type Sender } from '../../../access/index.ts'
-import {
-  JobRequestCode,
-  ResponseCode,
-  requiredText,
-  response,
-  SystemTopic
-} from '../../../protocol/index.ts'
+import { ResponseCode, response, SystemTopic } from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { markerName, markerRecord } from '../../produce/jobs/markers.ts'
 import type { JobSends, StoreUnique } from '../../produce/jobs/sendJob.ts'
 import type { StoredSend } from '../../produce/send/index.ts'
@@ -30,11 +24,9 @@ export class UniqueSends {
     this.#marks = marks
   }
 
-  readonly handler: Handler<ScheduleContext> = {
-    code: JobRequestCode.SEND_UNIQUE,
-    needsLeader: true,
-    handle: async (request, caller) => {
-      const mode = requiredText(request.extFields, 'mode')
+  readonly handler: Handlers<ScheduleContext> = {
+    SEND_UNIQUE: async (request, caller) => {
+      const { mode } = request.header
       if (mode === 'UNIQUE')
         return await this.#jobs.sendUnique(
           request,

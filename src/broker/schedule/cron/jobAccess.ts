@@ -2,11 +2,10 @@ import {
   type AccessGate,
   AuthError,
   mayUseOwned,
-  PUB,
   type Sender,
   topicNeed
 } from '../../../access/index.ts'
-import { encodeHost, JobRequestCode } from '../../../protocol/index.ts'
+import { encodeHost, PUB, RequestCode } from '../../../protocol/index.ts'
 import { accountOf, type JobDefinition } from './jobTable.ts'
 
 /** Placeholder address for jobs of versions that did not record it. */
@@ -26,6 +25,6 @@ export function isSuspended(gate: AccessGate, job: JobDefinition): boolean {
   if (user === undefined) return false
   const host = job.author?.host ?? UNKNOWN_HOST
   const origin = { remoteHost: host, remoteHostBytes: encodeHost(host, 0), remoteAddress: host }
-  const sender = { user, origin, code: JobRequestCode.PUT_REPEATING_JOB }
+  const sender = { user, origin, code: RequestCode.PUT_REPEATING_JOB }
   return !gate.allows(sender, topicNeed(job.topic, PUB))
 }

@@ -1,23 +1,21 @@
-import { AuthError, GET, mayUseOwned, PUB, SUB, topicNeed } from '../../../access/index.ts'
+import { AuthError, mayUseOwned, topicNeed } from '../../../access/index.ts'
 import {
   compareText,
   decodeProperties,
-  type ExtFields,
+  GET,
   hasPriorities,
-  JobRequestCode,
   MessageProperty,
-  optionalInt,
-  optionalLong,
-  optionalText,
+  PUB,
   propertiesText,
   REPEATING_JOB,
   type RemotingCommand,
   RepeatingJobList,
-  ResponseCode,
-  requiredText,
+  type RequestOf,
   response,
+  responseTo,
   SCHEDULED_AT_MS,
   SENT_BY,
+  SUB,
   SystemTopic,
   TopicPerm,
   UniqueKeyGenerator
@@ -25,7 +23,7 @@ import {
 import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { Caller, Handler } from '../../core/handler.ts'
+import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
@@ -102,77 +100,51 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     term.hold(new Ticker(this.#broker, term, (job, atMs) => this.#tickOf(job, atMs)))
   }
 
-  handlers(): Handler<ScheduleContext>[] {
-    const common = { needsLeader: true, repeatable: true } as const
-    return [
-      {
-        ...common,
-        code: JobRequestCode.PUT_REPEATING_JOB,
-        handle: this.#withAuthDenial(async (request, caller) => {
-          const next = await this.#put(request, caller).catch((error: unknown) => {
-            if (error instanceof ScheduleError) return illegal(error.message)
-            throw error
-          })
-          return typeof next === 'number'
-            ? response(ResponseCode.SUCCESS, null, {
-                nextAtMs: String(next),
-                account: this.#broker.gate.isOn ? clientOf(request, caller).user : ''
-              })
-            : response(next.code, next.remark)
+  handlers(): Handlers<ScheduleContext> {
+    const denial = (error: unknown, request: RemotingCommand, caller: Caller) =>
+      error instanceof AuthError &&
+      this.#broker.gate.reject(clientOf(request, caller), error.message)
+    return catching(denial, {
+      PUT_REPEATING_JOB: async (request, caller) => {
+        const next = await this.#put(request, caller).catch((error: unknown) => {
+          if (error instanceof ScheduleError) return illegal(error.message)
+          throw error
         })
+        return typeof next === 'number'
+          ? responseTo(request, {
+              nextAtMs: next,
+              account: this.#broker.gate.isOn ? clientOf(request, caller).user : ''
+            })
+          : response(next.code, next.remark)
       },
-      {
-        ...common,
-        code: JobRequestCode.LIST_REPEATING_JOBS,
-        handle: (request, caller) => {
-          const body = RepeatingJobList.encode(this.#list(request, caller))
-          return response(ResponseCode.SUCCESS, null, null, body)
-        }
+      LIST_REPEATING_JOBS: (request, caller) => {
+        return responseTo(request, {}, this.#list(request, caller))
       },
-      {
-        ...common,
-        code: JobRequestCode.REMOVE_REPEATING_JOB,
-        handle: this.#withAuthDenial(async (request, caller) => {
-          const fields = request.extFields
-          const topic = requiredText(fields, 'topic')
-          const key = requiredText(fields, 'key')
-          // A topic name with a space would address another topic's job.
-          const changed =
-            !topic.includes(' ') &&
-            (await this.#broker.term
-              .get(Ticker)
-              .remove(jobName(topic, key), clientOf(request, caller)))
-          if (changed)
-            this.#broker.logger.info('Recurring job removed', { topic, key, by: caller.address })
-          return response(ResponseCode.SUCCESS, null, { changed: String(changed) })
-        })
+      REMOVE_REPEATING_JOB: async (request, caller) => {
+        const { topic, key } = request.header
+        // A topic name with a space would address another topic's job.
+        const changed =
+          !topic.includes(' ') &&
+          (await this.#broker.term
+            .get(Ticker)
+            .remove(jobName(topic, key), clientOf(request, caller)))
+        if (changed)
+          this.#broker.logger.info('Recurring job removed', { topic, key, by: caller.address })
+        return responseTo(request, { changed })
       }
-    ]
-  }
-
-  /** Wraps a handler so that its AuthError becomes a denial. */
-  #withAuthDenial(
-    handle: (request: RemotingCommand, caller: Caller) => Promise<RemotingCommand>
-  ): Handler['handle'] {
-    return (request, caller) =>
-      handle(request, caller).catch((error: unknown) => {
-        if (!(error instanceof AuthError)) throw error
-        return this.#broker.gate.reject(clientOf(request, caller), error.message)
-      })
+    })
   }
 
   /** Resolves to the time of the next tick. Rejects as `Ticker.put`. */
-  async #put(request: RemotingCommand, caller: Caller): Promise<number | SendRejection> {
+  async #put(
+    request: RequestOf<'PUT_REPEATING_JOB'>,
+    caller: Caller
+  ): Promise<number | SendRejection> {
     const { topics, store, gate } = this.#broker
-    const fields = request.extFields
-    const topic = requiredText(fields, 'topic')
-    const key = requiredText(fields, 'key')
-    const cron = requiredText(fields, 'cron')
-    const timeZone = requiredText(fields, 'timeZone')
+    const { header } = request
+    const { topic, key, cron, timeZone } = header
     const body = request.body ?? Buffer.alloc(0)
-    const requestedProperties = decodeProperties(
-      Buffer.from(optionalText(fields, 'properties') ?? '')
-    )
+    const requestedProperties = decodeProperties(Buffer.from(header.properties ?? ''))
     requestedProperties.delete(MessageProperty.UNIQ_KEY)
     const properties = propertiesText(requestedProperties)
     const priority = requestedProperties.get(MessageProperty.PRIORITY)
@@ -189,7 +161,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       return illegal(
         `the value has ${body.length} bytes, the limit for a recurring job is ${BODY_BYTES_MAX}`
       )
-    const timing = { cron, timeZone, ...boundsOf(fields) }
+    const timing = { cron, timeZone, ...boundsOf(header) }
     const firstMs = nextTickMs(timing, store.storeClock.wallMs())
     if (firstMs === null) return illegal(NO_TICK_LEFT)
     const parts = Math.ceil((body.length + properties.length + key.length) / WEIGHT_BYTES)
@@ -199,14 +171,14 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       topic,
       key,
       ...timing,
-      queueId: optionalInt(fields, 'queueId') ?? -1,
+      queueId: header.queueId ?? -1,
       properties,
       body: body.toString('base64'),
       owner: account || topic,
       ...(account === '' ? {} : { author: { account, host: sender.origin.remoteHost } }),
       weight: parts * ticksPerMinute(timing)
     }
-    const queues = optionalInt(fields, 'newTopicQueues') ?? 4
+    const { newTopicQueues: queues = 4 } = header
     const requested = { template: SystemTopic.AUTO_CREATE, queues, sysFlag: 0 }
     const found =
       this.#validator.find(topic) ??
@@ -222,12 +194,11 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     )
   }
 
-  #list(request: RemotingCommand, caller: Caller): RepeatingJobList {
+  #list(request: RequestOf<'LIST_REPEATING_JOBS'>, caller: Caller): RepeatingJobList {
     const { store, gate } = this.#broker
     const sender = clientOf(request, caller)
-    const requestedTopic = optionalText(request.extFields, 'topic') || null
-    const requestedKey = optionalText(request.extFields, 'key')
-    const after = optionalText(request.extFields, 'after') ?? ''
+    const requestedTopic = request.header.topic || null
+    const { key: requestedKey = null, after = '' } = request.header
     const names =
       requestedTopic !== null && requestedKey !== null
         ? [jobName(requestedTopic, requestedKey)]
@@ -296,10 +267,10 @@ export class RecurringJobs implements Feature<ScheduleContext> {
 }
 
 /** Reads the optional fields of a job. Throws ScheduleError. */
-function boundsOf(fields: ExtFields): Pick<JobDefinition, 'startAtMs' | 'endAtMs' | 'missedTicks'> {
-  const startAtMs = optionalLong(fields, 'startAtMs')
-  const endAtMs = optionalLong(fields, 'endAtMs')
-  const missedTicks = optionalText(fields, 'missedTicks') ?? 'all'
+function boundsOf(
+  header: RequestOf<'PUT_REPEATING_JOB'>['header']
+): Pick<JobDefinition, 'startAtMs' | 'endAtMs' | 'missedTicks'> {
+  const { startAtMs = null, endAtMs = null, missedTicks = 'all' } = header
   if (missedTicks !== 'all' && missedTicks !== 'once' && missedTicks !== 'skip')
     throw new ScheduleError("missedTicks must be 'all', 'once' or 'skip'")
   if ([startAtMs, endAtMs].some(ms => ms !== null && (ms < 0 || ms > DATE_MS_MAX)))

@@ -14,7 +14,7 @@ export function timedMessages(
   timers: TimerService
 ): Feature<ScheduleContext> {
   return {
-    handlers: () => [recallMessage(timers), switchTimerEngine],
+    handlers: () => ({ ...recallMessage(timers), ...switchTimerEngine }),
     lead: term => timers.lead(term),
     pinned: pinnedTimers(broker, timers),
     metrics: families =>

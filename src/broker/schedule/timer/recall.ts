@@ -1,17 +1,18 @@
 import { mayUseMessage, type Sender } from '../../../access/index.ts'
 import {
   MessageProperty,
-  optionalText,
   type RemotingCommand,
   RequestCode,
+  type RequestOf,
   ResponseCode,
-  requiredText,
+  type ResponseTexts,
   response,
+  responseTo,
   TopicPerm
 } from '../../../protocol/index.ts'
 import { findTimers } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { parseRecallHandle, type RecallHandle } from '../../produce/validation/recallHandle.ts'
 import type { ScheduleContext } from '../context.ts'
 import { mayHaveBeenDue } from './timedDeliveries.ts'
@@ -25,33 +26,28 @@ const INVALID_TIMESTAMP = 'recall failed, timestamp invalid'
  * a tombstone that takes effect at the due time; here the message is already cancelled when the
  * response is sent.
  */
-export function recallMessage(timers: TimerService): Handler<ScheduleContext> {
+export function recallMessage(timers: TimerService): Handlers<ScheduleContext> {
   return {
-    code: RequestCode.RECALL_MESSAGE,
-    needsLeader: true,
-    async handle(request, caller, broker) {
+    async RECALL_MESSAGE(request, caller, broker) {
       const response = await recall(timers, request, clientOf(request, caller), broker)
       // Clients with tracing record only responses that have this field.
       const { regionId } = broker.config.settings
-      return { ...response, extFields: { ...response.extFields, MSG_REGION: regionId } }
+      const region: ResponseTexts<'RECALL_MESSAGE'> = { MSG_REGION: regionId }
+      return { ...response, extFields: { ...response.extFields, ...region } }
     }
   }
 }
 
 async function recall(
   timers: TimerService,
-  { extFields }: RemotingCommand,
+  { header }: RequestOf<'RECALL_MESSAGE'>,
   sender: Sender,
   broker: ScheduleContext
 ): Promise<RemotingCommand> {
-  const handle = checked(
-    broker,
-    requiredText(extFields, 'topic'),
-    requiredText(extFields, 'recallHandle')
-  )
+  const handle = checked(broker, header.topic, header.recallHandle)
   if ('code' in handle) return handle
   // A proxy names its client, who must be allowed too.
-  const account = optionalText(extFields, 'account')
+  const { account = null } = header
   const senders = account === null ? [sender] : [sender, { ...sender, user: account }]
   const mayRecall = (properties: ReadonlyMap<string, string>): boolean =>
     senders.every(each => mayUseMessage(broker.gate, each, 'change', handle.topic, properties))
@@ -78,7 +74,7 @@ async function recall(
         ? !mayHaveBeenDue(broker.store.storeClock, handle.dueMs)
         : await timers.recall(waiting, moves)
     if (recalled === false) return illegal(INVALID_TIMESTAMP)
-    if (recalled) return response(ResponseCode.SUCCESS, null, { msgId: handle.uniqueKey })
+    if (recalled) return responseTo(RequestCode.RECALL_MESSAGE, { msgId: handle.uniqueKey })
   }
 }
 

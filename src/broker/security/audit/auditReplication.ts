@@ -1,12 +1,6 @@
 import { AUDIT_STREAMS, type AuditCopies, type AuditStream } from '../../../access/index.ts'
 import { LogThrottle, PeriodicTask } from '../../../platform/index.ts'
-import {
-  type AuditEvent,
-  AuditEvents,
-  REPORT_AUDIT_EVENTS,
-  ResponseCode,
-  request
-} from '../../../protocol/index.ts'
+import { type AuditEvent, RequestCode, ResponseCode, requestOf } from '../../../protocol/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { meterCommand } from '../../core/quotas/index.ts'
@@ -129,7 +123,7 @@ export class AuditReplication implements AuditCopies {
     if (term.isActive) return this.append(stream, events).then(() => true)
     const { role, leaderBrokerAddress } = store.raft.status()
     if (role === 'leader' || leaderBrokerAddress === null) return false
-    const report = request(REPORT_AUDIT_EVENTS, { stream }, AuditEvents.encode({ events }))
+    const report = requestOf(RequestCode.REPORT_AUDIT_EVENTS, { stream }, { events })
     const { code } = await members.invoke(leaderBrokerAddress, report, REPORT_TIMEOUT_MS)
     return code === ResponseCode.SUCCESS
   }

@@ -3,17 +3,15 @@ import {
   type AuditEvent,
   AuditEvents,
   compareText,
-  GET_AUDIT_TRAIL,
-  optionalInt,
-  optionalText,
-  REPORT_AUDIT_EVENTS,
+  RequestCode,
   ResponseCode,
-  response
+  response,
+  responseTo
 } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import { AuditCopier } from './auditCopier.ts'
 import { eventAt, headOf, RING_EVENTS } from './auditLog.ts'
 import { AuditReplication } from './auditReplication.ts'
@@ -36,7 +34,7 @@ export class BrokerAudit extends AuditTrail {
     this.#broker = broker
     const copier = files === undefined ? null : new AuditCopier(broker)
     this.feature = {
-      handlers: () => [getAuditTrail, reportAuditEvents(copies)],
+      handlers: () => ({ ...getAuditTrail, ...reportAuditEvents(copies) }),
       start: () => copier?.start(),
       lead: term => copies.lead(term),
       stop: () => {
@@ -56,20 +54,18 @@ export class BrokerAudit extends AuditTrail {
   }
 }
 
-const getAuditTrail: Handler = {
-  code: GET_AUDIT_TRAIL,
-  needsLeader: false,
-  handle({ extFields }, _caller, { audit, store }) {
-    const filter = (optionalText(extFields, 'filter') ?? '').toLowerCase()
-    const limit = Math.min(LIMIT_MAX, Math.max(1, optionalInt(extFields, 'limit') ?? LIMIT_MAX))
+const getAuditTrail: Handlers = {
+  GET_AUDIT_TRAIL({ header }, _caller, { audit, store }) {
+    const filter = (header.filter ?? '').toLowerCase()
+    const limit = Math.min(LIMIT_MAX, Math.max(1, header.limit ?? LIMIT_MAX))
     const matches = (event: AuditEvent): boolean =>
       filter === '' || Object.values(event).join('\n').toLowerCase().includes(filter)
     const found =
-      optionalText(extFields, 'denials') === 'true'
+      header.denials === true
         ? audit.recentDenials.filter(matches).reverse()
         : changesIn(store, matches, limit)
     const events = found.sort((a, b) => compareText(b.time, a.time)).slice(0, limit)
-    return response(ResponseCode.SUCCESS, null, null, AuditEvents.encode({ events }))
+    return responseTo(RequestCode.GET_AUDIT_TRAIL, {}, { events })
   }
 }
 
@@ -91,13 +87,11 @@ function changesIn(
   return [...found.values()]
 }
 
-function reportAuditEvents(replication: AuditReplication): Handler {
+function reportAuditEvents(replication: AuditReplication): Handlers {
   return {
-    code: REPORT_AUDIT_EVENTS,
     // Members never forward it for a client, so not even a super user can forge events.
-    needsLeader: false,
-    async handle({ extFields, body }, caller, broker) {
-      const stream = AUDIT_STREAMS.find(name => name === optionalText(extFields, 'stream'))
+    async REPORT_AUDIT_EVENTS({ header, body }, caller, broker) {
+      const stream = AUDIT_STREAMS.find(name => name === (header.stream ?? null))
       if (!caller.forwarded || stream === undefined)
         return response(ResponseCode.NO_PERMISSION, 'this is for members of the group only')
       if (!broker.term.isActive)

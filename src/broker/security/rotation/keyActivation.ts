@@ -1,13 +1,7 @@
 import { LogOnce, PeriodicTask, reasonOf } from '../../../platform/index.ts'
-import {
-  GET_SECRETS_STATUS,
-  ResponseCode,
-  request,
-  response,
-  SecretsStatus
-} from '../../../protocol/index.ts'
+import { RequestCode, requestOf, responseTo, SecretsStatus } from '../../../protocol/index.ts'
 import type { Feature } from '../../core/feature.ts'
-import type { Handler } from '../../core/handler.ts'
+import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { readKeyFile } from '../../core/secrets/index.ts'
 import type { SecurityContext } from '../context.ts'
@@ -38,20 +32,21 @@ export class KeyActivation implements Feature {
     this.#task = new PeriodicTask(broker.platform.clock, () => this.#check())
   }
 
-  handlers(): Handler[] {
+  handlers(): Handlers {
     const { secrets } = this.#broker
-    const handle: Handler['handle'] = () => {
-      const { keyIds, activeKeyId } = secrets
-      const usersWithOldPassword = [...secrets.stored('authOldPasswords').keys()].sort()
-      const status = {
-        keyIds,
-        activeKeyId,
-        outdated: secrets.outdated().length,
-        usersWithOldPassword
+    return {
+      GET_SECRETS_STATUS(request) {
+        const { keyIds, activeKeyId } = secrets
+        const usersWithOldPassword = [...secrets.stored('authOldPasswords').keys()].sort()
+        const status = {
+          keyIds,
+          activeKeyId,
+          outdated: secrets.outdated().length,
+          usersWithOldPassword
+        }
+        return responseTo(request, {}, status)
       }
-      return response(ResponseCode.SUCCESS, null, null, SecretsStatus.encode(status))
     }
-    return [{ code: GET_SECRETS_STATUS, needsLeader: false, aboutThisMember: true, handle }]
   }
 
   start(): void {
@@ -135,7 +130,7 @@ export class KeyActivation implements Feature {
     for (const { id, brokerAddress } of status.members) {
       if (id === status.selfId) continue
       const first = await members
-        .invoke(brokerAddress, request(GET_SECRETS_STATUS), QUERY_TIMEOUT_MS)
+        .invoke(brokerAddress, requestOf(RequestCode.GET_SECRETS_STATUS), QUERY_TIMEOUT_MS)
         .then(({ body }) => SecretsStatus.decode(body).keyIds[0])
         .catch(() => undefined)
       if (first !== keyId) throw new Error(`${id} is down, or its first key is not ${keyId}`)

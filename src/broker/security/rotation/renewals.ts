@@ -1,5 +1,5 @@
 import { reasonOf } from '../../../platform/index.ts'
-import { RENEW_MEMBER_KEY, ResponseCode, response } from '../../../protocol/index.ts'
+import { ResponseCode, response } from '../../../protocol/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import { KEY_OVERLAP_MS, renewKeys } from '../../core/members/keys.ts'
 import type { SecurityContext } from '../context.ts'
@@ -9,16 +9,12 @@ const PERIOD_MS = 1_000
 /** Renews the members' key on request, and removes replaced keys and passwords when they expire. */
 export function secretRenewals(broker: SecurityContext): Feature {
   return {
-    handlers: () => [
-      {
-        code: RENEW_MEMBER_KEY,
-        needsLeader: true,
-        async handle() {
-          await renewKeys(broker.term, broker.secrets, broker.platform.random)
-          return response(ResponseCode.SUCCESS)
-        }
+    handlers: () => ({
+      async RENEW_MEMBER_KEY() {
+        await renewKeys(broker.term, broker.secrets, broker.platform.random)
+        return response(ResponseCode.SUCCESS)
       }
-    ],
+    }),
     lead(term) {
       const seenAt = new Map<string, number>()
       // The next run repeats what a leader change or a busy log has prevented.

@@ -37,8 +37,8 @@ export class LiteSubscriptions {
     service.onUnsubscribed = () => {
       if (this.names.size > 0) this.resync()
     }
-    instance.caller.remoting.onRequest(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, ({ extFields }) => {
-      const liteTopic = extFields?.['liteTopic'] ?? ''
+    instance.caller.onRequest(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, ({ header }) => {
+      const { liteTopic = '' } = header
       if (!this.names.delete(liteTopic)) return null
       service.leave(liteTopic)
       instance.events.emit('liteTopicLost', {

@@ -1,4 +1,4 @@
-import { parseHostText, request } from '../../../protocol/index.ts'
+import { type CodeOf, parseHostText, RequestCode, requestOf } from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
 import type { LedgerEntry } from '../../files/records.ts'
 
@@ -6,8 +6,6 @@ import type { LedgerEntry } from '../../files/records.ts'
  * Request and response codes between DLedger's members (`DLedgerRequestCode`,
  * `DLedgerResponseCode`).
  */
-const METADATA = 50_000
-const GET = 50_002
 const SUCCESS = 200
 const INDEX_OUT_OF_RANGE = 410
 const INDEX_LESS_THAN_LOCAL_BEGIN = 419
@@ -41,7 +39,7 @@ export class LedgerMember {
 
   /** Returns the id of the leader that this member knows; null if there is none. */
   async leaderId(): Promise<string | null> {
-    return (await this.#request(METADATA, {})).leaderId ?? null
+    return (await this.#request(RequestCode.DLEDGER_METADATA, {})).leaderId ?? null
   }
 
   /**
@@ -49,7 +47,7 @@ export class LedgerMember {
    * if the log ends before it. Rejects if the member is not the leader.
    */
   async entry(index: number): Promise<LedgerEntry | 'before' | 'behind'> {
-    const { code, entries } = await this.#request(GET, { beginIndex: index })
+    const { code, entries } = await this.#request(RequestCode.DLEDGER_GET, { beginIndex: index })
     if (code === INDEX_OUT_OF_RANGE) return 'behind'
     if (code === INDEX_LESS_THAN_LOCAL_BEGIN) return 'before'
     const entry = entries?.[0]
@@ -60,9 +58,12 @@ export class LedgerMember {
     return { ...entry, body: Buffer.from(entry.body, 'base64') }
   }
 
-  async #request(code: number, fields: Readonly<Record<string, number>>): Promise<LedgerResponse> {
+  async #request(
+    code: CodeOf<'DLEDGER_METADATA' | 'DLEDGER_GET'>,
+    fields: Readonly<Record<string, number>>
+  ): Promise<LedgerResponse> {
     const body = { group: this.#group, remoteId: this.id, ...fields }
-    const command = request(code, null, Buffer.from(JSON.stringify(body)))
+    const command = requestOf(code, undefined, Buffer.from(JSON.stringify(body)))
     const response = await this.#client.invoke(this.address, command, TIMEOUT_MS)
     if (response.body === null)
       throw new Error(

@@ -1,20 +1,6 @@
 import { bean } from '../../json/bean.ts'
 import { boolean, integer, list, mapOf, type Of, optional, text } from '../../json/schema.ts'
 
-/**
- * LedgerMQ extension: a proxy asks whether one of its clients may send a request. The response is
- * SUCCESS; its field `refusal` contains the reason if the client may not, and its body is
- * `AccessUpdates`. A request without a body fetches only the updates. Like the codes for Raft
- * groups, it is sent with JSON headers only.
- */
-export const CHECK_ACCESS = 710_005
-
-/**
- * Asks another member of the group which user is connected to it with the id in the field
- * `clientId`. The response contains the field `user` if there is one.
- */
-export const CLIENT_OWNER = 710_030
-
 /** Body of CHECK_ACCESS. */
 export const AccessQuery = bean('AccessQuestion', {
   accessKey: text(),

@@ -2,18 +2,8 @@
 import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
 import { enumeration, integer, list, optional, text } from '../../json/schema.ts'
 
-/**
- * Fields: `denials` (`true` for the denials of this member instead of the group's changes),
- * `filter` (text that an event must contain) and `limit`. Response: `AuditEvents`, newest first.
- */
-export const GET_AUDIT_TRAIL = 710_080
-/** Sent by a member to its leader, which replicates the events. Body: `AuditEvents`. */
-export const REPORT_AUDIT_EVENTS = 710_081
-
 /** Signed field in which a program with one account, such as the console, names its own user. */
 export const ACTOR = '__actor'
-/** Field of AUTH_LIST_USER: `false` omits the passwords, so that no secret is read. */
-export const WITH_PASSWORDS = 'withPasswords'
 
 const eventFields = {
   /** ISO 8601, in UTC. */

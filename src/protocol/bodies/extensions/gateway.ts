@@ -16,14 +16,6 @@ import { bean } from '../../json/bean.ts'
 import { boolean, integer, list, type Of, optional, text } from '../../json/schema.ts'
 import { BatchAck } from '../pop.ts'
 
-/**
- * Stores messages and values. The request is idempotent for a given `sequence`. The response is
- * `GatewayStored`. Sent with JSON headers only.
- */
-export const GATEWAY_STORE = 710_020
-/** Reads values. The response is `GatewayValues`. */
-export const GATEWAY_READ = 710_021
-
 /** Prefix of the namespaces that gateways may read and change. */
 export const GATEWAY_SPACE = 'gateway:'
 /** Prefix of the namespaces with retained messages. */

@@ -2,25 +2,6 @@
 import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../../json/schema.ts'
 
-/**
- * Fields: `topic`, and optionally `group`, `limit` and `dueFromMs`. Counts the topic's messages by
- * state, and lists up to `limit` retries of the group, or delayed messages if there is no group.
- * Leader only. Responds with `JobSummary`.
- */
-export const GET_JOB_SUMMARY = 710_093
-/**
- * Delivers delayed messages and pending retries now. Fields: `topic` and a selector, as in
- * CANCEL_MESSAGES. Leader only. The response contains `changed`.
- */
-export const DELIVER_NOW = 710_094
-/**
- * Sent by a leader to a consumer: only the consumer knows which of its prefetched
- * messages are being processed. Fields: `consumerGroup`, `topic`, `bname`, and `messages` as
- * `queueId:offset`, separated by spaces. With `revoke=true`, the consumer drops those that have not
- * begun. Responds with `Prefetched`.
- */
-export const GET_PREFETCHED = 710_095
-
 /** Maximum `limit` of GET_JOB_SUMMARY. */
 export const PENDING_LIST_MAX = 1_000
 

@@ -2,17 +2,6 @@
 import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../../json/schema.ts'
 
-/**
- * Fields: `consumerGroup`, `topic`, and optionally `key` and `limit`. Leader only. Responds with
- * `KeyProgress`.
- */
-export const GET_KEY_PROGRESS = 710_040
-/**
- * Fields: `consumerGroup`, `topic`, `key`, `action` (SKIP, RETRY, REWIND), and `timestamp` for
- * REWIND. Leader only. The response contains the field `changed`.
- */
-export const CHANGE_KEY = 710_041
-
 /** Attribute of topics: `QUEUE`, the default, or `KEY`. */
 export const ORDER_BY = 'order.by'
 

@@ -2,11 +2,6 @@
 import { type Bean, bean } from '../../json/bean.ts'
 import { boolean, integer, list, optional, text } from '../../json/schema.ts'
 
-/** Changes the quotas of an account, or the default ones. Body: `QuotaChange`. */
-export const PUT_QUOTAS = 710_070
-/** Responds with `QuotaList`. The field `account` restricts it to one account. */
-export const GET_QUOTAS = 710_071
-
 /**
  * Field with which a proxy names the account of the client for which it sends a request. Brokers
  * ignore it unless the sender is an operator.

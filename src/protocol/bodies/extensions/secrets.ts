@@ -2,14 +2,6 @@
 import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
 import { integer, list, text } from '../../json/schema.ts'
 
-/** Queries one member. Response: `SecretsStatus`. */
-export const GET_SECRETS_STATUS = 710_082
-/** Replaces the key with which the members of a group authenticate forwarded requests. */
-export const RENEW_MEMBER_KEY = 710_083
-
-/** Field of AUTH_UPDATE_USER: the seconds for which the replaced password stays valid. */
-export const KEEP_OLD_SECONDS = 'keepOldSeconds'
-
 const statusFields = {
   /** Ids of the keys in the member's `secretsKeyPath`, in its order. */
   keyIds: list(text()),

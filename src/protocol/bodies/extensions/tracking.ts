@@ -4,25 +4,6 @@
 import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../../json/schema.ts'
 
-/**
- * Searches all topics that the sender may read. Fields: `key`, a key or a producer's id, and
- * optionally `after`. Responds with `FoundMessages`.
- */
-export const FIND_MESSAGES = 710_090
-/**
- * Fields: `offset`, the log position of any copy; or `topic` and `uniqueKey`. Optional:
- * `groups`, additional groups to report, separated by commas. Leader only. Responds with
- * `TrackedMessage`.
- */
-export const TRACK_MESSAGE = 710_091
-/** Counts the unacknowledged messages that the lag omits. The response is `OpenMessages`. */
-export const GET_OPEN_MESSAGES = 710_092
-
-/**
- * Hides dead letters from their readers. Fields: `group`, and their log `positions`, separated by
- * spaces. Leader only.
- */
-export const DISCARD_DEAD_LETTERS = 710_110
 /** Maximum number of dead letters in that request. */
 export const DISCARDED_MAX = 1_000
 

@@ -2,28 +2,6 @@
 import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
 import { enumeration, integer, list, text } from '../../json/schema.ts'
 
-/**
- * Requests permits to call a handler. Fields: `consumerGroup`, `rate` (per second), and one of:
- *
- * - `count`, for the group's limit. The response's `permits` is 0 to `count`. With `waitedMs`, the
- *   time that the member has waited so far, the request long-polls for a permit.
- * - A body of `PermitKeys`, for per-key limits. The response's `waits` has a number for each key: 0
- *   for a permit, otherwise the ms after which to retry. With `inLine=true`, rejected messages of
- *   one key get staggered times.
- */
-export const TAKE_PERMITS = 710_060
-/**
- * Reports how many of a group's concurrency slots a member holds, and requests `count` more.
- * Fields: `consumerGroup`, `clientId`, `limit`, `held`, `count`, and `sequence`, which grows with
- * each request. `pending` is the sequence of a request whose grant `held` does not include yet.
- * With `waits=true` it long-polls; `leaves=true` frees all slots. The response contains `permits`.
- */
-export const TAKE_SLOTS = 710_099
-/** Fields: `consumerGroup`, `topic`, `clientId`. Body: `CallReports`. */
-export const PUT_REPORTS = 710_061
-/** Fields: `topic`, `messageId`. Responds with `HandlerReports`. */
-export const GET_REPORTS = 710_062
-
 /** Range of a rate, messages per second. */
 export const RATE_MIN = 0.000_01
 export const RATE_MAX = 100_000

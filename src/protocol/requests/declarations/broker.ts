@@ -2,7 +2,7 @@
 import * as bodies from '../../bodies/index.ts'
 import { ConfigBody, SettingsBody } from '../../config/configText.ts'
 import { define } from '../define.ts'
-import { flag, long, optInt, optLong, optText, text } from '../fields.ts'
+import { decimal, flag, long, optInt, optLong, optText, text } from '../fields.ts'
 import { clusterGet, operators, servers } from '../permission.ts'
 
 const status = ['member', 'reads', 'aboutThisMember'] as const
@@ -11,7 +11,7 @@ const forOperators = { permission: operators }
 /** `keepOldSeconds`: how long the replaced password stays valid. */
 const user = {
   ...forOperators,
-  fields: { username: optText, keepOldSeconds: optText },
+  fields: { username: optText, keepOldSeconds: decimal },
   body: bodies.UserInfo
 }
 const acl = { ...forOperators, fields: { subject: optText }, body: bodies.AclInfo }
@@ -19,7 +19,7 @@ const acl = { ...forOperators, fields: { subject: optText }, body: bodies.AclInf
 const groupChange = { ...forOperators, responseBody: bodies.RaftResponseBody }
 const step = {
   ...groupChange,
-  fields: { step: optText, id: optText, depth: optText, rateLimit: optText }
+  fields: { step: optText, id: optText, depth: optText, rateLimit: decimal }
 }
 const backup = { actions: ['Backup'], all: 'Cluster', audit: 'always' } as const
 
@@ -103,7 +103,7 @@ export const brokerRequests = {
     fields: {
       ...{ accessKey: optText, secretKey: optText, whiteRemoteAddress: optText, admin: flag },
       ...{ defaultTopicPerm: optText, defaultGroupPerm: optText },
-      ...{ topicPerms: optText, groupPerms: optText, keepOldSeconds: optText }
+      ...{ topicPerms: optText, groupPerms: optText, keepOldSeconds: decimal }
     },
     permission: operators
   }),
@@ -171,7 +171,7 @@ export const brokerRequests = {
   /** `op` is add, remove or update. An omitted `raftAddr` or `priority` stays unchanged. */
   RAFT_CHANGE_MEMBER: define(710_002, [...write, 'aboutThisMember'], {
     ...groupChange,
-    fields: { op: optText, id: optText, raftAddr: optText, priority: optText },
+    fields: { op: optText, id: optText, raftAddr: optText, priority: decimal },
     permission: { ...operators, text: 'a super user to set an address' }
   }),
   /** Without an `id`, the best follower becomes the leader. */
@@ -194,12 +194,12 @@ export const brokerRequests = {
   }),
   /** Reads at most 1 MiB of a file in the manifest. */
   RAFT_READ_BACKUP: define(710_007, status, {
-    fields: { snapshotId: optText, name: optText, offset: long, length: long },
+    fields: { snapshotId: optText, name: optText, offset: decimal, length: decimal },
     permission: { ...backup, audit: 'once' }
   }),
   /** Reports a complete backup, by the `storeTime` of RAFT_MAKE_BACKUP. */
   RAFT_BACKUP_DONE: define(710_008, [...write, 'repeatable'], {
-    fields: { storeTime: long },
+    fields: { storeTime: decimal },
     permission: backup
   }),
   /** Makes the group replace the RocketMQ master that it copies. Rejects with `running` meanwhile. */

@@ -1,7 +1,7 @@
 /** Requests that receive, acknowledge and retry messages. */
 import * as bodies from '../../bodies/index.ts'
 import { define } from '../define.ts'
-import { flag, int, long, optInt, optLong, optText, text } from '../fields.ts'
+import { decimal, flag, int, long, optInt, optLong, optText, text } from '../fields.ts'
 import { consuming, GET, type Named, PUB, READ, SUB, UPDATE } from '../permission.ts'
 
 const ofTopic = { consumerGroup: text, topic: text }
@@ -127,7 +127,7 @@ export const consumeRequests = {
    * otherwise the ms after which to retry. `inLine` staggers the times of one key's messages.
    */
   TAKE_PERMITS: define(710_060, ['leader', 'polls', 'repeatable'], {
-    fields: { consumerGroup: text, rate: text, count: optInt, waitedMs: optInt, inLine: flag },
+    fields: { consumerGroup: text, rate: decimal, count: optInt, waitedMs: optInt, inLine: flag },
     body: bodies.PermitKeys,
     response: { permits: optInt, waits: optText },
     permission: { actions: SUB, group: 'consumerGroup' }

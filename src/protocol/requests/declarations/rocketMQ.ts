@@ -5,6 +5,7 @@ import { optText } from '../fields.ts'
 const foreign = ['rocketMQ', 'reads'] as const
 
 export const rocketMQRequests = {
+  GET_BROKER_CLUSTER_ACL_CONFIG: define(54, foreign, {}),
   GET_TIMER_CHECK_POINT: define(60, foreign, {}),
   CONTROLLER_GET_METADATA_INFO: define(1005, foreign, {
     response: { controllerLeaderAddress: optText }

@@ -13,7 +13,7 @@ import {
   UPDATE
 } from '../permission.ts'
 
-const longSend = {
+export const longSend = {
   producerGroup: text,
   topic: text,
   defaultTopic: text,
