@@ -6,7 +6,7 @@ import {
   isSignedWith,
   ON_BEHALF_OF,
   type RemotingCommand,
-  request as requestOf,
+  request as rawRequest,
   response,
   type SignedValues,
   UPDATE
@@ -17,7 +17,7 @@ import type { GateOptions } from './gateOptions.ts'
 import type { AccessRequirement, Resource, ResourceType } from './model.ts'
 import { needsOf } from './needs.ts'
 import { provenAccount, type SecretVerifier } from './proof.ts'
-import { type Rules } from './rules.ts'
+import type { Rules } from './rules.ts'
 import { has, nameIn, type Origin, type Sender, senderOf } from './sender.ts'
 
 /** Replaces the name of a resource in a rejection that must not reveal it. */
@@ -344,7 +344,7 @@ export class AccessGate {
     const isNamed = resource !== undefined && resource.type !== 'Cluster'
     this.#o.denied?.({
       request:
-        'user' in subject ? requestOf(code, { [AccessField.ACCESS_KEY]: subject.user }) : subject,
+        'user' in subject ? rawRequest(code, { [AccessField.ACCESS_KEY]: subject.user }) : subject,
       origin,
       resource: isNamed ? `${resource.type}:${resource.name}` : null,
       reason,

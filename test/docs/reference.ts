@@ -9,6 +9,7 @@ import { COMMANDS } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { COMPATIBILITY_PAGE, compatibilityPage } from './differencesSection.ts'
 import { code, page, table, text } from './markdown.ts'
+import { protocolPage } from './protocolPage.ts'
 import { resultShapes } from './resultShapes.ts'
 import { settingsPage } from './settingsPage.ts'
 import { topicKindsPage } from './topicKindsPage.ts'
@@ -157,6 +158,7 @@ export const referencePages: Readonly<Record<string, () => string>> = {
   'docs/reference/commands.md': commandsPage,
   'docs/reference/metrics.md': metricsPage,
   'docs/reference/codes.md': codesPage,
+  'docs/reference/protocol.md': protocolPage,
   'docs/reference/topic-kinds.md': topicKindsPage,
   [COMPATIBILITY_PAGE]: compatibilityPage
 }

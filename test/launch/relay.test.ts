@@ -26,7 +26,13 @@ import {
 import { RemotingServer } from '../../src/remoting/index.ts'
 
 const KEY = 'secret'
-const POPS = ['POP_MESSAGE', 'POP_LITE_MESSAGE', 'NOTIFICATION'] as const
+const POPS = [
+  'POP_MESSAGE',
+  'POP_LITE_MESSAGE',
+  'NOTIFICATION',
+  'TAKE_PERMITS',
+  'TAKE_SLOTS'
+] as const
 const { clock } = createRealPlatform()
 
 /**

@@ -21,9 +21,9 @@ import {
 type Decoded<Codec> = Codec extends { decode(body: null): infer T } ? T : never
 type KeysOf<T> = T extends unknown ? keyof T : never
 /** Rejects unknown names also in variables and spreads, where the compiler would allow them. */
-type Exact<Given, Shape> = [Exclude<KeysOf<Given>, KeysOf<Shape>>] extends [never]
-  ? Given
-  : { unknownField: Exclude<KeysOf<Given>, KeysOf<Shape>> }
+type Exact<Actual, Shape> = [Exclude<KeysOf<Actual>, KeysOf<Shape>>] extends [never]
+  ? Actual
+  : { unknownField: Exclude<KeysOf<Actual>, KeysOf<Shape>> }
 
 /** The fields with which a request is sent. */
 export type FieldsOf<C extends RequestCode> = C extends unknown

@@ -1,7 +1,8 @@
 /**
- * The permission that a request needs, following the RocketMQAction and RocketMQResource annotations
- * of 5.5.1 and its `DefaultAuthorizationContextBuilder`. A request that RocketMQ leaves open to every
- * account requires permission here for the resources it reads or changes. `src/access` decides.
+ * The permission that a request needs, following the RocketMQAction and RocketMQResource
+ * annotations of 5.5.1 and its `DefaultAuthorizationContextBuilder`. A request that RocketMQ leaves
+ * open to every account requires permission here for the resources it reads or changes.
+ * `src/access` decides.
  */
 import type { RemotingCommand } from '../frames/command.ts'
 

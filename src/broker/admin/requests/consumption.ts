@@ -36,9 +36,8 @@ export const consumptionAdminHandlers: Handlers<AdminContext> = {
   },
 
   /**
-   * Progress of every group on every topic for which it has offsets.
-   * With `sums`, which RocketMQ does not know, a topic has one entry: on large clusters that cuts the
-   * cost to a tenth.
+   * Progress of every group on every topic for which it has offsets. With `sums`, which RocketMQ
+   * does not know, a topic has one entry: on large clusters that cuts the cost to a tenth.
    */
   async GET_BROKER_CONSUME_STATS(request, caller, broker) {
     const orderedOnly = request.header.isOrder === true

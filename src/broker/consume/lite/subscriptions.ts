@@ -8,7 +8,7 @@ import {
   RequestCode,
   type RequestOf,
   ResponseCode,
-  request as requestOf,
+  requestOf,
   response
 } from '../../../protocol/index.ts'
 import type { TakenOver } from '../../../store/index.ts'

@@ -140,7 +140,9 @@ export const brokerRequests = {
   }),
   /** Replaces the key with which the members of a group authenticate forwarded requests. */
   RENEW_MEMBER_KEY: define(710_083, write, forOperators),
-  /** Returns the group's changes, or this member's `denials`, that contain `filter`, newest first. */
+  /**
+   * Returns the group's changes, or this member's `denials`, that contain `filter`, newest first.
+   */
   GET_AUDIT_TRAIL: define(710_080, ['member', 'reads'], {
     fields: { denials: flag, filter: optText, limit: optInt },
     responseBody: bodies.AuditEvents,
@@ -202,7 +204,9 @@ export const brokerRequests = {
     fields: { storeTime: decimal },
     permission: backup
   }),
-  /** Makes the group replace the RocketMQ master that it copies. Rejects with `running` meanwhile. */
+  /**
+   * Makes the group replace the RocketMQ master that it copies. Rejects with `running` meanwhile.
+   */
   RAFT_TAKE_OVER: define(
     710_010,
     ['member', 'changes', 'aboutThisMember', 'servedAfterRemoval'],

@@ -122,7 +122,9 @@ export const clientRequests = {
     responseBody: bodies.ConsumerRunningInfo,
     permission: inspects
   }),
-  /** The broker passes it on to the client, with `brokerName` and the stored message as its body. */
+  /**
+   * The broker passes it on to the client, with `brokerName` and the stored message as its body.
+   */
   CONSUME_MESSAGE_DIRECTLY: define(309, ['member', 'changes', 'countsAsRead'], {
     fields: { ...ofGroup, clientId: text, msgId: text, topic: optText, brokerName: optText },
     responseBody: bodies.ConsumeMessageDirectlyResult,

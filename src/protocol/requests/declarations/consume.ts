@@ -91,8 +91,8 @@ export const consumeRequests = {
     }
   }),
   /**
-   * Acknowledges messages of many lite topics, which BATCH_ACK_MESSAGE cannot name. `topic` is their
-   * parent, and the body that of `encodeLiteAcks`.
+   * Acknowledges messages of many lite topics, which BATCH_ACK_MESSAGE cannot name. `topic` is
+   * their parent, and the body that of `encodeLiteAcks`.
    */
   ACK_LITE_MESSAGES: define(710_100, ['leader', 'writes', 'repeatable', 'claimsNothing'], {
     fields: ofTopic,
