@@ -205,9 +205,11 @@ function take(file, path, statement, comment) {
   if (keyword === undefined) {
     const name = DECLARATION.exec(statement)?.[1]
     if (name === undefined) throw new Error(`${path}: cannot join ${statement}`)
-    
-const isHidden = HIDDEN.includes(name)
-const text = comment + (isHidden ? `declare class ${name} {\n    #private;\n}\n` : statement.replace(/^export /, ''))
+
+    const isHidden = HIDDEN.includes(name)
+    const text =
+      comment +
+      (isHidden ? `declare class ${name} {\n    #private;\n}\n` : statement.replace(/^export /, ''))
     const isValue = /^(?:export )?(?:declare )?(?:const|function) /.test(statement)
     const declarations = isValue ? file.values : file.types
     declarations.set(name, (declarations.get(name) ?? '') + text)

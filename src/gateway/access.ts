@@ -1,7 +1,12 @@
 import { type ProtocolPermission, protocolPermissions } from '../access/index.ts'
 import { type AnyBroker, TtlCache } from '../client/parts.ts'
 import { BoundedMap, type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
-import { AccessQuery, AccessUpdates, type QuotaLimits, RequestCode } from '../protocol/index.ts'
+import {
+  AccessQuery,
+  type AccessUpdates,
+  type QuotaLimits,
+  RequestCode
+} from '../protocol/index.ts'
 
 /**
  * How long a permission is cached, ms. Brokers of 0.1.0 report no changes, so it applies

@@ -4,7 +4,7 @@ import {
   ResponseCode,
   response,
   responseTo,
-  TopicList,
+  type TopicList,
   TopicPerm
 } from '../protocol/index.ts'
 import type { NameServerContext, NameServerHandlers } from './context.ts'

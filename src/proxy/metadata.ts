@@ -8,7 +8,7 @@ import {
 import {
   isCompacted,
   RequestCode,
-  SubscriptionGroupConfig,
+  type SubscriptionGroupConfig,
   SystemTopic,
   TOPIC_TYPES,
   type TopicType,

@@ -16,7 +16,7 @@ import {
   requestName
 } from '../../protocol/index.ts'
 import { needsOf } from '../needs.ts'
-import { type Rules } from '../rules.ts'
+import type { Rules } from '../rules.ts'
 
 /** The part of an event that the request determines. */
 export type Attempt = Pick<

@@ -11,7 +11,7 @@ import {
   type RemotingCommand,
   type Rule
 } from '../../protocol/index.ts'
-import { type Rules } from '../rules.ts'
+import type { Rules } from '../rules.ts'
 import type { Denial } from '../sender.ts'
 import { Denials } from './denials.ts'
 import {

@@ -1,10 +1,10 @@
 import {
   type FieldsOf,
-  FoundMessages,
+  type FoundMessages,
   type MessageCopy,
-  OpenMessages,
+  type OpenMessages,
   RequestCode,
-  TrackedMessage
+  type TrackedMessage
 } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import type { ReceivedMessage } from '../message/received.ts'

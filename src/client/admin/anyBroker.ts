@@ -1,4 +1,4 @@
-import { type Checked, type FieldsOf, RequestCode } from '../../protocol/index.ts'
+import type { Checked, FieldsOf, RequestCode } from '../../protocol/index.ts'
 import type { CallOptions, ResponseOf } from '../cluster/caller.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { ClientError } from '../errors.ts'

@@ -6,7 +6,7 @@ import {
   type FieldsOf,
   ON_BEHALF_OF,
   type RemotingCommand,
-  RequestCode,
+  type RequestCode,
   type ResponseBodyOf,
   ResponseCode,
   type ResponseHeaderOf,

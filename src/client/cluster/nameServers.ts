@@ -1,10 +1,5 @@
 import { isConnectionReset } from '../../platform/index.ts'
-import {
-  type Checked,
-  type FieldsOf,
-  type RemotingCommand,
-  RequestCode
-} from '../../protocol/index.ts'
+import type { Checked, FieldsOf, RemotingCommand, RequestCode } from '../../protocol/index.ts'
 import { ClientError } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
 import type { Caller, CallOptions, ResponseOf } from './caller.ts'

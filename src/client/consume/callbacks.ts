@@ -1,7 +1,7 @@
 import {
   ConsumeMessageDirectlyResult,
   fieldText,
-  Prefetched,
+  type Prefetched,
   type RemotingCommand,
   RequestCode,
   type RequestOf,

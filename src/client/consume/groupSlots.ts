@@ -1,5 +1,5 @@
 import { endOfTick, type Timer } from '../../platform/index.ts'
-import { type FieldsOf, RequestCode } from '../../protocol/index.ts'
+import type { FieldsOf, RequestCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { waitAtMost } from '../sleeper.ts'
 

@@ -11,14 +11,14 @@ import {
   usernameOf
 } from '../../../access/index.ts'
 import {
-  AclInfo,
+  type AclInfo,
   type RemotingCommand,
   RequestCode,
   type RequestOf,
   ResponseCode,
   response,
   responseTo,
-  UserInfo
+  type UserInfo
 } from '../../../protocol/index.ts'
 import { catching } from '../../core/handler.ts'
 import { DEFAULT_QUOTAS } from '../../core/quotas/index.ts'

@@ -1,7 +1,7 @@
 import { redeliveryNeeds } from '../../../access/index.ts'
 import { reasonOf } from '../../../platform/index.ts'
 import {
-  ConsumerConnection,
+  type ConsumerConnection,
   GetConsumerStatusBody,
   type ProducerInfo,
   parseOffsetMessageId,

@@ -9,7 +9,7 @@ import {
   retainedSpace,
   SystemTopic,
   type TopicConfig,
-  TopicConfigAndQueueMapping,
+  type TopicConfigAndQueueMapping,
   TopicConfigSerializeWrapper,
   type TopicOffset,
   type TopicQueueMappingDetail,

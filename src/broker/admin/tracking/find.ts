@@ -1,7 +1,7 @@
 import { type Sender, topicNeed } from '../../../access/index.ts'
 import {
   compareText,
-  FoundMessages,
+  type FoundMessages,
   isGroupTopic,
   isSystemTopic,
   READ,

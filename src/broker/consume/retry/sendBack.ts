@@ -15,14 +15,14 @@ import {
   type RequestOf,
   ResponseCode,
   response,
+  responseTo,
   retriesOf,
   type StoredMessage,
   type StoreReason,
   SUB,
   setFailure,
   TopicPerm,
-  Version,
-  responseTo
+  Version
 } from '../../../protocol/index.ts'
 import { dropIfHidden, type GroupSettings, subjectOf } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'

@@ -2,14 +2,14 @@ import {
   hasPriorities,
   isLightQueue,
   ORDER_BY,
-  QueryAssignmentRequestBody,
+  type QueryAssignmentRequestBody,
   QueryAssignmentResponseBody,
   RETRY_PREFIX,
   ResponseCode,
   response,
   responseTo,
   retriesOf,
-  SetMessageRequestModeRequestBody
+  type SetMessageRequestModeRequestBody
 } from '../../../protocol/index.ts'
 import { REQUEST_MODES, type RequestMode } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'

@@ -1,7 +1,7 @@
 import {
   groupOfLock,
-  LockBatchRequestBody,
-  LockBatchResponseBody,
+  type LockBatchRequestBody,
+  type LockBatchResponseBody,
   type MessageQueue,
   ResponseCode,
   response,

@@ -1,6 +1,6 @@
 import { groupNeed, mayUseMessage, topicNeed } from '../../../access/index.ts'
 import {
-  CancelList,
+  type CancelList,
   GET,
   isOrderedByKey,
   missing,
