@@ -23,8 +23,8 @@ export abstract class QueuePositions {
   abstract find(topic: string, queueId: number): ReadableQueue | undefined
 
   /**
-   * Returns the offset before which all messages are deleted or hidden. It is 0 for a queue that was
-   * never written, and for those of compacted topics.
+   * Returns the offset before which all messages are deleted or hidden. It is 0 for a queue that
+   * was never written, and for those of compacted topics.
    */
   minOffset(topic: string, queueId: number): number {
     const queue = this.#tables.compacted.has(topic) ? undefined : this.find(topic, queueId)

@@ -9,7 +9,8 @@ import {
   TrackedMessage,
   Version
 } from '../../../src/protocol/index.ts'
-import { movedPlatform, serving, startBroker } from '../helpers.ts'
+import { cancelledOf } from '../../../src/store/index.ts'
+import { movedPlatform, serving, startBroker, until } from '../helpers.ts'
 import { LiteClient } from '../liteClient.ts'
 import { PopClient } from '../popClient.ts'
 
@@ -267,6 +268,17 @@ t.test('delivery modes', async t => {
         )
       }
     )
+
+    await clause('a message that is cancelled in flight is not retried', async (t, consumer) => {
+      await consumer.send('a')
+      const first = (await consumer.take())!
+      await broker.term.execute(cancelledOf(consumer.topic).put(String(first.position), []))
+      await consumer.renew(first, 0)
+      await until(() => broker.store.tables.pops.usage.of(consumer.group) === 0)
+      await consumer.send('b')
+      t.equal((await consumer.take(20_000))?.body, 'b')
+      t.equal(broker.topics.find(`%RETRY%${consumer.group}_${consumer.topic}`), undefined)
+    })
 
     for (const useServerSideResetOffset of ['false', 'true'])
       await clause(

@@ -54,7 +54,7 @@ export function mayExpire({ tables }: Store, message: StoredMessage, group: stri
   return tables.visibility(subjectOf(message, group).origin).rules.some(rule => rule.start)
 }
 
-/** Records where a message was stored before its first retry. A producer's own value is replaced. */
+/** Records where a message was stored before its first retry. It replaces a producer's value. */
 export function setFirstPosition(properties: Map<string, string>, message: StoredMessage): void {
   if (!properties.has(FIRST_POSITION) || !isGroupTopic(message.topic))
     properties.set(FIRST_POSITION, `${message.storeTimestamp} ${message.physicalOffset}`)

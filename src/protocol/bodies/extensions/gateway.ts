@@ -30,7 +30,7 @@ export function retainedSpace(rocketTopic: string): string {
 }
 
 /**
- * Property of a retry of a message that a gateway had popped, or that may expire: its original store
+ * Property of the retry of a message that a gateway popped, or that may expire: its original store
  * time and log position, separated by a space. They determine its order, and when it expires.
  */
 export const FIRST_POSITION = 'GATEWAY_FIRST_PLACE'
