@@ -99,7 +99,9 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
       const body = config.values.returnOrderTopicConfigToBroker
         ? kvBody(context, ORDER_TOPIC_CONFIG)
         : null
-      return responseTo(request, { otherLog, nameTakenFrom, haServerAddr, masterAddr }, body)
+      const sent = responseTo(request, { otherLog, nameTakenFrom, haServerAddr, masterAddr }, body)
+      // This response has a header even if it has no fields.
+      return { ...sent, extFields: sent.extFields ?? {} }
     },
 
     UNREGISTER_BROKER(request) {
