@@ -1,6 +1,11 @@
 import { anyAddress } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { type LiteGroupInfo, type LiteLag, lightQueueOf, RequestCode } from '../../protocol/index.ts'
+import {
+  type LiteGroupInfo,
+  type LiteLag,
+  lightQueueOf,
+  RequestCode
+} from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { flag, integer, required, TARGET, value } from '../cli/options.ts'
