@@ -10,12 +10,7 @@ export {
 export { AuthError } from './error.ts'
 export { AccessGate } from './gate.ts'
 export type { Accounts } from './gateOptions.ts'
-export {
-  INITIAL_USER_KEYS,
-  type InitialUser,
-  initialUsers,
-  innerCredentials
-} from './initialUsers.ts'
+export * from './initialUsers.ts'
 export {
   type AccessRequirement,
   checkedAcl,
@@ -32,13 +27,7 @@ export { mayUseMessage, mayUseOwned } from './ownership.ts'
 export { PasswordGuesses } from './passwordGuesses.ts'
 export { allowsBackups, compilePolicies, type Policies } from './policies.ts'
 export type { SecretVerifier } from './proof.ts'
-export {
-  accessQueryRules,
-  type ProtocolPermission,
-  protocolPermissions,
-  protocolRuleOf,
-  protocolRules
-} from './protocolRules.ts'
+export * from './protocolRules.ts'
 export { rejectionTexts4, rejectionTexts5 } from './rejectionTexts.ts'
 export { groupNeed, redeliveryNeeds, topicNeed } from './resources.ts'
 export { brokerRules, nameServerRules, proxyRules, type Rules } from './rules.ts'

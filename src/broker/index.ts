@@ -2,11 +2,7 @@ export { handleProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
 export type { ClusterContext } from './cluster/context.ts'
 export type { CopyStatus, StepResult } from './cluster/copiedMaster.ts'
-export type {
-  Migration,
-  OpenMigration,
-  Submit
-} from './cluster/migration.ts'
+export * from './cluster/migration.ts'
 export { recordRestore } from './cluster/sites/index.ts'
 export {
   configKeys,

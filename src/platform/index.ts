@@ -5,14 +5,7 @@ export { extended } from './collections/extended.ts'
 export { getOrInsert } from './collections/getOrInsert.ts'
 export { Link, LinkedSet } from './collections/linkedSet.ts'
 export { groupBy, partitionPoint, pushTo } from './collections/lists.ts'
-export {
-  APPEND_BLOCK_BYTES,
-  appendBlockEnd,
-  type Disk,
-  type DiskFile,
-  type DiskSpace,
-  type FileInfo
-} from './disk.ts'
+export * from './disk.ts'
 export { chownAdvice, keepingOwner } from './files/fileOwner.ts'
 export { fileProblem } from './files/fileProblem.ts'
 export { keepFilesPrivate, restrictToOwner } from './files/privateFiles.ts'
@@ -48,12 +41,7 @@ export {
   type Socket,
   withTls
 } from './network.ts'
-export {
-  createBackgroundPlatform,
-  createRealPlatform,
-  inForeground,
-  type Platform
-} from './platform.ts'
+export * from './platform.ts'
 export { endProcess } from './process/endProcess.ts'
 export { environment, setEnvironmentDefault } from './process/environment.ts'
 export { allowGarbage, disableParallelScavenge } from './process/garbage.ts'
@@ -86,11 +74,5 @@ export { Stalls } from './time/stalls.ts'
 export { TooMuchWorkError, withCpuLimit } from './time/within.ts'
 export { checkTls } from './tls/encryption.ts'
 export { expiryOf, writeMemberCertificates } from './tls/memberCertificates.ts'
-export {
-  type MemberTls,
-  memberTlsSettings,
-  TLS_DEFAULTS,
-  type TlsFiles,
-  type TlsSettings
-} from './tls/tls.ts'
+export * from './tls/tls.ts'
 export { isTlsError } from './tls/tlsError.ts'

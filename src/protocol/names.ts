@@ -2,7 +2,7 @@
  * Names of topics and groups: allowed characters, lengths, reserved names (`TopicValidator`,
  * `Validators`).
  */
-export const TOPIC_CHARACTERS_MAX = 127
+const TOPIC_CHARACTERS_MAX = 127
 export const GROUP_CHARACTERS_MAX = 255
 
 export const RETRY_PREFIX = '%RETRY%'

@@ -27,13 +27,7 @@ export {
   readManifest,
   readPoints
 } from './backup/backupPoints.ts'
-export {
-  damageOf,
-  differenceFrom,
-  isMissing,
-  readIfExists,
-  writeVerified
-} from './backup/verify.ts'
+export * from './backup/verify.ts'
 export { encodeNumber } from './database/tablesCodec.ts'
 export { isEpochOffset } from './epochs/epochs.ts'
 export { topicSeed } from './keyHash.ts'

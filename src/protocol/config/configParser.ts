@@ -45,7 +45,7 @@ function hasEffect(spec: KeySpec): boolean {
 }
 
 /** Describes a key's values for messages: "a whole number from 1 to 10", "one of A, B". */
-export function allowedValues(spec: KeySpec): string {
+function allowedValues(spec: KeySpec): string {
   switch (spec.type) {
     case 'boolean':
       return 'true or false'

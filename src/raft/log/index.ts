@@ -32,14 +32,7 @@ export {
   removeCopy,
   STATE_NAME
 } from './snapshots/copy.ts'
-export {
-  type CopiedSegment,
-  decodeManifest,
-  encodeManifest,
-  logPart,
-  type Manifest,
-  manifestBytes
-} from './snapshots/manifest.ts'
+export * from './snapshots/manifest.ts'
 export {
   type OldTail,
   type PendingInstall,

@@ -11,12 +11,7 @@ export type { ClientInfo } from './clientInfo.ts'
 export { type ConsumerGroup, ConsumerTable } from './consumers.ts'
 export { ClientHousekeeping } from './housekeeping.ts'
 export { ProducerTable } from './producers.ts'
-export {
-  isTagType,
-  type Subscription,
-  SubscriptionSyntaxError,
-  tagSubscription
-} from './subscription.ts'
+export * from './subscription.ts'
 export { clientTables } from './tables.ts'
 
 export const clientHandlers: Handlers<MetadataContext> = {

@@ -150,7 +150,7 @@ export interface GatewayMessage {
 const MESSAGE_BYTES = 2 + 4 + 8 + 1 + 2 + 4
 
 /** Returns the number of bytes that `putGatewayMessage` writes. */
-export function gatewayMessageBytes(message: GatewayMessage, topicBytes: number): number {
+function gatewayMessageBytes(message: GatewayMessage, topicBytes: number): number {
   const { bornHost, properties, body } = message
   return MESSAGE_BYTES + topicBytes + bornHost.length + properties.length + body.length
 }
