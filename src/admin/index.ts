@@ -1,4 +1,4 @@
-export { type ClusterTrack, currentCopy, type LocatedCopy } from '../protocol/index.ts'
+export type { ClusterTrack, LocatedCopy } from '../protocol/index.ts'
 export { type Command, type CommandContext, command, emitted } from './cli/command.ts'
 export { readToolCredentials } from './cli/credentials.ts'
 export { CommandError, UsageError } from './cli/errors.ts'

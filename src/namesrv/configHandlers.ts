@@ -2,7 +2,6 @@ import { LogOnce } from '../platform/index.ts'
 import { ConfigError, ResponseCode, response, responseTo } from '../protocol/index.ts'
 import type { NameServerContext, NameServerHandlers } from './context.ts'
 
-/** Handles UPDATE_NAMESRV_CONFIG and GET_NAMESRV_CONFIG. */
 export function configHandlers(context: NameServerContext): NameServerHandlers {
   const { config, log } = context
   const ignoredKeys = new LogOnce(UNKNOWN_KEYS_MAX)

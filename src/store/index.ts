@@ -59,8 +59,7 @@ export type { PopCheckpoint } from './pop/pop.ts'
 export {
   failedMessageOf,
   type LightPopBatches,
-  orderUnblockAtMs,
-  type PopOrder
+  orderUnblockAtMs
 } from './pop/popOrders.ts'
 export {
   POP_MESSAGES_MAX,
@@ -89,7 +88,7 @@ export { queryByTag } from './read/tagQuery.ts'
 export { NO_BUCKET } from './read/wholeLog.ts'
 export { holdCommand, holdsOf, type LogHold } from './retention/holds.ts'
 export { dropIfHidden, LOSS_CAUSES, type Loss, type LossCause } from './retention/losses.ts'
-export type { OpenTieredStore, TieredStatus } from './retention/tieredService.ts'
+export type { OpenTieredStore } from './retention/tieredService.ts'
 export { QuotaUsage, type QuotaUsageView } from './state/quotaUsage.ts'
 export { COPY_BYTES, lastCopy, relocatedCopy } from './state/relocated.ts'
 export type {

@@ -14,7 +14,6 @@ export {
   nameOf,
   numbersOf,
   PART_BYTES,
-  pointName,
   readCatalog,
   type StoredPart,
   statePart,
@@ -39,7 +38,7 @@ export type { BucketReader } from './read/wholeLog.ts'
 export { scanMessages, visitMessages } from './repair/logScan.ts'
 export { percentOf } from './repair/percent.ts'
 export type { TrimVerdict, TrimVerifier } from './retention/tieredRetention.ts'
-export type { RequestCounts, TieredHost, TieredStore } from './retention/tieredService.ts'
+export type { RequestCounts, TieredHost } from './retention/tieredService.ts'
 export {
   belongsToQueue,
   isMarkersTopic,
@@ -51,7 +50,7 @@ export {
 export { lockStore } from './storeLock.ts'
 export { POINT_STATE } from './storeOwner.ts'
 export { decodeCommands, encodeCommand } from './tables/commandCodec.ts'
-export { levelDelayMs, SCHEDULE_TOPIC, tagsCodeOf, tagsHash } from './tagsCode.ts'
+export { levelDelayMs, SCHEDULE_TOPIC, tagsHash } from './tagsCode.ts'
 export type {
   StoredSegment,
   TieredChange,

@@ -16,9 +16,7 @@ import { SubscriptionData } from './groups.ts'
 import { MessageQueue } from './messageQueue.ts'
 
 export const consumeTypes = ['CONSUME_ACTIVELY', 'CONSUME_PASSIVELY', 'CONSUME_POP'] as const
-export type ConsumeType = (typeof consumeTypes)[number]
 export const messageModels = ['BROADCASTING', 'CLUSTERING'] as const
-export type MessageModel = (typeof messageModels)[number]
 /**
  * The middle three are deprecated and mean CONSUME_FROM_LAST_OFFSET and so on; clients may still
  * send them.
@@ -101,7 +99,6 @@ export const ConsumerConnection: Bean<ConsumerConnection> = bean(
   consumerConnectionFields
 )
 
-/** Response to GET_PRODUCER_CONNECTION_LIST (204). */
 export const ProducerConnection = bean('ProducerConnection', {
   connectionSet: list(ClientConnection)
 })
@@ -126,7 +123,6 @@ export const ProducerInfo: Bean<ProducerInfo> = bean('ProducerInfo', producerInf
 export const ProducerTableInfo = bean('ProducerTableInfo', { data: mapOf(list(ProducerInfo)) })
 export type ProducerTableInfo = Of<typeof ProducerTableInfo>
 
-/** Response to GET_CONSUMER_LIST_BY_GROUP (38). */
 export const GetConsumerListByGroupResponseBody = bean('GetConsumerListByGroupResponseBody', {
   consumerIdList: list(text())
 })
@@ -141,7 +137,6 @@ export const CheckClientRequestBody = bean('CheckClientRequestBody', {
 })
 export type CheckClientRequestBody = Of<typeof CheckClientRequestBody>
 
-/** Body of LOCK_BATCH_MQ (41) and UNLOCK_BATCH_MQ (42). */
 export const LockBatchRequestBody = bean('LockBatchRequestBody', {
   clientId: text(),
   consumerGroup: text(),
@@ -157,7 +152,6 @@ export type LockBatchResponseBody = Of<typeof LockBatchResponseBody>
 
 export const messageRequestModes = ['PULL', 'POP'] as const
 
-/** Body of QUERY_ASSIGNMENT (400). */
 export const QueryAssignmentRequestBody = bean('QueryAssignmentRequestBody', {
   clientId: text(),
   consumerGroup: text(),

@@ -177,7 +177,6 @@ export interface QueueTimeSpan extends BeanOf<typeof queueTimeSpanFields> {}
 /** @internal */
 export const QueueTimeSpan: Bean<QueueTimeSpan> = bean('QueueTimeSpan', queueTimeSpanFields)
 
-/** Response to QUERY_CONSUME_TIME_SPAN (303). */
 export const QueryConsumeTimeSpanBody = bean('QueryConsumeTimeSpanBody', {
   consumeTimeSpanSet: list(QueueTimeSpan)
 })

@@ -126,13 +126,11 @@ export const SubscriptionGroupWrapper = bean('SubscriptionGroupWrapper', {
 })
 export type SubscriptionGroupWrapper = Of<typeof SubscriptionGroupWrapper>
 
-/** Body of UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST (225). */
 export const SubscriptionGroupList = bean('SubscriptionGroupList', {
   groupConfigList: list(SubscriptionGroupConfig)
 })
 export type SubscriptionGroupList = Of<typeof SubscriptionGroupList>
 
-/** Body of DELETE_SUBSCRIPTION_GROUP_LIST (5003). */
 export const DeleteSubscriptionGroupListRequestBody = bean(
   'DeleteSubscriptionGroupListRequestBody',
   {
@@ -144,7 +142,6 @@ export const DeleteSubscriptionGroupListRequestBody = bean(
 export const GroupList = bean('GroupList', { groupList: list(text()) })
 export type GroupList = Of<typeof GroupList>
 
-/** Response to UPDATE_AND_GET_GROUP_FORBIDDEN (353). */
 export const GroupForbidden = bean('GroupForbidden', {
   group: text(),
   readable: boolean(true),
@@ -152,7 +149,6 @@ export const GroupForbidden = bean('GroupForbidden', {
 })
 export type GroupForbidden = Of<typeof GroupForbidden>
 
-/** Response to QUERY_SUBSCRIPTION_BY_CONSUMER (345). */
 export const QuerySubscriptionResponseBody = bean('QuerySubscriptionResponseBody', {
   group: text(),
   subscriptionData: optional(SubscriptionData),

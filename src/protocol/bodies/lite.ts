@@ -33,12 +33,10 @@ export const LiteSubscription: Bean<LiteSubscription> = bean(
   liteSubscriptionFields
 )
 
-/** Body of LITE_SUBSCRIPTION_CTL (200071). */
 export const LiteSubscriptionCtlRequestBody = bean('LiteSubscriptionCtlRequestBody', {
   subscriptionSet: list(LiteSubscription)
 })
 
-/** Response to GET_BROKER_LITE_INFO (200074). */
 export const BrokerLiteInfo = bean('BrokerLiteInfo', {
   storeType: text(),
   maxLmqNum: integer(),
@@ -54,7 +52,6 @@ export const BrokerLiteInfo = bean('BrokerLiteInfo', {
   groupMeta: mapOf(list(text()))
 })
 
-/** Response to GET_PARENT_TOPIC_INFO (200075). */
 export const ParentTopicInfo = bean('ParentTopicInfo', {
   topic: text(),
   ttl: integer(),
@@ -63,7 +60,6 @@ export const ParentTopicInfo = bean('ParentTopicInfo', {
   liteTopicCount: integer()
 })
 
-/** Response to GET_LITE_TOPIC_INFO (200076). */
 export const LiteTopicInfo = bean('LiteTopicInfo', {
   parentTopic: text(),
   liteTopic: text(),
@@ -72,7 +68,6 @@ export const LiteTopicInfo = bean('LiteTopicInfo', {
   shardingToBroker: boolean()
 })
 
-/** Response to GET_LITE_CLIENT_INFO (200077). */
 export const LiteClientInfo = bean('LiteClientInfo', {
   parentTopic: text(),
   group: text(),
@@ -95,7 +90,6 @@ const lagFields = {
 export interface LiteLag extends BeanOf<typeof lagFields> {}
 const LiteLag: Bean<LiteLag> = bean('LiteLag', lagFields)
 
-/** Response to GET_LITE_GROUP_INFO (200078). */
 export const LiteGroupInfo = bean('LiteGroupInfo', {
   group: text(),
   parentTopic: text(),

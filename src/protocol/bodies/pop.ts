@@ -51,7 +51,6 @@ export interface BatchAck {
   bits: Buffer
 }
 
-/** Body of BATCH_ACK_MESSAGE (200151). */
 export const BatchAckMessageRequestBody = bean('BatchAckMessageRequestBody', {
   acks: list(BatchAck),
   brokerName: text()

@@ -14,7 +14,6 @@ import {
   topicFilterTypes
 } from './topics.ts'
 
-/** Body of REGISTER_BROKER (103). */
 export const RegisterBrokerBody = bean('RegisterBrokerBody', {
   filterServerList: list(text()),
   topicConfigSerializeWrapper: TopicConfigSerializeWrapper

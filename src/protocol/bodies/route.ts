@@ -41,14 +41,12 @@ export const TopicRouteData = bean('TopicRouteData', {
 })
 export type TopicRouteData = Of<typeof TopicRouteData>
 
-/** Response to GET_BROKER_CLUSTER_INFO (106). */
 export const ClusterInfo = bean('ClusterInfo', {
   brokerAddrTable: mapOf(BrokerData),
   clusterAddrTable: mapOf(list(text()))
 })
 export type ClusterInfo = Of<typeof ClusterInfo>
 
-/** Response to GET_BROKER_MEMBER_GROUP (901). */
 export const BrokerMemberGroup = bean('BrokerMemberGroup', {
   brokerAddrs: integerMapOf(text(), 'bare'),
   brokerName: text(),

@@ -111,7 +111,6 @@ export const TopicRemappingDetailWrapper = bean('TopicRemappingDetailWrapper', {
 })
 export type TopicRemappingDetailWrapper = Of<typeof TopicRemappingDetailWrapper>
 
-/** Body of UPDATE_AND_CREATE_TOPIC_LIST (18). */
 export const CreateTopicListRequestBody = bean('CreateTopicListRequestBody', {
   topicConfigList: list(TopicConfig)
 })

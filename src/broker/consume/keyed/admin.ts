@@ -19,7 +19,6 @@ import { keyProgress } from './progress.ts'
 const LIST_DEFAULT = 100
 const LIST_MAX = 1_000
 
-/** GET_KEY_PROGRESS and CHANGE_KEY. */
 export const keyHandlers: Handlers<ConsumeContext> = {
   async GET_KEY_PROGRESS({ header }, _caller, { store }) {
     const { topic, consumerGroup: group, key = null, limit = LIST_DEFAULT } = header

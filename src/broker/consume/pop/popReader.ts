@@ -15,7 +15,6 @@ import {
   type PullResult,
   PullStatus,
   REPAIR_TIMEOUT_MS,
-  StoreError,
   type TopicSettings
 } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
@@ -471,9 +470,4 @@ export class PopReader {
     taken.busy ||= store.isFullOfCommands
     return !taken.busy
   }
-}
-
-/** Returns whether the log was too busy, so that the client may retry the request. */
-export function isBusy(error: unknown): boolean {
-  return error instanceof StoreError && (error.reason === 'busy' || error.reason === 'timeout')
 }

@@ -1,2 +1,2 @@
-export { keyIdOf, NO_KEYS, readKeyFile } from './keyFile.ts'
+export { NO_KEYS, readKeyFile } from './keyFile.ts'
 export { clearSecret, Secrets } from './secrets.ts'

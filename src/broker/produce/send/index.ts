@@ -3,7 +3,6 @@ import type { ProduceContext } from '../context.ts'
 import { sendHandlers } from './sendHandler.ts'
 import { SendPath } from './sendPath.ts'
 
-export type { Append } from './batch.ts'
 export { badParameterCode } from './responses.ts'
 export { sendWith } from './sendHandler.ts'
 export { type StoredSend, storedSend } from './storedSend.ts'

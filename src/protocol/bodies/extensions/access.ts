@@ -1,7 +1,6 @@
 import { bean } from '../../json/bean.ts'
 import { boolean, integer, list, mapOf, type Of, optional, text } from '../../json/schema.ts'
 
-/** Body of CHECK_ACCESS. */
 export const AccessQuery = bean('AccessQuestion', {
   accessKey: text(),
   /** The client's IP address. */

@@ -80,7 +80,6 @@ export const GatewayHead = bean('GatewayHead', {
 })
 export type GatewayHead = Of<typeof GatewayHead>
 
-/** Body of the response to GATEWAY_STORE. */
 export const GatewayStored = bean('GatewayStored', {
   /** The reason why a transaction was rolled back; missing if it was stored. */
   rolledBack: optional(text()),
@@ -102,7 +101,6 @@ export const GatewayStored = bean('GatewayStored', {
 })
 export type GatewayStored = Of<typeof GatewayStored>
 
-/** Body of GATEWAY_READ. */
 export const GatewayQuery = bean('GatewayQuestion', {
   space: text(),
   /** Keys to read. If there are none, all values are read, in pages. */
