@@ -77,11 +77,24 @@ export async function readQueue(
     })
     const next = Number(extFields?.['nextBeginOffset'])
     if (Number.isNaN(next)) throw new Error(`${topic}/${queueId}: ${code} ${remark}`)
+    // Once the log's first message has expired, RocketMQ 4.9.7 may respond with other bytes for it.
+    if (queueOffset === 0 && code === ResponseCode.SUCCESS && !hasMessagesOf(body!, topic)) {
+      queueOffset = 1
+      continue
+    }
     const found = code === ResponseCode.SUCCESS ? decodeStoredMessages(body!) : []
     // After an election, RocketMQ may serve a message at another offset than its own.
     messages.push(...found.map((each, at) => ({ ...each, queueOffset: next - found.length + at })))
     if (next <= queueOffset) return { messages, end: Number(extFields!['maxOffset']) }
     queueOffset = next
+  }
+}
+
+function hasMessagesOf(body: Buffer, topic: string): boolean {
+  try {
+    return decodeStoredMessages(body)[0]?.topic === topic
+  } catch {
+    return false
   }
 }
 
