@@ -1,7 +1,8 @@
 import t from 'tap'
+import { typedResponse } from '../../src/client/cluster/caller.ts'
 import type { AnyBroker } from '../../src/client/parts.ts'
 import { AccessCheck, GrantedPermissions } from '../../src/gateway/index.ts'
-import { AccessUpdates, Enforcement, response } from '../../src/protocol/index.ts'
+import { AccessUpdates, Enforcement, RequestCode, response } from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 const claimant = { accessKey: 'shop', address: '10.0.0.1', signature: 's', signedText: 't' }
@@ -14,12 +15,8 @@ async function scene(updates: AccessUpdates | null, demands = {}) {
   const invoke = async () => {
     if (!broker.answers) throw new Error('no broker answers')
     const fields = broker.refusal === null ? null : { refusal: broker.refusal }
-    return response(
-      0,
-      null,
-      fields,
-      broker.changes === null ? null : AccessUpdates.encode(broker.changes)
-    )
+    const body = broker.changes === null ? null : AccessUpdates.encode(broker.changes)
+    return typedResponse(RequestCode.CHECK_ACCESS, response(0, null, fields, body), 'broker')
   }
   const check = new AccessCheck({ request: invoke } as unknown as AnyBroker, clock, demands)
   const lost: string[] = []

@@ -49,10 +49,9 @@ export class LeaseBroker {
         const isBatch = code === RequestCode.BATCH_ACK_MESSAGE
         const acks = isBatch ? BatchAckMessageRequestBody.decode(more.body).acks : []
         const request = { code, fields, acks, atMs: this.clock.monotonicMs() }
-        const popTime = String(this.requests.push(request))
+        const popTime = this.requests.push(request)
         await this.respond(request)
-        const invisibleTime = String(fields['invisibleTime'])
-        return { extFields: { popTime, invisibleTime, reviveQid: '0' } }
+        return { header: { popTime, invisibleTime: fields['invisibleTime'], reviveQid: 0 } }
       }
     }
   } as unknown as ClientInstance

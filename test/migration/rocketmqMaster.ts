@@ -168,7 +168,7 @@ export class RocketMqMaster {
       [RequestCode.GET_ALL_CONSUMER_OFFSET, () => this.#offsets()],
       [RequestCode.GET_ALL_DELAY_OFFSET, () => this.#file('delayOffset.json')],
       [RequestCode.GET_ALL_MESSAGE_REQUEST_MODE, () => this.#modes()],
-      [RequestCode.GET_TIMER_CHECK_POINT, () => this.#file('timercheck')],
+      [RequestCode.GET_TIMER_CHECK_POINT, () => this.#timerCheckpoint()],
       [RequestCode.GET_TOPIC_STATS_INFO, request => this.#topicStats(request)],
       [RequestCode.PULL_MESSAGE, request => this.#pull(request)],
       [RequestCode.GET_MIN_OFFSET, request => this.#offset(request, 'first')],
@@ -226,6 +226,14 @@ export class RocketMqMaster {
 
   #file(name: string): RemotingCommand {
     return respond(this.#config(name) ?? '')
+  }
+
+  /** Returns the recorded checkpoint, but the present time in a rollback, which waits for it. */
+  #timerCheckpoint(): RemotingCommand {
+    if (this.settings.get('brokerPermission') !== '4') return this.#file('timercheck')
+    const body = Buffer.alloc(8)
+    body.writeBigInt64BE(BigInt(Math.round(platform.clock.wallMs())))
+    return response(ResponseCode.SUCCESS, null, null, body)
   }
 
   #topics(): RemotingCommand {

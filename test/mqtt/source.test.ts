@@ -10,7 +10,7 @@ async function behind() {
   const backend = {
     platform: { clock },
     replica: async () => 'broker',
-    caller: { request: async () => ({ extFields: { offset: '100' } }) }
+    caller: { request: async () => ({ header: { offset: 100 } }) }
   }
   const queue = { topic: 'T', brokerName: 'b', queueId: 0 }
   const sender = { merge: { moved() {} } }

@@ -3,6 +3,7 @@ import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import { DelayLevels } from '../../../src/broker/schedule/delay/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import type { BatchAppendWaiter, Command, MessageInput } from '../../../src/store/index.ts'
+import { createTables } from '../../../src/store/tables/tables.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { HOST, waitingMessage } from '../delayedMessage.ts'
 import { nextTerm } from '../fakeTerm.ts'
@@ -27,6 +28,7 @@ class Stage {
       queues: { minOffset: () => 0, queueIds: () => [0] },
       isBeingDeleted: () => false,
       tables: {
+        visibility: createTables().visibility,
         topicEpochs: { isUsed: false },
         delayProgress: () => this.progress,
         values: (capacity: string) => (capacity === 'postponedDelays' ? this.postponed : new Map())
