@@ -1,5 +1,6 @@
 // Makes a topic, shows where it lives and how far its queues are, then deletes it.
-import { Admin, ClientError } from 'ledgermq'
+import { ClientError } from 'ledgermq'
+import { Admin } from 'ledgermq/admin'
 
 const admin = new Admin({})
 try {

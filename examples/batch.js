@@ -1,9 +1,9 @@
 // Many small messages: as batches of your own making, and gathered by the producer.
-import { Producer, splitBatch } from 'ledgermq'
+import { Producer, splitBatch } from 'ledgermq/rocketmq'
 
 const topic = 'ExampleBatches'
 
-const producer = new Producer({ group: 'example_producer', batching: true })
+const producer = new Producer({ producerGroup: 'example_producer', batching: true })
 await producer.start()
 try {
   const batch = Array.from({ length: 100 }, (_, i) => ({ topic, body: `of a batch ${i}` }))

@@ -94,17 +94,17 @@ async function updateCatalog() {
 /** The brokers send the ticks, even while this program is not running. */
 async function scheduleReports() {
   await mq.every('0 0 3 * * ?', Reports, 'sales', {
-    key: 'sales',
+    name: 'sales',
     timeZone: 'Europe/Berlin',
     missedTicks: 'once'
   })
-  const sale = { key: 'visitors', startDate: Date.now(), endDate: Date.now() + DAY_MS }
+  const sale = { name: 'visitors', startDate: Date.now(), endDate: Date.now() + DAY_MS }
   await mq.every({ everyMs: 500 }, Reports, 'visitors', { ...sale, missedTicks: 'skip' })
-  for (const { key, cron } of await mq.repeatingJobs(Reports)) console.log(`${key}: ${cron}`)
+  for (const { name, cron } of await mq.repeatingJobs(Reports)) console.log(`${name}: ${cron}`)
 
   await new Promise(ticked => mq.consume(Reports, { group: 'shop_reports' }, ticked))
   console.log('the first report is due')
-  for (const key of ['sales', 'visitors']) await mq.removeRepeatingJob(Reports, key)
+  for (const name of ['sales', 'visitors']) await mq.removeRepeatingJob(Reports, name)
 }
 
 /**

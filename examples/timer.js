@@ -1,10 +1,11 @@
 // A message for in an hour, which is taken back before its time.
-import { isRejection, Producer } from 'ledgermq'
+import { ClientError } from 'ledgermq'
+import { Producer } from 'ledgermq/rocketmq'
 
 /** Response code of a broker without recallMessageEnable=true. */
 const NO_PERMISSION = 16
 
-const producer = new Producer({ group: 'example_producer' })
+const producer = new Producer({ producerGroup: 'example_producer' })
 await producer.start()
 const hour = { topic: 'ExampleTimers', body: 'in an hour', delayMs: 3_600_000 }
 const { recallHandle } = await producer.send(hour)
@@ -13,7 +14,7 @@ try {
   if (recallHandle !== null) await producer.recall(hour.topic, recallHandle)
   console.log('taken back')
 } catch (error) {
-  if (!isRejection(error, NO_PERMISSION)) throw error
+  if (!(error instanceof ClientError) || error.responseCode !== NO_PERMISSION) throw error
   console.log('these brokers do not allow to take messages back')
 } finally {
   await producer.close()

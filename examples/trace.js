@@ -1,6 +1,7 @@
 // Traces a message: producer and consumer record trace data, which can be queried by message id or
 // key. OpenTelemetry spans need no configuration.
-import { Admin, connect } from 'ledgermq'
+import { connect } from 'ledgermq'
+import { Admin } from 'ledgermq/admin'
 
 // RocketMQ's own trace topic (trace: true) is there when a broker has traceTopicEnable=true; this
 // one is made by its first record.

@@ -14,7 +14,7 @@ await mq.consume(Booked, { group: 'example_booked' }, ({ id }) => {
 })
 // The broker asks this function after a crash, or when the work threw.
 const sendBooked = mq.transactional(Booked, ({ id }) => bookings.has(id), {
-  group: 'example_bookings'
+  producerGroup: 'example_bookings'
 })
 
 await sendBooked({ id: 1 }, () => bookings.add(1))

@@ -27,7 +27,7 @@ const sendOrder = mq.transactional(
     const { rows } = await pool.query('SELECT committed FROM mq_outcomes WHERE message_id = $1', id)
     return rows[0].committed
   },
-  { group: 'example_shop' }
+  { producerGroup: 'example_shop' }
 )
 
 for (const id of process.argv.slice(2).map(Number)) {

@@ -8,7 +8,7 @@ import {
   writeFileSync
 } from 'node:fs'
 import { build } from 'esbuild'
-import { joinTypes } from './types.js'
+import { exportsOf, joinTypes } from './types.js'
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
 
@@ -59,25 +59,78 @@ const COMMON = {
 /** Plugins import the client from the server's package here, and from its own one when published. */
 const CLIENT_NAME = { ledgermq: 'ledgermq-client' }
 
+/** The client's files, and the modules in `src/client/package` that list their names. */
+const CLIENT_FILES = { index: 'main', rocketmq: 'rocketmq', admin: 'admin' }
+/** Classes that 0.2.0 exported from the main entry point, and the subpaths that they moved to. */
+const MOVED = {
+  Admin: 'admin',
+  Producer: 'rocketmq',
+  PushConsumer: 'rocketmq',
+  TransactionProducer: 'rocketmq'
+}
+
 /**
- * Joins the compiled module `entry` and what it imports into the folder `build/<name>`: one file,
- * and one of types. It is CommonJS, which every version and tool can load; a second file hands the
- * same module to `import`, so that an application that uses both has one copy of each class.
+ * Joins the compiled module `entry` and what it imports into `<path>.js`, and its types into
+ * `<path>.d.ts`. It is CommonJS, which every version and tool can load.
  */
-function joinPackage(name, entry, options, manifest) {
-  return inFolder(name, manifest, async folder => {
-    const from = { entryPoints: [`build/${entry}.js`], outfile: `${folder}/index.js` }
-    await build({ ...COMMON, ...from, format: 'cjs', plugins: PLUGINS, ...options })
-    writeFileSync(`${folder}/index.mjs`, "export * from './index.js'\n")
-    writeFileSync(`${folder}/index.d.ts`, joinTypes(`build/${entry}.d.ts`))
-    writeFileSync(`${folder}/index.d.mts`, "export * from './index.js'\n")
+async function joinModule(path, entry, options) {
+  const from = { entryPoints: [`build/${entry}.js`], outfile: `${path}.js` }
+  await build({ ...COMMON, ...from, format: 'cjs', plugins: PLUGINS, ...options })
+  writeFileSync(`${path}.d.ts`, joinTypes(`build/${entry}.d.ts`))
+}
+
+/** Hands a CommonJS file to `import`, so that an application that uses both loads it once. */
+function writeImport(folder, file) {
+  for (const ending of ['mjs', 'd.mts'])
+    writeFileSync(`${folder}/${file}.${ending}`, `export * from './${file}.js'\n`)
+}
+
+/** Writes an entry point that re-exports `names` from the bundle, and `moved` as deprecated. */
+function writeEntryPoint(folder, file, names, moved) {
+  const values = [...names].flatMap(([name, isType]) => (isType ? [] : name))
+  // Node.js finds the names for `import` only in assignments of this form.
+  const code = [...values, ...Object.keys(moved)].map(name => `exports.${name} = bundle.${name}\n`)
+  const head = "Object.defineProperty(exports, '__esModule', { value: true })\n"
+  const load = "const bundle = require('./bundle.js')\n"
+  writeFileSync(`${folder}/${file}.js`, `'use strict'\n${head}${load}${code.join('')}`)
+  const types = [
+    ...[...names].map(([name, isType]) => `${isType ? 'type ' : ''}${name}`),
+    ...Object.entries(moved).map(
+      ([name, subpath]) =>
+        `/** @deprecated Import it from \`ledgermq-client/${subpath}\`. */ ${name}`
+    )
+  ]
+  writeFileSync(
+    `${folder}/${file}.d.ts`,
+    `export {\n  ${types.join(',\n  ')}\n} from './bundle.js'\n`
+  )
+  writeImport(folder, file)
+}
+
+function joinClient() {
+  const source = 'src/client/package'
+  return inFolder('client', ownManifest('client', ['admin', 'rocketmq']), async folder => {
+    const options = { logOverride: { 'empty-import-meta': 'silent' } }
+    await joinModule(`${folder}/bundle`, `${source}/bundle`, options)
+    for (const [file, module] of Object.entries(CLIENT_FILES)) {
+      const names = exportsOf(`build/${source}/${module}.d.ts`)
+      writeEntryPoint(folder, file, names, file === 'index' ? MOVED : {})
+    }
   })
 }
 
-/** The same for a framework's plugin, in both formats, because frameworks have one or the other. */
+function joinTesting() {
+  return inFolder('testing', { type: 'commonjs' }, async folder => {
+    const options = { packages: 'external', supported: { 'dynamic-import': false }, ...MODULE_URL }
+    await joinModule(`${folder}/index`, 'src/testing/index', options)
+    writeImport(folder, 'index')
+  })
+}
+
+/** Joins a framework's plugin in both formats, because frameworks have one or the other. */
 function joinPlugin(name) {
   const entry = `build/packages/${name}/index`
-  return inFolder(name, ownManifest(name, { 'ledgermq-client': version }), async folder => {
+  return inFolder(name, ownManifest(name, [], { 'ledgermq-client': version }), async folder => {
     const types = joinTypes(`${entry}.d.ts`, CLIENT_NAME)
     for (const [format, ending] of [
       ['cjs', 'js'],
@@ -108,7 +161,11 @@ async function inFolder(name, manifest, write) {
 }
 
 /** Returns the manifest of a package of its own: packages/<name>/package.json, with this version. */
-function ownManifest(name, dependencies) {
+function ownManifest(name, subpaths, dependencies) {
+  const targetsOf = file => ({
+    import: { types: `./${file}.d.mts`, default: `./${file}.mjs` },
+    require: { types: `./${file}.d.ts`, default: `./${file}.js` }
+  })
   return {
     ...JSON.parse(readFileSync(`packages/${name}/package.json`, 'utf8')),
     type: 'commonjs',
@@ -116,10 +173,8 @@ function ownManifest(name, dependencies) {
     main: './index.js',
     types: './index.d.ts',
     exports: {
-      '.': {
-        import: { types: './index.d.mts', default: './index.mjs' },
-        require: { types: './index.d.ts', default: './index.js' }
-      },
+      '.': targetsOf('index'),
+      ...Object.fromEntries(subpaths.map(file => [`./${file}`, targetsOf(file)])),
       './package.json': './package.json'
     },
     sideEffects: false,
@@ -127,19 +182,4 @@ function ownManifest(name, dependencies) {
   }
 }
 
-await Promise.all([
-  joinPackage(
-    'client',
-    'src/client/index',
-    { logOverride: { 'empty-import-meta': 'silent' } },
-    ownManifest('client')
-  ),
-  joinPackage(
-    'testing',
-    'src/testing/index',
-    { packages: 'external', supported: { 'dynamic-import': false }, ...MODULE_URL },
-    { type: 'commonjs' }
-  ),
-  joinPlugin('nestjs'),
-  joinPlugin('fastify')
-])
+await Promise.all([joinClient(), joinTesting(), joinPlugin('nestjs'), joinPlugin('fastify')])

@@ -142,6 +142,10 @@ export function joinTypes(entry, packageNames = {}) {
 }
 
 /** Returns the names that a file exports, and whether each is exported as a type only. */
+export function exportsOf(path) {
+  return exportedNames(path, parse)
+}
+
 function exportedNames(path, read) {
   const { exports, stars } = read(path)
   const names = new Map()

@@ -1,3 +1,4 @@
+/** The clients, for the other modules. Applications get the names in `package`. */
 export type { Logger, Platform, TlsFiles } from '../platform/index.ts'
 export type {
   AccountQuotas,

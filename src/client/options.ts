@@ -195,6 +195,20 @@ export function checkOptions(options: unknown): void {
     )
 }
 
+/**
+ * Returns an option that may also be given by its `former` name. Throws BAD_ARGUMENT if the two
+ * differ.
+ */
+export function renamed<Options, Name extends keyof Options & string>(
+  options: Options,
+  name: Name,
+  former: keyof Options & string
+): Options[Name] {
+  const value = options[name] ?? options[former]
+  if (value === (options[former] ?? value)) return value as Options[Name]
+  throw badArgument(`${former} is the former name of ${name}: specify only ${name}`)
+}
+
 /** Throws BAD_ARGUMENT for anything but a function. */
 export function checkFunction(name: string, value: unknown): void {
   if (typeof value !== 'function') throw badArgument(`${name} must be a function`)

@@ -60,7 +60,8 @@ const MODULES = {
       'consume',
       'admin',
       'transaction',
-      'mq'
+      'mq',
+      'package'
     ],
     wiring: ['index.ts', 'parts.ts']
   }

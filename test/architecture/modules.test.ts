@@ -44,7 +44,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   ]
 }
 
-/** `index.ts` is what a package's user sees; servers on top of the client need what it is built from. */
+/** `index.ts` has the clients; servers on top of them also need what they are built from. */
 const SECOND_ENTRY_POINTS: Record<string, string | undefined> = {
   migration: join('src', 'store', 'parts.ts'),
   tiered: join('src', 'store', 'parts.ts'),
@@ -207,7 +207,7 @@ t.test('no file of src is left over', async t => {
   for (const file of sources) {
     // The programs that bin/ starts, and what applications import.
     if (dirname(file.path) === join('src', 'launch')) continue
-    if (file.path === join('src', 'client', 'index.ts')) continue
+    if (file.path === join('src', 'client', 'package', 'bundle.ts')) continue
     if (file.path === join('src', 'testing', 'index.ts')) continue
     // Declarations for the console's browser scripts, which are not TypeScript.
     if (file.path.endsWith('.d.ts')) continue

@@ -5,6 +5,7 @@ import {
   subscriptionBody,
   tagSubscription
 } from '../../src/client/message/subscription.ts'
+import { resolveProducerOptions } from '../../src/client/send/producerOptions.ts'
 
 t.test('a tag expression is read as brokers read it', async t => {
   const subscription = tagSubscription('T', ' TagA ||TagB || ', 7)
@@ -30,4 +31,15 @@ t.test('name servers are specified as a list or as a string', async t => {
   t.strictSame(parseNameServers(['a:1', 'b:2;c:3']), ['a:1', 'b:2', 'c:3'])
   t.strictSame(parseNameServers('a;[::1]'), ['a:9876', '[::1]:9876'], 'the port is 9876 by default')
   t.throws(() => parseNameServers('a:x'), { code: 'BAD_ARGUMENT' })
+})
+
+t.test("a producer's options work under their former names, but not under both", async t => {
+  const expected = { group: 'shop', retries: 7 }
+  t.match(resolveProducerOptions({ producerGroup: 'shop', sendRetries: 7 }), expected)
+  t.match(resolveProducerOptions({ group: 'shop', retries: 7 }), expected)
+  t.throws(() => resolveProducerOptions({ producerGroup: 'shop', group: 'other' }), {
+    code: 'BAD_ARGUMENT',
+    message: 'group is the former name of producerGroup: specify only producerGroup'
+  })
+  t.throws(() => resolveProducerOptions({}), { message: /producerGroup is missing/ })
 })

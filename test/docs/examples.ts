@@ -87,7 +87,9 @@ t.test('TypeScript examples type-check, and JavaScript examples parse', async t 
     allowJs: true,
     skipLibCheck: true,
     paths: {
-      'ledgermq-client': ['../src/client/index.d.ts'],
+      'ledgermq-client': ['../src/client/package/main.d.ts'],
+      'ledgermq-client/admin': ['../src/client/package/admin.d.ts'],
+      'ledgermq-client/rocketmq': ['../src/client/package/rocketmq.d.ts'],
       'ledgermq/testing': ['../src/testing/index.d.ts'],
       'ledgermq-nestjs': ['../packages/nestjs/index.d.ts'],
       'ledgermq-fastify': ['../packages/fastify/index.d.ts']

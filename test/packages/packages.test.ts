@@ -54,7 +54,7 @@ t.test(
 
     t.test('the client is small, and the programs of the server are there', async t => {
       const client = join(project, 'node_modules/ledgermq-client')
-      t.ok(statSync(join(client, 'index.js')).size < CLIENT_BYTES_MAX)
+      t.ok(statSync(join(client, 'bundle.js')).size < CLIENT_BYTES_MAX)
       const help = execFileSync(join(project, 'node_modules/ledgermq/bin/mqadmin'), ['help'], {
         encoding: 'utf8'
       })

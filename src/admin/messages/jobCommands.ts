@@ -29,7 +29,7 @@ export const listRepeatingJobs = command({
   options: { topic: value('t', 'topic (default: all)') },
   async *run({ admin }, options) {
     for (const job of await admin.jobs.repeating(options.topic ?? undefined)) {
-      const { topic, key, cron, timeZone, brokerName, isSuspended } = job
+      const { topic, name: key, cron, timeZone, brokerName, isSuspended } = job
       const [nextAtMs, account] = [isSuspended ? null : job.nextAtMs, job.account || null]
       yield { topic, key, cron, timeZone, isSuspended, nextAtMs, brokerName, account }
     }

@@ -38,6 +38,8 @@ const SELECTORS = ['messageId', 'key', 'deduplicationKey']
 export interface RepeatingJob {
   readonly topic: string
   /** Identifies the job within its topic. */
+  readonly name: string
+  /** @deprecated Use `name`. */
   readonly key: string
   /** The schedule, such as `0 7 * * 1-5`; for an interval, `@every 5000ms`. */
   readonly cron: string
@@ -126,24 +128,25 @@ export class JobAdmin {
   }
 
   /**
-   * Returns the recurring jobs of a topic, sorted by key, or only the job with `key`. Without a
+   * Returns the recurring jobs of a topic, sorted by name, or only the job with `name`. Without a
    * topic, returns those of all topics, which requires the `List` permission.
    *
    * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic name; `NO_NAME_SERVER` or
    *   `NO_LEADER` if no broker can be found; `REFUSED` if the broker rejects the request;
    *   `CONNECTION` or `TIMEOUT` if it does not respond.
    */
-  async repeating(topic?: string, key?: string): Promise<RepeatingJob[]> {
+  async repeating(topic?: string, name?: string): Promise<RepeatingJob[]> {
     const { namespace } = this.#instance
     const lists = await this.#onEachBrokerGroup(topic ?? null, async (send, brokerName) => {
       const jobs: RepeatingJob[] = []
       for (let after: string | null = null; after !== ''; ) {
-        const { response } = await send(RequestCode.LIST_REPEATING_JOBS, { key, after })
+        const { response } = await send(RequestCode.LIST_REPEATING_JOBS, { key: name, after })
         const page: RepeatingJobList = response.decodeBody()
         for (const job of page.jobs)
           if (namespace.full(job.topic) === job.topic)
             jobs.push({
               ...job,
+              name: job.key,
               topic: namespace.plain(job.topic),
               startAtMs: job.startAtMs || null,
               endAtMs: job.endAtMs || null,
@@ -153,20 +156,20 @@ export class JobAdmin {
       }
       return jobs
     })
-    return lists.flat().sort((a, b) => compareText(a.topic, b.topic) || compareText(a.key, b.key))
+    return lists.flat().sort((a, b) => compareText(a.topic, b.topic) || compareText(a.name, b.name))
   }
 
   /**
    * Removes a recurring job; with `brokerName`, only from that broker group. Resolves to false if
    * there was none. Ticks that were already sent are not affected.
    *
-   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic or key; `NO_NAME_SERVER` or
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid topic or name; `NO_NAME_SERVER` or
    *   `NO_LEADER` if no broker can be found; `REFUSED` if the broker rejects the request;
    *   `CONNECTION` or `TIMEOUT` if it does not respond.
    */
-  async removeRepeating(topic: string, key: string, brokerName?: string): Promise<boolean> {
-    if (typeof key !== 'string') throw badArgument('pass the key of the recurring job')
-    return this.#change(topic, RequestCode.REMOVE_REPEATING_JOB, { key }, brokerName)
+  async removeRepeating(topic: string, name: string, brokerName?: string): Promise<boolean> {
+    if (typeof name !== 'string') throw badArgument('pass the name of the recurring job')
+    return this.#change(topic, RequestCode.REMOVE_REPEATING_JOB, { key: name }, brokerName)
   }
 
   /**

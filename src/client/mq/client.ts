@@ -7,7 +7,7 @@ import { resolveGroup } from '../cluster/namespace.ts'
 import type { MessageListener } from '../consume/listener.ts'
 import type { PushConsumer } from '../consume/pushConsumer.ts'
 import { badArgument, ClientError } from '../errors.ts'
-import { checkGroup, checkOptions, resolveOptions } from '../options.ts'
+import { checkGroup, checkOptions, renamed, resolveOptions } from '../options.ts'
 import type { Progress, ProgressOptions } from '../read/reports.ts'
 import type { Producer } from '../send/producer.ts'
 import type { ProducerOptions } from '../send/producerOptions.ts'
@@ -66,7 +66,7 @@ type OwnedClient = Pick<Producer, 'on' | 'close'>
 
 const NO_OPTIONS: JobOptions = {}
 const NO_GROUP =
-  "transactional() needs a group, such as { group: 'shop-orders' }: after a crash, brokers check with its members whether the work was done"
+  "transactional() needs a group, such as { producerGroup: 'shop-orders' }: after a crash, brokers check with its members whether the work was done"
 
 /**
  * A connection to a cluster, created by `connect`. It sends and receives values as JSON. Closing it
@@ -85,7 +85,11 @@ export class Client {
   #deadLetters: DeadLetters | null = null
   #closing: Promise<void> | null = null
 
-  /** Takes ownership of a started producer. */
+  /**
+   * Takes ownership of a started producer.
+   *
+   * @internal
+   */
   constructor(options: ProducerOptions, producer: Producer) {
     this.#options = options
     this.#producer = producer
@@ -141,7 +145,7 @@ export class Client {
   /**
    * Creates a recurring job: the brokers send a value on a cron schedule or at an interval, once
    * per tick, even while no application is running. An optional sixth field at the front specifies
-   * seconds. Calling it again with the same key updates the job, and is idempotent.
+   * seconds. Calling it again with the same name updates the job, and is idempotent.
    *
    * @throws {@link ClientError} `REFUSED` for an invalid cron expression or time zone, or a value
    *   above 64 KiB; otherwise as for `send`.
@@ -149,7 +153,7 @@ export class Client {
    * @example
    * ```ts
    * await mq.every('0 7 * * 1-5', 'Reports', { kind: 'daily' }, {
-   *   key: 'daily',
+   *   name: 'daily',
    *   timeZone: 'Europe/Berlin'
    * })
    * ```
@@ -181,12 +185,12 @@ export class Client {
   }
 
   /**
-   * Removes a recurring job. Resolves to false if the topic had none with this key.
+   * Removes a recurring job. Resolves to false if the topic had none with this name.
    *
    * @throws {@link ClientError} as for `repeatingJobs`.
    */
-  async removeRepeatingJob(topic: AnyTopic, key: string): Promise<boolean> {
-    return this.#jobs.admin.removeRepeating(nameOf(topic), key)
+  async removeRepeatingJob(topic: AnyTopic, name: string): Promise<boolean> {
+    return this.#jobs.admin.removeRepeating(nameOf(topic), name)
   }
 
   /**
@@ -434,13 +438,13 @@ export class Client {
    * if the work is done. After a crash between the two, or if the work threw, the broker calls
    * `check` to find out whether it was done. Call this once at startup, not for each message.
    *
-   * @throws {@link ClientError} `BAD_ARGUMENT` if `group` is missing, or if this client already has
-   *   a check for it; `CLOSED`.
+   * @throws {@link ClientError} `BAD_ARGUMENT` if `producerGroup` is missing, or if this client
+   *   already has a check for it; `CLOSED`.
    *
    * @example
    * ```ts
    * const place = mq.transactional(Orders, order => db.hasOrder(order.id), {
-   *   group: 'shop-orders'
+   *   producerGroup: 'shop-orders'
    * })
    * await place(order, () => db.insertOrder(order))
    * ```
@@ -451,15 +455,15 @@ export class Client {
     options: TransactionalOptions
   ): TransactionalSend<InputOf<T>> {
     this.#checkOpen()
-    if (options?.group === undefined) throw badArgument(NO_GROUP)
+    const group = options && renamed(options, 'producerGroup', 'group')
+    if (!group) throw badArgument(NO_GROUP)
     checkOptions(options)
     checkNames('transactional', options)
-    const { group } = options
     if (this.#transactionGroups.has(group))
       throw badArgument(
         `the group ${group} already has a check: call transactional() once for each topic when the program starts, with a group for each`
       )
-    const sender = new TransactionalSender(this.#producer, this.#options, topic, check, options)
+    const sender = new TransactionalSender(this.#producer, this.#options, topic, check, group)
     this.#transactionGroups.add(group)
     return async (value, work, provided = {}) => {
       checkOptions(provided)

@@ -4,7 +4,7 @@ import type { SendOptions } from '../send/producerParts.ts'
 import type { RequestOptions } from '../send/requesting.ts'
 
 /** Options of `connect`. All are optional. */
-export interface ConnectOptions extends Partial<ProducerOptions> {
+export interface ConnectOptions extends ProducerOptions {
   /** Aborts the connection attempt. */
   signal?: AbortSignal
 }
@@ -57,10 +57,12 @@ export interface Interval {
 export interface EveryOptions
   extends Pick<JobOptions, 'tag' | 'keys' | 'properties' | 'shardingKey' | 'priority'> {
   /**
-   * Identifies the job within its topic, up to 512 characters. Another call with the same key
+   * Identifies the job within its topic, up to 512 characters. Another call with the same name
    * updates the job. Defaults to a hash of schedule, time zone and value, so changing any of them
    * adds a job.
    */
+  readonly name?: string
+  /** @deprecated Use `name`. */
   readonly key?: string
   /** Zone of the schedule, such as `Europe/Berlin`. Default UTC. */
   readonly timeZone?: string

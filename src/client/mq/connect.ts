@@ -1,6 +1,6 @@
 import { abortable, checkSignal } from '../aborting.ts'
 import { ClientError, wrapError } from '../errors.ts'
-import { checkOptions } from '../options.ts'
+import { checkOptions, renamed } from '../options.ts'
 import { Producer } from '../send/producer.ts'
 import { Client } from './client.ts'
 import type { ConnectOptions } from './clientOptions.ts'
@@ -30,14 +30,14 @@ export async function connect(
   const options = isAddress ? { ...provided, nameServers } : (nameServers ?? provided)
   checkOptions(options)
   checkNames('connect', options)
-  const { signal, ...others } = options as ConnectOptions
+  const { signal, group: _, ...others } = options as ConnectOptions
   checkSignal(signal)
   const client = {
-    group: GROUP_DEFAULT,
     whenFull: 'wait' as const,
     // Binary headers cost both sides less than JSON.
     serialization: 'ROCKETMQ' as const,
-    ...others
+    ...others,
+    producerGroup: renamed(options as ConnectOptions, 'producerGroup', 'group') ?? GROUP_DEFAULT
   }
   const producer = new Producer(client)
   try {

@@ -1,8 +1,8 @@
 import { nearestName } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
 
-/** The compiler ensures that no option is missing. */
-export type Names<Options> = Readonly<Record<keyof Options, true>>
+/** The compiler ensures that no option is missing. Deprecated ones work, but are not suggested. */
+export type Names<Options> = Readonly<Record<keyof Options, true | 'deprecated'>>
 
 /** Option names of other libraries, and short forms. */
 const ALIASES: Readonly<Record<string, string>> = {
@@ -40,7 +40,8 @@ export function checkKnown(
   options: object
 ): void {
   for (const name in options) {
-    if (known[name] === true || (options as Record<string, unknown>)[name] === undefined) continue
+    if (known[name] === true || known[name] === 'deprecated') continue
+    if ((options as Record<string, unknown>)[name] === undefined) continue
     const prototype = Object.getPrototypeOf(options)
     // In every realm, the prototype of a plain object has no prototype itself.
     if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return
@@ -54,7 +55,8 @@ function unknownOption(
   known: Readonly<Record<string, unknown>>
 ): Error {
   const alias = Object.hasOwn(ALIASES, name) ? ALIASES[name]! : ''
-  const near = known[alias] === true ? alias : nearestName(name, Object.keys(known))
-  const advice = near === null ? `its options are ${Object.keys(known).join(', ')}` : `use ${near}`
+  const names = Object.keys(known).filter(each => known[each] === true)
+  const near = names.includes(alias) ? alias : nearestName(name, names)
+  const advice = near === null ? `its options are ${names.join(', ')}` : `use ${near}`
   return badArgument(`${call} has no option ${name}: ${advice}`)
 }

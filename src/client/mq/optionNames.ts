@@ -40,7 +40,8 @@ const JOB: Names<JobOptions> = {
   debounceMs: true
 }
 const EVERY: Names<EveryOptions> = {
-  key: true,
+  name: true,
+  key: 'deprecated',
   timeZone: true,
   startDate: true,
   endDate: true,
@@ -97,10 +98,12 @@ const CONNECT: Names<ConnectOptions> = {
   callTimeoutMs: true,
   routePollIntervalMs: true,
   heartbeatIntervalMs: true,
-  group: true,
+  producerGroup: true,
+  group: 'deprecated',
   sendTimeoutMs: true,
   retryWithinMs: true,
-  retries: true,
+  sendRetries: true,
+  retries: 'deprecated',
   compressFromBytes: true,
   compression: true,
   compressLevel: true,
@@ -113,12 +116,13 @@ const CONNECT: Names<ConnectOptions> = {
   newTopicQueues: true,
   signal: true
 }
-const TRANSACTIONAL: Names<TransactionalOptions> = { group: true }
+const TRANSACTIONAL: Names<TransactionalOptions> = { producerGroup: true, group: 'deprecated' }
 const DEAD_LETTERS: Names<DeadLetterOptions> = { all: true }
 const PROGRESS: Names<ProgressOptions> = { group: true }
 const PENDING: Names<PendingOptions> = { limit: true, dueFromMs: true }
 
-const KNOWN = {
+/** The options of each call. docs/guides/node/options.md describes them. */
+export const KNOWN = {
   connect: CONNECT,
   send: JOB,
   every: EVERY,

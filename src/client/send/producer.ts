@@ -51,7 +51,7 @@ const NO_OPTIONS: SendOptions = {}
  *
  * @example
  * ```ts
- * await using producer = new Producer({ group: 'shop' })
+ * await using producer = new Producer({ producerGroup: 'shop' })
  * await producer.start()
  * await producer.send({ topic: 'Orders', tag: 'paid', body: { id: 17 } })
  * ```
@@ -97,7 +97,14 @@ export class Producer {
     }
     const { trace, binaryHeaders } = resolved
     this.#tracer =
-      trace === null ? null : new Tracer(this.#instance, options.group, trace.topic, binaryHeaders)
+      trace === null
+        ? null
+        : new Tracer(
+            this.#instance,
+            options.producerGroup ?? options.group!,
+            trace.topic,
+            binaryHeaders
+          )
     const faults = this.#options.sendLatencyFaultEnable
       ? new LatencyFaults(resolved.platform.clock)
       : null

@@ -1,7 +1,8 @@
 import { resolveGroup } from '../cluster/namespace.ts'
+import { badArgument } from '../errors.ts'
 import { type Compressor, compressorOf } from '../message/compression.ts'
 import type { ClientOptions } from '../options.ts'
-import { integer, positive } from '../options.ts'
+import { checkOptions, integer, positive, renamed } from '../options.ts'
 
 const MIB = 1_048_576
 
@@ -22,9 +23,11 @@ export interface BatchingOptions {
 export interface ProducerOptions extends ClientOptions {
   /**
    * Producer group. Brokers check back with its members about unfinished transactions, and push
-   * replies to them.
+   * replies to them. Required, except by `connect`.
    */
-  group: string
+  producerGroup?: string
+  /** @deprecated Use `producerGroup`. */
+  group?: string
   /** Time for one attempt, ms. Default 3000. */
   sendTimeoutMs?: number
   /**
@@ -36,6 +39,8 @@ export interface ProducerOptions extends ClientOptions {
    * Further attempts after errors such as SYSTEM_ERROR that are unrelated to a leader change.
    * Default 2.
    */
+  sendRetries?: number
+  /** @deprecated Use `sendRetries`. */
   retries?: number
   /**
    * Body size from which bodies are compressed. Infinity for never. Batches are never compressed.
@@ -91,14 +96,17 @@ export interface ResolvedProducerOptions {
 }
 
 export function resolveProducerOptions(options: ProducerOptions): ResolvedProducerOptions {
-  const group = resolveGroup(options)
+  checkOptions(options)
+  const plain = renamed(options, 'producerGroup', 'group')
+  if (plain === undefined) throw badArgument('the option producerGroup is missing: name the group')
+  const group = resolveGroup({ ...options, group: plain })
   const batching = options.batching === true ? {} : options.batching
   const messageBytesMax = integer('messageBytesMax', options.messageBytesMax, 4 * MIB, 1)
   return {
     group,
     sendTimeoutMs: positive('sendTimeoutMs', options.sendTimeoutMs, 3_000),
     retryWithinMs: positive('retryWithinMs', options.retryWithinMs, 10_000),
-    retries: integer('retries', options.retries, 2, 0),
+    retries: integer('sendRetries', renamed(options, 'sendRetries', 'retries'), 2, 0),
     compressFromBytes: options.compressFromBytes ?? 4_096,
     compressor: compressorOf(options.compression ?? 'zlib', options.compressLevel ?? 5),
     sendLatencyFaultEnable: options.sendLatencyFaultEnable ?? false,

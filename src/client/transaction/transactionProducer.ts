@@ -98,7 +98,7 @@ const producersOf = new WeakMap<ClientInstance, Map<string, TransactionProducer>
  * @example
  * ```ts
  * const producer = new TransactionProducer({
- *   group: 'shop-orders',
+ *   producerGroup: 'shop-orders',
  *   listener: {
  *     executeLocal: async message => ((await insertOrder(message)) ? 'commit' : 'rollback'),
  *     checkLocal: async message => ((await hasOrder(message)) ? 'commit' : 'unknown')

@@ -91,7 +91,7 @@ export const JOB_ACTIONS: readonly Action[] = [
     isComplete: true,
     isDangerous: true,
     effect: async ({ topic, key }, { source, translate }) => {
-      const job = (await source.admin.jobs.repeating(topic)).find(each => each.key === key)
+      const job = (await source.admin.jobs.repeating(topic)).find(each => each.name === key)
       if (job === undefined) throw new NotFoundError('{0} has no recurring job {1}', [topic, key])
       return [
         translate(

@@ -39,8 +39,8 @@ t.test('jobs in the cluster for tests', async t => {
       return found?.reconsumeTimes === number && found
     })
 
-  t.test('ten replicas define one job, which is changed and removed by its key', async t => {
-    const options = { key: 'report', timeZone: 'Asia/Tokyo', tag: 'daily' }
+  t.test('ten replicas define one job, which is changed and removed by its name', async t => {
+    const options = { name: 'report', timeZone: 'Asia/Tokyo', tag: 'daily' }
     const define = () => mq.every('0 7 * * *', 'Reports', 'old', options)
     const [job] = await Promise.all(Array.from({ length: 10 }, define))
     t.strictSame(await mq.repeatingJobs('Reports'), [job])
@@ -49,7 +49,9 @@ t.test('jobs in the cluster for tests', async t => {
     await mq.consume('Reports', { group: 'reports', tags: 'daily' }, (_, each) => got.add(each))
     cluster.advance(job!.nextAtMs - cluster.nowMs + DAY_MS)
     await got.reach(2)
-    await mq.every('0 8 * * *', 'Reports', 'new', options)
+    const { name, ...others } = options
+    // As 0.2.0 called it.
+    await mq.every('0 8 * * *', 'Reports', 'new', { ...others, key: name })
     cluster.advance(HOUR_MS)
     const ticks = (await got.reach(3)).map(each => [
       each.scheduledAtMs! - job!.nextAtMs,

@@ -1,5 +1,6 @@
 // An application as it is bundled, or run with few permissions. Its argument is a name server.
 import { ClientError, connect, RetryLater } from 'ledgermq-client'
+import { PushConsumer } from 'ledgermq-client/rocketmq'
 
 class Settings {
   tag = 'new'
@@ -13,11 +14,16 @@ async function main() {
   if (!(refusal instanceof ClientError) || !/use shardingKey/.test(refusal.message))
     throw new Error(`a misspelt option gave ${refusal.message}`)
   await mq.send(name, { hello: 'world', padding: 'x'.repeat(5_000) }, new Settings())
-  await mq.consume(name, { group: name, tags: 'new' }, async ({ hello }, { attempt }) => {
-    if (attempt === 1) throw new RetryLater({ afterMs: 1 })
-    console.log(JSON.stringify({ hello }))
-    await mq.close()
-  })
+  const consumer = await mq.consume(
+    name,
+    { group: name, tags: 'new' },
+    async ({ hello }, { attempt }) => {
+      if (attempt === 1) throw new RetryLater({ afterMs: 1 })
+      console.log(JSON.stringify({ hello }))
+      await mq.close()
+    }
+  )
+  if (!(consumer instanceof PushConsumer)) throw new Error('the bundle has two copies of a class')
 }
 
 void main()

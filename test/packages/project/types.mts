@@ -4,11 +4,13 @@ import {
   ClientError,
   connect,
   DeadLetter,
-  PushConsumer,
+  Admin as FormerAdmin,
   RetryLater,
   type StandardSchema,
   topic
 } from 'ledgermq-client'
+import type { Admin } from 'ledgermq-client/admin'
+import { PushConsumer } from 'ledgermq-client/rocketmq'
 
 interface Order {
   id: number
@@ -31,10 +33,17 @@ export async function use(): Promise<number> {
   })
   // @ts-expect-error the total is missing
   await mq.send(Orders, { id: 1 })
-  const sendBooked = mq.transactional(Orders, ({ id }) => id === 1, { group: 'booking' })
+  const sendBooked = mq.transactional(Orders, ({ id }) => id === 1, { producerGroup: 'booking' })
+  // The spellings of 0.2.0.
+  mq.transactional(Orders, () => true, { group: 'former' })
+  await using admin: Admin = new FormerAdmin({ nameServers: cluster.address })
+  await admin.route('Orders')
   const booked: string = await sendBooked({ id: 1, total: 2 }, async () => 'booked')
   for await (const { value } of mq.messages(Orders, { group: 'loop' })) return value.total
-  const classic = new PushConsumer({ group: 'g', listener: async ([first]) => void first?.body })
+  const classic: Awaited<ReturnType<Client['consume']>> = new PushConsumer({
+    group: 'g',
+    listener: async ([first]) => void first?.body
+  })
   await classic.close()
   const bytes: Uint8Array = new Uint8Array(booked.length)
   await mq.send('Bytes', { bytes })

@@ -1,10 +1,18 @@
 const assert = require('node:assert/strict')
-const server = require('ledgermq')
 
 /** Sends a message through a cluster of its own, and prints it. */
 exports.use = async (client, startCluster) => {
   assert.equal(client.connect, require('ledgermq-client').connect, 'import and require share it')
-  assert.deepEqual(Object.keys(server), Object.keys(require('ledgermq-client')))
+  for (const subpath of ['', '/admin', '/rocketmq']) {
+    const required = require(`ledgermq-client${subpath}`)
+    const imported = await import(`ledgermq-client${subpath}`)
+    for (const name of Object.keys(required)) assert.equal(imported[name], required[name], name)
+    assert.deepEqual(Object.keys(require(`ledgermq${subpath}`)), Object.keys(required))
+  }
+  const { Admin } = require('ledgermq-client/admin')
+  const { Producer } = require('ledgermq-client/rocketmq')
+  assert.deepEqual([client.Admin, client.Producer], [Admin, Producer], 'as 0.2.0 exported them')
+  assert.throws(() => new Producer({}), client.ClientError)
   const cluster = await startCluster()
   const mq = await client.connect(cluster.address)
   const got = new Promise(resolve => mq.consume('Greetings', { group: 'readers' }, resolve))

@@ -1,0 +1,28 @@
+/**
+ * `Admin`, which manages topics, groups, offsets, accounts and brokers, and the types of its
+ * results.
+ *
+ * @module ledgermq-client/admin
+ */
+export type {
+  AccountQuotas,
+  QuotaKind,
+  QuotaLimits,
+  QuotaList,
+  QuotaValues
+} from '../../protocol/index.ts'
+export { Admin, type TopicAttribute } from '../admin/admin.ts'
+export type { AccessAdmin } from '../admin/adminAccess.ts'
+export type { AuthAdmin } from '../admin/adminAuth.ts'
+export type { BrokerAdmin } from '../admin/adminBroker.ts'
+export type { JobAdmin, WaitingMessage } from '../admin/adminJobs.ts'
+export type { KeyQuery, MessageAdmin } from '../admin/adminMessages.ts'
+export type { Clusters, NameServerAdmin } from '../admin/adminNameServer.ts'
+export type { OffsetAdmin } from '../admin/adminOffsets.ts'
+export type { QuotaAdmin } from '../admin/adminQuotas.ts'
+export type * from '../admin/adminResponses.ts'
+export type { TopicAdmin } from '../admin/adminTopics.ts'
+export type { TrackingAdmin } from '../admin/adminTracking.ts'
+export type { BrokerData, LogicalQueues, QueueData, TopicRoute } from '../cluster/route.ts'
+export type { PullResult } from '../read/pull.ts'
+export type { MessageTrace } from '../trace/traceRecords.ts'
