@@ -4,12 +4,12 @@ import {
   type Action,
   Enforcement,
   isSignedWith,
-  ON_BEHALF_OF,
   type RemotingCommand,
   request as rawRequest,
   response,
   type SignedValues,
-  UPDATE
+  UPDATE,
+  userNamedIn
 } from '../protocol/index.ts'
 import type { Account, Decision } from './account.ts'
 import type { HandlerResult } from './audit/trail.ts'
@@ -195,7 +195,7 @@ export class AccessGate {
   /** Returns the account whose quotas apply to a request that has passed the gate; '' if none. */
   quotaAccountOf(request: RemotingCommand, origin: Origin): string {
     if (!this.isOn) return ''
-    const client = request.extFields?.[ON_BEHALF_OF]
+    const client = userNamedIn(request)
     const signer = this.signerOf(request)
     return client ? this.actingFor({ ...senderOf(request, origin), user: signer }, client) : signer
   }

@@ -25,9 +25,8 @@ export function mayUseOwned(
 }
 
 /**
- * Like `mayUseOwned`, for the properties of a stored message. Clients cannot forge SENT_BY: the
- * broker appends its own, and the last one counts. A forged SENT_FOR only shares the forger's own
- * message.
+ * Like `mayUseOwned`, for the properties of a stored message. Clients can forge neither SENT_BY nor
+ * SENT_FOR: the broker replaces them.
  */
 export function mayUseMessage(
   gate: AccessGate,

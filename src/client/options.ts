@@ -39,7 +39,10 @@ export interface ClientOptions {
   secretKey?: string
   /** Token of a temporary account, in addition to its keys. Default none. */
   securityToken?: string
-  /** The person or service for whom this account acts; the audit trail shows it. Default none. */
+  /**
+   * The person or service for whom this account acts; the audit trail shows it. If this account is
+   * an operator and that one is an account too, the quotas of that one apply. Default none.
+   */
   onBehalfOf?: string
   /**
    * Default: warnings and errors go to the console, unless `onError` or `platform` is given.
@@ -83,6 +86,8 @@ export interface ResolvedOptions {
   readonly platform: Platform
   /** null if requests are not signed. */
   readonly credentials: Credentials | null
+  /** The user that all requests name; empty for none. */
+  readonly user: string
   /** Also passes warnings and errors to `onError`. */
   readonly logger: Logger
   /** The same without `onError`. */
@@ -114,6 +119,7 @@ export function resolveOptions(options: ClientOptions): ResolvedOptions {
     ),
     platform,
     credentials: resolveCredentials(options),
+    user: options.onBehalfOf ?? '',
     logger: onError === undefined ? logger : notifyingLogger(logger, onError),
     quietLogger: logger,
     onError: onError ?? null,
@@ -141,7 +147,7 @@ function resolveCredentials(options: ClientOptions): Credentials | null {
     throw badArgument(
       'requests are signed with both accessKey and secretKey, one of them is missing'
     )
-  return { accessKey, secretKey, securityToken, onBehalfOf: options.onBehalfOf }
+  return { accessKey, secretKey, securityToken }
 }
 
 function resolveNamespace(namespace = ''): string {

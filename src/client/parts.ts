@@ -17,6 +17,7 @@ export {
   withFailoverRetries
 } from './cluster/failoverRetries.ts'
 export { ClientInstance, type ConsumerMembership } from './cluster/instance.ts'
+export { type Backend, ITSELF, type Requester } from './cluster/requester.ts'
 export { LEADER_ID, publishGroups, subscribeQueues } from './cluster/route.ts'
 export { servingGroup } from './consume/callbacks.ts'
 export { runningInfoBody } from './consume/runningInfo.ts'

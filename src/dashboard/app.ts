@@ -4,6 +4,7 @@ import { csrf } from 'hono/csrf'
 import { html } from 'hono/html'
 import { HTTPException } from 'hono/http-exception'
 import { languageDetector } from 'hono/language'
+import { ITSELF } from '../client/parts.ts'
 import { KeyedMutex, type Logger, reasonOf } from '../platform/index.ts'
 import { requireViewer, serveLogin } from './access/login.ts'
 import { apiPathOf } from './access/rules.ts'
@@ -99,7 +100,8 @@ function prepareRequests(app: Hono<Env>, { sources, basePath, isPrivate }: AppOp
     const { lang, nameServers } = context.req.query()
     if (lang !== undefined) setPreferenceCookie(context, 'language', context.get('language'))
     const chosen = sources.find(nameServers ?? getCookie(context, 'nameServers') ?? '')
-    context.set('source', chosen ?? sources.default)
+    // The login page has no viewer yet.
+    context.set('source', (chosen ?? sources.default).actingFor(ITSELF))
     // A script must never change a different cluster than the one it specified.
     if (nameServers !== undefined && chosen === null)
       throw new NotFoundError('No name servers {0}', [nameServers])

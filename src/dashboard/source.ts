@@ -9,7 +9,7 @@ import {
   type SubscriptionGroupConfig,
   type TopicConfig
 } from '../client/index.ts'
-import { TtlCache } from '../client/parts.ts'
+import { ITSELF, TtlCache } from '../client/parts.ts'
 import { type Clock, withUptimeTimeout } from '../platform/index.ts'
 import type { OpenMessages } from '../protocol/index.ts'
 import type { Audit } from './audit.ts'
@@ -45,8 +45,8 @@ export interface BrokerLocation {
 export interface Sources {
   readonly names: readonly string[]
   /** The entry that viewers see by default. */
-  readonly default: ClusterSource
-  find(name: string): ClusterSource | null
+  readonly default: SharedSource
+  find(name: string): SharedSource | null
   /** Rejects with TextError if there are too many. */
   add(nameServers: string): Promise<void>
   /** Rejects with TextError for an entry of the configuration. */
@@ -61,6 +61,15 @@ export interface Sources {
   useTls(usesTls: boolean): Promise<void>
 }
 
+/** A source before it has a viewer. It can only read what is cached for all viewers. */
+export type SharedSource = Omit<ClusterSource, 'admin'>
+
+/** The client and the cache that all viewers of a source share. */
+interface Shared {
+  admin: Admin
+  cached: Cached
+}
+
 /** Data from name servers and brokers, cached for a moment. */
 export class ClusterSource {
   readonly clock: Clock
@@ -72,71 +81,67 @@ export class ClusterSource {
   /** `host:port` of proxies' ports for remoting clients. */
   readonly proxies: readonly string[]
   readonly #options: ClientOptions
-  #admin: Admin
-  #cached: Cached
+  readonly #shared: Shared
+  readonly #user: string
 
   constructor(
     options: ClientOptions,
-    parts: Pick<ClusterSource, 'clock' | 'audit' | 'history' | 'schemas' | 'sources' | 'proxies'>
+    parts: Pick<ClusterSource, 'clock' | 'audit' | 'history' | 'schemas' | 'sources' | 'proxies'>,
+    viewer?: { readonly user: string; readonly shared: Shared }
   ) {
     const { clock, audit, history, schemas, sources, proxies } = parts
     this.#options = options
-    this.#admin = new Admin(options)
+    this.#shared = viewer?.shared ?? connect(options, clock)
+    this.#user = viewer?.user ?? ITSELF
     this.audit = audit
     this.history = history
     this.schemas = schemas
     this.sources = sources
     this.proxies = proxies
     this.clock = clock
-    this.#cached = cachedOf(this.#admin, clock)
   }
 
+  /** A client whose requests name the viewer. */
   get admin(): Admin {
-    return this.#admin
+    return this.#shared.admin.actingFor(this.#user)
   }
 
-  /** Runs work with a client that names a user of the console in the brokers' audit trail. */
-  async actingFor<T>(user: string, work: (admin: Admin) => Promise<T>): Promise<T> {
-    const admin = new Admin({ ...this.#options, onBehalfOf: user })
-    try {
-      return await work(admin)
-    } finally {
-      await admin.close()
-    }
+  /** Returns the source as a user of the console uses it. */
+  actingFor(user: string): ClusterSource {
+    return new ClusterSource(this.#options, this, { user, shared: this.#shared })
   }
 
   /** Closes all connections and opens new ones. Requests in flight fail. */
   async reconnect(): Promise<void> {
-    const before = this.#admin
-    this.#admin = new Admin(this.#options)
-    this.clearCache()
+    const before = this.#shared.admin
+    Object.assign(this.#shared, connect(this.#options, this.clock))
     await before.close()
   }
 
   clusters(): Promise<Clusters> {
-    return this.#cached.clusters.get('')
+    return this.#shared.cached.clusters.get('')
   }
 
   /** Returns the runtime statistics of the broker at `host:port`. */
   runtimeStats(broker: string): Promise<ReadonlyMap<string, string>> {
-    return this.#cached.runtimeStats.get(broker)
+    return this.#shared.cached.runtimeStats.get(broker)
   }
 
   /** Returns the topics of a broker. */
   topics(broker: string): Promise<ReadonlyMap<string, TopicConfig>> {
-    return this.#cached.topics.get(broker)
+    return this.#shared.cached.topics.get(broker)
   }
 
   /** Returns the settings of a broker's consumer groups. */
   groups(broker: string): Promise<ReadonlyMap<string, SubscriptionGroupConfig>> {
-    return this.#cached.groups.get(broker)
+    return this.#shared.cached.groups.get(broker)
   }
 
   /**
    * Returns the progress of a broker's consumer groups, summed by topic except on RocketMQ brokers.
    */
   progress(broker: string): Promise<ConsumeStatsList> {
-    return this.#cached.progress.get(broker)
+    return this.#shared.cached.progress.get(broker)
   }
 
   /**
@@ -144,7 +149,7 @@ export class ClusterSource {
    * as with RocketMQ.
    */
   open(broker: string): Promise<OpenMessages | null> {
-    return this.#cached.open.get(broker)
+    return this.#shared.cached.open.get(broker)
   }
 
   /** Returns the messages per second that a topic receives at a broker, over the last minute. */
@@ -155,7 +160,7 @@ export class ClusterSource {
 
   /** Clears the cached responses after a change. */
   clearCache(): void {
-    this.#cached = cachedOf(this.admin, this.clock)
+    this.#shared.cached = cachedOf(this.#shared.admin, this.clock)
   }
 
   /**
@@ -229,6 +234,11 @@ interface Cached {
   readonly groups: TtlCache<ReadonlyMap<string, SubscriptionGroupConfig>>
   readonly progress: TtlCache<ConsumeStatsList>
   readonly open: TtlCache<OpenMessages | null>
+}
+
+function connect(options: ClientOptions, clock: Clock): Shared {
+  const admin = new Admin(options)
+  return { admin, cached: cachedOf(admin, clock) }
 }
 
 function cachedOf(admin: Admin, clock: Clock): Cached {

@@ -264,7 +264,7 @@ export class GatewayPops {
 }
 
 export function deliveryOf(group: string, { topic, handle, queue }: PoppedMessage): PopDelivery {
-  return { group, topic, handle, brokerName: queue.brokerName }
+  return { group, topic, user: '', handle, brokerName: queue.brokerName }
 }
 
 function optionsOf(group: string, { byKey = false }: Target): Parameters<typeof pop>[1] {

@@ -1,5 +1,4 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
-import { ACTOR } from './bodies/extensions/audit.ts'
 import { compareText } from './compareText.ts'
 import type { RemotingCommand } from './frames/command.ts'
 
@@ -24,16 +23,13 @@ export interface Credentials {
   readonly secretKey: string
   /** Token of a temporary account; signed like any other field. */
   readonly securityToken?: string | undefined
-  /** The user for whom the account acts, for the audit trail. */
-  readonly onBehalfOf?: string | undefined
 }
 
 /** Adds access key and signature to a complete request. Signing again replaces them. */
 export function signRequest(request: RemotingCommand, credentials: Credentials): void {
-  const { accessKey, secretKey, securityToken, onBehalfOf } = credentials
+  const { accessKey, secretKey, securityToken } = credentials
   const fields: Fields = { ...request.extFields, [AccessField.ACCESS_KEY]: accessKey }
   if (securityToken !== undefined) fields[AccessField.SECURITY_TOKEN] = securityToken
-  if (onBehalfOf !== undefined) fields[ACTOR] = onBehalfOf
   fields[AccessField.SIGNATURE] = digest(secretKey, fields, request.body, null).toString('base64')
   request.extFields = fields
 }

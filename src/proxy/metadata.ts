@@ -1,6 +1,7 @@
 import {
   type AnyBroker,
-  type ClientInstance,
+  type Backend,
+  ITSELF,
   LEADER_WITHIN_MS,
   TtlCache,
   withFailoverRetries
@@ -27,12 +28,12 @@ interface TopicKind {
 
 /** Settings of topics and groups, as brokers know them. */
 export class Metadata {
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   readonly #brokers: AnyBroker
   readonly #topics: TtlCache<TopicKind>
   readonly #groups: TtlCache<SubscriptionGroupConfig>
 
-  constructor(backend: ClientInstance, brokers: AnyBroker) {
+  constructor(backend: Backend, brokers: AnyBroker) {
     this.#backend = backend
     this.#brokers = brokers
     const { clock } = backend.platform
@@ -59,7 +60,8 @@ export class Metadata {
   }
 
   async #fetchTopic(topic: string): Promise<TopicKind> {
-    const { routes, caller } = this.#backend
+    // The result is cached for all users.
+    const { routes, caller } = this.#backend.actingFor(ITSELF)
     const broker = (await routes.get(topic))?.brokers[0]
     if (broker === undefined)
       throw new CallRejection(Code.TOPIC_NOT_FOUND, `no route exists for the topic ${topic}`)

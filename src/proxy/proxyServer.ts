@@ -53,6 +53,7 @@ export interface ProxyServerOptions {
 export class ProxyServer {
   readonly #options: ProxyServerOptions
   readonly #context: ProxyContext
+  readonly #client: ClientInstance
   readonly #sending: Sending
   readonly #receiving: Receiving
   readonly #server: GrpcServer
@@ -71,6 +72,7 @@ export class ProxyServer {
     const credentials = settings.innerClientAuthenticationCredentials
     const resolved = resolveOptions({ nameServers, platform, logger, ...credentials })
     const backend = new ClientInstance(resolved, { producerGroups: [], consumer: null })
+    this.#client = backend
     const brokers = new AnyBroker(backend, settings.rocketMQClusterName)
     const metadata = new Metadata(backend, brokers)
     this.#check = new AccessCheck(brokers, platform.clock, enforcementFieldsOf(settings))
@@ -193,7 +195,7 @@ export class ProxyServer {
    * another proxy.
    */
   async stop(): Promise<void> {
-    const { clients, backend } = this.#context
+    const { clients } = this.#context
     this.#expiring?.cancel()
     this.#receiving.close()
     const stopped = this.#server.stop(STOP_GRACE_MS)
@@ -201,6 +203,6 @@ export class ProxyServer {
     await Promise.all([stopped, this.#remoting.stop()])
     this.#sending.close()
     this.#check.close()
-    await backend.close()
+    await this.#client.close()
   }
 }

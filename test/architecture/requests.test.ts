@@ -27,8 +27,7 @@ const RULES = [
     title: 'no header field is named by an unchecked string',
     forbidden: /extFields(\?\.|!)?\[\s*'|\} = (\w+\.)?extFields \?\? \{\}/,
     samples: ["request.extFields?.['topic']", 'const { topic } = request.extFields ?? {}'],
-    // It removes the field whose name is the constant ON_BEHALF_OF.
-    except: ['broker/metadata/staticTopics/forward.ts']
+    except: []
   },
   {
     title: 'requests are built from their declarations',

@@ -10,6 +10,7 @@ const { ACK_MESSAGE, BATCH_ACK_MESSAGE, CHANGE_MESSAGE_INVISIBLETIME } = Request
 const turn = (): Promise<void> => new Promise(setImmediate)
 const message = (group: string, offset = 1, brokerName = 'b'): PopDelivery => ({
   group,
+  user: '',
   topic: 'T',
   brokerName,
   handle: handleAt(offset)
@@ -170,7 +171,13 @@ t.test('a request names the acknowledged messages and no others', async t => {
     for (const topic of ['T', 'U'])
       for (const pop of ['0 1700000000000 60000 0 0 b 0', '7 1700000000001 60000 1 1 b 3'])
         for (const offset of [7, 8, 15, 16, 40]) {
-          leases.acknowledge({ group, topic, brokerName: 'b', handle: `${pop} ${offset}` })
+          leases.acknowledge({
+            group,
+            user: '',
+            topic,
+            brokerName: 'b',
+            handle: `${pop} ${offset}`
+          })
           sent.push(`${group} ${topic} ${pop} ${offset}`)
         }
   await leases.flush()

@@ -28,6 +28,7 @@ function brokers() {
     platform,
     logger: silentLogger,
     caller: { request: invoke },
+    actingFor: () => backend,
     leader: async () => 'leader'
   }
   return { asked, pops: new GatewayPops(backend as unknown as ClientInstance) }

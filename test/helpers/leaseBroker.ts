@@ -33,6 +33,9 @@ export class LeaseBroker {
     platform: { clock: this.clock },
     logger: this.logger,
     routes: { refresh: async () => null },
+    actingFor() {
+      return this
+    },
     leader: async () => 'broker:1',
     caller: {
       /** Like RocketMQ, it does not know LedgerMQ's own requests. */

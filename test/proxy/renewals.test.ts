@@ -9,7 +9,7 @@ import { handleAt, LeaseBroker } from '../helpers/leaseBroker.ts'
 import { thorough } from '../helpers/needs.ts'
 
 const MINUTE_MS = 60_000
-const owner: Owner = { group: 'G', topic: 'T' }
+const owner: Owner = { group: 'G', topic: 'T', user: '' }
 const receiptAt = (offset: number): string => receiptText(handleAt(offset), 77, true)
 const R = receiptAt(0)
 /** Returns the handle of `R` after so many renewals, of which the last was for `minutes`. */
@@ -180,7 +180,8 @@ t.test(
 
 t.test("an account's clients hold no more messages than remain free", thorough, async t => {
   const { renewals } = start()
-  for (let i = 0; i < 100_000; i++) renewals.add(`c${i % 20}`, owner, receiptAt(i), 'shop')
+  const ofShop = { ...owner, user: 'shop' }
+  for (let i = 0; i < 100_000; i++) renewals.add(`c${i % 20}`, ofShop, receiptAt(i))
   t.same([renewals.isFull('new', 'shop'), renewals.isFull('new', 'bank')], [true, false])
   renewals.endPause('c0', receiptAt(0), true)
   t.notOk(renewals.isFull('new', 'shop'))

@@ -1,19 +1,19 @@
 /** Derives from the table of rules which requests are audited, and what their events contain. */
 import {
-  ACTOR,
   AccessField,
   type AuditEvent,
   CancelList,
   declarations,
   fieldText,
-  ON_BEHALF_OF,
   operators,
   RaftResponseBody,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
   type Rule,
-  requestName
+  requestName,
+  USER_FIELDS,
+  userNamedIn
 } from '../../protocol/index.ts'
 import { needsOf } from '../needs.ts'
 import type { Rules } from '../rules.ts'
@@ -33,7 +33,7 @@ export const REASON_MAX = 1_000
 /** Names of fields and settings whose values are secrets, or parts of a message. */
 const REDACTED_NAMES =
   /secret(?!sKeyPath|Required)|password|credential|token|AuthenticationUser|.AccessKey|^properties$/i
-const IDENTITY: readonly string[] = [...Object.values(AccessField), ACTOR, ON_BEHALF_OF]
+const IDENTITY: readonly string[] = [...Object.values(AccessField), ...USER_FIELDS]
 
 /**
  * Returns when a request with this rule is recorded. A rule without `audit` is recorded unless the
@@ -53,14 +53,10 @@ export function attemptOf(
   cluster: string
 ): Attempt {
   const fields = request.extFields ?? {}
-  // The proxy names its client in `account`.
-  const actor =
-    fields[ACTOR] ??
-    fields[ON_BEHALF_OF] ??
-    (request.code === RequestCode.RECALL_MESSAGE && fieldText(request, 'account'))
+  const user = userNamedIn(request)
   return {
     account: shortened(fields[AccessField.ACCESS_KEY] ?? ''),
-    onBehalfOf: actor ? shortened(actor) : undefined,
+    onBehalfOf: user ? shortened(user) : undefined,
     address,
     action: requestName(request.code),
     resource: shortened(resourcesOf(request, rules, cluster).join(' '), TEXT_MAX)

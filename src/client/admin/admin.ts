@@ -1,6 +1,7 @@
 import { request, textsOf } from '../../protocol/index.ts'
 import { type Caller, succeeded } from '../cluster/caller.ts'
 import { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { anyAddress, leaderAddress, type TopicRoute, withoutReplaced } from '../cluster/route.ts'
 import { ClientError } from '../errors.ts'
 import { type ClientOptions, resolveOptions } from '../options.ts'
@@ -25,6 +26,9 @@ const ROUTE_POLL_MS = 20
 /** Time to wait for a broker group to elect a leader, ms. */
 const ELECTION_MS = 15_000
 const ELECTION_POLL_MS = 200
+
+const SHARED = Symbol('shared client')
+type SharingOptions = ClientOptions & { [SHARED]?: ClientInstance }
 
 /** The names of a topic's attributes. */
 export type TopicAttribute =
@@ -72,16 +76,13 @@ export class Admin {
   readonly tracking: TrackingAdmin
   /** @internal */
   readonly caller: Caller
-  readonly #instance: ClientInstance
+  readonly #client: ClientInstance
+  readonly #instance: Requester
 
   constructor(options: ClientOptions) {
-    const resolved = {
-      ...resolveOptions({ callTimeoutMs: ADMIN_TIMEOUT_MS, ...options }),
-      writeTimeoutMs: options.callTimeoutMs === undefined ? WRITE_TIMEOUT_MS : null
-    }
-    // An admin client belongs to no group: it sends no heartbeats, and no tool lists it as a
-    // member.
-    this.#instance = new ClientInstance(resolved, { producerGroups: [], consumer: null })
+    const { [SHARED]: shared, onBehalfOf = '' } = options as SharingOptions
+    this.#client = shared ?? clientOf(options)
+    this.#instance = shared?.actingFor(onBehalfOf) ?? this.#client
     this.caller = this.#instance.caller
     this.nameServers = new NameServerAdmin(this.#instance)
     this.brokers = new BrokerAdmin(this.#instance)
@@ -93,6 +94,16 @@ export class Admin {
     this.tracking = new TrackingAdmin(this.#instance)
     this.auth = new AuthAdmin(this.#instance)
     this.quotas = new QuotaAdmin(this.#instance)
+  }
+
+  /**
+   * Returns a client whose requests to brokers name the user. It shares the connections of this
+   * one, and closing either closes both.
+   * @internal
+   */
+  actingFor(user: string): Admin {
+    const options: SharingOptions = { [SHARED]: this.#client, onBehalfOf: user }
+    return new Admin(options)
   }
 
   /**
@@ -273,11 +284,20 @@ export class Admin {
 
   /** Closes all connections. Idempotent. */
   close(): Promise<void> {
-    return this.#instance.close()
+    return this.#client.close()
   }
 
   /** Closes the client at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }
+}
+
+function clientOf(options: ClientOptions): ClientInstance {
+  const resolved = {
+    ...resolveOptions({ callTimeoutMs: ADMIN_TIMEOUT_MS, ...options }),
+    writeTimeoutMs: options.callTimeoutMs === undefined ? WRITE_TIMEOUT_MS : null
+  }
+  // An admin client belongs to no group: it sends no heartbeats, and no tool lists it as a member.
+  return new ClientInstance(resolved, { producerGroups: [], consumer: null })
 }

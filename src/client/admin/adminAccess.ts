@@ -1,6 +1,6 @@
 import { parseFileVersions, RequestCode } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import type * as Responses from './adminResponses.ts'
 
 /**
@@ -8,9 +8,9 @@ import type * as Responses from './adminResponses.ts'
  * replicated to all of them.
  */
 export class AccessAdmin {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
 
-  constructor(instance: ClientInstance) {
+  constructor(instance: Requester) {
     this.#instance = instance
   }
 

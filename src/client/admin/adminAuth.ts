@@ -5,7 +5,7 @@ import {
   RequestCode,
   type ResponseBodyOf
 } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import type * as Responses from './adminResponses.ts'
 
 /**
@@ -13,9 +13,9 @@ import type * as Responses from './adminResponses.ts'
  * member of a group is replicated to all of them.
  */
 export class AuthAdmin {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
 
-  constructor(instance: ClientInstance) {
+  constructor(instance: Requester) {
     this.#instance = instance
   }
 

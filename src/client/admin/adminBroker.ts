@@ -4,7 +4,7 @@ import {
   ResponseCode,
   SetMessageRequestModeRequestBody
 } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { isRejection } from '../errors.ts'
 import type * as Responses from './adminResponses.ts'
 
@@ -13,9 +13,9 @@ const SLOW_CALL = { timeoutMs: 120_000 }
 
 /** Requests to individual brokers. */
 export class BrokerAdmin {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
 
-  constructor(instance: ClientInstance) {
+  constructor(instance: Requester) {
     this.#instance = instance
   }
 

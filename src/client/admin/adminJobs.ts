@@ -15,7 +15,7 @@ import {
 } from '../../protocol/index.ts'
 import type { ResponseOf } from '../cluster/caller.ts'
 import { LEADER_WITHIN_MS, withFailoverRetries } from '../cluster/failoverRetries.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { anyAddress, type BrokerData, withoutReplaced } from '../cluster/route.ts'
 import { badArgument, ClientError, isRejection } from '../errors.ts'
 import { checkGroup, checkTopic, integer } from '../options.ts'
@@ -121,9 +121,9 @@ type Send = <C extends RequestCode>(
  * response code 3.
  */
 export class JobAdmin {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
 
-  constructor(instance: ClientInstance) {
+  constructor(instance: Requester) {
     this.#instance = instance
   }
 

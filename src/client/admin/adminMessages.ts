@@ -5,8 +5,8 @@ import {
   ResponseCode,
   TOOLS_GROUP
 } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { anyAddress, type BrokerData, type TopicRoute } from '../cluster/route.ts'
 import { badArgument, ClientError } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
@@ -48,9 +48,9 @@ export interface KeyQuery {
 
 /** Finds and reads messages. */
 export class MessageAdmin {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
 
-  constructor(instance: ClientInstance) {
+  constructor(instance: Requester) {
     this.#instance = instance
   }
 

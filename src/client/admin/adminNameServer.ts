@@ -1,6 +1,6 @@
 import { compareText, RequestCode, ResponseCode } from '../../protocol/index.ts'
 import { brokerDataOf, readTopicRoute } from '../cluster/bodies.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { type BrokerData, type TopicRoute, withoutReplaced } from '../cluster/route.ts'
 import { badArgument, ClientError } from '../errors.ts'
 
@@ -27,9 +27,9 @@ export function onlyCluster(found: Clusters, cluster: string | undefined): Clust
 
 /** Requests to name servers: reads go to one of them, changes to all. */
 export class NameServerAdmin {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
 
-  constructor(instance: ClientInstance) {
+  constructor(instance: Requester) {
     this.#instance = instance
   }
 

@@ -1,6 +1,6 @@
 import { RequestCode } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { queryOffset, queueFields } from '../read/offsets.ts'
 import type * as Responses from './adminResponses.ts'
 
@@ -9,9 +9,9 @@ const SLOW_CALL_TIMEOUT_MS = 15_000
 
 /** Reads and changes the progress of consumer groups. */
 export class OffsetAdmin {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
 
-  constructor(instance: ClientInstance) {
+  constructor(instance: Requester) {
     this.#instance = instance
   }
 

@@ -9,7 +9,7 @@ import {
   RequestCode
 } from '../../protocol/index.ts'
 import { readBody } from '../cluster/bodies.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { badArgument } from '../errors.ts'
 
 /**
@@ -17,9 +17,9 @@ import { badArgument } from '../errors.ts'
  * change on any member is replicated to all of them.
  */
 export class QuotaAdmin {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
 
-  constructor(instance: ClientInstance) {
+  constructor(instance: Requester) {
     this.#instance = instance
   }
 

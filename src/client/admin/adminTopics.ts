@@ -5,17 +5,17 @@ import {
   TopicConfig,
   TopicQueueMappingDetail
 } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { ClientError } from '../errors.ts'
 import { TEMPLATE_TOPIC } from '../send/sendRequest.ts'
 import type * as Responses from './adminResponses.ts'
 
 /** Topics, consumer groups and connections on individual brokers. */
 export class TopicAdmin {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
 
-  constructor(instance: ClientInstance) {
+  constructor(instance: Requester) {
     this.#instance = instance
   }
 

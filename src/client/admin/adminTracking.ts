@@ -6,7 +6,7 @@ import {
   RequestCode,
   type TrackedMessage
 } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { createResendSender, resend } from './resend.ts'
 
@@ -27,9 +27,9 @@ type Tracked = ({ offset: number } | { topic: string; uniqueKey: string }) & {
  * @internal
  */
 export class TrackingAdmin {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
 
-  constructor(instance: ClientInstance) {
+  constructor(instance: Requester) {
     this.#instance = instance
   }
 

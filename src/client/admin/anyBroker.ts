@@ -1,6 +1,6 @@
 import type { Checked, FieldsOf, RequestCode } from '../../protocol/index.ts'
 import type { CallOptions, ResponseOf } from '../cluster/caller.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { ClientError } from '../errors.ts'
 import { TtlCache } from '../ttlCache.ts'
 import { NameServerAdmin, onlyCluster } from './adminNameServer.ts'
@@ -10,12 +10,12 @@ const TTL_MS = 20_000
 
 /** Queries any broker for data that all of them have: consumer groups and accounts. */
 export class AnyBroker {
-  readonly #backend: ClientInstance
+  readonly #backend: Requester
   readonly #addresses: TtlCache<readonly string[]>
   readonly #cluster: string | undefined
 
   /** If the name servers know `cluster`, only its brokers are queried. */
-  constructor(backend: ClientInstance, cluster?: string) {
+  constructor(backend: Requester, cluster?: string) {
     this.#cluster = cluster
     this.#backend = backend
     this.#addresses = new TtlCache(backend.platform.clock, TTL_MS, () => this.#find())

@@ -7,7 +7,7 @@ import {
   ResponseCode
 } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { retryCopy } from '../consume/sendBack.ts'
 import { isRejection } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
@@ -20,7 +20,7 @@ export const RETRY_WITHIN_MS = 10_000
 const UNKNOWN_REQUEST = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION]
 
 /** Creates a sender for `resend`. */
-export function createResendSender(instance: ClientInstance, binaryHeaders: boolean): Sender {
+export function createResendSender(instance: Requester, binaryHeaders: boolean): Sender {
   return new Sender(instance, {
     group: 'CLIENT_INNER_PRODUCER',
     sendTimeoutMs: 3_000,
@@ -45,7 +45,7 @@ interface Resend {
  * group would not receive it.
  */
 export async function resend(
-  instance: ClientInstance,
+  instance: Requester,
   sender: Sender,
   { group, message, body, broker }: Resend
 ): Promise<void> {

@@ -60,23 +60,28 @@ const CODE_OF: Record<RemotingErrorCode, ClientErrorCode> = {
  */
 export class Caller {
   readonly remoting: RemotingClient
-  /** The account of the client for which a proxy sends all requests; empty for none. */
-  onBehalfOf = ''
+  /** The user that each request names; empty for none. */
+  readonly user: string
+  readonly #options: ResolvedOptions
   readonly #credentials: Credentials | null
   readonly #serializeType: number
   readonly #timeoutMs: number
   readonly #writeTimeoutMs: number | null
 
-  constructor(options: ResolvedOptions) {
-    this.remoting = new RemotingClient({
-      clock: options.platform.clock,
-      network: options.platform.network,
-      logger: options.logger
-    })
+  constructor(options: ResolvedOptions, shared?: RemotingClient) {
+    const { clock, network } = options.platform
+    this.remoting = shared ?? new RemotingClient({ clock, network, logger: options.logger })
+    this.user = options.user
+    this.#options = options
     this.#credentials = options.credentials
     this.#serializeType = options.binaryHeaders ? SerializeType.ROCKETMQ : SerializeType.JSON
     this.#timeoutMs = options.callTimeoutMs
     this.#writeTimeoutMs = options.writeTimeoutMs
+  }
+
+  /** Returns a caller on the same connections whose requests name the user. */
+  actingFor(user: string): Caller {
+    return new Caller({ ...this.#options, user }, this.remoting)
   }
 
   /** Resolves to the response, whatever its code. */
@@ -180,8 +185,10 @@ export class Caller {
 
   /** Signs a complete command: all fields and the body. */
   #sign(command: RemotingCommand): void {
-    if (this.onBehalfOf !== '')
-      command.extFields = { ...command.extFields, [ON_BEHALF_OF]: this.onBehalfOf }
+    if (this.user !== '') {
+      command.extFields ??= {}
+      command.extFields[ON_BEHALF_OF] = this.user
+    }
     if (this.#credentials !== null) signRequest(command, this.#credentials)
   }
 

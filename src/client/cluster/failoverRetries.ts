@@ -1,7 +1,7 @@
 import { RequestCode, ResponseCode, SystemTopic } from '../../protocol/index.ts'
 import { asError, ClientError } from '../errors.ts'
 import { pause } from '../sleeper.ts'
-import type { ClientInstance } from './instance.ts'
+import type { Backend } from './requester.ts'
 
 const RETRY_PAUSE_MS = 100
 /** How long sends and other calls wait for a leader by default, ms. */
@@ -12,7 +12,7 @@ export const LEADER_WITHIN_MS = 10_000
  * `withinMs` in total, or when `signal` fires.
  */
 export async function withFailoverRetries<T>(
-  instance: ClientInstance,
+  instance: Backend,
   topic: string,
   withinMs: number,
   run: () => Promise<T>,
@@ -36,7 +36,7 @@ export async function withFailoverRetries<T>(
  * Resolves when a name server has responded, which validates the addresses. Waits up to `withinMs`,
  * because the name server may start after the application, then rejects with NO_NAME_SERVER.
  */
-export async function reachNameServer(instance: ClientInstance, withinMs: number): Promise<void> {
+export async function reachNameServer(instance: Backend, withinMs: number): Promise<void> {
   let isFirst = true
   await withFailoverRetries(instance, SystemTopic.AUTO_CREATE, withinMs, async () => {
     try {
@@ -58,11 +58,7 @@ export async function reachNameServer(instance: ClientInstance, withinMs: number
  * servers also drop a route while its brokers are down. Waits up to `withinMs` for brokers, then
  * rejects with NO_LEADER.
  */
-export function awaitBrokers(
-  instance: ClientInstance,
-  topic: string,
-  withinMs: number
-): Promise<void> {
+export function awaitBrokers(instance: Backend, topic: string, withinMs: number): Promise<void> {
   return withFailoverRetries(instance, topic, withinMs, async () => {
     if ((await instance.routes.get(topic)) !== null) return
     const { command } = await instance.nameServers.call(RequestCode.GET_BROKER_CLUSTER_INFO)

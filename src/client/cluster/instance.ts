@@ -1,4 +1,4 @@
-import type { LogFields, Logger, Platform, Timer } from '../../platform/index.ts'
+import type { Timer } from '../../platform/index.ts'
 import {
   type ConsumeFromWhere,
   HeartbeatData,
@@ -6,17 +6,10 @@ import {
   RequestCode,
   SystemTopic
 } from '../../protocol/index.ts'
-import { asError, ClientError } from '../errors.ts'
 import { type Subscription, subscriptionBody } from '../message/subscription.ts'
 import type { ResolvedOptions } from '../options.ts'
-import { Caller } from './caller.ts'
-import { Events } from './events.ts'
-import { NameServers } from './nameServers.ts'
-import { Namespace } from './namespace.ts'
-import { Outages } from './outages.ts'
-import type { MessageQueue } from './queue.ts'
-import { anyAddress, type BrokerData, LEADER_ID, leaderAddress, type TopicRoute } from './route.ts'
-import { RouteCache } from './routeCache.ts'
+import { type Backend, Requester, type Shared, sharedOf } from './requester.ts'
+import { LEADER_ID, leaderAddress, type TopicRoute } from './route.ts'
 
 /** Delay before a heartbeat to a broker that closed our connection, ms. */
 const REREGISTER_MS = 1_000
@@ -44,19 +37,8 @@ export interface Membership {
  * Connections, routes and heartbeats of a producer, consumer or admin client. Each client has its
  * own, so that closing one never affects another.
  */
-export class ClientInstance {
-  readonly platform: Platform
-  readonly logger: Logger
-  readonly clientId: string
-  readonly caller: Caller
-  readonly namespace: Namespace
-  readonly nameServers: NameServers
-  readonly routes: RouteCache
-  readonly events: Events
-  readonly outages: Outages
-  /** A logger that does not call `onError`. */
-  readonly #quietLogger: Logger
-  readonly #onError: ResolvedOptions['onError']
+export class ClientInstance extends Requester {
+  readonly #shared: Shared
   readonly #membership: Membership
   readonly #heartbeat: Timer
   /**
@@ -67,38 +49,18 @@ export class ClientInstance {
   /** The heartbeat in flight for each address, and the follow-up that includes later changes. */
   readonly #registering = new Map<string, { done: Promise<void>; next: Promise<void> | null }>()
   /** The instance whose routes this one shares, or null if it has its own. */
-  readonly #host: ClientInstance | null
+  readonly #host: Backend | null
   readonly #unwatchRoutes: () => void
-  #closed: boolean = false
 
   /**
    * `clientId` defaults to `<ip>@<instanceName>`. `host`: an instance whose name servers and routes
    * this one uses, and which is closed later.
    */
-  constructor(
-    options: ResolvedOptions,
-    membership: Membership,
-    clientId?: string,
-    host?: ClientInstance
-  ) {
-    const { platform, logger } = options
-    this.platform = platform
-    this.logger = logger
-    this.events = new Events(logger)
-    this.outages = new Outages(platform.clock, logger)
-    this.#quietLogger = options.quietLogger
-    this.#onError = options.onError
-    const address = platform.network.hostAddresses()[0] ?? '127.0.0.1'
-    const instance =
-      options.instanceName ??
-      `${platform.random.below(0x1_0000_0000).toString(36)}#${Math.round(platform.clock.wallMs())}`
-    this.clientId = clientId ?? `${address}@${instance}`
-    this.namespace = new Namespace(options.namespace)
-    this.caller = new Caller(options)
-    this.nameServers = host?.nameServers ?? new NameServers(options, this.caller)
-    this.routes =
-      host?.routes ??
-      new RouteCache(this.nameServers, platform.clock, this.outages, options.routePollIntervalMs)
+  constructor(options: ResolvedOptions, membership: Membership, clientId?: string, host?: Backend) {
+    const shared = sharedOf(options, clientId, host)
+    super(shared, shared.caller)
+    const { platform } = options
+    this.#shared = shared
     this.#membership = membership
     this.#heartbeat = platform.clock.every(options.heartbeatIntervalMs, () => this.heartbeatAll())
     this.#host = host ?? null
@@ -112,61 +74,10 @@ export class ClientInstance {
     )
   }
 
-  get closed(): boolean {
-    return this.#closed
-  }
-
-  /** Logs a problem that no rejected promise reports, and calls `onError`. */
-  report(message: string, thrown: unknown, fields: LogFields): void {
-    const error = asError(thrown)
-    const isOurs = error instanceof ClientError || !(thrown instanceof Error)
-    this.#quietLogger.warn(message, {
-      ...fields,
-      error: isOurs ? error.message : error.stack
-    })
-    this.#onError?.(error, { problem: message, ...fields })
-  }
-
   /** Returns the version of a broker group's leader (`MQVersion`); null if it is unknown. */
   brokerVersion(brokerName: string): number | null {
     const address = leaderAddress(this.routes.broker(brokerName))
     return address === null ? null : (this.#registered.get(address) ?? null)
-  }
-
-  /** Returns the address of a queue's leader; refreshes the route if none is known. */
-  leaderOf(queue: MessageQueue): Promise<string> {
-    return this.leader(queue.topic, queue.brokerName, queue.queueId)
-  }
-
-  /**
-   * Returns the leader's address; refreshes the route if none is known. Rejects with NO_LEADER.
-   * `queueId` is needed for logical queues, whose broker name is only a placeholder.
-   */
-  async leader(topic: string, brokerName: string, queueId = -1): Promise<string> {
-    const find = (): string | null =>
-      leaderAddress(this.routes.broker(this.routes.groupOf({ topic, brokerName, queueId })))
-    const known = find()
-    if (known !== null) return known
-    await this.routes.refresh(topic)
-    const address = find()
-    if (address === null) {
-      throw new ClientError('NO_LEADER', `the broker group ${brokerName} has no leader at present`)
-    }
-    return address
-  }
-
-  /** Returns the leader's address, or that of any replica while there is no leader. */
-  async replica(topic: string, brokerName: string, queueId = -1): Promise<string> {
-    const broker = (): BrokerData | undefined =>
-      this.routes.broker(this.routes.groupOf({ topic, brokerName, queueId }))
-    const known = leaderAddress(broker())
-    if (known !== null) return known
-    await this.routes.refresh(topic)
-    const address = anyAddress(broker())
-    if (address === null) {
-      throw new ClientError('NO_LEADER', `no address of the broker group ${brokerName} is known`)
-    }
-    return address
   }
 
   /** Sends a heartbeat to every broker of the known routes. Logs failures. */
@@ -193,8 +104,8 @@ export class ClientInstance {
 
   /** Unregisters from all brokers, then closes all connections. Idempotent. */
   async close(): Promise<void> {
-    if (this.#closed) return
-    this.#closed = true
+    if (this.closed) return
+    this.#shared.isClosed = true
     this.#heartbeat.cancel()
     this.#unwatchRoutes()
     if (this.#host === null) this.routes.close()
@@ -261,7 +172,7 @@ export class ClientInstance {
 
   async #sendHeartbeat(address: string, isQuiet: boolean): Promise<void> {
     const { producerGroups, consumer } = this.#membership
-    if (this.#closed || (producerGroups.length === 0 && consumer === null)) return
+    if (this.closed || (producerGroups.length === 0 && consumer === null)) return
     const body = HeartbeatData.encode({
       clientID: this.clientId,
       consumerDataSet:
@@ -286,9 +197,9 @@ export class ClientInstance {
       this.outages.ended(address)
       const isNew = !this.#registered.has(address)
       this.#registered.set(address, response.version)
-      if (isNew && !this.#closed) this.events.emit('connected', { address })
+      if (isNew && !this.closed) this.events.emit('connected', { address })
     } catch (error) {
-      if (!this.#closed && !isQuiet)
+      if (!this.closed && !isQuiet)
         this.outages.failed(address, 'LMQ5006: A heartbeat failed', error, { address })
     }
   }
@@ -298,7 +209,7 @@ export class ClientInstance {
    * restarted broker does not know us.
    */
   #onDisconnect(address: string, reason: string): void {
-    if (this.#closed) return
+    if (this.closed) return
     this.events.emit('lost', { address, reason })
     this.routes.refreshAt(address)
     if (this.#registered.delete(address)) this.#reregister(address, REREGISTER_ATTEMPTS)
@@ -307,7 +218,7 @@ export class ClientInstance {
   /** Retries, because a broker that does not know a running consumer cannot reset its offsets. */
   #reregister(address: string, attempts: number): void {
     const isMissing = (): boolean =>
-      !this.#closed && this.#addresses().includes(address) && !this.#registered.has(address)
+      !this.closed && this.#addresses().includes(address) && !this.#registered.has(address)
     const retry = async (): Promise<void> => {
       // The outage is already reported by pulls and by the periodic heartbeats.
       if (isMissing()) await this.#register(address, attempts < REREGISTER_ATTEMPTS)

@@ -1,7 +1,7 @@
 import { pushTo, type Timer } from '../../platform/index.ts'
 import { RequestCode, ResponseCode } from '../../protocol/index.ts'
 import { isFailoverError, withFailoverRetries } from '../cluster/failoverRetries.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Backend } from '../cluster/requester.ts'
 import { asError, ClientError, rejectionError } from '../errors.ts'
 import { acknowledge, batchAckBody, type GroupReceipt, liteAckBody } from '../read/acks.ts'
 
@@ -14,6 +14,8 @@ const UNKNOWN_REQUEST: readonly number[] = [
 /** A popped message with the consumer group and broker group that it belongs to. */
 export interface PopDelivery extends GroupReceipt {
   readonly brokerName: string
+  /** The user that the requests about it name, see `Requester.actingFor`. */
+  readonly user: string
 }
 
 export interface AckOptions {
@@ -41,12 +43,12 @@ interface Ack {
   readonly waiter: AckWaiter | null
 }
 
-/** Sends the acknowledgements of `PopLeases`: one request for each broker group. */
+/** Sends the acknowledgements of `PopLeases`: one request for each broker group and user. */
 export class AckBatcher {
-  readonly #instance: ClientInstance
+  readonly #instance: Backend
   readonly #options: AckOptions
   readonly #track: (request: Promise<void>) => void
-  /** By broker name; for lite topics also by group and parent. */
+  /** By broker name and user; for lite topics also by group and parent. */
   readonly #batches = new Map<string, Ack[]>()
   /** Broker groups that accept no batches for lite topics, such as RocketMQ's. */
   readonly #withoutLiteBatches = new Set<string>()
@@ -55,11 +57,7 @@ export class AckBatcher {
   #sending = 0
 
   /** `track` gets each request, which never rejects. */
-  constructor(
-    instance: ClientInstance,
-    options: AckOptions,
-    track: (request: Promise<void>) => void
-  ) {
+  constructor(instance: Backend, options: AckOptions, track: (request: Promise<void>) => void) {
     this.#instance = instance
     this.#options = options
     this.#track = track
@@ -72,14 +70,14 @@ export class AckBatcher {
   /** Queues an acknowledgement. A failure is logged unless `waiter` takes it. */
   add(delivery: PopDelivery, waiter: AckWaiter | null): void {
     const ack = { delivery, waiter }
-    const { brokerName, group, topic } = delivery
+    const { brokerName, group, topic, user } = delivery
     if (isLite(delivery) && this.#withoutLiteBatches.has(brokerName)) {
       this.#track(this.#send([ack]))
       return
     }
     if (this.isEmpty) this.#schedule()
     const key = isLite(delivery) ? `${brokerName} ${group} ${topic}` : brokerName
-    pushTo(this.#batches, key, ack)
+    pushTo(this.#batches, user === '' ? key : `${key}\n${user}`, ack)
   }
 
   /** Sends the queued acknowledgements now. */
@@ -137,12 +135,13 @@ export class AckBatcher {
     if (isLite(first)) return this.#requestLite(routeTopic, deliveries)
     const address = await this.#instance.leader(routeTopic, first.brokerName)
     const body = batchAckBody(first.group, first.brokerName, deliveries)
-    await this.#instance.caller.request(address, RequestCode.BATCH_ACK_MESSAGE, {}, { body })
+    const { caller } = this.#instance.actingFor(first.user)
+    await caller.request(address, RequestCode.BATCH_ACK_MESSAGE, {}, { body })
   }
 
   async #requestLite(routeTopic: string, deliveries: readonly PopDelivery[]): Promise<void> {
-    const instance = this.#instance
-    const { brokerName, group, topic } = deliveries[0]!
+    const { brokerName, group, topic, user } = deliveries[0]!
+    const instance = this.#instance.actingFor(user)
     if (!this.#withoutLiteBatches.has(brokerName)) {
       const address = await instance.leader(routeTopic, brokerName)
       const fields = { consumerGroup: group, topic, bname: brokerName }

@@ -1,4 +1,4 @@
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Backend } from '../cluster/requester.ts'
 import { ClientError } from '../errors.ts'
 
 /** Brokers state their limit only in the remarks of a rejected timer message or invisible time. */
@@ -9,7 +9,7 @@ const LIMIT = /max delay (\d+)ms|invisibleTime\[\d+] is illegal, it must be from
  * fall back to a delay level or its invisible time, which are far shorter.
  */
 export async function withinDelayLimit(
-  instance: ClientInstance,
+  instance: Backend,
   group: string,
   delayMs: number,
   schedule: (delayMs: number) => Promise<unknown>

@@ -1,7 +1,7 @@
 import { Link, LinkedSet, LogThrottle, type Timer } from '../../platform/index.ts'
 import { type Failure, ResponseCode } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Backend } from '../cluster/requester.ts'
 import { asError, ClientError } from '../errors.ts'
 import { changeInvisibleTime } from '../read/pop.ts'
 import { AckBatcher, type AckOptions, type PopDelivery } from './ackBatcher.ts'
@@ -89,7 +89,7 @@ export interface ReleaseOptions {
  *                        └─ expired, or no longer in flight ──▶ lost
  */
 export class PopLeases {
-  readonly #instance: ClientInstance
+  readonly #instance: Backend
   readonly #options: PopLeasesOptions
   readonly #leases = new LinkedSet<Lease>()
   readonly #acks: AckBatcher
@@ -101,7 +101,7 @@ export class PopLeases {
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(instance: ClientInstance, options: PopLeasesOptions) {
+  constructor(instance: Backend, options: PopLeasesOptions) {
     this.#instance = instance
     this.#options = options
     this.#warnings = new LogThrottle(instance.platform.clock, options.checkMs)
@@ -155,7 +155,7 @@ export class PopLeases {
     this.#acks.flush()
     const { group, topic } = delivery
     const { gateway = null, routeTopic = topic } = this.#options
-    const instance = this.#instance
+    const instance = this.#instance.actingFor(delivery.user)
     const request = withinDelayLimit(instance, group, delayMs, allowedMs =>
       withFailoverRetries(instance, routeTopic, retryMs, () =>
         changeInvisibleTime(instance, group, delivery, allowedMs, { ...more, gateway })
@@ -206,7 +206,8 @@ export class PopLeases {
   }
 
   async #renew(lease: Lease, invisibleMs: number): Promise<void> {
-    const { group, topic, liteTopic = null } = lease.delivery
+    const { group, topic, user, liteTopic = null } = lease.delivery
+    const requester = this.#instance.actingFor(user)
     const { gateway = null, routeTopic = topic, renewalRetryMs = 0 } = this.#options
     const startMs = this.#instance.platform.clock.monotonicMs()
     try {
@@ -215,7 +216,7 @@ export class PopLeases {
         if (!this.#leases.has(lease)) return
         const handled = { topic, handle: lease.handle, liteTopic }
         const how = { keepsHandle: true, gateway }
-        lease.handle = await changeInvisibleTime(this.#instance, group, handled, invisibleMs, how)
+        lease.handle = await changeInvisibleTime(requester, group, handled, invisibleMs, how)
         lease.untilMs = startMs + invisibleMs
         lease.invisibleMs = invisibleMs
         lease.renewals++

@@ -6,7 +6,7 @@ import {
   markedTopic,
   RequestCode
 } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import type { MessageReceipt } from './pop.ts'
 
 /** A handle of eight fields, which ends with its message's offset. */
@@ -14,7 +14,7 @@ const WHOLE_HANDLE = /^(?:[^ ]* ){7}[^ ]*$/
 
 /** ACK_MESSAGE (200051). */
 export async function acknowledge(
-  instance: ClientInstance,
+  instance: Requester,
   group: string,
   { topic, handle, liteTopic = null }: MessageReceipt
 ): Promise<void> {

@@ -4,7 +4,7 @@ import {
   RequestCode
 } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { subscribeGroups } from '../cluster/route.ts'
 
 /**
@@ -13,7 +13,7 @@ import { subscribeGroups } from '../cluster/route.ts'
  * parent topic does not exist.
  */
 export async function changeLiteSubscription(
-  instance: ClientInstance,
+  instance: Requester,
   change: LiteSubscription,
   withinMs: number
 ): Promise<boolean> {

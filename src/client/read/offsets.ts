@@ -9,8 +9,8 @@ import {
 } from '../../protocol/index.ts'
 import { succeeded } from '../cluster/caller.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { asError, badArgument } from '../errors.ts'
 
 /** Time limit of offset requests, which take longer than small calls, ms. */
@@ -51,11 +51,11 @@ interface Progress {
 
 /** Offsets of a clustering group, stored by the brokers. */
 export class RemoteOffsetStore implements OffsetStore {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
   readonly #group: string
   readonly #progress = new Map<string, Progress>()
 
-  constructor(instance: ClientInstance, group: string) {
+  constructor(instance: Requester, group: string) {
     this.#instance = instance
     this.#group = group
   }
@@ -112,7 +112,7 @@ export class RemoteOffsetStore implements OffsetStore {
  * (`LocalFileOffsetStore`): `<directory>/<clientId>/<group>/offsets.json`.
  */
 export class LocalOffsetStore implements OffsetStore {
-  readonly #instance: ClientInstance
+  readonly #instance: Requester
   readonly #directory: string
   readonly #path: string
   readonly #offsets = new Map<string, { queue: MessageQueue; offset: number }>()
@@ -120,7 +120,7 @@ export class LocalOffsetStore implements OffsetStore {
   #changed: boolean = false
   readonly #mutex = new Mutex()
 
-  constructor(instance: ClientInstance, group: string, directory: string) {
+  constructor(instance: Requester, group: string, directory: string) {
     this.#instance = instance
     this.#directory = `${directory}/${instance.clientId}/${group}`
     this.#path = `${this.#directory}/offsets.json`
@@ -233,7 +233,7 @@ export function queueFields({
  * queue still begins at 0, brokers return 0 instead, unless `zeroIfNone` is false.
  */
 export async function queryOffset(
-  instance: ClientInstance,
+  instance: Requester,
   group: string,
   queue: MessageQueue,
   zeroIfNone = true
@@ -254,7 +254,7 @@ export interface QueueProgress {
 
 /** QUERY_CONSUMER_OFFSET (14). Resolves to null if the group has no offset for the queue. */
 export function queryProgress(
-  instance: ClientInstance,
+  instance: Requester,
   group: string,
   queue: MessageQueue
 ): Promise<QueueProgress | null> {
@@ -262,7 +262,7 @@ export function queryProgress(
 }
 
 async function requestProgress(
-  instance: ClientInstance,
+  instance: Requester,
   group: string,
   queue: MessageQueue,
   fields: Omit<
@@ -292,7 +292,7 @@ function checkOffset(offset: number): void {
 
 /** UPDATE_CONSUMER_OFFSET (15). Waits for the response. */
 export async function commitOffset(
-  instance: ClientInstance,
+  instance: Requester,
   group: string,
   queue: MessageQueue,
   offset: number
@@ -318,7 +318,7 @@ export async function commitOffset(
 const OFFSET_QUERY_TIMEOUT_MS = 6_000
 
 export async function queryBoundaryOffset(
-  instance: ClientInstance,
+  instance: Requester,
   code: typeof RequestCode.GET_MAX_OFFSET | typeof RequestCode.GET_MIN_OFFSET,
   queue: MessageQueue
 ): Promise<number> {
@@ -331,7 +331,7 @@ export async function queryBoundaryOffset(
 
 /** SEARCH_OFFSET_BY_TIMESTAMP (29): the first message stored at `timestampMs` or later. */
 export async function offsetByTime(
-  instance: ClientInstance,
+  instance: Requester,
   queue: MessageQueue,
   timestampMs: number
 ): Promise<number> {

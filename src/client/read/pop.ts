@@ -4,7 +4,6 @@ import {
   type Failure,
   MessageProperty,
   markedTopic,
-  ON_BEHALF_OF,
   POP_ORDER_REVIVE_QUEUE,
   type PopQueueInfo,
   parseOrderCounts,
@@ -15,7 +14,7 @@ import {
   retryMarkOf
 } from '../../protocol/index.ts'
 import { type ResponseOf, succeeded } from '../cluster/caller.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { malformedResponse } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import type { Subscription } from '../message/subscription.ts'
@@ -77,15 +76,13 @@ export interface PopCall {
   readonly fromNext?: boolean
   /** Whether such a group starts at the first message instead, if the queue still has it. */
   readonly prefersFirst?: boolean
-  /** The account of the client for which a proxy pops. */
-  readonly onBehalfOf?: string
 }
 
 /**
  * Sends one POP_MESSAGE (200050) to the leader. Resolves to an empty list if nothing came in time.
  */
 export async function pop(
-  instance: ClientInstance,
+  instance: Requester,
   options: PopGroup,
   target: PopTarget,
   call: PopCall
@@ -116,7 +113,6 @@ export async function pop(
       pullsRetries: call.pullsRetries || null,
       fromNext: call.fromNext || null,
       prefersFirst: call.prefersFirst || null,
-      [ON_BEHALF_OF]: call.onBehalfOf || null,
       bname: target.brokerName
     },
     { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS }
@@ -141,7 +137,7 @@ export async function pop(
  * option. Calls `onUnsubscribed` if the broker reports that the client has no subscription.
  */
 export async function popLite(
-  instance: ClientInstance,
+  instance: Requester,
   { group, clientId }: { readonly group: string; readonly clientId: string },
   target: PopTarget,
   call: Omit<PopCall, 'subscription'> & {
@@ -253,7 +249,7 @@ function queueOf<Q extends PopQueueInfo>(message: ReceivedMessage, queues: reado
  * latest.
  */
 export async function popNotification(
-  instance: ClientInstance,
+  instance: Requester,
   options: Omit<PopGroup, 'popFrom'>,
   target: PopTarget,
   waitMs: number
@@ -295,7 +291,7 @@ export interface MessageReceipt {
  * the key.
  */
 export async function changeInvisibleTime(
-  instance: ClientInstance,
+  instance: Requester,
   group: string,
   { topic, handle, liteTopic = null }: MessageReceipt,
   invisibleMs: number,
@@ -304,16 +300,13 @@ export async function changeInvisibleTime(
     suspends = false,
     failures = 1,
     gateway = null,
-    failure = null,
-    onBehalfOf = ''
+    failure = null
   }: {
     keepsHandle?: boolean
     suspends?: boolean
     failures?: number
     gateway?: string | null
     failure?: Failure | null
-    /** The client of a proxy, whose quotas apply. */
-    onBehalfOf?: string
   } = {}
 ): Promise<string> {
   const named = decodePopHandle(handle)
@@ -335,7 +328,6 @@ export async function changeInvisibleTime(
       suspend: suspends ? true : null,
       failures: failures === 1 ? null : failures,
       gateway,
-      [ON_BEHALF_OF]: onBehalfOf || null,
       ...failure,
       bname: brokerName
     },

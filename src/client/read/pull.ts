@@ -1,7 +1,7 @@
 import { MEMBER_LAGS, PullSysFlag, RequestCode, ResponseCode } from '../../protocol/index.ts'
 import type { ResponseOf } from '../cluster/caller.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { anyAddress, LEADER_ID } from '../cluster/route.ts'
 import { ClientError, rejectionError } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
@@ -69,13 +69,13 @@ const STATUS: ReadonlyMap<number, PullResult['status']> = new Map([
 ])
 
 /** Sends one PULL_MESSAGE (11). Rejects with a ClientError if the response has no offsets. */
-export function pull(instance: ClientInstance, options: PullOptions): Promise<PullResult> {
+export function pull(instance: Requester, options: PullOptions): Promise<PullResult> {
   return pullAs(instance, options, readReceived)
 }
 
 /** As `pull`, for callers that decode the messages themselves. */
 export function pullAs<Message>(
-  instance: ClientInstance,
+  instance: Requester,
   options: PullOptions,
   read: PulledReader<Message>
 ): Promise<PullResult<Message>> {
@@ -88,7 +88,7 @@ export function pullAs<Message>(
 }
 
 async function pullOnce<Message>(
-  instance: ClientInstance,
+  instance: Requester,
   options: PullOptions,
   read: PulledReader<Message>
 ): Promise<PullResult<Message>> {
@@ -160,7 +160,7 @@ export const readReceived: PulledReader<ReceivedMessage> = (body, queue, offsetD
  * no leader.
  */
 async function selectReplica(
-  instance: ClientInstance,
+  instance: Requester,
   queue: MessageQueue,
   brokerId: number
 ): Promise<{ address: string; id: number }> {

@@ -7,7 +7,7 @@ import {
   ResponseCode
 } from '../../protocol/index.ts'
 import { isFailoverError } from '../cluster/failoverRetries.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { leaderAddress, withoutReplaced } from '../cluster/route.ts'
 import { ClientError, isRejection } from '../errors.ts'
 import { Sleeper } from '../sleeper.ts'
@@ -41,7 +41,7 @@ export interface ProgressOptions {
 
 /** Sends PUT_REPORTS to the first of the topic's leaders that accepts it. */
 export async function putReports(
-  instance: ClientInstance,
+  instance: Requester,
   consumerGroup: string,
   topic: string,
   reports: CallReport[]
@@ -65,7 +65,7 @@ export async function putReports(
  * newest first. Rejects if no leader responds.
  */
 export async function getReports(
-  instance: ClientInstance,
+  instance: Requester,
   topic: string,
   messageId: string
 ): Promise<HandlerReport[]> {
@@ -92,7 +92,7 @@ export async function getReports(
  * Calls `listener` with each progress update of a message, until the returned function is called.
  */
 export function watchProgress(
-  instance: ClientInstance,
+  instance: Requester,
   topic: string,
   messageId: string,
   listener: (value: unknown, progress: Progress) => unknown
@@ -128,7 +128,7 @@ export function watchProgress(
   }
 }
 
-export function progressOf({ namespace }: ClientInstance, report: HandlerReport): Progress {
+export function progressOf({ namespace }: Requester, report: HandlerReport): Progress {
   return {
     messageId: report.messageId,
     group: namespace.plain(report.group),
@@ -151,7 +151,7 @@ function parsed(text: string): unknown {
 
 /** Returns the topic's leaders sorted by broker name, or none if the topic does not exist. */
 async function leadersOf(
-  { routes }: ClientInstance,
+  { routes }: Requester,
   topic: string
 ): Promise<{ brokerName: string; address: string }[]> {
   const route = await routes.get(topic)

@@ -1,5 +1,5 @@
 import { QueryAssignmentRequestBody, RequestCode, ResponseCode } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { rejectionError } from '../errors.ts'
 import type { PopTarget } from './pop.ts'
 
@@ -13,7 +13,7 @@ const TRANSIENT: readonly number[] = [ResponseCode.SYSTEM_BUSY, ResponseCode.SER
  * message.
  */
 export async function topicOrder(
-  instance: ClientInstance,
+  instance: Requester,
   consumerGroup: string,
   { topic, brokerName }: PopTarget,
   onRetryLimit?: (retries: number) => void

@@ -1,6 +1,6 @@
 import { RequestCode } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
+import type { Requester } from '../cluster/requester.ts'
 import { badArgument } from '../errors.ts'
 
 /**
@@ -8,21 +8,19 @@ import { badArgument } from '../errors.ts'
  * leader.
  */
 export async function recallMessage(
-  instance: ClientInstance,
+  instance: Requester,
   recall: {
     readonly group: string
     readonly topic: string
     readonly recallHandle: string
     readonly withinMs: number
-    /** The client for which a proxy recalls. */
-    readonly account?: string | null
   }
 ): Promise<string> {
-  const { group, topic, recallHandle, withinMs, account = null } = recall
+  const { group, topic, recallHandle, withinMs } = recall
   const brokerName = brokerOf(recallHandle)
   return withFailoverRetries(instance, topic, withinMs, async () => {
     const address = await instance.leader(topic, brokerName)
-    const fields = { producerGroup: group, topic, recallHandle, bname: brokerName, account }
+    const fields = { producerGroup: group, topic, recallHandle, bname: brokerName }
     const response = await instance.caller.request(address, RequestCode.RECALL_MESSAGE, fields)
     return response.header.msgId
   })

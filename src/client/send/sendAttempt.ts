@@ -2,8 +2,8 @@ import { Link, type LinkedSet } from '../../platform/index.ts'
 import type { RemotingCommand } from '../../protocol/index.ts'
 import type { ResponseReceiver } from '../../remoting/index.ts'
 import { toClientError } from '../cluster/caller.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
+import type { Backend } from '../cluster/requester.ts'
 import type { LatencyFaults } from './latency.ts'
 import { readSendResponse, responseRegion, type SendParts, type SendResult } from './sendRequest.ts'
 
@@ -27,7 +27,7 @@ export interface SendWatcher {
 
 /** State that all attempts of a sender share. */
 export interface AttemptContext {
-  readonly instance: ClientInstance
+  readonly instance: Backend
   /** The attempts in flight. */
   readonly flights: LinkedSet<SendAttempt>
   readonly watcher?: SendWatcher | null

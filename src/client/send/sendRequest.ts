@@ -1,6 +1,5 @@
 import {
   type FieldTexts,
-  ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -70,8 +69,6 @@ export interface SendParts {
   readonly reconsumeTimes: number
   readonly maxReconsumeTimes: number | null
   readonly request?: ExtensionRequest | undefined
-  /** The account of the client for which a proxy sends it. */
-  readonly onBehalfOf?: string
   readonly findEarlier?: DuplicateLookup | undefined
 }
 
@@ -126,7 +123,6 @@ export function sendCommand(
     n: queue.brokerName
   }
   if (parts.maxReconsumeTimes !== null) fields.l = String(parts.maxReconsumeTimes)
-  if (parts.onBehalfOf) fields[ON_BEHALF_OF] = parts.onBehalfOf
   if (parts.request !== undefined) Object.assign(fields, parts.request.fields)
   const single = parts.reply ? RequestCode.SEND_REPLY_MESSAGE_V2 : RequestCode.SEND_MESSAGE_V2
   const code = parts.request?.code ?? (parts.batch ? RequestCode.SEND_BATCH_MESSAGE : single)

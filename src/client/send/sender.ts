@@ -1,9 +1,10 @@
 import { LinkedSet, type Timer } from '../../platform/index.ts'
 import { NOT_COMMITTED_REMARK, ResponseCode } from '../../protocol/index.ts'
-import type { ClientInstance } from '../cluster/instance.ts'
 import type { Namespace } from '../cluster/namespace.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
+import { type Backend, ITSELF, type Requester } from '../cluster/requester.ts'
 import { leaderAddress, publishQueues, type TopicRoute } from '../cluster/route.ts'
+import { isThrottled, pauseForQuota } from '../cluster/throttling.ts'
 import { badArgument, ClientError, closedError } from '../errors.ts'
 import { pause } from '../sleeper.ts'
 import type { LatencyFaults } from './latency.ts'
@@ -29,6 +30,11 @@ export interface SenderOptions {
   readonly faults?: LatencyFaults | null
 }
 
+interface SendLimits {
+  retryWithinMs?: number
+  signal?: AbortSignal
+}
+
 /** Chooses the queue of an attempt from the topic's current queues. */
 export interface QueueChoice {
   (queues: readonly MessageQueue[], avoidBroker: string | null): MessageQueue
@@ -44,8 +50,8 @@ export interface QueueChoice {
  * and refreshes the route after each failure. The unique key stays the same, so that the broker can
  * deduplicate retries.
  */
-export class Sender {
-  readonly #instance: ClientInstance
+export class Sender<Instance extends Backend = Requester> {
+  readonly #instance: Instance
   readonly #options: SenderOptions
   readonly #attempts = new LinkedSet<SendAttempt>()
   /** Queues of groups with a leader, and of all groups. */
@@ -61,7 +67,7 @@ export class Sender {
    */
   #lookingUp = 0
 
-  constructor(instance: ClientInstance, options: SenderOptions) {
+  constructor(instance: Instance, options: SenderOptions) {
     this.#instance = instance
     this.#options = options
     this.#context = { ...options, instance, flights: this.#attempts }
@@ -79,10 +85,21 @@ export class Sender {
    * Sends a message. The result has the queue's plain name. Rejects with the last attempt's error.
    * `retryWithinMs` overrides the producer's; there are no attempts after `signal` has fired.
    */
-  async send(
+  send(
+    this: Sender,
     parts: SendParts,
     choose: QueueChoice,
-    { retryWithinMs, signal }: { retryWithinMs?: number; signal?: AbortSignal } = {}
+    limits?: SendLimits
+  ): Promise<SendResult> {
+    return this.sendFor(ITSELF, parts, choose, limits)
+  }
+
+  /** Like `send`, for a user of a server. */
+  async sendFor(
+    user: string,
+    parts: SendParts,
+    choose: QueueChoice,
+    { retryWithinMs, signal }: SendLimits = {}
   ): Promise<SendResult> {
     const { routes, platform } = this.#instance
     const { clock } = platform
@@ -113,11 +130,17 @@ export class Sender {
           if (earlier !== null) return earlier
         }
         const timeoutMs = Math.min(this.#options.sendTimeoutMs, leftMs)
-        return await this.#attempt(parts, queue, address, timeoutMs)
+        return await this.#attempt(user, parts, queue, address, timeoutMs)
       } catch (thrown) {
         if (this.#instance.closed) throw closedError(thrown)
         if (signal?.aborted === true) throw thrown
         if (!(thrown instanceof ClientError) || !thrown.retryable) throw thrown
+        if (isThrottled(thrown)) {
+          // The account is ahead of its rate. That says nothing about the route, and passes.
+          if (!(await pauseForQuota(platform, attempt, deadlineMs)) || isAborted(signal))
+            throw thrown
+          continue
+        }
         if (!isLeaderError(thrown) && ++rejections > this.#options.retries) throw thrown
         const pauseMs =
           thrown.code === 'MOVED' ? 0 : PAUSES_MS[Math.min(attempt, PAUSES_MS.length - 1)]!
@@ -131,7 +154,7 @@ export class Sender {
   }
 
   /** Writes the message to a connection without waiting for a response. */
-  async sendOneway(parts: SendParts, choose: QueueChoice): Promise<void> {
+  async sendOneway(this: Sender, parts: SendParts, choose: QueueChoice): Promise<void> {
     const queue = choose(await this.queues(parts.topic, choose.isFromAll), null)
     const address = await this.#instance.leaderOf(queue)
     const command = sendCommand(parts, this.#options, queue)
@@ -204,6 +227,7 @@ export class Sender {
   }
 
   #attempt(
+    user: string,
     parts: SendParts,
     queue: MessageQueue,
     address: string,
@@ -214,7 +238,9 @@ export class Sender {
       const command = sendCommand(parts, this.#options, queue)
       this.#attempts.add(flight)
       try {
-        this.#instance.caller.start(address, command, Math.max(1, timeoutMs), flight)
+        this.#instance
+          .actingFor(user)
+          .caller.start(address, command, Math.max(1, timeoutMs), flight)
       } catch (error) {
         flight.failed(error)
       }
@@ -336,4 +362,8 @@ function isLeaderError(error: ClientError): boolean {
     error.responseCode === ResponseCode.SYSTEM_BUSY ||
     error.responseCode === ResponseCode.GO_AWAY
   )
+}
+
+function isAborted(signal: AbortSignal | undefined): boolean {
+  return signal?.aborted === true
 }

@@ -77,6 +77,7 @@ export function requireViewer(app: Hono<Env>, responder: Responder, viewers: Vie
       )
     }
     context.set('viewer', viewer)
+    context.set('source', context.get('source').actingFor(viewer.name))
     return next()
   })
   const adminBodyLimit = bodyLimit(BODY_BYTES_MAX)

@@ -74,7 +74,7 @@ async function rowOf(source: ClusterSource, nameServers: string): Promise<Row> {
   return {
     nameServers,
     ...known,
-    isShown: its === source,
+    isShown: nameServers === nameOf(source.admin.nameServers.addresses.join(';')),
     isDefault: sources.default === its,
     isAdded: sources.isAdded(nameServers)
   }

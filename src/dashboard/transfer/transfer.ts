@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { Admin, AuthAcl, AuthUser } from '../../client/index.ts'
+import type { AuthAcl, AuthUser } from '../../client/index.ts'
 import {
   AclInfo,
   isSystemGroup,
@@ -26,9 +26,9 @@ export interface Content {
 export async function contentOf(
   source: ClusterSource,
   location: string,
-  withPasswords = false,
-  { auth }: Admin = source.admin
+  withPasswords = false
 ): Promise<Content> {
+  const { auth } = source.admin
   const topics = new Map<string, TopicConfig>()
   const groups = new Map<string, SubscriptionGroupConfig>()
   const users = new Map<string, AuthUser>()
@@ -109,7 +109,7 @@ export async function fileWithPasswords(
   location: string,
   user: string
 ): Promise<string> {
-  const content = await source.actingFor(user, admin => contentOf(source, location, true, admin))
+  const content = await contentOf(source, location, true)
   await source.audit.write({
     atMs: source.clock.wallMs(),
     user,

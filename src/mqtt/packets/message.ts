@@ -3,7 +3,9 @@ import {
   FIRST_POSITION,
   MessageProperty,
   ORIGIN_MQTT_TOPIC,
-  propertiesText
+  propertiesText,
+  SENT_BY,
+  SENT_FOR
 } from '../../protocol/index.ts'
 import { mqttTopicOf, type Properties, TOPIC_PROPERTIES, tagOf } from '../names.ts'
 
@@ -61,6 +63,9 @@ const RESERVED_PROPERTIES: ReadonlySet<string> = new Set([
   'TRACE_CONTEXT'
 ])
 
+/** Brokers add these. A publisher cannot set them, and its message is delivered without them. */
+const SENDER_PROPERTIES: ReadonlySet<string> = new Set([SENT_BY, SENT_FOR])
+
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they separate stored properties
 const SEPARATOR = /[\u0001\u0002]/
 
@@ -104,9 +109,9 @@ function* pairsOf(properties: PublishProperties): Iterable<readonly [string, str
   if (correlationData !== undefined)
     yield [Name.correlationData, correlationData.toString('base64')]
   if (userProperties === undefined) return
-  const pairs = Object.entries(userProperties)
+  const pairs = Object.entries(userProperties).filter(([name]) => !SENDER_PROPERTIES.has(name))
   if (pairs.every(isPlain)) yield* pairs as [string, string][]
-  else yield [Name.userProperties, JSON.stringify(userProperties)]
+  else yield [Name.userProperties, JSON.stringify(Object.fromEntries(pairs))]
 }
 
 /** Whether RocketMQ can store the pair as it is. */
@@ -196,7 +201,8 @@ function publishProperties(stored: ReadonlyMap<string, string>): PublishProperti
   if (listed !== undefined) userProperties = readUserProperties(listed)
   else
     for (const [name, value] of stored) {
-      if (RESERVED_PROPERTIES.has(name)) continue
+      if (RESERVED_PROPERTIES.has(name) || (SENDER_PROPERTIES.has(name) && stored.has(Name.qos)))
+        continue
       userProperties ??= Object.create(null) as UserProperties
       userProperties[name] = value
     }

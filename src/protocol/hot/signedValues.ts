@@ -3,8 +3,8 @@
  * with the same result, in five times the time.
  */
 import { createHmac, hash } from 'node:crypto'
-import { ON_BEHALF_OF } from '../bodies/extensions/quotas.ts'
 import type { Frame } from '../frames/frame.ts'
+import { ON_BEHALF_OF } from '../onBehalfOf.ts'
 import { AccessField } from '../signature.ts'
 import { HotHeader } from './hotHeader.ts'
 import { names } from './names.ts'

@@ -1,4 +1,5 @@
 import {
+  type Backend,
   ClientInstance,
   type ConsumerMembership,
   type ResolvedOptions
@@ -39,7 +40,7 @@ export class ProxyClient {
   /** `backend` has the routes. */
   constructor(
     options: ResolvedOptions,
-    backend: ClientInstance,
+    backend: Backend,
     id: string,
     user: string,
     profile: ClientProfile
@@ -49,12 +50,11 @@ export class ProxyClient {
     this.#profile = profile
     const consumer = profile.group === null ? null : this.#membership(profile.group)
     this.instance = new ClientInstance(
-      options,
+      { ...options, user },
       { producerGroups: this.#producerGroups, consumer, topics: () => this.#profile.topics },
       id,
       backend
     )
-    this.instance.caller.onBehalfOf = user
     this.change(profile)
   }
 

@@ -1,7 +1,7 @@
-import type { ClientInstance, ResolvedOptions } from '../../client/parts.ts'
+import type { Backend, Requester, ResolvedOptions } from '../../client/parts.ts'
 import type { GrantedPermissions } from '../../gateway/index.ts'
 import type { Timer } from '../../platform/index.ts'
-import { checkProfile, type ProxyAccess } from '../access.ts'
+import { checkProfile, type ProxyAccess, userOf } from '../access.ts'
 import type { Call } from '../call.ts'
 import type { TelemetryStream } from '../handlers.ts'
 import { checkLiteMode } from '../lite/liteGroups.ts'
@@ -33,7 +33,7 @@ export interface ClientsListener {
  */
 export class Clients {
   readonly #options: ResolvedOptions
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   readonly #metadata: Metadata
   readonly #settings: ProxySettings
   readonly #listener: ClientsListener
@@ -51,7 +51,7 @@ export class Clients {
       settings,
       clientsMax = CLIENTS_MAX
     }: {
-      backend: ClientInstance
+      backend: Backend
       metadata: Metadata
       settings: ProxySettings
       clientsMax?: number
@@ -71,6 +71,11 @@ export class Clients {
 
   find(id: string): ProxyClient | undefined {
     return this.#clients.get(id)
+  }
+
+  /** Returns the connections of the calling client if it has its own, otherwise the shared ones. */
+  requesterOf(call: Call): Requester {
+    return (this.find(call.clientId)?.instance ?? this.#backend).actingFor(userOf(call))
   }
 
   /**

@@ -1,8 +1,4 @@
-import {
-  type ClientInstance,
-  changeLiteSubscription,
-  LEADER_WITHIN_MS
-} from '../../client/parts.ts'
+import { changeLiteSubscription, LEADER_WITHIN_MS, type Requester } from '../../client/parts.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { LiteSubscription, RequestCode } from '../../protocol/index.ts'
 import { leaderTimeoutMs } from '../call.ts'
@@ -45,10 +41,9 @@ export class LiteSubscriptions {
         Code.LITE_SUBSCRIPTION_QUOTA_EXCEEDED,
         `lite subscription quota exceeded ${quota}`
       )
-    const client = this.#context.clients.find(call.clientId)
     const offsetOption = action === 'PARTIAL_ADD' ? optionOf(request) : undefined
     const clientId = call.clientId
-    const instance = client?.instance ?? this.#context.backend
+    const instance = this.#context.clients.requesterOf(call)
     await notifyBrokers(instance, topic, leaderTimeoutMs(call, instance.platform.clock), {
       ...LiteSubscription.of({ action, clientId, group, topic, version: request.version ?? 0 }),
       liteTopicSet: [...liteTopicSet],
@@ -72,7 +67,7 @@ export class LiteSubscriptions {
     const { consumer } = client
     const topic = consumer?.topics[0]
     if (consumer?.isLite !== true || topic === undefined) return
-    const { backend } = this.#context
+    const backend = this.#context.backend.actingFor(client.user)
     const change = LiteSubscription.of({
       action: 'COMPLETE_REMOVE',
       clientId: client.id,
@@ -92,7 +87,7 @@ export class LiteSubscriptions {
 }
 
 async function notifyBrokers(
-  instance: ClientInstance,
+  instance: Requester,
   topic: string,
   withinMs: number,
   change: LiteSubscription

@@ -1,5 +1,5 @@
 import {
-  type ClientInstance,
+  type Backend,
   changeInvisibleTime,
   isNotInFlight,
   type PopLeases,
@@ -18,20 +18,22 @@ const RESPONSE_MARGIN_MS = 200
 /** The delay level that dead-letters a message. */
 const DEAD_LEVEL = -1
 
-/** Group and topic of a delivery. */
+/** Group, topic and user of a delivery. */
 export interface Owner {
   readonly group: string
   readonly topic: string
+  /** Empty without access control. */
+  readonly user: string
 }
 
 /**
  * Requests to brokers about delivered messages. Each rejects with a CallRejection or a ClientError.
  */
 export class Deliveries {
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   readonly #leases: PopLeases
 
-  constructor(backend: ClientInstance, leases: PopLeases) {
+  constructor(backend: Backend, leases: PopLeases) {
     this.#backend = backend
     this.#leases = leases
   }
@@ -47,12 +49,12 @@ export class Deliveries {
   }
 
   async acknowledge(
-    { group, topic }: Owner,
+    { group, topic, user }: Owner,
     { brokerName, handle, liteTopic }: Receipt,
     withinMs = LEADER_TIMEOUT_MS
   ): Promise<void> {
     await this.#request(topic, brokerName, withinMs, () =>
-      this.#leases.acknowledgeAndWait({ group, topic, brokerName, handle, liteTopic })
+      this.#leases.acknowledgeAndWait({ group, topic, user, brokerName, handle, liteTopic })
     )
   }
 
@@ -62,10 +64,9 @@ export class Deliveries {
     receipt: Receipt,
     invisibleMs: number,
     withinMs = LEADER_TIMEOUT_MS,
-    suspends = false,
-    onBehalfOf = ''
+    suspends = false
   ): Promise<string> {
-    const how = { invisibleMs, withinMs, keepsHandle: false, suspends, onBehalfOf }
+    const how = { invisibleMs, withinMs, keepsHandle: false, suspends }
     return this.#change(owner, receipt, how)
   }
 
@@ -84,20 +85,25 @@ export class Deliveries {
   }
 
   async #change(
-    { group, topic }: Owner,
+    { group, topic, user }: Owner,
     receipt: Receipt,
     how: {
       invisibleMs: number
       withinMs: number
       keepsHandle: boolean
       suspends?: boolean
-      onBehalfOf?: string
     }
   ): Promise<string> {
     const { handle, brokerName, commitLogOffset, liteTopic } = receipt
     const { invisibleMs, withinMs, ...more } = how
     const changed = await this.#request(topic, brokerName, withinMs, () =>
-      changeInvisibleTime(this.#backend, group, { topic, handle, liteTopic }, invisibleMs, more)
+      changeInvisibleTime(
+        this.#backend.actingFor(user),
+        group,
+        { topic, handle, liteTopic },
+        invisibleMs,
+        more
+      )
     )
     return receiptText(changed, commitLogOffset, false, liteTopic)
   }
@@ -107,14 +113,16 @@ export class Deliveries {
    * topic's message, which the group could then read in its dead-letter queue.
    */
   async checkPosition(
-    { group, topic }: Owner,
+    { group, topic, user }: Owner,
     { brokerName, commitLogOffset }: Receipt
   ): Promise<void> {
     if (commitLogOffset === null) return
     const { body } = await this.#request(topic, brokerName, 0, async () => {
       const address = await this.#backend.leader(topic, brokerName)
       const fields = { offset: commitLogOffset }
-      return this.#backend.caller.request(address, RequestCode.VIEW_MESSAGE_BY_ID, fields)
+      return this.#backend
+        .actingFor(user)
+        .caller.request(address, RequestCode.VIEW_MESSAGE_BY_ID, fields)
     })
     const found = body === null ? '' : decodeStoredMessage(body).topic
     if (found !== topic && !popRetryTopics(topic, group).includes(found))
@@ -129,24 +137,26 @@ export class Deliveries {
    * leaves two copies, never none.
    */
   async deadLetter(owner: Owner, receipt: Receipt, messageId: string): Promise<void> {
-    const { group, topic } = owner
+    const { group, topic, user } = owner
     const { brokerName, commitLogOffset } = receipt
     if (commitLogOffset === null)
       throw new CallRejection(Code.INVALID_RECEIPT_HANDLE, 'commit log offset is empty')
     // Not retried: a copy whose response was lost would be stored twice.
     await this.#request(topic, brokerName, 0, async () => {
       const address = await this.#backend.leader(topic, brokerName)
-      await this.#backend.caller.request(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
-        offset: commitLogOffset,
-        group,
-        delayLevel: DEAD_LEVEL,
-        originMsgId: messageId,
-        originTopic: topic,
-        unitMode: false,
-        maxReconsumeTimes: 0,
-        extraInfo: receipt.handle,
-        bname: brokerName
-      })
+      await this.#backend
+        .actingFor(user)
+        .caller.request(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
+          offset: commitLogOffset,
+          group,
+          delayLevel: DEAD_LEVEL,
+          originMsgId: messageId,
+          originTopic: topic,
+          unitMode: false,
+          maxReconsumeTimes: 0,
+          extraInfo: receipt.handle,
+          bname: brokerName
+        })
     })
     await this.acknowledge(owner, receipt)
   }

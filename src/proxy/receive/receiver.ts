@@ -1,12 +1,12 @@
 import { ClientError, subscribeGroups, type TopicRoute } from '../../client/index.ts'
 import {
   accepts,
-  type ClientInstance,
   isFailoverError,
   type PoppedMessage,
   pause,
   pop,
   popLite,
+  type Requester,
   type Subscription
 } from '../../client/parts.ts'
 import { reasonOf } from '../../platform/index.ts'
@@ -83,7 +83,7 @@ export class Receiver {
 
   async receive(request: ReceiveRequest, call: Call): Promise<ReceiveResponse> {
     const client = this.#context.clients.find(call.clientId)
-    const instance = client?.instance ?? this.#context.backend
+    const instance = this.#context.clients.requesterOf(call)
     const requestTimeoutMs = client?.consumer?.requestTimeoutMs ?? REQUEST_TIMEOUT_MS
     const waitMs = pollingMs(request, call, requestTimeoutMs, this.#deliveries.nowMs())
     const topic = topicOf(request.messageQueue?.topic)
@@ -93,7 +93,7 @@ export class Receiver {
     if (request.autoRenew && this.#renewals.isFull(call.clientId, account))
       throw new CallRejection(Code.TOO_MANY_REQUESTS, 'too many unacknowledged messages')
     const requested = {
-      owner: { group, topic },
+      owner: { group, topic, user: account },
       invisibleMs: invisibleMsOf(request),
       subscription: subscriptionOf(topic, request.filterExpression, this.#deliveries.nowMs()),
       brokerNames: await readableBrokers(
@@ -122,8 +122,7 @@ export class Receiver {
     if (delivered.length === 0) return this.#emptyResponse('no match message')
     if (request.autoRenew) {
       const receipts = delivered.map(({ receipt }) => receipt)
-      for (const receipt of receipts)
-        this.#renewals.add(call.clientId, requested.owner, receipt, account)
+      for (const receipt of receipts) this.#renewals.add(call.clientId, requested.owner, receipt)
       client?.lastResponses.set(key, { attemptId: requested.attemptId, receipts })
     }
     const named = request.messageQueue!.topic!
@@ -145,7 +144,7 @@ export class Receiver {
 
   /** Polls until there is a message or the time is over. Continues at a new leader. */
   async #poll(
-    instance: ClientInstance,
+    instance: Requester,
     requested: ValidatedRequest,
     waitMs: number,
     call: Call
@@ -167,7 +166,6 @@ export class Receiver {
           invisibleMs,
           waitMs: Math.max(0, Math.round(Math.min(roundMs, endMs - startMs))),
           attemptId,
-          onBehalfOf: userOf(call),
           ...(isOrderly ? { clientId: call.clientId, maxKeys: requested.maxKeys } : {})
         }
         const messages = requested.isLite
@@ -280,7 +278,7 @@ export class Receiver {
  * `needsAll`.
  */
 async function readableBrokers(
-  { routes, platform }: ClientInstance,
+  { routes, platform }: Requester,
   topic: string,
   requested: string,
   needsAll: boolean

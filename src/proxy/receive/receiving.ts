@@ -7,7 +7,7 @@ import type { ReceiveRequest, ReceiveResponse, UnaryHandler } from '../handlers.
 import { groupOf, topicOf } from '../names.ts'
 import { CallRejection, commonStatus, failureStatus, OK } from '../status.ts'
 import { msOf } from '../times.ts'
-import { Code } from '../wire/index.ts'
+import { Code, type Resource } from '../wire/index.ts'
 import { Deliveries, type Owner } from './deliveries.ts'
 import { checkInvisible, RENEWED_INVISIBLE_MS } from './polling.ts'
 import { type Receipt, readReceipt } from './receipts.ts'
@@ -56,7 +56,7 @@ export class Receiving {
 
   /** Each entry has its own result. */
   readonly AckMessage: UnaryHandler<'AckMessage'> = async (request, call) => {
-    const owner = { group: groupOf(request.group), topic: topicOf(request.topic) }
+    const owner = ownerOf(request, call)
     if (request.entries.length === 0)
       throw new CallRejection(Code.INTERNAL_SERVER_ERROR, 'ack message result is empty')
     if (request.entries.length > ENTRIES_MAX)
@@ -80,7 +80,7 @@ export class Receiving {
     request,
     call
   ) => {
-    const owner = { group: groupOf(request.group), topic: topicOf(request.topic) }
+    const owner = ownerOf(request, call)
     const invisibleMs = checkInvisible(msOf(request.invisibleDuration, 0), 0)
     const receiptHandle = await this.#withRenewalPaused(
       owner,
@@ -92,8 +92,7 @@ export class Receiving {
           receipt,
           invisibleMs,
           this.#deliveries.timeoutOf(call),
-          request.suspend === true,
-          userOf(call)
+          request.suspend === true
         )
     )
     return { status: OK, receiptHandle }
@@ -101,7 +100,7 @@ export class Receiving {
 
   readonly ForwardMessageToDeadLetterQueue: UnaryHandler<'ForwardMessageToDeadLetterQueue'> =
     async (request, call) => {
-      const owner: Owner = { group: groupOf(request.group), topic: topicOf(request.topic) }
+      const owner = ownerOf(request, call)
       await this.#withRenewalPaused(owner, call, request.receiptHandle, async receipt => {
         await this.#deliveries.checkPosition(owner, receipt)
         await this.#deliveries.deadLetter(owner, receipt, request.messageId)
@@ -160,4 +159,11 @@ export class Receiving {
       throw error
     }
   }
+}
+
+function ownerOf(
+  { group, topic }: { readonly group: Resource | undefined; readonly topic: Resource | undefined },
+  call: Call
+): Owner {
+  return { group: groupOf(group), topic: topicOf(topic), user: userOf(call) }
 }

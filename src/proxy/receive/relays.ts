@@ -1,9 +1,4 @@
-import {
-  type ClientInstance,
-  readMessages,
-  runningInfoBody,
-  servingGroup
-} from '../../client/parts.ts'
+import { type Backend, readMessages, runningInfoBody, servingGroup } from '../../client/parts.ts'
 import {
   ConsumeMessageDirectlyResult,
   type RemotingCommand,
@@ -39,12 +34,12 @@ const RESULTS = new Map<number, 'CR_SUCCESS' | 'CR_LATER' | 'CR_RETURN_NULL'>([
  * response back.
  */
 export class Relays {
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   readonly #metadata: Metadata
   readonly #waiting = new Map<string, Waiting>()
   #nonce = 0
 
-  constructor(backend: ClientInstance, metadata: Metadata) {
+  constructor(backend: Backend, metadata: Metadata) {
     this.#backend = backend
     this.#metadata = metadata
   }

@@ -95,11 +95,11 @@ export class Renewals {
   }
 
   /** Adds a message that was just delivered for `RENEWED_INVISIBLE_MS`. */
-  add(clientId: string, { group, topic }: Owner, text: string, account = ''): void {
+  add(clientId: string, { group, topic, user }: Owner, text: string): void {
     const { clock, leases } = this.#options
     // A repeated pop returns the same receipt.
     this.#drop(clientId, text)
-    const consumer = this.#consumers.get(clientId) ?? { account, seenMs: 0, held: new Map() }
+    const consumer = this.#consumers.get(clientId) ?? { account: user, seenMs: 0, held: new Map() }
     consumer.seenMs = clock.monotonicMs()
     this.#consumers.set(clientId, consumer)
     const holder: LeaseHolder = {
@@ -114,7 +114,7 @@ export class Renewals {
     }
     const receipt = readReceipt(text, 0)
     const { brokerName, handle, liteTopic } = receipt
-    const delivery = { group, topic, brokerName, handle, liteTopic }
+    const delivery = { group, topic, user, brokerName, handle, liteTopic }
     consumer.held.set(text, { receipt, lease: leases.hold(delivery, RENEWED_INVISIBLE_MS, holder) })
     this.#addCount(consumer, 1)
   }
@@ -173,17 +173,18 @@ export class Renewals {
     this.#releasers++
     while (this.#releasable.length > 0) {
       const { lease, receipt } = this.#releasable.pop()!
-      const { group, topic } = lease.delivery
+      const { group, topic, user } = lease.delivery
       await lease.renewing
-      await hide({ group, topic }, { ...receipt, handle: lease.handle }, RELEASED_MS).catch(error =>
-        logger.warn(
-          'LMQ6008: Releasing a message failed, it is redelivered when its invisible time expires',
-          {
-            group,
-            topic,
-            reason: reasonOf(error)
-          }
-        )
+      await hide({ group, topic, user }, { ...receipt, handle: lease.handle }, RELEASED_MS).catch(
+        error =>
+          logger.warn(
+            'LMQ6008: Releasing a message failed, it is redelivered when its invisible time expires',
+            {
+              group,
+              topic,
+              reason: reasonOf(error)
+            }
+          )
       )
     }
     this.#releasers--

@@ -1,5 +1,5 @@
 import { anyAddress, type Clusters, NameServerAdmin } from '../../client/index.ts'
-import { type ClientInstance, onlyCluster, TtlCache } from '../../client/parts.ts'
+import { type Backend, ITSELF, onlyCluster, TtlCache } from '../../client/parts.ts'
 import {
   declarations,
   fieldText,
@@ -14,15 +14,15 @@ const TTL_MS = 1_000
 
 /** Finds the broker group of a request, and its leader. */
 export class Brokers {
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   readonly #client: RemotingClient
   readonly #clusters: TtlCache<Clusters>
 
   /** `cluster`: the only one to serve, if the name servers know it. */
-  constructor(backend: ClientInstance, client: RemotingClient, cluster: string | undefined) {
+  constructor(backend: Backend, client: RemotingClient, cluster: string | undefined) {
     this.#backend = backend
     this.#client = client
-    const admin = new NameServerAdmin(backend)
+    const admin = new NameServerAdmin(backend.actingFor(ITSELF))
     this.#clusters = new TtlCache(backend.platform.clock, TTL_MS, async () =>
       onlyCluster(await admin.clusters(), cluster)
     )

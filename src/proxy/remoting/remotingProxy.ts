@@ -1,6 +1,6 @@
 import { proxyRules } from '../../access/index.ts'
 import { ClientError } from '../../client/index.ts'
-import type { ClientInstance } from '../../client/parts.ts'
+import type { Backend } from '../../client/parts.ts'
 import type { AccessCheck } from '../../gateway/index.ts'
 import {
   AccessField,
@@ -38,7 +38,7 @@ const NAME_SERVER_TIMEOUT_MS = 3_000
  * and broker in one: routes name the proxy's address for every broker group.
  */
 export class RemotingProxy {
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   readonly #settings: ProxySettings
   readonly #server: RemotingServer
   readonly #client: RemotingClient
@@ -47,7 +47,7 @@ export class RemotingProxy {
 
   /** `isGuarded`: the proxy has an account, or checks clients by its own settings. */
   constructor(
-    backend: ClientInstance,
+    backend: Backend,
     settings: ProxySettings,
     check: AccessCheck,
     hasAccessControl: boolean

@@ -1,5 +1,6 @@
 import type { SendResult } from '../../client/index.ts'
 import {
+  type Backend,
   LEADER_WITHIN_MS,
   type QueueChoice,
   queueOfGroup,
@@ -37,7 +38,7 @@ const STATUS: Readonly<Record<SendResult['status'], Code>> = {
 /** Stores messages, across leader changes. */
 export class Sending {
   readonly #context: ProxyContext
-  readonly #sender: Sender
+  readonly #sender: Sender<Backend>
   readonly #anyQueue: QueueChoice
 
   constructor(context: ProxyContext) {
@@ -94,11 +95,10 @@ export class Sending {
 
   readonly RecallMessage: UnaryHandler<'RecallMessage'> = async (request, call) => {
     const topic = topicOf(request.topic)
-    const messageId = await recallMessage(this.#context.backend, {
+    const messageId = await recallMessage(this.#context.backend.actingFor(userOf(call)), {
       group: topic,
       topic,
       recallHandle: request.recallHandle,
-      account: userOf(call) || null,
       withinMs: leaderTimeoutMs(call, this.#context.backend.platform.clock)
     })
     return { status: OK, messageId }
@@ -114,13 +114,13 @@ export class Sending {
   ): Promise<Entry> {
     const messageId = message.systemProperties?.messageId ?? ''
     try {
-      const parts = await storedParts(message, topic, call.remoteAddress, nowMs, userOf(call))
+      const parts = await storedParts(message, topic, call.remoteAddress, nowMs)
       // A lite topic stays at one broker, like a message group in one queue.
       const { messageGroup, liteTopic, keys = [] } = message.systemProperties ?? {}
       const group = messageGroup || liteTopic || (byKeys ? keys.join(' ') : '')
       const choice = group === '' ? this.#anyQueue : queueOfGroup(group)
       const retryWithinMs = leaderTimeoutMs(call, this.#context.backend.platform.clock)
-      const result = await this.#sender.send(parts, choice, { retryWithinMs })
+      const result = await this.#sender.sendFor(userOf(call), parts, choice, { retryWithinMs })
       return {
         status: statusOf(STATUS[result.status]),
         messageId,

@@ -6,8 +6,7 @@ import {
   compressBody,
   MessageProperty,
   MessageSysFlag,
-  propertiesText,
-  SENT_FOR
+  propertiesText
 } from '../../protocol/index.ts'
 import { rejectionOf } from '../status.ts'
 import { msOf } from '../times.ts'
@@ -19,13 +18,12 @@ const UNPACKED_BYTES_MAX = 64 * 1024 * 1024
 /** Clients declare GZIP, but the C++ client sends zlib format. */
 const unpack = promisify(unzip)
 
-/** Converts a checked message for the brokers. `remoteAddress` and `account` are the client's. */
+/** Converts a checked message for the brokers. `remoteAddress` is the client's. */
 export async function storedParts(
   message: Message,
   topic: string,
   remoteAddress: string,
-  nowMs: number,
-  account = ''
+  nowMs: number
 ): Promise<SendParts> {
   const { body, systemProperties: system } = message
   const isHalf = system?.messageType === MessageType.TRANSACTION
@@ -33,7 +31,6 @@ export async function storedParts(
   const bornMs = msOf(system?.bornTimestamp, nowMs)
   const packedFlag = isPacked ? COMPRESSED_SYS_FLAG : 0
   const properties = propertiesOf(message, topic, isHalf, bornMs, remoteAddress)
-  if (account !== '') properties.set(SENT_FOR, account)
   return {
     topic,
     uniqueKeys: system?.messageId ?? '',
@@ -45,8 +42,7 @@ export async function storedParts(
     reply: false,
     bornTimestamp: bornMs,
     reconsumeTimes: 0,
-    maxReconsumeTimes: null,
-    onBehalfOf: account
+    maxReconsumeTimes: null
   }
 }
 

@@ -3,7 +3,6 @@ import { readMessages, withFailoverRetries } from '../../client/parts.ts'
 import {
   type FieldTexts,
   MessageSysFlag,
-  ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode
 } from '../../protocol/index.ts'
@@ -41,7 +40,7 @@ export class ProxyTransactions {
     const decision = DECISIONS.get(resolution)
     // The client does not know the outcome yet; the broker checks again.
     if (decision === undefined) return { status: OK }
-    const { backend } = this.#context
+    const backend = this.#context.backend.actingFor(userOf(call))
     let mayBeDone = false
     await withFailoverRetries(backend, topic, END_WITHIN_MS, async () => {
       const address = await backend.leader(topic, brokerName)
@@ -51,7 +50,6 @@ export class ProxyTransactions {
           producerGroup: topic,
           // The client's permission was checked for this topic, and its id may name any message.
           onlyOfTopic: topic,
-          [ON_BEHALF_OF]: userOf(call) || null,
           tranStateTableOffset: Number(halfQueueOffset),
           commitLogOffset: Number(commitLogOffset),
           commitOrRollback: decision,

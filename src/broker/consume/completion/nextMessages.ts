@@ -137,7 +137,7 @@ export class NextMessages {
       (noLite === null ? null : illegal(noLite)) ??
       topicRejection(topic.topicName, topic, null, priority) ??
       validator.rejection(topic, queueId, caller.address) ??
-      validator.senderRejection(topic, clientOf(this.#request, caller)) ??
+      validator.senderRejection(topic, clientOf(this.#request, caller), this.#usage) ??
       validator.check(topic, queueId, false, SENT, this.#usage)
     if (rejection !== null) return rejection
     const lmqNamesAt = light.name(validator.properties, topic)

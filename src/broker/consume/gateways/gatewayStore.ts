@@ -117,8 +117,9 @@ export function gatewayStore(
   /** Two gateways may have the same message, so the second must see what the first stored. */
   const mutex = new KeyedMutex()
   return {
-    async GATEWAY_STORE({ body }, { address, connection }, broker) {
-      const { head, messages } = decodeGatewayStore(body)
+    async GATEWAY_STORE(request, { address, connection }, broker) {
+      const { head, messages } = decodeGatewayStore(request.body)
+      const signer = broker.gate.signerOf(request)
       pops.gateways.recordHeartbeat(crc32(head.gateway), connection, head.isStopping)
       const problem = changesProblem(head.changes)
       if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, problem)
@@ -131,7 +132,10 @@ export function gatewayStore(
         return result
       }
       const run = async (): Promise<void> => {
-        result = await new GatewayRequest(path, pops, quotas, broker, address).run(head, messages)
+        result = await new GatewayRequest(path, pops, quotas, broker, address, signer).run(
+          head,
+          messages
+        )
       }
       await sending.run(head.gateway, () =>
         head.repeated.length === 0 ? run() : mutex.run('repetitions', run)
@@ -214,14 +218,18 @@ class GatewayRequest {
   readonly #quotas: GatewayQuotas
   readonly #broker: Needs
   readonly #address: string
+  /** The gateway's own account. */
+  readonly #signer: string
 
   constructor(
     path: SendPath,
     pops: GatewayPops,
     quotas: GatewayQuotas,
     broker: Needs,
-    address: string
+    address: string,
+    signer: string
   ) {
+    this.#signer = signer
     this.#quotas = quotas
     this.#path = path
     this.#pops = pops
@@ -375,7 +383,7 @@ class GatewayRequest {
     // Using spread syntax here would cost a tenth of the leader's work for the message.
     const head = { flag: 0, sysFlag: 0, bornTimestamp: message.bornTimestamp, reconsumeTimes: 0 }
     const usage = senders?.usageOf(message) ?? null
-    if (usage !== null && !validator.nameSender(usage.name)) return ILLEGAL
+    if (!validator.nameSender(this.#signer, usage)) return ILLEGAL
     const input =
       validator.rejection(topic, queueId, this.#address) ??
       validator.check(topic, queueId, false, IN_CHOSEN_QUEUE, usage) ??

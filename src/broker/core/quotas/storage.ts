@@ -171,13 +171,13 @@ export class AccountStorage {
   #payerOf({ topic, properties }: MessageInput, waits: boolean): string | undefined {
     const realTopic = waits ? (this.#property(properties, REAL_TOPIC) ?? topic) : topic
     const owner = this.ownerOfTopic(realTopic)
-    if (owner !== undefined && isGroupTopic(realTopic)) return owner
-    const sender = this.#property(properties, SENT_BY_NAME)
-    if (sender === undefined)
-      return owner ?? this.ownerOfTopic(this.#property(properties, RETRY_TOPIC) ?? '')
-    // Only a proxy is trusted to name its client.
-    const isProxy = this.#usageOf(sender)?.isSuper === true
-    return (isProxy ? this.#property(properties, SENT_FOR_NAME) : undefined) ?? sender
+    if (isGroupTopic(realTopic)) return owner
+    return (
+      this.#property(properties, SENT_FOR_NAME) ??
+      this.#property(properties, SENT_BY_NAME) ??
+      owner ??
+      this.ownerOfTopic(this.#property(properties, RETRY_TOPIC) ?? '')
+    )
   }
 
   #topicOf(stored: Uint8Array): string {

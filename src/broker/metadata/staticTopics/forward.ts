@@ -3,7 +3,6 @@ import {
   type CodeOf,
   CommandFlag,
   type FieldsOf,
-  ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -11,7 +10,8 @@ import {
   response,
   responseHeader,
   type Segment,
-  textsOf
+  textsOf,
+  USER_FIELDS
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../context.ts'
 import type { StaticTopic } from './mapping.ts'
@@ -67,7 +67,8 @@ export async function querySegment(
   broker: Pick<MetadataContext, 'otherGroups'>
 ): Promise<RemotingCommand> {
   // This broker signs the request, so the other group would believe any account that it names.
-  const { [ON_BEHALF_OF]: _, ...original } = command.extFields ?? {}
+  const original = { ...command.extFields }
+  for (const name of USER_FIELDS) delete original[name]
   const extFields = { ...original, ...textsOf({ ...fields, queueId, lo: false }), bname }
   const flag = command.flag & ~CommandFlag.oneway
   const response = await broker.otherGroups.invoke(

@@ -188,12 +188,13 @@ class Reply {
     const header = this.#header
     const { propertiesSource: source, propertiesAt: at, propertiesBytes } = header
     const settings = topics.find(header.topic)
+    const usage = quotas.of(this.#caller.account)
     const rejection =
       settings === undefined
         ? noTopic(header.topic)
         : validator.scan(source, at, propertiesBytes, this.#body.length)
-          ? (validator.senderRejection(settings, this.#sender) ??
-            validator.check(settings, queueId, false, AT_ONCE, quotas.of(this.#caller.account)))
+          ? (validator.senderRejection(settings, this.#sender, usage) ??
+            validator.check(settings, queueId, false, AT_ONCE, usage))
           : ILLEGAL
     if (rejection !== null) {
       const { topic } = header

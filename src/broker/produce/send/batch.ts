@@ -8,6 +8,8 @@ import {
   ProtocolError,
   type RemotingCommand,
   ResponseCode,
+  SENT_BY,
+  SENT_FOR,
   type SendHeader
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
@@ -165,7 +167,7 @@ function readBatch(
     validator.bodyBytes = reader.bodyEnd - reader.bodyStart
     if (messages.length === 0 && hasLowestPriority(header, topic, properties)) queueId = 0
     const rejection =
-      validator.senderRejection(topic, target) ??
+      validator.senderRejection(topic, target, target.usage) ??
       liteTopicRejection(header, topic, properties) ??
       validator.typeRejection(topic) ??
       validator.check(topic, queueId, false, IN_BATCH, target.usage)
@@ -190,10 +192,10 @@ function illegal(remark: string): SendRejection {
 /**
  * Returns the properties that every message of a batch gets: the header's and the broker's. Omits
  * the UNIQ_KEY that 5.x clients give the whole batch: after the message's own one it would be read
- * as the message's id.
+ * as the message's id. Only the broker names the sender.
  */
 function commonProperties(validator: SendValidator, header: SendHeader): Buffer | null {
   const properties = decodeProperties(header.properties)
-  properties.delete(MessageProperty.UNIQ_KEY)
+  for (const name of [MessageProperty.UNIQ_KEY, SENT_BY, SENT_FOR]) properties.delete(name)
   return validator.commonPairs(encodeProperties(properties))
 }

@@ -197,7 +197,7 @@ export class SendPath implements BatchSender {
     const rules = target.atOnce ? AT_ONCE : SENT
     const queueId = hasLowestPriority(header, topic, properties) ? 0 : target.queueId
     const rejection =
-      validator.senderRejection(topic, target) ??
+      validator.senderRejection(topic, target, target.usage) ??
       liteTopicRejection(header, topic, properties) ??
       validator.check(topic, queueId, isHalf(header, properties), rules, target.usage)
     if (rejection !== null) return this.responses.rejection(rejection, header.version)

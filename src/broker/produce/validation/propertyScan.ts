@@ -1,4 +1,10 @@
-import { ByteRange, MessageProperty, PROPERTIES_BYTES_MAX } from '../../../protocol/index.ts'
+import {
+  ByteRange,
+  MessageProperty,
+  PROPERTIES_BYTES_MAX,
+  SENT_BY,
+  SENT_FOR
+} from '../../../protocol/index.ts'
 
 const NAME_END = 0x01
 const PAIR_END = 0x02
@@ -20,6 +26,8 @@ const LITE_NAME = Buffer.from(MessageProperty.LITE_TOPIC)
 const DISPATCH_NAME = Buffer.from(MessageProperty.INNER_MULTI_DISPATCH)
 const DISPATCH_OFFSETS_NAME = Buffer.from(MessageProperty.INNER_MULTI_QUEUE_OFFSET)
 const TRANSACTION_NAME = Buffer.from(MessageProperty.TRAN_MSG)
+const SENT_BY_NAME = Buffer.from(SENT_BY)
+const SENT_FOR_NAME = Buffer.from(SENT_FOR)
 const TIMER_NAMES = [
   MessageProperty.TIMER_DELAY_SEC,
   MessageProperty.TIMER_DELAY_MS,
@@ -30,6 +38,7 @@ const TIMER_NAMES = [
 const FIRST_OF_DELAY = DELAY_NAME[0]
 const FIRST_OF_WAIT = WAIT_NAME[0]
 const FIRST_OF_POP = POP_NAME[0]
+const FIRST_OF_SENDER = SENT_BY_NAME[0]
 const FIRST_OF_DISPATCH = DISPATCH_NAME[0]
 /** First letter of _SYS_MSG_PRIORITY_ and __LITE_TOPIC. */
 const FIRST_OF_PRIORITY = PRIORITY_NAME[0]
@@ -40,6 +49,10 @@ function startsWith(bytes: Uint8Array, at: number, end: number, name: Uint8Array
   if (at + name.length >= end || bytes[at + name.length] !== NAME_END) return false
   for (let i = 0; i < name.length; i++) if (bytes[at + i] !== name[i]) return false
   return true
+}
+
+function namesSender(bytes: Uint8Array, at: number, end: number): boolean {
+  return startsWith(bytes, at, end, SENT_BY_NAME) || startsWith(bytes, at, end, SENT_FOR_NAME)
 }
 
 function textTo(bytes: Buffer, at: number, end: number): string {
@@ -104,6 +117,9 @@ export class PropertyScan {
   /** Timer properties by name; null if there are none. */
   timers: Map<string, string> | null = null
 
+  /** Whether a pair may be SENT_BY or SENT_FOR. */
+  #mayNameSender: boolean = false
+
   /** Whether the message is deferred before it reaches its queue, for any reason. */
   get isDelayedOrHalf(): boolean {
     return this.isTransaction || this.isTimer || !(this.delayLevel <= 0)
@@ -119,6 +135,7 @@ export class PropertyScan {
     this.lite.start = this.lite.end = 0
     this.dispatch = ''
     this.timers = null
+    this.#mayNameSender = false
     if (length > PROPERTIES_BYTES_MAX) return false
     const end = from + length
     const target = this.bytes
@@ -127,6 +144,7 @@ export class PropertyScan {
     while (at < end) {
       const start = at
       const first = source[at]
+      if (first === FIRST_OF_SENDER) this.#mayNameSender = true
       const isWait = first === FIRST_OF_WAIT && startsWith(source, at, end, WAIT_NAME)
       if (isWait) this.waits = (source[at + WAIT_NAME.length + 1]! | LOWER_CASE) === LETTER_T
       const keep = !(
@@ -241,10 +259,28 @@ export class PropertyScan {
   dropPriority(): void {
     if (this.priority < 0) return
     this.priority = -1
-    this.bytes.copyWithin(this.#priorityAt, this.#priorityEnd, this.length)
-    const removed = this.#priorityEnd - this.#priorityAt
+    this.#remove(this.#priorityAt, this.#priorityEnd)
+  }
+
+  /** Removes SENT_BY and SENT_FOR from the scanned properties. */
+  dropSender(): void {
+    if (!this.#mayNameSender) return
+    for (let at = 0; at < this.length; ) {
+      const end = indexOfEnd(this.bytes, at, this.length) + 1
+      if (namesSender(this.bytes, at, end)) this.#remove(at, end)
+      else at = end
+    }
+  }
+
+  #remove(at: number, end: number): void {
+    const removed = end - at
+    this.bytes.copyWithin(at, end, this.length)
     this.length -= removed
-    if (this.lite.start < this.#priorityEnd) return
+    if (this.#priorityAt >= end) {
+      this.#priorityAt -= removed
+      this.#priorityEnd -= removed
+    }
+    if (this.lite.start < end) return
     this.lite.start -= removed
     this.lite.end -= removed
   }

@@ -2,12 +2,14 @@ import type { Sender } from '../../../access/index.ts'
 import {
   isCompacted,
   isForbiddenForSending,
+  isGroupTopic,
   isLightQueue,
   MessageProperty,
   MessageSysFlag,
   queueOfPriority,
   ResponseCode,
   SENT_BY,
+  SENT_FOR,
   SystemTopic,
   TopicPerm,
   topicProblem,
@@ -35,6 +37,7 @@ const HOST_BITS_V6 = MessageSysFlag.bornHostV6 | MessageSysFlag.storeHostV6
 const IPV6_HOST_BYTES = 20
 const PERCENT = 0x25
 const SENT_BY_NAME = Buffer.from(`${SENT_BY}\u0001`)
+const SENT_FOR_NAME = Buffer.from(`${SENT_FOR}\u0001`)
 const EMPTY = Buffer.alloc(0)
 
 /** Settings that the producer of the first message requests for a new topic. */
@@ -254,27 +257,32 @@ export class SendValidator {
    * Returns why the sender, who may publish to the topic, may not send the scanned message; null if
    * it may, and the message then names its account. Costs three comparisons without accounts.
    */
-  senderRejection({ topicName }: TopicSettings, sender: Sender): SendRejection | null {
+  senderRejection(
+    { topicName }: TopicSettings,
+    sender: Sender,
+    usage: AccountUsage | null
+  ): SendRejection | null {
     const { properties } = this
     // A retry keeps the account of its original sender.
-    if (topicName.charCodeAt(0) !== PERCENT) {
-      const hasAccount = sender.user !== '' && this.#broker.gate.isOn
-      if (hasAccount && !properties.appendText(SENT_BY_NAME, sender.user)) return ILLEGAL
+    if (topicName.charCodeAt(0) !== PERCENT || !isGroupTopic(topicName)) {
+      if (!this.nameSender(sender.user, usage)) return ILLEGAL
       if (properties.dispatch === '') return null
     }
     return destinationRejection(properties, topicName, sender, this.#broker.gate)
   }
 
   /**
-   * Names the account of a gateway's client in a message that is delayed, or that claims another
-   * sender. Other messages keep their properties, as MQTT requires. Returns false if they become
-   * too long.
+   * Names the account that signed the scanned message, and the one for which it did if that is
+   * another. Returns false if the properties become too long.
    */
-  nameSender(account: string): boolean {
+  nameSender(signer: string, usage: AccountUsage | null): boolean {
+    if (!this.#broker.gate.isOn) return true
     const { properties } = this
-    const waits = properties.delayLevel > 0 || properties.isTimer
-    const isNeeded = waits || properties.bytes.subarray(0, properties.length).includes(SENT_BY_NAME)
-    return !isNeeded || properties.appendText(SENT_BY_NAME, account)
+    const isForOther = usage !== null && usage.name !== signer
+    // Brokers pass messages on to other groups as super users, with the SENT_FOR that they have.
+    if (isForOther || usage?.isSuper !== true) properties.dropSender()
+    if (signer !== '' && !properties.appendText(SENT_BY_NAME, signer)) return false
+    return !isForOther || properties.appendText(SENT_FOR_NAME, usage.name)
   }
 
   /**

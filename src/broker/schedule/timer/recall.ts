@@ -29,7 +29,13 @@ const INVALID_TIMESTAMP = 'recall failed, timestamp invalid'
 export function recallMessage(timers: TimerService): Handlers<ScheduleContext> {
   return {
     async RECALL_MESSAGE(request, caller, broker) {
-      const response = await recall(timers, request, clientOf(request, caller), broker)
+      const response = await recall(
+        timers,
+        request,
+        clientOf(request, caller),
+        caller.account,
+        broker
+      )
       // Clients with tracing record only responses that have this field.
       const { regionId } = broker.config.settings
       const region: ResponseTexts<'RECALL_MESSAGE'> = { MSG_REGION: regionId }
@@ -42,13 +48,13 @@ async function recall(
   timers: TimerService,
   { header }: RequestOf<'RECALL_MESSAGE'>,
   sender: Sender,
+  account: string,
   broker: ScheduleContext
 ): Promise<RemotingCommand> {
   const handle = checked(broker, header.topic, header.recallHandle)
   if ('code' in handle) return handle
-  // A proxy names its client, who must be allowed too.
-  const { account = null } = header
-  const senders = account === null ? [sender] : [sender, { ...sender, user: account }]
+  // The client of a proxy must be allowed too.
+  const senders = account === '' ? [sender] : [sender, { ...sender, user: account }]
   const mayRecall = (properties: ReadonlyMap<string, string>): boolean =>
     senders.every(each => mayUseMessage(broker.gate, each, 'change', handle.topic, properties))
   let isLeaderConfirmed = false

@@ -1,5 +1,6 @@
 import { endOfTick } from '../../../platform/index.ts'
 import type { Failure } from '../../../protocol/index.ts'
+import { ITSELF } from '../../cluster/requester.ts'
 import { accepts } from '../../message/subscription.ts'
 import type { PopDelivery } from '../../pop/ackBatcher.ts'
 import { type LeaseHolder, PopLeases } from '../../pop/popLeases.ts'
@@ -270,7 +271,7 @@ export class KeyService {
       lost: () => this.#markLost(keyBatch)
     }
     for (const message of keyBatch.messages) {
-      const delivery = { group, topic, brokerName, liteTopic, handle: message.handle }
+      const delivery = { user: ITSELF, group, topic, brokerName, liteTopic, handle: message.handle }
       keyBatch.leases.set(message, this.#leases.hold(delivery, INVISIBLE_MS, holder))
     }
   }

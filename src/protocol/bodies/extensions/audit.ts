@@ -2,15 +2,12 @@
 import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
 import { enumeration, integer, list, optional, text } from '../../json/schema.ts'
 
-/** Signed field in which a program with one account, such as the console, names its own user. */
-export const ACTOR = '__actor'
-
 const eventFields = {
   /** ISO 8601, in UTC. */
   time: text(),
   /** The account that the request named; empty if it named none. */
   account: text(),
-  /** The user for whom the account claims to act: that of a console or proxy. */
+  /** The user for whom the account claims to act: that of a console, proxy or gateway. */
   onBehalfOf: optional(text()),
   /** Address of the client. */
   address: text(),

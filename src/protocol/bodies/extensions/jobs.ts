@@ -15,7 +15,7 @@ export const SCHEDULED_AT_MS = 'SCHEDULED_AT_MS'
 
 /** Property that a broker with access control adds to each message: the account that sent it. */
 export const SENT_BY = 'SENT_BY'
-/** Property that a proxy adds, whose own account is in SENT_BY: the account of its client. */
+/** Property with the account for which the server in SENT_BY has sent. Only brokers write it. */
 export const SENT_FOR = 'SENT_FOR'
 
 const jobFields = {

@@ -2,12 +2,6 @@
 import { type Bean, bean } from '../../json/bean.ts'
 import { boolean, integer, list, optional, text } from '../../json/schema.ts'
 
-/**
- * Field with which a proxy names the account of the client for which it sends a request. Brokers
- * ignore it unless the sender is an operator.
- */
-export const ON_BEHALF_OF = '__account'
-
 /** One number for each kind of quota. */
 export interface QuotaValues {
   /** Bytes per second that the account sends, as they are stored. */

@@ -78,9 +78,8 @@ export const sendRequests = {
     response: { outcome: optText },
     permission: servers
   }),
-  /** A proxy names its client in `account`. */
   RECALL_MESSAGE: define(370, ['leader', 'writes'], {
-    fields: { producerGroup: optText, topic: text, recallHandle: text, account: optText },
+    fields: { producerGroup: optText, topic: text, recallHandle: text },
     response: { msgId: text, MSG_REGION: optText },
     permission: { actions: PUB, topic: 'topic', text: OTHER_ACCOUNTS }
   }),
