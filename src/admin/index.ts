@@ -1,4 +1,6 @@
 export type { ClusterTrack, LocatedCopy } from '../protocol/index.ts'
+export * as authCommands from './access/authCommands.ts'
+export * as quotaCommands from './access/quotaCommands.ts'
 export { type Command, type CommandContext, command, emitted } from './cli/command.ts'
 export { readToolCredentials } from './cli/credentials.ts'
 export { CommandError, UsageError } from './cli/errors.ts'
@@ -13,16 +15,26 @@ export {
   type Values,
   value
 } from './cli/options.ts'
+export * as brokerCommands from './cluster/brokerCommands.ts'
 export { callLeader } from './cluster/leaders.ts'
+export * as listCommands from './cluster/listCommands.ts'
+export * as memberCommands from './cluster/memberCommands.ts'
 export { durationText, MigratingGroup, runMigrationStep } from './cluster/migrationSteps.ts'
 export { hasNoSpareVoter, memberState } from './cluster/raftCommands.ts'
+export * as groupCommands from './groups/groupCommands.ts'
+export * as keyCommands from './groups/keyCommands.ts'
 export { keyProgressOf } from './groups/keyCommands.ts'
+export * as offsetCommands from './groups/offsetCommands.ts'
 export {
   availableActions,
   trackMessage
 } from './messages/clusterTrack.ts'
+export { discardDeadLetters } from './messages/discardCommand.ts'
+export * as jobCommands from './messages/jobCommands.ts'
 export { queryMsgById } from './messages/messageQueries.ts'
 export { messageTracks } from './messages/messageTrack.ts'
+export * as remedyCommands from './messages/remedyCommands.ts'
+export { resendDeadLetters } from './messages/resendCommand.ts'
 export { resentMsOf } from './messages/resolvedLetters.ts'
 export { sendMessage } from './messages/sendCommand.ts'
 export { COMMANDS, runCommand, runMqadmin } from './mqadmin.ts'
@@ -32,3 +44,4 @@ export { parseLimit } from './text/quotaText.ts'
 export { spreadTo } from './topics/spreadCommand.ts'
 export { finishStaticChange, growStaticTopic } from './topics/staticTopicCommands.ts'
 export { type SpreadChange, topicChangeText } from './topics/topicChanges.ts'
+export * as topicCommands from './topics/topicCommands.ts'

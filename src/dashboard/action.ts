@@ -27,8 +27,32 @@ export class FileArg {
   }
 }
 
-/** Arguments of an `mqadmin` command line, without the program's name and `-n`. */
-export type CommandArgs = readonly (string | Secret | FileArg)[]
+export type Word = string | Secret | FileArg
+
+/** An `mqadmin` command with its arguments, without `-n`. */
+export interface CommandLine {
+  readonly command: Command
+  readonly words: readonly Word[]
+}
+
+/** Options of a command by their long names. An option without a value is passed if it is true. */
+type Arguments<V> = { readonly [Name in keyof V]?: Word | number | boolean | undefined }
+
+/** Creates a command line. It shows `options` by their letters, and `spelledOut` by their names. */
+export function commandLine<R, V>(
+  command: Command<R, V>,
+  options: NoInfer<Arguments<V>>,
+  spelledOut: NoInfer<Arguments<V>> = {}
+): CommandLine {
+  const all = Object.entries({ ...options, ...spelledOut } as Arguments<Record<string, unknown>>)
+  const words = all.flatMap(([long, value]): Word[] => {
+    const { short, takesValue } = command.options[long]!
+    const name = short === '' || long in spelledOut ? `--${long}` : `-${short}`
+    if (takesValue === false) return value === true ? [name] : []
+    return value === undefined ? [] : [name, typeof value === 'object' ? value : String(value)]
+  })
+  return { command, words }
+}
 
 /** Returns the first result that an action received from this command. */
 export type ResultOf = <R>(command: Command<R>) => R
@@ -70,7 +94,7 @@ export interface Action<F extends z.ZodObject = z.ZodObject> {
    * or groups. Rejects, for example with NotFoundError, if the action does not apply.
    */
   readonly effect: (input: z.output<F>, scope: Scope) => Promise<readonly string[]>
-  readonly commands?: (input: z.output<F>, source: ClusterSource) => Promise<readonly CommandArgs[]>
+  readonly commands?: (input: z.output<F>, source: ClusterSource) => Promise<readonly CommandLine[]>
   /** Changes the console's own state. */
   readonly change?: (input: z.output<F>, source: ClusterSource) => Promise<void>
   /** Returns a failure that the results report although the commands succeeded, or null. */
@@ -120,14 +144,12 @@ export async function locations(source: ClusterSource): Promise<readonly string[
   return [...names, ...(single.length > names.length ? single.sort() : [])]
 }
 
-/**
- * Returns the option that selects a location: `-c cluster`, or `-b host:port` of a broker group's
- * leader.
- */
-export async function locationArgs(source: ClusterSource, location: string): Promise<CommandArgs> {
-  const [cluster = '', broker] = location.split('/')
-  if (broker === undefined) return ['-c', cluster]
-  return ['-b', await source.leaderOf(broker)]
+/** The option that selects a cluster, or a broker group by one of its members. */
+export type Location = { readonly clusterName: string } | { readonly brokerAddr: string }
+
+export async function locationOptions(source: ClusterSource, location: string): Promise<Location> {
+  const [clusterName = '', broker] = location.split('/')
+  return broker === undefined ? { clusterName } : { brokerAddr: await source.leaderOf(broker) }
 }
 
 /** Returns whether a broker group belongs to a location. */

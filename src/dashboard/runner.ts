@@ -1,13 +1,14 @@
 import { z } from 'zod'
-import { COMMANDS, type Command, runCommand, type ToolCredentials } from '../admin/index.ts'
+import { type Command, runCommand, type ToolCredentials } from '../admin/index.ts'
 import { type Platform, reasonOf } from '../platform/index.ts'
 import {
   type Action,
-  type CommandArgs,
+  type CommandLine,
   FileArg,
   type ResultOf,
   type Scope,
-  Secret
+  Secret,
+  type Word
 } from './action.ts'
 import type { Audit } from './audit.ts'
 import { translator } from './texts/texts.ts'
@@ -62,7 +63,7 @@ export class Runner {
   async preview(action: Action, input: z.output<Action['fields']>, scope: Scope): Promise<Preview> {
     const effect = [...(await action.effect(input, scope))]
     const commands = (await action.commands?.(input, scope.source)) ?? []
-    return { effect, commands: commands.map(words => this.#line(scope, words)) }
+    return { effect, commands: commands.map(line => this.#line(scope, line)) }
   }
 
   /**
@@ -77,7 +78,7 @@ export class Runner {
   ): Promise<Outcome> {
     const effect = [...(await action.effect(input, { ...scope, translate: translator('en') }))]
     const lines = (await action.commands?.(input, scope.source)) ?? []
-    const commands = lines.map(words => this.#line(scope, words))
+    const commands = lines.map(line => this.#line(scope, line))
     const record = (outcome: string): Promise<void> =>
       this.#audit.write({
         atMs: this.#platform.clock.wallMs(),
@@ -90,8 +91,8 @@ export class Runner {
     await record('started')
     const transcript: Transcript = { output: '', summary: '', firstResults: new Map() }
     try {
-      for (const words of lines)
-        await this.#run([...words, ...nameServers(scope)], user, transcript)
+      for (const { command, words } of lines)
+        await this.#run({ command, words: [...words, ...nameServers(scope)] }, user, transcript)
       await action.change?.(input, scope.source)
     } catch (error) {
       await record(reasonOf(error))
@@ -105,8 +106,7 @@ export class Runner {
     return { commands, output, summary, resultOf }
   }
 
-  async #run([name, ...words]: CommandArgs, user: string, transcript: Transcript): Promise<void> {
-    const command = COMMANDS.find(each => each.name === name)!
+  async #run({ command, words }: CommandLine, user: string, transcript: Transcript): Promise<void> {
     const argv: string[] = []
     for (const word of words) argv.push(await this.#argument(word))
     const problems: string[] = []
@@ -130,7 +130,7 @@ export class Runner {
   }
 
   /** Returns what the command receives. */
-  async #argument(word: CommandArgs[number]): Promise<string> {
+  async #argument(word: Word): Promise<string> {
     if (word instanceof Secret) return word.value
     if (typeof word === 'string') return word
     const { disk } = this.#platform
@@ -144,14 +144,14 @@ export class Runner {
   }
 
   /** Formats a command line for a POSIX shell. */
-  #line(scope: Scope, words: CommandArgs): string {
-    return ['mqadmin', ...words, ...nameServers(scope)]
+  #line(scope: Scope, { command, words }: CommandLine): string {
+    return ['mqadmin', command.name, ...words, ...nameServers(scope)]
       .map(word => quoted(word instanceof FileArg ? this.#pathOf(word) : word))
       .join(' ')
   }
 }
 
-function nameServers({ source }: Scope): CommandArgs {
+function nameServers({ source }: Scope): string[] {
   return ['-n', source.admin.nameServers.addresses.join(';')]
 }
 

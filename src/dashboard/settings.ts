@@ -1,9 +1,10 @@
 import type { z } from 'zod'
 import {
   type Action,
-  type CommandArgs,
+  type CommandLine,
   isIn,
-  locationArgs,
+  type Location,
+  locationOptions,
   locations,
   type Scope
 } from './action.ts'
@@ -32,10 +33,8 @@ export interface Kind<S extends object, P extends { cluster: string; broker: str
   readonly created: (name: string, place: string, settings: S, translate: Translate) => string
   /** Returns the side effects of a change. */
   readonly warnings?: (before: S, after: S, translate: Translate) => readonly string[]
-  /** `mqadmin` command that creates or changes. */
-  readonly command: string
-  /** Returns the command's arguments after the location and name. */
-  readonly words: (settings: S, before: P | undefined) => CommandArgs
+  /** Returns the `mqadmin` command that creates or changes. */
+  readonly command: (at: Location, name: string, settings: S, before: P | undefined) => CommandLine
   readonly pathOf: (name: string) => string
 }
 
@@ -53,11 +52,11 @@ export function settingsActions<S extends object, P extends { cluster: string; b
   const shared = {
     fields,
     choices: async (source: ClusterSource) => ({ place: await locations(source) }),
-    commands: async (input: Input, source: ClusterSource): Promise<CommandArgs[]> => {
+    commands: async (input: Input, source: ClusterSource): Promise<CommandLine[]> => {
       const name = nameIn(input)
       const [before] = await located(source, name, input.place)
-      const at = await locationArgs(source, input.place)
-      return [[kind.command, ...at, `-${field[0]}`, name, ...kind.words(input, before)]]
+      const at = await locationOptions(source, input.place)
+      return [kind.command(at, name, input, before)]
     },
     next: (input: Input) => kind.pathOf(nameIn(input))
   }

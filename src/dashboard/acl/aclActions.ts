@@ -1,13 +1,15 @@
 import { z } from 'zod'
+import { authCommands } from '../../admin/index.ts'
 import { ACTIONS } from '../../protocol/index.ts'
 import {
   type Action,
   action,
-  type CommandArgs,
+  type CommandLine,
+  commandLine,
   isIn,
   labelled,
-  locationArgs,
   locationField,
+  locationOptions,
   locations,
   nameField,
   Secret
@@ -51,11 +53,12 @@ export const createUser = action({
     ]
   },
   commands: async ({ user, place, password, type }, source) => [
-    [
-      'createUser',
-      ...(await locationArgs(source, place)),
-      ...['-u', user, '-p', new Secret(password), '-t', type]
-    ]
+    commandLine(authCommands.createUser, {
+      ...(await locationOptions(source, place)),
+      username: user,
+      password: new Secret(password),
+      userType: type
+    })
   ],
   next
 })
@@ -112,13 +115,14 @@ export const changeUser = action({
     return changes.length === 0 ? [translate('Changes nothing.')] : changes
   },
   commands: async ({ user, place, password, keepOldSeconds, type, status }, source) => [
-    [
-      'updateUser',
-      ...(await locationArgs(source, place)),
-      ...['-u', user, '-t', type, '-s', status],
-      ...(password === undefined ? [] : ['-p', new Secret(password)]),
-      ...(keepOldSeconds === undefined ? [] : ['-k', String(keepOldSeconds)])
-    ]
+    commandLine(authCommands.updateUser, {
+      ...(await locationOptions(source, place)),
+      username: user,
+      userType: type,
+      userStatus: status,
+      password: password === undefined ? undefined : new Secret(password),
+      keepOldSeconds
+    })
   ],
   next
 })
@@ -135,7 +139,10 @@ export const deleteUser = action({
     return [translate('Deletes the user {0} with {1} policies.', user, policies.length)]
   },
   commands: async ({ user, place }, source) => [
-    ['deleteUser', ...(await locationArgs(source, place)), '-u', user]
+    commandLine(authCommands.deleteUser, {
+      ...(await locationOptions(source, place)),
+      username: user
+    })
   ],
   next
 })
@@ -182,7 +189,7 @@ export const createPolicy = action({
       translate('{0}: {1} {2} on {3}.', user, translate(decision), permissions.join(', '), resource)
     ]
   },
-  commands: (input, source) => policyCommands('createAcl', input, source),
+  commands: (input, source) => policyCommands(authCommands.createAcl, input, source),
   next
 })
 
@@ -207,7 +214,7 @@ export const changePolicy = action({
       translate('{0}: {1} {2} on {3}.', user, translate(decision), permissions.join(', '), resource)
     ]
   },
-  commands: (input, source) => policyCommands('updateAcl', input, source),
+  commands: (input, source) => policyCommands(authCommands.updateAcl, input, source),
   next
 })
 
@@ -222,7 +229,11 @@ export const deletePolicy = action({
     return [translate('Before: {0} {1} on {2}.', decision, actions.join(', '), resource)]
   },
   commands: async ({ user, place, resource }, source) => [
-    ['deleteAcl', ...(await locationArgs(source, place)), '-s', `User:${user}`, '-r', resource]
+    commandLine(authCommands.deleteAcl, {
+      ...(await locationOptions(source, place)),
+      subject: `User:${user}`,
+      resources: resource
+    })
   ],
   next
 })
@@ -275,16 +286,18 @@ async function requirePolicy(
 }
 
 async function policyCommands(
-  command: string,
+  command: typeof authCommands.createAcl,
   { user, place, resource, permissions, decision, from }: PolicyFields,
   source: ClusterSource
-): Promise<CommandArgs[]> {
+): Promise<CommandLine[]> {
   return [
-    [
-      command,
-      ...(await locationArgs(source, place)),
-      ...['-s', `User:${user}`, '-r', resource, '-a', permissions.join(','), '-d', decision],
-      ...(from ? ['-i', from] : [])
-    ]
+    commandLine(command, {
+      ...(await locationOptions(source, place)),
+      subject: `User:${user}`,
+      resources: resource,
+      actions: permissions.join(','),
+      decision,
+      sourceIp: from || undefined
+    })
   ]
 }

@@ -1,10 +1,12 @@
 import { z } from 'zod'
+import { brokerCommands, memberCommands } from '../../admin/index.ts'
 import type { RaftMember, RaftStatus } from '../../client/index.ts'
 import {
   type Action,
   action,
-  type CommandArgs,
+  commandLine,
   countField,
+  type Location,
   labelled,
   nameField,
   Secret
@@ -30,9 +32,15 @@ export const changeSetting = action({
     const before = await settingOf(source, address, setting)
     return [`${address}: ${setting} ${before} → ${redactedValue(setting, value)}`]
   },
-  commands: ({ address, setting, value }) => {
+  commands: async ({ address, setting, value }) => {
     const word = redactedValue(setting, value) === value ? value : new Secret(value)
-    return Promise.resolve([['updateBrokerConfig', '-b', address, '-k', setting, '-v', word]])
+    return [
+      commandLine(brokerCommands.updateBrokerConfig, {
+        brokerAddr: address,
+        key: setting,
+        value: word
+      })
+    ]
   },
   next: ({ address }) => `/brokers/${encodeURIComponent(address)}`
 })
@@ -66,7 +74,10 @@ export const transferLeadership = action({
     ]
   },
   commands: async ({ broker, node }, source) => [
-    ['raftTransferLeader', ...(await groupArgs(source, broker)), '-i', node]
+    commandLine(memberCommands.raftTransferLeader, {
+      ...(await groupOptions(source, broker)),
+      nodeId: node
+    })
   ],
   next: () => '/'
 })
@@ -102,12 +113,11 @@ export const addMember = action({
     }
   },
   commands: async ({ broker, node, priority }, source) => [
-    [
-      'raftAddMember',
-      ...(await groupArgs(source, broker)),
-      ...['-i', node],
-      ...(priority === 0 ? [] : ['-p', String(priority)])
-    ]
+    commandLine(memberCommands.raftAddMember, {
+      ...(await groupOptions(source, broker)),
+      nodeId: node,
+      priority: priority || undefined
+    })
   ],
   next: () => '/'
 })
@@ -133,7 +143,10 @@ export const removeMember = action({
     ]
   },
   commands: async ({ broker, node }, source) => [
-    ['raftRemoveMember', ...(await groupArgs(source, broker)), '-i', node]
+    commandLine(memberCommands.raftRemoveMember, {
+      ...(await groupOptions(source, broker)),
+      nodeId: node
+    })
   ],
   next: () => '/'
 })
@@ -175,10 +188,10 @@ async function raftOf(source: ClusterSource, broker: string): Promise<RaftStatus
  * Returns the option that selects a Raft group. It uses the cluster, so that the command survives a
  * failover, or a member if the cluster has other groups.
  */
-async function groupArgs(source: ClusterSource, broker: string): Promise<CommandArgs> {
+async function groupOptions(source: ClusterSource, broker: string): Promise<Location> {
   const { cluster, address } = await groupOf(source, broker)
   const groups = (await source.clusters()).clusters.get(cluster) ?? []
-  return groups.length === 1 ? ['-c', cluster] : ['-b', address]
+  return groups.length === 1 ? { clusterName: cluster } : { brokerAddr: address }
 }
 
 function memberOf({ members }: RaftStatus, node: string): RaftMember {

@@ -1,6 +1,10 @@
 import { z } from 'zod'
-import { resentMsOf } from '../../admin/index.ts'
-import { type Action, action, labelled, nameField, type Scope } from '../action.ts'
+import {
+  discardDeadLetters as discard,
+  resendDeadLetters as resend,
+  resentMsOf
+} from '../../admin/index.ts'
+import { type Action, action, commandLine, labelled, nameField, type Scope } from '../action.ts'
 import { NotFoundError, TextError } from '../errors.ts'
 import { membersText } from '../groups/groupActions.ts'
 import { messageById, messageName } from '../messages/message.ts'
@@ -76,10 +80,9 @@ export const resendDeadLetters = action({
       await membersText(source, group, translate)
     ]
   },
-  commands: ({ group, ids }) =>
-    Promise.resolve([
-      ['resendDeadLetters', '-g', group, ...(ids === undefined ? [] : ['-i', ids.join(',')])]
-    ]),
+  commands: async ({ group, ids }) => [
+    commandLine(resend, { groupName: group, msgId: ids?.join(',') })
+  ],
   next
 })
 
@@ -106,15 +109,10 @@ const discardDeadLetters = action({
       translate('They stay in the list, and can be resent individually until they expire.')
     ]
   },
-  commands: ({ group, ids, beforeMs }) =>
-    Promise.resolve([
-      [
-        'discardDeadLetters',
-        '-g',
-        group,
-        ...(ids === undefined ? ['-e', String(beforeMs ?? 'now')] : ['-i', ids.join(',')])
-      ]
-    ]),
+  commands: async ({ group, ids, beforeMs }) => {
+    const end = ids === undefined ? (beforeMs ?? 'now') : undefined
+    return [commandLine(discard, { groupName: group, msgId: ids?.join(','), end })]
+  },
   next
 })
 

@@ -1,9 +1,11 @@
 import { z } from 'zod'
+import { groupCommands, offsetCommands } from '../../admin/index.ts'
 import { type MessageQueue, subscribeQueues } from '../../client/index.ts'
 import { GroupRetryPolicy } from '../../protocol/index.ts'
 import {
   type Action,
   action,
+  commandLine,
   countField,
   labelled,
   locationField,
@@ -64,21 +66,24 @@ export const [createGroup, changeGroup] = settingsActions<Settings, LocatedGroup
   }),
   created: (group, place, _, translate) =>
     translate('Creates the consumer group {0} on each broker of {1}.', group, place),
-  command: 'updateSubGroup',
-  words: ({ mayConsume, mayBroadcast, inOrder, retries, retryQueues }, before) => [
-    ...['-s', String(mayConsume), '-d', String(mayBroadcast)],
-    ...['-o', String(inOrder), '-r', String(retries), '-q', String(retryQueues)],
-    // The command resets any setting that is not passed.
-    ...(before === undefined
-      ? []
-      : [
-          ...['-m', String(before.config.consumeFromMinEnable)],
-          ...['-i', String(before.config.brokerId)],
-          ...['-w', String(before.config.whichBrokerWhenConsumeSlowly)],
-          ...['-a', String(before.config.notifyConsumerIdsChangedEnable)],
-          ...['-p', GroupRetryPolicy.encode(before.config.groupRetryPolicy).toString()]
-        ])
-  ],
+  command: (at, groupName, settings, before) => {
+    const kept = before?.config
+    return commandLine(groupCommands.updateSubGroup, {
+      ...at,
+      groupName,
+      consumeEnable: settings.mayConsume,
+      consumeBroadcastEnable: settings.mayBroadcast,
+      consumeMessageOrderly: settings.inOrder,
+      retryMaxTimes: settings.retries,
+      retryQueueNums: settings.retryQueues,
+      // The command resets any setting that is not passed.
+      consumeFromMinEnable: kept?.consumeFromMinEnable,
+      brokerId: kept?.brokerId,
+      whichBrokerWhenConsumeSlowly: kept?.whichBrokerWhenConsumeSlowly,
+      notifyConsumerIdsChanged: kept?.notifyConsumerIdsChangedEnable,
+      groupRetryPolicy: kept && GroupRetryPolicy.encode(kept.groupRetryPolicy).toString()
+    })
+  },
   pathOf: group => groupPath({ group })
 })
 
@@ -101,15 +106,13 @@ export const deleteGroup = action({
   },
   commands: async ({ group }, source) => {
     const clusters = new Set((await groupConfigs(source, group)).map(({ cluster }) => cluster))
-    return [...clusters].map(cluster => [
-      'deleteSubGroup',
-      '-c',
-      cluster,
-      '-g',
-      group,
-      '-r',
-      'true'
-    ])
+    return [...clusters].map(clusterName =>
+      commandLine(groupCommands.deleteSubGroup, {
+        clusterName,
+        groupName: group,
+        removeOffset: true
+      })
+    )
   },
   next: () => '/groups'
 })
@@ -127,8 +130,9 @@ export const resetOffset = action({
     ).meta({ input: 'datetime-local' })
   }),
   effect: ({ group, topic, time }, scope) => offsetChangeEffect(scope, group, topic, timeOf(time)),
-  commands: ({ group, topic, time }) =>
-    Promise.resolve([['resetOffsetByTime', '-g', group, '-t', topic, '-s', String(timeOf(time))]]),
+  commands: async ({ group, topic, time }) => [
+    commandLine(offsetCommands.resetOffsetByTime, { group, topic, timestamp: timeOf(time)! })
+  ],
   next: groupPath
 })
 
@@ -139,8 +143,9 @@ export const skipBacklog = action({
   isComplete: true,
   isDangerous: true,
   effect: ({ group, topic }, scope) => offsetChangeEffect(scope, group, topic, null),
-  commands: ({ group, topic }) =>
-    Promise.resolve([['skipAccumulatedMessage', '-g', group, '-t', topic]]),
+  commands: async ({ group, topic }) => [
+    commandLine(offsetCommands.skipAccumulatedMessage, { group, topic })
+  ],
   next: groupPath
 })
 

@@ -1,8 +1,8 @@
 /** The keys of a group in a topic that is ordered by key: their page, and actions for one key. */
 import { html } from 'hono/html'
 import { z } from 'zod'
-import { keyProgressOf } from '../../admin/index.ts'
-import { type Action, action, labelled, nameField, type Scope } from '../action.ts'
+import { keyCommands, keyProgressOf } from '../../admin/index.ts'
+import { type Action, action, commandLine, labelled, nameField, type Scope } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
 import { type Html, type PageQuery, page, timeOf, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
@@ -151,10 +151,6 @@ const keyFields = z.object({
 })
 type KeyFields = z.output<typeof keyFields>
 
-function keyArgs({ group, topic, key }: KeyFields): string[] {
-  return ['-g', group, '-t', topic, '-k', key]
-}
-
 /** Describes how many messages wait after the key's first one. Rejects if it has none. */
 async function backlogText(
   { group, topic, key }: KeyFields,
@@ -180,7 +176,9 @@ export const KEY_ACTIONS: readonly Action[] = [
       ),
       await backlogText(named, scope)
     ],
-    commands: named => Promise.resolve([['retryKey', ...keyArgs(named)]]),
+    commands: async ({ group, topic, key }) => [
+      commandLine(keyCommands.retryKey, { group, topic, key })
+    ],
     next: keysPath
   }),
   action({
@@ -197,7 +195,9 @@ export const KEY_ACTIONS: readonly Action[] = [
       ),
       await backlogText(named, scope)
     ],
-    commands: named => Promise.resolve([['skipKey', ...keyArgs(named)]]),
+    commands: async ({ group, topic, key }) => [
+      commandLine(keyCommands.skipKey, { group, topic, key })
+    ],
     next: keysPath
   }),
   action({
@@ -216,8 +216,9 @@ export const KEY_ACTIONS: readonly Action[] = [
         translate('{0} receives the messages of {1} again from that time, in order.', group, key)
       ]
     },
-    commands: ({ time, ...named }) =>
-      Promise.resolve([['rewindKey', ...keyArgs(named), '-s', String(timeOf(time))]]),
+    commands: async ({ group, topic, key, time }) => [
+      commandLine(keyCommands.rewindKey, { group, topic, key, timestamp: timeOf(time)! })
+    ],
     next: keysPath
   })
 ]

@@ -1,8 +1,9 @@
 /** Recurring jobs: their list, and the action that removes one. */
 import { html } from 'hono/html'
 import { z } from 'zod'
+import { jobCommands } from '../../admin/index.ts'
 import { REPEATING_JOB } from '../../protocol/index.ts'
-import { type Action, action, labelled, nameField } from '../action.ts'
+import { type Action, action, commandLine, labelled, nameField } from '../action.ts'
 import { NotFoundError } from '../errors.ts'
 import { preview } from '../messages/bodies.ts'
 import { matchesSearch, PAGINATION_FIELDS, page, paginate, tablePageSchema } from '../page.ts'
@@ -104,7 +105,9 @@ export const JOB_ACTIONS: readonly Action[] = [
         translate('An application that defines the job at startup will recreate it.')
       ]
     },
-    commands: ({ topic, key }) => Promise.resolve([['removeRepeatingJob', '-t', topic, '-k', key]]),
+    commands: async ({ topic, key }) => [
+      commandLine(jobCommands.removeRepeatingJob, { topic, key })
+    ],
     next: () => '/jobs'
   })
 ]

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { queryMsgById } from '../../admin/index.ts'
 import { compareText } from '../../client/index.ts'
-import { type Action, action, labelled, nameField, type ResultOf } from '../action.ts'
+import { type Action, action, commandLine, labelled, nameField, type ResultOf } from '../action.ts'
 import { TextError } from '../errors.ts'
 import { connections } from '../groups/groups.ts'
 import type { ClusterSource } from '../source.ts'
@@ -46,9 +46,8 @@ export const consumeMessage = action({
     const { groups } = await loadMessageStates(source, id)
     const own = groups.find(each => each.name === group)
     const copyId = own?.isCorrected === true ? own.copyId : id
-    return [
-      ['queryMsgById', '-i', copyId, '-g', group, '-d', await memberOf(source, group, client)]
-    ]
+    const clientId = await memberOf(source, group, client)
+    return [commandLine(queryMsgById, { msgId: copyId, consumerGroup: group, clientId })]
   },
   summary: resultOf => consumerResult(resultOf).remark ?? '',
   problem: resultOf =>

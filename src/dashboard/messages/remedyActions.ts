@@ -1,7 +1,8 @@
 /** Actions that retry, skip, resend or cancel a single message. */
 import { isUtf8 } from 'node:buffer'
 import { z } from 'zod'
-import { type Action, action, labelled, nameField, type Scope } from '../action.ts'
+import { jobCommands, remedyCommands } from '../../admin/index.ts'
+import { type Action, action, commandLine, labelled, nameField, type Scope } from '../action.ts'
 import { TextError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
 import { messagePath } from '../views/html.ts'
@@ -41,9 +42,9 @@ async function requireActionable(
   throw new TextError('The state of the message for {0} has changed. Check it again.', [group])
 }
 
-async function messageArgs(source: ClusterSource, { id, group }: MessageFields): Promise<string[]> {
+async function messageOptions(source: ClusterSource, { id, group }: MessageFields) {
   const { topic, uniqueId } = await loadMessageStates(source, id)
-  return ['-t', topic, '-g', group, '-i', uniqueId]
+  return { topic, group, msgId: uniqueId }
 }
 
 const next = ({ id }: { id: string }): string => messagePath(id)
@@ -63,7 +64,9 @@ const retryMessage = action({
       ...inProgressWarning(groupState, translate)
     ]
   },
-  commands: async (named, source) => [['retryMessage', ...(await messageArgs(source, named))]],
+  commands: async (named, source) => [
+    commandLine(remedyCommands.retryMessage, await messageOptions(source, named))
+  ],
   summary,
   next
 })
@@ -82,7 +85,9 @@ const skipMessage = action({
       : 'The message {1} of {2} becomes a dead letter of {0}, which continues without it.'
     return [translate(text, named.group, name, topic), ...inProgressWarning(groupState, translate)]
   },
-  commands: async (named, source) => [['skipMessage', ...(await messageArgs(source, named))]],
+  commands: async (named, source) => [
+    commandLine(remedyCommands.skipMessage, await messageOptions(source, named))
+  ],
   summary,
   next
 })
@@ -112,7 +117,9 @@ const resendMessage = action({
   fields,
   isComplete: true,
   effect: resendEffect,
-  commands: async (named, source) => [['resendMessage', ...(await messageArgs(source, named))]],
+  commands: async (named, source) => [
+    commandLine(remedyCommands.resendMessage, await messageOptions(source, named))
+  ],
   summary,
   next
 })
@@ -157,7 +164,12 @@ const correctMessage = action({
     // Browsers end each line of a form with CR LF.
     const hadReturns = (await bodyOf(source, named)).includes('\r')
     const text = hadReturns ? body : body.replaceAll('\r\n', '\n')
-    return [['resendMessage', ...(await messageArgs(source, named)), '-p', text]]
+    return [
+      commandLine(remedyCommands.resendMessage, {
+        ...(await messageOptions(source, named)),
+        body: text
+      })
+    ]
   },
   summary,
   next
@@ -196,7 +208,7 @@ const deliverMessageNow = action({
   },
   commands: async ({ id }, source) => {
     const { topic, uniqueId } = await loadMessageStates(source, id)
-    return [['deliverMessageNow', '-t', topic, '-i', uniqueId]]
+    return [commandLine(jobCommands.deliverMessageNow, { topic, msgId: uniqueId })]
   },
   summary,
   next
@@ -214,7 +226,7 @@ const cancelMessage = action({
   },
   commands: async ({ id }, source) => {
     const { topic, uniqueId } = await loadMessageStates(source, id)
-    return [['cancelMessage', '-t', topic, '-i', uniqueId]]
+    return [commandLine(jobCommands.cancelMessage, { topic, msgId: uniqueId })]
   },
   summary,
   next

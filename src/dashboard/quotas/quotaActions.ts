@@ -1,7 +1,15 @@
 import { z } from 'zod'
-import { parseLimit } from '../../admin/index.ts'
+import { parseLimit, quotaCommands } from '../../admin/index.ts'
 import type { QuotaKind, QuotaLimits } from '../../client/index.ts'
-import { action, isIn, labelled, locationArgs, locationField, locations } from '../action.ts'
+import {
+  action,
+  commandLine,
+  isIn,
+  labelled,
+  locationField,
+  locationOptions,
+  locations
+} from '../action.ts'
 import { NotFoundError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
 import { KINDS, QUOTA_TITLES } from './quotas.ts'
@@ -83,18 +91,15 @@ const changeQuotas = action({
     return changes.length === 0 ? [translate('Changes nothing.')] : changes
   },
   commands: async (input, source) => {
-    const target = [
-      ...(await locationArgs(source, input.place)),
-      ...(input.user ? ['-u', input.user] : ['-d'])
-    ]
-    const removed = KINDS.filter(kind => input[kind] === 'default')
-    const options = KINDS.flatMap(kind => {
-      const text = input[kind] ?? 'default'
-      return text === 'default' ? [] : [`--${kind}`, text]
-    })
+    const { updateQuota, deleteQuota } = quotaCommands
+    const at = await locationOptions(source, input.place)
+    const target = { ...at, username: input.user || undefined, default: !input.user }
+    const quotas = KINDS.filter(kind => input[kind] === 'default').join(',')
+    const changed = KINDS.filter(kind => (input[kind] ?? 'default') !== 'default')
+    const limits = Object.fromEntries(changed.map(kind => [kind, input[kind]]))
     return [
-      ...(options.length === 0 ? [] : [['updateQuota', ...target, ...options]]),
-      ...(removed.length === 0 ? [] : [['deleteQuota', ...target, '-q', removed.join(',')]])
+      ...(changed.length === 0 ? [] : [commandLine(updateQuota, target, limits)]),
+      ...(quotas === '' ? [] : [commandLine(deleteQuota, { ...target, quotas })])
     ]
   },
   next: () => '/quotas'

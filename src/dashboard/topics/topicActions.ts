@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { sendMessage as send, topicCommands } from '../../admin/index.ts'
 import { compareText } from '../../client/index.ts'
 import {
   gapsOf,
@@ -7,7 +8,15 @@ import {
   TopicSysFlag,
   TYPE_ATTRIBUTE
 } from '../../protocol/index.ts'
-import { type Action, action, countField, labelled, locationField, nameField } from '../action.ts'
+import {
+  type Action,
+  action,
+  commandLine,
+  countField,
+  labelled,
+  locationField,
+  nameField
+} from '../action.ts'
 import { settingsActions } from '../settings.ts'
 import type { Translate } from '../texts/texts.ts'
 import { type LocatedTopic, routeOf, topicConfigs, topicPath } from './topics.ts'
@@ -75,17 +84,20 @@ export const [createTopic, changeTopic] = settingsActions<Settings, LocatedTopic
     readQueues < before.readQueues
       ? [translate('Messages in the queues from {0} on can no longer be read.', readQueues)]
       : [],
-  command: 'updateTopic',
-  words: ({ readQueues, writeQueues, access, type, ordered }, before) => {
+  command: (at, topic, { readQueues, writeQueues, access, type, ordered }, before) => {
     // The command resets any setting that is not passed.
     const flags = before?.config.topicSysFlag ?? 0
-    return [
-      ...['-r', String(readQueues), '-w', String(writeQueues)],
-      ...['-p', String(ACCESS[access]), '-a', `+${TYPE_ATTRIBUTE}=${type}`],
-      ...(ordered ? ['-o', 'true'] : []),
-      ...((flags & TopicSysFlag.unit) === 0 ? [] : ['-u', 'true']),
-      ...((flags & TopicSysFlag.unitSub) === 0 ? [] : ['-s', 'true'])
-    ]
+    return commandLine(topicCommands.updateTopic, {
+      ...at,
+      topic,
+      readQueueNums: readQueues,
+      writeQueueNums: writeQueues,
+      perm: ACCESS[access],
+      attributes: `+${TYPE_ATTRIBUTE}=${type}`,
+      order: ordered || undefined,
+      unit: (flags & TopicSysFlag.unit) !== 0 || undefined,
+      hasUnitSub: (flags & TopicSysFlag.unitSub) !== 0 || undefined
+    })
   },
   pathOf: topic => topicPath({ topic })
 })
@@ -116,7 +128,9 @@ export const deleteTopic = action({
   commands: async ({ topic }, source) => {
     const route = await routeOf(source, topic)
     const clusters = new Set(route.brokers.map(({ cluster }) => cluster))
-    return [...clusters].map(cluster => ['deleteTopic', '-c', cluster, '-t', topic])
+    return [...clusters].map(clusterName =>
+      commandLine(topicCommands.deleteTopic, { clusterName, topic })
+    )
   },
   next: () => '/topics'
 })
@@ -145,16 +159,13 @@ export const sendMessage = action({
     ]
   },
   commands: async ({ topic, tag, key, body, trace }) => [
-    [
-      'sendMessage',
-      '-t',
+    commandLine(send, {
       topic,
-      '-p',
       body,
-      ...(tag ? ['-c', tag] : []),
-      ...(key ? ['-k', key] : []),
-      ...(trace ? ['-m', 'true'] : [])
-    ]
+      tags: tag || undefined,
+      key: key || undefined,
+      msgTraceEnable: trace || undefined
+    })
   ],
   next: topicPath
 })

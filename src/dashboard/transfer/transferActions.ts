@@ -1,13 +1,15 @@
 import { z } from 'zod'
+import { authCommands, listCommands } from '../../admin/index.ts'
 import { SubscriptionGroupConfig, TopicConfig } from '../../protocol/index.ts'
 import {
   type Action,
   action,
-  type CommandArgs,
+  type CommandLine,
+  commandLine,
   FileArg,
   labelled,
-  locationArgs,
   locationField,
+  locationOptions,
   locations,
   Secret
 } from '../action.ts'
@@ -66,38 +68,43 @@ export const importFile = action({
   },
   commands: async ({ place, file }, source) => {
     const { topics, groups, users, acls } = contentIn(file) ?? NOTHING
-    const at = await locationArgs(source, place)
+    const at = await locationOptions(source, place)
     const known = new Set((await contentOf(source, place)).users.map(({ username }) => username))
-    const lines: CommandArgs[] = []
-    for (const [i, part] of partsOf(topics).entries())
-      lines.push(['updateTopicList', ...at, '-f', new FileArg(`topics-${i}.json`, topicList(part))])
+    const lines: CommandLine[] = []
+    for (const [i, part] of partsOf(topics).entries()) {
+      const filename = new FileArg(`topics-${i}.json`, topicList(part))
+      lines.push(commandLine(listCommands.updateTopicList, { ...at, filename }))
+    }
     for (const [i, part] of partsOf(groups).entries()) {
       const list = `[${part.map(group => SubscriptionGroupConfig.write(group)).join(',\n')}]`
-      lines.push(['updateSubGroupList', ...at, '-f', new FileArg(`groups-${i}.json`, list)])
+      const filename = new FileArg(`groups-${i}.json`, list)
+      lines.push(commandLine(listCommands.updateSubGroupList, { ...at, filename }))
     }
-    for (const { username, password, userType, userStatus } of users) {
+    const { createUser, updateUser, updateAcl } = authCommands
+    for (const { username, password, userType = 'Normal', userStatus = 'enable' } of users) {
       const isKnown = known.has(username)
       if (!password && !isKnown) continue
-      const secret = password ? ['-p', new Secret(password)] : []
-      const type = ['-t', userType ?? 'Normal']
-      if (!isKnown) lines.push(['createUser', ...at, '-u', username, ...secret, ...type])
+      const user = {
+        ...at,
+        username,
+        password: password ? new Secret(password) : undefined,
+        userType
+      }
+      if (!isKnown) lines.push(commandLine(createUser, user))
       if (isKnown || userStatus === 'disable')
-        lines.push([
-          'updateUser',
-          ...at,
-          ...['-u', username, ...secret, ...type, '-s', userStatus ?? 'enable']
-        ])
+        lines.push(commandLine(updateUser, { ...user, userStatus }))
     }
     for (const { subject = '', policies } of acls)
-      for (const { resource, actions, sourceIps, decision } of policies.flatMap(
-        ({ entries }) => entries
-      ))
-        lines.push([
-          'updateAcl',
-          ...at,
-          ...['-s', subject, '-r', resource, '-a', actions.join(','), '-d', decision],
-          ...(sourceIps.length === 0 ? [] : ['-i', sourceIps.join(',')])
-        ])
+      for (const entry of policies.flatMap(({ entries }) => entries)) {
+        const { resource: resources, decision } = entry
+        const [actions, sourceIp] = [
+          entry.actions.join(','),
+          entry.sourceIps.join(',') || undefined
+        ]
+        lines.push(
+          commandLine(updateAcl, { ...at, subject, resources, actions, decision, sourceIp })
+        )
+      }
     return lines
   },
   next: () => '/transfer'
