@@ -88,4 +88,7 @@ export type StoreSettings = Pick<
   | 'tieredReservedMs'
   | 'tieredStoreDiskFullPolicy'
   | 'pullLimits'
->
+> & {
+  /** Whether `reserve.time` expires no further messages. */
+  suspendsTimeToLive?: boolean
+}

@@ -7,6 +7,7 @@ import {
   propertiesText,
   RequestCode,
   response,
+  TopicConfigSerializeWrapper,
   writePropertiesFile
 } from '../../src/protocol/index.ts'
 import {
@@ -18,6 +19,7 @@ import {
   startBroker,
   TestClient
 } from '../broker/helpers.ts'
+import { recordedFiles } from '../store/archive.ts'
 import { json } from './controlledGroup.ts'
 import { attempt, caughtUp, copyOf } from './copies.ts'
 import { recorded } from './imports.ts'
@@ -177,4 +179,27 @@ t.test('callers share the expensive request for the end of the log', async t => 
   t.strictSame(master.asked, [RequestCode.GET_BROKER_RUNTIME_INFO])
   master.add('Plain', 0, Buffer.from('later'), '')
   t.equal((await remote.log()).end, master.log.end)
+})
+
+t.test('a time to live is announced by the check, and applies from the cutover on', async t => {
+  const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')
+  const topics = TopicConfigSerializeWrapper.decode(
+    recordedFiles('test/vectors/store/master-5.3.3.tgz').get('store/config/topics.json')!
+  )
+  const plain = topics.topicConfigTable.get('Plain')!
+  const attributes = new Map([['reserve.time', '1']])
+  const topicConfigTable = new Map(topics.topicConfigTable).set('Plain', { ...plain, attributes })
+  const body = TopicConfigSerializeWrapper.encode({ ...topics, topicConfigTable })
+  master.handle(RequestCode.GET_ALL_TOPIC_CONFIG, () => response(0, null, null, body))
+  const { text } = await attempt('migrate', 'check', '-b', master.address)
+  t.match(text, /WARNING: After the cutover, consumers skip .+ remove the attribute: Plain/)
+
+  const broker = await copyOf(t, master.address)
+  const { store } = broker
+  await caughtUp(broker)
+  await store.cleanExpired()
+  t.equal(store.queues.minOffset('Plain', 0), 0)
+  t.match(await attempt('migrate', 'cutover', '-b', broker.address), { status: 0 })
+  await store.cleanExpired()
+  t.equal(store.queues.minOffset('Plain', 0), master.ends.get('Plain/0'))
 })

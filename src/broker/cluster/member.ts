@@ -273,6 +273,8 @@ export class Member {
     const { store, registration } = this.#broker
     const before = this.#isCopying
     this.#isCopying = isCopying(store, this.migration !== null)
+    // The master still delivers these messages, and its copy must have the same queues.
+    store.configure({ suspendsTimeToLive: this.#isCopying })
     if (!before || this.#isCopying) return
     this.#membershipChanged(store.raft.status())
     this.migration?.close()

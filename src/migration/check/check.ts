@@ -1,7 +1,12 @@
 /** The first step of a live migration: what stands in its way, and the new members' files. */
 import { keySpec, LiveConfig } from '../../broker/index.ts'
 import { type Platform, reasonOf } from '../../platform/index.ts'
-import { type Credentials, topicKindOf, writePropertiesFile } from '../../protocol/index.ts'
+import {
+  type Credentials,
+  timeToLiveMs,
+  topicKindOf,
+  writePropertiesFile
+} from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
 import { SPACE_FACTOR } from '../files/importStore.ts'
 import { USERS_FILE, usersFile } from '../files/savedUsers.ts'
@@ -267,8 +272,17 @@ function topicWarnings({ topics }: SharedSettings, problems: string[]): string[]
     else if (kind !== 'ordinary' && kind !== 'internal')
       special.push(`${topic.topicName} (${kind})`)
   }
-  if (special.length === 0) return []
-  return [`These topics are copied, but migrate rollback rejects them: ${namesText(special)}`]
+  const warnings: string[] = []
+  if (special.length > 0)
+    warnings.push(
+      `These topics are copied, but migrate rollback rejects them: ${namesText(special)}`
+    )
+  const expiring = [...topics.values()].filter(topic => timeToLiveMs(topic) > 0)
+  if (expiring.length > 0)
+    warnings.push(
+      `After the cutover, consumers skip messages that are older than reserve.time in these topics. To prevent that, remove the attribute: ${namesText(expiring.map(({ topicName }) => topicName))}`
+    )
+  return warnings
 }
 
 function clientWarnings({

@@ -50,6 +50,7 @@ export interface RetentionSettings extends DiskUsageSettings, TieredSettings {
   deleteWhenHours: readonly number[]
   diskMaxUsedPercent: number
   cleanIntervalMs: number
+  suspendsTimeToLive?: boolean
 }
 
 export interface RetentionHost extends DiskUsageHost, TieredRetentionHost {
@@ -230,6 +231,7 @@ export class Retention {
 
   async #expire(manual: boolean): Promise<void> {
     const { clock, tables } = this.#host
+    if (this.#settings.suspendsTimeToLive) return
     if (!manual && clock.monotonicMs() < this.#expireDueMs) return
     this.#expireDueMs = clock.monotonicMs() + EXPIRE_INTERVAL_MS
     for (const table of ALL_TABLES) await table.expire?.(tables, this.#tableLog([], manual))
