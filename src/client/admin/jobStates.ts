@@ -84,8 +84,8 @@ const DETAILS: Readonly<Record<JobState, readonly DetailedState[]>> = {
   running: ['running', 'inFlight'],
   waiting: ['waiting', 'behind', 'rateLimited', 'uncommitted'],
   delayed: ['delayed'],
-  unknown: ['unknown', 'broadcast', 'passed'],
-  cancelled: ['cancelled', 'skipped', 'discarded', 'rolledBack'],
+  unknown: ['unknown', 'broadcast', 'passed', 'consumedOrExpired'],
+  cancelled: ['cancelled', 'skipped', 'discarded', 'expired', 'rolledBack'],
   completed: ['consumed'],
   filtered: ['filtered']
 }
@@ -111,7 +111,7 @@ export function messageStateOf(
         state,
         failures: tracked.retry,
         dueAtMs: isPending ? tracked.atMs : null,
-        reason: tracked.reason || null
+        reason: tracked.copy.isExpired ? 'expired' : tracked.reason || null
       }
     ]
   })

@@ -22,7 +22,9 @@ export const DETAILED_STATES = [
   'skipped',
   'discarded',
   'cancelled',
+  'expired',
   'rolledBack',
+  'consumedOrExpired',
   'passed',
   'unknown',
   'broadcast',
@@ -77,6 +79,7 @@ export function trackedStateOf(
 }
 
 function stateOf(copy: LocatedCopy, isComplete: boolean): DetailedState {
+  if (copy.isExpired) return copy.state === 'PASSED' ? 'consumedOrExpired' : 'expired'
   switch (copy.state) {
     case 'DELAYED':
       if (copy.group === '') return 'delayed'

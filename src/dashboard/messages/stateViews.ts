@@ -26,6 +26,8 @@ const STATE_TEXTS: Readonly<Record<State, readonly [tone: string, first: Text, r
   skipped: ['', 'Skipped: it is not retried'],
   discarded: ['', 'Dead letter that was discarded'],
   cancelled: ['', 'Cancelled'],
+  expired: ['', 'Expired: its time to live has ended'],
+  consumedOrExpired: ['', 'Consumed, or skipped after its time to live'],
   rolledBack: ['', 'Its transaction was not committed'],
   passed: ['', 'Delivered: whether it failed is unknown'],
   unknown: ['', 'Unknown'],

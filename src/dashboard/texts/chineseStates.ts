@@ -32,6 +32,8 @@ export const CHINESE_STATES = {
   'Skipped: it is not retried': '已跳过：不再重试',
   'Dead letter that was discarded': '已丢弃的死信',
   Cancelled: '已取消',
+  'Expired: its time to live has ended': '已过期：存活时间已到',
+  'Consumed, or skipped after its time to live': '已消费，或在存活时间到期后被跳过',
   'Its transaction was not committed': '事务未提交，消息已作废',
   'Delivered: whether it failed is unknown': '已投递：无法确定是否失败',
   Unknown: '未知',

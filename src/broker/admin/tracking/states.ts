@@ -30,8 +30,11 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   if (group === '') return { state: 'STORED' }
   const location = { group, topic: copy.topic, queueId: copy.queueId, offset: copy.queueOffset }
   const hidden = hiddenReason(broker.store.tables, subjectOf(copy, group))
-  if (copy.topic === dlqTopic(group))
-    return { state: hidden !== null || isPassed(location, broker) ? 'SETTLED' : 'DEAD' }
+  const isExpired = hidden === 'expired'
+  if (copy.topic === dlqTopic(group)) {
+    if (isPassed(location, broker)) return { state: 'SETTLED' }
+    return { state: hidden === null ? 'DEAD' : 'SETTLED', isExpired }
+  }
   if (hidden === 'completed') return { state: 'PASSED' }
   const own = await broker.modes.forGroup(copy.topic, group).stateOf(copy, location)
   const mode = broker.modes.forGroup(copy.origin, group)
@@ -42,14 +45,16 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   const unit = await broker.store.lookups.unit(copy.topic, copy.queueId, copy.queueOffset)
   // The index still contains the messages of a topic that was deleted and recreated.
   if (unit?.physicalOffset !== copy.physicalOffset) return { state: 'UNKNOWN' }
-  if (hidden !== null) return { state: 'WITHDRAWN', ...reasonOf(hidden) }
-  return isFiltered(copy, group, broker) ? { state: 'FILTERED' } : found
+  if (hidden !== null && !isExpired) return { state: 'WITHDRAWN' }
+  if (isFiltered(copy, group, broker)) return { state: 'FILTERED' }
+  // An offset does not tell whether the group passed the message before it expired.
+  return isExpired ? { state: found.state === 'PASSED' ? 'PASSED' : 'WITHDRAWN', isExpired } : found
 }
 
 async function stagedStateOf(copy: Copy, { store }: Needs): Promise<MessageState> {
   const { topic, queueId, queueOffset, physicalOffset: position } = copy
   const hidden = hiddenReason(store.tables, subjectOf(copy))
-  if (hidden !== null) return { state: 'ENDED', ...reasonOf(hidden) }
+  if (hidden !== null) return { state: 'ENDED', isExpired: hidden === 'expired' }
   if (topic === SystemTopic.SCHEDULE) {
     const unit = await store.lookups.unit(topic, queueId, queueOffset)
     if (unit === null || store.tables.delayProgress(queueId + 1) > queueOffset)
@@ -65,11 +70,6 @@ async function stagedStateOf(copy: Copy, { store }: Needs): Promise<MessageState
   return timer?.position === position
     ? { state: 'DELAYED', dueTimestamp: dueMs }
     : { state: 'ENDED' }
-}
-
-/** The states alone read as cancelled. */
-function reasonOf(hidden: string): { reason?: string } {
-  return hidden === 'expired' ? { reason: hidden } : {}
 }
 
 function isFiltered(copy: Copy, group: string, { consumers }: Needs): boolean {

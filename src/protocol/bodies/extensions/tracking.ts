@@ -70,7 +70,7 @@ const copyFields = {
    * | HELD | failed permanently, and its key waits for an operator |
    * | PASSED | is below the group's offset, and not in flight |
    * | FILTERED | does not match the group's subscription |
-   * | WITHDRAWN | was cancelled in its queue |
+   * | WITHDRAWN | was cancelled in its queue, or has expired there |
    * | BROADCAST | belongs to a group whose members keep their own offsets |
    * | DEAD | is a dead letter |
    * | SETTLED | is a dead letter that was resent or discarded |
@@ -115,6 +115,8 @@ const copyFields = {
   stack: text(),
   /** Whether it waits for a rate limit, not after a failure. */
   isRateLimited: boolean(),
+  /** Whether it has outlived the topic's `reserve.time`. If PASSED, it may have been skipped. */
+  isExpired: boolean(),
   /** Whether it was resent, with a fresh retry count. */
   isResent: boolean(),
   /** Whether it has the property BODY_CORRECTED. */
