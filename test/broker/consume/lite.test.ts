@@ -51,6 +51,23 @@ t.test('lite topics', async t => {
     t.strictSame(await one.drain(), ['a3'], 'goes on where it was')
   })
 
+  t.test('do not reach a lite group through any other read', async t => {
+    const one = await join()
+    await one.sendLite('private', 'secret')
+    const fields = {
+      ...{ consumerGroup: one.group, queueId: 0, maxMsgNums: 32, initMode: 0 },
+      ...{ invisibleTime: 60_000, pollTime: 0, bornTime: 0, queueOffset: 0, commitOffset: 0 },
+      ...{ sysFlag: 4, subscription: '*', subVersion: 0, suspendTimeoutMillis: 0 }
+    }
+    const { POP_MESSAGE, PEEK_MESSAGE, PULL_MESSAGE } = RequestCode
+    for (const code of [POP_MESSAGE, PEEK_MESSAGE, PULL_MESSAGE]) {
+      const response = await one.invoke(code, { ...fields, topic: 'P' })
+      t.match(response, { code: 16, remark: /lite group must use LITE mode/ }, `request ${code}`)
+    }
+    const topic = lightQueueOf('P', 'private')
+    t.equal((await one.invoke(PULL_MESSAGE, { ...fields, topic })).code, 16)
+  })
+
   t.test('get no copy of a message that a group of the parent topic retries', async t => {
     const one = await join()
     await one.sendLite('retried', 'only')

@@ -12,6 +12,7 @@ import {
   tagSubscription
 } from '../../metadata/clients/index.ts'
 import { FilterSyntaxError, SQL92 } from '../../metadata/filter/index.ts'
+import { liteReadProblem } from '../../metadata/groups/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from './popRequest.ts'
 
@@ -106,7 +107,16 @@ export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | Topi
       ResponseCode.INVALID_PARAMETER,
       `the name of the retry topic, ${retryTopic}, is longer than ${TOPIC_NAME_BYTES_MAX} bytes`
     )
-  return setFilter(pop, broker) ?? checked
+  return checkLiteGroup(pop, broker) ?? setFilter(pop, broker) ?? checked
+}
+
+/** Rejects a read by which a lite group would bypass its subscriptions. */
+export function checkLiteGroup(
+  { group, topic }: ReadRequest,
+  { groups, topics }: Pick<ConsumeContext, 'topics' | 'groups'>
+): RemotingCommand | null {
+  const problem = liteReadProblem(groups.find(group), topic, topics)
+  return problem === null ? null : response(ResponseCode.NO_PERMISSION, problem)
 }
 
 /** Rejects invisible times beyond RocketMQ's limit, the maximum delay of a timer message. */

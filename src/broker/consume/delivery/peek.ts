@@ -3,7 +3,7 @@ import { PullStatus } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { checkRead } from './checks.ts'
+import { checkLiteGroup, checkRead } from './checks.ts'
 import type { PopHolds } from './holds.ts'
 
 /** The same maximum as for one pop; in RocketMQ only the client limits it. */
@@ -28,6 +28,8 @@ export const peekMessage: Handlers<ConsumeContext> = {
     const maxMessages = Math.min(MESSAGES_MAX, header.maxMsgNums)
     const topic = checkRead(requested, broker, caller.connection.remoteAddress)
     if ('code' in topic) return topic
+    const rejection = checkLiteGroup(requested, broker)
+    if (rejection !== null) return rejection
     const { platform, topics } = broker
     const chance = platform.random.below(100)
     const retryFirst = chance % 5 === 0

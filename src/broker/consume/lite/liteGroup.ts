@@ -1,4 +1,5 @@
 import type { GroupSettings } from '../../../store/index.ts'
+import { liteParentOf } from '../../metadata/groups/index.ts'
 
 /** Maximum number of lite topics per client, unless `lite.sub.client.quota` is set. */
 const QUOTA = 2_000
@@ -19,9 +20,9 @@ export interface LiteGroup {
 
 /** Returns null for an ordinary group. */
 export function liteGroupOf(group: GroupSettings | undefined): LiteGroup | null {
-  const attributes = (group?.['attributes'] ?? {}) as Readonly<Record<string, string>>
-  const parent = attributes['lite.bind.topic'] ?? ''
-  if (parent === '') return null
+  const parent = liteParentOf(group)
+  if (parent === null) return null
+  const attributes = group!['attributes'] as Readonly<Record<string, string>>
   const isOn = (name: string): boolean => attributes[name]?.toLowerCase() === 'true'
   return {
     parent,

@@ -20,6 +20,7 @@ import {
   tagSubscription
 } from '../../metadata/clients/index.ts'
 import { FilterSyntaxError, RetryFilter, SQL92 } from '../../metadata/filter/index.ts'
+import { liteReadProblem } from '../../metadata/groups/index.ts'
 import { badParameterCode } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { parseFailed } from '../delivery/checks.ts'
@@ -81,6 +82,8 @@ export class PullChecks {
       )
     if ((topic.perm & TopicPerm.read) === 0)
       return forbidden('topic', `the topic[${pull.topic}] pulling message is forbidden`)
+    const liteProblem = liteReadProblem(group, pull.topic, topics)
+    if (liteProblem !== null) return forbidden('group', liteProblem)
     if (pull.queueId < 0 || pull.queueId >= topic.readQueueNums)
       return response(
         badParameterCode(pull.version),
