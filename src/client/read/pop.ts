@@ -210,6 +210,8 @@ function readPopped(
     let before = message.reconsumeTimes
     if (reviveQueueId === POP_ORDER_REVIVE_QUEUE)
       before = hasRetries ? (counts.get(countKeyOf(message, handle)) ?? 0) : 0
+    // A message that is not from a retry topic is new to the group, such as another's dead letter.
+    else if (before > 0 && decodePopHandle(handle).mark === RetryMark.none) before = 0
     return asPopped(message, handle, before + 1)
   })
 }

@@ -1,4 +1,5 @@
 import {
+  DLQ_PREFIX,
   decodeStoredMessage,
   dlqTopic,
   encodeHost,
@@ -30,6 +31,14 @@ import {
 import { copyForTopic } from '../../produce/validation/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
 
+/** Returns how often the reading group has failed. A dead letter has another group's count. */
+export function earlierFailures({
+  topic,
+  reconsumeTimes
+}: Pick<StoredMessage, 'topic' | 'reconsumeTimes'>): number {
+  return topic.startsWith(DLQ_PREFIX) ? 0 : reconsumeTimes
+}
+
 /** Returns an unacknowledged message as it is stored in its retry topic. */
 export function revivedMessage(
   stored: Buffer,
@@ -41,12 +50,13 @@ export function revivedMessage(
 ): MessageInput {
   const message = decodeStoredMessage(stored)
   const properties = propertiesOf(message, 'retry')
-  if (message.reconsumeTimes === 0 || !properties.has(MessageProperty.FIRST_POP_TIME))
+  const before = earlierFailures(message)
+  if (before === 0 || !properties.has(MessageProperty.FIRST_POP_TIME))
     properties.set(MessageProperty.FIRST_POP_TIME, String(checkpoint.popTime))
   properties.set(MessageProperty.ORIGIN_GROUP, checkpoint.group)
   if (checkpoint.gateway !== undefined || mayExpire(store, message, checkpoint.group))
     setFirstPosition(properties, message)
-  return retried(stored, retryTopic, properties, checkpoint.failures, storeHost)
+  return retried(stored, retryTopic, properties, before + checkpoint.failures, storeHost)
 }
 
 /** Returns whether the retries of a message expire with it, and so must name its position. */
@@ -77,7 +87,13 @@ export function deadMessage(
   if (!properties.has(MessageProperty.ORIGIN_MESSAGE_ID))
     properties.set(MessageProperty.ORIGIN_MESSAGE_ID, offsetIdOf(message))
   setFailure(properties, failure, true)
-  return retried(stored, dlqTopic(group), properties, failures, storeHost)
+  return retried(
+    stored,
+    dlqTopic(group),
+    properties,
+    earlierFailures(message) + failures,
+    storeHost
+  )
 }
 
 function propertiesOf(
@@ -94,7 +110,7 @@ function retried(
   stored: Buffer,
   topic: string,
   properties: Map<string, string>,
-  failures: number,
+  reconsumeTimes: number,
   storeHost: Buffer
 ): MessageInput {
   const message = copyForTopic(stored, topic, 0, storeHost)
@@ -103,7 +119,7 @@ function retried(
     ...message,
     sysFlag: hostBits(message.sysFlag, storeHost, storeHost),
     bornHost: storeHost,
-    reconsumeTimes: message.reconsumeTimes + failures,
+    reconsumeTimes,
     preparedTransactionOffset: 0,
     // The original properties fit before: drop the additions rather than the message.
     properties: encoded.length <= PROPERTIES_BYTES_MAX ? encoded : message.properties

@@ -20,7 +20,7 @@ import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { deadMessage, revivedMessage } from '../delivery/retryMessage.ts'
+import { deadMessage, earlierFailures, revivedMessage } from '../delivery/retryMessage.ts'
 import { type InFlight, positionOf } from './inFlight.ts'
 
 type Needs = Pick<
@@ -229,7 +229,7 @@ export class Revival {
       return null
     }
     if (dropIfHidden(store, subjectIn(stored, group)) !== null) return null
-    const before = getReconsumeTimes(stored, 0)
+    const before = earlierFailures({ topic, reconsumeTimes: getReconsumeTimes(stored, 0) })
     // A gateway's crash is not the message's fault. It counts only once, to mark the message as
     // redelivered.
     const failures = this.#released.has(checkpoint) ? Math.max(0, 1 - before) : checkpoint.failures
