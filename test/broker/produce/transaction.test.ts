@@ -449,6 +449,19 @@ t.test('questions about transactions in doubt', async t => {
     }
   )
 
+  t.test('transactions of a gRPC producer wait until it can have reconnected', async t => {
+    const broker = await startBroker(t, { ...alone, transactionCheckMax: '4' })
+    await serving(broker)
+    const client = new TransactionClient(t, broker.address)
+    const ofGrpc = await client.half('Tx', 'U-1', { PGROUP: 'Tx' })
+    const later = await client.half('Tx', 'U-2')
+    broker.config.update([['transactionCheckInterval', '50']])
+    invoke(broker)
+    const { transactions } = broker.store.tables
+    await until(() => transactions.get(later.physicalOffset) === undefined)
+    t.ok(transactions.get(ofGrpc.physicalOffset))
+  })
+
   t.test('completed transactions are not checked', async t => {
     const broker = await startBroker(t, alone)
     await serving(broker)

@@ -11,6 +11,11 @@ import { CheckProducers, checkCommand } from './checkProducers.ts'
 import type { TransactionCloser } from './endings.ts'
 import { abandonedMessage, type HalfMessage, readHalf } from './halfMessage.ts'
 
+/**
+ * Minimum wait for a gRPC producer, in ms. After a proxy's restart, the Go client needs up to five
+ * minutes to accept checks again, and the Python client up to ten.
+ */
+const GRPC_RECONNECT_MS = 11 * 60_000
 type Needs = Pick<
   ProduceContext,
   | 'platform'
@@ -150,11 +155,13 @@ export class TransactionChecks {
    * Returns when waiting for a producer ends: after the time that the remaining checks would take
    * in this leader term.
    */
-  #waitsUntilMs(transaction: UnresolvedTransaction): number {
+  #waitsUntilMs(half: HalfMessage, transaction: UnresolvedTransaction): number {
     const { transactionCheckMax, transactionCheckInterval } = this.#broker.config.values
     const roundsMs = (transactionCheckMax - transaction.checks) * transactionCheckInterval
     const fromMs = Math.max(this.#leadsSinceMs, this.#dueMs(transaction))
-    return Math.min(fromMs + roundsMs, this.#expiryMs(transaction))
+    // Proxies name a gRPC producer's group after its topic.
+    const waitMs = half.group === half.realTopic ? Math.max(roundsMs, GRPC_RECONNECT_MS) : roundsMs
+    return Math.min(fromMs + waitMs, this.#expiryMs(transaction))
   }
 
   #arm(): void {
@@ -207,7 +214,7 @@ export class TransactionChecks {
       if (expired || transaction.checks >= config.values.transactionCheckMax) abandoned.push(half)
       else if (this.#producers.hasProducer(half))
         checks.push({ half, times: transaction.checks + 1 })
-      else if (this.#waitsUntilMs(transaction) <= nowMs) abandoned.push(half)
+      else if (this.#waitsUntilMs(half, transaction) <= nowMs) abandoned.push(half)
       else this.#wait(half, transaction)
     }
     return { checks, abandoned, more: true }
@@ -220,7 +227,7 @@ export class TransactionChecks {
         group,
         topic: realTopic
       })
-    this.#absent.add(half, transaction.physicalOffset, this.#waitsUntilMs(transaction))
+    this.#absent.add(half, transaction.physicalOffset, this.#waitsUntilMs(half, transaction))
   }
 
   /**
