@@ -7,6 +7,7 @@ import { acceptedOptions, alternativesOf, argumentOf } from '../../src/admin/cli
 import { logCodes } from '../../src/admin/codes/index.ts'
 import { COMMANDS } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
+import { INTEGRATIONS_PAGE, integrationsPage } from '../interop/results.ts'
 import { COMPATIBILITY_PAGE, compatibilityPage } from './differencesSection.ts'
 import { code, page, table, text } from './markdown.ts'
 import { protocolPage } from './protocolPage.ts'
@@ -160,5 +161,6 @@ export const referencePages: Readonly<Record<string, () => string>> = {
   'docs/reference/codes.md': codesPage,
   'docs/reference/protocol.md': protocolPage,
   'docs/reference/topic-kinds.md': topicKindsPage,
-  [COMPATIBILITY_PAGE]: compatibilityPage
+  [COMPATIBILITY_PAGE]: compatibilityPage,
+  [INTEGRATIONS_PAGE]: integrationsPage
 }
