@@ -15,8 +15,7 @@ import {
   type TopicType,
   TYPE_ATTRIBUTE
 } from '../protocol/index.ts'
-import { CallRejection } from './status.ts'
-import { Code } from './wire/index.ts'
+import { noRoute } from './status.ts'
 
 /** How long broker responses are cached, ms. */
 const TTL_MS = 20_000
@@ -51,6 +50,11 @@ export class Metadata {
     return this.#topics.get(topic)
   }
 
+  /** Drops the cached settings, because the topic may have been deleted and created again. */
+  evictTopic(topic: string): void {
+    this.#topics.evict(topic)
+  }
+
   /**
    * Rejects with CONSUMER_GROUP_NOT_FOUND if the group does not exist and its first use does not
    * create it.
@@ -63,8 +67,7 @@ export class Metadata {
     // The result is cached for all users.
     const { routes, caller } = this.#backend.actingFor(ITSELF)
     const broker = (await routes.get(topic))?.brokers[0]
-    if (broker === undefined)
-      throw new CallRejection(Code.TOPIC_NOT_FOUND, `no route exists for the topic ${topic}`)
+    if (broker === undefined) throw noRoute(topic)
     const address = await this.#backend.replica(topic, broker.brokerName)
     const { attributes } = await caller.query(address, RequestCode.GET_TOPIC_CONFIG, { topic })
     const type = attributes.get(TYPE_ATTRIBUTE) ?? 'NORMAL'

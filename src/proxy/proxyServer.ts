@@ -17,6 +17,7 @@ import { LiteSubscriptions } from './lite/liteSubscriptions.ts'
 import { Metadata } from './metadata.ts'
 import { Receiving } from './receive/receiving.ts'
 import { RemotingProxy } from './remoting/remotingProxy.ts'
+import { Reconnects } from './routes/reconnects.ts'
 import { Routes } from './routes/routes.ts'
 import { Sending } from './send/sending.ts'
 import { ProxyTransactions } from './send/transactions.ts'
@@ -104,9 +105,9 @@ export class ProxyServer {
         lite.opened(client)
       },
       responded: (client, command) => receiving.responded(client, command),
-      closed: client => {
+      closed: (client, hasEnded) => {
         receiving.closed(client)
-        void lite.closed(client)
+        if (hasEnded) void lite.closed(client)
       }
     }
     const clients: Clients = new Clients(
@@ -119,7 +120,8 @@ export class ProxyServer {
     const receiving = new Receiving(this.#context)
     this.#receiving = receiving
     const lite = new LiteSubscriptions(this.#context)
-    const routes = new Routes(this.#context)
+    const reconnects = new Reconnects(platform.clock, clients)
+    const routes = new Routes(this.#context, reconnects)
     const transactions = new ProxyTransactions(this.#context)
     this.#sending = new Sending(this.#context)
     this.#server = new GrpcServer(
@@ -137,8 +139,9 @@ export class ProxyServer {
           ForwardMessageToDeadLetterQueue: receiving.ForwardMessageToDeadLetterQueue,
           SyncLiteSubscription: lite.SyncLiteSubscription,
           Telemetry: (stream, call) => clients.handleTelemetry(stream, call),
-          Heartbeat: async (_request, call) => {
-            clients.recordHeartbeat(call)
+          Heartbeat: async ({ clientType }, call) => {
+            reconnects.recordHeartbeat(call, clientType)
+            clients.recordHeartbeat(call, clientType)
             return { status: OK }
           },
           NotifyClientTermination: async (_request, call) => {

@@ -19,6 +19,10 @@ export function rejectionOf(code: Code, cause: unknown): CallRejection {
   return new CallRejection(code, reasonOf(cause), { cause })
 }
 
+export function noRoute(topic: string): CallRejection {
+  return new CallRejection(Code.TOPIC_NOT_FOUND, `no route exists for the topic ${topic}`)
+}
+
 export type StatusDraft = Draft<typeof Status>
 
 /** Creates a status. Like RocketMQ, uses the code's name as text if nothing failed. */

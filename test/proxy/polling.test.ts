@@ -54,11 +54,11 @@ t.test(
       commitLogOffset: 98_765_432,
       isUncertain: false
     })
-    const renewed = receiptText(handle, 98_765_432, true)
+    const renewed = receiptText(handle, 98_765_432, 1)
     t.equal(readReceipt(renewed, NOW_MS + 60_000).isUncertain, true, 'only the broker knows')
     t.equal(readReceipt(handle, NOW_MS).commitLogOffset, null, 'of a client that speaks POP itself')
     for (const isRenewed of [false, true])
-      t.match(readReceipt(receiptText(handle, 7, isRenewed, 'Room'), NOW_MS), {
+      t.match(readReceipt(receiptText(handle, 7, isRenewed ? 1 : null, 'Room'), NOW_MS), {
         commitLogOffset: 7,
         liteTopic: 'Room'
       })

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import t, { type Test } from 'tap'
 import { Producer } from '../../src/client/index.ts'
-import { RequestCode } from '../../src/protocol/index.ts'
+import { decodePopHandle, RequestCode } from '../../src/protocol/index.ts'
 import {
   ClientType,
   Code,
@@ -298,6 +298,49 @@ t.test('consumers behind the proxy', async t => {
     })
     t.equal(await admin.offsets.changeKey(address, { ...key, action: 'SKIP' }), true)
     t.strictSame(textsOf(await invoke(true)), ['a2'])
+  })
+
+  t.test("that push wait for their group's delay, whatever they calculate", async t => {
+    await topic('Slow', 1)
+    const groupRetryPolicy = {
+      type: 'CUSTOMIZED' as const,
+      customizedRetryPolicy: { next: [10, 90_000] },
+      exponentialRetryPolicy: undefined
+    }
+    await admin.topics.putGroup(leader().address, { groupName: 'Slow', groupRetryPolicy })
+    await producer.send({ topic: 'Slow', body: 'x' })
+    const [pushed, group] = [another('slow'), { name: 'Slow' }]
+    const fail = async (): Promise<number> => {
+      const parts = await pushed.receive(asking('Slow', { group, autoRenew: true }))
+      const { receiptHandle } = await pushed.call('ChangeInvisibleDuration', {
+        group,
+        topic: { name: 'Slow' },
+        receiptHandle: handleOf(parts),
+        invisibleDuration: { seconds: 0, nanos: 1_000_000 }
+      })
+      return decodePopHandle(receiptHandle).invisibleMs
+    }
+    t.strictSame([await fail(), await fail()], [10, 90_000])
+  })
+
+  t.test("have all of their own attempts for another group's dead letter", async t => {
+    await topic('Failing', 1)
+    for (const groupName of ['First', 'Second'])
+      await admin.topics.putGroup(leader().address, { groupName, retryMaxTimes: 1 })
+    await producer.send({ topic: 'Failing', body: 'x' })
+    const failTwice = async (name: string, from: string): Promise<unknown[]> => {
+      const [reader, group, attempts] = [another(name), { name }, [] as unknown[]]
+      for (let i = 0; i < 2; i++) {
+        const parts = await reader.receive(asking(from, { group }))
+        attempts.push(messagesOf(parts)[0]?.systemProperties?.deliveryAttempt)
+        const failed = { group, topic: { name: from }, receiptHandle: handleOf(parts) }
+        await reader.call('ChangeInvisibleDuration', failed)
+      }
+      await until(() => leader().store.queues.maxOffset(`%DLQ%${name}`, 0) === 1)
+      return attempts
+    }
+    t.strictSame(await failTwice('First', 'Failing'), [1, 2])
+    t.strictSame(await failTwice('Second', '%DLQ%First'), [1, 2])
   })
 
   t.test('send to the dead letters, and read them there', async t => {

@@ -10,7 +10,7 @@ import { thorough } from '../helpers/needs.ts'
 
 const MINUTE_MS = 60_000
 const owner: Owner = { group: 'G', topic: 'T', user: '' }
-const receiptAt = (offset: number): string => receiptText(handleAt(offset), 77, true)
+const receiptAt = (offset: number): string => receiptText(handleAt(offset), 77, 1)
 const R = receiptAt(0)
 /** Returns the handle of `R` after so many renewals, of which the last was for `minutes`. */
 const renewed = (count: number, minutes: number) => handleAt(0, minutes * MINUTE_MS, count)

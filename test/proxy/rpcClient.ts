@@ -75,6 +75,11 @@ export class RpcClient {
     }) as never
   }
 
+  /** From now on as a client in this language, such as `PYTHON`. */
+  setLanguage(language: string): void {
+    this.#headers.set('x-mq-language', language)
+  }
+
   /** From now on as this user, who has the secret key. `signed`: the date; by default now. */
   sign(accessKey: string, secretKey: string, signed = new Date().toISOString()): void {
     const signature = createHmac('sha1', secretKey).update(signed).digest('hex').toUpperCase()

@@ -2,6 +2,7 @@ import { gzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import type { ReceivedMessage } from '../../src/client/index.ts'
 import { jumpHash } from '../../src/client/send/queueOfGroup.ts'
+import { RequestCode } from '../../src/protocol/index.ts'
 import {
   ClientType,
   Code,
@@ -236,6 +237,24 @@ t.test('producers behind the proxy', async t => {
       [MessageType.PRIORITY],
       Code.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE
     ])
+  })
+
+  t.test('do not create a deleted topic again, and follow its new type at once', async t => {
+    await topic('Deleted', 'FIFO')
+    const codeOf = async (messageGroup: string) =>
+      (await send(message('Deleted', { systemProperties: { messageGroup } }))).status?.code
+    t.equal(await codeOf('g'), Code.OK)
+    const { address } = cluster.leader()
+    await cluster.admin.invoke(address, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Deleted' })
+    t.equal(await codeOf('g'), Code.TOPIC_NOT_FOUND)
+    t.equal(cluster.leader().store.tables.topics.get('Deleted'), undefined)
+
+    await topic('Retyped', 'NORMAL')
+    t.equal((await send(message('Retyped'))).status?.code, Code.OK)
+    await cluster.admin.invoke(address, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Retyped' })
+    await topic('Retyped', 'FIFO')
+    const ordered = message('Retyped', { systemProperties: { messageGroup: 'g' } })
+    t.equal((await send(ordered)).status?.code, Code.OK)
   })
 
   t.test('end their transactions', async t => {

@@ -1,13 +1,14 @@
 import t from 'tap'
 import { SubscriptionGroupConfig } from '../../src/protocol/index.ts'
 import { consumerSettings } from '../../src/proxy/clients/settings.ts'
+import { msOf } from '../../src/proxy/times.ts'
 import { Language, Settings } from '../../src/proxy/wire/index.ts'
 
-const theirs = (language = 1): Settings =>
+const theirs = (language = 1, version = ''): Settings =>
   Settings.decode(
     Settings.encode({
       clientType: 2,
-      userAgent: { language },
+      userAgent: { language, version },
       subscription: { group: { name: 'G' }, receiveBatchSize: 7 }
     })
   )
@@ -57,15 +58,34 @@ t.test("a group's own delays, by a list or a formula", async t => {
   })
 })
 
-t.test('the Node.js client gets a formula, as it knows no list', async t => {
-  const { backoffPolicy } = consumerSettings(
-    theirs(Language.NODE_JS),
-    SubscriptionGroupConfig.of({})
-  )
-  t.equal(backoffPolicy?.customizedBackoff, undefined)
-  t.match(backoffPolicy?.exponentialBackoff, {
-    initial: { seconds: 1 },
-    max: { seconds: 7200 },
-    multiplier: 2
-  })
+const EXPONENTIAL = {
+  type: 'EXPONENTIAL',
+  customizedRetryPolicy: undefined,
+  exponentialRetryPolicy: { initial: 1500, max: 10_000, multiplier: 3 }
+} as const
+
+t.test('the Node.js client waits at least as long as an ordered or lite group demands', async t => {
+  /** Returns the first delays as version 1.0.8 calculates them, ms. */
+  const delaysMs = (given: Partial<SubscriptionGroupConfig>, version = '1.0.8'): number[] => {
+    const group = SubscriptionGroupConfig.of(given)
+    const { backoffPolicy } = consumerSettings(theirs(Language.NODE_JS, version), group)
+    const { initial, max, multiplier } = backoffPolicy!.exponentialBackoff!
+    return [0, 1, 2, 3].map(i => Math.min(initial!.seconds! * multiplier! ** i, max!.seconds!))
+  }
+  const ordered = { consumeMessageOrderly: true }
+  t.strictSame(delaysMs(ordered), [3750, 7500, 15_000, 30_000], 'for 1, 5, 10 and 30 s')
+  const lite = { attributes: new Map([['lite.bind.topic', 'P']]), groupRetryPolicy: EXPONENTIAL }
+  t.strictSame(delaysMs(lite), [1500, 4500, 10_000, 10_000])
+  t.strictSame(delaysMs(lite, '1.1.0'), [1, 3, 9, 10], 'an unknown version gets true seconds')
+  t.strictSame(delaysMs({}), [1, 1, 1, 1], 'the proxy raises those of an unordered group')
+})
+
+t.test('the Python client gets a formula as a list, in whole seconds if it waits', async t => {
+  const delaysMs = (consumeMessageOrderly: boolean): number[] => {
+    const given = { consumeMessageOrderly, retryMaxTimes: 3, groupRetryPolicy: EXPONENTIAL }
+    const settings = consumerSettings(theirs(Language.PYTHON), SubscriptionGroupConfig.of(given))
+    return settings.backoffPolicy!.customizedBackoff!.next!.map(time => msOf(time as never, 0))
+  }
+  t.strictSame(delaysMs(false), [1500, 4500, 10_000])
+  t.strictSame(delaysMs(true), [2000, 5000, 10_000])
 })

@@ -109,6 +109,12 @@ export class ClientInstance extends Requester {
     this.#heartbeat.cancel()
     this.#unwatchRoutes()
     if (this.#host === null) this.routes.close()
+    await this.unregisterAll()
+    await this.caller.close()
+  }
+
+  /** Leaves its present groups at all brokers. The next heartbeat joins those that it then has. */
+  async unregisterAll(): Promise<void> {
     const { producerGroups, consumer } = this.#membership
     const unregistrations = [
       { producerGroup: producerGroups[0], consumerGroup: consumer?.group },
@@ -128,7 +134,6 @@ export class ClientInstance extends Requester {
     }
     const addresses = new Set([...this.#registered.keys(), ...this.#registering.keys()])
     await Promise.all([...addresses].map(unregister))
-    await this.caller.close()
   }
 
   #awaitsTopic(): boolean {

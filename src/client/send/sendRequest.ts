@@ -110,7 +110,8 @@ export function sendCommand(
   const fields: FieldTexts<'SEND_MESSAGE_V2'> = {
     a: sender.group,
     b: parts.topic,
-    c: TEMPLATE_TOPIC,
+    // The field is required. A missing topic cannot be created with itself as the template.
+    c: sender.newTopicQueues === 0 ? parts.topic : TEMPLATE_TOPIC,
     d: String(sender.newTopicQueues),
     e: String(queue.queueId),
     f: String(parts.sysFlag),

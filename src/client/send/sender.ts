@@ -22,6 +22,7 @@ export interface SenderOptions {
   readonly sendTimeoutMs: number
   readonly retryWithinMs: number
   readonly retries: number
+  /** Queues of a topic that a send creates; with 0, a send to a missing topic is rejected. */
   readonly newTopicQueues: number
   readonly binaryHeaders: boolean
   /** Notified of each successful attempt. */
@@ -171,7 +172,7 @@ export class Sender<Instance extends Backend = Requester> {
     let route = await routes.get(topic)
     if (route !== null && this.queuesOf(route, all).length === 0)
       route = await routes.refresh(topic)
-    if (route === null) route = await this.#templateRoute(topic)
+    if (route === null && this.#options.newTopicQueues > 0) route = await this.#templateRoute(topic)
     if (route === null) {
       throw new ClientError('NO_ROUTE', `no route exists for the topic ${topic}`, {
         responseCode: ResponseCode.TOPIC_NOT_EXIST

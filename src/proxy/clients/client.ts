@@ -36,6 +36,8 @@ export class ProxyClient {
   #stream: TelemetryStream | null = null
   /** Monotonic time of its last request, ms. */
   seenMs = 0
+  /** Whether its profile is from its settings, and not derived from its calls. */
+  hasSettings = false
 
   /** `backend` has the routes. */
   constructor(
@@ -97,6 +99,7 @@ export class ProxyClient {
   /** Sends commands to this stream from now on. A client that reconnects opens a new one. */
   attach(stream: TelemetryStream): void {
     this.#stream = stream
+    this.hasSettings = true
   }
 
   /** Whether it has a telemetry stream. */
@@ -109,7 +112,13 @@ export class ProxyClient {
   }
 
   detach(stream: TelemetryStream): void {
-    if (this.#stream === stream) this.#stream = null
+    if (this.#stream !== stream) return
+    this.#stream = null
+    if (this.#producerGroups.length === 0) return
+    // Brokers would count the checks that cannot reach it, and discard its transactions. Its next
+    // settings register it again.
+    void this.instance.unregisterAll()
+    this.#producerGroups.length = 0
   }
 
   /** Sends a command. Returns false if the client has no stream. */
@@ -125,10 +134,12 @@ export class ProxyClient {
   }
 
   #membership(group: string): ConsumerMembership {
-    const { isPush } = this.#profile as ConsumerProfile
+    const isPush = (): boolean => this.consumer!.isPush
     return {
       group,
-      consumeType: isPush ? 'CONSUME_PASSIVELY' : 'CONSUME_ACTIVELY',
+      get consumeType() {
+        return isPush() ? 'CONSUME_PASSIVELY' : 'CONSUME_ACTIVELY'
+      },
       messageModel: 'CLUSTERING',
       consumeFrom: 'CONSUME_FROM_LAST_OFFSET',
       subscriptions: () => (this.#profile.group === null ? [] : this.#profile.subscriptions)

@@ -16,7 +16,8 @@ export const REQUEST_TIMEOUT_MS = 3_000
 /** Maximum number of topics per client. Name servers and brokers are polled for each of them. */
 const TOPICS_MAX = 2_000
 
-const CONSUMERS: ReadonlyMap<number, Pick<ConsumerProfile, 'isPush' | 'isLite'>> = new Map([
+/** By client type. */
+export const CONSUMERS: ReadonlyMap<number, Pick<ConsumerProfile, 'isPush' | 'isLite'>> = new Map([
   [ClientType.PUSH_CONSUMER, { isPush: true, isLite: false }],
   [ClientType.SIMPLE_CONSUMER, { isPush: false, isLite: false }],
   [ClientType.LITE_PUSH_CONSUMER, { isPush: true, isLite: true }],
@@ -33,8 +34,8 @@ export interface ConsumerProfile {
   readonly topics: readonly string[]
   readonly subscriptions: readonly Subscription[]
   readonly isPush: boolean
-  /** Reads lite topics of one parent. */
-  readonly isLite: boolean
+  /** Reads lite topics of one parent; null until settings or a heartbeat specify it. */
+  readonly isLite: boolean | null
   /** Time that the client waits for a response beyond its polling time, ms. */
   readonly requestTimeoutMs: number
 }
@@ -71,6 +72,29 @@ export function profileOf(
     subscriptions,
     ...kind,
     requestTimeoutMs: msOf(requestTimeout, REQUEST_TIMEOUT_MS)
+  }
+}
+
+/** What a single call shows of a consumer whose settings have not arrived. */
+export interface ConsumerCall extends Pick<ConsumerProfile, 'group' | 'isPush' | 'isLite'> {
+  readonly subscription: Subscription
+}
+
+/** Returns the profile with the call's subscription; the same object if that adds nothing. */
+export function profileAfter(
+  known: ConsumerProfile | null,
+  { subscription, ...kind }: ConsumerCall
+): ConsumerProfile {
+  const { topic, expression } = subscription
+  const present = known?.subscriptions ?? []
+  if (present.some(each => each.topic === topic && each.expression === expression)) return known!
+  const subscriptions = [...present.filter(each => each.topic !== topic), subscription].slice(
+    -TOPICS_MAX
+  )
+  return {
+    ...(known ?? { ...kind, requestTimeoutMs: REQUEST_TIMEOUT_MS }),
+    topics: subscriptions.map(each => each.topic),
+    subscriptions
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Backend, Requester, ResolvedOptions } from '../../client/parts.ts'
+import type { Backend, ResolvedOptions } from '../../client/parts.ts'
 import type { GrantedPermissions } from '../../gateway/index.ts'
 import type { Timer } from '../../platform/index.ts'
 import { checkProfile, type ProxyAccess, userOf } from '../access.ts'
@@ -10,7 +10,13 @@ import type { ProxySettings } from '../settings.ts'
 import { CallRejection, OK } from '../status.ts'
 import { Code, type Read, type Settings, type TelemetryCommand } from '../wire/index.ts'
 import { ProxyClient } from './client.ts'
-import { type ClientProfile, profileOf } from './clientProfile.ts'
+import {
+  type ClientProfile,
+  CONSUMERS,
+  type ConsumerCall,
+  profileAfter,
+  profileOf
+} from './clientProfile.ts'
 import { consumerSettings, producerSettings, type SettingsDraft } from './settings.ts'
 
 /** Maximum number of clients. Each has its own connection to every broker. */
@@ -24,12 +30,14 @@ const RESEND_MS = 1_000
 export interface ClientsListener {
   responded(client: ProxyClient, command: Read<typeof TelemetryCommand>): void
   opened(client: ProxyClient): void
-  closed(client: ProxyClient): void
+  /** `hasEnded` is false if the client may continue at another proxy, or after a restart. */
+  closed(client: ProxyClient, hasEnded: boolean): void
 }
 
 /**
- * Clients that sent their settings to this proxy. Kept in memory only, because clients send them
- * again after reconnecting.
+ * Clients that sent their settings to this proxy, and consumers that it serves without them. Kept
+ * in memory only. After a restart, Java and Node.js send their settings again at once, Go and
+ * Python only after minutes, and Rust never.
  */
 export class Clients {
   readonly #options: ResolvedOptions
@@ -41,6 +49,7 @@ export class Clients {
   readonly #clients = new Map<string, ProxyClient>()
   readonly #clientsMax: number
   readonly #sweep: Timer
+  #isClosed = false
 
   /** `access` authorizes clients; null for no access control. */
   constructor(
@@ -73,9 +82,28 @@ export class Clients {
     return this.#clients.get(id)
   }
 
-  /** Returns the connections of the calling client if it has its own, otherwise the shared ones. */
-  requesterOf(call: Call): Requester {
-    return (this.find(call.clientId)?.instance ?? this.#backend).actingFor(userOf(call))
+  /**
+   * Returns the client that makes a consumer's call. An unknown one is admitted with what its calls
+   * show, so that it has its own id and user at the brokers, and its messages are released when it
+   * terminates. Throws a CallRejection if there are too many clients.
+   */
+  consumerOf(call: Call, shown: ConsumerCall): ProxyClient {
+    this.#access?.checkOwner(call)
+    const user = this.#access === null ? '' : userOf(call)
+    const client =
+      this.#clients.get(call.clientId) ??
+      this.#clientFor(call.clientId, user, profileAfter(null, shown))
+    client.seenMs = this.#nowMs()
+    if (client.hasSettings || client.group !== shown.group) return client
+    const profile = profileAfter(client.consumer, shown)
+    if (profile !== client.consumer) client.change(profile)
+    return client
+  }
+
+  /** Records that a client is alive, if it is known. */
+  recordCall({ clientId }: Call): void {
+    const client = this.#clients.get(clientId)
+    if (client !== undefined) client.seenMs = this.#nowMs()
   }
 
   /**
@@ -124,29 +152,36 @@ export class Clients {
     })
   }
 
-  /** Handles Heartbeat. The settings decide, not the client type of the request. */
-  recordHeartbeat(call: Call): void {
+  /**
+   * Handles Heartbeat. `clientType` counts only until the settings arrive. Until then the heartbeat
+   * is also rejected, as by RocketMQ, which makes some clients send them.
+   */
+  recordHeartbeat(call: Call, clientType: number): void {
+    this.recordCall(call)
     const client = this.#clients.get(call.clientId)
-    if (client === undefined)
-      throw new CallRejection(
-        Code.UNRECOGNIZED_CLIENT_TYPE,
-        'cannot find client settings for this client'
-      )
-    client.seenMs = this.#nowMs()
+    if (client?.hasSettings === true) return
+    const [profile, kind] = [client?.consumer, CONSUMERS.get(clientType)]
+    if (profile && kind && (profile.isLite !== kind.isLite || profile.isPush !== kind.isPush))
+      client!.change({ ...profile, ...kind })
+    throw new CallRejection(
+      Code.UNRECOGNIZED_CLIENT_TYPE,
+      'cannot find client settings for this client'
+    )
   }
 
-  /** Removes a client that terminates. Does nothing if it is unknown. */
-  async remove(id: string): Promise<void> {
+  /** Removes a client; see `ClientsListener.closed`. Does nothing if it is unknown. */
+  async remove(id: string, hasEnded = true): Promise<void> {
     const client = this.#clients.get(id)
     if (client === undefined) return
     this.#clients.delete(id)
-    this.#listener.closed(client)
+    this.#listener.closed(client, hasEnded)
     await client.close()
   }
 
   async close(): Promise<void> {
     this.#sweep.cancel()
-    await Promise.all([...this.#clients.keys()].map(id => this.remove(id)))
+    this.#isClosed = true
+    await Promise.all([...this.#clients.keys()].map(id => this.remove(id, false)))
   }
 
   async #applySettings(
@@ -172,6 +207,7 @@ export class Clients {
   }
 
   #clientFor(id: string, user: string, profile: ClientProfile): ProxyClient {
+    if (this.#isClosed) throw new CallRejection(Code.HA_NOT_AVAILABLE, 'the proxy is stopping')
     const known = this.#clients.get(id)
     if (known?.group === profile.group && known.user === user) {
       known.change(profile)
@@ -201,7 +237,7 @@ export class Clients {
   #evictIdle(): void {
     const nowMs = this.#nowMs()
     for (const { id, seenMs } of this.#clients.values())
-      if (nowMs - seenMs > IDLE_MS) void this.remove(id)
+      if (nowMs - seenMs > IDLE_MS) void this.remove(id, false)
   }
 
   #nowMs(): number {

@@ -36,11 +36,11 @@ export function checkLiteTopic(name: string): void {
  * group.
  */
 export function checkLiteMode(
-  { group, isLite, topics }: ConsumerProfile,
+  { group, isLite, topics }: Pick<ConsumerProfile, 'group' | 'isLite' | 'topics'>,
   settings: SubscriptionGroupConfig
 ): void {
   const parent = liteParentOf(settings)
-  if (isLite !== (parent !== null))
+  if (isLite !== null && isLite !== (parent !== null))
     throw new CallRejection(
       Code.ILLEGAL_CONSUMER_GROUP,
       isLite

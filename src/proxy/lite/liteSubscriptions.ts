@@ -1,12 +1,18 @@
-import { changeLiteSubscription, LEADER_WITHIN_MS, type Requester } from '../../client/parts.ts'
+import {
+  changeLiteSubscription,
+  LEADER_WITHIN_MS,
+  type Requester,
+  tagSubscription
+} from '../../client/parts.ts'
 import { reasonOf } from '../../platform/index.ts'
 import { LiteSubscription, RequestCode } from '../../protocol/index.ts'
+import { userOf } from '../access.ts'
 import { leaderTimeoutMs } from '../call.ts'
 import type { ProxyClient } from '../clients/client.ts'
 import type { ProxyContext } from '../context.ts'
 import type { UnaryCalls, UnaryHandler } from '../handlers.ts'
 import { groupOf, topicOf } from '../names.ts'
-import { CallRejection, OK } from '../status.ts'
+import { CallRejection, noRoute, OK } from '../status.ts'
 import { Code, type Read } from '../wire/index.ts'
 import { checkLiteTopic, checkParent, liteParentOf, liteQuotaOf } from './liteGroups.ts'
 
@@ -41,9 +47,13 @@ export class LiteSubscriptions {
         Code.LITE_SUBSCRIPTION_QUOTA_EXCEEDED,
         `lite subscription quota exceeded ${quota}`
       )
+    const { backend, clients } = this.#context
+    if ((await backend.routes.get(topic)) === null) throw noRoute(topic)
+    const subscription = tagSubscription(topic, '*', Math.round(backend.platform.clock.wallMs()))
+    const shown = { group, subscription, isLite: true, isPush: false }
+    const instance = clients.consumerOf(call, shown).instance.actingFor(userOf(call))
     const offsetOption = action === 'PARTIAL_ADD' ? optionOf(request) : undefined
     const clientId = call.clientId
-    const instance = this.#context.clients.requesterOf(call)
     await notifyBrokers(instance, topic, leaderTimeoutMs(call, instance.platform.clock), {
       ...LiteSubscription.of({ action, clientId, group, topic, version: request.version ?? 0 }),
       liteTopicSet: [...liteTopicSet],
@@ -54,7 +64,7 @@ export class LiteSubscriptions {
 
   /** Brokers reach a client through its own connections. */
   opened(client: ProxyClient): void {
-    if (client.consumer?.isLite !== true) return
+    if (client.consumer === null) return
     client.instance.caller.onRequest(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, command => {
       const { liteTopic = '' } = command.header
       client.command({ notifyUnsubscribeLiteCommand: { liteTopic } })
@@ -92,8 +102,7 @@ async function notifyBrokers(
   withinMs: number,
   change: LiteSubscription
 ): Promise<void> {
-  if (!(await changeLiteSubscription(instance, change, withinMs)))
-    throw new CallRejection(Code.TOPIC_NOT_FOUND, `no route exists for the topic ${topic}`)
+  if (!(await changeLiteSubscription(instance, change, withinMs))) throw noRoute(topic)
 }
 
 function optionOf({ offsetOption }: Request): LiteSubscription['offsetOption'] {

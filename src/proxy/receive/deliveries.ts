@@ -105,7 +105,7 @@ export class Deliveries {
         more
       )
     )
-    return receiptText(changed, commitLogOffset, false, liteTopic)
+    return receiptText(changed, commitLogOffset, null, liteTopic)
   }
 
   /**

@@ -8,7 +8,7 @@ import { Code } from '../wire/index.ts'
 const POLLING_MIN_MS = 5_000
 const POLLING_MAX_MS = 20_000
 const INVISIBLE_MIN_MS = 10_000
-const INVISIBLE_MAX_MS = 43_200_000
+export const INVISIBLE_MAX_MS = 43_200_000
 /**
  * Initial invisible time of automatically renewed messages, ms: short, so that they are delivered
  * again soon if this process dies.

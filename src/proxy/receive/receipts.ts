@@ -8,8 +8,11 @@ import { Code } from '../wire/index.ts'
  */
 const HANDLE_FIELDS = 8
 const RENEWED = 'R'
-/** Begins the name of the message's lite topic, the last part of its receipt. */
+/** Begins the name of the message's lite topic, the last of the marks. */
 const LITE = 'L'
+/** Begins the number of the delivery, which follows the marks of a renewed message. */
+const ATTEMPT = 'A'
+const PUSHED = new RegExp(` ${RENEWED}[^ ]* ${ATTEMPT}(\\d{1,10})$`)
 /** Captures the handle, the position, `RENEWED` and the lite topic. */
 const RECEIPT = new RegExp(
   `^((?:[^ ]* ){${HANDLE_FIELDS - 1}}[^ ]*)(?: ([^ ]*)(?: (${RENEWED}?)(?:${LITE}([^ ]+))?(?: |$))?)?`
@@ -37,15 +40,25 @@ export interface Receipt {
   readonly liteTopic: string | null
 }
 
-/** `isRenewed`: a proxy extends the message's time while its consumer works. */
+/**
+ * `pushedAttempt` is the number of the delivery to a push consumer, whose messages a proxy renews
+ * while it works; null for other receipts.
+ */
 export function receiptText(
   handle: string,
   commitLogOffset: number | null,
-  isRenewed = false,
+  pushedAttempt: number | null = null,
   liteTopic: string | null = null
 ): string {
-  const marks = `${isRenewed ? RENEWED : ''}${liteTopic === null ? '' : LITE + liteTopic}`
+  const lite = liteTopic === null ? '' : LITE + liteTopic
+  const marks = pushedAttempt === null ? lite : `${RENEWED}${lite} ${ATTEMPT}${pushedAttempt}`
   return `${handle} ${commitLogOffset ?? -1}${marks === '' ? '' : ` ${marks}`}`
+}
+
+/** Returns the `pushedAttempt` of a receipt. */
+export function pushedAttemptOf(text: string): number | null {
+  const digits = PUSHED.exec(text)?.[1]
+  return digits === undefined ? null : Number(digits)
 }
 
 /**

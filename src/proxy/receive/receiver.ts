@@ -1,4 +1,4 @@
-import { ClientError, subscribeGroups, type TopicRoute } from '../../client/index.ts'
+import { ClientError } from '../../client/index.ts'
 import {
   accepts,
   isFailoverError,
@@ -19,9 +19,11 @@ import { userOf } from '../access.ts'
 import type { Call } from '../call.ts'
 import { clientMessage } from '../clientMessage.ts'
 import { REQUEST_TIMEOUT_MS, subscriptionOf } from '../clients/clientProfile.ts'
-import { attemptsOf, RECEIVE_BATCH } from '../clients/settings.ts'
+import { attemptsOf } from '../clients/retryPolicy.ts'
+import { RECEIVE_BATCH } from '../clients/settings.ts'
 import type { ProxyContext } from '../context.ts'
 import type { ReceivePart, ReceiveRequest, ReceiveResponse } from '../handlers.ts'
+import { liteParentOf } from '../lite/liteGroups.ts'
 import { groupOf, topicOf } from '../names.ts'
 import { CallRejection, OK } from '../status.ts'
 import { timeOf } from '../times.ts'
@@ -30,6 +32,7 @@ import type { Deliveries, Owner } from './deliveries.ts'
 import { invisibleMsOf, pollingMs } from './polling.ts'
 import { readReceipt, receiptText } from './receipts.ts'
 import { RELEASED_MS, type Renewals } from './renewals.ts'
+import { checkConsumer, readableBrokers } from './sources.ts'
 
 /** How long each of several broker groups is polled, ms. */
 const ROUND_MS = 500
@@ -82,48 +85,53 @@ export class Receiver {
   }
 
   async receive(request: ReceiveRequest, call: Call): Promise<ReceiveResponse> {
-    const client = this.#context.clients.find(call.clientId)
-    const instance = this.#context.clients.requesterOf(call)
-    const requestTimeoutMs = client?.consumer?.requestTimeoutMs ?? REQUEST_TIMEOUT_MS
+    const { backend, clients, metadata } = this.#context
+    const known = clients.find(call.clientId)?.consumer
+    const requestTimeoutMs = known?.requestTimeoutMs ?? REQUEST_TIMEOUT_MS
     const waitMs = pollingMs(request, call, requestTimeoutMs, this.#deliveries.nowMs())
     const topic = topicOf(request.messageQueue?.topic)
     const group = groupOf(request.group)
-    const settings = await this.#context.metadata.group(group)
+    const settings = await metadata.group(group)
     const account = userOf(call)
     if (request.autoRenew && this.#renewals.isFull(call.clientId, account))
       throw new CallRejection(Code.TOO_MANY_REQUESTS, 'too many unacknowledged messages')
+    const isLite = liteParentOf(settings) !== null
+    const isPush = request.autoRenew || known?.isPush === true
     const requested = {
       owner: { group, topic, user: account },
       invisibleMs: invisibleMsOf(request),
       subscription: subscriptionOf(topic, request.filterExpression, this.#deliveries.nowMs()),
       brokerNames: await readableBrokers(
-        instance,
+        backend,
         topic,
         request.messageQueue?.broker?.name ?? '',
         // Its client names the first broker group only.
-        client?.consumer?.isLite === true && !client.consumer.isPush
+        isLite && !isPush
       ),
       messages: Math.min(RECEIVE_BATCH, Math.max(1, request.batchSize)),
       isOrderly: settings.consumeMessageOrderly,
-      attemptId: request.attemptId || instance.platform.random.bytes(12).toString('hex'),
-      isLite: client?.consumer?.isLite === true,
-      maxKeys: request.autoRenew || client?.consumer?.isPush === true ? 1 : RECEIVE_BATCH
+      attemptId: request.attemptId || backend.platform.random.bytes(12).toString('hex'),
+      isLite,
+      maxKeys: isPush ? 1 : RECEIVE_BATCH
     }
+    const { owner, subscription } = requested
+    const client = clients.consumerOf(call, { group, subscription, isPush, isLite: isLite || null })
+    await checkConsumer(client, owner, settings, metadata)
     const key = `${requested.brokerNames[0]} ${topic}`
-    const last = client?.lastResponses.get(key)
-    client?.lastResponses.delete(key)
+    const last = client.lastResponses.get(key)
+    client.lastResponses.delete(key)
     // Clients retry an attempt whose response was lost. They are alive, so renewals would hide its
     // messages for hours. Brokers return ordered and lite messages again on their own.
     if (last?.attemptId === requested.attemptId && !requested.isOrderly && !requested.isLite)
       this.#renewals.release(call.clientId, last.receipts)
-    const popped = await this.#poll(instance, requested, waitMs, call)
+    const popped = await this.#poll(client.instance.actingFor(account), requested, waitMs, call)
     if (popped.length === 0) return this.#emptyResponse('no new message')
     const delivered = await this.#filter(popped, requested, settings, request.autoRenew)
     if (delivered.length === 0) return this.#emptyResponse('no match message')
     if (request.autoRenew) {
       const receipts = delivered.map(({ receipt }) => receipt)
-      for (const receipt of receipts) this.#renewals.add(call.clientId, requested.owner, receipt)
-      client?.lastResponses.set(key, { attemptId: requested.attemptId, receipts })
+      for (const receipt of receipts) this.#renewals.add(call.clientId, owner, receipt)
+      client.lastResponses.set(key, { attemptId: requested.attemptId, receipts })
     }
     const named = request.messageQueue!.topic!
     return {
@@ -138,7 +146,7 @@ export class Receiver {
         })),
         this.#end()
       ],
-      lost: () => this.#release(delivered, requested.owner, call.clientId)
+      lost: () => this.#release(delivered, owner, call.clientId)
     }
   }
 
@@ -205,7 +213,8 @@ export class Receiver {
     const all = popped.map(message => {
       const liteTopic = isLite ? message.properties.get(MessageProperty.LITE_TOPIC) : null
       const { handle, commitLogOffset } = message
-      return { message, receipt: receiptText(handle, commitLogOffset, isRenewed, liteTopic) }
+      const pushedAttempt = isRenewed ? message.deliveryAttempt : null
+      return { message, receipt: receiptText(handle, commitLogOffset, pushedAttempt, liteTopic) }
     })
     const matching = all.filter(({ message }) => accepts(subscription, message.tag))
     const excluded = all.filter(each => !matching.includes(each))
@@ -271,29 +280,6 @@ export class Receiver {
     const fields = { ...owner, reason: reasonOf(error) }
     this.#context.backend.logger.warn(text, fields)
   }
-}
-
-/**
- * Returns the named broker group, or else any from which the topic can be read; all of them if
- * `needsAll`.
- */
-async function readableBrokers(
-  { routes, platform }: Requester,
-  topic: string,
-  requested: string,
-  needsAll: boolean
-): Promise<readonly string[]> {
-  let names = readable(await routes.get(topic), topic)
-  if (!names.includes(requested)) names = readable(await routes.refresh(topic), topic)
-  if (names.length === 0) throw new CallRejection(Code.FORBIDDEN, 'no readable queue')
-  if (needsAll) return [...new Set(names)]
-  return [names.includes(requested) ? requested : names[platform.random.below(names.length)]!]
-}
-
-function readable(route: TopicRoute | null, topic: string): string[] {
-  if (route === null)
-    throw new CallRejection(Code.TOPIC_NOT_FOUND, `no route exists for the topic ${topic}`)
-  return subscribeGroups(route)
 }
 
 function rejectionOfPop(error: unknown): unknown {

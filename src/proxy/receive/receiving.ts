@@ -2,15 +2,16 @@ import { PopLeases } from '../../client/parts.ts'
 import { userOf } from '../access.ts'
 import type { Call } from '../call.ts'
 import type { ProxyClient } from '../clients/client.ts'
+import { retryDelayMs } from '../clients/retryPolicy.ts'
 import type { ProxyContext } from '../context.ts'
-import type { ReceiveRequest, ReceiveResponse, UnaryHandler } from '../handlers.ts'
+import type { ReceiveRequest, ReceiveResponse, UnaryCalls, UnaryHandler } from '../handlers.ts'
 import { groupOf, topicOf } from '../names.ts'
 import { CallRejection, commonStatus, failureStatus, OK } from '../status.ts'
 import { msOf } from '../times.ts'
-import { Code, type Resource } from '../wire/index.ts'
+import { Code, type Read, type Resource } from '../wire/index.ts'
 import { Deliveries, type Owner } from './deliveries.ts'
-import { checkInvisible, RENEWED_INVISIBLE_MS } from './polling.ts'
-import { type Receipt, readReceipt } from './receipts.ts'
+import { checkInvisible, INVISIBLE_MAX_MS, RENEWED_INVISIBLE_MS } from './polling.ts'
+import { pushedAttemptOf, type Receipt, readReceipt } from './receipts.ts'
 import { Receiver } from './receiver.ts'
 import { Relays } from './relays.ts'
 import { LEASE_OPTIONS, Renewals } from './renewals.ts'
@@ -26,12 +27,14 @@ const RECONNECT_GRACE_MS = 30_000
 
 /** Handles consumer calls, and keeps their state between calls. */
 export class Receiving {
+  readonly #context: ProxyContext
   readonly #deliveries: Deliveries
   readonly #renewals: Renewals
   readonly #receiver: Receiver
   readonly #relays: Relays
 
   constructor(context: ProxyContext) {
+    this.#context = context
     const { backend, clients } = context
     const leases = new PopLeases(backend, LEASE_OPTIONS)
     this.#deliveries = new Deliveries(backend, leases)
@@ -44,7 +47,8 @@ export class Receiving {
         const client = clients.find(id)
         if (client === undefined) return null
         const silentMs = backend.platform.clock.monotonicMs() - client.seenMs
-        return client.isConnected || silentMs < RECONNECT_GRACE_MS
+        if (client.isConnected || silentMs < RECONNECT_GRACE_MS) return true
+        return client.hasSettings ? false : null
       }
     })
     this.#receiver = new Receiver(context, this.#deliveries, this.#renewals)
@@ -81,7 +85,7 @@ export class Receiving {
     call
   ) => {
     const owner = ownerOf(request, call)
-    const invisibleMs = checkInvisible(msOf(request.invisibleDuration, 0), 0)
+    const invisibleMs = await this.#invisibleMs(owner, request)
     const receiptHandle = await this.#withRenewalPaused(
       owner,
       call,
@@ -126,6 +130,22 @@ export class Receiving {
     this.#renewals.close()
   }
 
+  /**
+   * Returns the invisible time to set, ms. A push consumer changes it to report a failure, and
+   * some calculate too short a delay, so its group's delay is the minimum.
+   */
+  async #invisibleMs(
+    { group }: Owner,
+    request: Read<UnaryCalls['ChangeInvisibleDuration'][0]>
+  ): Promise<number> {
+    const requestedMs = msOf(request.invisibleDuration, 0)
+    const attempt = request.suspend === true ? null : pushedAttemptOf(request.receiptHandle)
+    if (attempt === null) return checkInvisible(requestedMs, 0)
+    const delayMs = retryDelayMs(await this.#context.metadata.group(group), attempt)
+    // A push consumer would repeat a rejected request for ever.
+    return Math.min(Math.max(requestedMs, delayMs), INVISIBLE_MAX_MS)
+  }
+
   /** Pauses the renewal of a message while a call about it is running. */
   async #withRenewalPaused<T>(
     owner: Owner,
@@ -133,6 +153,7 @@ export class Receiving {
     original: string,
     run: (receipt: Receipt) => Promise<T>
   ): Promise<T> {
+    this.#context.clients.recordCall(call)
     const receipt = await this.#currentReceipt(owner, call, original)
     let isDone = false
     try {

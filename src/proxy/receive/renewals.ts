@@ -132,7 +132,7 @@ export class Renewals {
     lease.isPaused = true
     await lease.renewing
     if (lease.renewals === 0) return text
-    return receiptText(lease.handle, receipt.commitLogOffset, false, receipt.liteTopic)
+    return receiptText(lease.handle, receipt.commitLogOffset, null, receipt.liteTopic)
   }
 
   /** Ends `settle`: `isDone` unless the client has to try again. */

@@ -10,7 +10,7 @@ import {
 } from '../wire/index.ts'
 
 type QueueDraft = Draft<typeof MessageQueue>
-type EndpointsDraft = Draft<typeof Endpoints>
+export type EndpointsDraft = Draft<typeof Endpoints>
 
 /** Maps a leader's `host:port` to the endpoints of the proxy that clients should use. */
 export type EndpointsOf = (leader: string) => EndpointsDraft

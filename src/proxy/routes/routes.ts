@@ -6,9 +6,10 @@ import type { ProxyContext } from '../context.ts'
 import type { UnaryHandler } from '../handlers.ts'
 import { liteParentOf } from '../lite/liteGroups.ts'
 import { groupOf, topicOf } from '../names.ts'
-import { CallRejection, OK } from '../status.ts'
+import { CallRejection, noRoute, OK } from '../status.ts'
 import { Code, type Endpoints, Permission, type Resource } from '../wire/index.ts'
 import { type EndpointsOf, endpointsAt, queuesOf } from './queues.ts'
+import type { Reconnects } from './reconnects.ts'
 
 /** Queue id that stands for all queues of a broker. */
 const ALL_QUEUES = -1
@@ -18,8 +19,10 @@ const LEADERLESS_PAUSE_MS = 100
 /** Reports which proxies clients should use to send and receive. */
 export class Routes {
   readonly #context: ProxyContext
+  readonly #reconnects: Reconnects
 
-  constructor(context: ProxyContext) {
+  constructor(context: ProxyContext, reconnects: Reconnects) {
+    this.#reconnects = reconnects
     this.#context = context
   }
 
@@ -55,7 +58,10 @@ export class Routes {
     const name = topicOf(topic)
     const type = typeFor(call, (await this.#context.metadata.topic(name)).type)
     const route = await this.#routeWithLeader(name, call)
-    return queuesOf(route, topic!, type, this.#endpointsOf(requested))
+    const plain = this.#endpointsOf(requested)
+    const hasChecks = type === 'TRANSACTION' || type === 'MIXED'
+    const endpointsOf = hasChecks ? this.#reconnects.endpointsFor(call, plain) : plain
+    return queuesOf(route, topic!, type, endpointsOf)
   }
 
   /** Returns a route with a leader. Waits for one as long as a send would. */
@@ -79,8 +85,7 @@ export class Routes {
       await pause(clock, LEADERLESS_PAUSE_MS)
       route = await routes.refresh(topic)
     }
-    if (route === null)
-      throw new CallRejection(Code.TOPIC_NOT_FOUND, `no route exists for the topic ${topic}`)
+    if (route === null) throw noRoute(topic)
     if (!hasLeader(route))
       throw new CallRejection(
         Code.HA_NOT_AVAILABLE,

@@ -13,7 +13,7 @@ import { type Call, leaderTimeoutMs, typeFor } from '../call.ts'
 import type { ProxyContext } from '../context.ts'
 import type { UnaryHandler } from '../handlers.ts'
 import { topicOf } from '../names.ts'
-import { CallRejection, commonStatus, failureStatus, OK, statusOf } from '../status.ts'
+import { CallRejection, commonStatus, failureStatus, noRoute, OK, statusOf } from '../status.ts'
 import { Code, type Draft, type Message, type SendMessageResponse } from '../wire/index.ts'
 import { checkHasBody, checkMessage, checkType, typeOfSent } from './checks.ts'
 import { storedParts } from './stored.ts'
@@ -25,8 +25,6 @@ type Entry = NonNullable<Draft<typeof SendMessageResponse>['entries']>[number]
 const MESSAGES_MAX = 1_024
 const SEND_TIMEOUT_MS = 3_000
 const RETRIES = 2
-/** Queues of topics that their first message creates. Clients of 5.x cannot send to such topics. */
-const NEW_TOPIC_QUEUES = 4
 
 const STATUS: Readonly<Record<SendResult['status'], Code>> = {
   SEND_OK: Code.OK,
@@ -49,7 +47,8 @@ export class Sending {
       sendTimeoutMs: SEND_TIMEOUT_MS,
       retryWithinMs: LEADER_WITHIN_MS,
       retries: RETRIES,
-      newTopicQueues: NEW_TOPIC_QUEUES,
+      // gRPC clients cannot create topics: a deleted one would come back without its type.
+      newTopicQueues: 0,
       binaryHeaders: true
     })
     this.#anyQueue = roundRobin(backend.platform.random.below(1_024))
@@ -72,16 +71,14 @@ export class Sending {
     if (messages.some(message => message.topic?.name !== topic))
       throw new CallRejection(Code.MESSAGE_CORRUPTED, 'topic in message is not same')
     const nowMs = Math.round(this.#context.backend.platform.clock.wallMs())
-    const { backend, settings, metadata } = this.#context
+    const { settings, metadata } = this.#context
     for (const message of messages) checkMessage(message, nowMs, settings)
-    const { type, isCompacted } = await metadata.topic(topic)
-    if (!isCompacted) for (const message of messages) checkHasBody(message)
-    const acceptedType = typeFor(call, type)
-    const route = await backend.routes.get(topic)
-    if (route === null || this.#sender.queuesOf(route, true).length === 0)
-      throw new CallRejection(Code.FORBIDDEN, 'no writable queue')
-    if (settings.enableTopicMessageTypeCheck)
-      for (const message of messages) checkType(topic, acceptedType, typeOfSent(message))
+    // Rejections rest on cached settings, and the topic may have been created again since.
+    const isCompacted = await this.#checkForTopic(messages, topic, call).catch(error => {
+      if (!(error instanceof CallRejection) || error.code === Code.TOPIC_NOT_FOUND) throw error
+      metadata.evictTopic(topic)
+      return this.#checkForTopic(messages, topic, call)
+    })
     const entries: Entry[] = []
     if (typeOfSent(first) === 'FIFO' || isCompacted)
       for (const message of messages)
@@ -90,6 +87,8 @@ export class Sending {
       entries.push(
         ...(await Promise.all(messages.map(each => this.#send(each, topic, call, nowMs))))
       )
+    if (entries.some(({ status }) => status?.code === Code.TOPIC_NOT_FOUND))
+      metadata.evictTopic(topic)
     return { status: commonStatus(entries.map(entry => entry.status ?? OK)), entries }
   }
 
@@ -102,6 +101,23 @@ export class Sending {
       withinMs: leaderTimeoutMs(call, this.#context.backend.platform.clock)
     })
     return { status: OK, messageId }
+  }
+
+  /** Rejects unless the topic accepts the messages. Resolves to whether it is compacted. */
+  async #checkForTopic(messages: readonly Message[], topic: string, call: Call): Promise<boolean> {
+    const { backend, settings, metadata } = this.#context
+    const { type, isCompacted } = await metadata.topic(topic)
+    if (!isCompacted) for (const message of messages) checkHasBody(message)
+    const route = await backend.routes.get(topic)
+    if (route === null) {
+      metadata.evictTopic(topic)
+      throw noRoute(topic)
+    }
+    if (this.#sender.queuesOf(route, true).length === 0)
+      throw new CallRejection(Code.FORBIDDEN, 'no writable queue')
+    if (settings.enableTopicMessageTypeCheck)
+      for (const message of messages) checkType(topic, typeFor(call, type), typeOfSent(message))
+    return isCompacted
   }
 
   /** `byKeys`: a key is replaced within its queue only, and these clients cannot choose one. */
