@@ -18,7 +18,7 @@ import { type CommandContext, command, type Emit, emitted } from '../cli/command
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { flag, oneOf, type Values, value } from '../cli/options.ts'
 import { timeOrNull } from '../text/values.ts'
-import { type GroupEvent, type SiteEvent, siteEventText } from './siteEvents.ts'
+import { type GroupEvent, quarantinedEvent, type SiteEvent, siteEventText } from './siteEvents.ts'
 
 /** A command times out after this long without progress, ms. */
 const TIMEOUT_MS = 60_000
@@ -329,6 +329,6 @@ async function reportQuarantined(
       context.warn(`${id} does not report what it has quarantined: ${reasonOf(error)}`)
       return null
     })
-    for (const each of own?.setAside ?? []) report({ type: 'quarantined', nodeId: id, ...each })
+    for (const each of own?.setAside ?? []) report(quarantinedEvent(id, each))
   }
 }

@@ -1,13 +1,19 @@
 /** The results of `siteTakeOver` and `siteFailback`. */
-import { quarantinedText, type SiteStatusBody } from '../../protocol/index.ts'
+import { type QuarantinedStore, quarantinedText } from '../../protocol/index.ts'
 import { textOf, zonedTimeText } from '../text/format.ts'
+import { timeOrNull } from '../text/values.ts'
 
 export type SiteEvent =
   | { type: 'leaderless'; nodeId: string; newestMs: number | null; witness: string | null }
   | { type: 'tookOver'; leader: string }
   | { type: 'waiting'; reason: string }
   | { type: 'moved'; leader: string; isChanged: boolean }
-  | ({ type: 'quarantined'; nodeId: string } & SiteStatusBody['setAside'][number])
+  | ReturnType<typeof quarantinedEvent>
+
+export function quarantinedEvent(nodeId: string, store: QuarantinedStore) {
+  const [firstMs, lastMs] = [timeOrNull(store.firstMs), timeOrNull(store.lastMs)]
+  return { type: 'quarantined' as const, nodeId, ...store, firstMs, lastMs }
+}
 
 export type GroupEvent = { group: string } & SiteEvent
 
@@ -38,9 +44,12 @@ function linesOf(event: SiteEvent): string[] {
       ]
     case 'quarantined': {
       const { nodeId, directory, firstMs, lastMs } = event
-      const times = `, stored from ${zonedTimeText(firstMs)} (${firstMs}) to ${zonedTimeText(lastMs)}`
+      const times =
+        firstMs === null
+          ? ''
+          : `, stored from ${zonedTimeText(firstMs)} (${firstMs}) to ${zonedTimeText(lastMs ?? firstMs)}`
       return [
-        `${nodeId} has quarantined ${quarantinedText(event)} that the group lacks${firstMs === 0 ? '' : times}: ${directory}`
+        `${nodeId} has quarantined ${quarantinedText(event)} that the group lacks${times}: ${directory}`
       ]
     }
   }

@@ -73,7 +73,8 @@ export interface SiteFileBody extends BeanOf<typeof siteFileFields> {}
 export const SiteFileBody: Bean<SiteFileBody> = bean('SiteFileBody', siteFileFields)
 
 /** Describes the messages of a quarantined store, such as `3 messages (Orders 2, …)`. */
-export function quarantinedText({ messages, isPartial }: QuarantinedStore): string {
+export function quarantinedText(store: Pick<QuarantinedStore, 'messages' | 'isPartial'>): string {
+  const { messages, isPartial } = store
   const topics = [...messages].sort(([, a], [, b]) => b - a)
   const count = topics.reduce((sum, [, some]) => sum + some, 0)
   const each = topics.map(([topic, some]) => `${topic} ${some}`).join(', ')
