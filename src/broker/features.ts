@@ -17,7 +17,7 @@ import { KeyedMode } from './consume/keyed/index.ts'
 import { LiteService } from './consume/lite/index.ts'
 import { ConcurrentMode, OrderedMode, pinnedPops } from './consume/pop/index.ts'
 import { PullMode, PullPath, pulling } from './consume/pull/index.ts'
-import { consumerSendBack, resendMessage } from './consume/retry/index.ts'
+import { consumerSendBack, RepeatedRequests, resendMessage } from './consume/retry/index.ts'
 import { PermitService, ReportService, SlotService } from './consume/workers/index.ts'
 import { EarlierDeadLetters } from './core/earlierDeadLetters.ts'
 import { MetricFamilies } from './core/families.ts'
@@ -78,10 +78,11 @@ export function createFeatures(
   const concurrent = new ConcurrentMode(broker, polls)
   const keyed = new KeyedMode(broker, polls, concurrent)
   const lite = new LiteService(broker, polls)
+  const reports = new ReportService(broker)
   // The first mode that claims a request handles it.
   const modes = new DeliveryModes(
     [lite.mode, keyed, new OrderedMode(broker, polls, concurrent.checkPullRetries), concurrent],
-    new PullMode(broker)
+    new PullMode(broker, reports)
   )
   const all: Feature<AdminContext>[] = [
     // core
@@ -121,12 +122,13 @@ export function createFeatures(
     keyed,
     lite,
     requests({ ...consumerSendBack(sends.validator), ...resendMessage }),
+    { lead: term => void term.hold(new RepeatedRequests()) },
     { lead: term => void term.hold(new EarlierDeadLetters(broker.store)) },
     { pinned: pinnedPops(broker) },
     new CompletionService(broker, sends),
     new PermitService(broker),
     new SlotService(broker),
-    new ReportService(broker),
+    reports,
     requests(
       gatewayHandlers(broker, sends, { gateways, acknowledgements: concurrent.acknowledgements })
     ),

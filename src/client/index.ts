@@ -31,6 +31,7 @@ export type {
   JobCounts,
   JobState,
   MessageState,
+  PendingCursor,
   PendingMessage,
   PendingOptions
 } from './admin/jobStates.ts'

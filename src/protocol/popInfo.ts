@@ -20,6 +20,11 @@ export const POP_ORDER_REVIVE_QUEUE = 999
  */
 export const RetryMark = { none: '0', v1: '1', v2: '2' } as const
 export type RetryMark = (typeof RetryMark)[keyof typeof RetryMark]
+/**
+ * Marks a queue of %RETRY%group in the response to a pop with `leases`. The handles of its messages
+ * have no mark, and are sent with that topic.
+ */
+export const GROUP_RETRY_MARK = '3'
 
 /**
  * Returns the retry topic for messages that a group did not acknowledge in time. Names of V1 cannot

@@ -55,7 +55,7 @@ export {
 } from './offline/restoreGroup.ts'
 export { openStore } from './openStore.ts'
 export type { StoreOptions, StoreSettings } from './options.ts'
-export type { PopCheckpoint } from './pop/pop.ts'
+export type { LeaseHolder, PopCheckpoint } from './pop/pop.ts'
 export {
   failedMessageOf,
   type LightPopBatches,

@@ -42,8 +42,6 @@ t.test('messages put back are handed out again, oldest first, and none twice', a
   )
   queue.put([message(2), message(3), message(4)])
   t.equal(queue.count, 5, 'a repeated pull brings nothing twice')
-  t.equal(queue.stuck(99, 100), null)
-  t.equal(queue.stuck(100, 100)?.queueOffset, 0)
   t.notOk(queue.isLocked(0))
   queue.lockedAtMs = 5
   t.ok(queue.isLocked(4 + LOCK_VALIDITY_MS))

@@ -21,7 +21,10 @@ import { badArgument, ClientError, isRejection } from '../errors.ts'
 import { checkGroup, checkTopic, integer } from '../options.ts'
 import { NameServerAdmin } from './adminNameServer.ts'
 import {
+  checkCursor,
+  comparePending,
   countsOf,
+  fieldsAfter,
   type JobCounts,
   type MessageState,
   messageStateOf,
@@ -29,6 +32,7 @@ import {
   type PendingOptions,
   pendingMessageOf
 } from './jobStates.ts'
+import { SearchQueue } from './searchQueue.ts'
 
 /** Options of requests that search the brokers' indexes. */
 const SEARCHING = { timeoutMs: 15_000 }
@@ -122,9 +126,11 @@ type Send = <C extends RequestCode>(
  */
 export class JobAdmin {
   readonly #instance: Requester
+  readonly #searches: SearchQueue
 
   constructor(instance: Requester) {
     this.#instance = instance
+    this.#searches = new SearchQueue(instance)
   }
 
   /**
@@ -296,14 +302,19 @@ export class JobAdmin {
     const limit = integer('limit', options.limit, 100, 1)
     if (limit > PENDING_LIST_MAX) throw badArgument(`limit must be at most ${PENDING_LIST_MAX}`)
     const dueFromMs = integer('dueFromMs', options.dueFromMs, 0, 0)
+    const { after } = options
+    if (after !== undefined) checkCursor(after)
     const fields = { group: this.#fullGroup(group), limit, dueFromMs }
     const lists = await this.#onEachBrokerGroup(topic, async (send, brokerName) => {
-      const { messages } = await summaryOf(send, fields)
+      const from = after && after.dueAtMs >= dueFromMs ? fieldsAfter(after, brokerName) : {}
+      const { messages } = await summaryOf(send, { ...fields, ...from })
       return messages.map(entry => pendingMessageOf(entry, topic, brokerName))
     })
+    // Brokers of 0.2.0 ignore the position.
     return lists
       .flat()
-      .sort((a, b) => a.dueAtMs - b.dueAtMs)
+      .filter(each => after === undefined || comparePending(each, after) > 0)
+      .sort(comparePending)
       .slice(0, limit)
   }
 
@@ -378,14 +389,11 @@ export class JobAdmin {
           if (address === null)
             throw new ClientError('NO_LEADER', `no broker of ${brokerName} is registered`)
           const all = { ...fields, topic, bname: brokerName } as Checked<C, FieldsOf<C>>
-          const response = await instance.caller
-            .request<C, FieldsOf<C>>(
-              address,
-              code,
-              all,
-              declarations.get(code)?.searches ? SEARCHING : {}
-            )
-            .catch(explainUnsupported)
+          const searches = declarations.get(code)?.searches === true
+          const request = () =>
+            instance.caller.request<C, FieldsOf<C>>(address, code, all, searches ? SEARCHING : {})
+          const responding = searches ? this.#searches.run(brokerName, request) : request()
+          const response = await responding.catch(explainUnsupported)
           return { response, address }
         })
     }

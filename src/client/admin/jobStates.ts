@@ -1,13 +1,21 @@
 /** States, counts and lists of messages, as applications see them. */
-import type { ClusterTrack, HandlerReport, JobSummary, PendingEntry } from '../../protocol/index.ts'
+import {
+  type ClusterTrack,
+  compareText,
+  type HandlerReport,
+  type JobSummary,
+  type PendingEntry,
+  parseOffsetMessageId
+} from '../../protocol/index.ts'
+import { badArgument } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import { type DetailedState, trackedStateOf } from './trackedStates.ts'
 
 /**
- * `waiting`: in its queue, or prefetched, and its handler has not begun. `retrying`: it failed and
+ * `waiting`: in its queue, and its handler has not begun. `retrying`: it failed and
  * waits for the next attempt. `dead`: it is a dead letter, or blocks its key until an operator
- * acts. `cancelled`: also a skipped retry, a discarded dead letter or a rolled back transaction.
- * `filtered`: the group's subscription excludes it. `unknown`: the brokers cannot know, as for a
+ * acts. `cancelled`: also a skipped message or retry, a discarded dead letter or a rolled back transaction.
+ * `filtered`: the group's subscription or start position excludes it. `unknown`: the brokers cannot know, as for a
  * broadcasting group.
  */
 export type JobState =
@@ -59,6 +67,8 @@ export interface PendingMessage {
   readonly messageId: string
   /** The broker-assigned id of the pending copy. */
   readonly offsetMessageId: string
+  /** The broker group that stores it. */
+  readonly brokerName: string
   /** ms since 1970. */
   readonly dueAtMs: number
   /** Number of failed attempts so far. */
@@ -75,6 +85,42 @@ export interface PendingOptions {
   readonly limit?: number
   /** Omits messages that are due before this time, ms since 1970. */
   readonly dueFromMs?: number
+  /** Continues after this entry of an earlier list, even if more are due at the same time. */
+  readonly after?: PendingCursor | undefined
+}
+
+/** The fields of an entry that determine its position in a list. */
+export type PendingCursor = Pick<PendingMessage, 'dueAtMs' | 'brokerName' | 'offsetMessageId'>
+
+/** Orders the entries of a list: by due time, then by broker group, then by log position. */
+export function comparePending(a: PendingCursor, b: PendingCursor): number {
+  return (
+    a.dueAtMs - b.dueAtMs ||
+    compareText(a.brokerName, b.brokerName) ||
+    positionOf(a) - positionOf(b)
+  )
+}
+
+/** Returns the fields of GET_JOB_SUMMARY with which a broker group continues after an entry. */
+export function fieldsAfter(
+  after: PendingCursor,
+  brokerName: string
+): { dueFromMs: number; afterPosition?: number } {
+  const order = compareText(brokerName, after.brokerName)
+  if (order === 0) return { dueFromMs: after.dueAtMs, afterPosition: positionOf(after) }
+  return { dueFromMs: after.dueAtMs + (order < 0 ? 1 : 0) }
+}
+
+/** Throws BAD_ARGUMENT unless the value is an entry of a list. */
+export function checkCursor(after: PendingCursor): void {
+  const { dueAtMs, brokerName, offsetMessageId: id } = { ...after }
+  const hasId = typeof id === 'string' && parseOffsetMessageId(id) !== null
+  if (!Number.isSafeInteger(dueAtMs) || typeof brokerName !== 'string' || !hasId)
+    throw badArgument('after must be an entry of the previous list')
+}
+
+function positionOf({ offsetMessageId }: PendingCursor): number {
+  return parseOffsetMessageId(offsetMessageId)?.physicalOffset ?? 0
 }
 
 /** In the order of `JobState`. */
@@ -141,5 +187,10 @@ export function pendingMessageOf(
   brokerName: string
 ): PendingMessage {
   const [message] = readMessages(Buffer.from(stored, 'base64'), brokerName)
-  return { ...entry, reason: reason || null, message: message ? { ...message, topic } : null }
+  return {
+    ...entry,
+    brokerName,
+    reason: reason || null,
+    message: message ? { ...message, topic } : null
+  }
 }

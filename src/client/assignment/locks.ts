@@ -54,17 +54,15 @@ export async function lockQueues(
 export async function unlockQueues(
   { instance, options }: LockingGroup,
   queues: readonly MessageQueue[],
-  withinMs: number,
-  hasBegun = false
+  withinMs: number
 ): Promise<void> {
   const { topic, brokerName } = queues[0]!
   const body = lockBody({ instance, options }, queues)
-  const fields = { hasBegun: hasBegun || null }
   try {
     await withFailoverRetries(instance, topic, withinMs, async () => {
       const address = await instance.leaderOf(queues[0]!)
       const code = RequestCode.UNLOCK_BATCH_MQ
-      await instance.caller.request(address, code, fields, { body, timeoutMs: UNLOCK_TIMEOUT_MS })
+      await instance.caller.request(address, code, {}, { body, timeoutMs: UNLOCK_TIMEOUT_MS })
     })
   } catch (error) {
     instance.logger.info('Queues could not be unlocked, their locks will expire', {

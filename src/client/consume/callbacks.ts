@@ -1,7 +1,7 @@
 import {
   ConsumeMessageDirectlyResult,
   fieldText,
-  type Prefetched,
+  isOneway,
   type RemotingCommand,
   RequestCode,
   type RequestOf,
@@ -12,7 +12,6 @@ import {
 import type { Caller } from '../cluster/caller.ts'
 import { queueKey } from '../cluster/queue.ts'
 import { readMessages } from '../message/received.ts'
-import type { PoppedMessage } from '../read/pop.ts'
 import type { ConsumerGroup } from './group.ts'
 import type { KeyBatch } from './keyed/keyBatch.ts'
 import { callListener } from './listenerCall.ts'
@@ -50,66 +49,36 @@ export function serveBrokerRequests(group: ConsumerGroup, hooks: BrokerRequestHo
   serve(RequestCode.GET_CONSUMER_RUNNING_INFO, request =>
     responseTo(request, {}, runningInfoBody(pushRunningInfo(group, startedMs)))
   )
-  serve(RequestCode.GET_PREFETCHED, request =>
-    responseTo(request, {}, prefetched(group, [...hooks.keyBatches()], request))
-  )
+  serve(RequestCode.CHANGE_PREFETCHED, request => {
+    changePrefetched(group, hooks.keyBatches(), request)
+    // Brokers of 0.2.0 wait for the states of the messages, and do without them after a rejection.
+    return isOneway(request) ? null : response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+  })
   serve(RequestCode.CONSUME_MESSAGE_DIRECTLY, request => consumeDirectly(group, request))
 }
 
-/** GET_PREFETCHED: reports the states of messages, drops cancelled ones, and ends pauses. */
-function prefetched(
-  { queues, offsets, options, instance }: ConsumerGroup,
-  keyBatches: readonly KeyBatch[],
-  command: RequestOf<'GET_PREFETCHED'>
-): Prefetched {
-  const { topic, bname, messages = '', revoke, retryNow } = command.header
-  const held = [...queues.values()].filter(
-    ({ queue, nextPullOffset }) =>
-      queue.topic === topic && queue.brokerName === bname && nextPullOffset !== null
-  )
-  const popped = new Map<
-    string,
-    { keyBatch: KeyBatch; message: PoppedMessage; hasBegun: boolean }
-  >()
-  for (const keyBatch of keyBatches)
-    for (const [at, message] of keyBatch.messages.entries()) {
-      const { queue, queueOffset } = message
-      if (queue.topic !== topic || queue.brokerName !== bname) continue
-      const hasBegun = at < options.messagesPerCall
-      popped.set(`${queue.queueId}:${queueOffset}`, { keyBatch, message, hasBegun })
-    }
-  const nowMs = instance.platform.clock.monotonicMs()
-  const retries = held.flatMap(({ queue: { queueId }, retry }) => {
-    if (retry === null) return []
-    const { offset, failures, reason, dueMs } = retry
-    if (retryNow && messages.split(' ').includes(`${queueId}:${offset}`)) retry.start()
-    return [{ queueId, offset, failures, reason, dueInMs: Math.max(0, Math.round(dueMs - nowMs)) }]
-  })
-  const states = (messages === '' ? [] : messages.split(' ')).map(text => {
-    const [queueId, offset = 0] = text.split(':').map(Number)
-    const process = held.find(({ queue }) => queue.queueId === queueId)
-    if (process === undefined) {
-      const found = popped.get(text)
-      if (found === undefined) return 'NONE'
-      if (found.hasBegun) return 'RUNNING'
-      if (revoke) found.keyBatch.revoked = (found.keyBatch.revoked ?? new Set()).add(found.message)
-      return 'WAITING'
-    }
-    const state = process.stateOf(offset)
-    const committable = revoke && state === 'WAITING' ? process.revoke(offset) : null
-    if (committable !== null) offsets.update(process.queue, committable)
-    return state
-  })
-  return {
-    states,
-    retries,
-    poppedWaiting: [...popped.values()].filter(({ hasBegun }) => !hasBegun).length,
-    queues: held.map(process => ({
-      queueId: process.queue.queueId,
-      offset: process.firstOffset ?? process.nextPullOffset!,
-      ...process.counts()
-    }))
+/** CHANGE_PREFETCHED: drops cancelled messages, and ends pauses. */
+function changePrefetched(
+  { queues, offsets }: ConsumerGroup,
+  keyBatches: Iterable<KeyBatch>,
+  { header }: RequestOf<'CHANGE_PREFETCHED'>
+): void {
+  const { topic, bname: brokerName = '', revoke, retryNow } = header
+  const named = new Set(header.messages?.match(/\d+:\d+/g))
+  for (const text of named) {
+    const [queueId = 0, offset = 0] = text.split(':').map(Number)
+    const process = queues.get(queueKey({ topic, brokerName, queueId }))
+    if (retryNow && process?.retry?.offset === offset) process.retry.start()
+    const committable = revoke ? (process?.revoke(offset) ?? null) : null
+    if (committable !== null) offsets.update(process!.queue, committable)
   }
+  for (const keyBatch of revoke ? keyBatches : [])
+    for (const message of keyBatch.messages) {
+      const { queue, queueOffset } = message
+      const isOwn = queue.topic === topic && queue.brokerName === brokerName
+      if (isOwn && named.has(`${queue.queueId}:${queueOffset}`))
+        keyBatch.revoked = (keyBatch.revoked ?? new Set()).add(message)
+    }
 }
 
 const resultOf = {
@@ -131,7 +100,7 @@ async function consumeDirectly(
   if (message === undefined) {
     return response(ResponseCode.SYSTEM_ERROR, 'the request contains no message')
   }
-  const outcome = await callListener(group, null, [message])
+  const outcome = await callListener(group, null, [message], false)
   const consumeResult =
     outcome.failure === null ? resultOf[outcome.verdict] : ('CR_THROW_EXCEPTION' as const)
   const result = ConsumeMessageDirectlyResult.encode({

@@ -1,5 +1,5 @@
-import { pushTo, type Timer } from '../../platform/index.ts'
-import { boundedFailure, RETRY_PREFIX, WORKER_BATCH_MAX } from '../../protocol/index.ts'
+import { pushTo } from '../../platform/index.ts'
+import { RETRY_PREFIX, WORKER_BATCH_MAX } from '../../protocol/index.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import type { Sender } from '../send/sender.ts'
 import type { ConsumerGroup, ConsumeService } from './group.ts'
@@ -11,12 +11,6 @@ import type { Slots } from './slots.ts'
 
 /** Pause before a message that could not be sent back is consumed here again, ms. */
 const LOCAL_RETRY_MS = 5_000
-const STUCK_CHECK_MS = 60_000
-const STUCK: Retry = {
-  delayLevel: 0,
-  retryAfterMs: null,
-  failure: boundedFailure('the handler did not end within consumeTimeoutMs')
-}
 
 /** Runs up to `concurrency` listener calls at a time, serving queues round robin. */
 export class ConcurrentService implements ConsumeService {
@@ -28,7 +22,6 @@ export class ConcurrentService implements ConsumeService {
   readonly #isReady = new Set<ProcessQueue>()
   readonly #working = new Map<ProcessQueue, number>()
   readonly #idleWaiters = new Map<ProcessQueue, (() => void)[]>()
-  readonly #stuckCheck: Timer
   #running = 0
   /** Number of messages of rate-limited keys that are being sent back to the broker. */
   #deferring = 0
@@ -40,8 +33,6 @@ export class ConcurrentService implements ConsumeService {
     this.#slots = slots
     this.#group = group
     this.#sender = sender
-    const everyMs = Math.min(STUCK_CHECK_MS, group.options.consumeTimeoutMs)
-    this.#stuckCheck = group.instance.platform.clock.every(everyMs, () => this.#sendBackStuck())
   }
 
   arrived(queue: ProcessQueue): void {
@@ -69,7 +60,6 @@ export class ConcurrentService implements ConsumeService {
 
   stop(): void {
     this.#stopped = true
-    this.#stuckCheck.cancel()
   }
 
   #pump(): void {
@@ -136,8 +126,8 @@ export class ConcurrentService implements ConsumeService {
   #postpone(queue: ProcessQueue, message: ReceivedMessage, waitMs: number): void {
     this.#deferring++
     this.#enter(queue)
-    void deferMessage(this.#group, this.#sender, message, waitMs).then(isStored => {
-      if (isStored) this.#finish(queue, [message])
+    void deferMessage(this.#group, this.#sender, message, waitMs).then(outcome => {
+      if (outcome !== null) this.#finish(queue, [message])
       else this.#consumeLater(queue, [message])
       this.#deferring--
       this.#leave(queue)
@@ -170,9 +160,9 @@ export class ConcurrentService implements ConsumeService {
       // Retries share the concurrency with messages that are popped by priority.
       const call = await (queue.queue.topic.startsWith(RETRY_PREFIX)
         ? this.#slots.run(async () =>
-            queue.dropped ? null : await callListener(this.#group, queue, batch)
+            queue.dropped ? null : await callListener(this.#group, queue, batch, false)
           )
-        : callListener(this.#group, queue, batch))
+        : callListener(this.#group, queue, batch, false))
       if (call === null || queue.dropped) return
       if (call.verdict === 'done' && call.consumedCount >= batch.length) this.#finish(queue, batch)
       else await this.#finishFailed(queue, batch, call)
@@ -210,8 +200,8 @@ export class ConcurrentService implements ConsumeService {
   ): Promise<ReceivedMessage[]> {
     const kept: ReceivedMessage[] = []
     for (const message of failed) {
-      const taken = await sendBack(this.#group, this.#sender, message, retry)
-      ;(taken ? finished : kept).push(message)
+      const outcome = await sendBack(this.#group, this.#sender, message, retry)
+      ;(outcome === null ? kept : finished).push(message)
     }
     return kept
   }
@@ -230,21 +220,5 @@ export class ConcurrentService implements ConsumeService {
     if (queue.dropped) return
     const offset = queue.finish(messages)
     if (offset !== null) this.#group.offsets.update(queue.queue, offset)
-  }
-
-  /**
-   * Sends back the messages of hung listeners, which would otherwise block the queue's offset
-   * forever.
-   */
-  #sendBackStuck(): void {
-    if (!this.#group.options.clustering) return
-    const nowMs = this.#group.instance.platform.clock.monotonicMs()
-    for (const queue of this.#group.queues.values()) {
-      const message = queue.stuck(nowMs, this.#group.options.consumeTimeoutMs)
-      if (message === null) continue
-      void sendBack(this.#group, this.#sender, message, STUCK).then(taken => {
-        if (taken) this.#finish(queue, [message])
-      })
-    }
   }
 }

@@ -27,12 +27,19 @@ export interface PushConsumerOptions extends ClientOptions {
    */
   byPriority?: boolean
   /**
-   * Set by `Client.consume`: without `orderly`, the topic determines the order; and retries stay in
-   * the broker group of their message, which has the record of its completion.
+   * Set by `Client.consume`: without `orderly`, the topic determines the order, and unordered
+   * messages are leased; and retries stay in the broker group of their message, which has the record
+   * of its completion.
    *
    * @internal
    */
   isWorker?: boolean
+  /**
+   * Set by `Client.consume`: applies its backoff to the error of a call that was interrupted.
+   *
+   * @internal
+   */
+  retryPolicy?: ((attempt: number, error: unknown) => unknown) | undefined
   /**
    * Lite topics of the consumer's only topic, each handled in order. May be empty: `subscribeLite`
    * adds more, and a wildcard group gets all. The group needs the attribute `lite.bind.topic`.
@@ -83,8 +90,8 @@ export interface PushConsumerOptions extends ClientOptions {
   /** How long `start` waits for a name server or a leader, ms. Default 10000. */
   retryWithinMs?: number
   /**
-   * Time after which a message that a listener still holds is sent back, ms. Concurrent clustering
-   * consumers only. Default 900000.
+   * Time limit of a listener call, ms. Then its signal fires, its slot is freed, and it counts as
+   * failed. Default 900000; none for ordered and broadcasting consumers.
    */
   consumeTimeoutMs?: number
   /**
@@ -101,7 +108,7 @@ export interface PushConsumerOptions extends ClientOptions {
    * consumers only. Default 2000.
    */
   queueSpanMax?: number
-  /** Interval between commits of offsets, ms. Default 5000. */
+  /** Interval between commits of offsets, ms. Default 5000; 500 with `Client.consume`. */
   persistIntervalMs?: number
   /** Interval between rebalances, ms. Membership changes rebalance at once. Default 20000. */
   rebalanceIntervalMs?: number
@@ -143,6 +150,9 @@ export interface ResolvedConsumerOptions {
   readonly keyRetries: number
   readonly retryWithinMs: number
   readonly consumeTimeoutMs: number
+  /** The same for ordered and broadcast messages; infinite unless it was specified. */
+  readonly orderedTimeoutMs: number
+  readonly retryPolicy: PushConsumerOptions['retryPolicy']
   readonly pullSuspendMs: number
   readonly queueMessagesMax: number
   readonly queueBytesMax: number
@@ -188,11 +198,17 @@ export function resolveConsumerOptions(options: PushConsumerOptions): ResolvedCo
     keyRetries: retries === -1 ? RETRIES_DEFAULT : retries,
     retryWithinMs: positive('retryWithinMs', options.retryWithinMs, 10_000),
     consumeTimeoutMs: positive('consumeTimeoutMs', options.consumeTimeoutMs, 900_000),
+    orderedTimeoutMs: options.consumeTimeoutMs ?? Number.POSITIVE_INFINITY,
+    retryPolicy: options.retryPolicy,
     pullSuspendMs: positive('pullSuspendMs', options.pullSuspendMs, 15_000),
     queueMessagesMax: integer('queueMessagesMax', options.queueMessagesMax, 1_000, 1),
     queueBytesMax: integer('queueBytesMax', options.queueBytesMax, 100 * 1_048_576, 1),
     queueSpanMax: integer('queueSpanMax', options.queueSpanMax, 2_000, 1),
-    persistIntervalMs: positive('persistIntervalMs', options.persistIntervalMs, 5_000),
+    persistIntervalMs: positive(
+      'persistIntervalMs',
+      options.persistIntervalMs,
+      isWorker ? 500 : 5_000
+    ),
     rebalanceIntervalMs: positive('rebalanceIntervalMs', options.rebalanceIntervalMs, 20_000),
     closeTimeoutMs: integer('closeTimeoutMs', options.closeTimeoutMs, 10_000, 0),
     offsetDirectory: options.offsetDirectory ?? null

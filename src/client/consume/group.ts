@@ -8,6 +8,7 @@ import type { ListenerFrame } from './listenerFrame.ts'
 import type { ProcessQueue } from './processQueue.ts'
 import type { RateLimit } from './rateLimit.ts'
 import type { Reporter } from './reporter.ts'
+import type { RunningCalls } from './runningCalls.ts'
 
 /** State that the parts of one push consumer share. */
 export interface ConsumerGroup {
@@ -21,6 +22,9 @@ export interface ConsumerGroup {
   readonly tracer: Tracer | null
   readonly listener: ListenerFrame
   readonly reporter: Reporter
+  readonly calls: RunningCalls
+  /** Whether the brokers store a repeated send-back once, and accept a delay with it. */
+  hasRepeatableSendBack: boolean
   /** null if the group has none. */
   readonly rateLimit: RateLimit | null
 }

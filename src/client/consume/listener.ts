@@ -27,7 +27,7 @@ export interface ConsumeContext {
   readonly queue: MessageQueue
   /**
    * Fires when the result will be ignored, because the queue moved to another member or `close`
-   * waited longer than `closeTimeoutMs`.
+   * waited longer than `closeTimeoutMs`; and after `consumeTimeoutMs`.
    */
   readonly signal: AbortSignal
   /**

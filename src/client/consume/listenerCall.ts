@@ -36,6 +36,9 @@ export class ListenerCall extends Link implements ConsumeContext {
   readonly #reporter: Reporter
   #controller: AbortController | null = null
   #aborted: boolean = false
+  /** The reason of the signal, once it has fired. */
+  #reason: Error | null = null
+  #reject: (error: unknown) => void = () => {}
 
   constructor(queue: MessageQueue, messages: readonly ReceivedMessage[], reporter: Reporter) {
     super()
@@ -51,15 +54,38 @@ export class ListenerCall extends Link implements ConsumeContext {
    */
   get signal(): AbortSignal {
     this.#controller ??= new AbortController()
-    if (this.#aborted) this.abort()
+    if (this.#reason !== null) this.#controller.abort(this.#reason)
     return this.#controller.signal
   }
 
+  /** Fires the signal, because the result will be ignored. */
   abort(): void {
     this.#aborted = true
-    this.#controller?.abort(
-      new ClientError('ABORTED', 'the queue or key was released: the messages are delivered again')
+    this.#fire(
+      new ClientError('ABORTED', 'the message, queue or key was released, and is delivered again')
     )
+  }
+
+  /**
+   * Fires the signal with `reason`, and ends the call as if the listener had thrown `thrown`. Its
+   * slot is free from then on, even if the listener continues.
+   */
+  interrupt(reason: Error, thrown: unknown = reason): void {
+    this.#reject(thrown)
+    this.#fire(reason)
+  }
+
+  /** Settles like the listener's result, unless the call is interrupted first. */
+  until(result: Promise<unknown>): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      this.#reject = reject
+      result.then(resolve, reject)
+    })
+  }
+
+  #fire(reason: Error): void {
+    this.#reason ??= reason
+    this.#controller?.abort(this.#reason)
   }
 
   progress(value: unknown): void {
@@ -92,12 +118,13 @@ export class ListenerCall extends Link implements ConsumeContext {
 
 /**
  * Calls the user's listener. Never rejects; an exception becomes `later`. `process` is null for a
- * message that an operator chose.
+ * message that an operator chose. `isOrdered` is whether later messages wait for these.
  */
 export async function callListener(
   group: ConsumerGroup,
   process: Pick<ProcessQueue, 'queue' | 'calls'> | null,
-  messages: readonly ReceivedMessage[]
+  messages: readonly ReceivedMessage[],
+  isOrdered: boolean
 ): Promise<ListenerCall> {
   const { clock } = group.instance.platform
   const { namespace } = group.instance
@@ -106,14 +133,17 @@ export async function callListener(
   const call = new ListenerCall(namespace.plainQueue(queue), messages, group.reporter)
   const traced = group.tracer?.consuming(plain) ?? null
   const startedMs = clock.monotonicMs()
+  const { consumeTimeoutMs, orderedTimeoutMs, clustering } = group.options
+  const timeoutMs = isOrdered || !clustering ? orderedTimeoutMs : consumeTimeoutMs
   process?.calls.add(call)
+  group.calls.add(call, startedMs + timeoutMs)
   try {
     const trace = {
       group: namespace.plain(group.options.group),
       topic: plain[0]!.topic,
       messages: plain
     }
-    const returned = await traceHandle(trace, () => group.listener.call(plain, call))
+    const returned = await traceHandle(trace, () => call.until(group.listener.call(plain, call)))
     call.verdict = verdictOf(returned, group.options.orderly)
   } catch (error) {
     call.failed(error)
@@ -127,13 +157,14 @@ export async function callListener(
     }
   }
   process?.calls.delete(call)
+  group.calls.delete(call)
   call.hasEnded = true
   group.reporter.ended(call)
   const durationMs = clock.monotonicMs() - startedMs
   call.durationMs = durationMs
   const consumed = call.isConsumed
   if (traced !== null) {
-    const late = durationMs >= group.options.consumeTimeoutMs
+    const late = durationMs >= consumeTimeoutMs
     const failed = call.failure === null ? TraceOutcome.failed : TraceOutcome.exception
     const outcome = late ? TraceOutcome.timeout : failed
     group.tracer?.consumed(traced, consumed, consumed ? TraceOutcome.success : outcome)

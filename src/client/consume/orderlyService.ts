@@ -102,7 +102,7 @@ export class OrderlyService implements ConsumeService {
       rateLimit!.returnUnused(1)
       return Math.min(waitMs, KEY_RECHECK_MS)
     }
-    const call = await callListener(this.#group, queue, batch)
+    const call = await callListener(this.#group, queue, batch, true)
     rateLimit?.ended()
     const { verdict } = call
     if (queue.dropped) return 0
@@ -128,15 +128,11 @@ export class OrderlyService implements ConsumeService {
     const { deadLettered, left } = await this.#countFailure(batch, call)
     if (deadLettered.length > 0) this.#finish(queue, deadLettered)
     if (left.length === 0) return 0
-    reporter.paused(call, pauseMs)
+    reporter.paused(call, pauseMs, true)
     queue.putBack(left)
-    queue.retry = {
-      offset: left[0]!.queueOffset,
-      failures: left[0]!.reconsumeTimes,
-      reason: call.failure?.reason ?? '',
-      dueMs: clock.monotonicMs() + pauseMs,
-      start: () => sleeper.wake()
-    }
+    queue.retry = { offset: left[0]!.queueOffset, start: () => sleeper.wake() }
+    // The broker counts the messages before this one as waiting until they are committed.
+    void this.#group.offsets.persist()
     return pauseMs
   }
 
@@ -191,7 +187,7 @@ export class OrderlyService implements ConsumeService {
           delayLevel: -1,
           retryAfterMs: null,
           failure: failure ?? boundedFailure('it failed too often')
-        }))
+        })) !== null
       if (isDeadLettered) deadLettered.push(message)
       else left.push(message)
     }

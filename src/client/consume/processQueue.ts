@@ -1,5 +1,4 @@
 import { type Link, LinkedSet, partitionPoint } from '../../platform/index.ts'
-import type { PrefetchedState } from '../../protocol/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 
@@ -15,10 +14,6 @@ const STATE_DONE = 2
 
 interface PendingRetry {
   readonly offset: number
-  readonly failures: number
-  readonly reason: string
-  /** Monotonic time, ms. */
-  readonly dueMs: number
   /** Ends the pause. */
   start(): void
 }
@@ -26,7 +21,6 @@ interface PendingRetry {
 interface Slot {
   message: ReceivedMessage
   state: 0 | 1 | 2
-  startedMs: number
 }
 
 /**
@@ -128,7 +122,7 @@ export class ProcessQueue {
       // A pull that was retried after a lost response may return a message twice.
       if (this.#endOffset !== null && message.queueOffset < this.#endOffset) continue
       if (this.#revoked?.has(message.queueOffset) === true) continue
-      this.#slots.push({ message, state: STATE_WAITING, startedMs: 0 })
+      this.#slots.push({ message, state: STATE_WAITING })
       this.#bytes += message.body.length
       this.#endOffset = message.queueOffset + 1
     }
@@ -142,7 +136,6 @@ export class ProcessQueue {
       const slot = this.#slots[this.#firstWaiting++]!
       if (slot.state !== STATE_WAITING) continue
       slot.state = STATE_RUNNING
-      slot.startedMs = nowMs
       taken.push(slot.message)
     }
     while ((this.#slots[this.#firstWaiting]?.state ?? STATE_WAITING) !== STATE_WAITING)
@@ -183,32 +176,8 @@ export class ProcessQueue {
     this.#firstWaiting = first === -1 ? this.#slots.length : first
   }
 
-  /** Returns the state of the message at an offset, whether or not it was pulled. */
-  stateOf(offset: number): PrefetchedState {
-    // Until the queue is positioned, its previous owner may be running the message.
-    if (this.nextPullOffset === null) return 'NONE'
-    if (this.#revoked?.has(offset) === true) return 'WAITING'
-    const slot = this.#find(offset)
-    if (slot === undefined) return offset < this.nextPullOffset ? 'DONE' : 'WAITING'
-    if (slot.state !== STATE_WAITING) return slot.state === STATE_DONE ? 'DONE' : 'RUNNING'
-    const hasFailed = slot.message.reconsumeTimes > 0 && slot.message.topic === this.queue.topic
-    return hasFailed ? 'RETRYING' : 'WAITING'
-  }
-
-  /** Whether a message after the committable offset has begun. */
-  get hasBegun(): boolean {
-    return Object.values(this.counts()).some(count => count > 0)
-  }
-
-  /** Counts the messages in memory that have begun. */
-  counts(): { running: number; retrying: number; done: number } {
-    const states = this.#slots.map(slot => this.stateOf(slot.message.queueOffset))
-    const count = (state: PrefetchedState): number => states.filter(each => each === state).length
-    return { running: count('RUNNING'), retrying: count('RETRYING'), done: count('DONE') }
-  }
-
   /**
-   * Drops a WAITING message, even if a pull returns it later. Returns the offset that may be
+   * Drops a message that has not begun, even if a pull returns it later. Returns the offset that may be
    * committed now; null if it is unchanged.
    */
   revoke(offset: number): number | null {
@@ -222,12 +191,6 @@ export class ProcessQueue {
     const committable = this.finish([slot.message])
     this.putBack([])
     return committable
-  }
-
-  /** Returns the oldest message if a listener has held it for `limitMs` or longer. */
-  stuck(nowMs: number, limitMs: number): ReceivedMessage | null {
-    const head = this.#slots[0]
-    return head?.state === STATE_RUNNING && nowMs - head.startedMs >= limitMs ? head.message : null
   }
 
   /** Binary search, because offsets ascend. */

@@ -27,16 +27,18 @@ import {
   resolveConsumerOptions
 } from './consumerOptions.ts'
 import type { ConsumerGroup, ConsumeService } from './group.ts'
-import { KeyedTopics } from './keyed/keyedTopics.ts'
 import { KeyService } from './keyed/keyService.ts'
 import { type LiteFrom, LiteSubscriptions } from './keyed/liteSubscriptions.ts'
+import { LeaseService } from './leases/leaseService.ts'
 import { ListenerFrame } from './listenerFrame.ts'
 import { OrderlyService } from './orderlyService.ts'
+import { PoppedTopics } from './poppedTopics.ts'
 import { ProcessQueue } from './processQueue.ts'
 import { PullLoop } from './pullLoop.ts'
 import { HANDOVER_WITHIN_MS, LOCK_RENEWAL_MS, QueueLocks } from './queueLocks.ts'
 import { RateLimit } from './rateLimit.ts'
 import { Reporter } from './reporter.ts'
+import { RunningCalls } from './runningCalls.ts'
 import { Slots } from './slots.ts'
 
 /** How long `close` retries the last commit, ms. Must exceed ELECTION_TIMEOUT_MS. */
@@ -64,7 +66,8 @@ export class PushConsumer {
   readonly #group: ConsumerGroup
   readonly #service: ConsumeService
   readonly #keyService: KeyService
-  readonly #keyed: KeyedTopics
+  readonly #leaseService: LeaseService
+  readonly #popped: PoppedTopics
   /** null for an ordinary consumer, and before the start. */
   #lite: LiteSubscriptions | null = null
   /** Topics for which this member has no queue and has already logged a warning. */
@@ -116,6 +119,8 @@ export class PushConsumer {
           : new Tracer(instance, options.group, common.trace.topic, common.binaryHeaders),
       listener: new ListenerFrame(consumer.listener),
       reporter: new Reporter(instance, consumer.group),
+      calls: new RunningCalls(instance.platform.clock, consumer),
+      hasRepeatableSendBack: false,
       rateLimit:
         (consumer.ratePerSecond ?? consumer.rateByKey ?? consumer.globalConcurrency) === null
           ? null
@@ -130,8 +135,10 @@ export class PushConsumer {
       binaryHeaders: common.binaryHeaders
     })
     const slots = new Slots(consumer.concurrency)
-    this.#keyService = new KeyService(this.#group, slots, this.#sender)
-    this.#keyed = new KeyedTopics(this.#group, this.#keyService)
+    this.#keyService = new KeyService(this.#group, slots)
+    this.#leaseService = new LeaseService(this.#group, slots, this.#sender)
+    const services = { keys: this.#keyService, leases: this.#leaseService }
+    this.#popped = new PoppedTopics(this.#group, services, () => this.rebalance())
     this.#service = consumer.orderly
       ? new OrderlyService(this.#group, this.#sender, slots)
       : new ConcurrentService(this.#group, this.#sender, slots)
@@ -158,8 +165,8 @@ export class PushConsumer {
   }
 
   /**
-   * The queues assigned to this client. Excludes topics that it consumes by key, lite topic or
-   * priority.
+   * The queues assigned to this client. Excludes topics whose messages it leases, or consumes by key,
+   * lite topic or priority.
    */
   get assignment(): readonly MessageQueue[] {
     const { instance, queues } = this.#group
@@ -203,7 +210,7 @@ export class PushConsumer {
   unsubscribe(topic: string): void {
     const full = this.#full(topic)
     this.#group.subscriptions.delete(full)
-    this.#keyed.remove(full)
+    this.#popped.remove(full)
     this.#idleTopics.delete(full)
     for (const process of [...this.#group.queues.values()]) {
       if (process.queue.topic === full) this.#release(process)
@@ -283,7 +290,7 @@ export class PushConsumer {
       assigned: (topic, queues) => this.#assigned(topic, queues),
       // For clustering groups, the brokers record this.
       missing: async topic => {
-        this.#keyed.missing(topic)
+        this.#popped.missing(topic)
         if (offsets instanceof LocalOffsetStore) await offsets.awaitTopic(topic)
       }
     })
@@ -292,7 +299,7 @@ export class PushConsumer {
     // next send.
     const positioned = [...this.#loops.values()]
       .map(loop => loop.positioned)
-      .concat(this.#keyed.positioned)
+      .concat(this.#popped.positioned)
     await waitAtMost(clock, POSITIONED_WITHIN_MS, Promise.all(positioned))
   }
 
@@ -309,6 +316,7 @@ export class PushConsumer {
     this.#paused = true
     this.#service.pause()
     this.#keyService.pause()
+    this.#leaseService.pause()
   }
 
   /** Ends a `pause`. */
@@ -316,6 +324,7 @@ export class PushConsumer {
     this.#paused = false
     this.#service.resume()
     this.#keyService.resume()
+    this.#leaseService.resume()
     for (const loop of this.#loops.values()) loop.retry()
   }
 
@@ -336,7 +345,7 @@ export class PushConsumer {
 
   /** Commits the offsets of consumed messages. This also happens every 5 s and at `close`. */
   async commit(): Promise<void> {
-    await this.#group.offsets.persist()
+    await Promise.all([this.#group.offsets.persist(), this.#leaseService.flush()])
   }
 
   /**
@@ -365,7 +374,12 @@ export class PushConsumer {
     for (const timer of this.#timers) timer.cancel()
     this.#rebalancer?.stop()
     this.#service.stop()
-    const keysClosed = Promise.all([this.#lite?.close(), this.#keyService.close(this.#keyed.end())])
+    const popsEnded = this.#popped.end()
+    const popsClosed = Promise.all([
+      this.#lite?.close(),
+      this.#keyService.close(popsEnded),
+      this.#leaseService.close(popsEnded)
+    ])
     const { options, queues, offsets, instance, rateLimit, reporter } = this.#group
     rateLimit?.interrupt()
     for (const loop of this.#loops.values()) loop.end()
@@ -378,7 +392,8 @@ export class PushConsumer {
     for (const loop of this.#loops.values()) loop.stop()
     await offsets.persist(CLOSE_COMMIT_WITHIN_MS)
     await this.#locks.unlock([...queues.values()], 0)
-    await keysClosed
+    await popsClosed
+    this.#group.calls.close()
     await rateLimit?.close()
     await reporter.close()
     await this.#group.tracer?.close()
@@ -436,10 +451,12 @@ export class PushConsumer {
     const isRetry = topic.startsWith(RETRY_PREFIX)
     const isShared = clustering && !isRetry
     const mayBePopped = (orderly && isShared) || (byPriority && !isRetry)
-    const isKeyed = mayBePopped ? await this.#keyed.popIfSupported(topic) : false
-    if (isKeyed === null || this.closed) return false
-    this.#applyAssignment(topic, isKeyed ? [] : queues)
-    if (isShared && !isKeyed && queues.length === 0) this.#warnIfIdle(topic)
+    const isLeasedRetry =
+      topic === retryTopic(this.#group.options.group) && this.#popped.leasesRetries
+    const isPopped = mayBePopped ? await this.#popped.popIfSupported(topic) : isLeasedRetry
+    if (isPopped === null || this.closed) return false
+    this.#applyAssignment(topic, isPopped ? [] : queues)
+    if (isShared && !isPopped && queues.length === 0) this.#warnIfIdle(topic)
     else this.#idleTopics.delete(topic)
     return true
   }

@@ -124,15 +124,12 @@ export class QueueLocks {
   /** Releases the locks of queues whose offsets are committed. Tries for `withinMs`. */
   async unlock(processes: readonly ProcessQueue[], withinMs: number): Promise<void> {
     if (!this.#group.options.clustering) return
-    const unlock = (together: ProcessQueue[]): Promise<void> => {
-      const hasBegun = together.some(process => process.hasBegun)
-      return unlockQueues(
+    const unlock = (together: ProcessQueue[]): Promise<void> =>
+      unlockQueues(
         this.#group,
         together.map(({ queue }) => queue),
-        withinMs,
-        hasBegun
+        withinMs
       )
-    }
     await Promise.all(byBroker(this.#group.instance, processes, ({ queue }) => queue).map(unlock))
   }
 }

@@ -39,6 +39,7 @@ interface Call {
 
 interface Unsent {
   readonly topic: string
+  readonly brokerName: string
   readonly report: CallReport
 }
 
@@ -90,10 +91,10 @@ export class Reporter {
 
   /**
    * Reports a failed call whose messages are retried in place, so that no retry copy records the
-   * failure.
+   * failure. If they block a pulled queue, the log does not record it either.
    */
-  paused(call: Call, pauseMs: number): void {
-    this.#add(call, 'FAILED', Math.round(pauseMs))
+  paused(call: Call, pauseMs: number, blocksQueue = false): void {
+    this.#add(call, 'FAILED', Math.round(pauseMs), blocksQueue)
   }
 
   /** Flushes the remaining reports, waiting at most one second. */
@@ -106,16 +107,17 @@ export class Reporter {
     await waitAtMost(this.#instance.platform.clock, CLOSE_WITHIN_MS, sent)
   }
 
-  #add(call: Call, state: CallReport['state'], pauseMs: number): void {
+  #add(call: Call, state: CallReport['state'], pauseMs: number, blocksQueue = false): void {
     if (this.#isClosed || (this.#isUnsupported && this.#nowMs() < this.#nextMs)) return
     const { reason = '', stack = '' } = call.failure ?? {}
     const progress = call.progressText
-    for (const { topic, messageId, reconsumeTimes } of call.messages) {
+    for (const { topic, queue, messageId, reconsumeTimes, commitLogOffset } of call.messages) {
       const attempt = reconsumeTimes + 1
-      const report = { messageId, state, attempt, progress, reason, stack, pauseMs }
+      const position = blocksQueue ? commitLogOffset : -1
+      const report = { messageId, state, attempt, progress, reason, stack, pauseMs, position }
       const name = `${topic} ${messageId}`
       if (this.#unsent.size < UNSENT_MAX || this.#unsent.has(name))
-        this.#unsent.set(name, { topic, report })
+        this.#unsent.set(name, { topic, brokerName: queue.brokerName, report })
     }
     this.#schedule()
   }
@@ -133,14 +135,15 @@ export class Reporter {
 
   /** Never rejects. */
   async #send(): Promise<void> {
-    const byTopic = groupBy(this.#unsent, ([, { topic }]) => topic)
+    const batches = groupBy(this.#unsent, ([, { topic, brokerName }]) => `${topic} ${brokerName}`)
     this.#unsent = new Map()
     this.#isUnsupported = false
-    for (const [topic, entries] of byTopic) {
+    for (const entries of batches.values()) {
+      const { topic, brokerName } = entries[0]![1]
       try {
         while (entries.length > 0) {
           const reports = entries.slice(0, WORKER_BATCH_MAX).map(([, { report }]) => report)
-          await putReports(this.#instance, this.#group, topic, reports)
+          await putReports(this.#instance, this.#group, topic, reports, brokerName)
           entries.splice(0, WORKER_BATCH_MAX)
         }
       } catch (error) {

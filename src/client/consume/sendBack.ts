@@ -2,11 +2,13 @@ import {
   COMPRESS_BODY_OVER_BYTES,
   COMPRESSED_SYS_FLAG,
   compressBody,
+  decodePopHandle,
   type Failure,
   isLogicalBrokerName,
   keptProperties,
   MessageProperty,
   MessageSysFlag,
+  markedTopic,
   propertiesText,
   RATE_LIMITED,
   RequestCode,
@@ -15,6 +17,7 @@ import {
   setFailure,
   Version
 } from '../../protocol/index.ts'
+import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { asError } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { withinDelayLimit } from '../pop/delayLimit.ts'
@@ -25,6 +28,8 @@ import type { ConsumerGroup } from './group.ts'
 
 /** Time limit for sending a message back, ms. */
 const SEND_BACK_TIMEOUT_MS = 5_000
+/** How long a send-back is repeated if the brokers store it only once, ms. */
+const REPEAT_WITHIN_MS = 60_000
 /** Delay level of the first retry; each further retry has the next level. */
 const FIRST_RETRY_LEVEL = 3
 /** RocketMQ's delay levels (`messageDelayLevel`), s. */
@@ -43,25 +48,27 @@ export interface Retry {
 }
 
 /**
- * Sends a message back for redelivery. The broker copies it to the retry topic (36); if that fails,
- * the client sends the copy itself. The client also does so if the copy needs data that RocketMQ
- * brokers would not add: a delay time, or the reason for a dead letter. Resolves to false if both
- * attempts failed.
+ * `stored`: the broker has the copy, and the consumer must acknowledge or commit the message.
+ * `acknowledged`: the broker has also ended its lease. `held`: the message blocks its key instead.
+ * Null: it failed.
  */
+export type SentBack = 'stored' | 'acknowledged' | 'held' | null
+
+/** A message as it is sent back; a popped one has its handle. */
+type Failed = ReceivedMessage & { readonly handle?: string }
+
+/** Sends a message back for redelivery, or as a dead letter. */
 export async function sendBack(
   group: ConsumerGroup,
   sender: Sender,
-  message: ReceivedMessage,
+  message: Failed,
   retry: Retry
-): Promise<boolean> {
+): Promise<SentBack> {
   const dead = retry.delayLevel < 0 || message.reconsumeTimes >= group.options.maxReconsumeTimes
-  const withReason = dead && retry.failure !== null
-  const isDelayed = !dead && retry.retryAfterMs !== null && hasTimers(group, message)
-  const sent =
-    ((withReason || isDelayed) && (await sendRetryCopy(group, sender, message, retry))) ||
-    (await requestSendBack(group, message, retry)) !== null ||
-    (!withReason && (await sendRetryCopy(group, sender, message, { ...retry, retryAfterMs: null })))
-  if (!sent) {
+  const sent = isRepeatable(group, message)
+    ? await requestSendBack(group, message, retry, { repeats: true, endsLease: true })
+    : await sendBackOrCopy(group, sender, message, retry, dead)
+  if (sent === null) {
     group.instance.logger.warn(
       'LMQ5015: A message could not be sent back or copied, retrying it locally',
       {
@@ -74,6 +81,31 @@ export async function sendBack(
 }
 
 /**
+ * Lets the broker copy a message to the retry topic (36); if that fails, the client sends the copy
+ * itself. The client also does so if the copy needs data that RocketMQ brokers would not add: a delay
+ * time, or the reason for a dead letter.
+ */
+async function sendBackOrCopy(
+  group: ConsumerGroup,
+  sender: Sender,
+  message: Failed,
+  retry: Retry,
+  isDead: boolean
+): Promise<SentBack> {
+  const withReason = isDead && retry.failure !== null
+  const isDelayed = !isDead && retry.retryAfterMs !== null && hasTimers(group, message)
+  const isStored =
+    ((withReason || isDelayed) && (await sendRetryCopy(group, sender, message, retry))) ||
+    (await requestSendBack(group, message, retry, {})) !== null ||
+    (!withReason && (await sendRetryCopy(group, sender, message, { ...retry, retryAfterMs: null })))
+  return isStored ? 'stored' : null
+}
+
+function isRepeatable(group: ConsumerGroup, { queue }: ReceivedMessage): boolean {
+  return group.hasRepeatableSendBack && !isLogicalBrokerName(queue.brokerName)
+}
+
+/**
  * Stops retrying a popped message: the broker dead-letters it, or blocks its key for the group.
  * Resolves to false if the broker did neither.
  */
@@ -82,30 +114,32 @@ export async function deadLetter(
   message: PoppedMessage,
   failure: Failure | null
 ): Promise<boolean> {
-  const outcome = await requestSendBack(group, message, {
-    delayLevel: -1,
-    retryAfterMs: null,
-    failure
-  })
+  const retry = { delayLevel: -1, retryAfterMs: null, failure }
+  const outcome = await requestSendBack(group, message, retry, { repeats: true })
   if (outcome === 'stored') reportDeadLetter(group, message, failure)
   return outcome !== null
 }
 
-/**
- * Defers a message that is waiting for its key's rate limit to the broker. This does not count as a
- * delivery. Resolves to whether the broker stored it.
- */
-export function deferMessage(
+/** Defers a message that is waiting for its turn to the broker. This does not count as a delivery. */
+export async function deferMessage(
   group: ConsumerGroup,
   sender: Sender,
-  message: ReceivedMessage,
+  message: Failed,
   waitMs: number
-): Promise<boolean> {
+): Promise<SentBack> {
+  if (isRepeatable(group, message)) {
+    const retry = { delayLevel: 0, retryAfterMs: waitMs, failure: null }
+    return requestSendBack(group, message, retry, {
+      repeats: true,
+      endsLease: true,
+      isDeferred: true
+    })
+  }
   const { reconsumeTimes } = message
   const properties = copiedProperties(message, 'rateLimit')
   properties.set(MessageProperty.TIMER_DELAY_MS, String(waitMs)).set(RATE_LIMITED, 'true')
   const counts = { reconsumeTimes, maxReconsumeTimes: reconsumeTimes + 1 }
-  return sendCopy(group, sender, message, properties, counts)
+  return (await sendCopy(group, sender, message, properties, counts)) ? 'stored' : null
 }
 
 /** Returns the delay of a level from 1 on, or that of the last one, ms. */
@@ -113,37 +147,52 @@ export function levelDelayMs(level: number): number {
   return LEVELS_S[Math.min(level, LEVELS_S.length) - 1]! * 1_000
 }
 
-/** CONSUMER_SEND_MSG_BACK (36). Resolves to null if it failed. */
+/** CONSUMER_SEND_MSG_BACK (36). With `repeats`, it is repeated while its outcome is unknown. */
 async function requestSendBack(
   group: ConsumerGroup,
-  message: ReceivedMessage & { readonly handle?: string },
-  { delayLevel, retryAfterMs, failure }: Retry
-): Promise<'stored' | 'held' | null> {
+  message: Failed,
+  { delayLevel, retryAfterMs, failure }: Retry,
+  { repeats = false, endsLease = false, isDeferred = false }
+): Promise<SentBack> {
   const { instance, options } = group
-  const { brokerName } = message.queue
+  const { handle, queue } = message
+  const { topic, brokerName } = queue
   // For a static topic, the broker group that stored the message is unknown.
   if (isLogicalBrokerName(brokerName)) return null
-  try {
-    const address = await instance.leader(message.queue.topic, brokerName)
-    const response = await instance.caller.request(
+  const mark = endsLease && handle !== undefined ? decodePopHandle(handle).mark : null
+  const fields = {
+    offset: message.commitLogOffset,
+    group: options.group,
+    delayLevel: retryAfterMs === null ? delayLevel : levelOf(retryAfterMs),
+    originMsgId: message.messageId,
+    originTopic: message.topic,
+    unitMode: false,
+    maxReconsumeTimes: options.maxReconsumeTimes,
+    ...failure,
+    extraInfo: handle,
+    reconsumeTimes: message.reconsumeTimes,
+    attemptId: repeats ? instance.platform.random.bytes(12).toString('hex') : null,
+    isDeferred: isDeferred || null,
+    leasedFrom: mark === null ? null : markedTopic(topic, options.group, mark),
+    bname: brokerName
+  }
+  let outcome: SentBack = null
+  const request = async (delayMs: number): Promise<void> => {
+    const address = await instance.leader(topic, brokerName)
+    const { header } = await instance.caller.request(
       address,
       RequestCode.CONSUMER_SEND_MSG_BACK,
-      {
-        offset: message.commitLogOffset,
-        group: options.group,
-        delayLevel: retryAfterMs === null ? delayLevel : levelOf(retryAfterMs),
-        originMsgId: message.messageId,
-        originTopic: message.topic,
-        unitMode: false,
-        maxReconsumeTimes: options.maxReconsumeTimes,
-        ...failure,
-        extraInfo: message.handle,
-        reconsumeTimes: message.reconsumeTimes,
-        bname: brokerName
-      },
+      { ...fields, delayMs: repeats && retryAfterMs !== null ? delayMs : null },
       { timeoutMs: SEND_BACK_TIMEOUT_MS }
     )
-    return response.header.held === true ? 'held' : 'stored'
+    if (header.held === true) outcome = 'held'
+    else outcome = header.acknowledged === true ? 'acknowledged' : 'stored'
+  }
+  try {
+    await withinDelayLimit(instance, options.group, Math.round(retryAfterMs ?? 0), delayMs =>
+      withFailoverRetries(instance, topic, repeats ? REPEAT_WITHIN_MS : 0, () => request(delayMs))
+    )
+    return outcome
   } catch (error) {
     instance.logger.info('A message could not be sent back', {
       group: options.group,

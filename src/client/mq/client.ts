@@ -13,7 +13,7 @@ import type { Producer } from '../send/producer.ts'
 import type { ProducerOptions } from '../send/producerOptions.ts'
 import type { SendOptions } from '../send/producerParts.ts'
 import type { SendResult } from '../send/sendRequest.ts'
-import { retryPolicyOf } from './backoff.ts'
+import { type RetryPolicy, retryPolicyOf } from './backoff.ts'
 import type {
   EveryOptions,
   Interval,
@@ -306,7 +306,7 @@ export class Client {
     const policy =
       backoff === undefined ? undefined : retryPolicyOf(backoff, () => random.below(1_000) / 1_000)
     const listener = listenerOf(topic, handler, running, this.#completerOf(options), policy)
-    return this.#consume(topic, options, listener, running)
+    return this.#consume(topic, options, listener, running, policy)
   }
 
   /**
@@ -555,7 +555,8 @@ export class Client {
     topic: AnyTopic,
     options: ConsumeOptions,
     listener: MessageListener,
-    running: Running
+    running: Running,
+    retryPolicy?: RetryPolicy
   ): Promise<PushConsumer> {
     this.#checkOpen()
     checkOptions(options)
@@ -572,7 +573,7 @@ export class Client {
         `the group ${other.group} consumes ${other.topic} already: the members of a group share one topic, so give ${consumed.topic} a group of its own`
       )
     }
-    return startConsumer(this.#options, topic, options, listener, consumer => {
+    const onCreated = (consumer: PushConsumer): void => {
       this.#consumers.set(consumer, consumed)
       const closed = (): Promise<void> => detached(() => consumer.close())
       const ended = (): void => {
@@ -581,7 +582,8 @@ export class Client {
       }
       consumer.on('closing', () => void closed().then(ended))
       this.#forwardEvents(consumer)
-    })
+    }
+    return startConsumer(this.#options, topic, options, listener, onCreated, retryPolicy)
   }
 
   #completerOf({ group, messageModel }: ConsumeOptions): Completer {

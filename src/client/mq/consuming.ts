@@ -20,6 +20,7 @@ type Tuning = Omit<
   | 'retryWithinMs'
   | 'byPriority'
   | 'isWorker'
+  | 'retryPolicy'
   | 'orderly'
 >
 
@@ -89,8 +90,9 @@ export class Delivery<Value = unknown> {
   }
 
   /**
-   * Fires when the result will be ignored: the queue or key moved to another member, or `close`
-   * waited longer than `closeTimeoutMs`. The message is then redelivered.
+   * Fires when the result will be ignored: the handler has exceeded `consumeTimeoutMs`, its message
+   * went to another member, or `close` waited longer than `closeTimeoutMs`. The message is then
+   * redelivered.
    */
   get signal(): AbortSignal {
     return this.#context.signal
@@ -167,7 +169,8 @@ export async function startConsumer(
   topic: AnyTopic,
   options: ConsumeOptions,
   listener: MessageListener,
-  onCreated: (consumer: PushConsumer) => void
+  onCreated: (consumer: PushConsumer) => void,
+  retryPolicy?: RetryPolicy
 ): Promise<PushConsumer> {
   checkOptions(options)
   const { retries, backoff: _backoff, tags = '*', sql, signal, ...tuning } = options
@@ -181,6 +184,7 @@ export async function startConsumer(
     ...(isDeclaredCompacted(topic) ? { orderly: tuning.orderly ?? true } : {}),
     byPriority: true,
     isWorker: true,
+    retryPolicy,
     ...(retries === undefined ? {} : { maxReconsumeTimes: retries }),
     listener
   })

@@ -119,7 +119,7 @@ const CONNECT: Names<ConnectOptions> = {
 const TRANSACTIONAL: Names<TransactionalOptions> = { producerGroup: true, group: 'deprecated' }
 const DEAD_LETTERS: Names<DeadLetterOptions> = { all: true }
 const PROGRESS: Names<ProgressOptions> = { group: true }
-const PENDING: Names<PendingOptions> = { limit: true, dueFromMs: true }
+const PENDING: Names<PendingOptions> = { limit: true, dueFromMs: true, after: true }
 
 /** The options of each call. docs/guides/node/options.md describes them. */
 export const KNOWN = {

@@ -15,6 +15,7 @@ export type {
   JobCounts,
   JobState,
   MessageState,
+  PendingCursor,
   PendingMessage,
   PendingOptions
 } from '../admin/jobStates.ts'

@@ -67,6 +67,8 @@ export interface PopLeasesOptions extends AckOptions {
   readonly renewsExpired?: boolean
   /** Name of the gateway that holds the messages, see `PopCall.gateway`. */
   readonly gateway?: string
+  /** The worker that holds the messages, which a new leader learns from its renewals. */
+  readonly clientId?: string
 }
 
 export interface ReleaseOptions {
@@ -215,7 +217,7 @@ export class PopLeases {
         // A late retry would replace the delay of a message that was released meanwhile.
         if (!this.#leases.has(lease)) return
         const handled = { topic, handle: lease.handle, liteTopic }
-        const how = { keepsHandle: true, gateway }
+        const how = { keepsHandle: true, gateway, clientId: this.#options.clientId ?? null }
         lease.handle = await changeInvisibleTime(requester, group, handled, invisibleMs, how)
         lease.untilMs = startMs + invisibleMs
         lease.invisibleMs = invisibleMs

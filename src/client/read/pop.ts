@@ -2,6 +2,7 @@ import {
   decodePopHandle,
   encodePopHandle,
   type Failure,
+  GROUP_RETRY_MARK,
   MessageProperty,
   markedTopic,
   POP_ORDER_REVIVE_QUEUE,
@@ -11,7 +12,8 @@ import {
   RequestCode,
   ResponseCode,
   RetryMark,
-  retryMarkOf
+  retryMarkOf,
+  retryTopic
 } from '../../protocol/index.ts'
 import { type ResponseOf, succeeded } from '../cluster/caller.ts'
 import type { Requester } from '../cluster/requester.ts'
@@ -76,6 +78,12 @@ export interface PopCall {
   readonly fromNext?: boolean
   /** Whether such a group starts at the first message instead, if the queue still has it. */
   readonly prefersFirst?: boolean
+  /** For workers. The declaration of POP_MESSAGE explains these. */
+  readonly leases?: boolean
+  readonly joins?: boolean
+  readonly leaves?: boolean
+  readonly isRepeated?: boolean
+  readonly startTimestamp?: number
 }
 
 /**
@@ -113,6 +121,11 @@ export async function pop(
       pullsRetries: call.pullsRetries || null,
       fromNext: call.fromNext || null,
       prefersFirst: call.prefersFirst || null,
+      leases: call.leases || null,
+      joins: call.joins || null,
+      leaves: call.leaves || null,
+      isRepeated: call.isRepeated || null,
+      startTimestamp: call.startTimestamp,
       bname: target.brokerName
     },
     { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS }
@@ -124,7 +137,7 @@ export async function pop(
     return []
   succeeded(address, response)
   try {
-    return readPopped(response, target.brokerName)
+    return readPopped(response, target.brokerName, call.leases ? retryTopic(options.group) : null)
   } catch (error) {
     throw malformedResponse(address, error)
   }
@@ -190,23 +203,40 @@ export async function popLite(
   }
 }
 
+/** `groupRetries` is %RETRY%group if the pop has leases, otherwise null. */
 function readPopped(
   { header, body }: ResponseOf<typeof RequestCode.POP_MESSAGE>,
-  brokerName: string
+  brokerName: string,
+  groupRetries: string | null
 ): PoppedMessage[] {
   const { popTime, invisibleTime: invisibleMs, reviveQid: reviveQueueId } = header
   const counts = parseOrderCounts(header.orderCountInfo ?? '')
   const hasRetries = [...counts.values()].some(count => count > 0)
   const queues = parsePopInfo(header.startOffsetInfo, header.msgOffsetInfo).map(
     ({ mark, queueId, startOffset, offsets }) => {
-      const named = { mark, queueId, startOffset, popTime, invisibleMs, reviveQueueId, brokerName }
+      const own = mark === GROUP_RETRY_MARK ? RetryMark.none : mark
+      const named = {
+        mark: own,
+        queueId,
+        startOffset,
+        popTime,
+        invisibleMs,
+        reviveQueueId,
+        brokerName
+      }
       return { mark, queueId, startOffset, offsets, handle: encodePopHandle(named) }
     }
   )
+  // A producer that forwards a popped message may keep its handle.
+  const mayHaveHandles =
+    groupRetries === null ||
+    queues.some(({ mark }) => mark === RetryMark.v1 || mark === RetryMark.v2)
   return readMessages(body, brokerName).map(message => {
-    const { properties, queueOffset } = message
+    const { properties, queue, queueOffset } = message
+    const mark = queue.topic === groupRetries ? GROUP_RETRY_MARK : retryMarkOf(queue.topic)
     const handle =
-      properties.get(MessageProperty.POP_CK) ?? `${queueOf(message, queues).handle} ${queueOffset}`
+      (mayHaveHandles ? properties.get(MessageProperty.POP_CK) : undefined) ??
+      `${queueOf(message, mark, queues).handle} ${queueOffset}`
     let before = message.reconsumeTimes
     if (reviveQueueId === POP_ORDER_REVIVE_QUEUE)
       before = hasRetries ? (counts.get(countKeyOf(message, handle)) ?? 0) : 0
@@ -229,10 +259,13 @@ function asPopped(message: ReceivedMessage, handle: string, attempt: number): Po
 }
 
 /** Returns the popped queue that the message is from. */
-function queueOf<Q extends PopQueueInfo>(message: ReceivedMessage, queues: readonly Q[]): Q {
-  const { queueId, topic } = message.queue
+function queueOf<Q extends PopQueueInfo>(
+  message: ReceivedMessage,
+  mark: string,
+  queues: readonly Q[]
+): Q {
+  const { queueId } = message.queue
   const offset = message.queueOffset
-  const mark = retryMarkOf(topic)
   let found: Q | null = null
   for (const queue of queues) {
     if (queue.queueId !== queueId || !queue.offsets.includes(offset)) continue
@@ -254,7 +287,8 @@ export async function popNotification(
   instance: Requester,
   options: Omit<PopGroup, 'popFrom'>,
   target: PopTarget,
-  waitMs: number
+  waitMs: number,
+  worker?: Pick<PopCall, 'leases' | 'clientId'>
 ): Promise<boolean> {
   const address = await instance.leader(target.topic, target.brokerName)
   const response = await instance.caller.request(
@@ -267,6 +301,8 @@ export async function popNotification(
       pollTime: waitMs,
       bornTime: 0,
       order: options.orderly,
+      leases: worker?.leases || null,
+      clientId: worker?.clientId,
       bname: target.brokerName
     },
     { timeoutMs: waitMs + RESPONSE_MARGIN_MS }
@@ -302,13 +338,16 @@ export async function changeInvisibleTime(
     suspends = false,
     failures = 1,
     gateway = null,
-    failure = null
+    failure = null,
+    clientId = null
   }: {
     keepsHandle?: boolean
     suspends?: boolean
     failures?: number
     gateway?: string | null
     failure?: Failure | null
+    /** The worker that renews a lease. */
+    clientId?: string | null
   } = {}
 ): Promise<string> {
   const named = decodePopHandle(handle)
@@ -330,6 +369,7 @@ export async function changeInvisibleTime(
       suspend: suspends ? true : null,
       failures: failures === 1 ? null : failures,
       gateway,
+      clientId,
       ...failure,
       bname: brokerName
     },

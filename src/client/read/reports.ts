@@ -39,16 +39,23 @@ export interface ProgressOptions {
   readonly group?: string
 }
 
-/** Sends PUT_REPORTS to the first of the topic's leaders that accepts it. */
+/**
+ * Sends PUT_REPORTS to the leader of `own`, the broker group of the messages. If that has none, any
+ * other of the topic keeps them, without their log positions.
+ */
 export async function putReports(
   instance: Requester,
   consumerGroup: string,
   topic: string,
-  reports: CallReport[]
+  reports: CallReport[],
+  own = ''
 ): Promise<void> {
   const leaders = await leadersOf(instance, topic)
-  const body = CallReports.encode({ reports })
+  leaders.sort((a, b) => Number(b.brokerName === own) - Number(a.brokerName === own))
   for (const [i, { address, brokerName }] of leaders.entries()) {
+    const body = CallReports.encode({
+      reports: brokerName === own ? reports : reports.map(each => ({ ...each, position: -1 }))
+    })
     const fields = { consumerGroup, topic, clientId: instance.clientId, bname: brokerName }
     try {
       await instance.caller.request(address, RequestCode.PUT_REPORTS, fields, { body })

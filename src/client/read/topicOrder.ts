@@ -5,19 +5,25 @@ import type { PopTarget } from './pop.ts'
 
 const TRANSIENT: readonly number[] = [ResponseCode.SYSTEM_BUSY, ResponseCode.SERVICE_NOT_AVAILABLE]
 
+/** How a broker group delivers a topic. */
+export interface TopicDelivery {
+  readonly order: 'KEY' | 'PRIORITY' | 'QUEUE'
+  /** Whether workers should lease its messages; null if the broker does not know leases. */
+  readonly leases: boolean | null
+  /** For order by key, the retries after which the broker stops redelivering; otherwise null. */
+  readonly retryMaxTimes: number | null
+}
+
 /**
- * Queries the pop order of a topic with QUERY_ASSIGNMENT (400) and `orderOnly`. Unlike reading the
- * topic's settings, this only needs the `Sub` permission. Resolves to the response code if the
- * broker rejects the query. Rejects with a ClientError on a transient failure. For order by key,
- * `onRetryLimit` receives the number of retries after which the broker stops redelivering a
- * message.
+ * Queries a topic with QUERY_ASSIGNMENT (400) and `orderOnly`. Unlike reading the topic's settings,
+ * this only needs the `Sub` permission. Resolves to the response code if the broker rejects the
+ * query. Rejects with a ClientError on a transient failure.
  */
-export async function topicOrder(
+export async function topicDelivery(
   instance: Requester,
   consumerGroup: string,
-  { topic, brokerName }: PopTarget,
-  onRetryLimit?: (retries: number) => void
-): Promise<'KEY' | 'PRIORITY' | 'QUEUE' | number> {
+  { topic, brokerName }: PopTarget
+): Promise<TopicDelivery | number> {
   const { clientId, caller } = instance
   const body = QueryAssignmentRequestBody.encode(
     QueryAssignmentRequestBody.of({ topic, consumerGroup, clientId, strategyName: 'AVG' })
@@ -28,8 +34,17 @@ export async function topicOrder(
   if (TRANSIENT.includes(response.code))
     throw rejectionError(address, response.code, response.remark)
   if (response.code !== ResponseCode.SUCCESS) return response.code
-  const { retryMaxTimes: limit } = response.header
-  if (limit !== undefined) onRetryLimit?.(Number(limit))
-  if (response.header.orderBy === 'KEY') return 'KEY'
-  return response.header.priorities === true ? 'PRIORITY' : 'QUEUE'
+  const { orderBy, priorities, leases = null, retryMaxTimes = null } = response.header
+  const unordered = priorities === true ? 'PRIORITY' : 'QUEUE'
+  return { order: orderBy === 'KEY' ? 'KEY' : unordered, leases, retryMaxTimes }
+}
+
+/** Like `topicDelivery`, but resolves to the order only. */
+export async function topicOrder(
+  instance: Requester,
+  consumerGroup: string,
+  target: PopTarget
+): Promise<TopicDelivery['order'] | number> {
+  const delivery = await topicDelivery(instance, consumerGroup, target)
+  return typeof delivery === 'number' ? delivery : delivery.order
 }

@@ -9,6 +9,8 @@ export const RETRY_REASON = 'RETRY_REASON'
 export const FAILURE_STACK = 'FAILURE_STACK'
 /** Marks a copy in the retry topic that did not fail, but waits for the rate limit of its key. */
 export const RATE_LIMITED = 'RATE_LIMITED'
+/** The reason of a retry whose lease was neither ended nor renewed. Workers compare with it. */
+export const LEASE_LOST = 'its worker died, or did not renew the lease in time'
 /** Properties about earlier deliveries, which are removed when a message is resent. */
 export const FAILURE_PROPERTIES: readonly string[] = [
   DEAD_LETTER_REASON,

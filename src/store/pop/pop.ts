@@ -26,6 +26,16 @@ import { popQueueName } from './queueName.ts'
 /** Maximum number of messages that `PopView.ranges` reports for one queue. */
 const RANGE_MESSAGES_MAX = 100_000
 
+/** The worker that has leased a batch, as the leader knows it. */
+export interface LeaseHolder {
+  /** Empty until the worker has renewed the lease with this leader. */
+  readonly clientId: string
+  /** End of the lease by the leader's monotonic clock, ms. */
+  untilMs: number
+  /** Whether `untilMs` is the end of a grace period. */
+  isOverdue: boolean
+}
+
 /** A popped batch in flight. */
 export class PopCheckpoint implements PopCheckpointRef {
   readonly queue: PopQueue
@@ -48,6 +58,8 @@ export class PopCheckpoint implements PopCheckpointRef {
   attempt: number | undefined
   /** The gateway that popped the messages, as in `PopTake`. Also undefined after a restart. */
   gateway: number | undefined
+  /** Set by the leader, and not replicated. Null once the worker has released the message. */
+  holder: LeaseHolder | null | undefined
   /** As in `PopChange`. */
   readonly failures: number
   /** The state database has a record of the checkpoint, or gets one with the current write. */
@@ -284,16 +296,17 @@ export class PopTable implements PopView {
     return oldest
   }
 
-  /** Puts the messages of a pop in flight. */
+  /** Puts the messages of a pop in flight, and returns their checkpoint. */
   add(
     take: Omit<PoppedBatch, 'expectedOffset' | 'nextOffset'> &
       Pick<PopCheckpointRecord, 'copies' | 'failures'>
-  ): void {
+  ): PopCheckpoint {
     const left = take.offsets.length === POP_MESSAGES_MAX ? -1 : (1 << take.offsets.length) - 1
     const checkpoint = this.#put({ ...take, left })
     checkpoint.attempt = take.attempt
     checkpoint.gateway = take.gateway
     this.#added.push(checkpoint)
+    return checkpoint
   }
 
   /** Returns the checkpoints added since the last call. */
@@ -318,7 +331,7 @@ export class PopTable implements PopView {
     if (checkpoint === undefined || !this.#acknowledgeOne(checkpoint, change.offset)) return false
     const { group, topic, queueId, offset } = change
     const copy = checkpoint.copyOf(offset)
-    this.add({
+    const own = this.add({
       group,
       topic,
       queueId,
@@ -331,6 +344,7 @@ export class PopTable implements PopView {
       failures: change.failures,
       ...(copy === undefined ? {} : { copies: [[offset, copy]] })
     })
+    own.holder = checkpoint.holder
     return true
   }
 

@@ -3,6 +3,7 @@ import t from 'tap'
 import { Gateways } from '../../../src/broker/consume/delivery/gateways.ts'
 import { InFlight } from '../../../src/broker/consume/pop/inFlight.ts'
 import { Revival } from '../../../src/broker/consume/pop/revival.ts'
+import { Workers } from '../../../src/broker/consume/pop/workers.ts'
 import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import {
@@ -191,7 +192,8 @@ class Stage {
   }
 
   async start(): Promise<void> {
-    this.term.hold(new Revival(this.#broker, this.term, this.inFlight))
+    const workers = new Workers(this.#broker, this.term, () => {})
+    this.term.hold(new Revival(this.#broker, this.term, this.inFlight, workers))
     await settled()
   }
 

@@ -203,7 +203,14 @@ t.test('a team with hundreds of groups takes no reports from another team', asyn
   const { broker, caller } = leader()
   const service = new ReportService(broker, 20_000)
   const put = (account: string, consumerGroup: string, messageId: string) => {
-    const report = { messageId, state: 'DONE', attempt: 1, progress: '1', pauseMs: -1 } as const
+    const report = {
+      messageId,
+      state: 'DONE',
+      attempt: 1,
+      progress: '1',
+      pauseMs: -1,
+      position: -1
+    } as const
     const body = CallReports.encode({ reports: [{ ...report, reason: '', stack: '' }] })
     const fields = { consumerGroup, topic: 'T', clientId: 'c' }
     return handlersOf(service.handlers(), broker)[0]!.handle(
@@ -226,7 +233,14 @@ t.test('reports', async t => {
   const service = new ReportService(broker, 20_000)
   const [putting, getting] = handlersOf(service.handlers(), broker)
   const put = (consumerGroup: string, messageId: string, more: object = {}) => {
-    const report = { messageId, state: 'DONE', attempt: 1, progress: '1', pauseMs: -1 } as const
+    const report = {
+      messageId,
+      state: 'DONE',
+      attempt: 1,
+      progress: '1',
+      pauseMs: -1,
+      position: -1
+    } as const
     const body = CallReports.encode({ reports: [{ ...report, reason: '', stack: '', ...more }] })
     const fields = { consumerGroup, topic: 'T', clientId: 'c' }
     return putting!.handle(request(RequestCode.PUT_REPORTS, fields, body), caller, broker)

@@ -111,7 +111,8 @@ t.test('messages that are stored again', async t => {
       '-a',
       '-order.by'
     )
-    t.match((await mq.cancel('Unordered', { messageId })).messages, [{ outcome: 'tooLate' }])
+    const { messages } = await mq.cancel('Unordered', { messageId })
+    t.match(messages, [{ outcome: 'uncertain' }])
   })
 
   t.test('a resent dead letter that fails again ends as a dead letter', async t => {

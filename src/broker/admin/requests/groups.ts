@@ -16,7 +16,7 @@ import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import { liteGroupOf } from '../../consume/lite/index.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { removePreSubscriptions } from '../../metadata/groups/index.ts'
+import { removeDeliveryRecords, removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
 import {
@@ -170,6 +170,7 @@ export async function removeGroup(
   const command = { type: 'deleteGroup', group, cleanOffsets } as const
   const { changed } = await term.executeDeletion(command, lost)
   if (cleanOffsets) broker.resets.remove(term, { group })
+  await removeDeliveryRecords(term, store, { group })
   // Otherwise the next member of a shared subscription would get all messages since its start.
   const sharedSubscriptions = gatewayValues(SHARED_SUBSCRIPTIONS_NAMESPACE)
   if (sharedSubscriptions.has(broker.store.tables, group))

@@ -15,7 +15,7 @@ import type { Reset } from '../../consume/delivery/index.ts'
 import { notifyMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
-import { recordRedelivery } from '../../metadata/clients/redeliveries.ts'
+import { withRecordedMove } from '../../metadata/groups/index.ts'
 import { isStatic, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -60,15 +60,18 @@ export const offsetAdminHandlers: Handlers<AdminContext> = {
     else if (isAtBroker) offsets = await byTimeAtBroker(reset, queueId, broker)
     else offsets = await byTime(reset, queueId, request.version, broker)
     if (!Array.isArray(offsets)) return offsets
-    await recordRedelivery(term, store, group)
-    const rejection = await broker.modes.reset({
+    const whole = {
       ...reset,
       force: reset.force || isAtBroker,
       offsets,
       isOfOneQueue: queueId >= 0,
       isAtBroker,
       toolSetsOffsets: queueId < 0 && request.version < Version.V5_0_0
-    })
+    }
+    const moved = offsets.map(([{ queueId }, offset]) => ({ queueId, offset }))
+    const rejection = await withRecordedMove(term, store, { topic: name, group }, moved, () =>
+      broker.modes.reset(whole)
+    )
     if (rejection !== null) return rejection
     const reach = isAtBroker
       ? { queues: offsets.length }
@@ -111,7 +114,10 @@ export const offsetAdminHandlers: Handlers<AdminContext> = {
       const queues = store.tables.offsets.get(`${name}@${from}`) ?? new Map<number, number>()
       const offsets: ConsumerOffset[] = []
       for (const [queueId, offset] of queues) offsets.push({ group, topic: name, queueId, offset })
-      if (offsets.length > 0) await term.execute({ type: 'setOffsets', offsets })
+      if (offsets.length === 0) continue
+      await withRecordedMove(term, store, { topic: name, group }, offsets, () =>
+        term.execute({ type: 'setOffsets', offsets }).then(() => null)
+      )
     }
     broker.logger.info('Consumer offsets cloned', { from, group, topic, by: caller.address })
     return success()

@@ -22,7 +22,7 @@ import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { recordRedelivery } from '../../metadata/clients/redeliveries.ts'
+import { recordRedelivery } from '../../metadata/groups/index.ts'
 import { isStatic, queuesUsed } from '../../metadata/staticTopics/index.ts'
 import {
   isLiteParent,

@@ -20,7 +20,7 @@ import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { StatName } from '../../core/stats/index.ts'
-import { removePreSubscriptions } from '../../metadata/groups/index.ts'
+import { removeDeliveryRecords, removePreSubscriptions } from '../../metadata/groups/index.ts'
 import { isStatic, mappingDetailOf, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { isLiteParent, ownerOfGroupName, queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -80,6 +80,7 @@ export async function removeTopic(
   await deleteRetryTopics(term, topic, groups, broker)
   await deleteRetained(term, topic, broker)
   broker.resets.remove(term, { topic })
+  await removeDeliveryRecords(term, broker.store, { topic })
   await broker.forbidden.remove(term, { topic })
   await removePreSubscriptions(term, broker.store, awaited => awaited === topic)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeTopic(topic)

@@ -1,5 +1,6 @@
 import type { ConsumeContext } from '../../consume/context.ts'
 import { type Handlers, wrapped } from '../../core/handler.ts'
+import { CancelledIndex } from './cancelledIndex.ts'
 import { findMessages } from './find.ts'
 import { jobSummary } from './jobSummary.ts'
 import { openMessages } from './openMessages.ts'
@@ -11,7 +12,12 @@ import { type Pops, trackMessage } from './track.ts'
 export function trackingHandlers(pops: Pops): Handlers<ConsumeContext> {
   const index = new PendingIndex()
   return wrapped(
-    { ...findMessages, ...trackMessage(pops), ...openMessages(pops, index), ...jobSummary(index) },
+    {
+      ...findMessages,
+      ...trackMessage(pops),
+      ...openMessages(pops, index),
+      ...jobSummary(index, new CancelledIndex())
+    },
     serialPerUser
   )
 }

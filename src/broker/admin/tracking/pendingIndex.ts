@@ -14,11 +14,19 @@ import { type Copy, CopyReader } from './copies.ts'
 const READS_MAX = 5_000
 /** Maximum number of messages that one scan inspects, and that the index remembers. */
 const MESSAGES_MAX = 200_000
+const CLOCK_NOISE_MS = 50
 
 interface Due {
   readonly position: number
   /** ms since 1970. */
   readonly dueMs: number
+}
+
+const START: Due = { dueMs: 0, position: 0 }
+
+/** Orders by due time, then by log position, so that a list can continue after any entry. */
+export function byDueTime(a: Due, b: Due): number {
+  return a.dueMs - b.dueMs || a.position - b.position
 }
 
 /** A delayed message or a retry that is neither delivered nor hidden. */
@@ -44,20 +52,23 @@ export class PendingIndex {
   /** By log position. */
   #known = new Map<number, Pending>()
 
-  /** Inspects the first `perSource` timer messages, and as many of each delay level. */
+  /** Inspects the first `perSource` timer messages from `from` on, and as many of each delay level. */
   async scan(
     broker: Pick<CoreContext, 'store' | 'platform'>,
-    perSource: number
+    perSource: number,
+    from = START
   ): Promise<PendingScan> {
     const { store, platform } = broker
     const yielder = new Yielder(platform.clock)
     const reader = new CopyReader(broker)
-    const sources = await dueOf(store, perSource, yielder)
-    const all = sources.flat().sort((a, b) => a.dueMs - b.dueMs)
+    const sources = await dueOf(store, perSource, from, yielder)
+    const all = sources.flat().sort(byDueTime)
     const isCut = all.length > MESSAGES_MAX || sources.some(({ length }) => length >= perSource)
     // A short scan keeps what a longer one has read.
     const known =
-      isCut && this.#known.size < MESSAGES_MAX ? this.#known : new Map<number, Pending>()
+      (isCut || from.dueMs > 0) && this.#known.size < MESSAGES_MAX
+        ? this.#known
+        : new Map<number, Pending>()
     const pending: Pending[] = []
     let unread = 0
     for (const due of all.slice(0, MESSAGES_MAX)) {
@@ -85,9 +96,10 @@ export class PendingIndex {
   async scanTopic(
     broker: Pick<CoreContext, 'store' | 'platform'>,
     origin: string,
-    perSource: number
+    perSource: number,
+    from = START
   ): Promise<PendingScan> {
-    const all = await this.scan(broker, perSource)
+    const all = await this.scan(broker, perSource, from)
     const pending = all.pending.filter(each => each.origin === origin)
     if (!all.isCut) return { ...all, pending }
     const { store } = broker
@@ -114,7 +126,7 @@ export class PendingIndex {
     }
     isCut ||= !reader.isComplete
     return {
-      pending: pending.sort((a, b) => a.dueMs - b.dueMs),
+      pending: pending.sort(byDueTime),
       unread: isCut ? all.unread : 0,
       isCut
     }
@@ -131,9 +143,16 @@ async function dueMsOf({ lookups, tables, storeClock }: Store, copy: Copy): Prom
   }
   if (queueOffset < tables.delayProgress(queueId + 1)) return null
   const unit = await lookups.unit(topic, queueId, queueOffset)
-  return unit === null
-    ? null
-    : unit.tagsCode - Math.round(storeClock.storeMs() - storeClock.wallMs())
+  return unit === null ? null : unit.tagsCode - aheadMsOf(storeClock)
+}
+
+/**
+ * Returns how far the store clock, which delay levels use, is ahead. Rounding errors count as 0, or
+ * due times would differ from one page of a list to the next.
+ */
+function aheadMsOf(storeClock: Store['storeClock']): number {
+  const aheadMs = Math.round(storeClock.storeMs() - storeClock.wallMs())
+  return aheadMs > CLOCK_NOISE_MS ? aheadMs : 0
 }
 
 function pendingOf(due: Due, copy: Copy | null): Pending | null {
@@ -147,13 +166,12 @@ function pendingOf(due: Due, copy: Copy | null): Pending | null {
 async function dueOf(
   { lookups, queues, tables, storeClock }: Store,
   max: number,
+  from: Due,
   yielder: Yielder
 ): Promise<Due[][]> {
   const { SCHEDULE } = SystemTopic
-  const start = { dueMs: 0, position: 0 }
-  const sources: Due[][] = [await lookups.timers(start, Number.MAX_SAFE_INTEGER - 1, max)]
-  // Delay levels use the store clock.
-  const aheadMs = Math.round(storeClock.storeMs() - storeClock.wallMs())
+  const sources: Due[][] = [await lookups.timers(from, Number.MAX_SAFE_INTEGER - 1, max)]
+  const aheadMs = aheadMsOf(storeClock)
   for (const queueId of queues.queueIds(SCHEDULE)) {
     const first = Math.max(tables.delayProgress(queueId + 1), queues.minOffset(SCHEDULE, queueId))
     const level: Due[] = []

@@ -11,9 +11,12 @@ import {
 import { hiddenReason, subjectOf } from '../../../store/index.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import { isPassed, type MessageState } from '../../consume/delivery/index.ts'
+import { isTagType, type Subscription, tagSubscription } from '../../metadata/clients/index.ts'
+import { SqlFilter } from '../../metadata/filter/index.ts'
+import { leasedGroups, mayHaveRun, skipOf } from '../../metadata/groups/index.ts'
 import type { Copy } from './copies.ts'
 
-type Needs = Pick<ConsumeContext, 'store' | 'consumers' | 'modes'>
+type Needs = Pick<ConsumeContext, 'store' | 'consumers' | 'modes' | 'filters'>
 
 /** States that are meaningless if reads skip the message. */
 const STATES_UNLESS_SKIPPED: readonly MessageState['state'][] = [
@@ -48,7 +51,16 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   if (hidden !== null && !isExpired) return { state: 'WITHDRAWN' }
   if (isFiltered(copy, group, broker)) return { state: 'FILTERED' }
   // An offset does not tell whether the group passed the message before it expired.
-  return isExpired ? { state: found.state === 'PASSED' ? 'PASSED' : 'WITHDRAWN', isExpired } : found
+  if (isExpired) return { state: found.state === 'PASSED' ? 'PASSED' : 'WITHDRAWN', isExpired }
+  const { tables } = broker.store
+  const skip = found.state === 'PASSED' ? skipOf(tables, location) : null
+  if (skip === null) return found
+  if (skip === 'beforeStart') return { state: 'FILTERED', reason: 'the group started after it' }
+  const isCertain = skip === 'skipped' && !mayHaveRun(tables, group, copy.physicalOffset)
+  return {
+    state: isCertain ? 'WITHDRAWN' : 'UNKNOWN',
+    reason: "the group's offset was moved past it"
+  }
 }
 
 async function stagedStateOf(copy: Copy, { store }: Needs): Promise<MessageState> {
@@ -72,12 +84,27 @@ async function stagedStateOf(copy: Copy, { store }: Needs): Promise<MessageState
     : { state: 'ENDED' }
 }
 
-function isFiltered(copy: Copy, group: string, { consumers }: Needs): boolean {
-  const subscription = consumers.find(group)?.subscriptions.get(copy.topic)
+function isFiltered(copy: Copy, group: string, broker: Needs): boolean {
+  const subscription =
+    broker.consumers.find(group)?.subscriptions.get(copy.topic) ??
+    lastSubscription(copy.topic, group, broker)
   if (subscription === undefined || copy.topic !== copy.origin) return false
   const { filter, tags } = subscription
   if (filter === null)
     return tags.length > 0 && !tags.includes(copy.properties.get(MessageProperty.TAGS) ?? '')
   const properties = encodeProperties(copy.properties)
   return !filter.matchesProperties(properties, 0, properties.length)
+}
+
+/** Returns the subscription of a group's workers while none is connected. */
+function lastSubscription(
+  topic: string,
+  group: string,
+  { store, filters }: Needs
+): Pick<Subscription, 'filter' | 'tags'> | undefined {
+  const [type, expression = '*'] = leasedGroups.filterOf(store.tables, topic, group) ?? []
+  if (type === undefined) return undefined
+  if (isTagType(type)) return tagSubscription(topic, expression, 0)
+  const filter = filters.compile(expression)
+  return { tags: [], filter: filter instanceof SqlFilter ? filter : null }
 }

@@ -22,6 +22,7 @@ const FAILURES_MAX = 10_000
  * The extension `failures` is the number of failed deliveries to count at redelivery instead of
  * one: gateways requeue messages that no client has seen. `gateway` names the gateway that holds
  * the message, as in POP_MESSAGE. An ordering key records the `reason` and `stack` of its failure.
+ * `clientId` names the worker that renews a lease.
  */
 export const changeInvisibleTime: Handlers<ConsumeContext> = {
   async CHANGE_MESSAGE_INVISIBLETIME(request, caller, broker) {
@@ -49,7 +50,8 @@ export const changeInvisibleTime: Handlers<ConsumeContext> = {
       suspends: header.suspend === true,
       failures,
       failure: failureIn(header),
-      gateway: gatewayOf(header.gateway)
+      gateway: gatewayOf(header.gateway),
+      worker: header.clientId ?? null
     })
   }
 }

@@ -102,7 +102,7 @@ export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | Topi
   const checked = checkRead(pop, broker, pop.connection.remoteAddress, 'pop')
   if ('code' in checked) return checked
   const retryTopic = popRetryTopic(pop.topic, pop.group, config.values.enableRetryTopicV2)
-  if (!pop.order && Buffer.byteLength(retryTopic) > TOPIC_NAME_BYTES_MAX)
+  if (!pop.order && !pop.leases && Buffer.byteLength(retryTopic) > TOPIC_NAME_BYTES_MAX)
     return response(
       ResponseCode.INVALID_PARAMETER,
       `the name of the retry topic, ${retryTopic}, is longer than ${TOPIC_NAME_BYTES_MAX} bytes`

@@ -9,7 +9,8 @@ export async function firstOffset(
   { store, config }: Pick<ConsumeContext, 'config' | 'store'>,
   { group, topic, queueId }: PopQueueRef,
   fromMax: FromMax,
-  fromNext = false
+  fromNext = false,
+  followsFork = !fromNext
 ): Promise<number> {
   const minOffset = store.queues.minOffset(topic, queueId)
   if (!fromMax || topic.startsWith(RETRY_PREFIX) || precedesTopic(store, group, topic))
@@ -20,7 +21,7 @@ export async function firstOffset(
   const queue = { topic, queueId }
   if (config.values.initPopOffsetByCheckMsgInMem && (await isHeadInMemory(store, queue)))
     return minOffset
-  const afterFork = fromNext ? null : await recentForkOffset(store, queue)
+  const afterFork = followsFork ? await recentForkOffset(store, queue) : null
   return (
     afterFork ?? Math.max(minOffset, store.queues.maxOffset(topic, queueId) - (fromNext ? 0 : 1))
   )

@@ -1,4 +1,4 @@
-import { popRetryTopics } from '../../../protocol/index.ts'
+import { popRetryTopics, retryTopic } from '../../../protocol/index.ts'
 import type { Arrival } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { LongPolls, type PollQuota } from '../../core/longPolling/index.ts'
@@ -112,6 +112,17 @@ export class PopHolds {
       for (const pop of waiting) this.#polls.wake(pop)
   }
 
+  /** Ends the long polls of the worker that sent `last`. */
+  end(last: PopRequest): void {
+    const held = this.#waitingFor(last.topic, last.group, -1) ?? []
+    for (const pop of [...held, ...this.#scanning.keys()]) {
+      if (pop.worker !== last.worker || pop.group !== last.group || pop.topic !== last.topic)
+        continue
+      pop.deadlineMs = 0
+      if (!this.#scanning.has(pop)) this.#polls.wake(pop)
+    }
+  }
+
   /** Wakes pops that wait for a queue, or for any: it was unblocked, or will be sooner. */
   wakeQueue(topic: string, group: string, queueId: number): void {
     this.wakeOne(topic, group, -1)
@@ -121,10 +132,7 @@ export class PopHolds {
   /** Notifies held and scanning pops that the group's offset of a queue was set. */
   offsetSet(topic: string, group: string, queueId: number): void {
     for (const pop of this.#scanning.keys())
-      if (
-        pop.group === group &&
-        [pop.topic, ...popRetryTopics(pop.topic, pop.group)].includes(topic)
-      )
+      if (pop.group === group && (pop.topic === topic || pop.retryTopics.includes(topic)))
         this.#scanning.set(pop, true)
     this.wakeQueue(topic, group, queueId)
   }
@@ -139,7 +147,7 @@ export class PopHolds {
     const queueId = Math.max(-1, pop.queueId)
     const waiting = queues.get(queueId) ?? new Set()
     this.#topics.set(pop.topic, groups.set(pop.group, queues.set(queueId, waiting.add(pop))))
-    for (const name of popRetryTopics(pop.topic, pop.group)) this.#retryTopics.set(name, pop)
+    for (const name of pop.retryTopics) this.#retryTopics.set(name, pop)
   }
 
   readonly #onArrival = (arrival: Arrival): void => {
@@ -156,8 +164,8 @@ export class PopHolds {
 
   #markMissedArrivals(arrivals: readonly Arrival[]): void {
     for (const pop of this.#scanning.keys()) {
-      const names = [pop.topic, ...popRetryTopics(pop.topic, pop.group)]
-      if (arrivals.some(({ topic }) => names.includes(topic))) this.#scanning.set(pop, true)
+      if (arrivals.some(({ topic }) => topic === pop.topic || pop.retryTopics.includes(topic)))
+        this.#scanning.set(pop, true)
     }
   }
 
@@ -185,6 +193,8 @@ export class PopHolds {
     if (queues.size > 0) return
     groups.delete(pop.group)
     for (const name of popRetryTopics(pop.topic, pop.group)) this.#retryTopics.delete(name)
+    if (this.#retryTopics.get(retryTopic(pop.group))?.topic === pop.topic)
+      this.#retryTopics.delete(retryTopic(pop.group))
     if (groups.size === 0) this.#topics.delete(pop.topic)
   }
 }

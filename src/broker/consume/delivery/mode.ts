@@ -18,8 +18,6 @@ import type { PollRequest, PopRequest } from './popRequest.ts'
  * broker does: their clients implement the rest of a `DeliveryMode`.
  */
 export interface GroupProgress extends Capabilities {
-  /** Whether `Lag.inFlight` comes from the log, and so also holds without connected members. */
-  readonly recordsDeliveries: boolean
   /** Returns whether the group reads the topic in this mode. */
   serves(topic: string, group: string): boolean
   /**
@@ -28,10 +26,12 @@ export interface GroupProgress extends Capabilities {
    */
   reset(reset: Reset): Promise<RemotingCommand | null>
   lag(topic: string, group: string, yielder: Yielder): Promise<Lag>
+  /** Counts the messages that are in a handler, as far as the broker knows. */
+  running(topic: string, group: string, lag: Lag, yielder: Yielder): Promise<number>
   /**
    * Resolves to whether the group's handler has begun each message; null where that is unknown.
-   * With `revoke`, the messages are hidden already, and false is final: consumers that have
-   * prefetched them drop them.
+   * It never waits for a consumer. With `revoke`, the messages are hidden already, and false is
+   * final; consumers that may have prefetched them are told to drop them.
    */
   hasBegun(
     topic: string,
@@ -196,6 +196,7 @@ export interface InvisibleChange {
   readonly failures: number | null
   readonly failure: Failure | null
   readonly gateway: number | undefined
+  readonly worker: string | null
 }
 
 export interface Reset {
@@ -225,6 +226,8 @@ export interface Lag {
   messages: number
   /** Messages delivered and not consumed. */
   inFlight: number
+  /** Number of batches that `inFlight` consists of, where each is processed in order. */
+  batches?: number
   /** Store time of the oldest of `messages`. */
   sinceMs: number
   /** Store time of the oldest message that was not delivered. */

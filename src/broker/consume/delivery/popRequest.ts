@@ -2,8 +2,10 @@ import { crc32 } from 'node:zlib'
 import {
   BULK_POP_MESSAGES_MAX,
   fieldText,
+  popRetryTopics,
   type RemotingCommand,
-  type RequestOf
+  type RequestOf,
+  retryTopic
 } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { MessageFilter } from '../../../store/index.ts'
@@ -64,15 +66,23 @@ export class PopRequest implements RequestHead {
   readonly retriesFirst: boolean
   /** Whether the client also pulls %RETRY%group. A new leader has no heartbeat to show that. */
   readonly pullsRetries: boolean
+  /** Whether it is a worker's pop. The declaration of POP_MESSAGE explains these four. */
+  readonly leases: boolean
+  readonly joins: boolean
+  readonly leaves: boolean
+  readonly isRepeated: boolean
+  /** With `joins`, the store time at which a new group starts, ms; null to follow `fromMax`. */
+  readonly startTimestamp: number | null
   /** Monotonic, ms. */
   readonly arrivedMs: number
   /** The tags and filter to match, set by the last check. */
   tagHashes: ReadonlySet<number> | null = null
   filter: MessageFilter | null = null
   /** End of the hold, monotonic, ms. A client whose clock is ahead does not extend it. */
-  readonly deadlineMs: number
+  deadlineMs: number
   /** Set while it is held: the log time at which a blocked queue is unblocked. */
   unblockAtMs = Number.POSITIVE_INFINITY
+  #retryTopics: readonly string[] | null = null
 
   constructor(
     request: RequestOf<'POP_MESSAGE' | 'NOTIFICATION'>,
@@ -112,9 +122,24 @@ export class PopRequest implements RequestHead {
     this.retriesSeparately = header.retriesAlone === true
     this.pullsRetries = header.pullsRetries === true
     this.retriesFirst = header.retriesFirst === true
+    this.leases = header.leases === true && !this.order
+    this.joins = header.joins === true
+    this.leaves = header.leaves === true
+    this.isRepeated = header.isRepeated === true
+    this.startTimestamp = header.startTimestamp ?? null
     this.arrivedMs = nowMs
     const ageMs = Math.max(0, wallMs - this.bornMs)
     this.deadlineMs = nowMs + Math.min(this.pollMs - ageMs, POLL_MS_MAX)
+  }
+
+  /** The names of the retry topics that it may read. */
+  get retryTopics(): readonly string[] {
+    const { topic, group } = this
+    this.#retryTopics ??= [
+      ...popRetryTopics(topic, group),
+      ...(this.leases ? [retryTopic(group)] : [])
+    ]
+    return this.#retryTopics
   }
 
   /** The attempt id as stored in the log; undefined if there is none. */

@@ -4,9 +4,9 @@ import {
   type RemotingCommand,
   type StoredMessage
 } from '../../../protocol/index.ts'
+import type { PopQueueRef } from '../../../store/index.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
-import { queryPrefetched } from '../../metadata/clients/prefetched.ts'
-import { hasLeftCleanly, mayHaveRun } from '../../metadata/clients/redeliveries.ts'
+import { changePrefetched } from '../../metadata/clients/pullers.ts'
 import { isPreSubscribed } from '../../metadata/groups/index.ts'
 import { isStatic } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -23,7 +23,6 @@ import {
 /** The progress of a group that reads each queue sequentially from its consumer offset. */
 export abstract class QueueProgress implements GroupProgress {
   protected readonly broker: ConsumeContext
-  readonly recordsDeliveries: boolean = false
 
   constructor(broker: ConsumeContext) {
     this.broker = broker
@@ -71,27 +70,47 @@ export abstract class QueueProgress implements GroupProgress {
     return lag
   }
 
+  /** A locked queue is consumed in order. What a departed member had pulled waits again. */
+  async running(topic: string, group: string, lag: Lag, _yielder: Yielder): Promise<number> {
+    const { store, consumers } = this.broker
+    if (consumers.find(group) === undefined && store.tables.pops.usage.of(group) === 0) return 0
+    const locked = store.queues
+      .queueIds(topic)
+      .map(queueId => ({ group, topic, queueId }))
+      .filter(queue => this.#orderlyOwner(queue) !== null)
+    if (locked.length === 0) return lag.inFlight
+    return locked.filter(queue =>
+      this.#isHead({ ...queue, offset: store.queues.nextOffset(queue) })
+    ).length
+  }
+
   async hasBegun(
     topic: string,
     group: string,
     messages: readonly StoredMessage[],
     revoke: boolean
   ): Promise<(boolean | null)[]> {
-    const { broker } = this
     const all = messages.map(message => queuePositionOf(message, group))
-    // Read first: the offset may pass a revoked message.
-    const passed = all.map(at => isPassed(at, broker))
-    if (!passed.includes(false)) return passed
-    const known = await queryPrefetched(broker, { group, topic, messages: all, revoke })
-    return all.map((at, i) => {
-      if (passed[i]) return true
-      if (known === null) {
-        const isNew = !mayHaveRun(broker.store.tables, group, messages[i]!.physicalOffset)
-        return isNew && hasLeftCleanly(broker, at) ? false : null
-      }
-      const { state } = known.messages[i]!
-      return state === 'NONE' ? null : state !== 'WAITING'
-    })
+    const begun = all.map(at => isPassed(at, this.broker) || this.#isHead(at) || null)
+    const open = all.filter((_, i) => begun[i] === null)
+    if (revoke) changePrefetched(this.broker, { group, topic }, open, 'revoke')
+    return begun
+  }
+
+  /** Returns the connected member that consumes a queue in order, or null. */
+  #orderlyOwner(queue: PopQueueRef): string | null {
+    const { store, consumers } = this.broker
+    const owner = store.tables.lockOwner(queue.group, queue, store.raft.timeMs())
+    return owner !== null && consumers.findClient(owner) !== undefined ? owner : null
+  }
+
+  /** Returns whether an orderly consumer has pulled the message, and has finished all before it. */
+  #isHead(at: QueuePosition): boolean {
+    const { store, stats } = this.broker
+    const { group, topic, queueId, offset } = at
+    if (this.#orderlyOwner(at) === null || store.queues.nextOffset(at) !== offset) return false
+    const end = Math.min(offset + 1, store.queues.maxOffset(topic, queueId))
+    return stats.pulledOffset(group, topic, queueId, { consumed: offset, end }) > offset
   }
 
   finishedIn(): (at: QueuePosition) => boolean {
@@ -110,28 +129,8 @@ export abstract class QueueProgress implements GroupProgress {
     if (settings !== undefined && isStatic(settings)) return { state: 'UNKNOWN' }
     if (consumers.find(group)?.messageModel === 'BROADCASTING') return { state: 'BROADCAST' }
     if (isPassed(at, this.broker)) return { state: 'PASSED' }
-    const prefetched = await queryPrefetched(this.broker, { ...at, messages: [at] })
-    const known = prefetched?.messages[0]
-    if (known?.state === 'DONE') return { state: 'PASSED' }
     const consumed = store.queues.nextOffset(at)
     const clientId = store.tables.lockOwner(group, at, store.raft.timeMs())
-    const retry = prefetched?.retries.find(
-      each => each.queueId === queueId && each.offset === offset
-    )
-    if (retry !== undefined) {
-      const { failures: retries, reason, dueInMs } = retry
-      const dueTimestamp = Math.round(store.storeClock.wallMs() + dueInMs)
-      return {
-        state: 'PAUSED',
-        clientId: known!.clientId,
-        isBlocking: true,
-        retries,
-        reason,
-        dueTimestamp
-      }
-    }
-    if (known?.state === 'RUNNING' || known?.state === 'RETRYING')
-      return { state: 'FETCHED', clientId: known.clientId, isBlocking: clientId !== null }
     const isPopped = store.tables.popOrder(at)?.messages.some(each => !each.acknowledged) === true
     // Deliveries to a member that has since disconnected do not count.
     const pulled =
@@ -142,7 +141,7 @@ export abstract class QueueProgress implements GroupProgress {
       const first = await store.lookups.unit(topic, queueId, consumed)
       return { state: 'BEHIND', blockerId: messageIdAt(first?.physicalOffset, this.broker) }
     }
-    if (pulled <= offset || known?.state === 'WAITING') return { state: 'QUEUED' }
+    if (pulled <= offset) return { state: 'QUEUED' }
     return { state: 'FETCHED', clientId: clientId ?? '', isBlocking: clientId !== null }
   }
 }

@@ -8,6 +8,7 @@ import {
   type Failure,
   FIRST_POSITION,
   getQueueOffset,
+  retryTopic as groupRetryTopic,
   hostBits,
   isGroupTopic,
   keptProperties,
@@ -15,6 +16,7 @@ import {
   offsetIdOf,
   type PopHandle,
   PROPERTIES_BYTES_MAX,
+  poppedTopicOf,
   putPhysicalOffset,
   type StoredMessage,
   type StoreReason,
@@ -59,6 +61,31 @@ export function revivedMessage(
   return retried(stored, retryTopic, properties, before + checkpoint.failures, storeHost)
 }
 
+/**
+ * Returns a leased message as it is stored in %RETRY%group, like one that was sent back. It keeps
+ * its last failure unless there is a new one.
+ */
+export function requeuedMessage(
+  stored: Buffer,
+  { group, topic, failures }: Pick<PopCheckpoint, 'group' | 'topic' | 'failures'>,
+  failure: Failure | null,
+  { store, storeHost }: Pick<ConsumeContext, 'store' | 'storeHost'>
+): MessageInput {
+  const message = decodeStoredMessage(stored)
+  const properties = propertiesOf(message, 'retry')
+  setOrigin(properties, message, poppedTopicOf(topic, group))
+  if (failure !== null) setFailure(properties, failure, false)
+  if (mayExpire(store, message, group)) setFirstPosition(properties, message)
+  return retried(stored, groupRetryTopic(group), properties, failures, storeHost)
+}
+
+function setOrigin(properties: Map<string, string>, message: StoredMessage, topic: string): void {
+  if (!properties.has(MessageProperty.RETRY_TOPIC))
+    properties.set(MessageProperty.RETRY_TOPIC, topic)
+  if (!properties.has(MessageProperty.ORIGIN_MESSAGE_ID))
+    properties.set(MessageProperty.ORIGIN_MESSAGE_ID, offsetIdOf(message))
+}
+
 /** Returns whether the retries of a message expire with it, and so must name its position. */
 export function mayExpire({ tables }: Store, message: StoredMessage, group: string): boolean {
   return tables.visibility(subjectOf(message, group).origin).rules.some(rule => rule.start)
@@ -82,10 +109,7 @@ export function deadMessage(
 ): MessageInput {
   const message = decodeStoredMessage(stored)
   const properties = propertiesOf(message, 'deadLetter')
-  if (!properties.has(MessageProperty.RETRY_TOPIC))
-    properties.set(MessageProperty.RETRY_TOPIC, topic)
-  if (!properties.has(MessageProperty.ORIGIN_MESSAGE_ID))
-    properties.set(MessageProperty.ORIGIN_MESSAGE_ID, offsetIdOf(message))
+  setOrigin(properties, message, topic)
   setFailure(properties, failure, true)
   return retried(
     stored,

@@ -74,7 +74,6 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   readonly #checkPullRetries: (group: string) => void
   readonly #retries: KeyedRetries
   readonly #limit: FairLimit
-  readonly recordsDeliveries = true
   readonly blockingRetries = this
   readonly resends = this
   readonly gatewayLeases = this
@@ -317,6 +316,15 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     }
   }
 
+  /** Only the first message of a key's batch is in a handler. */
+  async running(topic: string, group: string): Promise<number> {
+    const nowMs = this.#broker.store.raft.timeMs()
+    let count = 0
+    for (const { out } of this.#table.find(topic, group)?.keys.values() ?? [])
+      if (out?.state === 'given' && out.given > 0 && out.visibleMs > nowMs && !out.isVoid) count++
+    return count
+  }
+
   /** Offsets stay at the oldest open message, while other keys have advanced. */
   async backlog(topic: string, group: string, yielder: Yielder): Promise<number> {
     await yielder.step(this.#table.find(topic, group)?.keys.size ?? 0)
@@ -359,7 +367,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     if (revoke) await this.#dispatchers.run(topic, group, () => false)
     const progress = this.#table.find(topic, group)
     if (progress === undefined) return messages.map(() => null)
-    return await begunByKey(messages, progress, revoke, this.#broker)
+    return begunByKey(messages, progress, revoke, this.#broker)
   }
 
   finishedIn(topic: string, group: string): (at: QueuePosition, position: number) => boolean {

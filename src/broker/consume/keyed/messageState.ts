@@ -1,6 +1,6 @@
 import { ordersKeylessByQueue, type StoredMessage } from '../../../protocol/index.ts'
 import type { KeyedProgress } from '../../../store/index.ts'
-import { queryPrefetched } from '../../metadata/clients/prefetched.ts'
+import { changePrefetched } from '../../metadata/clients/pullers.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
 import { isPassed, messageIdAt, queuePositionOf, wallMsOf } from '../delivery/queueProgress.ts'
@@ -52,12 +52,12 @@ export function messageState(
 }
 
 /** As `GroupProgress.hasBegun`. Only its consumer knows how far it is in a key's batch. */
-export async function begunByKey(
+export function begunByKey(
   messages: readonly StoredMessage[],
   progress: KeyedProgress,
   revoke: boolean,
   broker: ConsumeContext
-): Promise<(boolean | null)[]> {
+): (boolean | null)[] {
   const { topic, group, keys } = progress
   const all = messages.map(message => queuePositionOf(message, group))
   const begun = messages.map((message, i) => {
@@ -67,7 +67,7 @@ export async function begunByKey(
     const deliveries = out?.deliveries ?? 0
     return deliveries === 1 ? null : deliveries > 1
   })
-  if (!begun.includes(null)) return begun
-  const known = await queryPrefetched(broker, { group, topic, messages: all, revoke })
-  return begun.map((each, i) => each ?? (known?.messages[i]?.state === 'WAITING' ? false : null))
+  const inBatches = all.filter((_, i) => begun[i] === null)
+  if (revoke) changePrefetched(broker, { group, topic }, inBatches, 'revoke')
+  return begun
 }

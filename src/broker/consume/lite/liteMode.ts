@@ -59,7 +59,6 @@ import { hasMore, type Subscriber, type Subscribers } from './subscribers.ts'
  * 5.5). It handles only the requests that it has parsed itself.
  */
 export class LiteMode extends OrderedMode implements DeliveryMode {
-  override readonly recordsDeliveries = true
   readonly blockingRetries = this
   readonly subQueues = this
   readonly #subscribers: () => Subscribers
@@ -267,6 +266,10 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   override lag(topic: string, group: string, yielder: Yielder): Promise<Lag> {
     return liteLag(topic, group, yielder, this.broker)
+  }
+
+  override async running(_topic: string, _group: string, lag: Lag): Promise<number> {
+    return lag.batches ?? 0
   }
 
   /** Notifies the group's clients that a light message queue is unblocked. */

@@ -44,6 +44,7 @@ export async function liteLag(
     const inFlight = Math.min(open, batch?.filter(({ offset }) => offset >= first).length ?? 0)
     lag.messages += open
     lag.inFlight += inFlight
+    lag.batches = (lag.batches ?? 0) + Math.min(1, inFlight)
     if (ages++ >= AGES_MAX) return
     return addAges(lag, topic, first, inFlight, broker)
   }

@@ -9,24 +9,36 @@ import {
 } from '../../../protocol/index.ts'
 import type { PopAck, PopQueueRef, TopicSettings } from '../../../store/index.ts'
 import type { Feature } from '../../core/feature.ts'
+import type { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { readsByPop } from '../../metadata/assignment/index.ts'
-import { mayHaveRun } from '../../metadata/clients/redeliveries.ts'
+import { leasedGroups, mayHaveRun } from '../../metadata/groups/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { ackOf } from '../delivery/acks.ts'
-import type { DeliveryMode, InvisibleChange } from '../delivery/mode.ts'
+import type {
+  DeliveryMode,
+  InvisibleChange,
+  Lag,
+  MessageState,
+  QueuePosition,
+  Tracked
+} from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
+import { queuePositionOf } from '../delivery/queueProgress.ts'
 import { remainingRetryTopic, type TakeRetries } from '../delivery/remainingRetries.ts'
 import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { PopReplayer } from './formerPops.ts'
 import { InFlight } from './inFlight.ts'
+import { LeaseStart } from './leaseStart.ts'
 import { PopMode } from './popMode.ts'
 import { PopReader } from './popReader.ts'
+import type { PoppedQueue, PopResult } from './popResult.ts'
 import { PopPositions } from './positions.ts'
 import { PullRetries } from './pullRetries.ts'
 import { Revival } from './revival.ts'
+import { isReleased, Workers } from './workers.ts'
 
 /**
  * A message whose invisible time changes becomes its own batch. Such changes may exceed the batch
@@ -36,7 +48,8 @@ const CHANGES_FACTOR = 2
 
 /**
  * Unordered POP: the consumer offset advances immediately, the log tracks the in-flight messages,
- * and `Revival` moves unacknowledged ones to a retry topic.
+ * and `Revival` moves unacknowledged ones to a retry topic. The workers of `mq.consume` pop with
+ * leases: they take only what they start at once, so the log also knows which messages run.
  */
 export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<ConsumeContext> {
   readonly gatewayLeases = this
@@ -60,10 +73,12 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
   lead(term: LeaderTerm): void {
     const { broker } = this
     const positions = new PopPositions(broker.store, broker.platform.clock, term)
-    term.hold(new PopReader(broker, positions, this.#limit))
+    const reader = term.hold(new PopReader(broker, positions, this.#limit))
+    term.hold(new LeaseStart(broker, term, reader))
     const inFlight = term.hold(new InFlight(broker, term))
     term.hold(new PopReplayer(broker, inFlight))
-    term.hold(new Revival(broker, term, inFlight))
+    const workers = term.hold(new Workers(broker, term, lost => revival.expire(lost)))
+    const revival: Revival = term.hold(new Revival(broker, term, inFlight, workers))
   }
 
   /**
@@ -76,6 +91,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     return (
       this.polls.polledUntil(group) !== undefined ||
       broker.store.tables.pops.usage.of(group) > 0 ||
+      leasedGroups.has(broker.store.tables, topic, group) ||
       hasPriorities(broker.topics.find(topic)) ||
       readsByPop(broker, topic, group)
     )
@@ -88,6 +104,10 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     messages: readonly StoredMessage[],
     revoke: boolean
   ): Promise<(boolean | null)[]> {
+    if (leasedGroups.reads(this.broker.store.tables, topic, group)) {
+      const reader = this.broker.term.get(PopReader)
+      return await Promise.all(messages.map(each => reader.hasRead(queuePositionOf(each, group))))
+    }
     const known = await super.hasBegun(topic, group, messages, revoke)
     const { pops } = this.broker.store.tables
     const isPopping = this.polls.polledUntil(group) !== undefined || pops.usage.of(group) > 0
@@ -97,16 +117,60 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     return known.map((each, at) => each ?? (isNew(at) ? false : null))
   }
 
+  override async running(topic: string, group: string, lag: Lag, yielder: Yielder) {
+    const { tables, queues } = this.broker.store
+    if (!leasedGroups.reads(tables, topic, group))
+      return await super.running(topic, group, lag, yielder)
+    let count = 0
+    for (const queueId of queues.queueIds(topic))
+      for (const checkpoint of tables.pops.of({ group, topic, queueId }))
+        if (!isReleased(checkpoint)) count += checkpoint.remaining
+    return count
+  }
+
+  override async stateOf(message: Tracked, at: QueuePosition): Promise<MessageState> {
+    const { tables } = this.broker.store
+    const state = await super.stateOf(message, at)
+    if (!leasedGroups.reads(tables, at.topic, at.group)) return state
+    // Statistics of reads would show a rewound message as fetched.
+    if (state.state === 'FETCHED') return { state: 'QUEUED' }
+    for (const checkpoint of tables.pops.of(at))
+      if (checkpoint.has(at.offset))
+        return isReleased(checkpoint)
+          ? { state: 'QUEUED' }
+          : { ...state, clientId: checkpoint.holder?.clientId ?? '' }
+    return state
+  }
+
   accepts(pop: PopRequest): boolean {
     return !pop.order
   }
 
   async take(pop: PopRequest, topic: TopicSettings): Promise<RemotingCommand | null> {
-    if (!pop.pullsRetries) this.#pullRetries.check(pop.group)
+    if (pop.leaves) for (const holds of [this.polls.pops, this.polls.notifications]) holds.end(pop)
+    if (!pop.pullsRetries && !pop.leases) this.#pullRetries.check(pop.group)
+    const preparing = this.broker.term.get(LeaseStart).prepare(pop, topic)
+    if (preparing !== null) await preparing
     const reviveQueueId = this.#nextReviveQueue()
     const replayed = await this.broker.term.get(PopReplayer).replay(pop, reviveQueueId)
     if (replayed !== null) return this.found(pop, replayed, replayed.queues)
     return await this.takeFromQueues(pop, topic, reviveQueueId)
+  }
+
+  protected override found(
+    pop: PopRequest,
+    taken: PopResult,
+    queues: readonly PoppedQueue[]
+  ): RemotingCommand {
+    const { term, store } = this.broker
+    const holder = pop.leases && term.find(Workers)?.holder(pop.worker ?? '', pop.invisibleMs)
+    const { popTime } = taken
+    if (holder)
+      for (const { group, topic, queueId, startOffset } of queues) {
+        const checkpoint = store.tables.pops.find({ group, topic, queueId, startOffset, popTime })
+        if (checkpoint !== undefined) checkpoint.holder = holder
+      }
+    return super.found(pop, taken, queues)
   }
 
   readonly checkPullRetries = (group: string): void => this.#pullRetries.check(group)
@@ -190,9 +254,19 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
         gateway
       })
     }
+    if (isChanged) this.#setHolder(change, popTime)
     if (isChanged) broker.stats.acknowledged(queue.group, queue.topic, 1)
     else if (keepsHandle) return notInFlightResponse()
     return changedResponse(handle, popTime, wallMs + invisibleMs)
+  }
+
+  /** Records who has renewed a lease, or that it was released. */
+  #setHolder(change: InvisibleChange, popTime: number): void {
+    const { queue, offset, keepsHandle, worker, invisibleMs } = change
+    const { store, term } = this.broker
+    const checkpoint = store.tables.pops.find({ ...queue, startOffset: offset, popTime })
+    if (checkpoint === undefined || (worker === null && checkpoint.holder === undefined)) return
+    checkpoint.holder = keepsHandle ? term.find(Workers)?.holder(worker ?? '', invisibleMs) : null
   }
 
   *gateways(): Iterable<number> {

@@ -1,13 +1,13 @@
 import { pushTo } from '../../../platform/index.ts'
-import { getStoreTimestamp, popRetryTopics, retryMarkOf } from '../../../protocol/index.ts'
+import { getStoreTimestamp } from '../../../protocol/index.ts'
 import type { PopCheckpoint } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { type InFlight, positionOf } from './inFlight.ts'
-import { asDelivered } from './poppedMessages.ts'
+import { asDelivered, markOf } from './poppedMessages.ts'
 import { PopResult } from './popResult.ts'
 
-type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store'>
+type Needs = Pick<ConsumeContext, 'platform' | 'config' | 'store' | 'term'>
 
 /** How long after an election clients may retry pops of the former leader, in ms. */
 const REPLAY_WINDOW_MS = 60_000
@@ -21,7 +21,7 @@ const REMAINING_FRACTION_MIN = 0.9
  * Replays pops of former leaders. If a leader died between the commit and the response, the
  * messages are in flight but no client has them. A client that retries the attempt here receives
  * them immediately instead of after their invisible time. Ordered pops do not need this: their
- * queue is read again.
+ * queue is read again. A worker marks its repeated pops, so any lost response is replayed for it.
  */
 export class PopReplayer {
   readonly #broker: Needs
@@ -47,21 +47,33 @@ export class PopReplayer {
    * if the client has shown that it received them.
    */
   async replay(pop: PopRequest, reviveQueueId: number): Promise<PopResult | null> {
-    if (this.#attempts.size === 0) return null
-    if (this.#broker.platform.clock.monotonicMs() > this.#untilMs) this.#attempts.clear()
-    const { attempt } = pop
-    const batches = attempt === undefined ? undefined : this.#attempts.get(attempt)
-    const own = batches?.filter(batch => isRequestedBy(batch, pop)) ?? []
+    if (pop.leases ? !pop.isRepeated : this.#attempts.size === 0) return null
+    const own = (await this.#batchesOf(pop)).filter(batch => isRequestedBy(batch, pop))
     const popTime = Math.max(...own.map(batch => batch.popTime))
     const last = own.filter(batch => batch.popTime === popTime)
     if (last.length === 0) return null
     // The client may have released the messages just before retrying the attempt.
     await this.#inFlight.awaitApplied()
     const dueMs = this.#broker.store.storeClock.wallMs() + pop.invisibleMs * REMAINING_FRACTION_MIN
-    if (!last.every(batch => batch.isUntouched && batch.dueMs >= dueMs)) return null
+    // The response renews a worker's lease in the leader's memory.
+    const lasts = (batch: PopCheckpoint): boolean =>
+      pop.leases
+        ? this.#inFlight.holding(batch, batch.offsets()[0]!) === batch
+        : batch.dueMs >= dueMs
+    if (!last.every(batch => batch.isUntouched && lasts(batch))) return null
     const taken = new PopResult(popTime, reviveQueueId)
     for (const batch of last) await this.#read(pop, taken, batch)
     return taken.queues.length === 0 ? null : taken
+  }
+
+  async #batchesOf({ attempt, leases }: PopRequest): Promise<readonly PopCheckpoint[]> {
+    const { platform, store, term } = this.#broker
+    if (platform.clock.monotonicMs() > this.#untilMs) this.#attempts.clear()
+    if (attempt === undefined) return []
+    if (!leases) return this.#attempts.get(attempt) ?? []
+    // The first request may still be waiting for its commit.
+    await term.barrier()
+    return [...store.tables.pops.all()].filter(batch => batch.attempt === attempt)
   }
 
   /**
@@ -87,7 +99,7 @@ export class PopReplayer {
       queueId,
       startOffset,
       offsets,
-      mark: retryMarkOf(topic),
+      mark: markOf(pop, topic),
       messages: asDelivered(this.#broker, pop, taken, batch, stored),
       bytes,
       behindBytes: 0,
@@ -101,5 +113,5 @@ export class PopReplayer {
 function isRequestedBy({ group, topic, queueId }: PopCheckpoint, pop: PopRequest): boolean {
   if (group !== pop.group) return false
   if (topic === pop.topic) return pop.queueId < 0 || pop.queueId === queueId
-  return popRetryTopics(pop.topic, group).includes(topic)
+  return pop.retryTopics.includes(topic)
 }

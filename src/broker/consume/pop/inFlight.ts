@@ -43,6 +43,16 @@ export class InFlight {
     await this.#term.barrier()
   }
 
+  /** Makes `awaitApplied` wait for another entry that ends deliveries. */
+  async track<T>(entry: Promise<T>): Promise<T> {
+    this.#pending += 1
+    try {
+      return await entry
+    } finally {
+      this.#pending -= 1
+    }
+  }
+
   /** Closes batches to requests; further ones are too late. */
   close(checkpoints: readonly PopCheckpoint[]): void {
     for (const checkpoint of checkpoints) this.#reviving.add(checkpoint)
@@ -125,12 +135,7 @@ export class InFlight {
       failures: to.failures,
       gateway: to.gateway
     }
-    this.#pending += 1
-    try {
-      return (await this.#term.execute({ type: 'popChange', change })).changed
-    } finally {
-      this.#pending -= 1
-    }
+    return (await this.track(this.#term.execute({ type: 'popChange', change }))).changed
   }
 
   /**

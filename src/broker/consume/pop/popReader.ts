@@ -4,7 +4,7 @@ import {
   hasPriorities,
   isLightQueue,
   POP_ORDER_REVIVE_QUEUE,
-  retryMarkOf
+  retryTopic
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import {
@@ -19,13 +19,16 @@ import {
 } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { meterCommand } from '../../core/quotas/index.ts'
+import { isPulled } from '../../metadata/clients/pullers.ts'
+import type { OffsetMove } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { firstOffset } from '../delivery/firstOffset.ts'
+import type { QueuePosition } from '../delivery/mode.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { nextOffsetOf, retryQueuesOf } from '../delivery/remainingRetries.ts'
 import { LightBatch } from './lightBatch.ts'
-import { asDelivered, deliverablePrefix, messagesIn } from './poppedMessages.ts'
+import { asDelivered, deliverablePrefix, markOf, messagesIn } from './poppedMessages.ts'
 import { PopResult } from './popResult.ts'
 import type { PopPositions } from './positions.ts'
 import { queueOrderOf } from './queueOrder.ts'
@@ -96,7 +99,7 @@ export class PopReader {
   async take(pop: PopRequest, topic: TopicSettings, reviveQueueId: number): Promise<PopResult> {
     const { store, topics } = this.#broker
     const taken = new PopResult(store.storeClock.wallMs(), reviveQueueId)
-    if (pop.fromMax && pop.queueId < 0 && !pop.order && hasPriorities(topic))
+    if (pop.fromMax && pop.queueId < 0 && !pop.order && !pop.leases && hasPriorities(topic))
       await this.#initOffsets(pop, taken, topic)
     const { isRetryFirst, firstQueue, isReversed, isOldRetry } = queueOrderOf(
       this.#broker,
@@ -106,12 +109,31 @@ export class PopReader {
     const [newer, older = newer] = retryTopicsOfPop(pop.topic, pop.group, this.#broker)
     const retryName = isOldRetry ? older : newer
     const retry = pop.order ? undefined : topics.find(retryName)
+    const groupRetry = pop.leases ? topics.find(retryTopic(pop.group)) : undefined
+    if (groupRetry !== undefined) await this.#takeTopic(pop, taken, groupRetry, firstQueue)
     if (isRetryFirst && retry !== undefined) await this.#takeTopic(pop, taken, retry, firstQueue)
     if (pop.queueId < 0) await this.#takeTopic(pop, taken, topic, firstQueue, isReversed)
     else await this.#takeQueue(pop, taken, topic.topicName, pop.queueId)
     if (!isRetryFirst && retry !== undefined) await this.#takeTopic(pop, taken, retry, firstQueue)
     if (taken.count === 0 && taken.unreadable !== null) throw taken.unreadable
     return taken
+  }
+
+  /** Gives a worker's group an offset in each queue. Resolves to the new ones, once applied. */
+  async start(pop: PopRequest, topic: TopicSettings): Promise<OffsetMove[]> {
+    const taken = new PopResult(this.#broker.store.storeClock.wallMs(), 0)
+    const starts = await this.#initOffsets(pop, taken, topic)
+    if (taken.busy) throw new Error('the log is busy, try again')
+    await taken.moving
+    return starts
+  }
+
+  /** Resolves to whether a pop has passed the offset, even if its command is not applied yet. */
+  async hasRead(at: QueuePosition): Promise<boolean> {
+    const positions = this.#positions
+    // That read may have begun before the message was hidden.
+    if (positions.isBeingRead(at)) await positions.exclusively(at, async () => {})
+    return positions.next(at) > at.offset
   }
 
   /** Reads only a retry topic. */
@@ -144,22 +166,33 @@ export class PopReader {
   }
 
   /**
-   * Sets the initial offsets of a new group at all priorities. A low priority may not be read for a
-   * long time, and starting at its end then would skip the messages sent meanwhile.
+   * Sets the initial offsets of a new group in all queues. One of them may not be read for a long
+   * time, and starting at its end then would skip the messages sent meanwhile.
    */
-  async #initOffsets(pop: PopRequest, taken: PopResult, topic: TopicSettings): Promise<void> {
+  async #initOffsets(
+    pop: PopRequest,
+    taken: PopResult,
+    topic: TopicSettings
+  ): Promise<OffsetMove[]> {
+    const broker = this.#broker
+    const { fromMax, fromNext, leases, startTimestamp } = pop
+    const starts: OffsetMove[] = []
     for (let queueId = 0; queueId < topic.readQueueNums; queueId++) {
       const queue = { group: pop.group, topic: topic.topicName, queueId }
-      if (this.#positions.next(queue) >= 0) continue
+      if (this.#positions.next(queue) >= 0 || (leases && isPulled(broker, queue))) continue
       await this.#positions.exclusively(queue, async () => {
+        const finding =
+          startTimestamp === null
+            ? firstOffset(broker, queue, fromMax, fromNext, leases || !fromNext)
+            : broker.store.lookups.offsetByTime(queue.topic, queueId, startTimestamp)
         // A damaged queue must not block the others.
-        const first = await firstOffset(this.#broker, queue, pop.fromMax, pop.fromNext).catch(
-          () => null
-        )
+        const first = await finding.catch(() => null)
         if (first === null || this.#positions.next(queue) >= 0) return
-        this.#advanceOffset(pop, taken, queue, -1, first)
+        this.#advanceOffset(pop, taken, queue, -1, Math.max(0, first))
+        starts.push({ queueId, from: -1, to: first })
       })
     }
+    return starts
   }
 
   async #takeTopic(
@@ -251,6 +284,7 @@ export class PopReader {
     const { resets } = this.#broker
     this.#positions.term.throwIfEnded()
     if (this.#isBlocked(pop, taken, queue)) return false
+    if (pop.leases && isPulled(this.#broker, queue)) return false
     if (this.#isLimited(queue) || !this.#meterRedelivery(pop, taken, queue)) {
       taken.limited = true
       return false
@@ -348,7 +382,10 @@ export class PopReader {
     offset: number
   ): PullResult | Promise<PullResult> {
     const { topic, queueId } = queue
-    const { tagHashes, filter } = pop
+    // Retries have passed the filter of their first delivery.
+    const isFiltered = !pop.leases || topic === pop.topic
+    const tagHashes = isFiltered ? pop.tagHashes : null
+    const filter = isFiltered ? pop.filter : null
     const isSingle =
       pop.retriesSeparately && this.#broker.store.tables.popOrder(queue) !== undefined
     // Wait for a repair once per pop, and only while the pop has made no messages invisible.
@@ -404,7 +441,7 @@ export class PopReader {
       group,
       topic,
       queueId,
-      mark: retryMarkOf(topic),
+      mark: markOf(pop, topic),
       startOffset,
       offsets,
       messages,

@@ -2,13 +2,15 @@
 import type { Blocks } from '../../../platform/index.ts'
 import {
   ByteRange,
+  GROUP_RETRY_MARK,
   getPhysicalOffset,
   getTopicRange,
   getTotalSize,
   isLightQueue,
   popRetryTopics,
   RETRY_PREFIX,
-  retryMarkOf
+  retryMarkOf,
+  retryTopic
 } from '../../../protocol/index.ts'
 import type { PopQueueRef, PullResult, Store } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -58,6 +60,12 @@ export function deliverablePrefix(
   return end < 0 ? stored : stored.slice(0, end)
 }
 
+/** Returns the mark of a queue's topic in the response to a pop. */
+export function markOf({ leases, group }: PopRequest, topic: string): string {
+  const mark = retryMarkOf(topic)
+  return mark !== '0' && leases && topic === retryTopic(group) ? GROUP_RETRY_MARK : mark
+}
+
 /**
  * Returns messages of one queue as a pop delivers them: retried ones under their original topic.
  */
@@ -70,8 +78,9 @@ export function asDelivered(
 ): readonly Buffer[] {
   if (isLightQueue(topic))
     return stored.map(each => (retryTopicOf(each) === null ? each : underTopic(each, pop.topic)))
-  const mark = retryMarkOf(topic)
-  if (mark === '0' || config.values.popResponseReturnActualRetryTopic) return stored
+  const mark = markOf(pop, topic)
+  if (mark === '0' || mark === GROUP_RETRY_MARK || config.values.popResponseReturnActualRetryTopic)
+    return stored
   const { invisibleMs } = pop
   const { brokerName } = config.settings
   const handle = { startOffset, popTime, invisibleMs, reviveQueueId, mark, brokerName, queueId }

@@ -1,9 +1,11 @@
+import { retryTopic } from '../../../protocol/index.ts'
 import {
   orderUnblockAtMs,
   type PopQueueRef,
   type Store,
   type TopicSettings
 } from '../../../store/index.ts'
+import { isPulled } from '../../metadata/clients/pullers.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
@@ -19,6 +21,7 @@ const FILTERED_MAX = 64
 export function readyMs(broker: ConsumeContext, pop: PopRequest, topic: TopicSettings): number {
   let firstMs = Number.POSITIVE_INFINITY
   for (const queue of queuesOf(broker, pop, topic)) {
+    if (pop.leases && isPulled(broker, queue)) continue
     const together = pop.order ? [queue, ...retryQueuesOf(broker, queue)] : [queue]
     firstMs = Math.min(firstMs, queuesReadyMs(broker.store, pop, together))
     if (firstMs === 0) break
@@ -28,11 +31,12 @@ export function readyMs(broker: ConsumeContext, pop: PopRequest, topic: TopicSet
 
 function* queuesOf(
   broker: ConsumeContext,
-  { group, queueId, order }: PopRequest,
+  { group, queueId, order, leases }: PopRequest,
   { topicName }: TopicSettings
 ): Generator<PopQueueRef> {
   if (queueId >= 0) yield { group, topic: topicName, queueId }
-  const retries = order ? [] : retryTopicsOfPop(topicName, group, broker)
+  const retries = order ? [] : [...retryTopicsOfPop(topicName, group, broker)]
+  if (leases) retries.push(retryTopic(group))
   for (const topic of queueId < 0 ? [topicName, ...retries] : retries) {
     const count = broker.topics.find(topic)?.readQueueNums ?? 0
     for (let id = 0; id < count; id++) yield { group, topic, queueId: id }

@@ -1,7 +1,9 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
+  boundedFailure,
   decodeStoredMessage,
   getReconsumeTimes,
+  LEASE_LOST,
   RETRY_PREFIX,
   retriesOf
 } from '../../../protocol/index.ts'
@@ -20,8 +22,14 @@ import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { deadMessage, earlierFailures, revivedMessage } from '../delivery/retryMessage.ts'
+import {
+  deadMessage,
+  earlierFailures,
+  requeuedMessage,
+  revivedMessage
+} from '../delivery/retryMessage.ts'
 import { type InFlight, positionOf } from './inFlight.ts'
+import { isLeased, isReleased, type Workers } from './workers.ts'
 
 type Needs = Pick<
   ConsumeContext,
@@ -59,18 +67,21 @@ interface Popped {
  * Redelivers messages that were not acknowledged in time (RocketMQ's `PopReviveService`) during one
  * leader term, with millisecond precision in log time. A message moves to the retry topic of its
  * group and topic, or to the dead letter queue once its retries are exhausted. Acknowledgements
- * that arrived before the deadline are awaited; later ones are ignored.
+ * that arrived before the deadline are awaited; later ones are ignored. A worker's message moves to
+ * %RETRY%group instead, and the next worker applies its own retry limit.
  */
 export class Revival {
   readonly #broker: Needs
   readonly #term: LeaderTerm
   readonly #inFlight: InFlight
+  readonly #workers: Workers
   readonly #due = new DueQueue<PopCheckpoint>()
   /** Batches of dead gateways. */
   readonly #released = new WeakSet<PopCheckpoint>()
   readonly #work: DueWork<Popped>
 
-  constructor(broker: Needs, term: LeaderTerm, inFlight: InFlight) {
+  constructor(broker: Needs, term: LeaderTerm, inFlight: InFlight, workers: Workers) {
+    this.#workers = workers
     this.#broker = broker
     this.#term = term
     this.#inFlight = inFlight
@@ -102,6 +113,13 @@ export class Revival {
     this.#work.wake()
   }
 
+  /** Immediately redelivers the batches of a dead worker. */
+  expire(checkpoints: readonly PopCheckpoint[]): void {
+    const nowMs = this.#broker.store.raft.timeMs()
+    for (const checkpoint of checkpoints) this.#due.add(nowMs, checkpoint)
+    this.#work.wake()
+  }
+
   #fill(): void {
     this.#due.clear()
     for (const checkpoint of this.#broker.store.tables.pops.all())
@@ -119,12 +137,17 @@ export class Revival {
     const work = this.#work
     const queue = this.#due
     const nowMs = this.#broker.store.raft.timeMs()
-    const due: PopCheckpoint[] = []
+    // A batch that was expired early is in the queue twice.
+    const taken = new Set<PopCheckpoint>()
     for (let messages = 0; messages < MESSAGES_MAX && queue.nextDueMs <= nowMs; ) {
       const checkpoint = queue.take()!
-      if (checkpoint.remaining > 0) due.push(checkpoint)
-      messages += checkpoint.remaining
+      if (checkpoint.remaining === 0) continue
+      const remainingMs = this.#workers.remainingMs(checkpoint)
+      if (remainingMs > 0) queue.add(nowMs + Math.ceil(remainingMs), checkpoint)
+      else taken.add(checkpoint)
+      messages += remainingMs > 0 ? 0 : checkpoint.remaining
     }
+    const due = [...taken]
     if (due.length === 0) return queue.nextDueMs
     this.#inFlight.close(due)
     try {
@@ -229,6 +252,11 @@ export class Revival {
       return null
     }
     if (dropIfHidden(store, subjectIn(stored, group)) !== null) return null
+    if (isLeased(store, checkpoint)) {
+      await topics.ensureRetry(group, Math.max(1, settings.retryQueueNums), false)
+      const failure = isReleased(checkpoint) ? null : boundedFailure(LEASE_LOST)
+      return requeuedMessage(stored, checkpoint, failure, this.#broker)
+    }
     const before = earlierFailures({ topic, reconsumeTimes: getReconsumeTimes(stored, 0) })
     // A gateway's crash is not the message's fault. It counts only once, to mark the message as
     // redelivered.

@@ -1,7 +1,5 @@
 import {
-  decodeStoredMessage,
   LanguageCode,
-  MessageProperty,
   type RemotingCommand,
   RequestCode,
   ResetOffsetBody,
@@ -9,21 +7,36 @@ import {
   ResponseCode,
   requestOf,
   response,
-  retryTopic,
   type StoredMessage,
   Version,
   versionName
 } from '../../../protocol/index.ts'
+import type { Yielder } from '../../core/largeResponses.ts'
 import { readsByPop } from '../../metadata/assignment/index.ts'
+import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import type { ClientInfo } from '../../metadata/clients/index.ts'
-import { isOwnClient, queryPrefetched } from '../../metadata/clients/prefetched.ts'
+import { changePrefetched } from '../../metadata/clients/pullers.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { BlockingFailure, Reset } from '../delivery/mode.ts'
+import type {
+  BlockingFailure,
+  Lag,
+  MessageState,
+  QueuePosition,
+  Reset,
+  Tracked
+} from '../delivery/mode.ts'
 import { QueueProgress, queuePositionOf } from '../delivery/queueProgress.ts'
+import type { ReportService } from '../workers/index.ts'
 
 /** Groups that pull. Their connected members keep the offsets, and commit them to the broker. */
 export class PullMode extends QueueProgress {
   readonly blockingRetries = this
+  readonly #reports: ReportService
+
+  constructor(broker: ConsumeContext, reports: ReportService) {
+    super(broker)
+    this.#reports = reports
+  }
 
   serves(topic: string, group: string): boolean {
     return this.#members(group).length > 0 && !readsByPop(this.broker, topic, group)
@@ -53,45 +66,38 @@ export class PullMode extends QueueProgress {
     return stores ? await super.reset(reset) : null
   }
 
-  /** Only orderly consumers retry in place, and only they know of it. */
+  /** Only orderly consumers retry in place. They report each pause. */
   async failed(topic: string, group: string): Promise<BlockingFailure[]> {
-    const failed = await this.#failedIn(topic, group)
-    // Resent dead letters of all the group's topics share its retry topic.
-    for (const resent of await this.#failedIn(retryTopic(group), group)) {
-      const bytes = await this.broker.store.lookups.messageAtOrThrow(resent.position)
-      const properties = bytes === null ? null : decodeStoredMessage(bytes).properties
-      if (properties?.get(MessageProperty.RETRY_TOPIC) === topic) failed.push(resent)
-    }
-    return failed
-  }
-
-  async #failedIn(topic: string, group: string): Promise<BlockingFailure[]> {
-    if (!this.#isOrderly(topic, group)) return []
-    const { lookups, storeClock } = this.broker.store
-    const known = await queryPrefetched(this.broker, { group, topic })
-    const failed: BlockingFailure[] = []
-    for (const { queueId, offset, dueInMs, failures, reason } of known?.retries ?? []) {
-      const dueMs = Math.round(storeClock.wallMs() + dueInMs)
-      const unit = await lookups.unit(topic, queueId, offset)
-      if (unit !== null) failed.push({ position: unit.physicalOffset, dueMs, failures, reason })
-    }
-    return failed
+    return this.#paused(group).filter(each => each.topic === topic)
   }
 
   async retryNow(_topic: string, group: string, message: StoredMessage): Promise<boolean> {
-    if (!this.#isOrderly(message.topic, group)) return false
+    const pause = this.#paused(group).find(({ position }) => position === message.physicalOffset)
+    if (pause === undefined) return false
+    pause.end()
     const at = queuePositionOf(message, group)
-    const known = await queryPrefetched(this.broker, { ...at, messages: [at], retryNow: true })
-    return (known?.retries ?? []).some(
-      ({ queueId, offset }) => queueId === at.queueId && offset === at.offset
-    )
+    changePrefetched(this.broker, at, [at], 'retryNow')
+    return true
   }
 
-  #isOrderly(topic: string, group: string): boolean {
-    const { tables, queues, raft } = this.broker.store
-    return queues
-      .queueIds(topic)
-      .some(queueId => tables.lockOwner(group, { topic, queueId }, raft.timeMs()) !== null)
+  override async running(topic: string, group: string, lag: Lag, yielder: Yielder) {
+    const running = await super.running(topic, group, lag, yielder)
+    const paused = this.#paused(group).filter(each => each.topic === topic)
+    return Math.max(0, running - paused.length)
+  }
+
+  override async stateOf(message: Tracked, at: QueuePosition): Promise<MessageState> {
+    const pause = this.#paused(at.group).find(({ position }) => position === message.physicalOffset)
+    if (pause === undefined) return await super.stateOf(message, at)
+    const { clientId, failures: retries, reason, dueMs: dueTimestamp } = pause
+    return { state: 'PAUSED', clientId, isBlocking: true, retries, reason, dueTimestamp }
+  }
+
+  #paused(group: string) {
+    const { consumers } = this.broker
+    return this.#reports
+      .pauses(group)
+      .filter(({ clientId }) => consumers.findClient(clientId) !== undefined)
   }
 
   #members(group: string): ClientInfo[] {

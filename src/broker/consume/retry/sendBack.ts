@@ -1,5 +1,7 @@
 import { redeliveryNeeds, type Sender, topicNeed } from '../../../access/index.ts'
+import { pause } from '../../../platform/index.ts'
 import {
+  decodePopHandle,
   decodeStoredMessage,
   encodeHost,
   encodeProperties,
@@ -11,6 +13,7 @@ import {
   offsetIdOf,
   parseOffsetMessageId,
   poppedTopicOf,
+  RATE_LIMITED,
   type RemotingCommand,
   type RequestOf,
   ResponseCode,
@@ -18,17 +21,23 @@ import {
   responseTo,
   retriesOf,
   type StoredMessage,
-  type StoreReason,
   SUB,
   setFailure,
   TopicPerm,
   Version
 } from '../../../protocol/index.ts'
-import { dropIfHidden, type GroupSettings, subjectOf } from '../../../store/index.ts'
+import {
+  dropIfHidden,
+  type GroupSettings,
+  type PopAck,
+  StoreError,
+  subjectOf
+} from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Handlers } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
@@ -41,6 +50,8 @@ import {
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { mayExpire, setFirstPosition } from '../delivery/retryMessage.ts'
+import { InFlight } from '../pop/index.ts'
+import { RepeatedRequests } from './repeatedRequests.ts'
 
 /** The copy counts one more failure, which must fit into its 32-bit field. */
 const RECONSUME_TIMES_MAX = 2 ** 31 - 2
@@ -48,11 +59,22 @@ const RECONSUME_TIMES_MAX = 2 ** 31 - 2
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
 const FIRST_RETRY_LEVEL = 3
 
+/** Interval for polling an entry whose outcome is unknown, ms. */
+const OUTCOME_POLL_MS = 100
+
 interface SendBack {
   group: GroupSettings
   bytes: Buffer
   message: StoredMessage
   delayLevel: number
+  /** Replaces the delay level; null if there is none. */
+  delayMs: number | null
+  /** Whether the message waits for its turn, and has not failed. */
+  isDeferred: boolean
+  /** The lease that ends with the copy; null if the consumer acknowledges or commits by itself. */
+  lease: PopAck | null
+  /** Whether the client repeats the request until it knows the outcome. */
+  isRepeatable: boolean
   maxReconsumeTimes: number
   unitMode: boolean
   failure: Failure | null
@@ -64,7 +86,8 @@ interface SendBack {
  * CONSUMER_SEND_MSG_BACK (36): stores a failed message for a later redelivery, or in the dead
  * letter queue. Four fields are extensions: `reason` and `stack`, which the copy keeps,
  * `extraInfo`, the receipt handle of a popped message, and `reconsumeTimes`, which includes the
- * retries in place that the stored message does not count.
+ * retries in place that the stored message does not count. Its declaration describes those for
+ * workers.
  */
 export function consumerSendBack(validator: SendValidator): Handlers<ConsumeContext> {
   return {
@@ -113,6 +136,10 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
         message:
           retried > message.reconsumeTimes ? { ...message, reconsumeTimes: retried } : message,
         delayLevel,
+        delayMs: broker.config.values.timerWheelEnable ? (header.delayMs ?? null) : null,
+        isDeferred: header.isDeferred === true,
+        lease: leaseOf(header),
+        isRepeatable: header.attemptId !== undefined,
         failure,
         maxReconsumeTimes: retriesOf({ retryMaxTimes: requested ?? group.retryMaxTimes }),
         unitMode: header.unitMode ?? false,
@@ -121,9 +148,24 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
       const handle = header.extraInfo || null
       if (await keyOrder?.holdsKey({ group: groupName, message, handle, failure }))
         return responseTo(request, { held: true })
-      return await putBack(broker, validator, back)
+      const { term } = broker
+      const run = () => putBack(broker, term, validator, back)
+      const result = await (header.attemptId === undefined
+        ? run()
+        : term.get(RepeatedRequests).once(groupName, header.attemptId, run))
+      if (back.lease === null || result.code !== ResponseCode.SUCCESS) return result
+      // The message needed no copy, or a renewal has moved it to another batch meanwhile.
+      await term.get(InFlight).acknowledge(back.lease)
+      return responseTo(request, { acknowledged: true })
     }
   }
+}
+
+function leaseOf(header: RequestOf<'CONSUMER_SEND_MSG_BACK'>['header']): PopAck | null {
+  const { leasedFrom: topic, extraInfo, group } = header
+  if (topic === undefined || !extraInfo) return null
+  const { queueId, startOffset, popTime, offset } = decodePopHandle(extraInfo)
+  return { group, topic, queueId, startOffset, popTime, offsets: [offset ?? startOffset] }
 }
 
 /**
@@ -155,6 +197,7 @@ function keepsOrigin(message: StoredMessage, sender: Sender, { gate }: ConsumeCo
 
 async function putBack(
   broker: ConsumeContext,
+  term: LeaderTerm,
   validator: SendValidator,
   back: SendBack
 ): Promise<RemotingCommand> {
@@ -171,8 +214,9 @@ async function putBack(
       ResponseCode.NO_PERMISSION,
       `the topic[${retry.topicName}] sending message is forbidden`
     )
-  const dead = message.reconsumeTimes >= back.maxReconsumeTimes || back.delayLevel < 0
-  if (dead && (await broker.term.find(EarlierDeadLetters)?.has(group.groupName, message)))
+  const isExhausted = message.reconsumeTimes >= back.maxReconsumeTimes || back.delayLevel < 0
+  const dead = isExhausted && !back.isDeferred
+  if (dead && (await term.find(EarlierDeadLetters)?.has(group.groupName, message)))
     return response(ResponseCode.SUCCESS)
   const target = dead ? await broker.topics.ensureDeadLetter(group.groupName) : retry
   // The message was deleted with its topic. After an error, clients would resend it themselves.
@@ -189,11 +233,13 @@ async function putBack(
   const chosen = broker.platform.random.below(Math.max(1, group.retryQueueNums))
   const queueId = dead ? 0 : broker.topics.presentQueue(retry.topicName, chosen)
   const level = dead ? 0 : back.delayLevel || FIRST_RETRY_LEVEL + message.reconsumeTimes
-  setFailure(message.properties, back.failure, dead)
+  if (back.isDeferred) message.properties.set(RATE_LIMITED, 'true')
+  else setFailure(message.properties, back.failure, dead)
   const properties = propertiesOf(
     message,
-    dead ? 'deadLetter' : 'retry',
-    Math.min(level, broker.config.settings.delayLevelsMs.length)
+    dead,
+    Math.min(level, broker.config.settings.delayLevelsMs.length),
+    back.delayMs
   )
   // The properties already include those that the broker adds.
   const propertiesFit = validator.properties.scan(properties, 0, properties.length, true)
@@ -203,15 +249,29 @@ async function putBack(
   if (rejection === ILLEGAL) return response(ResponseCode.SYSTEM_ERROR, 'PROPERTIES_SIZE_EXCEEDED')
   if (rejection !== null) return response(rejection.code, rejection.remark)
   const { address, port } = message.bornHost
-  const head = { ...message, reconsumeTimes: message.reconsumeTimes + 1 }
+  const head = { ...message, reconsumeTimes: message.reconsumeTimes + (back.isDeferred ? 0 : 1) }
   const input = validator.copiedInput(target, head, encodeHost(address, port), message.body)
-  const result = broker.term.tryAppend([input])
-  if (result === 'notLeader') throw broker.term.notLeader()
-  if (typeof result === 'string') return response(ResponseCode.SYSTEM_ERROR, result)
-  const outcome = await result
-  if (!outcome.stored)
-    // Clients then resend the message themselves.
-    return response(ResponseCode.SYSTEM_ERROR, `message not stored: ${outcome.reason}`)
+  const inFlight = back.lease && term.get(InFlight)
+  const acks = back.lease && inFlight!.located(back.lease)
+  // It was requeued when its lease ended, or by this request under an earlier leader.
+  if (acks?.length === 0) return response(ResponseCode.SUCCESS)
+  const result = term.tryAppend([input], acks ? { commands: [{ type: 'popAcks', acks }] } : {})
+  if (result === 'notLeader') throw term.notLeader()
+  if (typeof result === 'string')
+    return response(
+      result === 'busy' && back.isRepeatable
+        ? ResponseCode.SERVICE_NOT_AVAILABLE
+        : ResponseCode.SYSTEM_ERROR,
+      result
+    )
+  const storing = result.then(async outcome => {
+    if (outcome.stored) return null
+    if (!back.isRepeatable || outcome.reason === 'notStarted') return outcome.reason
+    return await untilApplied(term, broker)
+  })
+  const problem = await (inFlight?.track(storing) ?? storing)
+  // Clients then resend the message themselves.
+  if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, `message not stored: ${problem}`)
   const origin = message.properties.get(MessageProperty.RETRY_TOPIC) ?? message.topic
   const { topic } = input
   broker.stats.sentBack(origin, group.groupName, {
@@ -223,14 +283,36 @@ async function putBack(
   return response(ResponseCode.SUCCESS)
 }
 
+/** Waits for an entry that timed out. Rejects with NotLeaderError if the term ends first. */
+async function untilApplied(term: LeaderTerm, { platform }: ConsumeContext): Promise<null> {
+  for (;;) {
+    try {
+      await term.barrier()
+      return null
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error
+      await pause(platform.clock, OUTCOME_POLL_MS)
+    }
+  }
+}
+
 /** Returns the message's properties for its next delivery. Level 0 delivers at once. */
-function propertiesOf(message: StoredMessage, reason: StoreReason, level: number): Buffer {
-  const properties = keptProperties(message.properties, reason)
+function propertiesOf(
+  message: StoredMessage,
+  isDead: boolean,
+  level: number,
+  delayMs: number | null
+): Buffer {
+  const isTimed = !isDead && delayMs !== null
+  // A timer message must not have the properties of an earlier wait.
+  const reason = isTimed ? 'clientRetry' : 'retry'
+  const properties = keptProperties(message.properties, isDead ? 'deadLetter' : reason)
   if (!properties.has(MessageProperty.RETRY_TOPIC))
     properties.set(MessageProperty.RETRY_TOPIC, message.topic)
   if (!properties.has(MessageProperty.ORIGIN_MESSAGE_ID))
     properties.set(MessageProperty.ORIGIN_MESSAGE_ID, offsetIdOf(message))
-  properties.set(MessageProperty.DELAY, String(level))
+  if (isTimed) properties.set(MessageProperty.TIMER_DELAY_MS, String(Math.max(1, delayMs)))
+  else properties.set(MessageProperty.DELAY, String(level))
   properties.set(MessageProperty.WAIT, 'false')
   if (level > 0) {
     properties.delete(MessageProperty.REAL_TOPIC)

@@ -40,6 +40,8 @@ interface StoredReport {
   readonly characters: number
   /** Monotonic time, ms. */
   readonly untilMs: number
+  /** As in `CallReport`; -1 once the pause was ended. */
+  position: number
 }
 
 interface GroupReports {
@@ -89,6 +91,30 @@ export class ReportService {
     })
   }
 
+  /** Returns the group's failed messages that block pulled queues until their next attempt. */
+  pauses(group: string) {
+    const wallMs = this.#broker.store.storeClock.wallMs()
+    return [...(this.#groups.get(group)?.reports.values() ?? [])]
+      .filter(({ position, report }) => position >= 0 && report.nextDeliveryTimestamp > wallMs)
+      .map(kept => {
+        const { topic, clientId, reason, attempt, nextDeliveryTimestamp } = kept.report
+        const end = (): void => {
+          kept.position = -1
+          kept.report.nextDeliveryTimestamp = 0
+        }
+        const { position } = kept
+        return {
+          topic,
+          clientId,
+          reason,
+          position,
+          failures: attempt,
+          dueMs: nextDeliveryTimestamp,
+          end
+        }
+      })
+  }
+
   #put(request: RequestOf<'PUT_REPORTS'>, caller: Caller): RemotingCommand {
     const { header, body } = request
     const { consumerGroup: group } = header
@@ -113,7 +139,7 @@ export class ReportService {
   #keep(
     team: string,
     from: Pick<HandlerReport, 'group' | 'topic' | 'clientId'>,
-    { pauseMs, ...given }: CallReport
+    { pauseMs, position, ...given }: CallReport
   ): void {
     const { platform, store } = this.#broker
     const { group } = from
@@ -138,7 +164,8 @@ export class ReportService {
     const characters = texts.reduce((sum, text) => sum + text.length, REPORT_CHARACTERS)
     this.#remove(group, reports, name)
     const lifeMs = isRunning ? RUNNING_KEPT_MS : KEPT_MS + Math.max(0, pauseMs)
-    reports.set(name, { report, characters, untilMs: platform.clock.monotonicMs() + lifeMs })
+    const untilMs = platform.clock.monotonicMs() + lifeMs
+    reports.set(name, { report, characters, untilMs, position })
     this.#usage.add(group, characters)
     this.#groups.set(group, ofGroup)
     if (this.#usage.total > this.#charactersMax) this.#evict()

@@ -11,11 +11,13 @@ import {
   retriesOf,
   type SetMessageRequestModeRequestBody
 } from '../../../protocol/index.ts'
-import { REQUEST_MODES, type RequestMode } from '../../../store/index.ts'
+import { REQUEST_MODES, type RequestMode, type TopicSettings } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 // Imported from its file: that folder's index.ts exports handlers, which need the context.
 import { consumerIds } from '../clients/consumerIds.ts'
+import { hasForeignPullers } from '../clients/pullers.ts'
 import type { MetadataContext } from '../context.ts'
+import { isStatic } from '../staticTopics/index.ts'
 import { assign } from './allocate.ts'
 import { SubscribeRoutes } from './routes.ts'
 
@@ -34,7 +36,7 @@ export function assignmentHandlers(broker: MetadataContext): Handlers<MetadataCo
 /**
  * QUERY_ASSIGNMENT (400): any member can respond. Without a list the client keeps its queues. With
  * `orderOnly`, which RocketMQ ignores, the response only states whether the topic is ordered by key
- * or has priorities, and for order by key the group's retry limit.
+ * or has priorities, whether workers can lease it, and for order by key the group's retry limit.
  */
 function queryAssignment(routes: SubscribeRoutes): Handlers<MetadataContext> {
   return {
@@ -51,7 +53,8 @@ function queryAssignment(routes: SubscribeRoutes): Handlers<MetadataContext> {
         return responseTo(request, {
           orderBy,
           priorities,
-          retryMaxTimes: group && retriesOf(group)
+          retryMaxTimes: group && retriesOf(group),
+          leases: offersLeases(broker, topic, body.consumerGroup)
         })
       }
       const { mode, popShareQueueNum } = modeOf(broker, body.topic, body.consumerGroup)
@@ -65,6 +68,21 @@ function queryAssignment(routes: SubscribeRoutes): Handlers<MetadataContext> {
       return responseTo(request, {}, reply)
     }
   }
+}
+
+/** Returns whether workers can lease the topic's messages. Otherwise they pull. */
+function offersLeases(
+  broker: MetadataContext,
+  topic: TopicSettings | undefined,
+  group: string
+): boolean {
+  if (topic === undefined || isStatic(topic) || topic.topicName.startsWith(RETRY_PREFIX))
+    return false
+  return (
+    broker.config.values.timerWheelEnable &&
+    !broker.offsets.lacksMaster &&
+    !hasForeignPullers(broker, group)
+  )
 }
 
 async function assignedTo(

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../platform/index.ts'
+import { OWN_LANGUAGE, OWN_VERSION } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { hostOf } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
@@ -23,6 +24,11 @@ export interface ClientInfo {
   lastHeartbeatMs: number
   /** Wall clock, ms since 1970; shown in lists. */
   lastHeartbeatWallMs: number
+}
+
+/** Returns whether a member, or the sender of a request, is LedgerMQ's client. */
+export function isOwnClient(sender: Pick<ClientInfo, 'language' | 'version'>): boolean {
+  return sender.language === OWN_LANGUAGE && sender.version === OWN_VERSION
 }
 
 /** Registrations of a connection, so that closing it only has to visit these. */

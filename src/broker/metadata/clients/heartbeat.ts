@@ -9,9 +9,11 @@ import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { type FilterCache, SQL92, SqlFilter } from '../filter/index.ts'
+import { leasedGroups } from '../groups/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { idRejection, ownerElsewhere } from './clientIds.ts'
 import { nameCharactersMax, type Registrant } from './clientInfo.ts'
+import { hasForeignPullers } from './pullers.ts'
 import {
   isTagType,
   type Subscription,
@@ -157,6 +159,8 @@ async function createGroup(consumer: ConsumerData, broker: MetadataContext): Pro
     if (consumer.messageModel === 'CLUSTERING') {
       const topics = consumer.subscriptionDataSet.map(({ topic }) => topic)
       await broker.groups.preSubscriber.record(term, name, topics)
+      if (hasForeignPullers(broker, name))
+        for (const topic of topics) await leasedGroups.end(term, broker.store.tables, topic, name)
     }
     // Tools find a group by the route of its retry topic as soon as its first member runs.
     await broker.topics.ensureRetry(name, Math.max(1, group.retryQueueNums), consumer.unitMode)

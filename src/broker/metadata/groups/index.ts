@@ -5,5 +5,13 @@ export {
 } from './awaitedTopics.ts'
 export { ForbiddenReads } from './forbiddenReads.ts'
 export { GroupService } from './groupService.ts'
+export { leasedGroups, mayHaveRun, recordRedelivery } from './leasedGroups.ts'
 export { liteParentOf, liteReadProblem } from './liteReads.ts'
+export {
+  type OffsetMove,
+  recordSkips,
+  removeDeliveryRecords,
+  skipOf,
+  withRecordedMove
+} from './skippedOffsets.ts'
 export { isHeadInMemory, precedesTopic, recentForkOffset } from './startOffset.ts'

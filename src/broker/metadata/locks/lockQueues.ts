@@ -12,8 +12,8 @@ import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { idRejection } from '../clients/index.ts'
-import { recordRedelivery, recordUnlock } from '../clients/redeliveries.ts'
 import type { MetadataContext } from '../context.ts'
+import { leasedGroups } from '../groups/index.ts'
 import { writableSegmentOf } from '../staticTopics/index.ts'
 import { queueCount } from '../topics/index.ts'
 
@@ -74,8 +74,9 @@ export const lockQueues: Handlers<MetadataContext> = {
       await broker.groups.ensure(group)
     }
     const onlyFromMembers = isHandover && broker.actingLocks === null
-    if (broker.actingLocks === null && isLockedByDeparted(body, group, broker))
-      await recordRedelivery(term, store, group)
+    if (broker.actingLocks === null)
+      for (const topic of new Set(queuesOf(body, broker).map(queue => queue.topic)))
+        await leasedGroups.end(term, store.tables, topic, group)
     if (onlyFromMembers) await unlockDeparted(term, body, group, broker)
     const requested = requestedOf(body, broker)
     const granted = new Set((await lock(term, body, broker)).map(keyOf))
@@ -86,20 +87,6 @@ export const lockQueues: Handlers<MetadataContext> = {
     const head = { heldByMember: onlyFromMembers ? isHeld : null }
     return responseTo(request, head, { lockOKMQSet })
   }
-}
-
-/** Returns whether a client that has left the group still has the lock of a requested queue. */
-function isLockedByDeparted(
-  body: LockBatchRequestBody,
-  group: string,
-  broker: MetadataContext
-): boolean {
-  return queuesOf(body, broker).some(queue => {
-    // At time 0, no lock has expired.
-    const owner = broker.store.tables.lockOwner(body.consumerGroup, queue, 0)
-    if (owner === null || owner === body.clientId) return false
-    return broker.consumers.findMember(group, owner) === undefined
-  })
 }
 
 function keyOf({ topic, queueId }: QueueRef): string {
@@ -144,14 +131,12 @@ async function lock(
 /** UNLOCK_BATCH_MQ (42): releases the queues that the client owns. Often one-way. */
 export const unlockQueues: Handlers<MetadataContext> = {
   async UNLOCK_BATCH_MQ(request, caller, broker) {
-    const { term, store } = broker
+    const { term } = broker
     const body = request.decodeBody()
     const rejection = idRejection(body.clientId, clientOf(request, caller), broker)
     if (rejection !== null) return rejection
     const { consumerGroup: group, clientId } = body
     const queues = queuesOf(body, broker)
-    if (broker.actingLocks === null)
-      await recordUnlock(term, store, groupOfLock(group).group, request)
     if (broker.actingLocks !== null) broker.actingLocks.unlock(group, clientId, queues)
     else await term.execute({ type: 'unlockQueues', group, clientId, queues })
     return response(ResponseCode.SUCCESS)

@@ -39,6 +39,11 @@ export class OffsetService {
     this.#buffered = buffered
   }
 
+  /** Whether this is a slave whose master is down. It serves pulls, but no pops. */
+  get lacksMaster(): boolean {
+    return this.#buffered?.lacksMaster === true
+  }
+
   /**
    * Commits an offset that is piggybacked on a pull. It only moves forward; a known offset costs
    * nothing.

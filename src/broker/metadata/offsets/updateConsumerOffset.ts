@@ -1,6 +1,7 @@
 import { isOneway, ResponseCode, response } from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
+import { leasedGroups, withRecordedMove } from '../groups/index.ts'
 import { queueCount } from '../topics/index.ts'
 
 /**
@@ -39,7 +40,13 @@ export const updateConsumerOffset: Handlers<MetadataContext> = {
     const known = broker.offsets.known(group, topic, queueId)
     if (!mayGoBack && broker.store.queues.count(topic, queueId, offset, known) > 0)
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, backRemark)
-    await broker.offsets.updateAndWait(progress, { heldMs, mayGoBack })
+    const { term, store } = broker
+    const update = () =>
+      broker.offsets.updateAndWait(progress, { heldMs, mayGoBack }).then(() => null)
+    // Workers commit no offsets, so this is an operator.
+    if (term.isActive && leasedGroups.has(store.tables, topic, group))
+      await withRecordedMove(term, store, progress, [progress], update)
+    else await update()
     return response(ResponseCode.SUCCESS)
   }
 }

@@ -5,7 +5,7 @@ import {
   type SendHeader
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
-import { isOwnClient } from '../../metadata/clients/prefetched.ts'
+import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import type { PropertyScan, SendRejection } from '../validation/index.ts'
 import { typeOf } from '../validation/messageType.ts'
 

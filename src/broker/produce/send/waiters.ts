@@ -1,7 +1,7 @@
 import type { SendHeader, SendResponse } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../../store/index.ts'
-import { isOwnClient } from '../../metadata/clients/prefetched.ts'
+import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import type { SentTo } from '../../metadata/staticTopics/index.ts'
 import type { StoredSend } from './storedSend.ts'
 

@@ -25,7 +25,8 @@ import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { queryOtherMembers } from '../../metadata/clients/consumerIds.ts'
-import { mayHaveRun } from '../../metadata/clients/redeliveries.ts'
+import { hasForeignPullers } from '../../metadata/clients/pullers.ts'
+import { mayHaveRun } from '../../metadata/groups/index.ts'
 import { markerName, markerRecord, wasCancelled } from '../../produce/jobs/markers.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { Copy } from './copies.ts'
@@ -76,11 +77,11 @@ export class TooManyMarksError extends Error {
 /**
  * Marks messages as cancelled in queues and delay levels, from which they cannot be removed.
  *
- * No member delivers a message once it has applied its mark. The log does not record whether one
- * did before: consumers prefetch, also from followers, and commit later. A cancellation is certain
- * if all groups confirm after the mark that the message has not begun. For clients that cannot,
- * each member tracks in memory how far it has delivered each queue: it is also certain if all have
- * tracked since the message was stored and have not reached it.
+ * No member delivers a message once it has applied its mark. A cancellation is certain if the log
+ * shows after the mark that no group has begun the message, as it does for leases and keys. It does
+ * not for consumers that pull: they prefetch, also from followers, and commit later. For those, each
+ * member tracks in memory how far it has delivered each queue: a cancellation is also certain if
+ * all have tracked since the message was stored and have not reached it.
  */
 export class CancelMarks {
   readonly #broker: ScheduleContext
@@ -147,7 +148,10 @@ export class CancelMarks {
       if (await wasCancelled(store, copy)) cancelled.add(copy)
     const possible = copies.filter(copy => !isMarked(copy) && this.obstacleOf(copy) === null)
     const before = await this.#begun(topic, possible, false)
-    const fresh = possible.filter((copy, at) => !(before[at] ?? this.#mayBeDelivered(copy)))
+    const canRevoke = this.#canRevoke(topic)
+    const fresh = possible.filter(
+      (copy, at) => !(before[at] ?? (!canRevoke && this.#mayBeDelivered(copy)))
+    )
     if (fresh.length > 0) {
       await this.admit(fresh)
       await this.#store([markerName('change', topic, '')], this.markOf(fresh), term)
@@ -193,6 +197,16 @@ export class CancelMarks {
     if (this.#groupsOf(topic).length === 0) return !this.#mayBeDelivered(copy)
     const [begun] = await this.#begun(topic, [copy], false)
     return !(begun ?? (await this.#unread(topic, [copy], term)).length === 0)
+  }
+
+  /** Returns whether all connected consumers drop a prefetched message when they are told to. */
+  #canRevoke(topic: string): boolean {
+    const broker = this.#broker
+    return this.#groupsOf(topic).every(
+      group =>
+        !hasForeignPullers(broker, group) &&
+        broker.consumers.find(group)?.messageModel !== 'BROADCASTING'
+    )
   }
 
   #groupsOf(topic: string): string[] {

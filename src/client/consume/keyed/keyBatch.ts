@@ -17,8 +17,6 @@ export class KeyBatch {
   readonly leases = new Map<PoppedMessage, Lease>()
   /** Messages that were cancelled before they began; null if there are none. */
   revoked: Set<PoppedMessage> | null = null
-  /** False for a message that was popped by priority. */
-  isOrdered: boolean = true
   /** If set, no further listener call starts and the remaining messages are released. */
   isLeaving: boolean = false
   /** Another member may have the messages: results do not count. */

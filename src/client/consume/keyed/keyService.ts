@@ -1,35 +1,22 @@
-import { endOfTick } from '../../../platform/index.ts'
-import type { Failure } from '../../../protocol/index.ts'
+import { boundedFailure, type Failure, LEASE_LOST } from '../../../protocol/index.ts'
 import { ITSELF } from '../../cluster/requester.ts'
 import { accepts } from '../../message/subscription.ts'
 import type { PopDelivery } from '../../pop/ackBatcher.ts'
-import { type LeaseHolder, PopLeases } from '../../pop/popLeases.ts'
+import type { LeaseHolder } from '../../pop/popLeases.ts'
 import type { PoppedMessage } from '../../read/pop.ts'
-import type { Sender } from '../../send/sender.ts'
-import { waitAtMost } from '../../sleeper.ts'
 import type { ConsumerGroup } from '../group.ts'
 import { callListener, type ListenerCall, SUSPEND_DEFAULT_MS } from '../listenerCall.ts'
 import type { RateLimit } from '../rateLimit.ts'
-import { deadLetter, levelDelayMs, sendBack } from '../sendBack.ts'
+import { deadLetter, levelDelayMs } from '../sendBack.ts'
 import type { Slots } from '../slots.ts'
+import { ACK_WITHIN_MS, HeldMessages, INVISIBLE_MS, renewalMs } from './heldMessages.ts'
 import { type KeyBatch, keyBatchesOf } from './keyBatch.ts'
 
-/**
- * Invisible time of popped messages, ms. After it, the keys of a crashed consumer go to other
- * members.
- */
-export const INVISIBLE_MS = 30_000
-/** Interval at which leases are renewed, ms. */
-const RENEWAL_MS = 5_000
-/** How long an acknowledgement waits for a new leader, ms. */
-const ACK_WITHIN_MS = 10_000
-/** Time that `close` waits for the brokers after the listeners, ms: longer than an election. */
-const CLOSE_WITHIN_MS = 3_000
 /** Pause of a key whose rate limit request got no response, ms. */
 const NO_RESPONSE_PAUSE_MS = 1_000
 
 /**
- * Processes popped messages: sequentially within a key or lite topic, and concurrently across them.
+ * Processes messages that were popped in order: sequentially within a key or lite topic, and concurrently across them.
  *
  *   popped ──▶ key batch ──▶ listener ── done ──▶ acknowledged, next message of the batch
  *                               └─ failed ──▶ the batch is released, the broker applies the pause
@@ -38,39 +25,22 @@ const NO_RESPONSE_PAUSE_MS = 1_000
  * A batch without a permit is also released, without counting as a failure, because its invisible
  * time would expire while it waits.
  */
-export class KeyService {
-  readonly #group: ConsumerGroup
+export class KeyService extends HeldMessages<KeyBatch> {
   readonly #slots: Slots
-  readonly #sender: Sender
-  /** Maps each batch to a promise that resolves when it is processed. */
-  readonly #keyBatches = new Map<KeyBatch, Promise<void>>()
-  readonly #leases: PopLeases
   /**
    * Broker groups whose messages were released for lack of permits. Their pops acquire permits
    * first.
    */
   readonly throttled = new Set<string>()
-  /** Topics that the consumer pops by key. */
-  readonly topicsByKey = new Set<string>()
   /** Called when a broker group has none of this consumer's lite subscriptions. */
   onUnsubscribed = (): void => {}
-  #onCapacity: (() => void)[] = []
   /** Retries of a message before it is dead-lettered. */
   #retries: number
-  #isPaused: boolean = false
-  #isStopped: boolean = false
 
-  constructor(group: ConsumerGroup, slots: Slots, sender: Sender) {
-    this.#sender = sender
-    this.#group = group
+  constructor(group: ConsumerGroup, slots: Slots) {
+    super(group, false)
     this.#slots = slots
     this.#retries = group.options.keyRetries
-    this.#leases = new PopLeases(group.instance, {
-      checkMs: RENEWAL_MS,
-      // The next message of a key waits for the acknowledgement.
-      ackDelayMs: 0,
-      ackRetryMs: ACK_WITHIN_MS
-    })
   }
 
   /**
@@ -78,7 +48,7 @@ export class KeyService {
    * the application would not be notified.
    */
   limitRetries(groupRetries: number): void {
-    const { instance, options } = this.#group
+    const { instance, options } = this.group
     const retries = Math.min(options.keyRetries, groupRetries)
     if (retries !== this.#retries && retries < options.keyRetries && options.byKey)
       instance.logger.warn(
@@ -88,92 +58,41 @@ export class KeyService {
     this.#retries = retries
   }
 
-  /** Resolves to the number of further keys that can be handled now; 0 after `close`. */
-  async capacity(): Promise<number> {
-    while (!this.#isStopped) {
-      // Handlers that end in this tick free capacity for the same pop, and their acknowledgements
-      // share its socket write and its log entry.
-      await endOfTick(this.#group.instance.platform.clock)
-      if (this.#isStopped) break
-      const capacity = this.#group.options.concurrency - this.#keyBatches.size
-      if (capacity > 0 && !this.#isPaused) return capacity
-      await new Promise<void>(resolve => this.#onCapacity.push(resolve))
-    }
-    return 0
-  }
-
   get keyBatches(): Iterable<KeyBatch> {
-    return this.#keyBatches.keys()
-  }
-
-  /** Returns whether a topic's messages are popped in order. */
-  isOrdered(topic: string): boolean {
-    return this.#group.options.orderly || this.topicsByKey.has(topic)
+    return this.items
   }
 
   /** Takes ownership of the messages in a pop response. */
-  add(messages: readonly PoppedMessage[], isOrdered: boolean): void {
-    const { options } = this.#group
-    const keyBatchesIn = (some: readonly PoppedMessage[]): KeyBatch[] => [
-      ...keyBatchesOf(some, options.liteTopics !== null)
-    ]
-    const keyBatches = isOrdered
-      ? keyBatchesIn(messages)
-      : messages.flatMap(one => keyBatchesIn([one]))
-    for (const keyBatch of keyBatches) {
-      keyBatch.isOrdered = isOrdered
+  add(messages: readonly PoppedMessage[]): void {
+    for (const keyBatch of keyBatchesOf(messages, this.group.options.liteTopics !== null)) {
       this.#acquireLeases(keyBatch)
-      if (this.#isStopped) {
+      if (this.isStopped) {
         this.#release(keyBatch, 0)
         continue
       }
-      const done = this.#slots
+      this.items.add(keyBatch)
+      void this.#slots
         .run(() => this.#work(keyBatch))
         .finally(() => {
           this.#endLeases(keyBatch)
-          this.#keyBatches.delete(keyBatch)
-          this.#wake()
+          this.remove(keyBatch)
         })
-      this.#keyBatches.set(keyBatch, done)
     }
   }
 
   /** Starts no further listener call for a lite topic whose subscription has ended. */
   leave(liteTopic: string): void {
-    for (const keyBatch of this.#keyBatches.keys())
+    for (const keyBatch of this.items)
       if (keyBatch.liteTopic === liteTopic) keyBatch.isLeaving = true
   }
 
-  pause(): void {
-    this.#isPaused = true
-  }
-
-  resume(): void {
-    this.#isPaused = false
-    this.#wake()
-  }
-
-  /**
-   * Waits up to `closeTimeoutMs` for listeners, then releases the remaining messages. `popsEnded`
-   * resolves when no pop can return more.
-   */
-  async close(popsEnded: Promise<unknown>): Promise<void> {
-    const { instance, options } = this.#group
-    const { clock } = instance.platform
-    this.#isStopped = true
-    this.#wake()
-    await waitAtMost(clock, options.closeTimeoutMs, Promise.all(this.#keyBatches.values()))
-    this.#leases.close()
-    for (const keyBatch of this.#keyBatches.keys()) {
-      if (!keyBatch.isLost) this.#release(keyBatch, 0)
-      keyBatch.markLost()
-    }
-    const settled = popsEnded.then(() => this.#leases.flush())
-    await waitAtMost(clock, CLOSE_WITHIN_MS, settled)
+  protected abandon(keyBatch: KeyBatch): void {
+    if (!keyBatch.isLost) this.#release(keyBatch, 0)
+    keyBatch.markLost()
   }
 
   async #work(keyBatch: KeyBatch): Promise<void> {
-    const { options, subscriptions, instance, rateLimit, reporter } = this.#group
+    const { options, subscriptions, instance, rateLimit, reporter } = this.group
     const { messages } = keyBatch
     while (messages.length > 0 && keyBatch.isHeld(instance.platform.clock.monotonicMs())) {
       const subscription = subscriptions.get(keyBatch.queue.topic)
@@ -183,6 +102,11 @@ export class KeyService {
       const matching = batch.filter(
         each => accepts(subscription, each.tag) && keyBatch.revoked?.has(each) !== true
       )
+      if (
+        this.#hasLostWorkers(matching) &&
+        (await this.#deadLetter(matching, boundedFailure(LEASE_LOST)))
+      )
+        matching.length = 0
       if (rateLimit !== null && matching.length > 0) {
         const waitMs = await this.#throttleDelayMs(rateLimit, keyBatch, matching)
         const isOver = keyBatch.isLost || this.#isHalted(keyBatch)
@@ -191,23 +115,23 @@ export class KeyService {
         if (waitMs !== null || isOver) return this.#release(keyBatch, waitMs ?? 0)
       }
       const call =
-        matching.length === 0 ? null : await callListener(this.#group, keyBatch, matching)
+        matching.length === 0 ? null : await callListener(this.group, keyBatch, matching, true)
       if (call !== null) rateLimit?.ended()
       if (keyBatch.isLost) return
       const isOver =
-        call === null || call.verdict === 'done' || (await this.#sendBack(keyBatch, matching, call))
+        call === null || call.verdict === 'done' || (await this.#sendBack(matching, call))
       if (keyBatch.isLost) return
       if (!isOver) {
         const pauseMs = pauseOf(call, batch[0]!)
         reporter.paused(call, pauseMs)
         return this.#release(keyBatch, pauseMs, batch.length, call.failure)
       }
-      for (const done of this.#endLeases(keyBatch, batch.length)) this.#leases.acknowledge(done)
+      for (const done of this.#endLeases(keyBatch, batch.length)) this.leases.acknowledge(done)
     }
   }
 
   #isHalted(keyBatch: KeyBatch): boolean {
-    return keyBatch.isLeaving || this.#isPaused || this.#isStopped
+    return keyBatch.isLeaving || this.isPaused || this.isStopped
   }
 
   /**
@@ -228,18 +152,24 @@ export class KeyService {
     return waitMs!
   }
 
-  /** Resolves to whether the failed messages were dead-lettered or moved to the retry topic. */
-  async #sendBack(
-    { isOrdered }: KeyBatch,
-    messages: readonly PoppedMessage[],
-    call: ListenerCall
-  ): Promise<boolean> {
-    // A message popped by priority is the only one in its batch, and is retried like any other
-    // message.
-    if (!isOrdered) return sendBack(this.#group, this.#sender, messages[0]!, call)
+  /**
+   * Returns whether deliveries that never ended have used up a worker's retries. The first of them
+   * does not count: the message may only have waited in its batch.
+   */
+  #hasLostWorkers([first]: readonly PoppedMessage[]): boolean {
+    const retries = Math.max(1, this.#retries)
+    return this.group.options.isWorker && first !== undefined && first.reconsumeTimes > retries
+  }
+
+  /** Resolves to whether the failed messages were dead-lettered. */
+  async #sendBack(messages: readonly PoppedMessage[], call: ListenerCall): Promise<boolean> {
     if (!call.isDead && messages[0]!.reconsumeTimes < this.#retries) return false
+    return await this.#deadLetter(messages, call.failure)
+  }
+
+  async #deadLetter(messages: readonly PoppedMessage[], failure: Failure | null): Promise<boolean> {
     for (const message of messages)
-      if (!(await deadLetter(this.#group, message, call.failure))) return false
+      if (!(await deadLetter(this.group, message, failure))) return false
     return true
   }
 
@@ -252,7 +182,7 @@ export class KeyService {
     // One request suspends a whole lite topic.
     const suspends = keyBatch.liteTopic !== null && failed === 0
     for (const [at, delivery] of (suspends ? deliveries.slice(0, 1) : deliveries).entries())
-      this.#leases.release(delivery, {
+      this.leases.release(delivery, {
         delayMs: pauseMs,
         suspends,
         failures: at < failed ? 1 : 0,
@@ -262,17 +192,13 @@ export class KeyService {
   }
 
   #acquireLeases(keyBatch: KeyBatch): void {
-    const { group } = this.#group.options
+    const { group } = this.group.options
     const { queue, liteTopic } = keyBatch
     const { topic, brokerName } = queue
-    const holder: LeaseHolder = {
-      renewalMs: ({ untilMs }, nowMs) =>
-        untilMs - nowMs <= INVISIBLE_MS - RENEWAL_MS ? INVISIBLE_MS : null,
-      lost: () => this.#markLost(keyBatch)
-    }
+    const holder: LeaseHolder = { renewalMs, lost: () => this.#markLost(keyBatch) }
     for (const message of keyBatch.messages) {
       const delivery = { user: ITSELF, group, topic, brokerName, liteTopic, handle: message.handle }
-      keyBatch.leases.set(message, this.#leases.hold(delivery, INVISIBLE_MS, holder))
+      keyBatch.leases.set(message, this.leases.hold(delivery, INVISIBLE_MS, holder))
     }
   }
 
@@ -286,15 +212,9 @@ export class KeyService {
     return keyBatch.messages.splice(0, count).map(message => {
       const lease = keyBatch.leases.get(message)!
       keyBatch.leases.delete(message)
-      this.#leases.end(lease)
+      this.leases.end(lease)
       return lease.delivery
     })
-  }
-
-  #wake(): void {
-    const waiting = this.#onCapacity
-    this.#onCapacity = []
-    for (const wake of waiting) wake()
   }
 }
 

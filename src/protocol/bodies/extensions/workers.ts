@@ -31,7 +31,9 @@ const callFields = {
 const callReportFields = {
   ...callFields,
   /** Time until a failed message is redelivered, ms; -1 unless it is retried in place. */
-  pauseMs: integer(-1)
+  pauseMs: integer(-1),
+  /** Log position of a message that blocks a pulled queue during that time; otherwise -1. */
+  position: integer(-1)
 }
 /** @internal */
 export interface CallReport extends BeanOf<typeof callReportFields> {}

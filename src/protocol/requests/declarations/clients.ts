@@ -77,15 +77,17 @@ export const clientRequests = {
     permission: locking
   }),
   UNLOCK_BATCH_MQ: define(42, lock, {
-    fields: { hasBegun: flag },
     body: bodies.LockBatchRequestBody,
     permission: locking
   }),
-  /** With `orderOnly`, it assigns nothing, and the response's fields describe the topic. */
+  /**
+   * With `orderOnly`, it assigns nothing, and the response's fields describe the topic. `leases` is
+   * whether the group's workers should pop with leases; brokers up to 0.2.0 omit it.
+   */
   QUERY_ASSIGNMENT: define(400, ['member', 'reads', 'anyGroup'], {
     fields: { orderOnly: flag },
     body: bodies.QueryAssignmentRequestBody,
-    response: { orderBy: optText, priorities: flag, retryMaxTimes: optInt },
+    response: { orderBy: optText, priorities: flag, retryMaxTimes: optInt, leases: flag },
     responseBody: bodies.QueryAssignmentResponseBody,
     permission: {
       actions: SUB,

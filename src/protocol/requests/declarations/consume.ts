@@ -30,7 +30,8 @@ const poll = {
 const queuePoll = {
   ...{ ...poll, queueId: int, order: flag, exp: optText, expType: optText },
   ...{ maxMsgNums: optInt, invisibleTime: optLong, initMode: optInt, gateway: optText },
-  ...{ fromNext: flag, prefersFirst: flag, pullsRetries: flag, retriesFirst: flag }
+  ...{ fromNext: flag, prefersFirst: flag, pullsRetries: flag, retriesFirst: flag },
+  ...{ leases: flag, joins: flag, leaves: flag, isRepeated: flag, startTimestamp: optLong }
 }
 const lease = { popTime: long, invisibleTime: long, reviveQid: int }
 
@@ -46,6 +47,11 @@ const byHandle = {
 export const consumeRequests = {
   PULL_MESSAGE: define(11, ['member', 'pulls', 'claimsNothing'], pull),
   LITE_PULL_MESSAGE: define(361, ['member', 'pulls', 'claimsNothing'], pull),
+  /**
+   * With `leases`, the pop is that of a worker: it also reads %RETRY%group, and skips the queues that
+   * other members pull. Its first pop (`joins`) fixes where a new group starts, and its last one
+   * (`leaves`) ends its long polls. `isRepeated` asks for the messages of a lost response.
+   */
   POP_MESSAGE: define(200_050, ['leader', 'polls'], {
     fields: { ...queuePoll, maxMsgNums: int, invisibleTime: long, initMode: int },
     response: {
@@ -104,20 +110,26 @@ export const consumeRequests = {
     {
       fields: {
         ...{ ...receipt, ...failure, invisibleTime: long, suspend: flag },
-        ...{ keepHandle: flag, failures: optInt, gateway: optText }
+        ...{ keepHandle: flag, failures: optInt, gateway: optText, clientId: optText }
       },
       response: { ...lease, popTime: optLong },
       permission: byHandle
     }
   ),
-  /** `held` is true if the message blocks its key instead of becoming a dead letter. */
+  /**
+   * `held` is true if the message blocks its key instead of becoming a dead letter. Requests with the
+   * same `attemptId` store one copy. `delayMs` replaces the delay level, and with `isDeferred` the
+   * delivery does not count. With `leasedFrom`, the topic of the handle in `extraInfo`, the entry of
+   * the copy also ends the lease (`acknowledged`), and nothing is stored if that has ended.
+   */
   CONSUMER_SEND_MSG_BACK: define(36, ['leader', 'writes', 'countsAsRead'], {
     fields: {
       ...{ offset: long, group: text, delayLevel: int, originMsgId: optText, originTopic: optText },
       ...{ unitMode: flag, maxReconsumeTimes: optInt, Owner: optText },
-      ...{ ...failure, reconsumeTimes: optInt, extraInfo: optText }
+      ...{ ...failure, reconsumeTimes: optInt, extraInfo: optText },
+      ...{ attemptId: optText, delayMs: optLong, isDeferred: flag, leasedFrom: optText }
     },
-    response: { held: flag },
+    response: { held: flag, acknowledged: flag },
     permission: { actions: SUB, group: 'group', text: 'topic of the message' }
   }),
   /**

@@ -144,10 +144,17 @@ export const jobRequests = {
   }),
   /**
    * Counts the topic's messages by state, and lists up to `limit` retries of the group, or delayed
-   * messages if there is no group.
+   * messages if there is no group. Those due at `dueFromMs` begin after the log position
+   * `afterPosition`.
    */
   GET_JOB_SUMMARY: define(710_093, ['leader', 'reads', 'repeatable', 'searches', 'countsAsRead'], {
-    fields: { topic: text, group: optText, limit: optInt, dueFromMs: optLong },
+    fields: {
+      topic: text,
+      group: optText,
+      limit: optInt,
+      dueFromMs: optLong,
+      afterPosition: optLong
+    },
     responseBody: bodies.JobSummary,
     permission: { ...readsTopic, group: 'group?' }
   }),
@@ -163,11 +170,10 @@ export const jobRequests = {
     permission: servers
   }),
   /**
-   * Asks a consumer which of its prefetched `messages` (`queueId:offset`, separated by spaces) are
-   * being processed. With `revoke` it drops those that have not begun; `retryNow` ends their pause.
+   * One-way: names messages that a consumer may have prefetched (`queueId:offset`, separated by
+   * spaces). With `revoke` it drops those that have not begun; `retryNow` ends their pause.
    */
-  GET_PREFETCHED: define(710_095, ['client', 'changes'], {
-    fields: { consumerGroup: text, topic: text, messages: optText, revoke: flag, retryNow: flag },
-    responseBody: bodies.Prefetched
+  CHANGE_PREFETCHED: define(710_095, ['client', 'changes'], {
+    fields: { consumerGroup: text, topic: text, messages: optText, revoke: flag, retryNow: flag }
   })
 }

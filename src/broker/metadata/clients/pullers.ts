@@ -1,0 +1,53 @@
+/** The members of a group that prefetch messages. The log does not know what they do with them. */
+import { handoverName, RequestCode, requestOf } from '../../../protocol/index.ts'
+import type { PopQueueRef } from '../../../store/index.ts'
+import type { MetadataContext } from '../context.ts'
+import { isOwnClient } from './clientInfo.ts'
+
+/** Returns whether a connected member has locked a queue, as our client does before it pulls. */
+export function isPulled(
+  { store, consumers }: Pick<MetadataContext, 'store' | 'consumers'>,
+  queue: PopQueueRef
+): boolean {
+  const { group } = queue
+  const nowMs = store.raft.timeMs()
+  return [handoverName(group), group].some(name => {
+    const owner = store.tables.lockOwner(name, queue, nowMs)
+    return owner !== null && consumers.findClient(owner) !== undefined
+  })
+}
+
+/** Returns whether RocketMQ's clients pull in the group. They take no locks unless orderly. */
+export function hasForeignPullers(
+  { consumers }: Pick<MetadataContext, 'consumers'>,
+  group: string
+): boolean {
+  const found = consumers.find(group)
+  if (found === undefined || found.consumeType === 'CONSUME_POP') return false
+  for (const member of found.members.values()) if (!isOwnClient(member)) return true
+  return false
+}
+
+/**
+ * Tells our clients in a group to drop prefetched messages that have not begun (`revoke`), or to end
+ * their pauses (`retryNow`). Nothing waits for them.
+ */
+export function changePrefetched(
+  { consumers, config }: Pick<MetadataContext, 'consumers' | 'config'>,
+  { group, topic }: Pick<PopQueueRef, 'group' | 'topic'>,
+  messages: readonly { readonly queueId: number; readonly offset: number }[],
+  change: 'revoke' | 'retryNow'
+): void {
+  if (messages.length === 0) return
+  const fields = {
+    consumerGroup: group,
+    topic,
+    bname: config.settings.brokerName,
+    messages: messages.map(({ queueId, offset }) => `${queueId}:${offset}`).join(' '),
+    revoke: change === 'revoke',
+    retryNow: change === 'retryNow'
+  }
+  for (const member of consumers.find(group)?.members.values() ?? [])
+    if (isOwnClient(member))
+      member.connection.oneway(requestOf(RequestCode.CHANGE_PREFETCHED, fields))
+}

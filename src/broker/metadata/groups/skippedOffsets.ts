@@ -1,0 +1,104 @@
+/** The offsets that a group has passed without consuming them, so that none counts as completed. */
+import { groupBy } from '../../../platform/index.ts'
+import {
+  type ConsumerOffset,
+  jsonValues,
+  type Store,
+  type StoreTables,
+  ValueMap
+} from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { type Deleted, keysOf, leasedGroups, recordRedelivery } from './leasedGroups.ts'
+
+/**
+ * `beforeStart`: the group began after them. `skipped`: an operator moved its offset past them.
+ * `unknown`: the same, but consumers may have processed some without committing.
+ */
+export type Skip = 'beforeStart' | 'skipped' | 'unknown'
+
+type Range = readonly [queueId: number, from: number, to: number, kind: Skip]
+
+/** By `topic@group`. The ranges of a queue ascend. */
+const SKIPPED = new ValueMap('skippedOffsets', jsonValues<readonly Range[]>())
+/** Maximum number of a queue's ranges. Beyond it, the oldest two are merged. */
+const QUEUE_RANGES_MAX = 8
+
+/** A change of a group's offset. `from` is -1 if it had none. */
+export interface OffsetMove {
+  readonly queueId: number
+  readonly from: number
+  readonly to: number
+}
+
+/** Returns why the group has passed a message without consuming it, or null. */
+export function skipOf(
+  tables: StoreTables,
+  { topic, group, queueId, offset }: ConsumerOffset
+): Skip | null {
+  const ranges = SKIPPED.get(tables, `${topic}@${group}`) ?? []
+  return (
+    ranges.find(([id, from, to]) => id === queueId && offset >= from && offset < to)?.[3] ?? null
+  )
+}
+
+/**
+ * Runs `move`, which sets a group's offsets of one topic on behalf of an operator, and records what
+ * that skips or repeats. `move` resolves to a rejection, or to null.
+ */
+export async function withRecordedMove<Rejection>(
+  term: LeaderTerm,
+  store: Store,
+  { topic, group }: { readonly topic: string; readonly group: string },
+  offsets: readonly { readonly queueId: number; readonly offset: number }[],
+  move: () => Promise<Rejection | null>
+): Promise<Rejection | null> {
+  const { tables } = store
+  const moves = offsets.map(({ queueId, offset: to }) => ({
+    queueId,
+    from: tables.consumerOffset(group, topic, queueId),
+    to
+  }))
+  // In other modes, messages after the offsets may be done, so any move can repeat some.
+  if (!leasedGroups.has(tables, topic, group) || moves.some(({ from, to }) => to < from))
+    await recordRedelivery(term, store, group)
+  const rejection = await move()
+  if (rejection === null) await recordSkips(term, store, topic, group, moves)
+  return rejection
+}
+
+/** Records the ranges that moves have skipped, and drops those that they have rewound. */
+export async function recordSkips(
+  term: LeaderTerm,
+  { tables, queues }: Store,
+  topic: string,
+  group: string,
+  moves: readonly OffsetMove[]
+): Promise<void> {
+  const key = `${topic}@${group}`
+  const byQueue = groupBy(SKIPPED.get(tables, key) ?? [], ([queueId]) => queueId)
+  const kind = leasedGroups.has(tables, topic, group) ? 'skipped' : 'unknown'
+  for (const { queueId, from, to } of moves) {
+    const first = queues.minOffset(topic, queueId)
+    const added: Range = [queueId, Math.max(0, from), to, from < 0 ? 'beforeStart' : kind]
+    const ranges = [...(from < 0 ? [] : (byQueue.get(queueId) ?? [])), added]
+      .map(([id, start, end, why]): Range => [id, start, Math.min(end, to), why])
+      .filter(([, start, end]) => end > Math.max(start, first))
+    if (ranges.length > QUEUE_RANGES_MAX)
+      ranges.splice(0, 2, [queueId, ranges[0]![1], ranges[1]![2], 'unknown'])
+    byQueue.set(queueId, ranges)
+  }
+  const all = [...byQueue.values()].flat()
+  if (all.length > 0 || SKIPPED.has(tables, key))
+    await term.execute(SKIPPED.put(key, all.length > 0 ? all : null))
+}
+
+/** Removes what was recorded about the deliveries of a deleted topic or group. */
+export async function removeDeliveryRecords(
+  term: LeaderTerm,
+  { tables }: Store,
+  of: Deleted
+): Promise<void> {
+  const keys = keysOf(SKIPPED.keys(tables), of)
+  await Promise.all(keys.map(key => term.execute(SKIPPED.put(key, null))))
+  await leasedGroups.remove(term, tables, of)
+}

@@ -1,0 +1,189 @@
+import { type Link, LinkedSet } from '../../../platform/index.ts'
+import { boundedFailure, LEASE_LOST, RETRY_REASON } from '../../../protocol/index.ts'
+import type { MessageQueue } from '../../cluster/queue.ts'
+import { ITSELF } from '../../cluster/requester.ts'
+import { accepts } from '../../message/subscription.ts'
+import type { Lease, LeaseHolder } from '../../pop/popLeases.ts'
+import type { PoppedMessage } from '../../read/pop.ts'
+import type { Sender } from '../../send/sender.ts'
+import type { ConsumerGroup } from '../group.ts'
+import { ACK_WITHIN_MS, HeldMessages, INVISIBLE_MS, renewalMs } from '../keyed/heldMessages.ts'
+import { callListener } from '../listenerCall.ts'
+import { deferMessage, type Retry, type SentBack, sendBack } from '../sendBack.ts'
+import type { Slots } from '../slots.ts'
+
+/** Pause of a message whose key's rate limit is unknown, or that could not be sent back, ms. */
+const UNCERTAIN_PAUSE_MS = 1_000
+/** Number of failed attempts from which a job that has lost its worker is a suspect. */
+const SUSPECT_FAILURES = 2
+/** Limits of the time that a suspect waits for another one, ms. */
+const SUSPECT_WAIT_MS_MIN = 1_000
+const SUSPECT_WAIT_MS_MAX = 60_000
+const LOST: Retry = { delayLevel: -1, retryAfterMs: null, failure: boundedFailure(LEASE_LOST) }
+
+/** A leased message. */
+class Job implements LeaseHolder {
+  readonly message: PoppedMessage
+  readonly queue: MessageQueue
+  readonly calls = new LinkedSet<Link & { abort(): void }>()
+  readonly renewalMs = renewalMs
+  lease!: Lease
+  /** Whether it holds a permit of the group's limits. */
+  hasPermit = false
+  /** Another member may have the message: the result does not count. */
+  isLost = false
+
+  constructor(message: PoppedMessage) {
+    this.message = message
+    this.queue = message.queue
+  }
+
+  lost(): void {
+    this.isLost = true
+    for (const call of this.calls) call.abort()
+  }
+}
+
+/**
+ * Processes leased messages, each on its own.
+ *
+ *   leased ──▶ listener ── done ──▶ acknowledged
+ *      │           └─ failed ──▶ sent back: a retry or a dead letter, in the entry that ends the lease
+ *      └─ its key is throttled ──▶ deferred, which does not count as an attempt
+ *
+ * A worker that dies fails all its jobs. So that one job cannot use up the retries of the others
+ * that way, a consumer runs only one *suspect* at a time: a job that has lost a worker again.
+ */
+export class LeaseService extends HeldMessages<Job> {
+  /** Number of running loops. */
+  loops = 0
+  readonly #slots: Slots
+  readonly #sender: Sender
+  /** The running suspect, with its monotonic start time, ms. */
+  #suspect: { readonly job: Job; readonly sinceMs: number } | null = null
+
+  constructor(group: ConsumerGroup, slots: Slots, sender: Sender) {
+    super(group, true)
+    this.#slots = slots
+    this.#sender = sender
+  }
+
+  /** Sets capacity aside for a pop; a negative `count` returns it. */
+  reserve(count: number): void {
+    this.reserved += count
+    if (count < 0) this.wake()
+  }
+
+  /**
+   * Takes ownership of a pop's messages, and of the permits that were acquired for them. `permits`
+   * is null if the group has no limit that needs any.
+   */
+  add(messages: readonly PoppedMessage[], permits: number | null): void {
+    const { options, rateLimit } = this.group
+    const { group } = options
+    const jobs = messages.map((message, at) => {
+      const job = new Job(message)
+      const { topic, brokerName } = message.queue
+      const delivery = { user: ITSELF, group, topic, brokerName, handle: message.handle }
+      job.lease = this.leases.hold(delivery, INVISIBLE_MS, job)
+      job.hasPermit = permits === null || at < permits
+      this.items.add(job)
+      return job
+    })
+    rateLimit?.returnUnused(Math.max(0, (permits ?? 0) - jobs.length))
+    if (this.isStopped || this.isPaused) for (const job of jobs) void this.#skip(job, null)
+    else if (options.rateByKey !== null || jobs.some(job => hasLostWorker(job.message)))
+      void this.#admit(jobs)
+    else for (const job of jobs) void this.#run(job)
+  }
+
+  protected abandon(job: Job): void {
+    if (!job.isLost) this.#release(job, 0, 0)
+    job.lost()
+  }
+
+  /** Starts those of the jobs that may run now, and sends the others back. */
+  async #admit(jobs: readonly Job[]): Promise<void> {
+    const { instance, options, rateLimit } = this.group
+    const messages = jobs.map(job => job.message)
+    const waits = rateLimit === null ? [] : await rateLimit.keyDelaysMs(messages, true)
+    const nowMs = instance.platform.clock.monotonicMs()
+    const deferrals: Promise<void>[] = []
+    const admitted: Job[] = []
+    for (const [at, job] of jobs.entries()) {
+      const { message } = job
+      const isLost = hasLostWorker(message)
+      const failures = Math.min(SUSPECT_FAILURES, options.maxReconsumeTimes)
+      let waitMs = waits === null ? UNCERTAIN_PAUSE_MS : (waits[at] ?? 0)
+      if (isLost && message.reconsumeTimes > options.maxReconsumeTimes) {
+        deferrals.push(this.#skip(job, sendBack(this.group, this.#sender, message, LOST)))
+        continue
+      }
+      if (waitMs === 0 && isLost && message.reconsumeTimes >= failures)
+        waitMs = this.#suspectWaitMs(job, nowMs)
+      if (waitMs === 0) admitted.push(job)
+      else deferrals.push(this.#skip(job, deferMessage(this.group, this.#sender, message, waitMs)))
+    }
+    // If the suspect kills this process, the jobs that were sent back must not be leased any more.
+    if (admitted.some(job => job === this.#suspect?.job)) await Promise.all(deferrals)
+    for (const job of admitted) void this.#run(job)
+  }
+
+  /** Returns 0 if the job becomes the running suspect. The wait grows while another one runs. */
+  #suspectWaitMs(job: Job, nowMs: number): number {
+    const running = this.#suspect
+    this.#suspect ??= { job, sinceMs: nowMs }
+    if (running === null) return 0
+    const waitMs = Math.max(SUSPECT_WAIT_MS_MIN, Math.round(nowMs - running.sinceMs))
+    return Math.min(waitMs, SUSPECT_WAIT_MS_MAX)
+  }
+
+  async #run(job: Job): Promise<void> {
+    const { subscriptions, rateLimit } = this.group
+    const { message } = job
+    // The messages of a repeated pop come without permits.
+    while (!job.hasPermit && !this.#isHalted(job))
+      job.hasPermit = (await rateLimit!.permits(1, true)) > 0
+    const subscription = subscriptions.get(job.queue.topic)
+    if (subscription === undefined || this.#isHalted(job)) return this.#skip(job, null)
+    // Brokers compare only the hashes of tags.
+    if (!accepts(subscription, message.tag)) return this.#skip(job, Promise.resolve('stored'))
+    const call = await this.#slots.run(async () =>
+      this.#isHalted(job) ? null : await callListener(this.group, job, [message], false)
+    )
+    if (call === null) return this.#skip(job, null)
+    rateLimit?.ended()
+    if (job.isLost || call.verdict === 'done') return this.#end(job, 'stored', 0)
+    this.#end(job, await sendBack(this.group, this.#sender, message, call), 1)
+  }
+
+  /** Ends a job without a listener call: when it was sent back, or by releasing it. */
+  async #skip(job: Job, sending: Promise<SentBack> | null): Promise<void> {
+    if (job.hasPermit) this.group.rateLimit?.returnUnused(1)
+    if (sending !== null) return this.#end(job, await sending, 0)
+    if (!job.isLost) this.#release(job, 0, 0)
+    this.#end(job, 'acknowledged', 0)
+  }
+
+  /** `failures` counts if the message could not be sent back. */
+  #end(job: Job, outcome: SentBack, failures: number): void {
+    this.leases.end(job.lease)
+    if (!job.isLost && outcome === 'stored') this.leases.acknowledge(job.lease.delivery)
+    if (!job.isLost && outcome === null) this.#release(job, UNCERTAIN_PAUSE_MS, failures)
+    if (this.#suspect?.job === job) this.#suspect = null
+    this.remove(job)
+  }
+
+  #release({ lease }: Job, delayMs: number, failures: number): void {
+    this.leases.end(lease)
+    this.leases.release(lease.delivery, { delayMs, failures, retryMs: ACK_WITHIN_MS })
+  }
+
+  #isHalted(job: Job): boolean {
+    return job.isLost || this.isPaused || this.isStopped
+  }
+}
+
+function hasLostWorker({ reconsumeTimes, properties }: PoppedMessage): boolean {
+  return reconsumeTimes > 0 && properties.get(RETRY_REASON) === LEASE_LOST
+}
