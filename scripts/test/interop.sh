@@ -8,7 +8,7 @@
 #                                       test/interop/pop; needs a JDK and Maven, takes three minutes
 #   scripts/test/interop.sh --grpc [java|go|nodejs|python|rust ...]
 #                                       the newest gRPC clients of these languages behind our own proxy: test/interop/grpc; needs
-#                                       the languages' own tools, takes a minute and a half for each
+#                                       the languages' own tools, takes five minutes, and records its results in test/interop/results
 #   scripts/test/interop.sh --pop ours  the gRPC client of --pop behind our own proxy; two minutes
 #   scripts/test/interop.sh --lite [TITLE]
 #                                       lite topics with the gRPC client 5.2.2 behind our own proxy: test/interop/lite; two minutes

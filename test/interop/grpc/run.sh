@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # run.sh NAMESERVER ENDPOINT [LANGUAGE …]: builds a program with RocketMQ's gRPC client of each language (java, go, nodejs, python,
-# rust; all whose tools are there if none is named) and runs scenarios.ts with them. Run by scripts/test/interop.sh --grpc.
+# rust; all whose tools are there if none is named) and runs main.ts with them. Run by scripts/test/interop.sh --grpc.
 # Builds lie in INTEROP_CACHE, or "ledgermq-interop" in the XDG cache folder.
 set -eu
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
@@ -39,7 +39,7 @@ build() {
 
 command_of() {
   case "$1" in
-    java) echo "java -Xmx128m -XX:+UseSerialGC -Duser.home=$out -cp $out/java/classes:$(cat "$out/java/classpath") GrpcClient" ;;
+    java) echo "java -Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Duser.home=$out -cp $out/java/classes:$(cat "$out/java/classpath") GrpcClient" ;;
     go) echo "$out/go/client" ;;
     nodejs) echo "node $here/nodejs/client.mjs $out/nodejs/package.json" ;;
     python) echo "$out/python/venv/bin/python $here/python/client.py" ;;
@@ -62,4 +62,4 @@ for language in "$@"; do
   clients+=("$language=$(command_of "$language")")
 done
 # The clients log below it.
-HOME="$out" exec node build/test/interop/grpc/scenarios.js "$nameserver" "$endpoint" "${clients[@]}"
+HOME="$out" exec node build/test/interop/grpc/main.js "$nameserver" "$endpoint" "${clients[@]}"

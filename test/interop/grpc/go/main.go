@@ -1,4 +1,4 @@
-// RocketMQ's Go client, by the commands that ../scenarios.ts describes.
+// RocketMQ's Go client, by the commands that ../program.ts describes.
 package main
 
 import (
@@ -50,9 +50,10 @@ func send(config *mq.Config, topic string, input *bufio.Scanner) {
 	must(producer.Start())
 	fmt.Println("ready")
 	for input.Scan() {
-		parts := strings.Split(input.Text(), " ")
+		to, rest, _ := strings.Cut(input.Text(), " ")
+		parts := strings.Split(rest, " ")
 		start := time.Now()
-		err := sendOne(producer, topic, parts)
+		err := sendOne(producer, to, parts)
 		tookMs := time.Since(start).Milliseconds()
 		if err == nil {
 			fmt.Println("sent", parts[0], tookMs)
@@ -137,7 +138,7 @@ func lite(config *mq.Config, topic string, input *bufio.Scanner) {
 		mq.WithPushMaxCacheMessageCount(1024))
 	must(err)
 	must(consumer.Start())
-	must(consumer.SubscribeLite("one"))
+	must(consumer.SubscribeLite("a"))
 	fmt.Println("ready")
 	for input.Scan() {
 	}
@@ -154,7 +155,10 @@ func simple(config *mq.Config, topic string, input *bufio.Scanner) {
 	go func() {
 		for {
 			// An error is usual: MESSAGE_NOT_FOUND.
-			messages, _ := consumer.Receive(context.Background(), 16, 30*time.Second)
+			messages, err := consumer.Receive(context.Background(), 16, 30*time.Second)
+			if err != nil {
+				time.Sleep(200 * time.Millisecond)
+			}
 			for _, message := range messages {
 				if err := consumer.Ack(context.Background(), message); err != nil {
 					fmt.Println("problem", strings.ReplaceAll(err.Error(), "\n", " "))

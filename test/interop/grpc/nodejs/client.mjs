@@ -1,4 +1,4 @@
-/** RocketMQ's Node.js client, by the commands that ../scenarios.ts describes. */
+/** RocketMQ's Node.js client, by the commands that ../program.ts describes. */
 import { createRequire } from 'node:module'
 import { createInterface } from 'node:readline'
 
@@ -35,9 +35,9 @@ async function send(topic) {
   await producer.startup()
   console.log('ready')
   for await (const line of lines) {
-    const parts = line.split(' ')
+    const [to, ...parts] = line.split(' ')
     const startMs = performance.now()
-    const problem = await sendOne(producer, topic, parts).then(() => null, oneLine)
+    const problem = await sendOne(producer, to, parts).then(() => null, oneLine)
     const tookMs = Math.round(performance.now() - startMs)
     console.log(problem === null ? 'sent' : 'failed', parts[0], tookMs, problem ?? '')
   }
@@ -76,7 +76,7 @@ async function lite(group, topic) {
     .bindTopic(topic)
     .setMessageListener({ consume })
     .build()
-  await consumer.subscribeLite('one')
+  await consumer.subscribeLite('a')
   console.log('ready')
   for await (const _ of lines);
   await consumer.close()
@@ -101,6 +101,7 @@ async function simple(consumerGroup, topic) {
         }
       } catch (error) {
         console.log('problem', oneLine(error))
+        await new Promise(resolve => setTimeout(resolve, 200))
       }
     }
   }

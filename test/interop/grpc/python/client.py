@@ -1,4 +1,4 @@
-"""RocketMQ's Python client, by the commands that ../scenarios.ts describes."""
+"""RocketMQ's Python client, by the commands that ../program.ts describes."""
 import sys
 import threading
 import time
@@ -47,11 +47,11 @@ def send(configuration, topic):
     producer.startup()
     say("ready")
     for line in sys.stdin:
-        parts = line.split()
+        to, *parts = line.split()
         start = time.monotonic()
         problem = None
         try:
-            send_one(producer, topic, *parts)
+            send_one(producer, to, *parts)
         except Exception as error:
             problem = " ".join(str(error).split())
         took_ms = round(1000 * (time.monotonic() - start))
@@ -84,7 +84,7 @@ def push(configuration, group, topic):
 def lite(configuration, group, topic):
     consumer = LitePushConsumer(configuration, group, topic, Listener())
     consumer.startup()
-    consumer.subscribe_lite("one")
+    consumer.subscribe_lite("a")
     say("ready")
     sys.stdin.read()
     consumer.shutdown()
@@ -103,6 +103,7 @@ def simple(configuration, group, topic):
                     say("got", message.body.decode())
             except Exception as error:
                 say("problem", " ".join(str(error).split()))
+                time.sleep(0.2)
 
     threading.Thread(target=receive, daemon=True).start()
     sys.stdin.read()

@@ -1,4 +1,4 @@
-//! RocketMQ's Rust client, by the commands that ../scenarios.ts describes. It has no push consumer.
+//! RocketMQ's Rust client, by the commands that ../program.ts describes. It has no push consumer.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -33,9 +33,10 @@ async fn send(client: ClientOption, topic: &str) -> Outcome {
     println!("ready");
     let mut lines = BufReader::new(stdin()).lines();
     while let Some(line) = lines.next_line().await? {
-        let parts: Vec<&str> = line.split(' ').collect();
+        let (to, rest) = line.split_once(' ').ok_or("no topic")?;
+        let parts: Vec<&str> = rest.split(' ').collect();
         let start = Instant::now();
-        let outcome = send_one(&producer, topic, &parts).await;
+        let outcome = send_one(&producer, to, &parts).await;
         let took_ms = start.elapsed().as_millis();
         match outcome {
             Ok(()) => println!("sent {} {took_ms}", parts[0]),
@@ -96,13 +97,22 @@ async fn simple(client: ClientOption, group: &str, topic: &str) -> Outcome {
             }
             received = consumer.receive_with(topic, &all, 16, invisible) => match received {
                 Ok(messages) => for message in messages {
-                    consumer.ack(&message).await?;
+                    if let Err(error) = consumer.ack(&message).await {
+                        report(error);
+                    }
                     println!("got {}", String::from_utf8_lossy(message.body()));
                 },
-                Err(error) => println!("problem {}", error.to_string().replace('\n', " ")),
+                Err(error) => {
+                    report(error);
+                    tokio::time::sleep(Duration::from_millis(200)).await;
+                }
             },
         }
     }
     consumer.shutdown().await?;
     Ok(())
+}
+
+fn report(error: impl ToString) {
+    println!("problem {}", error.to_string().replace('\n', " "));
 }

@@ -6,6 +6,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
@@ -19,7 +20,7 @@ import org.apache.rocketmq.client.apis.producer.Producer;
 import org.apache.rocketmq.client.apis.producer.Transaction;
 import org.apache.rocketmq.client.apis.producer.TransactionResolution;
 
-/** RocketMQ's Java client, by the commands that ../scenarios.ts describes. */
+/** RocketMQ's Java client, by the commands that ../program.ts describes. */
 public final class GrpcClient {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
 
@@ -47,11 +48,12 @@ public final class GrpcClient {
             .build();
         say("ready");
         for (String line; (line = input.readLine()) != null; ) {
-            String[] parts = line.split(" ");
+            String[] addressed = line.split(" ", 2);
+            String[] parts = addressed[1].split(" ");
             long start = System.nanoTime();
             String problem = "";
             try {
-                sendOne(producer, topic, parts);
+                sendOne(producer, addressed[0], parts);
             } catch (Exception error) {
                 problem = " " + error.toString().replace('\n', ' ');
             }
@@ -119,7 +121,7 @@ public final class GrpcClient {
                 return ConsumeResult.SUCCESS;
             })
             .build();
-        consumer.subscribeLite("one");
+        consumer.subscribeLite("a");
         say("ready");
         while (input.readLine() != null) continue;
         consumer.close();
@@ -143,6 +145,7 @@ public final class GrpcClient {
                     }
                 } catch (Exception error) {
                     say("problem " + error.toString().replace('\n', ' '));
+                    LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(200));
                 }
             }
         });
