@@ -3,7 +3,8 @@ import t, { type Test } from 'tap'
 import { Admin, Producer, PushConsumer, TransactionProducer } from '../../src/client/index.ts'
 import { TLS_DEFAULTS } from '../../src/platform/index.ts'
 import { ProxyServer, parseProxySettings } from '../../src/proxy/index.ts'
-import { platform } from '../broker/helpers.ts'
+import { ResponseCode } from '../../src/protocol/index.ts'
+import { platform, TestClient } from '../broker/helpers.ts'
 import { Collector, startCluster, until } from '../client/cluster.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { startProxy } from './rpcClient.ts'
@@ -133,3 +134,14 @@ async function startConsumer(
   await consumer.start()
   return { consumer, received }
 }
+
+t.test("a proxy's own authentication covers a client's first send", async t => {
+  const cluster = await startCluster(t, 1)
+  const broker = await cluster.settled()
+  await cluster.topic('T', 1)
+  const proxy = await startProxy(t, cluster.nameServer, { authenticationEnabled: true })
+  const client = new TestClient(t, `127.0.0.1:${proxy.remotingPort}`)
+  // Sends bypass the broker's dispatcher until the proxy has announced its demands.
+  t.equal((await client.send('T', 'unsigned', { queueId: 0 })).code, ResponseCode.NO_PERMISSION)
+  t.equal(broker.store.queues.maxOffset('T', 0), 0)
+})
