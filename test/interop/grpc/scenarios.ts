@@ -1,6 +1,6 @@
 /** Scenarios on a healthy cluster. Bodies begin with a prefix of their scenario. */
 import { deepStrictEqual, notStrictEqual, ok, rejects } from 'node:assert'
-import { RequestCode } from '../../../src/protocol/index.ts'
+import { compareText, RequestCode } from '../../../src/protocol/index.ts'
 import type { ClientProgram } from './program.ts'
 import { CLUSTER, numbered, RETRY_MS, received, type Scenario } from './stage.ts'
 
@@ -19,7 +19,10 @@ const normal = (role: 'push' | 'simple'): Scenario => ({
     const { topic, consumer } = await stage.standing(role)
     const bodies = numbered(20, 'm')
     await stage.producer.send(topic, ...bodies)
-    deepStrictEqual((await received(consumer, 'm', 20)).toSorted(), bodies.toSorted())
+    deepStrictEqual(
+      (await received(consumer, 'm', 20)).toSorted(compareText),
+      bodies.toSorted(compareText)
+    )
   }
 })
 
@@ -63,14 +66,17 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     title: 'ordered messages, with a retry if it pushes',
     async run(stage) {
-      const { topic, consumer } = await stage.reader('ordered', 'FIFO', stage.role, ' group g')
+      const topic = await stage.topic('ordered', 'FIFO')
       const bodies = ['o0', 'o1!', 'o2', 'o3']
+      await stage.takeAndHang(topic, HOUR_MS, true)
+      // They arrive in one response, so the client must keep their order.
       await stage.producer.send(topic, ...bodies.map(body => `${body} group g`))
+      const consumer = await stage.startConsumer(stage.role, topic)
       const got = await received(consumer, 'o', 4)
       await consumer.end()
       if (stage.role === 'push') checkRetryDelay(consumer, 'o1!')
       const fault = stage.language.excuses?.overtakes
-      deepStrictEqual(fault === undefined ? got : got.toSorted(), bodies)
+      deepStrictEqual(fault === undefined ? got : got.toSorted(compareText), bodies)
       return fault !== undefined && got.join() !== bodies.join() ? { fault } : 'pass'
     }
   },
@@ -116,7 +122,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const { topic, consumer } = await stage.standing('lite')
       await stage.producer.send(topic, 'l0 lite a', 'lz lite z', 'l1 lite a', 'l2 lite a')
       // Unordered groups process a batch concurrently.
-      deepStrictEqual((await received(consumer, 'l', 3)).toSorted(), ['l0', 'l1', 'l2'])
+      deepStrictEqual((await received(consumer, 'l', 3)).toSorted(compareText), ['l0', 'l1', 'l2'])
     }
   },
   {

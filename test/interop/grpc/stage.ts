@@ -112,7 +112,7 @@ export class Stage {
 
   /** Creates a topic, and resolves when a consumer receives from it. */
   async reader(name: string, type: string, role: Role, option = ''): Promise<Reader> {
-    const topic = await this.topic(name, type, type === 'PRIORITY' ? { queues: 8 } : {})
+    const topic = await this.topic(name, type)
     const reader = { topic, option, consumer: await this.startConsumer(role, topic) }
     await this.greet(reader)
     return reader
@@ -152,7 +152,7 @@ export class Stage {
     }
   }
 
-  /** Receives a topic's first message for its group, and never acknowledges it. */
+  /** Starts a topic's group at the first message, and receives that, if any, for `invisibleMs`. */
   async takeAndHang(topic: string, invisibleMs: number, orderly: boolean): Promise<void> {
     const { admin, nameServers } = this.cluster
     const membership = { producerGroups: [], consumer: null }
