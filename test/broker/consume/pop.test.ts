@@ -693,6 +693,20 @@ t.test('messages of a gateway that has died do not wait for the end of their tim
   )
 })
 
+t.test('a reset to the offset of an ordered batch unblocks its queue', async t => {
+  const { broker, client } = await start(t)
+  const order = { order: true, queueId: 0 }
+  await topic(client, 'Same')
+  await sendAll(client, 'Same', ['0', '1'])
+  t.strictSame(bodies(await client.popped('Same', order)), ['0', '1'])
+  const reset = { topic: 'Same', group: 'G', timestamp: 0, isForce: true }
+  for (const useServerSideResetOffset of ['false', 'true']) {
+    set(broker, { useServerSideResetOffset })
+    t.equal((await client.invoke(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code, 0)
+    t.strictSame(bodies(await client.popped('Same', order)), ['0', '1'])
+  }
+})
+
 t.test('a reset of offsets holds for pops, whether their clients are online or not', async t => {
   const { broker, client } = await start(t)
   await topic(client, 'Rs')

@@ -11,7 +11,7 @@ import {
   Version
 } from '../../../protocol/index.ts'
 import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
-import type { Reset } from '../../consume/delivery/index.ts'
+import { endingBatches, type Reset } from '../../consume/delivery/index.ts'
 import { notifyMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
@@ -116,7 +116,7 @@ export const offsetAdminHandlers: Handlers<AdminContext> = {
       for (const [queueId, offset] of queues) offsets.push({ group, topic: name, queueId, offset })
       if (offsets.length === 0) continue
       await withRecordedMove(term, store, { topic: name, group }, offsets, () =>
-        term.execute({ type: 'setOffsets', offsets }).then(() => null)
+        term.execute({ type: 'setOffsets', offsets: endingBatches(store, offsets) }).then(() => null)
       )
     }
     broker.logger.info('Consumer offsets cloned', { from, group, topic, by: caller.address })

@@ -150,12 +150,28 @@ export abstract class QueueProgress implements GroupProgress {
 export async function storeOffsets(reset: Reset, broker: ConsumeContext): Promise<null> {
   const { term, group } = reset
   const topic = reset.topic.topicName
-  const offsets = reset.offsets.map(([{ queueId }, offset]) => ({ group, topic, queueId, offset }))
+  const offsets = endingBatches(
+    broker.store,
+    reset.offsets.map(([{ queueId }, offset]) => ({ group, topic, queueId, offset }))
+  )
   if (reset.isAtBroker) {
     await broker.resets.put(term, group, topic, offsets)
     broker.holds.wake(topic)
   } else await term.execute({ type: 'setOffsets', offsets })
   return null
+}
+
+/**
+ * Returns the offsets of a `setOffsets` that ends the ordered batch of each queue. Only a change of
+ * the offset does that, in every version, so an unchanged one is first set to another value.
+ */
+export function endingBatches(
+  { tables }: ConsumeContext['store'],
+  offsets: readonly QueuePosition[]
+): QueuePosition[] {
+  return offsets.flatMap(at =>
+    tables.popOrder(at) === undefined ? [at] : [{ ...at, offset: at.offset + 1 }, at]
+  )
 }
 
 export function queuePositionOf(

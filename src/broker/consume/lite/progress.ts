@@ -12,7 +12,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { BlockingFailure } from '../delivery/mode.ts'
 import { type Lag, noLag, type Reset } from '../delivery/mode.ts'
-import { positionAt, wallMsOf } from '../delivery/queueProgress.ts'
+import { endingBatches, positionAt, wallMsOf } from '../delivery/queueProgress.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { queuesOf, unreadOf } from './subscribers.ts'
 
@@ -116,7 +116,8 @@ export async function resetLite(reset: Reset, broker: Needs): Promise<void> {
   const { term, group, timestamp, force } = reset
   await resetStart(reset, store)
   const offsets: ConsumerOffset[] = []
-  const flush = () => term.execute({ type: 'setOffsets', offsets: offsets.splice(0) })
+  const flush = () =>
+    term.execute({ type: 'setOffsets', offsets: endingBatches(store, offsets.splice(0)) })
   const yielder = new Yielder(platform.clock)
   await eachQueue(reset.topic.topicName, group, yielder, broker, async ({ name: topic }) => {
     const offset =
@@ -145,7 +146,8 @@ export async function cloneLite(
   await term.execute(LITE_STARTS.put(group, [parent, position]))
   const readsAll = liteGroupOf(groups.find(group))?.isWildcard === true
   const offsets: ConsumerOffset[] = []
-  const flush = () => term.execute({ type: 'setOffsets', offsets: offsets.splice(0) })
+  const flush = () =>
+    term.execute({ type: 'setOffsets', offsets: endingBatches(store, offsets.splice(0)) })
   const yielder = new Yielder(platform.clock)
   for (const queue of queuesOf(store, parent)) {
     const topic = queue.name
