@@ -187,6 +187,7 @@ export class Member {
     server.handleFrame(RequestCode.SEND_MESSAGE_V2, send)
     server.handleFrame(RequestCode.SEND_BATCH_MESSAGE, send)
     server.handleFrame(RequestCode.SEND_JOB, job)
+    server.handleFrame(RequestCode.SEND_UNIQUE, job)
     server.handleFrame(RequestCode.PULL_MESSAGE, pull)
     server.handleFrame(RequestCode.LITE_PULL_MESSAGE, pull)
   }

@@ -1,4 +1,6 @@
+import { extended } from '../../platform/index.ts'
 import {
+  type CancelList,
   type Checked,
   type CodeOf,
   compareText,
@@ -210,8 +212,16 @@ export class JobAdmin {
   async cancel(topic: string, selector: MessageSelector): Promise<CancelResult> {
     const fields = fieldsOf(selector)
     const lists = await this.#onEachBrokerGroup(topic, async send => {
-      const { response } = await send(RequestCode.CANCEL_MESSAGES, fields)
-      return response.decodeBody().messages
+      // A message is in several pages if it has several copies.
+      const found = new Map<string, CancelList['messages'][number]>()
+      for (let after: string | null = null; after !== ''; ) {
+        const paged = extended(fields, { isPaged: true, after })
+        const { response } = await send(RequestCode.CANCEL_MESSAGES, paged)
+        const page: CancelList = response.decodeBody()
+        for (const each of page.messages) found.set(`${each.group} ${each.messageId}`, each)
+        after = page.next
+      }
+      return [...found.values()]
     })
     const messages = lists
       .flat()

@@ -134,12 +134,24 @@ export class Client {
           ? this.#producer.send({ topic: name, body })
           : sender.send(extended(options, { topic: name, body }), withQueueSelector(options))
       const encoded = encodeFor(topic, value)
-      const declared = this.#topics.declare(topic)
-      if (declared !== null) return Promise.all([encoded, declared]).then(([body]) => send(body))
-      return encoded instanceof Promise ? encoded.then(send) : send(encoded)
+      return options.debounceMs === undefined
+        ? this.#sendDeclared(topic, encoded, send)
+        : this.#jobs.debounce(name, options, encoded, () =>
+            this.#sendDeclared(topic, encoded, send)
+          )
     } catch (error) {
       return Promise.reject(error)
     }
+  }
+
+  #sendDeclared(
+    topic: AnyTopic,
+    encoded: Buffer | Promise<Buffer>,
+    send: (body: Buffer) => Promise<SendResult>
+  ): Promise<SendResult> {
+    const declared = this.#topics.declare(topic)
+    if (declared !== null) return Promise.all([encoded, declared]).then(([body]) => send(body))
+    return encoded instanceof Promise ? encoded.then(send) : send(encoded)
   }
 
   /**
@@ -167,7 +179,7 @@ export class Client {
     checkOptions(options)
     checkNames('every', options)
     const body = await encodeFor(topic, value)
-    await this.#topics.declare(topic)
+    await this.#topics.declare(topic, true)
     const keyed = withCompactionKey(topic, options)
     return this.#jobs.every(schedule, { ...keyed, topic: nameOf(topic), body }, keyed)
   }
@@ -197,8 +209,8 @@ export class Client {
    * Cancels messages that are delayed, waiting for a retry, or have not begun. The result reports
    * whether they were cancelled in time.
    *
-   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid selector; `REFUSED` if more than 1000
-   *   messages have the key; otherwise as for `repeatingJobs`.
+   * @throws {@link ClientError} `BAD_ARGUMENT` for an invalid selector; otherwise as for
+   *   `repeatingJobs`.
    *
    * @example
    * ```ts
@@ -213,7 +225,8 @@ export class Client {
   /**
    * Delivers delayed messages and pending retries now. Resolves to false if none was pending.
    *
-   * @throws {@link ClientError} as for `cancel`.
+   * @throws {@link ClientError} `REFUSED` if more than 1000 messages have the key; otherwise as
+   *   for `cancel`.
    */
   async deliverNow(topic: AnyTopic, selector: MessageSelector): Promise<boolean> {
     return this.#jobs.admin.deliverNow(nameOf(topic), selector)
@@ -547,6 +560,7 @@ export class Client {
 
   async #close(): Promise<void> {
     await Promise.all([...this.#consumers.keys()].map(consumer => consumer.close()))
+    await this.#jobs.settled()
     await this.#producer.close()
     await this.#deadLetters?.close()
   }

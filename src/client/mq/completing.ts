@@ -1,13 +1,22 @@
+import { createHash } from 'node:crypto'
+import { extended, pause } from '../../platform/index.ts'
 import {
   COMPLETION_SENDS_MAX,
+  compareText,
   encodeBatch,
   isLogicalBrokerName,
   javaHash,
-  RequestCode
+  keptProperties,
+  MessageProperty,
+  RequestCode,
+  ResponseCode
 } from '../../protocol/index.ts'
 import { explainUnsupported } from '../admin/adminJobs.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
-import { badArgument, ClientError } from '../errors.ts'
+import type { MessageQueue } from '../cluster/queue.ts'
+import { isThrottled, pauseForQuota } from '../cluster/throttling.ts'
+import type { ConsumeContext } from '../consume/listener.ts'
+import { badArgument, ClientError, isRejection } from '../errors.ts'
 import type { Message, PreparedMessage } from '../message/outgoing.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { checkOptions } from '../options.ts'
@@ -59,6 +68,8 @@ const NEXT_MESSAGE: Names<NextMessage> = {
   delayMs: true,
   priority: true
 }
+/** How long a step waits for a topic that its broker group lacks, ms. */
+const CREATION_MS = 500
 const COMPLETE: Names<CompleteOptions> = { send: true }
 
 /** Completes the messages of one consumer. */
@@ -74,7 +85,22 @@ export class Completer {
     this.#group = group
   }
 
-  async complete(message: ReceivedMessage, options: CompleteOptions): Promise<Completion> {
+  /**
+   * Pauses after an error of a rate quota, for longer with each `attempt` from 0. Resolves to
+   * whether the work is worth repeating: it is not after other errors, or once `context` is aborted.
+   */
+  async awaitQuota(error: unknown, attempt: number, context: ConsumeContext): Promise<boolean> {
+    if (!isThrottled(error) && !isThrottled((error as Error | null)?.cause)) return false
+    const { instance } = this.#parts
+    await pauseForQuota(instance.platform, attempt, Number.POSITIVE_INFINITY)
+    return !context.signal.aborted && !instance.closed
+  }
+
+  async complete(
+    message: ReceivedMessage,
+    options: CompleteOptions,
+    context: ConsumeContext
+  ): Promise<Completion> {
     checkOptions(options)
     checkKnown('complete', COMPLETE, options)
     const { send = [] } = options
@@ -93,14 +119,32 @@ export class Completer {
       checkOptions(next)
       checkKnown('a message of complete', NEXT_MESSAGE, next)
       const { topic, value, ...others } = withCompactionKey(next.topic, next)
-      messages.push({ ...others, topic: nameOf(topic), body: await encodeFor(topic, value) })
-      await this.#topics.declare(topic)
+      const body = encodeFor(topic, value)
+      messages.push(
+        extended(others, {
+          topic: nameOf(topic),
+          body: body instanceof Promise ? await body : body
+        })
+      )
     }
-    const run = (traced: readonly Message[]) => {
+    const topics = new Set((send as readonly NextMessage[]).map(({ topic }) => topic))
+    const run = async (traced: readonly Message[]): Promise<Completion> => {
       const prepared = traced.map((each, at) =>
         this.#parts.prepare(each, { sysFlag: 0, properties: priorityProperty(send[at]) })
       )
-      return this.#request(group, message, traced, prepared)
+      const attemptId = this.#parts.newId()
+      for (let attempt = 0, isMissing = false; ; attempt++)
+        try {
+          for (const topic of topics) {
+            const ensured = this.#topics.ensure(topic, isMissing)
+            if (ensured !== null) await ensured
+          }
+          return await this.#request(group, message, attemptId, traced, prepared)
+        } catch (error) {
+          // A topic was deleted after this client had learned its route.
+          if (!isMissing && isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) isMissing = true
+          else if (!(await this.awaitQuota(error, attempt, context))) throw error
+        }
     }
     return sendsAreTraced() && messages.length > 0 ? traceSend(group, messages, run) : run(messages)
   }
@@ -108,15 +152,16 @@ export class Completer {
   async #request(
     group: string,
     message: ReceivedMessage,
+    attemptId: string,
     messages: readonly Message[],
     prepared: readonly PreparedMessage[]
   ): Promise<Completion> {
     const { instance, options } = this.#parts
     const { brokerName } = message.queue
     const topic = instance.namespace.full(message.topic)
-    const attemptId = this.#parts.newId()
+    const digest = digestOf(message)
     const body = encodeBatch(
-      prepared.map(each => ({ ...each, properties: Buffer.from(each.propertiesText) }))
+      prepared.map(each => extended(each, { properties: Buffer.from(each.propertiesText) }))
     )
     const response = await withFailoverRetries(instance, topic, options.retryWithinMs, async () => {
       const queueIds: number[] = []
@@ -129,7 +174,7 @@ export class Completer {
         attemptId,
         topics: prepared.map(each => each.topic).join(';') || null,
         queueIds: queueIds.join(';') || null,
-        newTopicQueues: options.newTopicQueues,
+        digest,
         bname: brokerName
       }
       const address = await instance.leader(topic, brokerName)
@@ -145,7 +190,15 @@ export class Completer {
   /** Resolves to the queue that `send` would choose, or to -1 for any. */
   async #queueOf({ topic, shardingKey, liteTopic }: Message, brokerName: string): Promise<number> {
     const { instance, sender } = this.#parts
-    const queues = await sender.queues(instance.namespace.full(topic), true)
+    const full = instance.namespace.full(topic)
+    const isHere = (queue: MessageQueue): boolean => queue.brokerName === brokerName
+    let queues = await sender.queues(full, true)
+    if (!queues.some(isHere)) {
+      // Another client may be creating it, group by group.
+      await pause(instance.platform.clock, CREATION_MS)
+      await instance.routes.refresh(full)
+      queues = await sender.queues(full, true)
+    }
     const reject = (reason: string): ClientError =>
       new ClientError(
         'REFUSED',
@@ -153,14 +206,27 @@ export class Completer {
       )
     if (queues.some(queue => isLogicalBrokerName(queue.brokerName)))
       throw reject(`${topic} is a static topic, whose queues move between broker groups`)
-    if (queues.every(queue => queue.brokerName !== brokerName))
-      throw reject(`${topic} has no writable queue in ${brokerName}`)
+    if (!queues.some(isHere))
+      throw reject(`${topic} has no writable queue in ${brokerName} (see mqadmin updateTopic)`)
     if (shardingKey === undefined && liteTopic === undefined) return -1
     const queue =
       liteTopic === undefined
         ? queues[Math.abs(javaHash(shardingKey!) % queues.length)]!
         : queueOfGroup(liteTopic)(queues, null)
-    if (queue.brokerName === brokerName) return queue.queueId
+    if (isHere(queue)) return queue.queueId
     throw reject(`${liteTopic ?? shardingKey} of ${topic} belongs to ${queue.brokerName}`)
   }
+}
+
+/**
+ * Returns a hash of what the producer has put into a message, which all its retries share. An id
+ * alone names no message: a Java producer that reuses a `Message` object reuses its id.
+ */
+export function digestOf({ body, properties }: ReceivedMessage): string {
+  const content = keptProperties(properties, 'copy')
+  // Retries may lose these two.
+  content.delete(MessageProperty.PRIORITY)
+  content.delete(MessageProperty.INNER_MULTI_DISPATCH)
+  const pairs = JSON.stringify([...content].sort(([a], [b]) => compareText(a, b)))
+  return createHash('sha256').update(pairs).update(body).digest('base64url').slice(0, 16)
 }

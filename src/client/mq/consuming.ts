@@ -1,7 +1,7 @@
 import { MessageProperty, SCHEDULED_AT_MS } from '../../protocol/index.ts'
 import { checkSignal, onAbort } from '../aborting.ts'
 import type { PushConsumerOptions } from '../consume/consumerOptions.ts'
-import { HandledFailure } from '../consume/failures.ts'
+import { DeadLetter, HandledFailure, RetryLater } from '../consume/failures.ts'
 import type { ConsumeContext, MessageListener } from '../consume/listener.ts'
 import { PushConsumer } from '../consume/pushConsumer.ts'
 import { badArgument } from '../errors.ts'
@@ -111,7 +111,7 @@ export class Delivery<Value = unknown> {
   /**
    * Completes this message and sends the next ones, atomically and exactly once: whatever crashes,
    * the group stores the sends of only one delivery of the message. Afterwards the message is not
-   * retried, even if the handler throws.
+   * retried, even if the handler throws. It waits while a rate quota throttles its account.
    *
    * @throws {@link ClientError} `REFUSED` if a message belongs in another broker group than this
    *   one, or a topic is static; `BAD_ARGUMENT` for a second call, after the handler has ended, or
@@ -133,7 +133,7 @@ export class Delivery<Value = unknown> {
           badArgument('call complete() once, before the handler returns, with all messages')
         )
       this.#completion = this.#completer
-        .complete(this.message, options as CompleteOptions)
+        .complete(this.message, options as CompleteOptions, this.#context)
         .catch((error: unknown) => {
           this.#completion = null
           throw error
@@ -221,16 +221,24 @@ export function listenerOf<T extends AnyTopic>(
   return async ([message], context) => {
     const read = decodeFrom(schema, message!)
     const value = (read instanceof Promise ? await read : read) as OutputOf<T>
-    const delivery = new Delivery(value, message!, context, completer)
     running.count++
     try {
-      await handler(value, delivery)
-      // Acknowledging before an unawaited completion has succeeded could lose its sends.
-      const completion = Delivery.end(delivery)
-      if (completion !== null) await completion
-    } catch (error) {
-      const isCompleted = await Delivery.end(delivery)?.catch(() => null)
-      throw isCompleted ? new HandledFailure(error) : retryPolicy(delivery.attempt, error)
+      for (let run = 0; ; run++) {
+        const delivery = new Delivery(value, message!, context, completer)
+        try {
+          await handler(value, delivery)
+          // Acknowledging before an unawaited completion has succeeded could lose its sends.
+          const completion = Delivery.end(delivery)
+          if (completion !== null) await completion
+          return
+        } catch (error) {
+          const isCompleted = await Delivery.end(delivery)?.catch(() => null)
+          // A throttled send says nothing about the job, so it uses up no attempt.
+          const isFinal = isCompleted || error instanceof RetryLater || error instanceof DeadLetter
+          if (!isFinal && (await completer.awaitQuota(error, run, context))) continue
+          throw isCompleted ? new HandledFailure(error) : retryPolicy(delivery.attempt, error)
+        }
+      }
     } finally {
       running.count--
     }

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../platform/index.ts'
 import {
   RequestCode,
   ResponseCode,
@@ -7,41 +8,60 @@ import {
 } from '../../protocol/index.ts'
 import { explainUnsupported } from '../admin/adminJobs.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
-import { withoutReplaced } from '../cluster/route.ts'
+import { type TopicRoute, withoutReplaced } from '../cluster/route.ts'
 import { ClientError, isRejection } from '../errors.ts'
 import type { ProducerParts } from '../send/producerParts.ts'
 import { TEMPLATE_TOPIC } from '../send/sendRequest.ts'
-import type { AnyTopic, TopicFeatures } from './topic.ts'
+import { type AnyTopic, nameOf, type TopicFeatures } from './topic.ts'
 
-/** Creates topics with their declared features at first use, or checks the existing ones. */
+/** Maximum number of topics without features whose creation is remembered. */
+const PLAIN_TOPICS_MAX = 10_000
+const NO_FEATURES: TopicFeatures = {}
+
+type Description = ResponseHeaderOf<typeof RequestCode.DECLARE_TOPIC>
+
+/**
+ * Creates topics at first use, in all broker groups and with their declared features, or checks the
+ * existing ones. A send would create its topic in one group only, and without features.
+ */
 export class DeclaredTopics {
   readonly #parts: ProducerParts
   /** By name and features; null once the topic is known to match. */
   readonly #checks = new Map<string, Promise<void> | null>()
+  /** The same for topics without features, by name. */
+  readonly #creations = new BoundedMap<string, Promise<void> | null>(PLAIN_TOPICS_MAX)
 
   constructor(parts: ProducerParts) {
     this.#parts = parts
   }
 
   /**
-   * Returns null if the topic can be used at once. Otherwise the promise rejects with REFUSED if
-   * the topic differs, or with NO_ROUTE if it is missing and cannot be created.
+   * Returns null if a send can go ahead. Otherwise the promise rejects with REFUSED if the topic
+   * differs, or with NO_ROUTE if it is missing and cannot be created. `again` repeats a check.
    */
-  declare(topic: AnyTopic): Promise<void> | null {
-    if (typeof topic === 'string' || topic.features === undefined) return null
+  declare(topic: AnyTopic, again = false): Promise<void> | null {
+    if (typeof topic === 'string' || topic.features === undefined)
+      return this.#spread(nameOf(topic))
     const { name, features } = topic
     const key = `${name} ${kindOf(features)} ${queuesOf(features)}`
     const known = this.#checks.get(key)
-    if (known !== undefined) return known
-    const check = this.#check(name, features).then(
-      () => void this.#checks.set(key, null),
-      (error: unknown) => {
-        this.#checks.delete(key)
-        throw error
-      }
-    )
-    this.#checks.set(key, check)
-    return check
+    if (known instanceof Promise || (known === null && !again)) return known
+    const { instance, declaredTopics } = this.#parts
+    return remembered(this.#checks, key, async () => {
+      await this.#check(name, features)
+      declaredTopics.set(instance.namespace.full(name), () => this.declare(topic, true)!)
+    })
+  }
+
+  /** Like `declare`, for a request that creates no topic. */
+  ensure(topic: AnyTopic, again: boolean): Promise<void> | null {
+    if (typeof topic !== 'string' && topic.features !== undefined) return this.declare(topic, again)
+    const name = nameOf(topic)
+    const { instance, declaredTopics } = this.#parts
+    const full = instance.namespace.full(name)
+    if (!again && instance.routes.known(full) !== null) return this.#creations.get(name) ?? null
+    const create = declaredTopics.get(full) ?? (() => this.#check(name, NO_FEATURES))
+    return this.#creations.get(name) ?? remembered(this.#creations, name, create)
   }
 
   /** Like `declare`, but a consumer may start before its topic exists. */
@@ -51,38 +71,40 @@ export class DeclaredTopics {
     })
   }
 
-  async #check(name: string, features: TopicFeatures): Promise<void> {
+  /** Tries to create a missing topic in all broker groups, if there are several. Never rejects. */
+  #spread(name: string): Promise<void> | null {
+    const { routes, namespace } = this.#parts.instance
+    if ((routes.known(TEMPLATE_TOPIC)?.brokers.length ?? 0) < 2) return null
+    const known = this.#creations.get(name)
+    if (known !== undefined) return known?.catch(ignore) ?? null
+    if (routes.known(namespace.full(name)) !== null) return null
+    // RocketMQ's brokers reject the request, and the send reports all other problems itself.
+    const create = (): Promise<void> => this.#check(name, NO_FEATURES, true).catch(ignore)
+    return remembered(this.#creations, name, create).catch(ignore)
+  }
+
+  async #check(name: string, features: TopicFeatures, trustsRoute = false): Promise<void> {
     const { instance, options } = this.#parts
     const { routes, namespace } = instance
     this.#parts.checkStarted()
     const topic = namespace.full(name)
-    const retrying = <T>(routeTopic: string, run: () => Promise<T>): Promise<T> =>
-      withFailoverRetries(instance, routeTopic, options.retryWithinMs, run)
-    const isNew = (await retrying(topic, () => routes.refresh(topic))) === null
-    const source = isNew ? TEMPLATE_TOPIC : topic
-    const route = await retrying(source, () => routes.get(source))
-    if (route === null) throw missing(name, features)
-    const creation = {
-      kind: kindOf(features),
-      queues: queuesOf(features),
-      newTopicQueues: options.newTopicQueues
+    const route = await this.#retrying(topic, () => routes.refresh(topic))
+    if (route !== null && trustsRoute) return
+    // The route of a deleted topic stays in the cache.
+    let found = await this.#describe(topic, route, {})
+    if (found.size === 0) {
+      const template = await this.#retrying(TEMPLATE_TOPIC, () => routes.refresh(TEMPLATE_TOPIC))
+      const { newTopicQueues } = options
+      const creation = { kind: kindOf(features), queues: queuesOf(features), newTopicQueues }
+      found = await this.#describe(topic, template, creation)
+      if (found.size === 0) throw missing(name, features)
+      await routes.refresh(topic)
     }
-    const checkAt = async (brokerName: string): Promise<void> => {
-      const fields = { topic, bname: brokerName, ...(isNew ? creation : {}) }
-      const { header } = await retrying(source, async () =>
-        instance.caller.request(
-          await instance.leader(source, brokerName),
-          RequestCode.DECLARE_TOPIC,
-          fields
-        )
-      ).catch((error: unknown) => {
-        if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) throw missing(name, features)
-        return explainUnsupported(error)
-      })
-      const difference = differenceOf(features, header)
-      if (difference === null) return
+    for (const [brokerName, present] of features === NO_FEATURES ? [] : found) {
+      const difference = differenceOf(features, present)
+      if (difference === null) continue
       // No command changes the queues or the kind of a compacted topic.
-      const remedy = [kindOf(features), header.kind].includes('compacted')
+      const remedy = [kindOf(features), present.kind].includes('compacted')
         ? 'change the declaration, or use another name'
         : `change the declaration, use another name, or run ${commandOf(name, features)}`
       throw new ClientError(
@@ -90,10 +112,58 @@ export class DeclaredTopics {
         `the topic ${name} at ${brokerName} ${difference}: ${remedy}`
       )
     }
-    await Promise.all(withoutReplaced(route.brokers).map(({ brokerName }) => checkAt(brokerName)))
-    if (isNew) await routes.refresh(topic)
+  }
+
+  /** Resolves to the topic in each broker group of a route that has it, or has created it. */
+  async #describe(
+    topic: string,
+    route: TopicRoute | null,
+    creation: { kind?: TopicKind; queues?: number | undefined; newTopicQueues?: number }
+  ): Promise<Map<string, Description>> {
+    const { instance } = this.#parts
+    const found = new Map<string, Description>()
+    const describeAt = async (source: string, bname: string): Promise<void> => {
+      const request = async () =>
+        instance.caller.request(await instance.leader(source, bname), RequestCode.DECLARE_TOPIC, {
+          topic,
+          bname,
+          ...creation
+        })
+      try {
+        found.set(bname, (await this.#retrying(source, request)).header)
+      } catch (error) {
+        if (!isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) explainUnsupported(error)
+      }
+    }
+    const groups = withoutReplaced(route?.brokers ?? [])
+    await Promise.all(groups.map(({ brokerName }) => describeAt(route!.topic, brokerName)))
+    return found
+  }
+
+  #retrying<T>(topic: string, run: () => Promise<T>): Promise<T> {
+    const { instance, options } = this.#parts
+    return withFailoverRetries(instance, topic, options.retryWithinMs, run)
   }
 }
+
+/** Keeps the promise of `run` in a map, and then null if it has succeeded. */
+function remembered(
+  map: Map<string, Promise<void> | null>,
+  key: string,
+  run: () => Promise<void>
+): Promise<void> {
+  const promise = run().then(
+    () => void map.set(key, null),
+    (error: unknown) => {
+      map.delete(key)
+      throw error
+    }
+  )
+  map.set(key, promise)
+  return promise
+}
+
+function ignore(): void {}
 
 function kindOf({ priorities, orderBy, compacted }: TopicFeatures): TopicKind {
   if (priorities !== undefined) return 'priority'
@@ -106,10 +176,7 @@ function queuesOf({ priorities, queues }: TopicFeatures): number | undefined {
 }
 
 /** Returns how an existing topic differs from its declaration, or null. */
-function differenceOf(
-  features: TopicFeatures,
-  present: ResponseHeaderOf<typeof RequestCode.DECLARE_TOPIC>
-): string | null {
+function differenceOf(features: TopicFeatures, present: Description): string | null {
   const kind = kindOf(features)
   const queues = queuesOf(features)
   if (present.kind !== kind) {

@@ -1,8 +1,8 @@
 import { BoundedMap } from '../../platform/index.ts'
 import {
+  type CodeOf,
   compareText,
   type FieldTexts,
-  RequestCode,
   ResponseCode,
   requestFromTexts
 } from '../../protocol/index.ts'
@@ -49,13 +49,15 @@ export class GroupChanges {
 /**
  * Resolves to the result of an earlier send with this deduplication key at a broker group other
  * than that of `target`, or to null. A key maps to another group when the topic's queues or groups
- * change. A group that does not respond is skipped, so that it cannot block the others.
+ * change. A group that does not respond is skipped, so that it cannot block the others. For a
+ * debounced send, the other groups end their message with the key instead.
  */
 export async function duplicateElsewhere(
   instance: ClientInstance,
   target: MessageQueue,
   uniqueKeys: string,
-  fields: FieldTexts<'SEND_JOB'>
+  code: CodeOf<'SEND_JOB' | 'SEND_UNIQUE'>,
+  fields: FieldTexts<'SEND_JOB' | 'SEND_UNIQUE'>
 ): Promise<SendResult | null> {
   const { topic } = target
   const route = await instance.routes.get(topic)
@@ -66,7 +68,7 @@ export async function duplicateElsewhere(
     const address = await instance.leaderOf(queue)
     // Without properties, a broker that does not know `lookUpOnly` rejects it and stores nothing.
     const texts = { ...fields, b: topic, n: queue.brokerName, lookUpOnly: 'true' }
-    const command = requestFromTexts(RequestCode.SEND_JOB, texts, null)
+    const command = requestFromTexts(code, texts, null)
     const response = await instance.caller.invoke(address, command, LOOKUP_WITHIN_MS)
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return null
     return readSendResponse(address, response, { uniqueKeys }, queue)

@@ -1,5 +1,13 @@
 import { createHash } from 'node:crypto'
-import { type FieldTexts, javaHash, MessageProperty, RequestCode } from '../../protocol/index.ts'
+import { extended } from '../../platform/index.ts'
+import {
+  CALL_NUMBER,
+  type FieldTexts,
+  javaHash,
+  MessageProperty,
+  RequestCode
+} from '../../protocol/index.ts'
+import { checkSignal } from '../aborting.ts'
 import { explainUnsupported, JobAdmin, type RepeatingJob } from '../admin/adminJobs.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
@@ -10,21 +18,29 @@ import type { Producer } from '../send/producer.ts'
 import type { ProducerParts, SendOptions } from '../send/producerParts.ts'
 import type { DuplicateLookup, SendResult } from '../send/sendRequest.ts'
 import type { EveryOptions, Interval, JobOptions } from './clientOptions.ts'
+import { DebouncedCalls } from './debouncedCalls.ts'
 import { duplicateElsewhere, GroupChanges } from './duplicates.ts'
 
 /** Default deduplication window, ms. */
 const DEDUPLICATION_MS = 3_600_000
+/** How long a debounced message may still be queued in the group that its key has left, ms. */
+const BACKLOG_MS = 3_600_000
 
 /** Sends messages with a priority or a deduplication key, and defines recurring jobs. */
 export class Jobs {
   readonly #parts: ProducerParts
   readonly #admin: JobAdmin
   readonly #groupChanges: GroupChanges
+  readonly #debounced = new DebouncedCalls()
+  /** Identifies this client in `CALL_NUMBER`. */
+  readonly #callerId: string
+  #calls = 0
   #nextQueue = 0
 
   constructor(producer: Producer) {
     this.#parts = producer.parts
     this.#admin = new JobAdmin(this.#parts.instance)
+    this.#callerId = this.#parts.instance.platform.random.bytes(9).toString('base64url')
     this.#groupChanges = new GroupChanges(this.#parts.instance)
   }
 
@@ -34,35 +50,69 @@ export class Jobs {
     return this.#admin
   }
 
+  /** Calls `send` when it is the turn of a debounced call. Throws BAD_ARGUMENT or CLOSED. */
+  debounce(
+    topic: string,
+    options: JobOptions,
+    encoded: Buffer | Promise<Buffer>,
+    send: () => Promise<SendResult>
+  ): Promise<SendResult> {
+    // It is reported below, unless the options are invalid too.
+    if (encoded instanceof Promise) encoded.catch(() => {})
+    this.#parts.checkStarted()
+    deduplicationFields(options)
+    checkSignal(options.signal)
+    const key = `${topic} ${options.deduplicationKey}`
+    const sent = this.#debounced.add(key, async () => await send(), options.signal)
+    // A value that is never sent must match its schema too.
+    return encoded instanceof Promise ? Promise.all([sent, encoded]).then(([first]) => first) : sent
+  }
+
+  /** Resolves when the debounced calls that wait for their turn have settled. */
+  settled(): Promise<void> {
+    return this.#debounced.settled()
+  }
+
   /** `options` already select the queue for a `shardingKey`. Throws BAD_ARGUMENT synchronously. */
   send(message: Message, options: JobOptions): Promise<SendResult> {
     const { deduplicationKey: key, debounceMs } = options
     const properties = priorityProperty(options)
     const fields = deduplicationFields(options)
     if (options.priority !== undefined) fields.priority = String(options.priority)
-    const isUnique = fields.mode !== undefined
+    const code = fields.mode === undefined ? RequestCode.SEND_JOB : RequestCode.SEND_UNIQUE
+    const isDebounced = debounceMs !== undefined
     let sending: SendOptions = options
     let findEarlier: DuplicateLookup | undefined
     if (key !== undefined) {
       const hasQueue = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
-      if (!hasQueue) sending = { ...options, selectQueue: queues => this.#queueOfKey(queues, key) }
-      const windowMs = Number(fields.withinMs)
-      if (!isUnique && (hasQueue || this.#groupChanges.mayHaveMoved(message.topic, windowMs)))
-        findEarlier = (target, id) => duplicateElsewhere(this.#parts.instance, target, id, fields)
+      const selectQueue = (queues: readonly MessageQueue[]): MessageQueue =>
+        this.#queueOfKey(queues, key, isDebounced)
+      if (!hasQueue) sending = extended(options, { selectQueue })
+      const windowMs = isDebounced ? debounceMs + BACKLOG_MS : Number(fields.withinMs)
+      const { instance } = this.#parts
+      if (
+        fields.mode !== 'UNIQUE' &&
+        (hasQueue || this.#groupChanges.mayHaveMoved(message.topic, windowMs))
+      )
+        findEarlier = (target, id) => duplicateElsewhere(instance, target, id, code, fields)
+      if (isDebounced) {
+        properties[CALL_NUMBER] = `${this.#callerId} ${++this.#calls}`
+        const isChosen = hasQueue ? options.shardingKey === undefined : 'priority' in fields
+        if (!isChosen && options.queue === undefined) fields.keepsQueue = 'true'
+      }
     }
-    const code = isUnique ? RequestCode.SEND_UNIQUE : RequestCode.SEND_JOB
     const marks = { sysFlag: 0, properties, request: { code, fields } }
-    const delayed = debounceMs === undefined ? message : { ...message, delayMs: debounceMs }
+    const delayed = isDebounced ? extended(message, { delayMs: debounceMs }) : message
     return this.#parts
       .sendMarked(delayed, sending, marks, findEarlier)
       .then(key === undefined ? undefined : withIsDuplicate, explainUnsupported)
   }
 
-  #queueOfKey(queues: readonly MessageQueue[], key: string): MessageQueue {
+  #queueOfKey(queues: readonly MessageQueue[], key: string, isFixed: boolean): MessageQueue {
     const brokerName = isOneGroup(queues) ? null : groupOfKey(queues, key)
     const candidates =
       brokerName === null ? queues : queues.filter(each => each.brokerName === brokerName)
-    return candidates[this.#nextQueue++ % candidates.length]!
+    return candidates[(isFixed ? Math.abs(javaHash(key)) : this.#nextQueue++) % candidates.length]!
   }
 
   /**

@@ -71,6 +71,7 @@ export class Producer {
   /** Producers that use this one's connections. */
   readonly #attached: Producer[] = []
   readonly #isAttached: boolean
+  readonly #declaredTopics: ProducerParts['declaredTopics']
   #state: 'new' | 'started' | 'closed' = 'new'
 
   /**
@@ -84,6 +85,7 @@ export class Producer {
     this.#inFlight = new SendsInFlight(this.#options)
     const resolved = resolveOptions(options)
     this.#isAttached = host !== undefined
+    this.#declaredTopics = host === undefined ? new Map() : host.#declaredTopics
     if (host === undefined) {
       this.#groups = [this.#options.group]
       const membership = { producerGroups: this.#groups, consumer: null }
@@ -112,6 +114,7 @@ export class Producer {
       ...this.#options,
       binaryHeaders,
       watcher: this.#tracer,
+      declaredTopics: this.#declaredTopics,
       faults
     })
     const { random, network } = resolved.platform
@@ -428,6 +431,7 @@ export class Producer {
       instance: this.#instance,
       sender: this.#sender,
       options: this.#options,
+      declaredTopics: this.#declaredTopics,
       checkStarted: () => this.#checkStarted(),
       newId: () => this.#uniqueKeys.next(this.#instance.platform.clock.wallMs()),
       prepare: (message, marks) => this.#prepare(message, true, marks),

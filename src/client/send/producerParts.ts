@@ -30,6 +30,8 @@ export interface ProducerParts {
   readonly instance: ClientInstance
   readonly sender: Sender
   readonly options: ResolvedProducerOptions
+  /** See `SenderOptions`. */
+  readonly declaredTopics: Map<string, () => Promise<void>>
   checkStarted(): void
   /** Returns an id that no other message has. */
   newId(): string

@@ -36,8 +36,8 @@ export interface SendResult {
    */
   readonly recallHandle: string | null
   /**
-   * Whether nothing was stored, and the result is that of an earlier message with the same
-   * `deduplicationKey`. Absent without that option.
+   * Whether nothing was stored, and the result is that of another message with the same
+   * `deduplicationKey`: an earlier one, or with `debounceMs` a later one. Absent without a key.
    */
   readonly isDuplicate?: boolean
 }
@@ -104,14 +104,20 @@ export function singleParts(
 /** Creates SEND_MESSAGE_V2 (310), SEND_BATCH_MESSAGE (320) or SEND_REPLY_MESSAGE_V2 (325). */
 export function sendCommand(
   parts: SendParts,
-  sender: { group: string; newTopicQueues: number; binaryHeaders: boolean },
+  sender: {
+    group: string
+    newTopicQueues: number
+    binaryHeaders: boolean
+    declaredTopics?: ReadonlyMap<string, unknown>
+  },
   queue: MessageQueue
 ): RemotingCommand {
+  const mayCreate = sender.newTopicQueues !== 0 && sender.declaredTopics?.has(parts.topic) !== true
   const fields: FieldTexts<'SEND_MESSAGE_V2'> = {
     a: sender.group,
     b: parts.topic,
     // The field is required. A missing topic cannot be created with itself as the template.
-    c: sender.newTopicQueues === 0 ? parts.topic : TEMPLATE_TOPIC,
+    c: mayCreate ? TEMPLATE_TOPIC : parts.topic,
     d: String(sender.newTopicQueues),
     e: String(queue.queueId),
     f: String(parts.sysFlag),

@@ -5,7 +5,7 @@ import type { MessageQueue } from '../cluster/queue.ts'
 import { type Backend, ITSELF, type Requester } from '../cluster/requester.ts'
 import { leaderAddress, publishQueues, type TopicRoute } from '../cluster/route.ts'
 import { isThrottled, pauseForQuota } from '../cluster/throttling.ts'
-import { badArgument, ClientError, closedError } from '../errors.ts'
+import { badArgument, ClientError, closedError, isRejection } from '../errors.ts'
 import { pause } from '../sleeper.ts'
 import type { LatencyFaults } from './latency.ts'
 import { type AttemptContext, SendAttempt, type SendWatcher } from './sendAttempt.ts'
@@ -29,6 +29,8 @@ export interface SenderOptions {
   readonly watcher?: SendWatcher | null
   /** Notified of each attempt's duration. */
   readonly faults?: LatencyFaults | null
+  /** The topics that sends must not create, with the functions that do. */
+  readonly declaredTopics?: ReadonlyMap<string, () => Promise<void>>
 }
 
 interface SendLimits {
@@ -106,6 +108,7 @@ export class Sender<Instance extends Backend = Requester> {
     const { clock } = platform
     const deadlineMs = clock.monotonicMs() + (retryWithinMs ?? this.#options.retryWithinMs)
     let rejections = 0
+    let isRecreated = false
     let avoidBroker: string | null = null
     for (let attempt = 0; ; attempt++) {
       const leftMs = deadlineMs - clock.monotonicMs()
@@ -140,6 +143,16 @@ export class Sender<Instance extends Backend = Requester> {
           // The account is ahead of its rate. That says nothing about the route, and passes.
           if (!(await pauseForQuota(platform, attempt, deadlineMs)) || isAborted(signal))
             throw thrown
+          continue
+        }
+        const recreate = this.#options.declaredTopics?.get(parts.topic)
+        if (
+          recreate !== undefined &&
+          !isRecreated &&
+          isRejection(thrown, ResponseCode.TOPIC_NOT_EXIST)
+        ) {
+          isRecreated = true
+          await recreate()
           continue
         }
         if (!isLeaderError(thrown) && ++rejections > this.#options.retries) throw thrown

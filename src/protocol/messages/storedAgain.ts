@@ -1,7 +1,7 @@
 /** The one table of which properties a message keeps when it is stored again. */
 
 import { FIRST_POSITION } from '../bodies/extensions/gateway.ts'
-import { SENT_BY, SENT_FOR } from '../bodies/extensions/jobs.ts'
+import { CALL_NUMBER, SENT_BY, SENT_FOR } from '../bodies/extensions/jobs.ts'
 import { DEAD_LETTER_REASON, FAILURE_STACK, RATE_LIMITED, RETRY_REASON } from './failure.ts'
 import { MessageProperty } from './properties.ts'
 
@@ -60,6 +60,7 @@ type Name =
   | keyof typeof FAILURE
   | typeof SENT_BY
   | typeof SENT_FOR
+  | typeof CALL_NUMBER
   | typeof FIRST_POSITION
 
 /** A reserved property without a row does not compile, and neither does a reason without a cell. */
@@ -105,6 +106,7 @@ const ROWS: Readonly<Record<Name, Row>> = {
   [FAILURE.RETRY_REASON]: DELIVERY_METADATA,
   [FAILURE.FAILURE_STACK]: DELIVERY_METADATA,
   [FAILURE.RATE_LIMITED]: DELIVERY_METADATA,
+  [CALL_NUMBER]: DELIVERY_METADATA,
   // A dead letter that any tool resends must not expire with its original.
   [FIRST_POSITION]: { ...DELIVERY_METADATA, deadLetter: 'drop' },
 

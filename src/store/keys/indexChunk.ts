@@ -91,12 +91,22 @@ export class IndexChunk {
     this.range.add(position, time)
   }
 
-  /** Adds positions of the hash within the time range to `into`, newest first, at most `max`. */
-  search(hash: number, beginTime: number, endTime: number, max: number, into: number[]): void {
+  /**
+   * Adds positions of the hash within the time range and below `belowPosition` to `into`, newest
+   * first, at most `max`.
+   */
+  search(
+    hash: number,
+    beginTime: number,
+    endTime: number,
+    max: number,
+    into: number[],
+    belowPosition = Number.POSITIVE_INFINITY
+  ): void {
     let left = max
     let i = this.#newest[hash & (this.#newest.length - 1)]! - 1
     for (; i >= 0 && left > 0; i = this.#before[i]! - 1) {
-      if (this.#hashes[i] !== hash) continue
+      if (this.#hashes[i] !== hash || this.#positions[i]! >= belowPosition) continue
       const time = this.#times[i]!
       if (time < beginTime || time > endTime) continue
       // One message can have a key many times.
@@ -130,7 +140,8 @@ export function searchSorted(
   beginTime: number,
   endTime: number,
   max: number,
-  into: number[]
+  into: number[],
+  belowPosition = Number.POSITIVE_INFINITY
 ): void {
   const end = partitionPoint(records, i => recordHash(bytes, i * RECORD_BYTES) <= hash)
   let left = max
@@ -140,7 +151,7 @@ export function searchSorted(
     const time = recordTime(bytes, at)
     if (time < beginTime || time > endTime) continue
     const position = recordPosition(bytes, at)
-    if (into.at(-1) === position) continue
+    if (position >= belowPosition || into.at(-1) === position) continue
     into.push(position)
     left -= 1
   }

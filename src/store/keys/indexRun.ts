@@ -113,7 +113,8 @@ export async function searchRun(
   beginTime: number,
   endTime: number,
   max: number,
-  into: number[]
+  into: number[],
+  belowPosition = Number.POSITIVE_INFINITY
 ): Promise<void> {
   const page = Buffer.allocUnsafe(PAGE_BYTES)
   let low = summary?.pagesUpTo(hash) ?? 0
@@ -129,7 +130,8 @@ export async function searchRun(
   const targetLength = into.length + max
   for (let at = low - 1; at >= 0 && into.length < targetLength; at--) {
     const records = (await readPages(file, run, at, 1, page)) / RECORD_BYTES
-    searchSorted(page, records, hash, beginTime, endTime, targetLength - into.length, into)
+    const left = targetLength - into.length
+    searchSorted(page, records, hash, beginTime, endTime, left, into, belowPosition)
     if (recordHash(page, 0) !== hash) return
   }
 }

@@ -245,12 +245,18 @@ export class KeyIndex implements KeySink {
     return this.#summaries.of(run)?.mayContain(hash) ?? true
   }
 
-  #searchMemory(hash: number, beginTime: number, endTime: number, max: number): number[] {
+  #searchMemory(
+    hash: number,
+    beginTime: number,
+    endTime: number,
+    max: number,
+    belowPosition?: number
+  ): number[] {
     const found: number[] = []
-    this.#chunk.search(hash, beginTime, endTime, max, found)
+    this.#chunk.search(hash, beginTime, endTime, max, found, belowPosition)
     for (const { bytes, records, filter } of this.#sorted)
       if (filter?.mayContain(hash) ?? true)
-        searchSorted(bytes, records, hash, beginTime, endTime, max, found)
+        searchSorted(bytes, records, hash, beginTime, endTime, max, found, belowPosition)
     return found
   }
 
@@ -266,13 +272,24 @@ export class KeyIndex implements KeySink {
     belowPosition: number,
     fromPosition = 0
   ): Promise<number[]> {
-    const found = this.#searchMemory(hash, beginTime, endTime, max)
-    for (const run of [...this.#runs].reverse()) {
-      if (run.beginTime > endTime || !this.#mayBeIn(run, hash, beginTime, fromPosition)) continue
+    const found = this.#searchMemory(hash, beginTime, endTime, max, belowPosition)
+    for (const run of this.#runs.toReversed()) {
+      if (run.beginTime > endTime || run.firstPosition >= belowPosition) continue
+      if (!this.#mayBeIn(run, hash, beginTime, fromPosition)) continue
       this.#summaries.searched(run)
       try {
         await this.#use(run, file =>
-          searchRun(file, run, this.#summaries.of(run), hash, beginTime, endTime, max, found)
+          searchRun(
+            file,
+            run,
+            this.#summaries.of(run),
+            hash,
+            beginTime,
+            endTime,
+            max,
+            found,
+            belowPosition
+          )
         )
       } catch (error) {
         // A run that was merged meanwhile has its records in another. Report any other error.
@@ -280,8 +297,7 @@ export class KeyIndex implements KeySink {
         return await this.search(hash, beginTime, endTime, max, belowPosition, fromPosition)
       }
     }
-    const unique = new Set(found.filter(position => position < belowPosition))
-    return [...unique].sort((a, b) => b - a)
+    return found.length < 2 ? found : [...new Set(found)].sort((a, b) => b - a)
   }
 
   /**

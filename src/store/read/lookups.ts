@@ -24,7 +24,7 @@ import {
   StoredMessageView
 } from '../storedMessageView.ts'
 import type { Tables } from '../tables/tables.ts'
-import { readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
+import { pendingTimers, readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
 import { BucketWait, limited } from './bucketWait.ts'
 import { KeyCandidates, type KeySelection } from './keyCandidates.ts'
 import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'
@@ -55,6 +55,8 @@ export interface KeyQuery extends KeySelection {
   maxMessages: number
   /** Whether to search tiered storage too. By default, only the local log is searched. */
   includeTiered?: boolean
+  /** Selects the messages before this log position, to continue a query that was cut. */
+  beforePosition?: number | undefined
   /** Receives the messages one by one, newest first, instead of the result. */
   visit?: (message: Buffer) => unknown
 }
@@ -427,6 +429,11 @@ export class Lookups {
     return readTimers(this.#host.tables.timers, this.#host.state, from, untilMs, max)
   }
 
+  /** Returns those of the timers that are neither delivered nor cancelled. */
+  pendingTimers(timers: readonly TimerRef[]): Promise<TimerRef[]> {
+    return pendingTimers(this.#host.tables.timers, this.#host.state, timers)
+  }
+
   /**
    * Returns the first `max` timer messages before a log position, ordered by due time. Scans all
    * pending timers.
@@ -484,7 +491,7 @@ export class Lookups {
     const includeTiered = query.includeTiered === true && !tables.compacted.has(query.topic)
     const localPosition = includeTiered ? 0 : this.#host.log().startPosition
     const fromPosition = Math.max(localPosition, this.#startOf(query.topic))
-    const { endPosition } = this
+    const endPosition = Math.min(this.endPosition, query.beforePosition ?? Number.POSITIVE_INFINITY)
     let max = query.maxMessages + CANDIDATES_EXTRA
     const positions = await candidates.search(index, max, fromPosition, endPosition)
     const messages: Buffer[] = []

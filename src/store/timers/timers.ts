@@ -257,11 +257,33 @@ export async function readTimers(
     const timers = found.filter(({ position }) => !table.isRemoved(position))
     // Some were removed during the read: more may follow.
     if (isFull && timers.length < max) continue
-    // A relocation checks thousands of single timers, and no other timer can precede an exact
-    // match.
+    // No other timer can precede an exact match.
     if (max === 1 && timers.length === 1 && compareTimers(timers[0]!, from) === 0) return timers
     table.mergeUnflushed(timers, from, untilMs, max)
     return timers
+  }
+}
+
+/** Returns those of the timers that are pending. It reads only those that memory does not know. */
+export async function pendingTimers(
+  table: TimerTable,
+  state: KeyValueStore,
+  timers: readonly TimerRef[]
+): Promise<TimerRef[]> {
+  for (;;) {
+    const { flushes } = table
+    const unknown = timers.filter(
+      ({ dueMs, position }) =>
+        dueMs >= 0 && !table.isRemoved(position) && !table.isUnflushed(position)
+    )
+    const values = unknown.length === 0 ? [] : await state.getMany(unknown.map(timerKey))
+    if (flushes !== table.flushes) continue
+    const written = new Set(unknown.filter((_, at) => values[at] !== undefined))
+    return timers.filter(
+      timer =>
+        !table.isRemoved(timer.position) &&
+        (table.isUnflushed(timer.position) || written.has(timer))
+    )
   }
 }
 
@@ -304,7 +326,7 @@ async function readWritten(
 }
 
 function timerKey(timer: TimerRef): Buffer {
-  return putTimerKey(Buffer.allocUnsafeSlow(KEY_BYTES), 0, timer)
+  return putTimerKey(Buffer.allocUnsafe(KEY_BYTES), 0, timer)
 }
 
 /** Key of a record: i64 due time · i64 position. Its value is ignored. */

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { RequestCode } from '../../../src/protocol/index.ts'
+import { CALL_NUMBER, RequestCode } from '../../../src/protocol/index.ts'
 import { serving, startBroker, TestClient } from '../helpers.ts'
 
 t.test('the retry of a debounced send does not replace the send that replaced it', async t => {
@@ -18,4 +18,21 @@ t.test('the retry of a debounced send does not replace the send that replaced it
   const newer = await send('B2')
   t.not(newer, older)
   t.equal(await send('A1'), newer)
+})
+
+t.test('a late attempt does not replace a later call of its client', async t => {
+  const broker = await startBroker(t)
+  await serving(broker)
+  const client = new TestClient(t, broker.address)
+  const send = async (id: string, call: string): Promise<string | undefined> => {
+    const props = { UNIQ_KEY: id, TIMER_DELAY_MS: '3600000', [CALL_NUMBER]: call }
+    const debounce = { mode: 'DEBOUNCE', deduplicationKey: 'k' }
+    const fields = { ...client.sendFields('T', { props, queueId: 0 }), ...debounce }
+    const response = await client.invoke(RequestCode.SEND_UNIQUE, fields, Buffer.from(id))
+    return response.extFields?.['firstId']
+  }
+  await send('B2', 'one 10')
+  t.equal(await send('A1', 'one 9'), 'B2')
+  t.equal(await send('C3', 'other 1'), undefined)
+  t.equal(broker.store.tables.timers.count, 1)
 })

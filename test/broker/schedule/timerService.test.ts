@@ -71,6 +71,8 @@ class Stage {
             })
             .slice(0, max)
         },
+        pendingTimers: async (timers: TimerRef[]) =>
+          timers.filter(({ position }) => this.waiting.some(each => each.position === position)),
         messageOfSize: async () => null,
         messageAt: async (position: number) =>
           this.unreadable || this.damaged.has(position) || position < this.logStartPosition
@@ -290,7 +292,7 @@ t.test('a leadership that ends takes no step more, and the next begins anew', as
   t.equal(stage.waiting.length, 0)
 })
 
-t.test('a recall waits for the delivery under way', async t => {
+t.test('a recall waits only for the delivery of its own message', async t => {
   const stage = await leading()
   const going = stage.add(10)
   const later = stage.add(5_000)
@@ -298,7 +300,7 @@ t.test('a recall waits for the delivery under way', async t => {
   const late = stage.service.recall([going])
   const early = stage.service.recall([later])
   await settled()
-  t.equal(stage.marked.length, 0)
+  t.strictSame(stage.marked, [later])
   await stage.commit()
   t.equal(await late, false, 'its time came first')
   t.equal(await early, true)
@@ -309,10 +311,33 @@ t.test('a recall waits for the delivery under way', async t => {
   t.equal(stage.appends.length, 1)
   stage.add(10)
   await stage.pass(10)
-  const lost = stage.service.recall([later])
+  const lost = stage.service.recall(stage.waiting)
   stage.term.end()
   await t.rejects(lost, { name: 'NotLeaderError' })
   await t.rejects(stage.service.recall([later]), { name: 'NotLeaderError' })
+})
+
+t.test('a claimed message is neither delivered nor overtaken, nor ended twice', async t => {
+  for (const ends of [true, false]) {
+    const stage = await leading()
+    const [, claimed] = [stage.add(10), stage.add(20), stage.add(30)]
+    await stage.pass(1)
+    let finish = (): void => {}
+    const { service } = stage
+    void service.claim([claimed!], service.moves, () => new Promise<void>(done => (finish = done)))
+    const second = ends ? service.claim([claimed!], service.moves, async pending => pending) : []
+    await stage.pass(50)
+    await stage.commit()
+    await stage.pass(50)
+    const sent = (): string[] => stage.appends.flatMap(({ bodies }) => bodies)
+    t.strictSame(sent(), ['m1000'])
+    if (ends) stage.apply([claimed!])
+    finish()
+    t.strictSame(await second, [])
+    await settled()
+    await stage.pass(1)
+    t.strictSame(sent(), ends ? ['m1000', 'm1002'] : ['m1000', 'm1001', 'm1002'])
+  }
 })
 
 t.test('messages are relocated between deliveries, and a recall finds them', async t => {
@@ -321,7 +346,7 @@ t.test('messages are relocated between deliveries, and a recall finds them', asy
   const later = stage.add(5_000)
   await stage.pass(10)
   const relocated = stage.service.relocate([going, later])
-  const stale = stage.service.recall([later], stage.service.moves)
+  const { moves } = stage.service
   await settled()
   t.equal(stage.appends.length, 1, 'not while a delivery is on its way')
   await stage.commit()
@@ -333,7 +358,7 @@ t.test('messages are relocated between deliveries, and a recall finds them', asy
   await stage.commit()
   t.equal(await relocated, 2)
   t.equal(await during, null, 'a search during the move is repeated too')
-  t.equal(await stale, null, 'it does not say that there is none')
+  t.equal(await stage.service.recall([later], moves), null, 'it does not say that there is none')
   await stage.pass(4_989)
   t.equal(stage.appends.length, 2)
   await stage.pass(1)

@@ -5,7 +5,8 @@ import {
   type Delivery,
   topic
 } from '../../../src/client/index.ts'
-import { eventually } from '../../broker/helpers.ts'
+import { digestOf } from '../../../src/client/mq/completing.ts'
+import { eventually, TestClient } from '../../broker/helpers.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { mqadmin } from '../../launch/programs.ts'
 import { Collector } from '../cluster.ts'
@@ -123,4 +124,35 @@ t.test('a step sends to every kind of topic, all or nothing, and is final', asyn
   t.strictSame(await got.reach(2), [2, 0])
   t.match(await mq.state('Fan', messageId), { state: 'completed', failures: 1 })
   t.match(await mq.counts('Fan', 'fan'), { retrying: 0, waiting: 0 })
+})
+
+t.test('messages with one id have a step each, unless their contents are equal too', async t => {
+  await create('SameId')
+  const raw = new TestClient(t, (await admin.leaders('TestCluster'))[0]!)
+  for (const [body, KEYS] of ['1a', '2a', '2b', '1a'])
+    await raw.send('SameId', Buffer.from(body!), { props: { UNIQ_KEY: 'AB12', KEYS: KEYS! } })
+  const duplicates = new Collector<boolean>()
+  await mq.consume('SameId', { group: 'same-id', concurrency: 1 }, async (value, { complete }) =>
+    duplicates.add((await complete({ send: [{ topic: 'SameIdNext', value }] })).isDuplicate)
+  )
+  t.strictSame(await duplicates.reach(4), [false, false, false, true])
+})
+
+t.test('a retry and its original share their step', async t => {
+  await create('Shared')
+  await mq.send('Shared', 'x'.repeat(5_000), { tag: 'a', keys: 'k', properties: { own: '1' } })
+  const gate = newGate()
+  const deliveries = new Collector<Delivery>()
+  const options = { group: 'shared', backoff: 1 }
+  let first: Delivery | undefined
+  const consumer = await mq.consume('Shared', options, (_, delivery) => {
+    first ??= delivery
+    if (delivery === first) throw new Error('not yet')
+    deliveries.add(delivery)
+    return gate.opened
+  })
+  const [retry] = await deliveries.reach(1)
+  t.equal(digestOf(retry!.message), digestOf(first!.message))
+  gate.open()
+  await consumer.close()
 })

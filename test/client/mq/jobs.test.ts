@@ -257,12 +257,21 @@ t.test('jobs in the cluster for tests', async t => {
     await t.rejects(mq.cancel('Remind', messageId as never), { code: 'BAD_ARGUMENT' })
   })
 
-  t.test('waiting messages of other topics leave a key usable', async t => {
+  t.test('a key cancels any number of messages, and only those of its topic', async t => {
     const options = { delayMs: 2 * DAY_MS, keys: 'tenant' }
     await mq.send('Remind', 'own', options)
     await Promise.all(Array.from({ length: 1_001 }, () => mq.send('Other', 'foreign', options)))
     t.ok((await mq.cancel('Remind', { key: 'tenant' })).inTime)
-    await t.rejects(mq.cancel('Other', { key: 'tenant' }), /too many messages/)
+    await t.rejects(mq.deliverNow('Other', { key: 'tenant' }), /too many messages/)
+    for (const more of [{}, { delayLevel: 1 }])
+      await mq.send('Other', 1, { ...more, keys: 'tenant' })
+    const { inTime, messages } = await mq.cancel('Other', { key: 'tenant' })
+    t.strictSame([inTime, messages.length], [true, 1_003])
+    const delayed = await mq.delayed('Other')
+    t.strictSame(
+      delayed.filter(({ dueAtMs }) => dueAtMs > cluster.nowMs + DAY_MS),
+      []
+    )
   })
 
   t.test('a large message is found after many retries', async t => {

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { type Client, connect, type Delivery, topic } from '../../../src/client/index.ts'
 import { SENT_BY } from '../../../src/protocol/index.ts'
+import { eventually } from '../../broker/helpers.ts'
 import { grant, makeTeams, secretOf, withUsers } from '../../broker/security/teams.ts'
 import { Collector, startCluster } from '../cluster.ts'
 import { HOUR_MS, newGate } from './stage.ts'
@@ -64,4 +65,37 @@ t.test('a step needs Pub, belongs to its account, and counts toward its quotas',
     senders.add(message.properties.get(SENT_BY))
   )
   t.strictSame(await senders.reach(2), ['worker', 'worker'])
+})
+
+t.test('a throttled step or send uses up no attempt', async t => {
+  for (const name of ['JobIssues', 'JobMails']) await cluster.topic(name, 1)
+  for (const way of ['step', 'step', 'send']) await first.send('JobIssues', way)
+  await broker.quotas.change('worker', () => ({ sendMessagesPerSecond: 100 }))
+  const done = new Collector<string>()
+  const stop = worker.on('deadLetter', ({ reason }) => done.add(reason))
+  const mail = { topic: 'JobMails', value: 1 }
+  const rejected = () => broker.quotas.of('worker')!.rejections.get('sendMessagesPerSecond') ?? 0
+  const allRunning = new Collector<null>()
+  const large = newGate()
+  let isFirst = true
+  await worker.consume('JobIssues', { group: 'working-issues', retries: 0 }, async (way, job) => {
+    allRunning.add(null)
+    await allRunning.reach(3)
+    if (way === 'step' && isFirst) {
+      isFirst = false
+      // It puts the account more than a second ahead of its rate.
+      const completed = job.complete({ send: Array(350).fill(mail) })
+      await eventually(async () => broker.store.queues.maxOffset('JobMails', 0) > 0)
+      large.open()
+      await completed
+    } else {
+      await large.opened
+      if (way === 'step') await job.complete({ send: [mail] })
+      else await worker.send('JobMails', 1, { retryWithinMs: 2_200 })
+    }
+    done.add(`attempt ${job.attempt}`)
+  })
+  t.strictSame(await done.reach(3), Array(3).fill('attempt 1'))
+  t.ok(rejected() > 0)
+  stop()
 })

@@ -28,12 +28,14 @@ import { CompletedMarks } from './completedMarks.ts'
 import { NextMessages } from './nextMessages.ts'
 
 const MS_PER_HOUR = 3_600_000
+/** The `flag` of a marker that has a second name with the digest of its message. */
+const HAS_DIGEST = 1
 
 /**
  * COMPLETE_MESSAGE: one step of a chain of jobs, exactly once. One entry contains
  *
- *   a marker record     by group and message id. Whoever completes the message again, from any
- *                       copy of it, finds the marker and stores nothing.
+ *   a marker record     by group, message id and digest. Whoever completes the message again, from
+ *                       any copy of it, finds the marker and stores nothing.
  *   the next messages
  *   a mark              by log position, which hides this copy from the group.
  */
@@ -62,7 +64,8 @@ export class CompletionService implements Feature<ConsumeContext> {
 
   async #handle(request: RequestOf<'COMPLETE_MESSAGE'>, caller: Caller): Promise<RemotingCommand> {
     const { topics, groups } = this.#broker
-    const { consumerGroup: group, topic, attemptId } = request.header
+    const { consumerGroup: group, topic, attemptId, digest = '' } = request.header
+    if (!/^[\w-]{0,64}$/.test(digest)) return illegal('digest must have up to 64 letters or digits')
     if (!/^\w{8,64}$/.test(attemptId))
       return illegal('attemptId must have 8 to 64 letters or digits')
     const problem = featureProblem(topics.find(topic) ?? { topicName: topic }, 'completion')
@@ -84,8 +87,8 @@ export class CompletionService implements Feature<ConsumeContext> {
       id
     ])
     const name = markerName('completed', topic, identity)
-    const step = { name, topic, group, attemptId, message }
-    return await this.#mutex.run(name, () => this.#complete(step, request, caller))
+    const step = { name, digest, topic, group, attemptId, message }
+    return await this.#mutex.run(name + digest, () => this.#complete(step, request, caller))
   }
 
   /** Resolves to null unless the group can have received a message of the topic from there. */
@@ -97,21 +100,17 @@ export class CompletionService implements Feature<ConsumeContext> {
   }
 
   async #complete(
-    { name, topic, group, attemptId, message }: Step,
+    step: Step,
     request: RequestOf<'COMPLETE_MESSAGE'>,
     caller: Caller
   ): Promise<RemotingCommand> {
+    const { name, digest, topic, group, attemptId, message } = step
     const broker = this.#broker
-    const { store, term, config } = broker
+    const { term } = broker
     const { responses } = this.#path
     term.throwIfEnded()
-    // Another copy of the message may have been completed before this one was stored.
-    const earlierMs = config.values.deduplicationReservedTime * MS_PER_HOUR
-    const sentMs = Math.min(message.storeTimestamp, message.bornTimestamp)
-    const sinceMs = Math.max(0, sentMs - earlierMs)
-    // Steps of recent messages must not depend on the object store.
-    const first = await findMarker(store, name, sinceMs, sentMs <= store.lookups.offloadedMs)
-    if (first !== null) return responseOf(decodeStoredMessage(first).body.toString())
+    const first = await this.#markerOf(step)
+    if (first !== null) return responseOf(first.body.toString())
     const overQuota = meterCommand(caller.account, name.length + attemptId.length, broker)
     if (overQuota !== null) return quotaResponse(overQuota)
     const next = new NextMessages(this.#path, broker, request, caller)
@@ -120,10 +119,12 @@ export class CompletionService implements Feature<ConsumeContext> {
     const mark = this.#marks.markOf(message, topic, group)
     if (mark === null) return responses.rejected('busy', request.version)
     const result = [attemptId, ...next.ids].join(' ')
-    const marker = { ...markerRecord(name, broker.storeHost), body: Buffer.from(result) }
+    const marker = markerRecord(digest === '' ? name : `${name} ${name}${digest}`, broker.storeHost)
+    marker.body = Buffer.from(result)
+    if (digest !== '') marker.flag = HAS_DIGEST
     const stored = storeOnce(broker, term, [marker, ...inputs], {
       commands: [mark],
-      isSet: async () => (await findMarker(store, name, sinceMs).catch(() => null)) !== null
+      isSet: async () => (await this.#markerOf(step).catch(() => null)) !== null
     })
     if (stored === 'notLeader') throw term.notLeader()
     if (stored === 'tooLarge') return illegal('the messages are too large for one log entry')
@@ -133,11 +134,32 @@ export class CompletionService implements Feature<ConsumeContext> {
     if (delayMs > 0) await pause(broker.platform.clock, delayMs)
     return responseOf(result)
   }
+
+  /** Resolves to the marker of the step's first completion, or to null. */
+  async #markerOf({ name, digest, message }: Step): Promise<StoredMessage | null> {
+    const { store, config } = this.#broker
+    // Another copy of the message may have been completed before this one was stored.
+    const earlierMs = config.values.deduplicationReservedTime * MS_PER_HOUR
+    const sentMs = Math.min(message.storeTimestamp, message.bornTimestamp)
+    const find = async (named: string): Promise<StoredMessage | null> => {
+      // Steps of recent messages must not depend on the object store.
+      const isOld = sentMs <= store.lookups.offloadedMs
+      const found = await findMarker(store, named, Math.max(0, sentMs - earlierMs), isOld)
+      return found && decodeStoredMessage(found)
+    }
+    const newest = await find(name)
+    if (newest === null || digest === '') return newest
+    // Version 0.2.0 knows only the id. It cannot have completed a message that was sent later.
+    if (newest.flag !== HAS_DIGEST && sentMs <= newest.storeTimestamp) return newest
+    return await find(name + digest)
+  }
 }
 
 interface Step {
-  /** Name of its marker. */
+  /** Name of its marker, which the steps of all messages with its id share. */
   readonly name: string
+  /** Empty if the client has sent none. */
+  readonly digest: string
   readonly topic: string
   readonly group: string
   readonly attemptId: string

@@ -58,16 +58,17 @@ export class NextMessages {
   }
 
   /**
-   * Resolves to the messages to store, or to the first rejection. Creates missing topics. Rejects
-   * with ProtocolError for a malformed body.
+   * Resolves to the messages to store, or to the first rejection. Creates missing topics if the
+   * request asks for that. Rejects with ProtocolError for a malformed body.
    */
   async inputs(): Promise<MessageInput[] | SendRejection> {
     const { validator } = this.#path
     if (this.#topics.length > COMPLETION_SENDS_MAX)
       return illegal(`a completion can send up to ${COMPLETION_SENDS_MAX} messages`)
-    const queues = this.#request.header.newTopicQueues ?? 4
+    const { newTopicQueues: queues = 0 } = this.#request.header
     const requested = { template: SystemTopic.AUTO_CREATE, queues, sysFlag: 0 }
     for (const name of new Set(this.#topics)) {
+      if (queues === 0 && this.#broker.topics.find(name) === undefined) return noTopic(name)
       const problem = featureProblem(
         this.#broker.topics.find(name) ?? { topicName: name },
         'completion'

@@ -1,11 +1,20 @@
 /** Finds the earlier send with a deduplication key, through its marker. */
 import { getPhysicalOffset } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
+import type { ProduceContext } from '../context.ts'
 import { type StoredSend, storedSend } from '../send/index.ts'
 import { findMarker, relocatedName, unreadableError, wasCancelled } from './markers.ts'
 
 /** How long a client may retry its own send, however short its `withinMs` is, in ms. */
 const CLIENT_RETRY_WINDOW_MS = 120_000
+
+const MS_PER_HOUR = 3_600_000
+
+/** A send that a marker has led to. */
+export interface EarlierSend extends StoredSend {
+  /** Its stored message. */
+  readonly bytes: Buffer
+}
 
 /** A deduplication key of a topic. */
 export interface DeduplicationKey {
@@ -23,11 +32,21 @@ export function searchStartMs(store: Store, withinMs: number): number {
   return Math.max(0, store.storeClock.storeMs() - markerLifeMs(withinMs))
 }
 
+/** Returns `searchStartMs` for SEND_UNIQUE. The bound avoids a search in tiered storage. */
+export function uniqueSearchStartMs({
+  store,
+  config
+}: Pick<ProduceContext, 'store' | 'config'>): number {
+  const { fileReservedTime, timerMaxDelaySec } = config.values
+  return searchStartMs(store, fileReservedTime * MS_PER_HOUR + timerMaxDelaySec * 1_000)
+}
+
 /** Resolves to the message that a deduplication key's marker belongs to. */
-export async function sendOfMarker(store: Store, marker: Buffer): Promise<StoredSend | null> {
+export async function sendOfMarker(store: Store, marker: Buffer): Promise<EarlierSend | null> {
   const message = await store.lookups.messageAt(getPhysicalOffset(marker, 0) + marker.length)
   if (message === null) throw unreadableError()
-  return storedSend(message, 0)
+  const sent = storedSend(message, 0)
+  return sent && Object.assign(sent, { bytes: message })
 }
 
 /** Resolves to the newest send with a marker of this name, even if it was relocated; or to null. */
@@ -35,7 +54,7 @@ export async function lastSent(
   store: Store,
   name: string,
   sinceMs: number
-): Promise<StoredSend | null> {
+): Promise<EarlierSend | null> {
   let newest: Buffer | null = null
   for (const each of [name, relocatedName(name)]) {
     const marker = await findMarker(store, each, sinceMs)

@@ -5,6 +5,7 @@ import type {
   AppendRejection,
   AppendWaiter,
   BatchAppendWaiter,
+  Command,
   MessageInput
 } from '../../../store/index.ts'
 import type { AppendOptions, LeaderTerm } from '../../core/leaderTerm.ts'
@@ -17,9 +18,10 @@ type Needs = Pick<ProduceContext, 'platform' | 'store' | 'storeHost'>
 const OUTCOME_POLL_MS = 100
 const ATOMIC: AppendOptions = { commands: [] }
 
-/** Cancels an earlier message in the entry of its successor. */
-export interface Replaced extends AppendOptions {
-  readonly marker: MessageInput
+/** Ends an earlier message in the entry of its successor. */
+export interface Replaced {
+  readonly markers: readonly MessageInput[]
+  readonly commands: readonly Command[]
 }
 
 /**
@@ -59,7 +61,7 @@ export class MarkedSends {
     const { store, storeHost } = this.#broker
     const send = new MarkedSend(this, term, name, waiter, store.lookups.endPosition)
     const records = [markerRecord(name, storeHost), message]
-    if (replaced !== null) records.unshift(replaced.marker)
+    if (replaced !== null) records.unshift(...replaced.markers)
     const rejection = term.submit(records, replaced ?? ATOMIC, send)
     if (rejection === null) this.#pending.set(name, send)
     return rejection

@@ -7,6 +7,7 @@
 
 import { hash } from 'node:crypto'
 import {
+  CALL_NUMBER,
   decodeStoredMessage,
   encodeHost,
   getPhysicalOffset,
@@ -14,14 +15,17 @@ import {
   hostBits,
   MessageProperty,
   MessageSysFlag,
-  storedMessageSize
+  storedMessageSize,
+  storedPropertyOf
 } from '../../../protocol/index.ts'
-import { MARKERS_TOPIC, type MessageInput, type Store } from '../../../store/index.ts'
+import { MARKERS_TOPIC, type MessageInput, type Store, subjectIn } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { ProduceContext } from '../context.ts'
-import { encodePair } from '../validation/index.ts'
+import { encodePair } from '../validation/propertyScan.ts'
 
 const MARKERS_TOPIC_BYTES = Buffer.from(MARKERS_TOPIC)
+const CALL_NUMBER_NAME = Buffer.from(CALL_NUMBER)
+const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 const BODY = Buffer.from('-')
 /** Sizes of a stored marker, from a broker with an IPv4 and with an IPv6 address. */
 export const MARKER_BYTES = markerBytes('127.0.0.1')
@@ -30,7 +34,9 @@ const MARKER_BYTES_V6 = markerBytes('::1')
 /**
  * `sent`: the next message of the entry has this deduplication key. `cancelled`: the message with
  * this UNIQ_KEY was cancelled. `unique`: like `sent`, for SEND_UNIQUE. `completed`: a group has
- * completed a message. `change`: records nothing; it makes commands share an entry.
+ * completed a message. `earlier`: the message whose id is the body was delivered, and its key was
+ * sent again. `replaced`: the same for a debounced one, by its id.
+ * `change`: records nothing; it makes commands share an entry.
  * `duplicate` and `failed` only serve the message's trace: see `traceMarkers.ts`.
  */
 export type MarkerKind =
@@ -38,6 +44,8 @@ export type MarkerKind =
   | 'unique'
   | 'cancelled'
   | 'completed'
+  | 'earlier'
+  | 'replaced'
   | 'change'
   | 'duplicate'
   | 'failed'
@@ -68,6 +76,25 @@ export function markerRecord(name: string, storeHost: Buffer): MessageInput {
   }
 }
 
+export function cancelledMarker(
+  { topic, messageId }: { topic: string; messageId: string },
+  storeHost: Buffer
+): MessageInput {
+  return markerRecord(markerName('cancelled', topic, messageId), storeHost)
+}
+
+/** Returns the marker of a delivered message whose deduplication key is sent again. */
+export function earlierMarker(
+  { topic, key: id }: { topic: string; key: string },
+  deduplicationKey: string,
+  isReplaced: boolean,
+  storeHost: Buffer
+): MessageInput {
+  const name = markerName('earlier', topic, deduplicationKey)
+  const names = isReplaced ? `${name} ${markerName('replaced', topic, id)}` : name
+  return { ...markerRecord(names, storeHost), body: Buffer.from(id) }
+}
+
 /** Returns false if `findMarker` would find none. It takes no disk read. */
 export function mayHaveMarker(store: Store, name: string, sinceMs: number): boolean {
   return store.lookups.mayHaveKey(MARKERS_TOPIC_BYTES, name, sinceMs)
@@ -83,6 +110,7 @@ export async function findMarker(
   sinceMs = 0,
   includeTiered = false
 ): Promise<Buffer | null> {
+  if (!includeTiered && !mayHaveMarker(store, name, sinceMs)) return null
   const { messages, unreadable, incomplete } = await store.lookups.query({
     topic: MARKERS_TOPIC,
     key: name,
@@ -94,16 +122,6 @@ export async function findMarker(
   if (unreadable > 0) throw unreadableError()
   if (incomplete !== undefined) throw new Error(`tiered storage cannot be searched: ${incomplete}`)
   return messages[0] ?? null
-}
-
-/** Resolves to all markers of a name, newest first, or to null if there are more than `max`. */
-export async function findMarkers(
-  store: Store,
-  name: string,
-  max: number
-): Promise<Buffer[] | null> {
-  const markers = await newestMarkers(store, name, max + 1)
-  return markers.length > max ? null : markers
 }
 
 /** Resolves to up to `max` markers of a name, newest first. */
@@ -169,4 +187,19 @@ export async function wasCancelled(
   const name = markerName('cancelled', copy.topic, copy.messageId)
   const found = await findMarker(store, name, copy.storeTimestamp)
   return found !== null && getPhysicalOffset(found, 0) > copy.physicalOffset
+}
+
+/** Resolves to whether a later debounced send has replaced a message after it was delivered. */
+export async function wasReplaced(
+  store: Store,
+  { topic, messageId }: { topic: string; messageId: string }
+): Promise<boolean> {
+  return (await findMarker(store, markerName('replaced', topic, messageId))) !== null
+}
+
+/** Resolves to whether a failed message must not be retried, because a newer value would lose. */
+export async function isReplacedRetry(store: Store, stored: Buffer, group = ''): Promise<boolean> {
+  if (storedPropertyOf(stored, CALL_NUMBER_NAME) === null) return false
+  const messageId = storedPropertyOf(stored, UNIQUE_KEY_NAME) ?? ''
+  return await wasReplaced(store, { topic: subjectIn(stored, group).origin, messageId })
 }

@@ -10,14 +10,15 @@ import {
   missing,
   offsetMessageId,
   type RemotingCommand,
+  RequestCode,
   type RequestOf,
   ResponseCode,
   response,
-  type TopicFeature,
   withFields
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import type { Caller, HandlerResult, Handlers } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { meterCommand } from '../../core/quotas/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { type SendPath, type StoredSend, sendWith } from '../send/index.ts'
@@ -27,13 +28,13 @@ import { illegal, keyRejection, topicRejection } from './checks.ts'
 import {
   type DeduplicationKey,
   duplicateOf,
-  lastSent,
   markerLifeMs,
-  searchStartMs
+  searchStartMs,
+  uniqueSearchStartMs
 } from './duplicates.ts'
 import { holdLog, isLogHeld } from './holdLog.ts'
 import { MarkedSends, type Replaced } from './markedSends.ts'
-import { findMarker, MARKER_BYTES, markerName, mayHaveMarker } from './markers.ts'
+import { MARKER_BYTES, markerName, mayHaveMarker, relocatedName } from './markers.ts'
 import { recordDuplicate } from './traceMarkers.ts'
 
 /** Shortest time between two recorded duplicates of a message, in ms. */
@@ -41,14 +42,12 @@ const DUPLICATES_APART_MS = 1_000
 const MS_PER_HOUR = 3_600_000
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 
-const NO_ID = illegal('the message has no UNIQ_KEY')
+export const NO_ID = illegal('the message has no UNIQ_KEY')
+const BAD_MODE = { code: ResponseCode.INVALID_PARAMETER, remark: 'mode must be UNIQUE or DEBOUNCE' }
 
-/** Stores the message of a SEND_UNIQUE. Resolves when the outcome is known. */
-export type StoreUnique = (replaced: Replaced | null) => Promise<void>
+type JobOptions = Pick<JobHeader, 'topic' | 'priority' | 'deduplicationKey' | 'withinMs' | 'mode'>
 
-type JobOptions = Pick<JobHeader, 'topic' | 'priority' | 'deduplicationKey' | 'withinMs'>
-
-/** Serves SEND_JOB: sends with a priority or a deduplication key. */
+/** Serves SEND_JOB: sends with a priority or a deduplication key. SEND_UNIQUE builds on it. */
 export class JobSends {
   readonly #path: SendPath
   readonly #broker: ProduceContext
@@ -72,34 +71,45 @@ export class JobSends {
   }
 
   /**
-   * The hot path, for a valid send whose key is certainly new. Returns false, having done nothing,
-   * if the request needs the general path.
+   * The hot path of both requests, for a valid send whose key is certainly new. Returns false,
+   * having done nothing, if the request needs the general path.
    */
   readonly takeFrame = (frame: Frame, connection: Connection): boolean => {
     const header = this.#header
     const path = this.#path
-    if (!path.scan(frame, header) || header.batch || this.#rejection(header) !== null) return false
+    if (!path.scan(frame, header) || header.batch || this.rejection(header) !== null) return false
+    const isUnique = header.code === RequestCode.SEND_UNIQUE
+    if (isUnique !== (header.mode !== null && header.deduplicationKey !== null)) return false
     header.queueId = header.priority ?? header.queueId
     if (header.deduplicationKey === null) return path.takeScanned(header, frame, connection, null)
     const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
     if (!findProperty(source, at, at + bytes, UNIQUE_KEY_NAME, this.#range)) return false
     const { store, term } = this.#broker
-    const withinMs = header.withinMs!
-    const name = markerName('sent', header.topic, header.deduplicationKey)
+    const withinMs = isUnique ? 0 : header.withinMs!
+    const name = markerName(isUnique ? 'unique' : 'sent', header.topic, header.deduplicationKey)
     if (this.#mutex.pending(name) > 0 || this.#marked.isPending(name)) return false
-    if (mayHaveMarker(store, name, searchStartMs(store, withinMs))) return false
+    const sinceMs = isUnique ? uniqueSearchStartMs(this.#broker) : searchStartMs(store, withinMs)
+    if (mayHaveMarker(store, name, sinceMs)) return false
+    if (isUnique && mayHaveMarker(store, relocatedName(name), sinceMs)) return false
     if (!isLogHeld(store, store.lookups.endPosition, markerLifeMs(withinMs))) return false
     return path.takeScanned(header, frame, connection, (message, waiter) =>
       this.#marked.append(term, name, message, waiter)
     )
   }
 
-  #rejection({ topic, priority, deduplicationKey, withinMs }: JobOptions): SendRejection | null {
+  /** Returns why a job's options are invalid, or null. `mode` is null for SEND_JOB. */
+  rejection(options: JobOptions): SendRejection | null {
+    const { topic, priority, deduplicationKey: key, withinMs, mode } = options
     const { topics, config } = this.#broker
-    const feature = deduplicationKey === null ? null : 'deduplication'
-    const rejection = topicRejection(topic, topics.find(topic), feature, priority)
-    if (rejection !== null || deduplicationKey === null) return rejection
-    return keyRejection('deduplicationKey', deduplicationKey) ?? tooLong(withinMs ?? 0, config)
+    if (mode !== null && mode !== 'UNIQUE' && mode !== 'DEBOUNCE') return BAD_MODE
+    const feature = mode === 'UNIQUE' ? 'uniqueWhileWaiting' : 'deduplication'
+    const settings = topics.find(topic)
+    const rejection = topicRejection(topic, settings, key === null ? null : feature, priority)
+    if (rejection !== null || key === null) return rejection
+    return (
+      keyRejection('deduplicationKey', key) ??
+      (mode === null ? tooLong(withinMs ?? 0, config) : null)
+    )
   }
 
   #handle(original: RequestOf<'SEND_JOB'>, caller: Caller): HandlerResult {
@@ -109,81 +119,71 @@ export class JobSends {
       deduplicationKey === null
         ? 0
         : (original.header.withinMs ?? missing(original.header, 'withinMs'))
-    const rejection = this.#rejection({ topic, priority, deduplicationKey, withinMs })
+    const rejection = this.rejection({ topic, priority, deduplicationKey, withinMs, mode: null })
     if (rejection !== null) return path.responses.rejection(rejection, original.version)
+    // A delayed message loses its priority, but keeps the queue.
     const request = asSend(original, priority)
     if (deduplicationKey === null) return sendWith(path, request, caller, this.#broker, null)
     const key = { name: markerName('sent', topic, deduplicationKey), withinMs }
-    return this.#mutex.run(key.name, async () => {
-      await this.#marked.awaitOutcome(key.name)
-      const isLookup = original.header.lookUpOnly === true
-      return await (isLookup ? this.#lookUp(key, caller) : this.#sendOnce(request, caller, key))
+    const isLookup = original.header.lookUpOnly === true
+    return this.serially(key.name, () =>
+      isLookup ? this.#lookUp(key, caller) : this.#sendOnce(request, caller, key)
+    )
+  }
+
+  /** Runs a task after the earlier sends with this marker, when their outcomes are known. */
+  serially<T>(name: string, task: () => Promise<T>): Promise<T> {
+    return this.#mutex.run(name, async () => {
+      await this.#marked.awaitOutcome(name)
+      return await task()
     })
   }
 
-  /**
-   * Serves SEND_UNIQUE. If the key has an earlier message, `decide` calls `store`, or else the send
-   * is a duplicate of that message. Sends with one key run one after the other.
-   */
-  async sendUnique(
-    original: RequestOf<'SEND_UNIQUE'>,
+  /** Stores a message after its marker; call it within `serially`. Resolves with its outcome known. */
+  async storeMarked(
+    term: LeaderTerm,
+    name: string,
+    request: RemotingCommand,
     caller: Caller,
-    feature: TopicFeature,
-    decide: (last: StoredSend, store: StoreUnique) => Promise<void>
+    replaced: Replaced | null
   ): Promise<RemotingCommand | null> {
-    const path = this.#path
-    const broker = this.#broker
-    const { b: topic, priority = null, deduplicationKey: key } = original.header
-    const request = asSend(original, priority)
-    const ownId = ownIdOf(request)
-    const rejection =
-      topicRejection(topic, broker.topics.find(topic), feature, priority) ??
-      keyRejection('deduplicationKey', key) ??
-      (ownId === undefined ? NO_ID : null)
-    if (rejection !== null) return path.responses.rejection(rejection, original.version)
-    const name = markerName('unique', topic, key)
-    return await this.#mutex.run(name, async () => {
-      await this.#marked.awaitOutcome(name)
-      const { store, term, config } = broker
-      term.throwIfEnded()
-      // The bound avoids a search in tiered storage for each new key.
-      const { fileReservedTime, timerMaxDelaySec } = config.values
-      const sinceMs = searchStartMs(
-        store,
-        fileReservedTime * MS_PER_HOUR + timerMaxDelaySec * 1_000
-      )
-      const last = await lastSent(store, name, sinceMs)
-      await holdLog(term, store, store.lookups.endPosition, markerLifeMs(0))
-      let result: RemotingCommand | null | undefined
-      const storeUnique: StoreUnique = async replaced => {
-        result = await sendWith(path, request, caller, broker, (message, waiter) =>
-          this.#marked.append(term, name, message, waiter, replaced)
-        )
-        await this.#marked.awaitOutcome(name)
-      }
-      if (last === null) await storeUnique(null)
-      // The retry of a send that a later one has replaced must not replace that one in turn.
-      else if (
-        last.key !== ownId &&
-        (await findMarker(store, markerName('cancelled', topic, ownId!), sinceMs)) === null
-      ) {
-        await decide(last, storeUnique)
-        if (result === undefined) this.#dropped(last, caller)
-      }
-      return result === undefined ? responseOf(last!, path, broker) : result
+    const result = await sendWith(this.#path, request, caller, this.#broker, (message, waiter) =>
+      this.#marked.append(term, name, message, waiter, replaced)
+    )
+    await this.#marked.awaitOutcome(name)
+    return result
+  }
+
+  rejected(rejection: SendRejection, { version }: RemotingCommand): RemotingCommand {
+    return this.#path.responses.rejection(rejection, version)
+  }
+
+  /** Returns the response to a send that is dropped as a duplicate, and records that. */
+  duplicate(first: StoredSend, { account }: Caller): RemotingCommand {
+    const { topic, key } = first
+    if (this.#duplicates.isDue(key) && meterCommand(account, MARKER_BYTES, this.#broker) === null)
+      recordDuplicate(this.#broker, topic, key)
+    return this.responseOf(first)
+  }
+
+  /** Returns the response that names an earlier send. */
+  responseOf(first: StoredSend): RemotingCommand {
+    const { topic, key, dueMs } = first
+    const { brokerName } = this.#broker.config.settings
+    return this.#path.responses.withFields(ResponseCode.SUCCESS, null, {
+      firstId: key,
+      msgId: offsetMessageId(this.#broker.storeHost, first.physicalOffset),
+      queueId: String(first.queueId),
+      queueOffset: String(first.queueOffset),
+      ...(dueMs === null
+        ? {}
+        : { recallHandle: recallHandle({ topic, brokerName, dueMs, uniqueKey: key }) })
     })
   }
 
   async #lookUp(key: DeduplicationKey, caller: Caller): Promise<RemotingCommand> {
     const first = await duplicateOf(this.#broker.store, key, null)
-    if (first === null) return response(ResponseCode.QUERY_NOT_FOUND)
-    this.#dropped(first, caller)
-    return responseOf(first, this.#path, this.#broker)
-  }
-
-  #dropped({ topic, key }: StoredSend, { account }: Caller): void {
-    if (this.#duplicates.isDue(key) && meterCommand(account, MARKER_BYTES, this.#broker) === null)
-      recordDuplicate(this.#broker, topic, key)
+    return first === null ? response(ResponseCode.QUERY_NOT_FOUND) : this.duplicate(first, caller)
   }
 
   /** Stores the message after its marker, unless the marker exists. */
@@ -192,32 +192,27 @@ export class JobSends {
     caller: Caller,
     key: DeduplicationKey
   ): Promise<RemotingCommand | null> {
-    const path = this.#path
     const { store, term } = this.#broker
     term.throwIfEnded()
-    const ownId = ownIdOf(request)
-    if (ownId === undefined) return path.responses.rejection(NO_ID, request.version)
+    const ownId = propertiesOfSend(request).get(MessageProperty.UNIQ_KEY)
+    if (ownId === undefined) return this.rejected(NO_ID, request)
     const first = await duplicateOf(store, key, ownId)
-    if (first !== null && first.key !== ownId) this.#dropped(first, caller)
-    if (first !== null) return responseOf(first, path, this.#broker)
+    if (first !== null)
+      return first.key === ownId ? this.responseOf(first) : this.duplicate(first, caller)
     await holdLog(term, store, store.lookups.endPosition, markerLifeMs(key.withinMs))
-    return await sendWith(path, request, caller, this.#broker, (message, waiter) =>
-      this.#marked.append(term, key.name, message, waiter)
-    )
+    return await this.storeMarked(term, key.name, request, caller, null)
   }
 }
 
-function asSend(
+export function asSend(
   request: RequestOf<'SEND_JOB' | 'SEND_UNIQUE'>,
-  priority: number | null
+  queueId: number | null
 ): RemotingCommand {
-  // A delayed message loses its priority, but keeps the queue.
-  return withFields(request, { ...(priority === null ? {} : { e: priority }), m: false })
+  return withFields(request, { ...(queueId === null ? {} : { e: queueId }), m: false })
 }
 
-function ownIdOf(request: RemotingCommand): string | undefined {
-  const properties = decodeProperties(Buffer.from(fieldText(request, 'i') ?? ''))
-  return properties.get(MessageProperty.UNIQ_KEY)
+export function propertiesOfSend(request: RemotingCommand): ReadonlyMap<string, string> {
+  return decodeProperties(Buffer.from(fieldText(request, 'i') ?? ''))
 }
 
 function tooLong(withinMs: number, config: ProduceContext['config']): SendRejection | null {
@@ -227,18 +222,4 @@ function tooLong(withinMs: number, config: ProduceContext['config']): SendReject
   return illegal(
     `deduplicationWindowMs must be 1 to ${maxMs}: see the brokers' deduplicationReservedTime`
   )
-}
-
-function responseOf(first: StoredSend, path: SendPath, broker: ProduceContext): RemotingCommand {
-  const { topic, key, dueMs } = first
-  const { brokerName } = broker.config.settings
-  return path.responses.withFields(ResponseCode.SUCCESS, null, {
-    firstId: key,
-    msgId: offsetMessageId(broker.storeHost, first.physicalOffset),
-    queueId: String(first.queueId),
-    queueOffset: String(first.queueOffset),
-    ...(dueMs === null
-      ? {}
-      : { recallHandle: recallHandle({ topic, brokerName, dueMs, uniqueKey: key }) })
-  })
 }

@@ -22,6 +22,7 @@ import {
 import { dropIfHidden, type MessageInput, subjectIn } from '../../../store/index.ts'
 import { forwardIfQueueMoved } from '../../metadata/staticTopics/lateMessages.ts'
 import type { ProduceContext } from '../context.ts'
+import { cancelledMarker, isReplacedRetry, unreadableError } from '../jobs/markers.ts'
 import { encodePair } from './propertyScan.ts'
 
 type Needs = Pick<
@@ -30,6 +31,7 @@ type Needs = Pick<
 >
 
 const REAL_TOPIC_NAME = Buffer.from(MessageProperty.REAL_TOPIC)
+const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 const DISPATCH_NAME = Buffer.from(MessageProperty.INNER_MULTI_DISPATCH)
 const REAL_QUEUE_NAME = Buffer.from(MessageProperty.REAL_QID)
 const TIME_NAME = Buffer.from(`${MessageProperty.TIMER_DELIVER_MS}\u0001`)
@@ -73,6 +75,7 @@ function missing(
 /**
  * Reads a pending message and returns it as it is delivered, completed by `finish`. Resolves to
  * null if it was deleted or is hidden, names no valid target, or was forwarded to another group.
+ * The retry of a replaced message becomes the marker of its cancellation.
  */
 export async function deliveryAt(
   broker: Needs,
@@ -86,6 +89,10 @@ export async function deliveryAt(
   // `storeOnce` drops those of deleted topics, which must not reach another group before that.
   if (hidden !== null) return hidden === 'deleted' ? message : null
   if (message !== null) {
+    if (isGroupTopic(message.topic) && (await isReplacedRetry(broker.store, stored))) {
+      const messageId = storedPropertyOf(stored, UNIQUE_KEY_NAME)!
+      return cancelledMarker({ topic: message.topic, messageId }, broker.storeHost)
+    }
     const finished = finish(message, stored)
     if (!broker.topics.isQueueClosed(finished.topic, finished.queueId)) return finished
     return await forwardIfQueueMoved(finished, physicalOffset, broker)
@@ -93,6 +100,16 @@ export async function deliveryAt(
   broker.logger.warn('LMQ3064: Delayed message dropped: it names no topic', { physicalOffset })
   broker.store.losses.report({ cause: 'dropped', topic: '', groups: [], messages: 1 })
   return null
+}
+
+/** Like `deliveryAt`, for a client's request. Rejects if the message is unreadable. */
+export async function earlyDeliveryAt(
+  broker: Needs,
+  position: number
+): Promise<MessageInput | null> {
+  const message = await deliveryAt(broker, position)
+  if (message === 'unreadable') throw unreadableError()
+  return message
 }
 
 /** Returns a copy of a timer message that stays pending at another log position. */

@@ -64,6 +64,7 @@ interface GroupDeliveries {
     messages: readonly StoredMessage[],
     revoke: boolean
   ): Promise<(boolean | null)[]>
+  readonly keyOrder?: object
   readonly blockingRetries?: {
     retryNow(topic: string, group: string, message: StoredMessage): Promise<boolean>
   }

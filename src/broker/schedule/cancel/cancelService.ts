@@ -5,7 +5,6 @@ import {
   isOrderedByKey,
   missing,
   offsetIdOf,
-  popRetryTopics,
   type RemotingCommand,
   type RequestOf,
   ResponseCode,
@@ -17,22 +16,13 @@ import {
   UPDATE,
   WaitingList
 } from '../../../protocol/index.ts'
-import type { MessageInput } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { DueJob } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import { holdLog } from '../../produce/jobs/holdLog.ts'
-import {
-  markerName,
-  markerRecord,
-  unreadableError,
-  wasCancelled
-} from '../../produce/jobs/markers.ts'
+import { wasCancelled } from '../../produce/jobs/markers.ts'
 import type { JobSends } from '../../produce/jobs/sendJob.ts'
-import { deliveryAt } from '../../produce/validation/delivery.ts'
 import type { ScheduleContext } from '../context.ts'
-import { DelayLevels } from '../delay/index.ts'
 import type { TimerService } from '../timer/index.ts'
 import {
   CancelMarks,
@@ -42,20 +32,24 @@ import {
   TooManyMarksError
 } from './cancelMarks.ts'
 import {
+  COPIES_MAX,
   type Copy,
   consumersOf,
   findAll,
   findCopies,
+  findRetried,
+  findWaiting,
+  groupsOf,
   isAwaitingDelivery,
   isPassed,
-  isPending,
   type Selection,
-  sentWith,
   TooManyCopiesError,
   timerOf
 } from './copies.ts'
 import { discardDeadLetters } from './discard.ts'
+import { type Page, pageOfDeduplicationKey, pageOfKey } from './selections.ts'
 import { UniqueSends } from './uniqueSends.ts'
+import { WaitingCopies } from './waitingCopies.ts'
 
 const MS_PER_HOUR = 3_600_000
 /** A message's outcome is the last in this list that any of its copies has. */
@@ -67,8 +61,7 @@ const REASONS: Readonly<Record<Outcome, string>> = {
   tooLate: 'a consumer has begun it, or has fetched it and cannot give it back'
 }
 
-/** Whether a pending message is cancelled, or delivered now. */
-type Ending = 'cancel' | 'deliver'
+type Selecting = RequestOf<'LIST_WAITING_MESSAGES' | 'CANCEL_MESSAGES' | 'DELIVER_NOW'>
 
 /**
  * Cancels pending messages, or delivers them early. Each such change is one entry, which no
@@ -76,7 +69,7 @@ type Ending = 'cancel' | 'deliver'
  */
 export class CancelService implements Feature<ScheduleContext> {
   readonly #broker: ScheduleContext
-  readonly #timers: TimerService
+  readonly #waiting: WaitingCopies
   readonly #marks: CancelMarks
   readonly #deliveries: Deliveries
   readonly #unique: UniqueSends
@@ -89,9 +82,9 @@ export class CancelService implements Feature<ScheduleContext> {
   ) {
     this.#deliveries = deliveries
     this.#broker = broker
-    this.#timers = timers
     this.#marks = new CancelMarks(broker, deliveries)
-    this.#unique = new UniqueSends(broker, jobs, timers, this.#marks)
+    this.#waiting = new WaitingCopies(broker, timers, this.#marks)
+    this.#unique = new UniqueSends(broker, jobs, timers, this.#marks, deliveries)
   }
 
   lead(): void {
@@ -116,21 +109,51 @@ export class CancelService implements Feature<ScheduleContext> {
     }
   }
 
-  /** Resolves to several selections for a deduplication key that was reused, newest first. */
-  async #selections({
-    header
-  }: RequestOf<'LIST_WAITING_MESSAGES' | 'CANCEL_MESSAGES' | 'DELIVER_NOW'>): Promise<Selection[]> {
+  /** Resolves to what a request selects. A key is one selection, unless `after` is not null. */
+  async #page({ header }: Selecting, after: string | null): Promise<Page> {
     const { store } = this.#broker
-    const { topic, key = null } = header
-    if (key !== null) return [{ topic, key, isId: false }]
-    const { deduplicationKey = null } = header
-    if (deduplicationKey === null)
-      return [{ topic, key: header.messageId ?? missing(header, 'messageId'), isId: true }]
-    const selections: Selection[] = []
-    // Earlier uses of the key that are done would make every cancellation too late.
-    for (const selection of await sentWith(store, topic, deduplicationKey))
-      if (selections.length === 0 || (await isPending(store, selection))) selections.push(selection)
-    return selections
+    const { topic, key = null, deduplicationKey = null } = header
+    if (key !== null && after !== null) return await pageOfKey(store, topic, key, after)
+    if (key !== null) return { selections: [{ topic, key, isId: false }], next: '' }
+    // Earlier uses of the key that have begun would make every cancellation too late.
+    const isOpen = (selection: Selection): Promise<boolean> => this.#mayStillBegin(selection)
+    if (deduplicationKey !== null)
+      return await pageOfDeduplicationKey(store, topic, deduplicationKey, after ?? '', isOpen)
+    const id = header.messageId ?? missing(header, 'messageId')
+    return { selections: [{ topic, key: id, isId: true }], next: '' }
+  }
+
+  /** Resolves to the selections of a request that has no pages. */
+  async #selections(request: Selecting): Promise<Selection[]> {
+    const all: Selection[] = []
+    for (let after: string | null = null; after !== ''; ) {
+      const { selections, next }: Page = await this.#page(request, after)
+      if (all.push(...selections) > COPIES_MAX)
+        throw new TooManyCopiesError('too many messages have the deduplication key: use their ids')
+      after = next
+    }
+    return all
+  }
+
+  /** Resolves to whether a selected message waits, or any group may not have begun it. */
+  async #mayStillBegin(selection: Selection): Promise<boolean> {
+    const { store } = this.#broker
+    const { topic } = selection
+    // In the order in which a message moves, so that it cannot slip through.
+    for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER])
+      if ((await findWaiting(store, where, selection)).length > 0) return true
+    const queued = await findCopies(store, topic, selection)
+    const groups = groupsOf(this.#broker, topic)
+    for (const group of groups) {
+      const copies = [...queued, ...(await findRetried(store, selection, group))]
+      const messages = copies.filter(copy => !isPassed(store, copy, group)).map(each => each.stored)
+      if (messages.length === 0) continue
+      const begun = await this.#deliveries
+        .forGroup(topic, group)
+        .hasBegun(topic, group, messages, false)
+      if (begun.some(each => each !== true)) return true
+    }
+    return groups.length === 0 && queued.length > 0
   }
 
   async #list(
@@ -191,22 +214,30 @@ export class CancelService implements Feature<ScheduleContext> {
 
   async #cancel(request: RequestOf<'CANCEL_MESSAGES'>, caller: Caller): Promise<RemotingCommand> {
     const mayEnd = this.#mayEnd(request, caller)
-    const messages: CancelList['messages'] = []
-    for (const selection of await this.#selections(request))
-      messages.push(...(await this.#cancelAll(selection, mayEnd)))
-    return responseTo(request, {}, { messages })
+    const { topic, key = null, isPaged, after = null } = request.header
+    const cancel = async ({ selections, next }: Page): Promise<RemotingCommand> =>
+      responseTo(request, {}, { messages: await this.#cancelAll(topic, selections, mayEnd), next })
+    if (isPaged !== true)
+      return await cancel({ selections: await this.#selections(request), next: '' })
+    try {
+      return await cancel(await this.#page(request, after))
+    } catch (error) {
+      if (!(error instanceof TooManyCopiesError) || key === null || after !== null) throw error
+      return await cancel(await this.#page(request, ''))
+    }
   }
 
-  /** Follows the path of a message: delay levels, timer messages, its queue. */
+  /** Follows the path of each message: delay levels, timer messages, its queue. */
   async #cancelAll(
-    selection: Selection,
+    topic: string,
+    selections: readonly Selection[],
     mayEnd: (copy: Copy) => boolean
   ): Promise<CancelList['messages']> {
     const { store } = this.#broker
-    const { copies } = await this.#end(selection, mayEnd, 'cancel')
-    const queued = await findCopies(store, selection.topic, selection, mayEnd)
+    const { copies, ended } = await this.#waiting.cancel(selections, mayEnd)
+    const queued = await findAll(store, topic, selections, mayEnd)
     await this.#keepRecords([...copies, ...queued])
-    const outcomes = await this.#marks.cancel(selection.topic, queued)
+    const outcomes = queued.length === 0 ? [] : await this.#marks.cancel(topic, queued)
     const results = new Map<string, CancelList['messages'][number]>()
     const add = (copy: Copy, outcome: Outcome): void => {
       const { messageId, group } = copy
@@ -217,10 +248,12 @@ export class CancelService implements Feature<ScheduleContext> {
     }
     // An earlier attempt of this request may have cancelled them.
     for (const copy of copies)
-      if (await wasCancelled(store, copy)) add(copy, 'cancelled')
+      if (ended.has(copy) || (await wasCancelled(store, copy))) add(copy, 'cancelled')
       else if (copy.group === '' && !queued.some(({ messageId }) => messageId === copy.messageId))
         add(copy, 'tooLate')
-    const groups = consumersOf(store, selection.topic)
+    if (queued.length === 0 && copies.every(({ group }) => group === ''))
+      return [...results.values()]
+    const groups = consumersOf(store, topic)
     const open: Copy[] = []
     for (const [at, copy] of queued.entries()) {
       const stopped = [...results.values()]
@@ -232,11 +265,11 @@ export class CancelService implements Feature<ScheduleContext> {
       else if (!stopped.every(group => isPassed(store, copy, group))) open.push(copy)
     }
     // A consumer that restarts at its group's offset would receive the failed deliveries again.
-    if (!store.tables.compacted.has(selection.topic)) await this.#marks.hide(open)
+    if (!store.tables.compacted.has(topic)) await this.#marks.hide(open)
     else for (const copy of open) add(copy, 'uncertain')
     for (const group of new Set([...results.values()].map(({ group }) => group))) {
       if (group === '') continue
-      const failed = await findCopies(store, retryTopic(group), selection)
+      const failed = await findAll(store, retryTopic(group), selections)
       await this.#marks.hide(
         failed.filter(copy => results.has(nameOf(copy)) && !isPassed(store, copy, group))
       )
@@ -283,8 +316,10 @@ export class CancelService implements Feature<ScheduleContext> {
     let ended = 0
     // Retries in place come first, or a message that is delivered here could be retried too.
     const originals = await findCopies(store, topic, selection)
+    // A group may retry its resent dead letters in place, like the originals.
+    const isResent = ({ stored }: Copy): boolean => stored.reconsumeTimes === 0
     for (const group of groups)
-      for (const copy of [...originals, ...(await this.#resentCopies(selection, group))])
+      for (const copy of [...originals, ...(await findRetried(store, selection, group, isResent))])
         if (
           mayRetry({ ...copy, group }) &&
           (await this.#deliveries
@@ -292,18 +327,7 @@ export class CancelService implements Feature<ScheduleContext> {
             .blockingRetries?.retryNow(topic, group, copy.stored))
         )
           ended += 1
-    return ended + (await this.#end(selection, isChosen, 'deliver')).ended
-  }
-
-  /** Resolves to a group's resent dead letters, which it may retry in place like the originals. */
-  async #resentCopies(selection: Selection, group: string): Promise<Copy[]> {
-    const { store } = this.#broker
-    const isResent = ({ stored }: Copy): boolean => stored.reconsumeTimes === 0
-    const copies: Copy[] = []
-    for (const where of new Set([retryTopic(group), ...popRetryTopics(selection.topic, group)]))
-      if (store.queues.queueIds(where).length > 0)
-        copies.push(...(await findCopies(store, where, selection, isResent)))
-    return copies
+    return ended + (await this.#waiting.deliver(selection, isChosen))
   }
 
   async #changeRetry(request: RequestOf<'CHANGE_RETRY'>, caller: Caller): Promise<RemotingCommand> {
@@ -314,71 +338,13 @@ export class CancelService implements Feature<ScheduleContext> {
     const isChosen = (copy: Copy): boolean => copy.group !== '' && copy.group === group
     // Operators retry a key with another request, which also resets its delivery count.
     const isByKey = isOrderedByKey(this.#broker.topics.find(topic)?.attributes)
-    const ended =
-      action === 'RETRY' && !isByKey
-        ? await this.#deliver(selection, isChosen)
-        : (await this.#end(selection, isChosen, action === 'SKIP' ? 'cancel' : 'deliver')).ended
+    let ended: number
+    if (action === 'SKIP') ended = (await this.#waiting.cancel([selection], isChosen)).ended.size
+    else if (isByKey) ended = await this.#waiting.deliver(selection, isChosen)
+    else ended = await this.#deliver(selection, isChosen)
     const change = { topic, group, messageId, action, by: caller.address }
     if (ended > 0) this.#broker.logger.info('Retry changed', change)
     return responseTo(request, { changed: ended > 0 })
-  }
-
-  /** Ends the chosen copies that are pending. Resolves to all chosen ones, and how many ended. */
-  async #end(
-    selection: Selection,
-    isChosen: (copy: Copy) => boolean,
-    ending: Ending
-  ): Promise<{ copies: Copy[]; ended: number }> {
-    const { store } = this.#broker
-    const find = (where: string): Promise<Copy[]> => findCopies(store, where, selection, isChosen)
-    let ended = 0
-    const jobOf = (markOf: DueJob<Copy>['markOf']): DueJob<Copy> => ({
-      moves: ending === 'cancel',
-      messageOf: async copy =>
-        (await isAwaitingDelivery(store, copy)) ? this.#replacement(copy, ending) : 'skip',
-      markOf: (copies, messages) => {
-        ended += copies.length
-        return markOf(copies, messages)
-      }
-    })
-    // Levels come first: retention turns their messages into timer messages.
-    const delayed = await find(SystemTopic.SCHEDULE)
-    const inLevels = await this.#waiting(delayed)
-    if (inLevels.length > 0) await this.#marks.admit(inLevels)
-    for (const queueId of new Set(inLevels.map(({ stored }) => stored.queueId))) {
-      const some = inLevels.filter(({ stored }) => stored.queueId === queueId)
-      const job = jobOf(copies => this.#marks.markOf(copies))
-      await this.#broker.term.get(DelayLevels).end(queueId + 1, job, some)
-    }
-    const timedJob = jobOf(copies => ({
-      commands: [{ type: 'timersDone', timers: copies.map(timerOf) }],
-      isSet: async () => !(await isAwaitingDelivery(store, copies[0]!).catch(() => true))
-    }))
-    for (;;) {
-      const { moves } = this.#timers
-      const timed = await find(SystemTopic.TIMER)
-      // This also applies to copies that are no longer pending: a relocation in progress must have
-      // finished.
-      const isDone = timed.length === 0 || (await this.#timers.end(timedJob, timed, moves))
-      if (isDone) return { copies: [...delayed, ...timed], ended }
-    }
-  }
-
-  async #waiting(copies: readonly Copy[]): Promise<Copy[]> {
-    const isWaiting = await Promise.all(
-      copies.map(copy => isAwaitingDelivery(this.#broker.store, copy))
-    )
-    return copies.filter((_, at) => isWaiting[at])
-  }
-
-  /** Resolves to the record that cancels a pending copy, or the message that delivers it. */
-  async #replacement(copy: Copy, ending: Ending): Promise<MessageInput | null> {
-    const broker = this.#broker
-    if (ending === 'cancel')
-      return markerRecord(markerName('cancelled', copy.topic, copy.messageId), broker.storeHost)
-    const message = await deliveryAt(broker, copy.physicalOffset)
-    if (message === 'unreadable') throw unreadableError()
-    return message
   }
 }
 

@@ -1,25 +1,22 @@
 import {
   decodeStoredMessage,
-  getPhysicalOffset,
   MessageProperty,
   offsetIdOf,
+  popRetryTopics,
   RETRY_PREFIX,
+  retryTopic,
   type StoredMessage,
   SystemTopic,
+  storedTopicOf,
   TOOLS_GROUP
 } from '../../../protocol/index.ts'
 import { hiddenReason, type Store, subjectOf, type TimerRef } from '../../../store/index.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
-import { lastSent, sendOfMarker } from '../../produce/jobs/duplicates.ts'
-import {
-  findMarkers,
-  markerName,
-  relocatedName,
-  unreadableError
-} from '../../produce/jobs/markers.ts'
+import { unreadableError } from '../../produce/jobs/markers.ts'
+import type { ScheduleContext } from '../context.ts'
 
 /** Maximum number of a topic's messages with one key that a request inspects. */
-const COPIES_MAX = 1_000
+export const COPIES_MAX = 1_000
 /** The same for its delayed messages, and the waiting retries of all its groups. */
 const WAITING_MAX = 10_000
 const NO_BODY = Buffer.alloc(0)
@@ -29,6 +26,10 @@ export interface Selection {
   readonly topic: string
   readonly key: string
   readonly isId: boolean
+  /** Of the messages with an id, selects those that also have this key. */
+  readonly withKey?: string
+  /** The log position of a message that has only an offset id. */
+  readonly position?: number
 }
 
 /** A message as it is stored in a delay level, among timer messages, or in its queue. */
@@ -59,11 +60,12 @@ export async function findCopies(
   selection: Selection,
   isChosen: (copy: Copy) => boolean = () => true
 ): Promise<Copy[]> {
+  const { withKey, position } = selection
   const isWaiting = where === SystemTopic.SCHEDULE || where === SystemTopic.TIMER
   const copies: Copy[] = []
   const visit = (bytes: Buffer): boolean => {
     if (deletedTopicOf(store.tables, bytes) !== null) return true
-    const stored = { ...decodeStoredMessage(bytes), body: NO_BODY }
+    const stored = Object.assign(decodeStoredMessage(bytes), { body: NO_BODY })
     const { properties, physicalOffset, storeTimestamp } = stored
     const topic = isWaiting ? (properties.get(MessageProperty.REAL_TOPIC) ?? '') : where
     const isRetry = topic.startsWith(RETRY_PREFIX) && (isWaiting || where !== selection.topic)
@@ -71,10 +73,20 @@ export async function findCopies(
     const origin = group === '' ? topic : properties.get(MessageProperty.RETRY_TOPIC)
     const messageId = properties.get(MessageProperty.UNIQ_KEY) ?? offsetIdOf(stored)
     if (origin !== selection.topic || (messageId === selection.key) !== selection.isId) return true
+    if (
+      withKey !== undefined &&
+      !properties.get(MessageProperty.KEYS)?.split(' ').includes(withKey)
+    )
+      return false
     const copy = { messageId, topic, group, physicalOffset, storeTimestamp, stored }
     if (!isChosen(copy)) return false
     copies.push(copy)
     return true
+  }
+  if (position !== undefined) {
+    const bytes = await store.lookups.messageAt(position)
+    if (bytes !== null && storedTopicOf(bytes) === where) visit(bytes)
+    return copies
   }
   const { unreadable, isCut } = await store.lookups.query({
     topic: where,
@@ -99,10 +111,38 @@ export async function findCopies(
 export async function findAll(
   store: Store,
   where: string,
-  selections: readonly Selection[]
+  selections: readonly Selection[],
+  isChosen?: (copy: Copy) => boolean
 ): Promise<Copy[]> {
   const copies: Copy[] = []
-  for (const selection of selections) copies.push(...(await findCopies(store, where, selection)))
+  for (const selection of selections)
+    copies.push(...(await findCopies(store, where, selection, isChosen)))
+  return copies
+}
+
+/** Like `findCopies` in a holding topic, for those that are neither delivered nor cancelled. */
+export async function findWaiting(
+  store: Store,
+  where: string,
+  selection: Selection
+): Promise<Copy[]> {
+  const waiting: Copy[] = []
+  for (const copy of await findCopies(store, where, selection))
+    if (await isAwaitingDelivery(store, copy)) waiting.push(copy)
+  return waiting
+}
+
+/** Like `findCopies`, in the retry topics of a group. */
+export async function findRetried(
+  store: Store,
+  selection: Selection,
+  group: string,
+  isChosen?: (copy: Copy) => boolean
+): Promise<Copy[]> {
+  const copies: Copy[] = []
+  for (const where of new Set([retryTopic(group), ...popRetryTopics(selection.topic, group)]))
+    if (store.queues.queueIds(where).length > 0)
+      copies.push(...(await findCopies(store, where, selection, isChosen)))
   return copies
 }
 
@@ -120,9 +160,7 @@ export async function isAwaitingDelivery({ tables, lookups }: Store, copy: Copy)
       queueOffset >= tables.delayProgress(queueId + 1) &&
       hiddenReason(tables, subjectOf(copy.stored)) === null
     )
-  const timer = timerOf(copy)
-  const [found] = await lookups.timers(timer, timer.dueMs, 1)
-  return found?.position === timer.position
+  return (await lookups.pendingTimers([timerOf(copy)])).length > 0
 }
 
 /** Returns whether a group's offset is after a copy in a queue. */
@@ -135,38 +173,11 @@ export function consumersOf({ tables }: Store, topic: string): string[] {
   return tables.groupsOf(topic).filter(group => group !== TOOLS_GROUP)
 }
 
-/** Resolves to whether a selected message waits, or is in its queue and not consumed by all. */
-export async function isPending(store: Store, selection: Selection): Promise<boolean> {
-  // In the order in which a message moves, so that it cannot slip through.
-  for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER])
-    for (const copy of await findCopies(store, where, selection))
-      if (await isAwaitingDelivery(store, copy)) return true
-  const groups = consumersOf(store, selection.topic)
-  return (await findCopies(store, selection.topic, selection)).some(
-    copy => groups.length === 0 || !groups.every(group => isPassed(store, copy, group))
-  )
-}
-
-/** Resolves to the messages that were sent with a deduplication key, newest first. */
-export async function sentWith(store: Store, topic: string, key: string): Promise<Selection[]> {
-  const name = markerName('sent', topic, key)
-  const markers = []
-  for (const each of [name, relocatedName(name)]) {
-    const found = await findMarkers(store, each, COPIES_MAX)
-    if (found === null)
-      throw new TooManyCopiesError(`too many messages have the key ${key}: use their ids`)
-    markers.push(...found)
-  }
-  const ids = new Set<string>()
-  const unique = await lastSent(store, markerName('unique', topic, key), 0)
-  if (unique !== null) ids.add(unique.key)
-  for (const marker of markers) {
-    const sent = await sendOfMarker(store, marker).catch((error: unknown) => {
-      // A message that was still pending when its segment was trimmed has a newer marker.
-      if (getPhysicalOffset(marker, 0) < store.runtime().logStartPosition) return null
-      throw error
-    })
-    if (sent?.topic === topic) ids.add(sent.key)
-  }
-  return [...ids].map(id => ({ topic, key: id, isId: true }))
+/** Returns the groups that have offsets for a topic, or members that subscribe to it. */
+export function groupsOf(
+  { store, consumers }: Pick<ScheduleContext, 'store' | 'consumers'>,
+  topic: string
+): string[] {
+  const all = new Set([...store.tables.groupsOf(topic), ...consumers.groupsOfTopic(topic)])
+  return [...all].filter(group => group !== TOOLS_GROUP)
 }

@@ -1,95 +1,179 @@
-import { AuthError, mayUseMessage, type Sender } from '../../../access/index.ts'
-import { ResponseCode, response, SystemTopic } from '../../../protocol/index.ts'
+import { AuthError } from '../../../access/index.ts'
+import {
+  CALL_NUMBER,
+  decodeStoredMessage,
+  MessageProperty,
+  RATE_LIMITED,
+  type RemotingCommand,
+  type RequestOf,
+  ResponseCode,
+  response,
+  SystemTopic
+} from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
-import type { Handlers } from '../../core/handler.ts'
-import { markerName, markerRecord } from '../../produce/jobs/markers.ts'
-import type { JobSends, StoreUnique } from '../../produce/jobs/sendJob.ts'
-import type { StoredSend } from '../../produce/send/index.ts'
+import { storeOnce } from '../../core/due/index.ts'
+import type { Caller, Handlers } from '../../core/handler.ts'
+import { meterCommand, quotaResponse } from '../../core/quotas/index.ts'
+import {
+  type EarlierSend,
+  lastSent,
+  markerLifeMs,
+  uniqueSearchStartMs
+} from '../../produce/jobs/duplicates.ts'
+import { holdLog } from '../../produce/jobs/holdLog.ts'
+import { earlierMarker, findMarker, MARKER_BYTES, markerName } from '../../produce/jobs/markers.ts'
+import { asSend, type JobSends, NO_ID, propertiesOfSend } from '../../produce/jobs/sendJob.ts'
 import type { ScheduleContext } from '../context.ts'
 import type { TimerService } from '../timer/index.ts'
-import type { CancelMarks } from './cancelMarks.ts'
-import { type Copy, findCopies, isAwaitingDelivery, type Selection, timerOf } from './copies.ts'
+import type { CancelMarks, Deliveries } from './cancelMarks.ts'
+import { type Copy, findCopies, findRetried, findWaiting, groupsOf } from './copies.ts'
+import { Debouncer, type Replacement } from './debouncer.ts'
 
-/** SEND_UNIQUE: sends that depend on whether the last message with their key still waits. */
+type Request = RequestOf<'SEND_UNIQUE'>
+
+/** SEND_UNIQUE: sends that depend on the last message with their key. */
 export class UniqueSends {
   readonly #broker: ScheduleContext
   readonly #jobs: JobSends
   readonly #timers: TimerService
   readonly #marks: CancelMarks
+  readonly #deliveries: Deliveries
+  readonly #debouncer: Debouncer
 
-  constructor(broker: ScheduleContext, jobs: JobSends, timers: TimerService, marks: CancelMarks) {
+  constructor(
+    broker: ScheduleContext,
+    jobs: JobSends,
+    timers: TimerService,
+    marks: CancelMarks,
+    deliveries: Deliveries
+  ) {
     this.#broker = broker
     this.#jobs = jobs
     this.#timers = timers
     this.#marks = marks
+    this.#deliveries = deliveries
+    this.#debouncer = new Debouncer(broker, timers, marks, deliveries)
   }
 
   readonly handler: Handlers<ScheduleContext> = {
     SEND_UNIQUE: async (request, caller) => {
-      const { mode } = request.header
-      if (mode === 'UNIQUE')
-        return await this.#jobs.sendUnique(
-          request,
-          caller,
-          'uniqueWhileWaiting',
-          async (last, store) => {
-            if (!(await this.#isWaiting(selectionOf(last)))) await store(null)
-          }
-        )
-      if (mode !== 'DEBOUNCE')
-        return response(ResponseCode.INVALID_PARAMETER, 'mode must be UNIQUE or DEBOUNCE')
-      const sender = clientOf(request, caller)
+      const { b: topic, priority = null, deduplicationKey, mode, lookUpOnly } = request.header
+      const properties = propertiesOfSend(request)
+      const hasId = properties.has(MessageProperty.UNIQ_KEY)
+      const rejection =
+        this.#jobs.rejection({ topic, priority, deduplicationKey, withinMs: null, mode }) ??
+        (hasId || (lookUpOnly === true && mode === 'DEBOUNCE') ? null : NO_ID)
+      if (rejection !== null) return this.#jobs.rejected(rejection, request)
+      const name = markerName('unique', topic, deduplicationKey)
       try {
-        return await this.#jobs.sendUnique(request, caller, 'deduplication', (last, store) =>
-          this.#replace(selectionOf(last), sender, store)
-        )
+        return await this.#jobs.serially(name, () => this.#send(request, caller, name, properties))
       } catch (error) {
         if (!(error instanceof AuthError)) throw error
-        return this.#broker.gate.reject(sender, error.message)
+        return this.#broker.gate.reject(clientOf(request, caller), error.message)
       }
     }
+  }
+
+  async #send(
+    request: Request,
+    caller: Caller,
+    name: string,
+    properties: ReadonlyMap<string, string>
+  ): Promise<RemotingCommand | null> {
+    const { store, term } = this.#broker
+    const { priority = null, deduplicationKey: key, mode, keepsQueue } = request.header
+    const isLookup = request.header.lookUpOnly === true && mode === 'DEBOUNCE'
+    term.throwIfEnded()
+    if (!isLookup) await holdLog(term, store, store.lookups.endPosition, markerLifeMs(0))
+    const write = (replacement: Replacement | null): Promise<RemotingCommand | null> => {
+      if (isLookup) return this.#replaceOnly(replacement, caller)
+      const routed = asSend(request, priority ?? replacement?.queueId ?? null)
+      return this.#jobs.storeMarked(term, name, routed, caller, replacement)
+    }
+    for (;;) {
+      const { moves } = this.#timers
+      const last = await lastSent(store, name, uniqueSearchStartMs(this.#broker))
+      if (last === null) return await write(null)
+      if (!isLookup && (await this.#isOutdated(properties, last)))
+        return this.#jobs.responseOf(last)
+      if (mode === 'UNIQUE') {
+        if (await this.#isWaiting(last)) return this.#jobs.duplicate(last, caller)
+        const markers = [earlierMarker(last, key, false, this.#broker.storeHost)]
+        return await write({ markers, commands: [], queueId: null })
+      }
+      const successor = {
+        key,
+        sender: clientOf(request, caller),
+        shardingKey: properties.get(MessageProperty.SHARDING_KEY),
+        keepsQueue: keepsQueue === true && !isLookup
+      }
+      const result = await this.#debouncer.replace(last, successor, moves, write)
+      if (result !== null) return result.response
+    }
+  }
+
+  /** Stores a replacement whose new message goes to another broker group. */
+  async #replaceOnly(replacement: Replacement | null, caller: Caller): Promise<RemotingCommand> {
+    const broker = this.#broker
+    const [marker] = replacement?.markers ?? []
+    if (replacement === null || marker === undefined) return response(ResponseCode.QUERY_NOT_FOUND)
+    const overQuota = meterCommand(caller.account, MARKER_BYTES, broker)
+    if (overQuota !== null) return quotaResponse(overQuota)
+    const { term } = broker
+    const stored = storeOnce(broker, term, replacement.markers, {
+      commands: replacement.commands,
+      isSet: () => term.barrier().then(isTrue, () => false)
+    })
+    if (typeof stored !== 'string' && (await stored)) return response(ResponseCode.QUERY_NOT_FOUND)
+    term.throwIfEnded()
+    return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'the log rejected the replacement')
+  }
+
+  /** Resolves to whether a send is a late attempt, which must not replace the last message. */
+  async #isOutdated(properties: ReadonlyMap<string, string>, last: EarlierSend): Promise<boolean> {
+    const id = properties.get(MessageProperty.UNIQ_KEY)!
+    if (id === last.key) return true
+    const [client, number] = properties.get(CALL_NUMBER)?.split(' ') ?? []
+    const [lastClient, lastNumber] =
+      decodeStoredMessage(last.bytes).properties.get(CALL_NUMBER)?.split(' ') ?? []
+    if (client !== undefined && client === lastClient) return Number(number) < Number(lastNumber)
+    const sinceMs = uniqueSearchStartMs(this.#broker)
+    for (const kind of ['cancelled', 'replaced'] as const)
+      if (await findMarker(this.#broker.store, markerName(kind, last.topic, id), sinceMs))
+        return true
+    return false
   }
 
   /** Resolves to false if in doubt: a needless run is harmless, and a dropped one is not. */
-  async #isWaiting(selection: Selection): Promise<boolean> {
-    // In the order in which a message moves, so that it cannot slip through.
-    for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER])
-      if ((await this.#delayed(where, selection)) !== null) return true
-    const queued = (await findCopies(this.#broker.store, selection.topic, selection)).at(-1)
-    return queued !== undefined && (await this.#marks.isWaiting(queued))
-  }
-
-  /** Stores the new message, and cancels the last one in the same entry unless it was delivered. */
-  async #replace(selection: Selection, sender: Sender, store: StoreUnique): Promise<void> {
-    const { gate, storeHost } = this.#broker
-    for (;;) {
-      const { moves } = this.#timers
-      const copy = await this.#delayed(SystemTopic.TIMER, selection)
-      if (copy === null && moves === this.#timers.moves) return await store(null)
-      if (copy === null) continue
-      if (!mayUseMessage(gate, sender, 'change', copy.topic, copy.stored.properties))
-        throw new AuthError(
-          `the waiting message with this key in ${copy.topic} belongs to another account`
-        )
-      const replaced = {
-        marker: markerRecord(markerName('cancelled', copy.topic, copy.messageId), storeHost),
-        commands: [{ type: 'timersDone', timers: [timerOf(copy)] } as const]
-      }
-      const replace = async (): Promise<void> =>
-        await store((await isAwaitingDelivery(this.#broker.store, copy)) ? replaced : null)
-      if (await this.#timers.replace(replace, moves)) return
-    }
-  }
-
-  /** Resolves to the copy that waits for its first delivery in the topic `where`, or null. */
-  async #delayed(where: string, selection: Selection): Promise<Copy | null> {
+  async #isWaiting({ topic, key }: EarlierSend): Promise<boolean> {
     const { store } = this.#broker
-    for (const copy of await findCopies(store, where, selection))
-      if (copy.group === '' && (await isAwaitingDelivery(store, copy))) return copy
-    return null
+    const selection = { topic, key, isId: true }
+    // In the order in which a message moves, so that it cannot slip through.
+    const waiting: Copy[] = []
+    for (const where of [SystemTopic.SCHEDULE, SystemTopic.TIMER])
+      waiting.push(...(await findWaiting(store, where, selection)))
+    if (waiting.some(({ group }) => group === '')) return true
+    const queued = (await findCopies(store, topic, selection)).at(-1)
+    if (queued === undefined) return false
+    if (await this.#marks.isWaiting(queued)) return true
+    // A group that throttles its key has taken it from the queue, and has stored it again.
+    const isThrottled = ({ stored }: Copy): boolean =>
+      stored.reconsumeTimes === 0 && stored.properties.has(RATE_LIMITED)
+    let isAnyThrottled = false
+    for (const group of groupsOf(this.#broker, topic)) {
+      const isDeferred = waiting.some(copy => copy.group === group && isThrottled(copy))
+      const copy = isDeferred ? null : (await findRetried(store, selection, group)).at(-1)
+      isAnyThrottled ||= copy !== undefined
+      if (copy === null) continue
+      if (copy !== undefined && !isThrottled(copy)) return false
+      const mode = this.#deliveries.forGroup(topic, group)
+      const [hasBegun] = await mode.hasBegun(topic, group, [(copy ?? queued).stored], false)
+      if (hasBegun !== false) return false
+    }
+    return isAnyThrottled
   }
 }
 
-function selectionOf({ topic, key }: StoredSend): Selection {
-  return { topic, key, isId: true }
+function isTrue(): boolean {
+  return true
 }

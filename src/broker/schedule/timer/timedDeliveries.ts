@@ -3,8 +3,8 @@ import {
   MessageProperty,
   PROPERTIES_BYTES_MAX
 } from '../../../protocol/index.ts'
-import type { MessageInput, TimerRef } from '../../../store/index.ts'
-import { AT_ONCE, type DueJob, DueWork, RETRY_MS } from '../../core/due/index.ts'
+import type { MessageInput, Store, TimerRef } from '../../../store/index.ts'
+import { AT_ONCE, type DueJob, DueWork, type Mark, NEVER, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { relocatedMarker } from '../../produce/jobs/markers.ts'
 import {
@@ -15,6 +15,7 @@ import {
 import { pairText } from '../../produce/validation/propertyScan.ts'
 import type { ScheduleContext } from '../context.ts'
 import { judgeDelayLevel, judgeTimerDelay, MisdatedTimers } from './misdatedTimers.ts'
+import { TimerClaims } from './timerClaims.ts'
 import { TimerCursor } from './timerCursor.ts'
 
 type Needs = Pick<
@@ -24,8 +25,6 @@ type Needs = Pick<
 
 const IN_FLIGHT_ENTRIES_MAX = 8
 const READS_MAX = 64
-/** Maximum number of relocated messages in one entry. */
-const MOVES_MAX = 256
 const SLEEP_MS_MAX = 500
 
 /**
@@ -39,6 +38,11 @@ export class TimedDeliveries {
   readonly #cursor: TimerCursor
   /** Each has its own cursor, so that a long delay level holds up no other delay. */
   readonly #misdated: readonly MisdatedTimers[]
+  readonly #claims = new TimerClaims()
+  /** Rounds take no claims. No timer that is due after this time is part of one, or in flight. */
+  #reachedMs = -1
+  /** The earliest due time of the timers whose claims were released during this round. */
+  #releasedMs = NEVER
 
   constructor(broker: Needs, term: LeaderTerm) {
     const { store } = broker
@@ -63,54 +67,82 @@ export class TimedDeliveries {
     this.#work.wake()
   }
 
-  /** Runs `change` while no delivery is in flight. Rejects with NotLeaderError. */
-  exclusively<R>(change: (deliveries: this) => Promise<R>): Promise<R> {
-    return this.#work.exclusively(() => change(this))
+  /**
+   * Calls `change` with those of the timers that are pending. Nothing else delivers, cancels or
+   * relocates them until it settles, which must be when the outcome of its entries is known.
+   * Rejects with NotLeaderError.
+   */
+  async claim<R>(
+    timers: readonly TimerRef[],
+    change: (pending: readonly TimerRef[]) => Promise<R>
+  ): Promise<R> {
+    const isReached = ({ dueMs }: TimerRef): boolean => dueMs <= this.#reachedMs
+    for (let conflict = this.#claims.conflict(timers); conflict !== null; ) {
+      await conflict
+      conflict = this.#claims.conflict(timers)
+    }
+    if (!timers.some(isReached)) return await this.#hold(timers, this.#claims.take(timers), change)
+    // Most of these were delivered long ago, and need not hold up the deliveries.
+    const open = await this.#broker.store.lookups.pendingTimers(timers)
+    const release = await (open.some(isReached)
+      ? this.#work.exclusively(() => this.#acquire(open))
+      : null)
+    return await (release === null ? this.claim(open, change) : this.#hold(open, release, change))
+  }
+
+  /** Like `claim`, for a change that runs `DueJob`s. It pauses all deliveries. */
+  exclusively<R>(
+    timers: readonly TimerRef[],
+    change: (pending: readonly TimerRef[]) => Promise<R>
+  ): Promise<R> {
+    return this.#work.exclusively(async () =>
+      this.#hold(timers, await this.#acquire(timers), change)
+    )
+  }
+
+  /** Delivers pending messages early; call it within `exclusively`. */
+  deliverEarly(job: DueJob<TimerRef>, timers: readonly TimerRef[]): Promise<void> {
+    return this.#work.deliverAll(job, timers)
   }
 
   /**
-   * Cancels messages; call it within `exclusively`. Resolves to false if they may have been
-   * delivered.
+   * Relocates the first of these pending messages; call it within `exclusively`. Resolves to the
+   * number processed.
    */
-  async recall(timers: readonly TimerRef[]): Promise<boolean> {
-    const waiting: TimerRef[] = []
-    for (const timer of timers) if (await this.#isPending(timer)) waiting.push(timer)
-    this.#work.signal.throwIfAborted()
-    // They were recalled before, or else delivered.
-    const { storeClock } = this.#broker.store
-    if (waiting.length === 0) return !timers.some(({ dueMs }) => mayHaveBeenDue(storeClock, dueMs))
-    await this.#change(this.#recalled, waiting)
-    return true
+  async relocate(timers: readonly TimerRef[]): Promise<number> {
+    const taken = await this.#work.deliver(this.#relocated, timers)
+    if (typeof taken === 'string') throw new Error(`the log rejected the messages: ${taken}`)
+    await this.#work.drained()
+    return taken
   }
 
-  /** Runs a job that cancels or delivers pending messages; call it within `exclusively`. */
-  end<T>(job: DueJob<T>, items: readonly T[]): Promise<void> {
-    return this.replace(() => this.#work.deliverOthers(job, items))
-  }
-
-  /** Runs any change that cancels or delivers pending messages; call it within `exclusively`. */
-  async replace(change: () => Promise<void>): Promise<void> {
-    try {
-      await change()
-    } finally {
-      this.#cursor.reread()
+  /** Resolves to the function that releases the claim. Call it while no delivery is in flight. */
+  async #acquire(timers: readonly TimerRef[]): Promise<() => void> {
+    for (;;) {
+      const conflict = this.#claims.conflict(timers)
+      if (conflict === null) return this.#claims.take(timers)
+      await conflict
     }
   }
 
-  /**
-   * Relocates the first of these messages; call it within `exclusively`. Resolves to the number
-   * processed.
-   */
-  relocate(timers: readonly TimerRef[]): Promise<number> {
-    return this.#change(this.#relocated, timers.slice(0, MOVES_MAX))
-  }
-
-  async #change(job: DueJob<TimerRef>, timers: readonly TimerRef[]): Promise<number> {
-    const taken = await this.#work.deliver(job, timers)
-    if (typeof taken === 'string') throw new Error(`the log rejected the messages: ${taken}`)
-    await this.#work.drained()
-    this.#cursor.reread()
-    return taken
+  async #hold<R>(
+    timers: readonly TimerRef[],
+    release: () => void,
+    change: (pending: readonly TimerRef[]) => Promise<R>
+  ): Promise<R> {
+    let pending = timers
+    try {
+      pending = await this.#broker.store.lookups.pendingTimers(timers)
+      this.#work.signal.throwIfAborted()
+      return await change(pending)
+    } finally {
+      release()
+      // What the cursor has read ahead from this time on is out of date.
+      const dueMs = pending.reduce((minMs, timer) => Math.min(minMs, timer.dueMs), NEVER)
+      this.#releasedMs = Math.min(this.#releasedMs, dueMs)
+      this.#cursor.changed(dueMs)
+      this.#work.wakeAt(dueMs)
+    }
   }
 
   async #round(): Promise<number> {
@@ -119,8 +151,15 @@ export class TimedDeliveries {
     if (isCorrected)
       for (const misdated of this.#misdated)
         if (await misdated.deliverDue(this.#deliverMisdated)) hasMore = true
-    const due = await this.#cursor.due()
-    if (due.length === 0) return hasMore ? AT_ONCE : this.#cursor.nextMs
+    this.#releasedMs = NEVER
+    if (this.#work.flights.size === 0) this.#reachedMs = -1
+    const all = await this.#cursor.due()
+    if (all.length === 0) return hasMore ? AT_ONCE : this.#cursor.nextMs
+    // Later timers must not overtake a claimed one. Its release starts the next round.
+    const end = all.findIndex(timer => timer.dueMs >= this.#releasedMs || this.#claims.has(timer))
+    if (end === 0) return hasMore ? AT_ONCE : NEVER
+    const due = end < 0 ? all : all.slice(0, end)
+    this.#reachedMs = Math.max(this.#reachedMs, due.at(-1)!.dueMs)
     const taken = await this.#work.deliver(this.#delivery, due)
     if (typeof taken === 'string') return this.#broker.store.storeClock.wallMs() + RETRY_MS
     this.#cursor.pass(taken)
@@ -129,20 +168,12 @@ export class TimedDeliveries {
 
   readonly #deliverMisdated = async (timers: readonly TimerRef[]): Promise<void> => {
     await this.#work.drained()
-    const waiting: TimerRef[] = []
-    for (const timer of timers) if (await this.#isPending(timer)) waiting.push(timer)
-    await this.end(this.#delivery, waiting)
+    await this.#hold(timers, await this.#acquire(timers), pending =>
+      this.#work.deliverAll(this.#delivery, pending)
+    )
   }
 
-  async #isPending(timer: TimerRef): Promise<boolean> {
-    const [found] = await this.#broker.store.lookups.timers(timer, timer.dueMs, 1)
-    return found?.position === timer.position
-  }
-
-  readonly #markOf: DueJob<TimerRef>['markOf'] = timers => ({
-    commands: [{ type: 'timersDone', timers }],
-    isSet: async () => !(await this.#isPending(timers[0]!).catch(() => true))
-  })
+  readonly #markOf = (timers: readonly TimerRef[]): Mark => timersDone(this.#broker.store, timers)
 
   readonly #delivery: DueJob<TimerRef> = {
     readsMax: READS_MAX,
@@ -160,8 +191,6 @@ export class TimedDeliveries {
     }
   }
 
-  readonly #recalled: DueJob<TimerRef> = { markOf: this.#markOf, messageOf: async () => null }
-
   readonly #relocated: DueJob<TimerRef> = {
     moves: true,
     markerOf: message => relocatedMarker(this.#broker, message),
@@ -169,12 +198,19 @@ export class TimedDeliveries {
     markOf: this.#markOf,
     messageOf: async timer => {
       const { store, storeHost } = this.#broker
-      const stored = (await this.#isPending(timer))
-        ? await store.lookups.messageAt(timer.position)
-        : null
+      const stored = await store.lookups.messageAt(timer.position)
       // An unreadable message stays where it is, and keeps pinning the log.
       return stored === null ? 'skip' : relocatedTimerMessage(stored, storeHost)
     }
+  }
+}
+
+/** Returns the mark that ends pending timers. */
+export function timersDone({ lookups }: Store, timers: readonly TimerRef[]): Mark {
+  const first = timers.slice(0, 1)
+  return {
+    commands: [{ type: 'timersDone', timers }],
+    isSet: async () => (await lookups.pendingTimers(first).catch(() => first)).length === 0
   }
 }
 

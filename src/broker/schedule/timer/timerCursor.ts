@@ -45,6 +45,11 @@ export class TimerCursor {
     this.#arrivedMs = Math.min(this.#arrivedMs, earliestDueMs)
   }
 
+  /** Notes that timers from this due time on may have ended. */
+  changed(earliestDueMs: number): void {
+    this.arrived(Math.max(earliestDueMs, this.#from.dueMs))
+  }
+
   /** Resolves to the due messages, the earliest first. */
   async due(): Promise<readonly TimerRef[]> {
     this.#applyArrivals()
@@ -77,11 +82,6 @@ export class TimerCursor {
     this.#goTo(START)
   }
 
-  /** Drops what was read ahead: messages may have been recalled or moved. */
-  reread(): void {
-    this.#goTo(this.#from)
-  }
-
   #goTo(from: TimerRef): void {
     this.#from = from
     this.#ahead = []
@@ -94,7 +94,7 @@ export class TimerCursor {
     if (this.#deferred.size === 0 || (leftMs > 0 && leftMs <= RETRY_MS)) return false
     for (const timer of this.#deferred.values())
       if (compareTimers(timer, this.#from) < 0) this.#from = timer
-    this.reread()
+    this.#ahead = []
     this.#deferred.clear()
     this.#deferredUntilMs = Number.POSITIVE_INFINITY
     return true

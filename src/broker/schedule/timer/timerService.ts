@@ -1,8 +1,9 @@
-import type { TimerRef } from '../../../store/index.ts'
-import type { DueJob } from '../../core/due/index.ts'
+import type { MessageInput, TimerRef } from '../../../store/index.ts'
+import { type DueJob, storeOnce } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { earlyDeliveryAt } from '../../produce/validation/delivery.ts'
 import type { ScheduleContext } from '../context.ts'
-import { TimedDeliveries } from './timedDeliveries.ts'
+import { mayHaveBeenDue, TimedDeliveries, timersDone } from './timedDeliveries.ts'
 
 type Needs = Pick<
   ScheduleContext,
@@ -16,6 +17,9 @@ type Needs = Pick<
   | 'otherGroups'
   | 'storeHost'
 >
+
+/** Maximum number of relocated messages in one entry. */
+const MOVES_MAX = 256
 
 /**
  * Timer messages (`TimerMessageStore` in RocketMQ): the leader delivers, cancels and relocates
@@ -35,37 +39,64 @@ export class TimerService {
   }
 
   /**
-   * Cancels messages. Resolves to true if none of them is pending any more, false if they may have
-   * been delivered, and null if messages were relocated since `moves` was read; look them up again
-   * then. Rejects with NotLeaderError.
+   * Calls `change` with those of the timers that are pending, as `TimedDeliveries.claim` does.
+   * Resolves to null, having done nothing, if messages were relocated since `moves` was read; look
+   * them up again then.
    */
-  recall(timers: readonly TimerRef[], moves = this.moves): Promise<boolean | null> {
-    return this.#exclusively(async deliveries =>
-      moves === this.moves ? await deliveries.recall(timers) : null
-    )
+  async claim<R>(
+    timers: readonly TimerRef[],
+    moves: number,
+    change: (pending: readonly TimerRef[]) => Promise<R>
+  ): Promise<R | null> {
+    return await this.#broker.term
+      .get(TimedDeliveries)
+      .claim(timers, async pending => (moves === this.moves ? await change(pending) : null))
   }
 
   /**
-   * Runs a job that cancels or delivers pending messages, while regular delivery is paused.
-   * Resolves to false, having done nothing, if messages were relocated since `moves` was read.
-   * Rejects like `relocate`.
+   * Cancels messages. Resolves to true if none of them is pending any more, false if they may have
+   * been delivered, and null as `claim` does.
    */
-  end<T>(job: DueJob<T>, items: readonly T[], moves: number): Promise<boolean> {
-    return this.#exclusively(async deliveries => {
-      if (moves !== this.moves) return false
-      await deliveries.end(job, items)
+  recall(timers: readonly TimerRef[], moves = this.moves): Promise<boolean | null> {
+    const { store, term } = this.#broker
+    return this.claim(timers, moves, async pending => {
+      // They were recalled before, or else delivered.
+      if (pending.length === 0)
+        return !timers.some(({ dueMs }) => mayHaveBeenDue(store.storeClock, dueMs))
+      await this.end(term, pending, [])
       return true
     })
   }
 
+  /** Ends claimed timers in one entry with these marker records. Rejects if it is not stored. */
+  async end(
+    term: LeaderTerm,
+    timers: readonly TimerRef[],
+    markers: readonly MessageInput[]
+  ): Promise<void> {
+    const broker = this.#broker
+    const mark = timersDone(broker.store, timers)
+    const stored = storeOnce(broker, term, markers, mark, { moves: true })
+    if (typeof stored !== 'string' && (await stored)) return
+    term.throwIfEnded()
+    throw new Error('the log rejected the cancellation: try again')
+  }
+
   /**
-   * Like `end`, for a change that appends its own entry, and resolves when its outcome is known.
+   * Delivers those of the timers now that are pending. Resolves to their number, or to null as
+   * `claim` does.
    */
-  replace(change: () => Promise<void>, moves: number): Promise<boolean> {
-    return this.#exclusively(async deliveries => {
-      if (moves !== this.moves) return false
-      await deliveries.replace(change)
-      return true
+  async deliverNow(timers: readonly TimerRef[], moves: number): Promise<number | null> {
+    const broker = this.#broker
+    const deliveries = broker.term.get(TimedDeliveries)
+    const job: DueJob<TimerRef> = {
+      markOf: done => timersDone(broker.store, done),
+      messageOf: ({ position }) => earlyDeliveryAt(broker, position)
+    }
+    return await deliveries.exclusively(timers, async pending => {
+      if (moves !== this.moves) return null
+      await deliveries.deliverEarly(job, pending)
+      return pending.length
     })
   }
 
@@ -74,18 +105,17 @@ export class TimerService {
    * stay pending. Resolves to their number, including those that are no longer pending. Rejects
    * with NotLeaderError, or Error if the log rejects them.
    */
-  relocate(timers: readonly TimerRef[]): Promise<number> {
-    return this.#exclusively(async deliveries => {
+  async relocate(timers: readonly TimerRef[]): Promise<number> {
+    const deliveries = this.#broker.term.get(TimedDeliveries)
+    const some = timers.slice(0, MOVES_MAX)
+    return await deliveries.exclusively(some, async pending => {
       try {
-        return await deliveries.relocate(timers)
+        const next = pending[await deliveries.relocate(pending)]
+        return next === undefined ? some.length : some.indexOf(next)
       } finally {
         // Counted at the end: a search during the relocation may have found only the old position.
         this.moves += 1
       }
     })
-  }
-
-  async #exclusively<T>(change: (deliveries: TimedDeliveries) => Promise<T>): Promise<T> {
-    return await this.#broker.term.get(TimedDeliveries).exclusively(change)
   }
 }

@@ -17,6 +17,8 @@ export const SCHEDULED_AT_MS = 'SCHEDULED_AT_MS'
 export const SENT_BY = 'SENT_BY'
 /** Property with the account for which the server in SENT_BY has sent. Only brokers write it. */
 export const SENT_FOR = 'SENT_FOR'
+/** Property of a debounced message: an id of its client, a space, and the number of its call. */
+export const CALL_NUMBER = 'CALL_NUMBER'
 
 const jobFields = {
   topic: text(),
@@ -63,7 +65,11 @@ const cancelFields = {
   /** Why it is not `cancelled`; otherwise empty. */
   reason: text()
 }
-const cancelListFields = { messages: list(bean('Cancellation', cancelFields)) }
+const cancelListFields = {
+  messages: list(bean('Cancellation', cancelFields)),
+  /** The `after` of the request that continues this one; empty if none is needed. */
+  next: text()
+}
 export interface CancelList extends BeanOf<typeof cancelListFields> {}
 export const CancelList: Bean<CancelList> = bean('CancelList', cancelListFields)
 

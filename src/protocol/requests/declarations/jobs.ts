@@ -39,10 +39,12 @@ export const jobRequests = {
   }),
   /**
    * Like SEND_JOB with a `deduplicationKey`, but with `mode` instead of `withinMs`. If the key's
-   * last message still waits, UNIQUE stores nothing, and DEBOUNCE replaces that message.
+   * last message still waits, UNIQUE stores nothing, and DEBOUNCE replaces that message. With
+   * `keepsQueue`, it goes to that message's queue until all groups have passed it. With
+   * `lookUpOnly`, DEBOUNCE ends that message and stores none: the key has moved to another group.
    */
   SEND_UNIQUE: define(31_051, ['leader', 'writes'], {
-    fields: { ...job, deduplicationKey: text, mode: text },
+    fields: { ...job, deduplicationKey: text, mode: text, keepsQueue: flag, lookUpOnly: flag },
     response: sent,
     permission: { ...sending, topic: 'b', text: `to replace a message: ${OTHER_ACCOUNTS}` }
   }),
@@ -50,11 +52,12 @@ export const jobRequests = {
    * Completes the message at the log position `offset` for a group, and stores the messages of the
    * body (a batch) in the same entry. Their `topics` and `queueIds` (-1: any) are separated by `;`.
    * The response has the `attemptId` and the space-separated `messageIds` of the first completion.
+   * `digest` tells messages with one id apart. Missing topics are created only with `newTopicQueues`.
    */
   COMPLETE_MESSAGE: define(710_096, ['leader', 'writes', 'repeatable'], {
     fields: {
       ...{ consumerGroup: text, topic: text, messageId: text, offset: long, attemptId: text },
-      ...{ topics: optText, queueIds: optText, newTopicQueues: optInt }
+      ...{ topics: optText, queueIds: optText, newTopicQueues: optInt, digest: optText }
     },
     response: { attemptId: optText, messageIds: optText },
     permission: {
@@ -109,7 +112,8 @@ export const jobRequests = {
     }
   }),
   CANCEL_MESSAGES: define(710_055, ['leader', 'writes', 'repeatable', 'searches'], {
-    fields: selector,
+    // With `isPaged`, it cancels a part of many messages, and continues from `after`.
+    fields: { ...selector, isPaged: flag, after: optText },
     responseBody: bodies.CancelList,
     permission: { ...owner, text: `${ofRetries} cancelled` }
   }),

@@ -1,0 +1,194 @@
+import { AuthError, mayUseMessage, type Sender } from '../../../access/index.ts'
+import {
+  decodeStoredMessage,
+  MessageProperty,
+  type RemotingCommand,
+  SystemTopic
+} from '../../../protocol/index.ts'
+import { type Command, hiddenReason, subjectOf, type TimerRef } from '../../../store/index.ts'
+import type { EarlierSend } from '../../produce/jobs/duplicates.ts'
+import type { Replaced } from '../../produce/jobs/markedSends.ts'
+import {
+  cancelledMarker,
+  earlierMarker,
+  wasCancelled,
+  wasReplaced
+} from '../../produce/jobs/markers.ts'
+import type { ScheduleContext } from '../context.ts'
+import type { TimerService } from '../timer/index.ts'
+import { type CancelMarks, type Deliveries, TooManyMarksError } from './cancelMarks.ts'
+import {
+  type Copy,
+  findCopies,
+  findRetried,
+  findWaiting,
+  groupsOf,
+  isPassed,
+  timerOf
+} from './copies.ts'
+
+/** What the entry of a new message contains about the last one of its key. */
+export interface Replacement extends Replaced {
+  /** The queue for the new message; null for the one that its client chose. */
+  readonly queueId: number | null
+}
+
+/** A debounced send. */
+export interface Successor {
+  /** Its deduplication key. */
+  readonly key: string
+  readonly sender: Sender
+  readonly shardingKey: string | undefined
+  /** Whether it may go to the queue of the last message. */
+  readonly keepsQueue: boolean
+}
+
+/** Stores the new message. Resolves to its response, when the outcome is known. */
+type Write = (replacement: Replacement | null) => Promise<RemotingCommand | null>
+type Result = { readonly response: RemotingCommand | null } | null
+
+/**
+ * Ensures that the last value of a key runs last. The entry of a new message also deals with the
+ * previous one, wherever that is:
+ *
+ *   delayed                      cancels it
+ *   in its queue, not yet taken  hides it; a group that keeps the order gets both instead
+ *   waiting for a retry          cancels the retry
+ *   running                      stores a marker, which drops any later retry (`isReplacedRetry`)
+ */
+export class Debouncer {
+  readonly #broker: ScheduleContext
+  readonly #timers: TimerService
+  readonly #marks: CancelMarks
+  readonly #deliveries: Deliveries
+
+  constructor(
+    broker: ScheduleContext,
+    timers: TimerService,
+    marks: CancelMarks,
+    deliveries: Deliveries
+  ) {
+    this.#broker = broker
+    this.#timers = timers
+    this.#marks = marks
+    this.#deliveries = deliveries
+  }
+
+  /**
+   * Calls `write` once. Resolves to null instead if messages were relocated since `moves` was read.
+   * Rejects with AuthError if `last` is delayed and belongs to another account.
+   */
+  async replace(last: EarlierSend, next: Successor, moves: number, write: Write): Promise<Result> {
+    const { gate, store, storeHost, topics } = this.#broker
+    const { topic, key: messageId, dueMs, physicalOffset: position } = last
+    const { properties } = decodeStoredMessage(last.bytes)
+    const isOwner = mayUseMessage(gate, next.sender, 'change', topic, properties)
+    // More queues would otherwise lead the key to a shorter one.
+    const follows =
+      next.keepsQueue &&
+      next.shardingKey === properties.get(MessageProperty.SHARDING_KEY) &&
+      last.queueId < (topics.find(topic)?.writeQueueNums ?? 0)
+    const queueId = follows ? last.queueId : null
+    const timers = dueMs === null ? [] : [{ dueMs, position }]
+    const delayed = await this.#timers.claim(timers, moves, async pending => {
+      if (pending.length === 0) return 'ended'
+      if (!isOwner)
+        throw new AuthError(
+          `the waiting message with this key in ${topic} belongs to another account`
+        )
+      const markers = [cancelledMarker({ topic, messageId }, storeHost)]
+      return { response: await write({ markers, commands: endOf(pending), queueId }) }
+    })
+    if (delayed !== 'ended') return delayed
+    const copy = { ...last, messageId }
+    if (!isOwner || (await wasCancelled(store, copy)) || (await wasReplaced(store, copy)))
+      return { response: await write(null) }
+    return await this.#replaceDelivered(last, next.key, queueId, moves, write)
+  }
+
+  async #replaceDelivered(
+    last: EarlierSend,
+    key: string,
+    queueId: number | null,
+    moves: number,
+    write: Write
+  ): Promise<Result> {
+    const { store, storeHost } = this.#broker
+    const { topic } = last
+    const selection = { topic, key: last.key, isId: true }
+    const groups = groupsOf(this.#broker, topic)
+    // In the order in which a retry moves, so that it cannot slip through.
+    const inLevels = await findWaiting(store, SystemTopic.SCHEDULE, selection)
+    const timed = await findWaiting(store, SystemTopic.TIMER, selection)
+    return await this.#timers.claim(timed.map(timerOf), moves, async pending => {
+      const unread: Copy[] = []
+      for (const group of groups)
+        for (const retry of await findRetried(store, selection, group))
+          if (!isPassed(store, retry, group)) unread.push(retry)
+      let isQueued = false
+      for (const copy of await findCopies(store, topic, selection)) {
+        const behind = groups.filter(group => !isPassed(store, copy, group))
+        if (groups.length > 0 && behind.length === 0) continue
+        isQueued = true
+        const isInOrder =
+          queueId !== null && groups.length > 0 && behind.every(each => this.#orders(each, copy))
+        if (!isInOrder && this.#marks.obstacleOf(copy) === null) unread.push(copy)
+      }
+      const hidden = await this.#admitted([...inLevels, ...unread])
+      const retries = [
+        ...timed.filter(copy => pending.some(({ position }) => position === copy.physicalOffset)),
+        ...hidden.filter(copy => inLevels.includes(copy))
+      ]
+      const response = await write({
+        markers: [
+          earlierMarker(last, key, true, storeHost),
+          ...retries.map(retry => cancelledMarker(retry, storeHost))
+        ],
+        commands: [...endOf(pending), ...this.#marks.markOf(hidden).commands],
+        queueId: isQueued ? queueId : null
+      })
+      this.#revoke(topic, groups, hidden)
+      return { response }
+    })
+  }
+
+  /** Returns whether a group finishes the copy before it begins a later one of its key and queue. */
+  #orders(group: string, { stored }: Copy): boolean {
+    const { tables, raft } = this.#broker.store
+    if (this.#deliveries.forGroup(stored.topic, group).keyOrder !== undefined)
+      return stored.properties.has(MessageProperty.SHARDING_KEY)
+    return tables.lockOwner(group, stored, raft.timeMs()) !== null
+  }
+
+  /** Resolves to the copies to hide; none if the quota for marks is used up, which it has logged. */
+  async #admitted(copies: readonly Copy[]): Promise<Copy[]> {
+    const { tables } = this.#broker.store
+    const visible = copies.filter(copy => hiddenReason(tables, subjectOf(copy.stored)) === null)
+    try {
+      if (visible.length > 0) await this.#marks.admit(visible)
+      return visible
+    } catch (error) {
+      // Rejecting the send would lose the newest value for certain.
+      if (error instanceof TooManyMarksError) return []
+      throw error
+    }
+  }
+
+  /** Makes consumers drop the hidden copies that they have prefetched. */
+  #revoke(topic: string, groups: readonly string[], copies: readonly Copy[]): void {
+    const { tables } = this.#broker.store
+    const messages = copies
+      .map(({ stored }) => stored)
+      .filter(each => each.topic === topic && hiddenReason(tables, subjectOf(each)) !== null)
+    if (messages.length === 0) return
+    for (const group of groups)
+      this.#deliveries
+        .forGroup(topic, group)
+        .hasBegun(topic, group, messages, true)
+        .catch(() => {})
+  }
+}
+
+function endOf(timers: readonly TimerRef[]): Command[] {
+  return timers.length === 0 ? [] : [{ type: 'timersDone', timers }]
+}

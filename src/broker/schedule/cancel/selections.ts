@@ -1,0 +1,130 @@
+/**
+ * Finds the messages that a request names. A key may select any number of them, so they come in
+ * pages. A page names each message by its id, which follows it wherever it moves meanwhile.
+ */
+import {
+  decodeStoredMessage,
+  getPhysicalOffset,
+  MessageProperty,
+  offsetIdOf,
+  SystemTopic
+} from '../../../protocol/index.ts'
+import { MARKERS_TOPIC, type Store } from '../../../store/index.ts'
+import { lastSent, sendOfMarker } from '../../produce/jobs/duplicates.ts'
+import { markerName, relocatedName, unreadableError } from '../../produce/jobs/markers.ts'
+import { type Selection, TooManyCopiesError } from './copies.ts'
+
+/** Maximum number of records that a page inspects. */
+const PAGE_MAX = 500
+
+export interface Page {
+  readonly selections: Selection[]
+  /** The `after` of the next page; empty on the last one. */
+  readonly next: string
+}
+
+/** A key in a topic of the key index. */
+type Source = readonly [topic: string, key: string]
+
+/** Resolves to a page of the messages that have a key. `after` is empty for the first page. */
+export async function pageOfKey(
+  store: Store,
+  topic: string,
+  key: string,
+  after: string
+): Promise<Page> {
+  const selections = new Map<string, Selection>()
+  const sources = [SystemTopic.SCHEDULE, SystemTopic.TIMER, topic].map(
+    (where): Source => [where, key]
+  )
+  const next = await scan(store, topic, sources, after, bytes => {
+    const stored = decodeStoredMessage(bytes)
+    const id = stored.properties.get(MessageProperty.UNIQ_KEY)
+    // The index cannot find a message by its offset id.
+    const only = id === undefined ? { position: stored.physicalOffset } : { withKey: key }
+    const name = id ?? offsetIdOf(stored)
+    selections.set(name, { topic, key: name, isId: true, ...only })
+  })
+  return { selections: [...selections.values()], next }
+}
+
+/**
+ * Resolves to a page of the messages that were sent with a deduplication key: the newest one, and
+ * the earlier ones for which `isOpen` holds.
+ */
+export async function pageOfDeduplicationKey(
+  store: Store,
+  topic: string,
+  key: string,
+  after: string,
+  isOpen: (selection: Selection) => Promise<boolean>
+): Promise<Page> {
+  const sent = markerName('sent', topic, key)
+  const earlier = markerName('earlier', topic, key)
+  const sources = [sent, relocatedName(sent), earlier].map((name): Source => [MARKERS_TOPIC, name])
+  const markers: Buffer[] = []
+  const next = await scan(store, topic, sources, after, marker => markers.push(marker))
+  const unique = after === '' ? await lastSent(store, markerName('unique', topic, key), 0) : null
+  const ids = new Set(unique === null ? [] : [unique.key])
+  for (const marker of markers) {
+    const { body, properties } = decodeStoredMessage(marker)
+    const isEarlier = properties.get(MessageProperty.KEYS)!.includes(earlier)
+    const id = isEarlier ? body.toString() : await idAfter(store, topic, marker)
+    if (id !== null) ids.add(id)
+  }
+  const selections: Selection[] = []
+  for (const id of ids) {
+    const selection = { topic, key: id, isId: true }
+    const isNewest = after === '' && selections.length === 0
+    if (isNewest || (await isOpen(selection))) selections.push(selection)
+  }
+  return { selections, next }
+}
+
+async function idAfter(store: Store, topic: string, marker: Buffer): Promise<string | null> {
+  const sent = await sendOfMarker(store, marker).catch((error: unknown) => {
+    // A message that was still pending when its segment was trimmed has a newer marker.
+    if (getPhysicalOffset(marker, 0) < store.runtime().logStartPosition) return null
+    throw error
+  })
+  return sent?.topic === topic ? sent.key : null
+}
+
+/** Visits the records of one page, newest first in each source. Resolves to `Page.next`. */
+async function scan(
+  store: Store,
+  origin: string,
+  sources: readonly Source[],
+  after: string,
+  visit: (record: Buffer) => void
+): Promise<string> {
+  const logStart = store.tables.trim.position
+  const [startThen, ...cursor] = after.split(' ').map(Number)
+  // A trim deletes the old copies of relocated messages, whose new ones are before the cursor.
+  const [first = 0, before] = after !== '' && startThen === logStart ? cursor : []
+  let left = PAGE_MAX
+  for (const [at, [topic, key]] of sources.entries()) {
+    if (at < first) continue
+    if (left === 0) return `${logStart} ${at}`
+    let position = -1
+    const { unreadable, isCut } = await store.lookups.query({
+      topic,
+      key,
+      origin,
+      maxMessages: left,
+      beginTimestamp: 0,
+      endTimestamp: Number.MAX_SAFE_INTEGER,
+      beforePosition: at === first ? before : undefined,
+      visit(record) {
+        left -= 1
+        position = getPhysicalOffset(record, 0)
+        visit(record)
+      }
+    })
+    if (unreadable > 0) throw unreadableError()
+    if (isCut !== true) continue
+    if (position < 0) throw new TooManyCopiesError(`too many keys collide with ${key}: use ids`)
+    return `${logStart} ${at} ${position}`
+  }
+  return ''
+}
