@@ -116,7 +116,9 @@ export const offsetAdminHandlers: Handlers<AdminContext> = {
       for (const [queueId, offset] of queues) offsets.push({ group, topic: name, queueId, offset })
       if (offsets.length === 0) continue
       await withRecordedMove(term, store, { topic: name, group }, offsets, () =>
-        term.execute({ type: 'setOffsets', offsets: endingBatches(store, offsets) }).then(() => null)
+        term
+          .execute({ type: 'setOffsets', offsets: endingBatches(store, offsets) })
+          .then(() => null)
       )
     }
     broker.logger.info('Consumer offsets cloned', { from, group, topic, by: caller.address })

@@ -21,6 +21,7 @@ import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../../core/d
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
+import { isReplacedRetry } from '../../produce/jobs/markers.ts'
 import type { ConsumeContext } from '../context.ts'
 import {
   deadMessage,
@@ -252,6 +253,7 @@ export class Revival {
       return null
     }
     if (dropIfHidden(store, subjectIn(stored, group)) !== null) return null
+    if (await isReplacedRetry(store, stored, group)) return null
     if (isLeased(store, checkpoint)) {
       await topics.ensureRetry(group, Math.max(1, settings.retryQueueNums), false)
       const failure = isReleased(checkpoint) ? null : boundedFailure(LEASE_LOST)
