@@ -2,9 +2,9 @@
  * Chains of atomic steps. A step's handler completes its message and sends the next step to a topic
  * of another kind. Whatever dies, each step is stored exactly once.
  */
-import type { Client, Delivery } from '../../src/client/index.ts'
+import type { Client, Completion, Delivery } from '../../src/client/index.ts'
 import { MessageProperty } from '../../src/protocol/index.ts'
-import { CLUSTER } from './cluster.ts'
+import { CLUSTER, SENDS_PER_SECOND } from './cluster.ts'
 import { check } from './command.ts'
 import type { World } from './world.ts'
 
@@ -20,6 +20,7 @@ export const STEP_TOPICS = [
 export const HABITS = ['plain', 'failsBefore', 'failsAfter', 'lingers'] as const
 /** A handler that lingers delays its acknowledgement by this time, ms. */
 const LINGER_MS = 200
+const SINK = 'step-sink'
 
 type Step = [chain: string, habit: (typeof HABITS)[number]]
 
@@ -31,8 +32,8 @@ export class Chains {
   /** The id of each step that was received, and its queue and offset if it was no retry. */
   readonly #ids = new Map<string, string>()
   readonly #positions = new Map<string, string>()
-  /** Log positions of the deliveries whose completion was stored. */
-  readonly #completed = new Set<number>()
+  /** Offset ids of the deliveries whose completion was stored. */
+  readonly #completed = new Set<string>()
   #workers: Client | null = null
   #isUsed = false
   #isReplayed = false
@@ -62,6 +63,7 @@ export class Chains {
     const world = this.#world
     await world.settle()
     for (const [name, attribute] of STEP_TOPICS) await world.updateTopic(name, 2, '-a', attribute)
+    if (world.cluster.layout.hasQuota) await world.updateTopic(SINK, 1)
     const bound = '+lite.bind.topic=step-lite,+lite.sub.wildcard=true'
     await world.mqadmin('updateSubGroup', '-c', CLUSTER, '-g', 'step-lite', '--attributes', bound)
     this.#isUsed = true
@@ -113,14 +115,33 @@ export class Chains {
     const [topic] = STEP_TOPICS[at + 1] ?? []
     if (topic === undefined) return void this.#open.delete(chain)
     if (habit === 'failsBefore' && delivery.attempt === 1) throw new Error('before its completion')
-    const key = topic === 'step-lite' ? { liteTopic: chain } : { shardingKey: chain }
-    const { isDuplicate } = await delivery.complete({
-      send: [{ topic, value: [chain, habit], ...key }]
-    })
+    const { isDuplicate } = await this.#complete(delivery, topic, [chain, habit], at)
     world.count(isDuplicate ? 'steps completed again' : 'steps completed')
-    if (!isDuplicate) this.#completed.add(delivery.message.commitLogOffset)
+    if (!isDuplicate) this.#completed.add(delivery.message.offsetMessageId)
     if (habit === 'lingers') await this.#linger()
     if (habit === 'failsAfter') throw new Error('after its completion')
+  }
+
+  /** Sends the next step with the first key that belongs to the broker group of the delivery. */
+  async #complete(
+    { complete }: Delivery,
+    topic: string,
+    value: Step,
+    at: number
+  ): Promise<Completion> {
+    // These make the account's next steps wait for its quota.
+    const count = at === 0 && this.#world.cluster.layout.hasQuota ? 2 * SENDS_PER_SECOND : 0
+    const extra = Array.from({ length: count }, () => ({ topic: SINK, value: 0 }))
+    for (let suffix = 0; ; suffix++) {
+      const name = `${value[0]}-${suffix}`
+      const key = topic === 'step-lite' ? { liteTopic: name } : { shardingKey: name }
+      try {
+        return await complete({ send: [{ topic, value, ...key }, ...extra] })
+      } catch (error) {
+        if (/quota/.test(String(error))) this.#fail(error)
+        if (!/belongs to/.test(String(error))) throw error
+      }
+    }
   }
 
   /** Never resolves if the handler's process dies meanwhile. */
@@ -133,7 +154,7 @@ export class Chains {
   #receive(step: string, { message }: Delivery): void {
     const { messageId, queue, queueOffset, commitLogOffset } = message
     this.#world.cluster.log.add('RECEIVED', message.topic, step, { messageId, commitLogOffset })
-    const isRedelivered = this.#completed.has(commitLogOffset) && !this.#isReplayed
+    const isRedelivered = this.#completed.has(message.offsetMessageId) && !this.#isReplayed
     check(!isRedelivered, `${step} was delivered after its completion`)
     const isSame = (known: Map<string, string>, value: string): boolean =>
       known.set(step, known.get(step) ?? value).get(step) === value

@@ -14,23 +14,43 @@ export const SEGMENT_BYTES = 65_536
 /** How long a killed broker stays down, ms. Its group elects another leader meanwhile. */
 const DOWN_MS = 2_500
 const POLL_MS = 50
+export const SENDS_PER_SECOND = 10
 
-/** A name server, a broker group and clients, on the simulation's time, disks and network. */
+/** The only account of a cluster with access control. */
+export const ACCOUNT = { accessKey: 'admin', secretKey: 'password-of-admin' }
+
+export interface Layout {
+  /** Members of the first broker group. */
+  readonly members: number
+  /** Whether there is a second broker group, of one member. */
+  readonly hasTwoGroups?: boolean
+  /** Whether all clients share an account with a quota for sends. */
+  readonly hasQuota?: boolean
+}
+
+/** A name server, broker groups and clients, on the simulation's time, disks and network. */
 export class ModelCluster {
   readonly scheduler = new Scheduler()
   readonly log = new LogRecorder(() => this.scheduler.nowMs)
   /** The platform of producers and operators. */
   readonly platform: Platform
+  readonly layout: Layout
+  /** Options of all clients. */
+  readonly credentials: Partial<typeof ACCOUNT>
   readonly #network: SimNetwork
   readonly #machines: Machine[] = []
   readonly #nameServer: Machine
   readonly #members: Machine[]
+  readonly #second: Machine[]
   readonly #workers: Machine
   readonly #running = new Map<Machine, Broker>()
   readonly #fail: (text: string) => void
   #skippedMs = 0
 
-  constructor(members: number, dice: Dice, fail: (text: string) => void) {
+  constructor(layout: Layout, dice: Dice, fail: (text: string) => void) {
+    const { members, hasTwoGroups, hasQuota } = layout
+    this.layout = layout
+    this.credentials = hasQuota ? ACCOUNT : {}
     this.#fail = fail
     this.#network = new SimNetwork(this.scheduler, dice.fork('network'), {
       latencyMs: dice.skewed(0.1, 3),
@@ -45,6 +65,7 @@ export class ModelCluster {
       return made
     }
     this.#members = Array.from({ length: members }, (_, at) => machine(`n${at}`, 10 + at))
+    this.#second = hasTwoGroups ? [machine('second', 15)] : []
     this.#nameServer = machine('ns', 20)
     this.#workers = machine('workers', 31)
     this.platform = this.#spawn(machine('client', 30)).platform
@@ -55,16 +76,23 @@ export class ModelCluster {
     return this.platform.clock.wallMs()
   }
 
-  /** Resolves when the group has a leader. */
+  /** Resolves when each group has a leader. */
   async start(): Promise<void> {
     const process = this.#spawn(this.#nameServer)
     const config = NamesrvConfig.parse(new Map(), { userHome: '/ns', rocketmqHome: '/ns' })
     await new NameServer(config, process.platform, this.#logger(process)).start()
-    await Promise.all(this.#members.map(machine => this.#startBroker(machine)))
-    await this.#elected()
+    await Promise.all([...this.#members, ...this.#second].map(each => this.#startBroker(each)))
+    for (const group of this.#second.length > 0 ? [this.#members, this.#second] : [this.#members]) {
+      const [, leader] = await this.#elected(group)
+      if (!this.layout.hasQuota) continue
+      await this.scheduler.delay(POLL_MS)
+      await leader.quotas.change(ACCOUNT.accessKey, () => ({
+        sendMessagesPerSecond: SENDS_PER_SECOND
+      }))
+    }
   }
 
-  /** Stops or kills the leader, and resolves when it is back and the group has a leader. */
+  /** Stops or kills the first group's leader. Resolves when it is back and the group has a leader. */
   async restartLeader(how: 'stop' | 'kill'): Promise<void> {
     const [machine, broker] = await this.#elected()
     this.log.add('FAULT', machine.name, how)
@@ -88,9 +116,9 @@ export class ModelCluster {
     for (const machine of this.#machines) machine.wallOffsetMs += ms
   }
 
-  async #elected(): Promise<[Machine, Broker]> {
+  async #elected(group = this.#members): Promise<[Machine, Broker]> {
     for (;;) {
-      const found = [...this.#running].find(([, broker]) => broker.term.isActive)
+      const found = [...this.#running].find(([at, { term }]) => group.includes(at) && term.isActive)
       if (found !== undefined) return found
       await this.scheduler.delay(POLL_MS)
     }
@@ -98,15 +126,23 @@ export class ModelCluster {
 
   async #startBroker(machine: Machine): Promise<void> {
     const process = this.#spawn(machine)
+    const group = this.#second.includes(machine) ? this.#second : this.#members
+    const user = JSON.stringify({ username: ACCOUNT.accessKey, password: ACCOUNT.secretKey })
+    const accounts = {
+      authenticationEnabled: 'true',
+      authorizationEnabled: 'true',
+      initAuthenticationUser: user
+    }
     const entries = Object.entries({
+      ...(this.layout.hasQuota ? accounts : {}),
       brokerClusterName: CLUSTER,
-      brokerName: 'b',
+      brokerName: group === this.#members ? 'b' : 'c',
       brokerIP1: machine.ip,
       listenPort: '10911',
       namesrvAddr: NAME_SERVER,
       enableDLegerCommitLog: 'true',
       dLegerGroup: 'g',
-      dLegerPeers: this.#members.map(({ name, ip }) => `${name}-${ip}:40911`).join(';'),
+      dLegerPeers: group.map(({ name, ip }) => `${name}-${ip}:40911`).join(';'),
       dLegerSelfId: machine.name,
       storePathRootDir: '/store',
       mappedFileSizeCommitLog: String(SEGMENT_BYTES),

@@ -1,5 +1,5 @@
 /** Shrunk scenarios that have found a bug. Seeds would change whenever a command is added. */
-import { type Scenario, type Step, scenarioOf } from './run.ts'
+import type { Scenario, Step } from './run.ts'
 
 function send(fields: Partial<Extract<Step, ['send', unknown]>[1]> = {}): Step {
   const plain = { topic: 0, key: 'k0', priority: 0, failures: 0, delay: 'none' } as const
@@ -7,8 +7,67 @@ function send(fields: Partial<Extract<Step, ['send', unknown]>[1]> = {}): Step {
 }
 
 export const FOUND: Readonly<Record<string, Scenario>> = {
-  'a consumer that starts while its topic is recreated does not pull and pop it': scenarioOf(73),
-  'retention does not relocate a completed message beyond the markers of its step': scenarioOf(92),
+  'a consumer that starts while its topic is recreated does not pull and pop it': {
+    kinds: ['compacted', 'priority'],
+    members: 3,
+    timing: 3878,
+    steps: [
+      ['resend', { group: 3 }],
+      ['recreateTopic', { topic: 1 }],
+      ['transaction', { topic: 1, key: 'k0', failures: 1, end: 'commit' }],
+      send({ key: 'k1', priority: 1, deduplication: 'd1', withinMs: 3000 }),
+      ['killConsumers', { afterMs: 0 }],
+      ['skip', { group: 2 }],
+      ['reset', { group: 1, time: 2 }],
+      send({ key: 'k1', failures: 1, delay: 'level', deduplication: 'd0', withinMs: 3000 }),
+      ['reset', { group: 7, time: 9 }]
+    ]
+  },
+  'retention does not relocate a completed message beyond the markers of its step': {
+    kinds: ['ordinary'],
+    members: 1,
+    timing: 6172,
+    steps: [
+      send({ key: 'k2', priority: 1, failures: 3, delay: 'timer' }),
+      send({ priority: 1, failures: 2, delay: 'level' }),
+      send({ key: 'k2', priority: 1, failures: 1, deduplication: 'd0' }),
+      ['restart', { how: 'kill', afterMs: 17 }],
+      ['resend', { group: 9 }],
+      ['resend', { group: 11 }],
+      ['addQueue', { topic: 0 }],
+      send({ key: 'k1', failures: 2, delay: 'timer', deduplication: 'd0' }),
+      ['resend', { group: 5 }],
+      ['wait', { ms: 5 }],
+      ['addQueue', { topic: 0 }],
+      ['toggleConsumer', { group: 9 }],
+      send({ failures: 1, delay: 'timer', deduplication: 'd0' }),
+      send({ key: 'k1', failures: 3, delay: 'timer' }),
+      ['toggleConsumer', { group: 8 }],
+      ['wait', { ms: 5 }],
+      ['toggleConsumer', { group: 8 }],
+      ['addQueue', { topic: 0 }],
+      ['resend', { group: 2 }],
+      ['killConsumers', { afterMs: 8 }],
+      ['recreateTopic', { topic: 0 }],
+      ['wait', { ms: 5 }],
+      ['cancel', { topic: 0, age: 2, by: 'messageId' }],
+      ['toggleConsumer', { group: 5 }],
+      [
+        'chain',
+        { habits: ['plain', 'lingers', 'failsAfter'], fault: 'killConsumers', afterMs: 56 }
+      ],
+      ['toggleConsumer', { group: 8 }],
+      ['resend', { group: 6 }],
+      send({ failures: 1, delay: 'timer' }),
+      ['transaction', { topic: 0, key: 'k2', failures: 0, end: 'checkRollsBack' }],
+      send({ key: 'k1', priority: 2, failures: 3, withinMs: 3000 }),
+      ['skip', { group: 0 }],
+      ['cancel', { topic: 0, age: 0, by: 'messageId' }],
+      ['trim', {}],
+      send({ key: 'k1', priority: 2, failures: 1, delay: 'timer', deduplication: 'd0' }),
+      send({ failures: 2, deduplication: 'd0', withinMs: 3000 })
+    ]
+  },
   'a lite consumer that starts while the only broker is down waits for it': {
     kinds: ['lite'],
     members: 1,

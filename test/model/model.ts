@@ -27,6 +27,7 @@ export interface Message {
   /** Null until the send has returned, and for ticks. */
   id: string | null
   queueId: number | null
+  brokerName: string | null
   /** `open`: a transaction awaits its check. `void`: it never enters a queue. */
   state: 'stored' | 'open' | 'void'
   /** Whether retention or a cancellation may have removed it from its queue. */
@@ -188,6 +189,9 @@ export class Group {
     return this.required().find(other => {
       const { isResent, attempt, mayRepeat, mayBeReturned } = this.expected.get(other)!
       if (other === message || isResent || other.mayBeTwice) return false
+      // Each broker group orders only its own messages.
+      const isKnown = other.brokerName !== null && message.brokerName !== null
+      if (isKnown ? other.brokerName !== message.brokerName : this.topic.haveKeysMoved) return false
       if (kind === 'priority') {
         const own = this.expected.get(message)!
         // Retries ignore priorities, and a running consumer may have fetched the lower one before.
@@ -218,6 +222,8 @@ export class Topic {
   /** The message that holds each deduplication key, and when it was sent. */
   readonly deduplicated = new Map<string, { message: Message; fromMs: number; byMs: number }>()
   queues = 0
+  /** Whether messages of one key may be in different broker groups. */
+  haveKeysMoved: boolean = false
 
   constructor(kind: Kind) {
     this.name = kind
@@ -237,6 +243,7 @@ export class Topic {
       byMs: Number.POSITIVE_INFINITY,
       id: null,
       queueId: null,
+      brokerName: null,
       state: 'stored',
       mayBeGone: false,
       mayBeTwice: false,

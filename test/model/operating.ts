@@ -1,6 +1,6 @@
 /** Commands of consumers and operators. */
 import fc from 'fast-check'
-import { Admin } from '../../src/client/index.ts'
+import { Admin, type SendResult } from '../../src/client/index.ts'
 import { CLUSTER, NAME_SERVER, SEGMENT_BYTES } from './cluster.ts'
 import { check, command, groupAt, index, pick, topicAt } from './command.ts'
 import { allowRepeats, type Group, type Message, precedes, type Topic } from './model.ts'
@@ -140,6 +140,7 @@ export const addQueue = command(1, { topic: index }, async (world, args) => {
   if (topic.kind === 'compacted') return
   await world.settle()
   topic.queues += 1
+  topic.haveKeysMoved ||= world.cluster.layout.hasTwoGroups === true
   await world.updateTopic(topic.name, topic.queues)
 })
 
@@ -147,12 +148,22 @@ export const addQueue = command(1, { topic: index }, async (world, args) => {
 export const trim = command(1, {}, async world => {
   await (world.counts.has('deduplication keys') ? world.skipTime(HOLD_MS) : world.settle())
   await world.updateTopic(FILLER, 1)
-  const admin = new Admin({ nameServers: NAME_SERVER, platform: world.cluster.platform })
-  const fill = () => world.mq.send(FILLER, 'x'.repeat(SEGMENT_BYTES / 3))
-  const { queue, queueOffset } = await fill()
-  for (let count = 0; count < 3; count++) await fill()
+  const { platform, credentials, layout } = world.cluster
+  const admin = new Admin({ nameServers: NAME_SERVER, platform, ...credentials })
+  const firsts: SendResult[] = []
+  for (const brokerName of layout.hasTwoGroups ? ['b', 'c'] : ['b']) {
+    const queue = { topic: FILLER, brokerName, queueId: 0 }
+    const fill = () => world.mq.send(FILLER, 'x'.repeat(SEGMENT_BYTES / 3), { queue })
+    firsts.push(await fill())
+    for (let count = 0; count < 3; count++) await fill()
+  }
+  const isKept = async (): Promise<boolean> => {
+    for (const { queue, queueOffset } of firsts)
+      if ((await admin.messages.minOffset(queue)) <= queueOffset) return true
+    return false
+  }
   const deadlineMs = world.nowMs + TRIM_MS_MAX
-  for (let ms = 200; (await admin.messages.minOffset(queue)) <= queueOffset; ms *= 1.5) {
+  for (let ms = 200; await isKept(); ms *= 1.5) {
     check(world.nowMs < deadlineMs, 'retention does not delete the log')
     await world.settle()
     await world.mqadmin('deleteExpiredCommitLog', '-c', CLUSTER)

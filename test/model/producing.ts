@@ -2,7 +2,9 @@
 import fc from 'fast-check'
 import type { JobOptions, TransactionalSend } from '../../src/client/index.ts'
 import { HABITS, STEP_TOPICS } from './chains.ts'
+import { SENDS_PER_SECOND } from './cluster.ts'
 import { check, command, index, pick, topicAt } from './command.ts'
+import { DRAFT_TOPICS, type DraftTopic } from './drafts.ts'
 import { allowRepeats, type Message, RETRIES, TICK_PERIOD_MS, type Topic } from './model.ts'
 import { KEYS, type World } from './world.ts'
 
@@ -89,9 +91,61 @@ export const send = command(
       topic.deduplicated.set(deduplication, { message, fromMs: startMs, byMs: endMs })
     message.id = result.messageId
     message.queueId = result.queue.queueId
+    message.brokerName = result.queue.brokerName
     if (delay === 'none') message.byMs = endMs
     // A restart has held up the send beyond its due time.
     else if (endMs > fromMs) message.mayBeTwice = true
+  }
+)
+
+/** Sends several messages at once. With a quota, some of them are throttled. */
+export const burst = command(
+  1,
+  { topic: index, count: fc.constantFrom(3, 3, 2.5 * SENDS_PER_SECOND), failures },
+  async (world, { topic, count, failures }) => {
+    const plain = { topic, delay: 'none', deduplication: null, withinMs: 60_000 } as const
+    const length = world.cluster.layout.hasQuota ? count : 3
+    await Promise.all(
+      Array.from({ length }, (_, at) =>
+        send.run(world, {
+          ...plain,
+          key: pick(KEYS, at),
+          priority: at % 3,
+          failures: at === 0 ? failures : 0
+        })
+      )
+    )
+  }
+)
+
+/** Sends debounced values of one key without awaiting them, while something gets in their way. */
+export const debounce = command(
+  2,
+  {
+    topic: fc.constantFrom(...(Object.keys(DRAFT_TOPICS) as DraftTopic[])),
+    key,
+    calls: fc.array(
+      fc.record(
+        { gapMs: fc.constantFrom(0, 3, 100, 150, 300), fails: fc.boolean() },
+        { noNullPrototype: true }
+      ),
+      { minLength: 2, maxLength: 6 }
+    ),
+    hasBacklog: fc.boolean(),
+    fault: fc.constantFrom('none', 'none', 'addQueue', 'addQueue', 'kill', 'stop')
+  },
+  async (world, { topic, key, calls, hasBacklog, fault }) => {
+    const { drafts } = world
+    await world.settle()
+    await drafts.prepare(topic)
+    if (hasBacklog) await drafts.suspend(topic)
+    for (const [at, { gapMs, fails }] of calls.entries()) {
+      if (at === 1 && fault === 'addQueue') await drafts.addQueue(topic)
+      if (at === 1 && (fault === 'kill' || fault === 'stop')) await world.beginRestart(fault, 2)
+      drafts.call(topic, key, fails)
+      await world.pause(gapMs)
+    }
+    await drafts.resume(topic)
   }
 )
 

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { describe } from '../sim/cluster.ts'
 import { Dice } from '../sim/dice.ts'
 import { guardGlobals } from '../sim/guard.ts'
-import { ModelCluster } from './cluster.ts'
+import { type Layout, ModelCluster } from './cluster.ts'
 import type { Command } from './command.ts'
 import type { Kind } from './model.ts'
 import * as operating from './operating.ts'
@@ -26,10 +26,9 @@ export type Step = {
 }[keyof Commands]
 
 /** A run, as plain data. The same scenario always takes the same course. */
-export interface Scenario {
+export interface Scenario extends Layout {
   /** Seeds the timing of disks and network. */
   readonly timing: number
-  readonly members: number
   readonly kinds: readonly Kind[]
   readonly steps: readonly Step[]
 }
@@ -52,6 +51,8 @@ const scenarios: fc.Arbitrary<Scenario> = fc.record({
   kinds: fc.shuffledSubarray(KINDS, { minLength: 1, maxLength: 2 }),
   // A group of three costs several times as much.
   members: fc.constantFrom(1, 1, 1, 1, 1, 3),
+  hasTwoGroups: fc.constantFrom(false, false, false, true),
+  hasQuota: fc.constantFrom(false, false, false, false, true),
   timing: fc.noShrink(fc.nat(9_999))
 })
 
@@ -75,7 +76,7 @@ export async function run(scenario: Scenario): Promise<Outcome> {
     cluster.log.add('VIOLATION', 'model', describe(error))
     cluster.scheduler.stop()
   }
-  const cluster = new ModelCluster(scenario.members, new Dice(scenario.timing), fail)
+  const cluster = new ModelCluster(scenario, new Dice(scenario.timing), fail)
   const { scheduler, log } = cluster
   const play = async (): Promise<void> => {
     world = await World.start(cluster, scenario.kinds, fail)

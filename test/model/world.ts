@@ -3,6 +3,7 @@ import { type Client, connect, type PushConsumer, RetryLater } from '../../src/c
 import type { Platform } from '../../src/platform/index.ts'
 import { Chains } from './chains.ts'
 import { CLUSTER, type ModelCluster, NAME_SERVER } from './cluster.ts'
+import { Drafts } from './drafts.ts'
 import { type Group, type Kind, overlapRestart, RETRIES, TICK_PERIOD_MS, Topic } from './model.ts'
 
 /** Sharding keys, lite topics, and keys of compacted values. */
@@ -32,6 +33,7 @@ const LEASE_MS = 64_000
 
 function clientOf(cluster: ModelCluster, platform: Platform): Promise<Client> {
   return connect(NAME_SERVER, {
+    ...cluster.credentials,
     platform,
     logger: cluster.log.of('client', () => false),
     retryWithinMs: 60_000,
@@ -45,6 +47,8 @@ export class World {
   readonly mq: Client
   readonly topics: readonly Topic[]
   readonly chains: Chains
+  readonly drafts: Drafts
+  hasRestarted: boolean = false
   /** Times at which the cluster was settled. No message entered a queue around them. */
   readonly settledMs: number[] = []
   /** How often each case was reached. */
@@ -66,6 +70,7 @@ export class World {
     this.mq = mq
     this.topics = kinds.map(kind => new Topic(kind))
     this.chains = new Chains(this, fail)
+    this.drafts = new Drafts(this, fail)
     this.#fail = fail
   }
 
@@ -79,7 +84,7 @@ export class World {
     await cluster.scheduler.delay(POLL_MS)
     const world = new World(cluster, await clientOf(cluster, cluster.platform), kinds, fail)
     world.#workers = await clientOf(cluster, cluster.respawnWorkers())
-    await world.chains.runOn(world.#workers)
+    await world.#runOn(world.#workers)
     for (const topic of world.topics) {
       await world.createTopic(topic)
       for (const group of topic.groups) await world.#createGroup(group)
@@ -125,8 +130,8 @@ export class World {
     const print = (more: string): void => {
       text += more
     }
-    const { platform } = this.cluster
-    const io = { stdout: print, stderr: print, env: {}, platform, credentials: {} }
+    const { platform, credentials } = this.cluster
+    const io = { stdout: print, stderr: print, env: {}, platform, credentials }
     const status = await runMqadmin([...words.map(String), '-n', NAME_SERVER], io)
     if (status !== 0) throw new Error(`mqadmin ${words.join(' ')} failed: ${text}`)
     return text
@@ -153,6 +158,7 @@ export class World {
     const attributes = ATTRIBUTES[topic.kind]
     // A topic is never recreated with fewer queues: sends would fail until the next route update.
     topic.queues ||= QUEUES
+    topic.haveKeysMoved ||= topic.kind === 'priority' && this.cluster.layout.hasTwoGroups === true
     const more = attributes === null ? [] : ['-a', attributes]
     await this.updateTopic(topic.name, topic.queues, ...more)
   }
@@ -192,14 +198,14 @@ export class World {
     const running = [...this.#consumers.keys()]
     const platform = this.cluster.respawnWorkers()
     this.#consumers.clear()
-    await this.chains.runOn(null)
+    await this.#runOn(null)
     // The brokers may still hand messages to its long polls.
     await this.pause(POLL_MS)
     for (const topic of this.topics) topic.tick(this.nowMs)
     for (const group of running) group.died(this.nowMs)
     await this.skipTime(LEASE_MS)
     this.#workers = await clientOf(this.cluster, platform)
-    await this.chains.runOn(this.#workers)
+    await this.#runOn(this.#workers)
     for (const group of running) await this.startConsumer(group)
   }
 
@@ -225,7 +231,11 @@ export class World {
 
   /** Restarts the leader after `afterMs`, while the next commands run. */
   async beginRestart(how: 'stop' | 'kill', afterMs: number): Promise<void> {
+    const { members, hasTwoGroups } = this.cluster.layout
+    // Keys move while a whole group is missing from the routes, which ends their guarantees.
+    if (hasTwoGroups && members === 1) return
     await this.#restart
+    this.hasRestarted = true
     for (const group of this.groups) {
       group.hasSeenRestart = true
       for (const each of group.expected.values())
@@ -277,7 +287,12 @@ export class World {
       for (const { name, nextMs } of topic.jobs.values())
         if (isNear(nextMs) || isNear(nextMs - TICK_PERIOD_MS)) return `${name} ticks`
     }
-    return this.chains.busy
+    return this.chains.busy ?? this.drafts.busy
+  }
+
+  async #runOn(workers: Client | null): Promise<void> {
+    await this.chains.runOn(workers)
+    await this.drafts.runOn(workers)
   }
 
   #receive(group: Group, name: string, attempt: number): boolean {
