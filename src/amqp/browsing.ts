@@ -1,10 +1,10 @@
 import type { MessageQueue, ReceivedMessage } from '../client/index.ts'
 import {
-  type ClientInstance,
   LEADER_WITHIN_MS,
   pull,
   queryBoundaryOffset,
   queryProgress,
+  type Requester,
   type Subscription,
   subscribeQueues,
   withFailoverRetries
@@ -18,16 +18,16 @@ const MESSAGES_PER_PULL = 32
 /** The messages of a queue that its group has not acknowledged when a browser attaches. */
 export class BrowsingOrigin implements Origin {
   readonly ends = true
-  readonly #backend: ClientInstance
+  readonly #requester: Requester
   readonly #pops: GatewayPops
   readonly #subscription: Subscription
   readonly #group: string
 
   constructor(
     { backend, pops }: Engine,
-    { subscription, group }: { subscription: Subscription; group: string }
+    { subscription, group, user }: { subscription: Subscription; group: string; user: string }
   ) {
-    this.#backend = backend
+    this.#requester = backend.actingFor(user)
     this.#pops = pops
     this.#subscription = subscription
     this.#group = group
@@ -39,7 +39,7 @@ export class BrowsingOrigin implements Origin {
     // the event loop tick.
     await endOfTick(this.#pops.clock)
     await this.#pops.flushed()
-    const route = await this.#backend.routes.refresh(topic)
+    const route = await this.#requester.routes.refresh(topic)
     if (route === null) return
     const groups = [...new Set(route.queues.map(({ brokerName }) => brokerName))]
     // Failed and released messages. Brokers have one of the two retry topics. These are queried
@@ -56,7 +56,9 @@ export class BrowsingOrigin implements Origin {
 
   /** Resolves to null if the group has no offset in the queue, unless `beginsAnyway` is set. */
   async #part(queue: MessageQueue, startsWithoutOffset: boolean): Promise<OriginPart | null> {
-    const progress = await this.#withRetries(() => queryProgress(this.#backend, this.#group, queue))
+    const progress = await this.#withRetries(() =>
+      queryProgress(this.#requester, this.#group, queue)
+    )
     if (progress === null && !startsWithoutOffset) return null
     const offset =
       progress?.offset ?? (await this.#boundaryOffset(queue, RequestCode.GET_MIN_OFFSET))
@@ -79,7 +81,7 @@ export class BrowsingOrigin implements Origin {
     const [range] = ranges
     if (range === undefined) return null
     const { first, end } = range
-    const { messages, nextOffset } = await pull(this.#backend, {
+    const { messages, nextOffset } = await pull(this.#requester, {
       group: GATEWAY_GROUP,
       queue,
       offset: first,
@@ -95,10 +97,10 @@ export class BrowsingOrigin implements Origin {
     queue: MessageQueue,
     code: Parameters<typeof queryBoundaryOffset>[1]
   ): Promise<number> {
-    return this.#withRetries(() => queryBoundaryOffset(this.#backend, code, queue))
+    return this.#withRetries(() => queryBoundaryOffset(this.#requester, code, queue))
   }
 
   #withRetries<T>(call: () => Promise<T>): Promise<T> {
-    return withFailoverRetries(this.#backend, this.#subscription.topic, LEADER_WITHIN_MS, call)
+    return withFailoverRetries(this.#requester, this.#subscription.topic, LEADER_WITHIN_MS, call)
   }
 }

@@ -1,8 +1,9 @@
+import { isRejection } from '../client/index.ts'
 import { tagSubscription } from '../client/parts.ts'
 import type { Feed } from '../gateway/index.ts'
 import { reasonOf } from '../platform/index.ts'
-import { decodeHost, encodeHost, hostText, javaHash } from '../protocol/index.ts'
-import type { Access } from './access.ts'
+import { decodeHost, encodeHost, hostText, javaHash, ResponseCode } from '../protocol/index.ts'
+import { type Access, OVER_QUOTA } from './access.ts'
 import {
   type Address,
   addressOf,
@@ -87,7 +88,7 @@ export class ClientConnection {
       clock: context.clock,
       settling: this.#settling,
       openMax: SESSIONS_MAX,
-      transact: (brokerName, together) => context.transact(brokerName, together),
+      transact: (brokerName, together) => context.transact(socket, brokerName, together),
       groupOf: feed => context.groupOf(feed)
     })
     connection.on('session_open', ({ session }: Context) => this.#sessionOpened(session))
@@ -106,7 +107,12 @@ export class ClientConnection {
         if (link.session === session) this.#onLinkEnded(link)
     })
     socket.on('drain', () => {
-      for (const { consumer } of this.#consumers.values()) consumer.offer()
+      for (const [link, consuming] of [...this.#consumers]) {
+        if (socket.isBackpressured) return
+        // Round robin: a consumer with a backlog must not take all of the account's read quota.
+        if (this.#consumers.delete(link)) this.#consumers.set(link, consuming)
+        consuming.consumer.offer()
+      }
     })
   }
 
@@ -382,7 +388,8 @@ export class ClientConnection {
       await feed.opened
     } catch (error) {
       leave(true)
-      throw error
+      if (!isRejection(error, ResponseCode.FLOW_CONTROL)) throw error
+      throw new LinkError(reasonOf(error), { condition: OVER_QUOTA, cause: error })
     }
     if (this.#isClosed || this.#ended.has(sender)) {
       leave(true)
@@ -412,8 +419,9 @@ export class ClientConnection {
       return { feed, leave: () => {} }
     }
     if (!isTopic) {
-      if (source.distribution_mode === 'copy') return own(this.#context.browsing(all))
-      return this.#context.queue(rocketTopic)
+      if (source.distribution_mode === 'copy')
+        return own(this.#context.browsing(all, this.#access.user))
+      return this.#context.queue(rocketTopic, this.#access.user)
     }
     const isDurable = (source.durable ?? 0) > 0
     const isShared = capabilities.includes('shared')
@@ -453,7 +461,7 @@ export class ClientConnection {
       // `rhea` would respond immediately.
       sender.state.mark = () => null
       this.#context.subscriptions
-        .remove(key, known)
+        .remove(key, known, this.#access.user)
         .then(
           () => sender.close(),
           (error: unknown) =>

@@ -1,5 +1,5 @@
 import type { Subscription } from '../client/parts.ts'
-import type { AtomicBatch, DedupMode, Feed, StoreWaiter } from '../gateway/index.ts'
+import type { AtomicBatch, DedupMode, Feed, StoreRejection, StoreWaiter } from '../gateway/index.ts'
 import type { Clock, Logger } from '../platform/index.ts'
 import type { GatewayMessage } from '../protocol/index.ts'
 import type { FrameSocket } from './frames.ts'
@@ -19,12 +19,17 @@ export interface GatewayContext {
   findRoute(topic: string): Promise<void>
   /** Stores a message. Reading from `socket` is paused while the brokers apply backpressure. */
   send(socket: FrameSocket, message: GatewayMessage, waiter: StoreWaiter, identity: DedupMode): void
-  transact(brokerName: string | null, together: AtomicBatch): Promise<string | null>
+  /** Stores a transaction when the rates of the socket's account allow it. */
+  transact(
+    socket: FrameSocket,
+    brokerName: string | null,
+    together: AtomicBatch
+  ): Promise<StoreRejection | null>
   /** Returns the consumer group of a feed; null if it has none. */
   groupOf(feed: Feed): string | null
   /** Returns the feed that all consumers of a queue share. */
-  queue(topic: string): FeedMembership
-  browsing(subscription: Subscription): Feed
+  queue(topic: string, user: string): FeedMembership
+  browsing(subscription: Subscription, user: string): Feed
   /** Returns a feed of all messages that are sent to a topic from now on. */
   reading(subscription: Subscription, skipsUnmatched: boolean): Feed
   /** Returns an id that is unique across gateways. */

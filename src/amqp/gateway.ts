@@ -1,5 +1,5 @@
 import { MessageAdmin, NameServerAdmin, TopicAdmin } from '../client/index.ts'
-import { tagSubscription } from '../client/parts.ts'
+import { ITSELF, tagSubscription } from '../client/parts.ts'
 import {
   Engine,
   Feed,
@@ -7,6 +7,7 @@ import {
   type GatewayOptions,
   type GatewayStorages,
   GroupOrigin,
+  type Member,
   type Origin,
   ReadingOrigin,
   type SubscriptionStart
@@ -57,7 +58,9 @@ export type AmqpGatewayOptions = GatewayOptions<AmqpSettings>
 
 interface SharedFeed {
   readonly feed: Feed
-  users: number
+  readonly origin: GroupOrigin
+  /** The user of each consumer, oldest first. The gateway pops for the first. */
+  readonly users: string[]
   /** Runs while there are no users. */
   closing: Timer | null
 }
@@ -142,9 +145,9 @@ export class AmqpGateway {
       logger,
       home: storages.home,
       id: this.#engine.backend.clientId,
-      group: (group, topic, subscribed, ended) =>
-        this.#joinSharedFeed(group, topic, subscribed, ended),
-      deleteGroup: (group, topic) => this.#deleteGroup(group, topic)
+      group: (member, topic, subscribed, ended) =>
+        this.#joinSharedFeed(member, topic, subscribed, ended),
+      deleteGroup: (member, topic) => this.#deleteGroup(member, topic)
     })
     this.#subscriptions = subscriptions
     return {
@@ -162,12 +165,20 @@ export class AmqpGateway {
         storage.send({ ...message, spread }, [], waiter, identity)
         if (storage.isFull) storages.pauseUntilStored(socket.socket)
       },
-      transact: (brokerName, together) =>
-        (brokerName === null ? storages.home : storages.of(brokerName)).transact(together),
+      transact: async ({ quota }, brokerName, together) => {
+        const waiting = together.messages.flatMap(
+          ({ topic, body, properties }) =>
+            quota?.sends.admit(topic, 1, body.length + properties.length) ?? []
+        )
+        if (waiting.length > 0) await Promise.all(waiting)
+        const storage = brokerName === null ? storages.home : storages.of(brokerName)
+        return await storage.transact(together)
+      },
       groupOf: feed => this.#groups.get(feed) ?? null,
-      queue: topic => this.#joinSharedFeed(queueGroup(topic), topic, null, null),
-      browsing: subscription => {
-        const browsed = { subscription, group: queueGroup(subscription.topic) }
+      queue: (topic, user) =>
+        this.#joinSharedFeed({ group: queueGroup(topic), user }, topic, null, null),
+      browsing: (subscription, user) => {
+        const browsed = { subscription, user, group: queueGroup(subscription.topic) }
         return this.#feed(new BrowsingOrigin(this.#engine, browsed), true)
       },
       reading: (subscription, skipsUnmatched) =>
@@ -198,7 +209,7 @@ export class AmqpGateway {
 
   async #openHandoff(): Promise<SelectorHandoff> {
     const { backend } = this.#engine
-    const admin = new MessageAdmin(backend)
+    const admin = new MessageAdmin(backend.actingFor(ITSELF))
     const exchange = new SelectorHandoff({
       id: backend.clientId,
       notices: this.#engine.notices(storedProperties([], NOTICE_TAG)),
@@ -230,7 +241,7 @@ export class AmqpGateway {
 
   /** Returns a group's feed, which is closed some time after its last consumer has left. */
   #joinSharedFeed(
-    group: string,
+    { group, user }: Member,
     topic: string,
     subscribed: SubscriptionStart | null,
     ended: (() => void) | null
@@ -255,13 +266,13 @@ export class AmqpGateway {
             joined: () => this.#handoff?.joined(group),
             onCapacity: () => this.#handoff?.capacityFreed(group)
           }
-      const options = { group, topic, subscribed }
+      const options = { group, user, topic, subscribed }
       const origin = new GroupOrigin(this.#engine, options)
       const feed = this.#feed(origin, isSubscription, {
         ...listeners,
         pausesMs: this.#redeliveryDelaysOf(topic)
       })
-      shared = { feed, users: 0, closing: null }
+      shared = { feed, origin, users: [], closing: null }
       this.#feeds.set(key, shared)
       this.#groups.set(feed, group)
       const failed = shared
@@ -269,21 +280,25 @@ export class AmqpGateway {
       feed.opened.catch(() => close(failed))
     }
     const joined = shared
-    joined.users += 1
+    const { users, origin } = joined
+    if (users.push(user) === 1) origin.actFor(user)
     joined.closing?.cancel()
     joined.closing = null
     return {
       feed: joined.feed,
       leave: isClosed => {
-        joined.users -= 1
-        if (joined.users > 0) return
+        users.splice(users.indexOf(user), 1)
+        if (users.length > 0) {
+          origin.actFor(users[0]!)
+          return
+        }
         if (ended !== null && isClosed) {
           close(joined)
           return
         }
         const { clock } = this.#options.platform
         joined.closing = clock.after(LINGER_MS, () => {
-          const idle = [...this.#feeds.values()].filter(({ users }) => users === 0)
+          const idle = [...this.#feeds.values()].filter(each => each.users.length === 0)
           if (isSubscription || !joined.feed.hasUnmatched || idle.length > KEPT_MAX) close(joined)
           else {
             this.#handoff?.unmatched(group)
@@ -294,17 +309,18 @@ export class AmqpGateway {
     }
   }
 
-  async #deleteGroup(group: string, topic: string): Promise<void> {
+  async #deleteGroup({ group, user }: Member, topic: string): Promise<void> {
     for (const [key, { feed, users, closing }] of this.#feeds) {
-      if (users > 0 || this.#groups.get(feed) !== group) continue
+      if (users.length > 0 || this.#groups.get(feed) !== group) continue
       // The next subscription of that name must not find the feed or its buffered messages.
       this.#feeds.delete(key)
       closing?.cancel()
       feed.close(true)
     }
     await this.#engine.pops.flushed()
-    const admin = new TopicAdmin(this.#engine.backend)
-    const { brokers } = await new NameServerAdmin(this.#engine.backend).clusters()
+    const requester = this.#engine.backend.actingFor(user)
+    const admin = new TopicAdmin(requester)
+    const { brokers } = await new NameServerAdmin(requester).clusters()
     const leaders = [...brokers.values()].flatMap(({ addresses }) => addresses.get(0) ?? [])
     // Brokers keep released messages in one of these topics.
     await Promise.all(

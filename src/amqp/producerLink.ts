@@ -50,7 +50,6 @@ export class ProducerLink {
   #credit = 0
   /** Stored size of the last message; infinite before the first. */
   #lastBytes = Number.POSITIVE_INFINITY
-  #waitsForQuota: boolean = false
 
   constructor(receiver: Receiver, parts: ProducerParts) {
     this.#receiver = receiver
@@ -111,12 +110,22 @@ export class ProducerLink {
       bornHost: host,
       properties: storedProperties(properties, tag ?? subject),
       body,
-      account: socket.quota?.account
+      account: socket.quota?.account ?? ''
     }
     if (transaction === null) {
       const identity = !hasId || !hasUniqueIds ? null : this.#isNew ? 'repeated' : 'new'
       this.#isNew = false
-      context.send(socket, message, new SendWaiter(this, delivery), identity)
+      const send = (): void =>
+        context.send(socket, message, new SendWaiter(this, delivery), identity)
+      const sends = socket.quota?.sends
+      if (sends?.isFull === true) {
+        this.#reject(delivery, null, OVER_QUOTA, 'too many messages wait for a quota')
+        return
+      }
+      // A message that waits keeps its credit, which slows the producer down.
+      const admitted = sends?.admit(rocketTopic, 1, body.length + message.properties.length) ?? null
+      if (admitted === null) send()
+      else void admitted.then(send)
     } else {
       transactions.send(transaction, delivery, message)
       this.#countResponse()
@@ -129,21 +138,12 @@ export class ProducerLink {
     this.#grant()
   }
 
-  /** Grants credit, unless the account exceeds a quota. Low-rate accounts get smaller grants. */
+  /** Grants credit. Low-rate accounts get smaller grants. */
   #grant(): void {
     const { quota } = this.#parts.socket
     const window = quota?.sendWindow(CREDIT, this.#lastBytes) ?? CREDIT
     const missing = window - this.#credit
-    if (missing < window / CREDIT_STEPS || this.#waitsForQuota) return
-    const slowed = quota?.slowed ?? null
-    if (slowed !== null) {
-      this.#waitsForQuota = true
-      void slowed.then(() => {
-        this.#waitsForQuota = false
-        this.#grant()
-      })
-      return
-    }
+    if (missing < window / CREDIT_STEPS) return
     this.#receiver.add_credit(missing)
     this.#credit = window
   }

@@ -1,7 +1,8 @@
-import type { Feed, GatewayStorage, SubscriptionStart } from '../gateway/index.ts'
+import { ITSELF } from '../client/parts.ts'
+import type { Feed, GatewayStorage, Member, SubscriptionStart } from '../gateway/index.ts'
 import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
-import { GATEWAY_SPACE } from '../protocol/index.ts'
-import { UNAUTHORIZED } from './access.ts'
+import { GATEWAY_SPACE, type GatewayEvent } from '../protocol/index.ts'
+import { OVER_QUOTA, UNAUTHORIZED } from './access.ts'
 import { subscriptionGroup } from './addresses.ts'
 import { LinkError } from './linkError.ts'
 
@@ -21,6 +22,8 @@ const RENEW_MS = 30_000
 const SHARED = '-shared'
 /** Values begin with their version. */
 const VERSION = '1'
+/** Approximate characters that a subscription writes when it begins, besides its selector. */
+const BEGIN_LENGTH = 1_024
 
 export interface Definition {
   readonly topic: string
@@ -55,13 +58,13 @@ export interface SubscriptionsHost {
    * subscription is closed; it is null for durable ones.
    */
   group(
-    group: string,
+    member: Member,
     topic: string,
     subscribed: SubscriptionStart,
     ended: (() => void) | null
   ): FeedMembership
   /** Deletes the group and its messages on all brokers. */
-  deleteGroup(group: string, topic: string): Promise<void>
+  deleteGroup(member: Member, topic: string): Promise<void>
 }
 
 /**
@@ -75,8 +78,8 @@ export class Subscriptions {
    * when they begin.
    */
   readonly #nonDurable = new Map<string, Promise<SubscriptionStart>>()
-  /** Wall-clock times at which these began, ms. */
-  readonly #sinceMs = new Map<string, number>()
+  /** Their users, and the wall-clock times at which they began, ms. */
+  readonly #leases = new Map<string, { readonly user: string; sinceMs: number }>()
   /** Non-durable shared subscriptions that are ending. */
   readonly #ending = new Map<string, Promise<void>>()
   /** Subscriptions with consumers here: durable ones by key, others by key and user. */
@@ -147,8 +150,9 @@ export class Subscriptions {
     if (!isDurable) {
       const group = `${durableGroup}${SHARED}`
       const used = `${group} ${topic}`
-      const subscribed = await this.#begin(used)
-      return this.#host.group(group, topic, subscribed, () => this.#end(used))
+      if (!this.#nonDurable.has(used)) await this.#checkStorage(definition)
+      const subscribed = await this.#begin(used, user)
+      return this.#host.group({ group, user }, topic, subscribed, () => this.#end(used, user))
     }
     const before = await this.find(key)
     if (before !== null) {
@@ -157,15 +161,22 @@ export class Subscriptions {
       if (!belongsTo(before, user) || !mayChange) throw otherUserError()
       if (before.topic === topic && before.selector === selector) {
         const group = groupOf(key, before)
-        if (!before.user && user !== '') await this.#store(key, { ...before, user, group })
-        return this.#host.group(group, topic, before.sinceMs ?? 'now', null)
+        if (!before.user && user !== '')
+          await this.#store(key, { ...before, user, group }, 'TAKE_OVER_SUBSCRIPTION')
+        return this.#host.group({ group, user }, topic, before.sinceMs ?? 'now', null)
       }
     }
     await this.#checkQuota(user)
-    if (before !== null) await this.#host.deleteGroup(groupOf(key, before), before.topic)
+    await this.#checkStorage(definition)
+    if (before !== null)
+      await this.#host.deleteGroup({ group: groupOf(key, before), user }, before.topic)
     const sinceMs = this.#host.clock.wallMs()
-    await this.#store(key, { topic, selector, sinceMs, user, group: durableGroup })
-    return this.#host.group(durableGroup, topic, 'now', null)
+    await this.#store(
+      key,
+      { topic, selector, sinceMs, user, group: durableGroup },
+      'CREATE_SUBSCRIPTION'
+    )
+    return this.#host.group({ group: durableGroup, user }, topic, 'now', null)
   }
 
   /** Rejects with a LinkError if the user's subscriptions take as much space as is still free. */
@@ -176,31 +187,40 @@ export class Subscriptions {
       if ((parse(value).user ?? '') === user) length += key.length + value.length
     })
     // An empty change refreshes the free space, because others may have freed space.
-    if (length >= home.freeLength) await home.change({ space: SPACE, key: '' })
+    if (length >= home.freeLength) await home.change({ space: SPACE, key: '', account: user })
     if (length >= home.freeLength)
       throw new LinkError('the quota for durable subscriptions is exhausted: remove some', {
-        condition: 'amqp:resource-limit-exceeded'
+        condition: OVER_QUOTA
       })
   }
 
-  async #store(key: string, stored: Stored): Promise<void> {
+  /** Rejects with a LinkError if the user has reached its quota of stored bytes. */
+  async #checkStorage({ user, selector }: Definition): Promise<void> {
+    if (await this.#host.home.admits(user, BEGIN_LENGTH + selector.length)) return
+    throw new LinkError(`the account ${user} may store no more`, { condition: OVER_QUOTA })
+  }
+
+  async #store(key: string, stored: Stored, event: GatewayEvent): Promise<void> {
     await this.#host.home.change({
       space: SPACE,
       key,
+      account: stored.user ?? '',
+      event,
       value: `${VERSION} ${JSON.stringify(stored)}`
     })
   }
 
   /** Begins a non-durable subscription, unless it already has consumers. */
-  async #begin(used: string): Promise<SubscriptionStart> {
+  async #begin(used: string, user: string): Promise<SubscriptionStart> {
     while (this.#ending.has(used)) await this.#ending.get(used)
     let begun = this.#nonDurable.get(used)
     if (begun === undefined) {
-      this.#sinceMs.set(used, this.#host.clock.wallMs())
+      const lease = { user, sinceMs: this.#host.clock.wallMs() }
+      this.#leases.set(used, lease)
       begun = this.#renewLease(used).then(async () => {
-        const sinceMs = await this.#deleteIfUnused(used)
+        const sinceMs = await this.#deleteIfUnused(used, user)
         if (sinceMs === null) return 'now'
-        this.#sinceMs.set(used, sinceMs)
+        lease.sinceMs = sinceMs
         await this.#renewLease(used)
         return sinceMs
       })
@@ -209,13 +229,13 @@ export class Subscriptions {
     return begun
   }
 
-  #end(used: string): void {
+  #end(used: string, user: string): void {
     this.#nonDurable.delete(used)
-    this.#sinceMs.delete(used)
+    this.#leases.delete(used)
     if (this.#isClosed) return
     const ending = this.#host.home
-      .change({ space: SHARED_SPACE, key: this.#keyOf(used) })
-      .then(() => this.#deleteIfUnused(used))
+      .change({ space: SHARED_SPACE, key: this.#keyOf(used), account: user })
+      .then(() => this.#deleteIfUnused(used, user))
       .catch((error: unknown) => {
         // Its next consumer deletes the group first.
         if (!this.#isClosed)
@@ -233,15 +253,22 @@ export class Subscriptions {
   }
 
   async #renewLease(used: string): Promise<void> {
-    const value = `${this.#host.clock.wallMs() + LEASE_MS} ${this.#sinceMs.get(used)}`
-    await this.#host.home.change({ space: SHARED_SPACE, key: this.#keyOf(used), value })
+    const lease = this.#leases.get(used)
+    if (lease === undefined) return
+    const value = `${this.#host.clock.wallMs() + LEASE_MS} ${lease.sinceMs}`
+    await this.#host.home.change({
+      space: SHARED_SPACE,
+      key: this.#keyOf(used),
+      value,
+      account: lease.user
+    })
   }
 
   /**
    * Deletes the group and its offsets, unless another gateway has consumers. Resolves to the
    * wall-clock time at which those began, ms, or null if there are none.
    */
-  async #deleteIfUnused(used: string): Promise<number | null> {
+  async #deleteIfUnused(used: string, user: string): Promise<number | null> {
     const { home, clock, logger } = this.#host
     const nowMs = clock.wallMs()
     const own = this.#keyOf(used)
@@ -254,10 +281,12 @@ export class Subscriptions {
       if (untilMs < nowMs) expiredKeys.push(key)
       else if (key.startsWith(`${group} `)) begins.push(sinceMs)
     })
-    await Promise.all(expiredKeys.map(key => home.change({ space: SHARED_SPACE, key })))
+    await Promise.all(
+      expiredKeys.map(key => home.change({ space: SHARED_SPACE, key, account: ITSELF }))
+    )
     if (begins.length > 0) return Math.min(...begins)
     try {
-      await this.#host.deleteGroup(group, topic)
+      await this.#host.deleteGroup({ group, user }, topic)
     } catch (error) {
       // An unreachable broker must not keep consumers from using the others.
       const reason = reasonOf(error)
@@ -271,12 +300,12 @@ export class Subscriptions {
     if (this.#used.has(key)) throw inUseError('the subscription has consumers')
   }
 
-  /** Removes a subscription, unless its user has changed since `found`. */
-  async remove(key: string, found: Stored): Promise<void> {
+  /** Removes a subscription for a user, unless its owner has changed since `found`. */
+  async remove(key: string, found: Stored, user: string): Promise<void> {
     const known = await this.find(key)
     if (known === null || known.user !== found.user) return
-    await this.#host.home.change({ space: SPACE, key })
-    await this.#host.deleteGroup(groupOf(key, known), known.topic)
+    await this.#host.home.change({ space: SPACE, key, account: user, event: 'DELETE_SUBSCRIPTION' })
+    await this.#host.deleteGroup({ group: groupOf(key, known), user }, known.topic)
   }
 }
 

@@ -1,8 +1,8 @@
 import { batchAcksOf } from '../client/parts.ts'
-import type { AtomicBatch, Feed, Item } from '../gateway/index.ts'
+import type { AtomicBatch, Feed, Item, StoreRejection } from '../gateway/index.ts'
 import { isPopped } from '../gateway/index.ts'
 import { type Clock, endOfTick } from '../platform/index.ts'
-import type { GatewayMessage } from '../protocol/index.ts'
+import { type GatewayMessage, ResponseCode } from '../protocol/index.ts'
 import {
   type Delivery,
   Descriptor,
@@ -39,7 +39,7 @@ export interface TransactionHost {
    * Stores everything in the log of one broker group. Resolves to null, or to the reason for the
    * failure.
    */
-  transact(brokerName: string | null, together: AtomicBatch): Promise<string | null>
+  transact(brokerName: string | null, together: AtomicBatch): Promise<StoreRejection | null>
   groupOf(feed: Feed): string | null
 }
 
@@ -138,9 +138,13 @@ export class AmqpTransactions {
       this.#reject(delivery, 'amqp:transaction:unknown-id', 'this transaction is not open')
       return
     }
-    const reason = fail ? null : (transaction.failure ?? (await this.#commit(transaction)))
+    const rejection = fail || transaction.failure !== null ? null : await this.#commit(transaction)
+    const reason = fail ? null : (rejection?.reason ?? transaction.failure)
     this.#release(transaction)
-    if (fail || reason !== null) rollBack(transaction)
+    // A quota is not the fault of the received messages, so it must not make them dead letters.
+    if (rejection?.code === ResponseCode.FLOW_CONTROL)
+      for (const { item, feed } of transaction.acknowledged) feed.interrupted([item], undefined)
+    else if (fail || reason !== null) rollBack(transaction)
     if (reason === null)
       this.#host.settling.settle(delivery, 'accepted', messages.accepted().described())
     // Qpid JMS treats `amqp:transaction:rollback` as a transaction with an unknown outcome.
@@ -151,7 +155,7 @@ export class AmqpTransactions {
    * Stores the messages as one entry with those acknowledgements that belong to the same broker
    * group. The other acknowledgements are sent afterwards, as are those of topics ordered by key.
    */
-  async #commit({ sent, acknowledged }: Transaction): Promise<string | null> {
+  async #commit({ sent, acknowledged }: Transaction): Promise<StoreRejection | null> {
     const popped = acknowledged.flatMap(({ item: { message }, feed }) => {
       const group = this.#host.groupOf(feed)
       return isPopped(message) && group !== null && !feed.byKey ? [{ ...message, group }] : []

@@ -13,6 +13,7 @@ export class Admission {
   readonly #clock: Clock
   readonly #max: number
   readonly #limitsOf: (account: string) => QuotaLimits
+  readonly #brokerGroups: () => number
   readonly #anonymous = new AnonymousConnections<ClientConnection>()
   /** Identified connections and their quotas; null if they need no account. */
   readonly #identified = new Map<ClientConnection, ClientQuota | null>()
@@ -20,7 +21,14 @@ export class Admission {
   /** Accounts without connections, oldest first, with the monotonic time of their last, ms. */
   readonly #idle = new Map<string, number>()
 
-  constructor(clock: Clock, connectionsMax: number, limitsOf: (account: string) => QuotaLimits) {
+  /** `brokerGroups` returns how many there are. Each has a quota of its own. */
+  constructor(
+    clock: Clock,
+    connectionsMax: number,
+    limitsOf: (account: string) => QuotaLimits,
+    brokerGroups = (): number => 1
+  ) {
+    this.#brokerGroups = brokerGroups
     this.#clock = clock
     this.#max = connectionsMax
     this.#limitsOf = limitsOf
@@ -75,8 +83,17 @@ export class Admission {
     for (const [account, sinceMs] of this.#idle) {
       if (nowMs - sinceMs < KEPT_MS) break
       this.#idle.delete(account)
-      this.#accounts.delete(account)
+      if (this.#accounts.get(account)?.sends.hasWaiting === true) this.#idle.set(account, nowMs)
+      else this.#accounts.delete(account)
     }
+  }
+
+  /** Lets all messages pass, because the gateway stops. Returns whether any were waiting. */
+  stopThrottling(): boolean {
+    const throttles = Array.from(this.#accounts.values(), ({ sends }) => sends)
+    const hadWaiting = throttles.some(({ hasWaiting }) => hasWaiting)
+    for (const sends of throttles) sends.stop()
+    return hadWaiting
   }
 
   /** Closes the connections that have not authenticated within this time, ms. */
@@ -88,7 +105,7 @@ export class Admission {
   #getOrCreateQuota(account: string): ClientQuota {
     const quota =
       this.#accounts.get(account) ??
-      new ClientQuota(account, this.#clock, () => this.#limitsOf(account))
+      new ClientQuota(account, this.#clock, () => this.#limitsOf(account), this.#brokerGroups)
     this.#accounts.set(account, quota)
     this.#idle.delete(account)
     return quota

@@ -1,5 +1,6 @@
-import { type Clock, pause, Rate } from '../platform/index.ts'
+import { type Clock, Rate } from '../platform/index.ts'
 import type { QuotaLimits } from '../protocol/index.ts'
+import { SendThrottle } from './sendThrottle.ts'
 
 /** Maximum interval between checks of a read limit, ms. */
 const RECHECK_MS = 1_000
@@ -22,32 +23,25 @@ export class ClientQuota {
   readonly connections = new Set<ClientConnection>()
   /** Whether the account has read more than its rate allows, and must receive no messages now. */
   isReadBlocked: boolean = false
-  /** Resolves when the account may send again; null if it may now. */
-  slowed: Promise<void> | null = null
+  readonly sends: SendThrottle
   readonly #clock: Clock
   readonly #limits: () => QuotaLimits
   readonly #reads = new Rate()
-  #throttledUntilMs = 0
 
-  constructor(account: string, clock: Clock, limits: () => QuotaLimits) {
+  constructor(
+    account: string,
+    clock: Clock,
+    limits: () => QuotaLimits,
+    brokerGroups: () => number
+  ) {
+    this.sends = new SendThrottle(clock, limits, brokerGroups)
     this.account = account
     this.#clock = clock
     this.#limits = limits
   }
 
-  throttle(ms: number): void {
-    this.#throttledUntilMs = Math.max(this.#throttledUntilMs, this.#clock.monotonicMs() + ms)
-    this.slowed ??= this.#untilSendable()
-  }
-
-  async #untilSendable(): Promise<void> {
-    do await pause(this.#clock, Math.max(1, this.#throttledUntilMs - this.#clock.monotonicMs()))
-    while (this.#clock.monotonicMs() < this.#throttledUntilMs)
-    this.slowed = null
-  }
-
   /**
-   * Returns how many messages of this size a producer may have in flight without being rejected; at
+   * Returns how many messages of this size a producer may have in flight without a long wait; at
    * least 1. `messageBytes` is infinite if it is unknown.
    */
   sendWindow(max: number, messageBytes: number): number {

@@ -1,6 +1,7 @@
-import { AnyBroker, ClientInstance, resolveOptions } from '../client/parts.ts'
+import { AnyBroker, type Backend, ClientInstance, ITSELF, resolveOptions } from '../client/parts.ts'
 import {
   clientConnectionsMax,
+  endOfTick,
   type Listener,
   type Logger,
   type Network,
@@ -32,7 +33,7 @@ export interface GatewayOptions<Settings extends GatewaySettings = GatewaySettin
  * to use it.
  */
 export class Engine {
-  readonly backend: ClientInstance
+  readonly backend: Backend
   /** null if the gateway has no account: the brokers have no access control then. */
   readonly check: AccessCheck | null
   readonly routes: Routes
@@ -41,6 +42,7 @@ export class Engine {
   /** Maximum number of client connections, derived from the process's limit of open files. */
   readonly connectionsMax: number
   readonly admission: Admission
+  readonly #client: ClientInstance
   readonly #settings: GatewaySettings
   readonly #topic: string
   #storages: GatewayStorages | null = null
@@ -55,6 +57,7 @@ export class Engine {
     const options = resolveOptions({ nameServers, platform, logger, ...account })
     const backend = new ClientInstance(options, { producerGroups: [], consumer: null })
     this.backend = backend
+    this.#client = backend
     this.check =
       accessKey === undefined ? null : new AccessCheck(new AnyBroker(backend), platform.clock)
     this.routes = new Routes(backend)
@@ -64,7 +67,8 @@ export class Engine {
     this.admission = new Admission(
       platform.clock,
       this.connectionsMax,
-      user => this.check?.quotasOf(user) ?? {}
+      user => this.check?.quotasOf(user) ?? {},
+      () => this.#storages?.size ?? 1
     )
     this.#settings = settings
     this.#topic = topic
@@ -75,8 +79,8 @@ export class Engine {
    * gateway.
    */
   async start(): Promise<GatewayStorages> {
-    this.#storages = await GatewayStorages.open(this.backend, this.#topic, (account, ms) =>
-      this.admission.quotaOf(account)?.throttle(ms)
+    this.#storages = await GatewayStorages.open(this.backend, this.#topic, (account, topic, ms) =>
+      this.admission.quotaOf(account)?.sends.throttle(topic, ms)
     )
     return this.#storages
   }
@@ -95,14 +99,15 @@ export class Engine {
     const store = (signed: string): void => {
       const born = { bornTimestamp: Math.round(clock.wallMs()), bornHost: NO_HOST }
       const message = { topic, spread: 0, ...born, properties, body: Buffer.from(signed) }
-      this.#storages?.home.send(message, [], null)
+      this.#storages?.home.send({ ...message, account: ITSELF }, [], null)
     }
     const { secretKey: secret = '', previousSecretKey: previousSecret } = this.#settings
     return new GatewayNotices({ id, topic, secret, previousSecret, clock, store })
   }
 
-  /** Resolves when all messages that were sent before are stored. */
+  /** Resolves when all messages that were sent before are stored. Ends their wait for quotas. */
   async flushed(): Promise<void> {
+    if (this.admission.stopThrottling()) await endOfTick(this.backend.platform.clock)
     await this.#storages?.flushed()
   }
 
@@ -111,6 +116,6 @@ export class Engine {
     await this.pops.settled()
     this.#storages?.close()
     this.check?.close()
-    await this.backend.close()
+    await this.#client.close()
   }
 }

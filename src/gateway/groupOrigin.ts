@@ -1,16 +1,17 @@
-import type { ReceivedMessage } from '../client/index.ts'
+import { isRejection, type ReceivedMessage } from '../client/index.ts'
 import type { Lease, LeaseHolder, PoppedMessage } from '../client/parts.ts'
-import { decodePopHandle, RetryMark } from '../protocol/index.ts'
+import { decodePopHandle, ResponseCode, RetryMark } from '../protocol/index.ts'
 import type { Demand, Item, Origin, OriginPart } from './origin.ts'
 import {
   deliveryOf,
   type GatewayPops,
   INVISIBLE_MS,
   MESSAGES_PER_POP,
+  type Member,
   RENEW_MS,
   type Target
 } from './pops.ts'
-import type { FollowedTopic, Routes } from './routes.ts'
+import type { Added, FollowedTopic, Routes } from './routes.ts'
 
 /** Delay until a message that was not consumed here is redelivered to another gateway, ms. */
 const REDELIVERY_DELAY_MS = 1
@@ -33,6 +34,13 @@ const LONG_RENEWALS_MAX = 10_000
 /** Interval at which the brokers are polled for whether the topic is ordered by key, ms. */
 const ORDER_CHECK_MS = 20_000
 
+/** Rejections that only an operator can end. */
+const LASTING = [
+  ResponseCode.FLOW_CONTROL,
+  ResponseCode.NO_PERMISSION,
+  ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST
+]
+
 export function isPopped(message: ReceivedMessage): message is PoppedMessage {
   return 'handle' in message
 }
@@ -42,8 +50,7 @@ export function isPopped(message: ReceivedMessage): message is PoppedMessage {
  */
 export type SubscriptionStart = number | 'now'
 
-export interface Membership {
-  readonly group: string
+export interface Membership extends Member {
   readonly topic: string
   /** Null for the consumers of a queue, which receive everything. */
   readonly subscribed: SubscriptionStart | Promise<SubscriptionStart> | null
@@ -69,7 +76,9 @@ export class GroupOrigin implements Origin, LeaseHolder {
   readonly #pops: GatewayPops
   readonly #routes: Routes
   readonly #membership: Membership
-  readonly #group: string
+  #member: Member
+  /** Rejects the promise of `ready`. */
+  #onRejected: (error: unknown) => void = () => {}
   /** Unacknowledged messages by their handle. */
   readonly #held = new Map<string, Lease>()
   /** Renewals with a long invisible time in the check at the monotonic time `atMs`. */
@@ -81,7 +90,12 @@ export class GroupOrigin implements Origin, LeaseHolder {
     this.#pops = pops
     this.#routes = routes
     this.#membership = membership
-    this.#group = membership.group
+    this.#member = membership
+  }
+
+  /** Makes further requests for this user. Call it when the last one's consumers have left. */
+  actFor(user: string): void {
+    this.#member = { group: this.#member.group, user }
   }
 
   /** Number of unacknowledged messages. */
@@ -90,12 +104,13 @@ export class GroupOrigin implements Origin, LeaseHolder {
   }
 
   open(add: (part: OriginPart) => void): Promise<void> {
-    const { group, topic } = this.#membership
-    this.#followed = this.#routes.follow(topic, async ({ queues, brokerNames, sinceMs }) => {
-      const subscribed = await this.#membership.subscribed
-      const beginMs = subscribed === 'now' ? sinceMs : subscribed
-      if (subscribed !== null)
-        await Promise.all(queues.map(queue => this.#pops.setStartOffset(group, queue, beginMs)))
+    const { topic } = this.#membership
+    this.#followed = this.#routes.follow(topic, async added => {
+      const { brokerNames } = added
+      await this.#prepare(added).catch((error: unknown) => {
+        if (LASTING.some(code => isRejection(error, code))) this.#onRejected(error)
+        throw error
+      })
       for (const brokerName of brokerNames) {
         const popState = { targets: [{ topic, brokerName }], width: 1, checkMs: 0 }
         add({ read: demand => this.#read(popState, demand) })
@@ -104,9 +119,29 @@ export class GroupOrigin implements Origin, LeaseHolder {
     return this.#followed.opened
   }
 
-  /** Resolves when the group gets what is sent from then on, however long that takes. */
-  async ready(): Promise<void> {
-    await this.#followed?.ready()
+  /** Claims the group, and positions it in new queues. */
+  async #prepare({ queues, brokerNames, sinceMs }: Added): Promise<void> {
+    const member = this.#member
+    const { topic } = this.#membership
+    const subscribed = await this.#membership.subscribed
+    if (member.user !== '')
+      await Promise.all(
+        brokerNames.map(brokerName => this.#pops.claim(member, { topic, brokerName }))
+      )
+    const beginMs = subscribed === 'now' ? sinceMs : subscribed
+    if (subscribed !== null)
+      await Promise.all(queues.map(queue => this.#pops.setStartOffset(member, queue, beginMs)))
+  }
+
+  /**
+   * Resolves when the group gets what is sent from then on, however long an outage takes. Rejects
+   * with a ClientError if a quota or policy forbids the group. Call it once at a time.
+   */
+  ready(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#onRejected = reject
+      Promise.resolve(this.#followed?.ready()).then(resolve, reject)
+    })
   }
 
   /** Stops popping. Renewals continue while clients hold messages. */
@@ -133,7 +168,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
       const results = await Promise.allSettled(
         targets
           .slice(0, popState.width)
-          .map(target => this.#pops.pop(this.#group, target, countMax - all.length, invisibleMs))
+          .map(target => this.#pops.pop(this.#member, target, countMax - all.length, invisibleMs))
       )
       hasRedelivered = false
       for (const result of results) {
@@ -165,27 +200,27 @@ export class GroupOrigin implements Origin, LeaseHolder {
     }
     if (all.length > 0) return all
     demand.waits?.()
-    await this.#pops.notified(this.#group, targets[0]!)
+    await this.#pops.notified(this.#member, targets[0]!)
     return all
   }
 
   async #checkOrder(popState: PopState): Promise<void> {
-    this.byKey = await this.#pops.ordersByKey(this.#group, popState.targets[0]!)
+    this.byKey = await this.#pops.ordersByKey(this.#member, popState.targets[0]!)
     for (const target of popState.targets) target.byKey = this.byKey
     popState.checkMs = this.#pops.clock.monotonicMs() + ORDER_CHECK_MS
   }
 
   accepted(item: Item): void {
-    this.#pops.acknowledge(this.#group, this.forwarded(item))
+    this.#pops.acknowledge(this.#member, this.forwarded(item))
   }
 
   released(item: Item): void {
     const failures = item.failures - item.message.reconsumeTimes
-    this.#pops.release(this.#group, this.forwarded(item), REDELIVERY_DELAY_MS, failures)
+    this.#pops.release(this.#member, this.forwarded(item), REDELIVERY_DELAY_MS, failures)
   }
 
   dead(item: Item): void {
-    this.#pops.deadLetter(this.#group, this.forwarded(item))
+    this.#pops.deadLetter(this.#member, this.forwarded(item))
   }
 
   /** Stops renewing the message, and returns it. */
@@ -218,7 +253,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
     // A repeated pop returns the same handle.
     const earlier = this.#held.get(message.handle)
     if (earlier !== undefined) leases.end(earlier)
-    const lease = leases.hold(deliveryOf(this.#group, message), invisibleMs, this)
+    const lease = leases.hold(deliveryOf(this.#member, message), invisibleMs, this)
     this.#held.set(message.handle, lease)
     return lease
   }

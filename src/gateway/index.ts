@@ -6,8 +6,10 @@
  *   start, listen, stop                Engine; its settings extend `gatewayForm`
  *   authorize a client                 Engine.check, an AccessPass for each connection
  *   limit connections, apply quotas    Engine.admission, a ClientQuota for each account
+ *   make a request for a client        Engine.backend.actingFor(user)
+ *   wait for the send rates            ClientQuota.sends.admit
  *   store and confirm a message        GatewayStorages.locate, GatewayStorage.send
- *   keep durable state                 GatewayStorages.home: change, read
+ *   keep durable state                 GatewayStorages.home: admits, change, read
  *   share messages among consumers     Feed with a GroupOrigin; each client is a Consumer
  *   deliver all messages to a client   Feed with a ReadingOrigin
  *   read queues directly               Engine.routes.follow, a Tail for each queue
@@ -34,7 +36,7 @@ export { GroupOrigin, isPopped, type SubscriptionStart } from './groupOrigin.ts'
 export { GatewayNotices } from './notices.ts'
 export type { Item, Origin, OriginPart } from './origin.ts'
 export { Peers, type Positions } from './peers.ts'
-export { GatewayPops } from './pops.ts'
+export { GatewayPops, type Member } from './pops.ts'
 export { ReadingOrigin, Tails } from './readingOrigin.ts'
 export { type Added, type FollowedTopic, Routes } from './routes.ts'
 export { gatewaySettingsSchema, parseSettings, portSetting } from './settings.ts'

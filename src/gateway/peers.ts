@@ -1,4 +1,4 @@
-import type { ClientInstance } from '../client/parts.ts'
+import { type Backend, ITSELF } from '../client/parts.ts'
 import { PeriodicTask, pause, reasonOf } from '../platform/index.ts'
 import { GATEWAY_SPACE } from '../protocol/index.ts'
 import type { GatewayStorages } from './storages.ts'
@@ -42,7 +42,7 @@ interface Heartbeat extends GatewayCheckpoint {
 }
 
 export interface PeersHost {
-  readonly backend: ClientInstance
+  readonly backend: Backend
   readonly storages: GatewayStorages
   /** Namespace of the heartbeats of this protocol's gateways. */
   readonly space: string
@@ -175,7 +175,13 @@ export class Peers {
     this.#version += 1
     const value = `${this.#version}${end} ${JSON.stringify({ round, atMs, positions })}`
     const { space, storages } = this.#host
-    const conflict = await storages.home.change({ space, key: this.id, value, version })
+    const conflict = await storages.home.change({
+      space,
+      key: this.id,
+      value,
+      version,
+      account: ITSELF
+    })
     if (conflict === null) return
     this.#host.backend.logger.error(
       'LMQ6103: Other gateways took over all sessions: starting over',
@@ -230,19 +236,19 @@ export class Peers {
     const reported: GatewayCheckpoint = { round, atMs, positions, heir: backend.clientId }
     const value = `${next} ${JSON.stringify(reported)}`
     const location = { space, key: gateway }
-    if ((await home.change({ ...location, value, version })) !== null) return
+    if ((await home.change({ ...location, value, version, account: ITSELF })) !== null) return
     backend.logger.warn('LMQ6104: A gateway is dead, taking over its sessions', { gateway })
     await this.#host.adopt(gateway)
     // A gateway that was only partitioned will retry its last requests, so keep their sequence
     // numbers.
     if (version.includes(STOPPED)) await this.#clearSequences(clientIdOf(gateway))
-    await home.change({ ...location, version: next })
+    await home.change({ ...location, version: next, account: ITSELF })
     this.#others.delete(gateway)
   }
 
   async #clearSequences(key: string): Promise<void> {
     for (const storage of this.#host.storages.all())
-      await storage.change({ space: SEQUENCES_SPACE, key })
+      await storage.change({ space: SEQUENCES_SPACE, key, account: ITSELF })
   }
 
   /** A gateway whose sessions were taken over restarts under a new name. */

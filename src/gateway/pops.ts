@@ -1,7 +1,8 @@
-import type { MessageQueue } from '../client/index.ts'
+import { isRejection, type MessageQueue, TopicAdmin } from '../client/index.ts'
 import {
-  type ClientInstance,
+  type Backend,
   commitOffset,
+  ITSELF,
   isFailoverError,
   type PopDelivery,
   PopLeases,
@@ -10,19 +11,28 @@ import {
   pop,
   popNotification,
   queryOffset,
+  type Requester,
   tagSubscription,
   topicOrder,
   waitAtMost,
   withFailoverRetries
 } from '../client/parts.ts'
 import { type Clock, endOfTick, reasonOf, type Timer } from '../platform/index.ts'
-import { encodeGatewayStore, GatewayHead, RequestCode, SystemTopic } from '../protocol/index.ts'
+import {
+  encodeGatewayStore,
+  GatewayHead,
+  RequestCode,
+  ResponseCode,
+  SystemTopic
+} from '../protocol/index.ts'
 import { startOffsetOf } from './tail.ts'
 
 /** Time after which a message that is neither acknowledged nor renewed is redelivered, ms. */
 export const INVISIBLE_MS = 60_000
 /** Longest time that a stopping gateway waits to notify the brokers, ms. */
 const ANNOUNCE_WITHIN_MS = 2_000
+/** Longest time that a consumer waits for a broker group to confirm its quota, ms. */
+const CLAIM_WITHIN_MS = 3_000
 export const MESSAGES_PER_POP = 32
 /**
  * Long polling timeout of a notification request, ms. The broker notifies only one gateway of a
@@ -50,6 +60,12 @@ export interface Target extends PopTarget {
   byKey?: boolean
 }
 
+/** A consumer group, and the user for whom the gateway consumes with it. */
+export interface Member {
+  readonly group: string
+  readonly user: string
+}
+
 /**
  * Pops messages for the clients of a gateway, and reports their outcomes to the brokers. A gateway
  * has one instance for all consumer groups, because a group's last responses are often still in
@@ -57,7 +73,7 @@ export interface Target extends PopTarget {
  */
 export class GatewayPops {
   readonly leases: PopLeases
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   /** Pop and dead-letter requests in flight. */
   readonly #inFlight = new Set<Promise<void>>()
   /**
@@ -68,10 +84,12 @@ export class GatewayPops {
   readonly #poppedGroups = new Set<string>()
   /** Readers with unacknowledged messages. */
   readonly #holders = new Set<object>()
+  /** Groups that are being created, by broker group and name. */
+  readonly #creating = new Map<string, Promise<unknown>>()
   #reporting: Timer | null = null
   #isStopping: boolean = false
 
-  constructor(backend: ClientInstance) {
+  constructor(backend: Backend) {
     this.#backend = backend
     this.leases = new PopLeases(backend, {
       checkMs: RENEW_MS,
@@ -89,15 +107,61 @@ export class GatewayPops {
   }
 
   /**
+   * Makes the user the owner of a group that has none. Rejects with a ClientError only if its quota
+   * forbids that. After other failures, the first pop claims the group.
+   */
+  async claim(member: Member, target: Target): Promise<void> {
+    const claiming = this.#inGroup(member, target, requester =>
+      popNotification(requester, optionsOf(member.group, target), target, 0)
+    )
+    let rejection: unknown = null
+    const claimed = claiming.catch((error: unknown) => {
+      if (isRejection(error, ResponseCode.FLOW_CONTROL)) rejection = error
+    })
+    await waitAtMost(this.clock, CLAIM_WITHIN_MS, claimed)
+    if (rejection !== null) throw rejection
+  }
+
+  /**
+   * Makes a request for the member. Creates its group if the brokers do not: clients do not know
+   * the names of the gateway's groups, so no operator can create them.
+   */
+  async #inGroup<T>(
+    { group, user }: Member,
+    { topic, brokerName }: PopTarget,
+    request: (requester: Requester) => Promise<T>
+  ): Promise<T> {
+    const requester = this.#backend.actingFor(user)
+    try {
+      return await request(requester)
+    } catch (error) {
+      if (!isRejection(error, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST)) throw error
+    }
+    const key = `${brokerName} ${group}`
+    const creating =
+      this.#creating.get(key) ??
+      requester
+        .leader(topic, brokerName)
+        .then(address => new TopicAdmin(requester).putGroup(address, { groupName: group }))
+        .finally(() => this.#creating.delete(key))
+    this.#creating.set(key, creating)
+    await creating
+    return await request(requester)
+  }
+
+  /**
    * Sets a new group's start position in a queue (`beginOf`), because a pop would begin at the
    * start of a young queue. Rejects with a ClientError if there is no leader for ten seconds.
    */
-  setStartOffset(group: string, queue: MessageQueue, sinceMs: number | null): Promise<void> {
-    return withFailoverRetries(this.#backend, queue.topic, RETRY_WITHIN_MS, async () => {
-      if ((await queryOffset(this.#backend, group, queue, false)) !== null) return
-      const offset = await startOffsetOf(this.#backend, queue, sinceMs, 0)
-      await commitOffset(this.#backend, group, queue, offset)
-    })
+  setStartOffset(member: Member, queue: MessageQueue, sinceMs: number | null): Promise<void> {
+    const { group } = member
+    return withFailoverRetries(this.#backend, queue.topic, RETRY_WITHIN_MS, () =>
+      this.#inGroup(member, queue, async requester => {
+        if ((await queryOffset(requester, group, queue, false)) !== null) return
+        const offset = await startOffsetOf(requester, queue, sinceMs, 0)
+        await commitOffset(requester, group, queue, offset)
+      })
+    )
   }
 
   /**
@@ -106,7 +170,7 @@ export class GatewayPops {
    * the response may have been lost.
    */
   pop(
-    group: string,
+    member: Member,
     target: Target,
     maxMessages = MESSAGES_PER_POP,
     invisibleMs = INVISIBLE_MS
@@ -115,7 +179,7 @@ export class GatewayPops {
     const attemptId = this.#attempts.get(target) ?? platform.random.bytes(12).toString('hex')
     this.#attempts.set(target, attemptId)
     this.#poppedGroups.add(target.brokerName)
-    const popping = pop(this.#backend, optionsOf(group, target), target, {
+    const call = {
       subscription: tagSubscription(target.topic, '*', 0),
       maxMessages: Math.min(maxMessages, MESSAGES_PER_POP),
       invisibleMs,
@@ -123,7 +187,10 @@ export class GatewayPops {
       waitMs: 0,
       attemptId,
       gateway: clientId
-    }).then(popped => {
+    }
+    const popping = this.#inGroup(member, target, requester =>
+      pop(requester, optionsOf(member.group, target), target, call)
+    ).then(popped => {
       this.#attempts.delete(target)
       return popped
     })
@@ -134,9 +201,12 @@ export class GatewayPops {
   }
 
   /** Resolves to whether the topic orders by key. Rejects with a ClientError. */
-  async ordersByKey(group: string, target: Target): Promise<boolean> {
+  async ordersByKey(member: Member, target: Target): Promise<boolean> {
     try {
-      return (await topicOrder(this.#backend, group, target)) === 'KEY'
+      const order = await this.#inGroup(member, target, requester =>
+        topicOrder(requester, member.group, target)
+      )
+      return order === 'KEY'
     } catch (error) {
       this.#backend.routes.refreshSoon(target.topic)
       throw error
@@ -144,8 +214,8 @@ export class GatewayPops {
   }
 
   /** Resolves when a message can be popped, or after a while. Rejects with a ClientError. */
-  notified(group: string, target: Target): Promise<boolean> {
-    return popNotification(this.#backend, optionsOf(group, target), target, WAIT_MS)
+  notified({ group, user }: Member, target: Target): Promise<boolean> {
+    return popNotification(this.#backend.actingFor(user), optionsOf(group, target), target, WAIT_MS)
   }
 
   /** Sends heartbeats to the brokers until `holdsNone` is called with the same `holder`. */
@@ -173,7 +243,7 @@ export class GatewayPops {
   }
 
   #send(): Promise<unknown> {
-    const { clientId: gateway, caller, routes } = this.#backend
+    const { clientId: gateway, caller, routes } = this.#backend.actingFor(ITSELF)
     const body = encodeGatewayStore(GatewayHead.of({ gateway, isStopping: this.#isStopping }), [])
     return Promise.all(
       [...this.#poppedGroups].map(brokerName =>
@@ -194,39 +264,42 @@ export class GatewayPops {
   }
 
   /** Acknowledges the message in the next batch. */
-  acknowledge(group: string, message: PoppedMessage): void {
-    this.leases.acknowledge(deliveryOf(group, message))
+  acknowledge(member: Member, message: PoppedMessage): void {
+    this.leases.acknowledge(deliveryOf(member, message))
   }
 
   /**
    * Releases the message for redelivery after `delayMs`, adding `failures` to its delivery count.
    */
-  release(group: string, message: PoppedMessage, delayMs: number, failures: number): void {
-    this.leases.release(deliveryOf(group, message), { delayMs, failures })
+  release(member: Member, message: PoppedMessage, delayMs: number, failures: number): void {
+    this.leases.release(deliveryOf(member, message), { delayMs, failures })
   }
 
   /** Dead-letters the message. */
-  deadLetter(group: string, message: PoppedMessage): void {
+  deadLetter(member: Member, message: PoppedMessage): void {
     const { topic, queue, commitLogOffset, messageId } = message
+    const { group, user } = member
     const deadLettering = withFailoverRetries(
       this.#backend,
       ROUTE_TOPIC,
       RETRY_WITHIN_MS,
       async () => {
         const address = await this.#backend.leader(ROUTE_TOPIC, queue.brokerName)
-        await this.#backend.caller.request(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
-          offset: commitLogOffset,
-          group,
-          // This level makes the broker dead-letter it.
-          delayLevel: -1,
-          originMsgId: messageId,
-          originTopic: topic,
-          unitMode: false,
-          maxReconsumeTimes: 0,
-          extraInfo: message.handle
-        })
+        await this.#backend
+          .actingFor(user)
+          .caller.request(address, RequestCode.CONSUMER_SEND_MSG_BACK, {
+            offset: commitLogOffset,
+            group,
+            // This level makes the broker dead-letter it.
+            delayLevel: -1,
+            originMsgId: messageId,
+            originTopic: topic,
+            unitMode: false,
+            maxReconsumeTimes: 0,
+            extraInfo: message.handle
+          })
         this.#backend.logger.warn('LMQ6105: A message was dead-lettered', { group, messageId })
-        this.acknowledge(group, message)
+        this.acknowledge(member, message)
       }
     )
     this.#trackInFlight(
@@ -263,8 +336,11 @@ export class GatewayPops {
   }
 }
 
-export function deliveryOf(group: string, { topic, handle, queue }: PoppedMessage): PopDelivery {
-  return { group, topic, user: '', handle, brokerName: queue.brokerName }
+export function deliveryOf(
+  { group, user }: Member,
+  { topic, handle, queue }: PoppedMessage
+): PopDelivery {
+  return { group, topic, user, handle, brokerName: queue.brokerName }
 }
 
 function optionsOf(group: string, { byKey = false }: Target): Parameters<typeof pop>[1] {

@@ -1,5 +1,5 @@
 import { type MessageQueue, queueKey, type ReceivedMessage } from '../client/index.ts'
-import { type ClientInstance, readReceived, type Subscription } from '../client/parts.ts'
+import { type Backend, readReceived, type Subscription } from '../client/parts.ts'
 import { pushTo } from '../platform/index.ts'
 import type { Origin, OriginPart } from './origin.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
@@ -24,7 +24,7 @@ interface Waiting {
 }
 
 interface ReadingParts {
-  readonly backend: ClientInstance
+  readonly backend: Backend
   readonly routes: Routes
   readonly tails: Tails
 }
@@ -64,10 +64,10 @@ export class ReadingOrigin implements Origin {
 
 /** The tails at which readers wait. Each exists only while it has a waiting reader. */
 export class Tails {
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   readonly #byQueue = new Map<string, Waiting>()
 
-  constructor(backend: ClientInstance) {
+  constructor(backend: Backend) {
     this.#backend = backend
   }
 

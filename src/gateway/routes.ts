@@ -6,7 +6,7 @@ import {
   subscribeQueues,
   type TopicRoute
 } from '../client/index.ts'
-import type { ClientInstance } from '../client/parts.ts'
+import { type Backend, ITSELF } from '../client/parts.ts'
 import { PeriodicTask, pause, reasonOf } from '../platform/index.ts'
 
 /** Interval at which missing topics are polled, ms. */
@@ -35,11 +35,11 @@ type OnAdded = (added: Added) => Promise<void>
 
 /** Follows the routes of topics, which may not exist yet. */
 export class Routes {
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   readonly #followed = new Map<string, Set<FollowedTopic>>()
   readonly #poll: PeriodicTask
 
-  constructor(backend: ClientInstance) {
+  constructor(backend: Backend) {
     this.#backend = backend
     this.#poll = new PeriodicTask(backend.platform.clock, () => this.#pollMissing())
     backend.routes.onChange(route => {
@@ -81,7 +81,7 @@ export class Routes {
     let missing = [...this.#followed.keys()].filter(topic => routes.known(topic) === null)
     try {
       if (missing.length > QUERIED_MAX) {
-        const present = new Set(await new NameServerAdmin(this.#backend).topics())
+        const present = new Set(await new NameServerAdmin(this.#backend.actingFor(ITSELF)).topics())
         missing = missing.filter(topic => present.has(topic))
       }
       await Promise.all(missing.map(topic => routes.refresh(topic)))
@@ -101,7 +101,7 @@ export class FollowedTopic {
   /** Broker groups that were passed to `found`. */
   readonly brokerNames = new Set<string>()
   readonly #queues = new Set<string>()
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   readonly #topic: string
   readonly #found: OnAdded
   readonly #unregister: () => void
@@ -111,7 +111,7 @@ export class FollowedTopic {
   #state: 'searching' | 'missing' | 'found' | 'closed' = 'searching'
 
   constructor(
-    backend: ClientInstance,
+    backend: Backend,
     topic: string,
     found: OnAdded,
     createdMs: number | null,

@@ -1,5 +1,5 @@
 import { ClientError } from '../client/index.ts'
-import { type ClientInstance, pause, readBody } from '../client/parts.ts'
+import { type Backend, ITSELF, pause, readBody } from '../client/parts.ts'
 import { LogThrottle, reasonOf } from '../platform/index.ts'
 import {
   type BatchAck,
@@ -80,7 +80,7 @@ export interface AtomicBatch {
 }
 
 interface Transaction extends AtomicBatch {
-  resolve(rolledBack: string | null): void
+  resolve(rolledBack: StoreRejection | null): void
 }
 
 interface PendingRead {
@@ -103,7 +103,7 @@ interface PendingChange {
 export class GatewayStorage {
   readonly brokerName: string
   readonly #gateway: string
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   #sending: (PendingSend | Transaction)[] = []
   #changing: PendingChange[] = []
   #reading: PendingRead[] = []
@@ -120,16 +120,18 @@ export class GatewayStorage {
   #closed: boolean = false
   /** Keys of values that are being removed, by namespace and key. */
   readonly #removing = new Set<string>()
+  /** Accounts that had filled their storage at their last change. */
+  readonly #overQuota = new Set<string>()
   #isForeign: boolean = false
   /** Bytes of messages that are not stored yet. */
   #pendingBytes = 0
   /** Free space for sessions and subscriptions as of the last change, characters. */
   freeLength = Number.POSITIVE_INFINITY
-  onSlowed: (account: string, ms: number) => void = () => {}
+  onSlowed: (account: string, topic: string, ms: number) => void = () => {}
   /** Called whenever messages were stored. */
   readonly #onStored: () => void
 
-  constructor(backend: ClientInstance, brokerName: string, gateway: string, onStored: () => void) {
+  constructor(backend: Backend, brokerName: string, gateway: string, onStored: () => void) {
     this.#backend = backend
     this.brokerName = brokerName
     this.#warnings = new LogThrottle(backend.platform.clock, LOG_INTERVAL_MS)
@@ -172,7 +174,7 @@ export class GatewayStorage {
    * Stores a transaction as one entry of the log. Resolves to null, or to the reason why nothing of
    * it was stored.
    */
-  transact(together: AtomicBatch): Promise<string | null> {
+  transact(together: AtomicBatch): Promise<StoreRejection | null> {
     return new Promise(resolve => this.#add({ ...together, resolve }))
   }
 
@@ -204,12 +206,25 @@ export class GatewayStorage {
     })
   }
 
+  /**
+   * Resolves to whether an account's quota allows a change of this many characters. Call it before
+   * anything that a client can repeat at will, because changes are counted but never rejected.
+   */
+  async admits(account: string, plannedLength: number): Promise<boolean> {
+    if (!this.#overQuota.has(account)) return true
+    const query = { space: GATEWAY_SPACE, key: '', account, plannedLength }
+    return await this.change(query).then(
+      () => true,
+      () => false
+    )
+  }
+
   /** Removes a value, or only a certain version of it. Repeated calls cost nothing. */
-  remove(space: string, key: string, version?: string): void {
+  remove(space: string, key: string, account: string, version?: string): void {
     const fullKey = `${space}\0${key}`
     if (this.#removing.has(fullKey)) return
     this.#removing.add(fullKey)
-    void this.change({ space, key, version }).then(() => this.#removing.delete(fullKey))
+    void this.change({ space, key, version, account }).then(() => this.#removing.delete(fullKey))
   }
 
   /** Resolves to a value; undefined if there is none. */
@@ -298,11 +313,12 @@ export class GatewayStorage {
     const head = { gateway: this.#gateway, sequence: this.#sequence, acks, isTransaction: true }
     const body = encodeGatewayStore(GatewayHead.of({ ...head, acks: [...acks] }), messages)
     if (body.length > BODY_BYTES_MAX) {
-      resolve('the transaction is too large')
+      resolve({ ...TOO_LARGE, reason: 'the transaction is too large' })
       return
     }
-    const { rolledBack } = await this.#store(() => body, messages.length)
-    resolve(rolledBack ?? null)
+    const { rolledBack: reason, refused } = await this.#store(() => body, messages.length)
+    const code = refused[0]?.code ?? ResponseCode.SYSTEM_ERROR
+    resolve(reason === undefined ? null : { code, reason })
   }
 
   async #sendPart(part: readonly PendingSend[]): Promise<void> {
@@ -373,10 +389,12 @@ export class GatewayStorage {
       const changes = part.map(({ change }) => change)
       const body = encodeGatewayStore(GatewayHead.of({ gateway: this.#gateway, changes }), [])
       // Only a single change can be that large.
-      const { conflicts, refused, left } =
+      const { conflicts, refused, left, overQuota } =
         body.length > BODY_BYTES_MAX
           ? GatewayStored.of({ refused: [{ at: 0, ...TOO_LARGE }] })
           : await this.#store(() => body, 0)
+      for (const { account } of changes) this.#overQuota.delete(account)
+      for (const account of overQuota) this.#overQuota.add(account)
       this.#changing.unshift(...part.splice(part.length - left))
       for (const { at } of refused) part[at]?.reject(new RangeError('it is too large for the log'))
       const byIndex = new Map(conflicts.map(({ at, value }) => [at, { value }]))
@@ -403,7 +421,7 @@ export class GatewayStorage {
       })
     const stored = readBody(GatewayStored, response, this.brokerName)
     this.freeLength = stored.free ?? (stored.full ? 0 : Number.POSITIVE_INFINITY)
-    for (const { account, ms } of stored.slowed) this.onSlowed(account, ms)
+    for (const { account, topic, ms } of stored.slowed) this.onSlowed(account, topic, ms)
     return stored
   }
 
@@ -415,7 +433,8 @@ export class GatewayStorage {
     code: CodeOf<'GATEWAY_READ' | 'GATEWAY_STORE'>,
     bodyOf: (isLate: boolean) => Buffer
   ): Promise<Buffer | null> {
-    const { caller, routes, platform } = this.#backend
+    // Each message and change names its own user.
+    const { caller, routes, platform } = this.#backend.actingFor(ITSELF)
     for (let isLate = false; ; isLate = true) {
       try {
         const address = await this.#backend.leader(ROUTE_TOPIC, this.brokerName)

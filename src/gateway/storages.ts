@@ -7,7 +7,8 @@ import {
   type TopicRoute
 } from '../client/index.ts'
 import {
-  type ClientInstance,
+  type Backend,
+  ITSELF,
   LEADER_ID,
   pause,
   publishGroups,
@@ -32,8 +33,8 @@ const PROBE_WITHIN_MS = 1_000
  */
 const PROBE_INTERVAL_MS = 10_000
 
-/** Called when brokers throttle an account's sends for this many ms. */
-export type OnThrottled = (account: string, ms: number) => void
+/** Called when brokers throttle an account's sends to a topic for this many ms. */
+export type OnThrottled = (account: string, topic: string, ms: number) => void
 
 /** Connection of a gateway's client. */
 export interface Readable {
@@ -48,7 +49,7 @@ export class GatewayStorages {
    * gateways share.
    */
   readonly home: GatewayStorage
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   readonly #used = new Map<string, GatewayStorage>()
   readonly #byRoute = new WeakMap<TopicRoute, readonly GatewayStorage[]>()
   readonly #onSlowed: OnThrottled
@@ -56,7 +57,7 @@ export class GatewayStorages {
   /** Connections that are paused for backpressure, because brokers store too slowly. */
   readonly #paused = new Set<Readable>()
 
-  private constructor(backend: ClientInstance, home: string, onSlowed: OnThrottled) {
+  private constructor(backend: Backend, home: string, onSlowed: OnThrottled) {
     this.#onSlowed = onSlowed
     this.#backend = backend
     this.home = this.of(home)
@@ -67,7 +68,7 @@ export class GatewayStorages {
 
   /** Creates the gateways' topic if it is missing. Waits for name servers and a broker. */
   static async open(
-    backend: ClientInstance,
+    backend: Backend,
     topic: string,
     onSlowed: OnThrottled = () => {}
   ): Promise<GatewayStorages> {
@@ -83,6 +84,11 @@ export class GatewayStorages {
   async #probe(storage: GatewayStorage): Promise<void> {
     // Fails only if the gateway closes.
     await storage.probe().catch(() => {})
+  }
+
+  /** Number of broker groups in use. */
+  get size(): number {
+    return this.#used.size
   }
 
   /** Returns the storage of a broker group. */
@@ -169,7 +175,7 @@ export class GatewayStorages {
 }
 
 /** Waits for servers that start together with the gateway, as under Kubernetes or Compose. */
-async function waitForHome(backend: ClientInstance, topicName: string): Promise<string> {
+async function waitForHome(backend: Backend, topicName: string): Promise<string> {
   for (let polls = 0; ; polls++) {
     try {
       return await homeOf(backend, topicName)
@@ -187,9 +193,9 @@ async function waitForHome(backend: ClientInstance, topicName: string): Promise<
  * Returns the name of the broker group that stores the gateways' shared state. The name servers
  * record it, so it stays the home even if it starts later than the others.
  */
-async function homeOf(backend: ClientInstance, topicName: string): Promise<string> {
+async function homeOf(backend: Backend, topicName: string): Promise<string> {
   const { routes, platform, logger } = backend
-  const nameServers = new NameServerAdmin(backend)
+  const nameServers = new NameServerAdmin(backend.actingFor(ITSELF))
   for (let polls = 0; ; polls++) {
     const recorded = await nameServers.kv(HOMES, topicName)
     const route = await routes.refresh(topicName)
@@ -221,13 +227,13 @@ async function homeOf(backend: ClientInstance, topicName: string): Promise<strin
 
 /** Creates the gateways' topic. Returns null, or the reason why it must be retried. */
 async function createTopic(
-  backend: ClientInstance,
+  backend: Backend,
   leader: string,
   topicName: string
 ): Promise<string | null> {
   const topic = { topicName, readQueueNums: HOME_QUEUES, writeQueueNums: HOME_QUEUES }
   try {
-    await new TopicAdmin(backend).put(leader, topic)
+    await new TopicAdmin(backend.actingFor(ITSELF)).put(leader, topic)
     return null
   } catch (error) {
     // Retrying is pointless, because only an operator can give the gateway an account.
@@ -238,10 +244,7 @@ async function createTopic(
 }
 
 /** Returns the first broker group by name that supports gateways, or null if none has a leader. */
-async function firstGroup(
-  backend: ClientInstance,
-  nameServers: NameServerAdmin
-): Promise<string | null> {
+async function firstGroup(backend: Backend, nameServers: NameServerAdmin): Promise<string | null> {
   const { brokers } = await nameServers.clusters()
   const led = [...brokers].filter(([, { addresses }]) => addresses.has(LEADER_ID))
   for (const [name] of led.sort(([a], [b]) => compareText(a, b))) {

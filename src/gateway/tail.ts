@@ -1,6 +1,7 @@
 import type { MessageQueue } from '../client/index.ts'
 import {
-  type ClientInstance,
+  type Backend,
+  ITSELF,
   LEADER_WITHIN_MS,
   offsetByTime,
   type PulledReader,
@@ -33,15 +34,15 @@ export const CLOCK_SLACK_MS = 10_000
  * ClientError if no leader responds in time.
  */
 export function startOffsetOf(
-  backend: ClientInstance,
+  backend: Backend,
   queue: MessageQueue,
   sinceMs: number | null,
   withinMs = LEADER_WITHIN_MS
 ): Promise<number> {
   return withFailoverRetries(backend, queue.topic, withinMs, () =>
     sinceMs === null
-      ? queryBoundaryOffset(backend, RequestCode.GET_MAX_OFFSET, queue)
-      : offsetByTime(backend, queue, sinceMs - CLOCK_SLACK_MS)
+      ? queryBoundaryOffset(backend.actingFor(ITSELF), RequestCode.GET_MAX_OFFSET, queue)
+      : offsetByTime(backend.actingFor(ITSELF), queue, sinceMs - CLOCK_SLACK_MS)
   )
 }
 
@@ -54,7 +55,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   readonly queue: MessageQueue
   /** Offset of the next new message. The owner advances it after delivering messages. */
   position: number
-  readonly #backend: ClientInstance
+  readonly #backend: Backend
   readonly #read: PulledReader<Message>
   readonly #all: Subscription
   /** Monotonic time since which reads fail, ms; null if the last one succeeded. */
@@ -72,7 +73,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   #isClosed: boolean = false
 
   constructor(
-    backend: ClientInstance,
+    backend: Backend,
     queue: MessageQueue,
     position: number,
     read: PulledReader<Message>
@@ -195,7 +196,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   ): Promise<PullResult<Message>> {
     const { queue } = this
     const options = { group: GATEWAY_GROUP, queue, offset, maxMessages, subscription, suspendMs }
-    return pullAs(this.#backend, options, this.#read)
+    return pullAs(this.#backend.actingFor(ITSELF), options, this.#read)
   }
 
   /** Retries a call until it has a result. Resolves to null if the tail is closed first. */

@@ -1,5 +1,5 @@
 import type { IPublishPacket } from 'mqtt-packet'
-import type { ClientInstance } from '../client/parts.ts'
+import type { Backend } from '../client/parts.ts'
 import type {
   GatewayStorage,
   GatewayStorages,
@@ -26,8 +26,8 @@ export interface Origin {
   readonly clientId: string
   /** Its address, see `encodeHost`. */
   readonly host: Buffer
-  /** Its user, whose quotas apply. */
-  readonly account?: string | undefined
+  /** Its user, whose quotas apply; empty without access control. */
+  readonly account: string
   /** See `Trail.next`. */
   after?: string
 }
@@ -44,7 +44,7 @@ export function destinationOf(topic: string): Destination {
 }
 
 export interface PublisherHost {
-  readonly backend: ClientInstance
+  readonly backend: Backend
   readonly storages: GatewayStorages
   /** Called when a message may have created its RocketMQ topic. */
   created(rocketTopic: string): void
@@ -114,7 +114,7 @@ export class Publisher {
     // The previous retained message may be on another broker group, from before the topic's groups
     // changed.
     for (const other of this.#host.storages.hosting(rocketTopic))
-      if (other !== storage) other.remove(retainedSpace(rocketTopic), topic)
+      if (other !== storage) other.remove(retainedSpace(rocketTopic), topic, origin.account)
   }
 
   /** Records that the topic now exists. */

@@ -56,15 +56,25 @@ export class Publishing {
     const to = destinationOf(packet.topic)
     const rejection = this.#gateway.access.publishRejection(this.#connected.account, to.rocketTopic)
     const ready = this.#gateway.publisher.prepare(to)
-    const slowed = this.#connection.quota?.slowed ?? null
-    if (rejection === null && ready === null && slowed === null) return this.#store(packet, to)
-    return Promise.all([rejection, ready, slowed]).then(([reason]) => {
-      if (reason === null) this.#store(packet, to)
-      else {
-        this.#logRejection(Reason.NOT_AUTHORIZED, packet.topic, reason)
-        this.#reject(packet.messageId ?? 0, packet.qos, Reason.NOT_AUTHORIZED)
-      }
+    if (rejection === null && ready === null) return this.#storeWhenAdmitted(packet, to)
+    return Promise.all([rejection, ready]).then(([reason]) => {
+      if (reason === null) return this.#storeWhenAdmitted(packet, to)
+      this.#logRejection(Reason.NOT_AUTHORIZED, packet.topic, reason)
+      return this.#reject(packet.messageId ?? 0, packet.qos, Reason.NOT_AUTHORIZED)
     })
+  }
+
+  /** Stores the message when the account's rates allow it. Later packets wait with it. */
+  #storeWhenAdmitted(packet: IPublishPacket, to: Destination): void | Promise<void> {
+    const sends = this.#connection.quota?.sends
+    if (sends?.isFull === true) {
+      this.#logRejection(Reason.QUOTA_EXCEEDED, packet.topic, 'too many messages wait for a quota')
+      return this.#reject(packet.messageId ?? 0, packet.qos, Reason.QUOTA_EXCEEDED)
+    }
+    const admitted = sends?.admit(to.rocketTopic, 1, packet.length ?? packet.payload.length) ?? null
+    return admitted === null
+      ? this.#store(packet, to)
+      : admitted.then(() => this.#store(packet, to))
   }
 
   /** Validates the packet, and resolves its topic alias in place. */
@@ -194,13 +204,14 @@ export class Publishing {
 
 /** Returns the change that records which messages the client has not released. */
 function unreleasedIdsChange(
-  { received, clientId }: MqttSession,
+  { received, clientId, user }: MqttSession,
   storage: GatewayStorage
 ): GatewayChange {
   const ids = [...received].filter(([, each]) => each.storage === storage).map(([id]) => id)
   return {
     space: RECEIVED_SPACE,
     key: clientId,
+    account: user,
     value: ids.length === 0 ? undefined : idsText(ids)
   }
 }

@@ -15,16 +15,16 @@ interface StoredRetained {
 export function retainedChange(
   topic: string,
   rocketTopic: string,
-  message: { bornTimestamp: number; properties: Buffer; body: Buffer }
+  message: { bornTimestamp: number; properties: Buffer; body: Buffer; account: string }
 ): GatewayChange {
-  const { bornTimestamp, properties, body } = message
+  const { bornTimestamp, properties, body, account } = message
   const stored: StoredRetained = {
     bornTimestamp,
     properties: properties.toString('utf8'),
     body: body.toString('base64')
   }
   const value = body.length === 0 ? undefined : `${bornTimestamp} ${JSON.stringify(stored)}`
-  return { space: retainedSpace(rocketTopic), key: topic, value }
+  return { space: retainedSpace(rocketTopic), key: topic, value, account }
 }
 
 /** Retained messages of a RocketMQ topic, up to date as long as its queues are read. */

@@ -1,4 +1,7 @@
 import type { ISubscribePacket, ISubscription, IUnsubscribePacket } from 'mqtt-packet'
+import { isRejection } from '../client/index.ts'
+import { reasonOf } from '../platform/index.ts'
+import { ResponseCode } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
 import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
@@ -41,27 +44,45 @@ export async function subscribe(
     connection.close(Reason.MALFORMED)
     return
   }
+  if (!(await gateway.sessions.maySave(session))) {
+    connection.close(Reason.QUOTA_EXCEEDED)
+    return
+  }
   const granted: number[] = []
   const added: string[] = []
   const own: Subscription[] = []
   const retained: Subscription[] = []
+  const reject = (filter: string, reason: Reason, why: string | null): void => {
+    // One line for each packet: it may have thousands of filters.
+    if (granted.every(code => code < Reason.UNSPECIFIED))
+      gateway.logger.warn('LMQ6208: A subscription was rejected', {
+        clientId: session.clientId,
+        filter: filter.slice(0, LOGGED_LENGTH),
+        reason: `0x${reason.toString(16)}`,
+        why: why ?? undefined
+      })
+    granted.push(connection.version === 5 ? reason : Reason.UNSPECIFIED)
+  }
   for (const requested of subscriptions) {
     const subscription = await accept(gateway, connected, requested, identifier)
     if (typeof subscription === 'number') {
-      // One line for each packet: it may have thousands of filters.
-      if (granted.every(code => code < Reason.UNSPECIFIED))
-        gateway.logger.warn('LMQ6208: A subscription was rejected', {
-          clientId: session.clientId,
-          filter: requested.topic.slice(0, LOGGED_LENGTH),
-          reason: `0x${subscription.toString(16)}`,
-          why: unsupportedReason(requested.topic) ?? undefined
-        })
-      granted.push(connection.version === 5 ? subscription : Reason.UNSPECIFIED)
+      reject(requested.topic, subscription, unsupportedReason(requested.topic))
       continue
     }
     const isNew = !session.subscriptions.has(requested.topic)
     if (subscription.share !== null) {
-      await gateway.sharedSubscriptions.join(session, subscription)
+      try {
+        await gateway.sharedSubscriptions.join(session, subscription)
+      } catch (error) {
+        gateway.sharedSubscriptions.leave(session, subscription)
+        const isOverQuota = isRejection(error, ResponseCode.FLOW_CONTROL)
+        reject(
+          requested.topic,
+          isOverQuota ? Reason.QUOTA_EXCEEDED : Reason.UNSPECIFIED,
+          reasonOf(error)
+        )
+        continue
+      }
       // The next connection joins again.
       if (session.link === null) gateway.sharedSubscriptions.leave(session, subscription)
     } else if (isNew && !(await gateway.readTopics.add(subscription.filter, session.user))) {
@@ -137,13 +158,17 @@ async function accept(
 
 /** Handles UNSUBSCRIBE. */
 export async function unsubscribe(
-  { readTopics, router, sharedSubscriptions }: GatewayContext,
+  { readTopics, router, sessions, sharedSubscriptions }: GatewayContext,
   connection: MqttConnection,
   { session }: Connected,
   { unsubscriptions, messageId = 0 }: IUnsubscribePacket
 ): Promise<void> {
   if (unsubscriptions.length === 0 || !unsubscriptions.every(isTopicFilter)) {
     connection.close(Reason.MALFORMED)
+    return
+  }
+  if (!(await sessions.maySave(session))) {
+    connection.close(Reason.QUOTA_EXCEEDED)
     return
   }
   const granted: number[] = []

@@ -8,6 +8,7 @@ t.test('a subscription that ends while its broker is away can begin again', asyn
   let reads = 0
   let forgotten = 0
   const home = {
+    admits: async () => true,
     change: () => Promise.resolve(),
     readAll: () => (++reads === 2 ? Promise.reject(new Error('no broker')) : Promise.resolve())
   }

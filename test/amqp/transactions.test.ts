@@ -54,7 +54,7 @@ t.test('acknowledgements of keys follow their commit', async t => {
     clock: platform.clock,
     settling: { settle: () => {} } as unknown as SettlementBatcher,
     openMax: 1,
-    transact: async (_, together) => String(transacted.push(together)),
+    transact: async (_, together) => ({ code: 1, reason: String(transacted.push(together)) }),
     groupOf: () => 'g'
   })
   await transactions.control(delivery, control(Descriptor.declare, []))

@@ -24,6 +24,10 @@ import { startNameServer } from '../namesrv/helpers.ts'
 
 export { TIMEOUT_MS, until }
 
+/** With TEST_CHECKLIST=1, brokers create no groups, as docs/operating/security.md advises. */
+const followsChecklist = process.env['TEST_CHECKLIST'] === '1'
+const CHECKLIST: Settings = followsChecklist ? { autoCreateSubscriptionGroup: 'false' } : {}
+
 /** A name server and one broker, or three in one Raft group, in this process. */
 export interface Cluster {
   readonly nameServer: string
@@ -51,7 +55,7 @@ export async function startCluster(
     return `127.0.0.1:${server.port}`
   }
   const nameServer = given['namesrvAddr'] ?? (await ownNameServer())
-  const common = { namesrvAddr: nameServer, ...given }
+  const common = { namesrvAddr: nameServer, ...CHECKLIST, ...given }
   const settings = members === 1 ? [common] : await memberSettings(members, common)
   const brokers = await Promise.all(settings.map(each => startBroker(t, each, options)))
   const admin = new Admin({ nameServers: nameServer, callTimeoutMs: TIMEOUT_MS })
@@ -160,6 +164,7 @@ export async function consume(
   given: Partial<PushConsumerOptions> = {}
 ): Promise<{ consumer: PushConsumer; got: Collector<ReceivedMessage> }> {
   const got = new Collector<ReceivedMessage>()
+  if (followsChecklist) await cluster.leader().groups.ensure(given.group ?? `G_${topic}`)
   const consumer = new PushConsumer({
     group: `G_${topic}`,
     nameServers: cluster.nameServer,

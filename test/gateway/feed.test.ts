@@ -161,7 +161,7 @@ async function shared(brokerNames: string[]) {
     opened: found({ queues: [], brokerNames, sinceMs: null })
   })
   const engine = { pops, routes: { follow } } as unknown as Engine
-  const origin = new GroupOrigin(engine, { group: 'G', topic: 'T', subscribed: null })
+  const origin = new GroupOrigin(engine, { group: 'G', user: '', topic: 'T', subscribed: null })
   const options = { clock, logger: silentLogger, skipsUnmatched: true, deliveriesMax: 16 }
   const client = {
     ...{ isReady: true, selector: '', seen: 0, matches: () => true },

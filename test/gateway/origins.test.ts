@@ -47,7 +47,7 @@ t.test('subscriptions get no old messages from a broker group that is added late
   // It may deliver what was sent shortly before.
   const sinceMs = oldMs + 1 + CLOCK_SLACK_MS
   const group = (name: string, subscribed: number | 'now'): Origin =>
-    new GroupOrigin(engine, { group: name, topic: 'News', subscribed })
+    new GroupOrigin(engine, { group: name, user: '', topic: 'News', subscribed })
   const origins: Origin[] = [
     new ReadingOrigin(engine, tagSubscription('News', '*', 0)),
     group('JMS-new', 'now'),
@@ -279,7 +279,7 @@ t.test('a search doubles its pops while they are full, and needs few round trips
   })
   const parts: OriginPart[] = []
   const engine = { pops, routes: { follow } } as unknown as Engine
-  await new GroupOrigin(engine, { group: 'G', topic: 'T', subscribed: null }).open(part =>
+  await new GroupOrigin(engine, { group: 'G', user: '', topic: 'T', subscribed: null }).open(part =>
     parts.push(part)
   )
   const widths: number[] = []

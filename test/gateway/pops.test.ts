@@ -64,6 +64,7 @@ t.test('after a leader has fallen silent, the next one hears that the gateway li
     platform: { ...platform, clock: { ...platform.clock, every } },
     logger: silentLogger,
     clientId: 'g',
+    actingFor: () => backend,
     leader: async () => leader,
     routes: {
       refresh: async () => {
@@ -79,7 +80,7 @@ t.test('after a leader has fallen silent, the next one hears that the gateway li
     }
   }
   const pops = new GatewayPops(backend as unknown as ClientInstance)
-  await pops.pop('G', { topic: 'T', brokerName: 'b' })
+  await pops.pop({ group: 'G', user: '' }, { topic: 'T', brokerName: 'b' })
   pops.addHolder(t)
   for (let i = 0; i < 2; i++) {
     tick()
@@ -90,9 +91,9 @@ t.test('after a leader has fallen silent, the next one hears that the gateway li
 
 t.test('shutdown waits for the outcome of messages of all groups', async t => {
   const { asked, pops } = brokers()
-  pops.acknowledge('one', popped(1))
-  pops.acknowledge('two', popped(2))
-  pops.deadLetter('one', popped(3))
+  pops.acknowledge({ group: 'one', user: '' }, popped(1))
+  pops.acknowledge({ group: 'two', user: '' }, popped(2))
+  pops.deadLetter({ group: 'one', user: '' }, popped(3))
   let isSettled = false
   const settled = pops.settled().then(() => {
     isSettled = true

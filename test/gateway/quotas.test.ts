@@ -68,14 +68,14 @@ t.test('quotas apply to the clients of gateways and proxies', thorough, async t 
       await client.publish(`${name}/a`, '')
     t.pass('a changed quota reaches the gateway')
 
-    const hasty = await team({ sendMessagesPerSecond: 2 })
+    const hasty = await team({ sendMessagesPerSecond: 10 })
     const { client: sender } = await login(hasty)
     const packet = { cmd: 'publish', topic: `${hasty}/a`, payload: 'm', qos: 1 } as const
-    for (let messageId = 1; messageId <= 20; messageId++)
+    for (let messageId = 1; messageId <= 35; messageId++)
       sender.send({ ...packet, messageId, dup: false, retain: false })
     const codes = new Set()
-    while (!codes.has(QUOTA_EXCEEDED)) codes.add((await sender.next('puback')).reasonCode)
-    t.same([...codes], [0, QUOTA_EXCEEDED])
+    for (let i = 0; i < 35; i++) codes.add((await sender.next('puback')).reasonCode)
+    t.same([...codes], [0], 'a hasty client waits, and is not rejected')
 
     const reader = await team({ readBytesPerSecond: 10 * KB })
     const { client: both } = await login(reader)

@@ -30,13 +30,18 @@ t.test('messages that waited while requests failed may be stored already', async
       }
     }
   }
-  const storage = new GatewayStorage(backend as unknown as ClientInstance, 'b', 'g', () => {})
+  const storage = new GatewayStorage(
+    { ...backend, actingFor: () => backend } as unknown as ClientInstance,
+    'b',
+    'g',
+    () => {}
+  )
   const send = (body: string, identity: DedupMode): Promise<void> =>
     new Promise(resolve => {
       const empty = Buffer.alloc(0)
       const fields = { topic: 'T', spread: 0, bornTimestamp: 0, bornHost: empty, properties: empty }
       const waiter = { stored: resolve, rejected: () => {} }
-      storage.send({ ...fields, body: Buffer.from(body) }, [], waiter, identity)
+      storage.send({ ...fields, body: Buffer.from(body), account: '' }, [], waiter, identity)
     })
   await Promise.all([send('mqtt', null), send('jms', 'new'), send('first', 'repeated')])
   await send('next', 'new')
@@ -57,7 +62,13 @@ t.test(
     const storage = new GatewayStorage(backendOf(t, cluster), brokerName, 'g', () => {})
     t.teardown(() => storage.close())
     const put = (key: unknown, value: string) =>
-      storage.change({ space: 'gateway:sessions', key: String(key), value, version: '' })
+      storage.change({
+        space: 'gateway:sessions',
+        key: String(key),
+        value,
+        version: '',
+        account: ''
+      })
     const keys = [...Array(18).keys()]
     const value = `1 ${'x'.repeat(1_000_000)}`
     // For a frame, and for an entry of this broker's log.

@@ -39,6 +39,7 @@ async function moved(
     ...state
   }
   await storages.home.change({
+    account: '',
     space: SESSIONS,
     key: clientId,
     value: `1 ${JSON.stringify(record)}`

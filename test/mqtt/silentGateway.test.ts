@@ -37,6 +37,7 @@ async function writer(t: Test, cluster: Cluster) {
   const storages = await GatewayStorages.open(backendOf(t, cluster), 'MQTT_GATEWAY')
   const put = (space: string, key: string, value: object, version = 1) =>
     storages.home.change({
+      account: '',
       space: `${GATEWAY_SPACE}${space}`,
       key,
       value: `${version} ${JSON.stringify(value)}`
@@ -112,7 +113,7 @@ t.test(
     }
     const backend = backendOf(t, cluster)
     const living = await GatewayStorages.open(backend, 'MQTT_GATEWAY')
-    await living.home.change({ space: GATEWAY_SPACE, key: 'any' })
+    await living.home.change({ space: GATEWAY_SPACE, key: 'any', account: '' })
     t.strictSame(await storages.home.dead(['dead', backend.clientId]), ['dead'])
     const { port } = await startGateway(t, cluster.nameServer)
     const client = new MqttClient(t, port, 4)

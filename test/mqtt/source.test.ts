@@ -9,6 +9,7 @@ async function behind() {
   const clock = new FakeClock()
   const backend = {
     platform: { clock },
+    actingFor: () => backend,
     replica: async () => 'broker',
     caller: { request: async () => ({ header: { offset: 100 } }) }
   }

@@ -15,7 +15,7 @@ t.test('messages keep their own topics and hosts, and a cut body is rejected', a
     bornHost: encodeHost(hosts[n]!, 1),
     properties: Buffer.from('p'.repeat(n)),
     body: Buffer.from(String(n)),
-    account: undefined
+    account: ''
   }))
   const bytes = encodeGatewayStore(GatewayHead.of({ gateway: 'g' }), messages)
   t.strictSame(decodeGatewayStore(bytes).messages, messages)

@@ -36,6 +36,8 @@ export type AuditFiles = (suffix: '' | '-bulk' | '-denied', line: string) => voi
 
 /** Keeps copies of events on other machines. */
 export interface AuditCopies {
+  /** Returns the account whose budget an event uses: a server's user, rather than the server. */
+  payerOf(event: AuditEvent): string
   /** Called before the request has any effect. */
   begun(event: AuditEvent, stream: AuditStream): void
   /** Called for each event that has begun. `isKept` is false if it turned out to be a denial. */
@@ -212,7 +214,9 @@ export class AuditTrail {
   }
 
   /** Takes an event from its account's budget. Returns its stream. */
-  #charge({ account, resource, details = '' }: AuditEvent): AuditStream {
+  #charge(event: AuditEvent): AuditStream {
+    const { resource, details = '' } = event
+    const account = this.#o.copies?.payerOf(event) ?? event.account
     const nowMs = this.#clock.monotonicMs()
     const costMs = (EVENT_CHARACTERS + resource.length + details.length) / REFILL_PER_MS
     const fullAtMs = Math.max(nowMs, this.#fullAtMs.get(account) ?? nowMs) + costMs
@@ -221,8 +225,8 @@ export class AuditTrail {
     return 'resources'
   }
 
-  #isRepeated({ account, address, action, resource }: Attempt): boolean {
-    const key = [account, address, action, shortened(resource)].join('\n')
+  #isRepeated({ account, onBehalfOf, address, action, resource }: Attempt): boolean {
+    const key = [account, onBehalfOf, address, action, shortened(resource)].join('\n')
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - (this.#recordedAtMs.get(key) ?? Number.NEGATIVE_INFINITY) < ONCE_MS) return true
     this.#recordedAtMs.set(key, nowMs)

@@ -1,4 +1,5 @@
 import { NameServerAdmin } from '../../client/index.ts'
+import { ITSELF } from '../../client/parts.ts'
 import { PeriodicTask, reasonOf, type Timer } from '../../platform/index.ts'
 import { replyTopic, retainedSpace } from '../../protocol/index.ts'
 import { firstLevelOf, rocketTopicOf } from '../names.ts'
@@ -185,7 +186,7 @@ export class ReadTopics<Reader> {
     for (const { topic, retained } of this.#byName.values())
       for (const { topic: key, bornMs } of retained.takeExpired(nowMs))
         for (const storage of storages.hosting(topic))
-          storage.remove(retainedSpace(topic), key, String(bornMs))
+          storage.remove(retainedSpace(topic), key, ITSELF, String(bornMs))
   }
 
   #closeUnused(): void {
@@ -217,7 +218,7 @@ export class ReadTopics<Reader> {
   }
 
   #topics(): Promise<readonly string[]> {
-    return new NameServerAdmin(this.#host.backend).topics()
+    return new NameServerAdmin(this.#host.backend.actingFor(ITSELF)).topics()
   }
 
   /** Polls for new topics, which filters that begin with a wildcard need. */

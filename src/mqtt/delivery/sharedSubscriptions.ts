@@ -22,8 +22,10 @@ type SharedEngine = Pick<Engine, 'backend' | 'pops' | 'routes'>
 /** The clients of this gateway that share a subscription. */
 interface Share {
   readonly feed: Feed
+  readonly origin: GroupOrigin
   readonly members: Map<MqttSession, Consumer>
-  readonly begun: Promise<void>
+  /** See `join`. */
+  begin(): Promise<void>
 }
 
 /** Returns the consumer group of a shared subscription. */
@@ -47,19 +49,20 @@ export class SharedSubscriptions {
     this.#home = home
   }
 
-  /** Resolves when the group gets what is published from then on. */
+  /** Resolves when the group gets what is published from then on. See `GroupOrigin.ready`. */
   join(session: MqttSession, subscription: Subscription): Promise<void> {
     const group = groupOfShare(subscription.share ?? '', subscription.filter)
     const share =
-      this.#sharedSubscriptions.get(group) ?? this.#open(group, rocketTopicOf(subscription.filter))
+      this.#sharedSubscriptions.get(group) ??
+      this.#open(group, rocketTopicOf(subscription.filter), session.user)
     this.#sharedSubscriptions.set(group, share)
-    const { feed, members, begun } = share
+    const { feed, members, begin } = share
     const before = members.get(session)
     if (before !== undefined) feed.leave(before)
     const consumer = consumerOf(session, subscription, feed)
     members.set(session, consumer)
     feed.join(consumer)
-    return begun
+    return begin()
   }
 
   leave(session: MqttSession, { share: name, filter }: Subscription): void {
@@ -69,7 +72,11 @@ export class SharedSubscriptions {
     if (share === undefined || consumer === undefined) return
     share.members.delete(session)
     share.feed.leave(consumer)
-    if (share.members.size > 0) return
+    const [next] = share.members.keys()
+    if (next !== undefined) {
+      share.origin.actFor(next.user)
+      return
+    }
     share.feed.close()
     this.#sharedSubscriptions.delete(group)
   }
@@ -79,7 +86,7 @@ export class SharedSubscriptions {
     for (const { feed } of this.#sharedSubscriptions.values()) feed.close()
   }
 
-  #open(group: string, topic: string): Share {
+  #open(group: string, topic: string, user: string): Share {
     const { platform, logger } = this.#engine.backend
     const { clock } = platform
     const value = `${Math.round(clock.wallMs())} `
@@ -88,7 +95,7 @@ export class SharedSubscriptions {
     const subscribed = this.#home
       .read(SHARED_SUBSCRIPTIONS_NAMESPACE, group)
       .then(stored => (stored === undefined ? ('now' as const) : Number.parseInt(stored, 10)))
-    const origin = new GroupOrigin(this.#engine, { group, topic, subscribed })
+    const origin = new GroupOrigin(this.#engine, { group, user, topic, subscribed })
     const members = new Map<MqttSession, Consumer>()
     const consumerCapacity = (): number => {
       let capacity = 0
@@ -97,18 +104,22 @@ export class SharedSubscriptions {
     }
     const options = { clock, logger, skipsUnmatched: true, deliveriesMax: Number.POSITIVE_INFINITY }
     const feed = new Feed(origin, { ...options, consumerCapacity })
-    const begun = Promise.all([subscribed, origin.ready()]).then(async ([since]) => {
+    const start = async (): Promise<void> => {
+      const [since] = await Promise.all([subscribed, origin.ready()])
       // Store the time only now, or another gateway would position the group by it, which is less
       // exact.
-      if (since === 'now' && members.size > 0)
-        await this.#home.change({
-          space: SHARED_SUBSCRIPTIONS_NAMESPACE,
-          key: group,
-          value,
-          version: ''
-        })
-    })
-    return { feed, members, begun }
+      const change = { space: SHARED_SUBSCRIPTIONS_NAMESPACE, key: group, value, version: '' }
+      if (since === 'now' && members.size > 0) await this.#home.change({ ...change, account: user })
+    }
+    let begun: Promise<void> | null = null
+    const begin = (): Promise<void> => {
+      begun ??= start().catch((error: unknown) => {
+        begun = null
+        throw error
+      })
+      return begun
+    }
+    return { feed, origin, members, begin }
   }
 }
 

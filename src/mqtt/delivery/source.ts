@@ -1,4 +1,4 @@
-import type { ClientInstance } from '../../client/parts.ts'
+import type { Backend } from '../../client/parts.ts'
 import { startOffsetOf, Tail } from '../../gateway/index.ts'
 import { withUptimeTimeout } from '../../platform/index.ts'
 import type { MessageQueue } from '../../protocol/index.ts'
@@ -29,7 +29,7 @@ interface LagState {
 }
 
 export interface SourceHost<Reader> {
-  readonly backend: ClientInstance
+  readonly backend: Backend
   /** Delivers a new message to all readers that are not lagging. */
   arrived(source: Source<Reader>, offset: number, message: MqttMessage): void
   /** Whether a reader of `catchingUp` subscribes to the message. Default: true. */

@@ -1,5 +1,6 @@
 import type { QoS } from 'mqtt-packet'
 import type { GatewayStorage } from '../../gateway/index.ts'
+import type { GatewayEvent } from '../../protocol/index.ts'
 import type { Account } from '../account.ts'
 import { matches } from '../delivery/levelTree.ts'
 import { type Grant, type Link, Outbox } from '../delivery/outbox.ts'
@@ -63,6 +64,8 @@ export class MqttSession {
   #received: Map<number, Received> | null = null
   /** Whether there are changes that can wait until the next checkpoint. */
   isChanged: boolean = false
+  /** What the next change of the stored session means for the audit trail. */
+  event: GatewayEvent | undefined
   /** Whether the session has ended, or another gateway has it. */
   isOver: boolean = false
   /** Stored state that is not in effect yet. */

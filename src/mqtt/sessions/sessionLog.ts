@@ -100,12 +100,20 @@ export class SessionLog {
       { owner, round: gateways.round },
       sourcesOf(readTopics, session)
     )
-    const { version } = session
+    const { version, user: account, event } = session
+    session.event = undefined
     session.version = this.#versionAfter(version)
     const key = session.clientId
     const value = `${session.version} ${JSON.stringify(record)}`
     try {
-      const storing = storages.home.change({ space: SESSIONS_SPACE, key, version, value })
+      const storing = storages.home.change({
+        space: SESSIONS_SPACE,
+        key,
+        version,
+        value,
+        account,
+        event
+      })
       const conflict = await this.quota.count(session, key.length + value.length, storing)
       if (conflict === null) return null
       this.quota.remove(session)
@@ -115,7 +123,7 @@ export class SessionLog {
       if (!(error instanceof RangeError)) throw error
       // An older state would skip messages. With no stored state, the client learns that its
       // session starts over.
-      await storages.home.change({ space: SESSIONS_SPACE, key, version })
+      await storages.home.change({ space: SESSIONS_SPACE, key, version, account })
       this.#host.tooLarge(session)
       return { present: null }
     }
@@ -132,18 +140,18 @@ export class SessionLog {
 
   async remove(session: MqttSession): Promise<void> {
     await this.#saving.get(session)?.running
-    const { clientId, version } = session
-    await this.#host.storages.home.change({ space: SESSIONS_SPACE, key: clientId, version })
-    if (session.received.size > 0) this.clearReceived(clientId)
+    const { clientId: key, version, user: account, event } = session
+    await this.#host.storages.home.change({ space: SESSIONS_SPACE, key, version, account, event })
+    if (session.received.size > 0) this.clearReceived(session)
   }
 
   /**
    * Removes the markers of a client's unreleased QoS 2 messages. Otherwise a later message with the
    * same identifier would be mistaken for a duplicate.
    */
-  clearReceived(clientId: string): void {
+  clearReceived({ clientId, user }: MqttSession): void {
     for (const storage of this.#host.storages.all())
-      storage.send(null, [{ space: RECEIVED_SPACE, key: clientId }], null)
+      storage.send(null, [{ space: RECEIVED_SPACE, key: clientId, account: user }], null)
   }
 }
 

@@ -22,6 +22,11 @@ export class SessionQuota {
     return (this.#byOwner.get(owner) ?? 0) + this.#pending < this.#home.freeLength
   }
 
+  /** Returns the length with which a session was last stored. */
+  lengthOf(session: MqttSession): number {
+    return this.#sessions.get(session)?.length ?? 0
+  }
+
   /** Counts a session with its new length, and returns the result of `storing` it. */
   async count<T>(session: MqttSession, length: number, storing: Promise<T>): Promise<T> {
     const growth = Math.max(0, length - (this.#sessions.get(session)?.length ?? 0))

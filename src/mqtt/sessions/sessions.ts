@@ -1,5 +1,5 @@
 import type { IConnectPacket } from 'mqtt-packet'
-import { type ClientInstance, pause, waitAtMost } from '../../client/parts.ts'
+import { type Backend, pause, waitAtMost } from '../../client/parts.ts'
 import { type GatewayStorages, Peers, type Positions } from '../../gateway/index.ts'
 import { KeyedMutex, type Timer } from '../../platform/index.ts'
 import { GATEWAY_SPACE } from '../../protocol/index.ts'
@@ -12,6 +12,7 @@ import type { Source } from '../delivery/source.ts'
 import type { Subscription } from '../delivery/subscription.ts'
 import { rocketTopicOf } from '../names.ts'
 import type { Publisher } from '../publisher.ts'
+import { eventOf } from './audit.ts'
 import { restore, sourcesOf } from './restore.ts'
 import { MqttSession, NEVER_SECONDS, type SessionHost, type SessionLink } from './session.ts'
 import { SessionLog, type StoredSession } from './sessionLog.ts'
@@ -42,11 +43,13 @@ const ADOPTIONS_WITHIN_MS = 10_000
  * them.
  */
 const SAVES_MAX = 1_000
+/** Approximate characters of a stored session without subscriptions or a will. */
+const SESSION_LENGTH = 256
 /** Number of backlog positions that all offline sessions share. */
 const OFFLINE_POSITIONS_MAX = 200_000
 
 export interface SessionsHost {
-  readonly backend: ClientInstance
+  readonly backend: Backend
   readonly storages: GatewayStorages
   readonly readTopics: ReadTopics<MqttSession>
   readonly router: Router
@@ -150,8 +153,8 @@ export class Sessions implements SessionHost {
   }
 
   /**
-   * Resolves to whether there is capacity for the requested session. A stored session can always be
-   * resumed.
+   * Resolves to whether there is capacity for the requested session. Only the quota of its
+   * account can keep a stored session from being resumed.
    */
   async hasCapacityFor({
     clientId,
@@ -160,10 +163,23 @@ export class Sessions implements SessionHost {
     expirySeconds,
     will
   }: SessionRequest): Promise<boolean> {
+    const present = this.#sessions.get(clientId)
+    const willLength =
+      will === null
+        ? 0
+        : JSON.stringify(will.publication.properties).length + will.publication.payload.length
+    const length = present === undefined ? SESSION_LENGTH : this.#log.quota.lengthOf(present)
+    if (!(await this.#host.storages.home.admits(account.name, length + willLength))) return false
     if (this.#log.quota.admits(account.name || address)) return true
     if (will !== null) return false
     if (expirySeconds === 0 || this.#sessions.get(clientId)?.isDurable === true) return true
     return ((await this.#log.read(clientId))?.record.expirySeconds ?? 0) > 0
+  }
+
+  /** Resolves to whether the quota of its user allows a change of the session. */
+  async maySave(session: MqttSession): Promise<boolean> {
+    const length = this.#log.quota.lengthOf(session)
+    return !session.isDurable || (await this.#host.storages.home.admits(session.user, length))
   }
 
   /** Returns whether there is capacity for another subscription of the session. */
@@ -203,6 +219,7 @@ export class Sessions implements SessionHost {
   ): Promise<{ session: MqttSession; isPresent: boolean }> {
     const opened = this.#renewed(present, request)
     const { session } = opened
+    session.event = eventOf(present, { ...request, user: request.account.name }, opened.isPresent)
     session.user = request.account.name
     session.address = request.address
     session.expirySeconds = request.expirySeconds
@@ -225,7 +242,7 @@ export class Sessions implements SessionHost {
     this.#wills.publishIfDue(present, !isPresent, link !== null)
     if (isPresent) return { session: present, isPresent }
     this.#remove(present)
-    if (present.received.size > 0) this.#log.clearReceived(request.clientId)
+    if (present.received.size > 0) this.#log.clearReceived(present)
     const session = new MqttSession(request.clientId, this)
     session.version = present.version
     this.#sessions.set(request.clientId, session)
@@ -253,13 +270,14 @@ export class Sessions implements SessionHost {
       const record = continues ? stored : null
       session.restored = record === null ? null : this.#withLastCheckpoint(record.record)
       session.version = stored?.version ?? ''
+      session.event = eventOf(stored?.record ?? null, session, continues)
       const conflict = await this.#log.put(session)
       if (conflict === null) {
         this.#sessions.set(clientId, session)
         if (stored !== null)
           await this.#wills.publishStoredIfDue(stored.record, clientId, record === null)
         if (record !== null) await this.#restore(session, session.restored!)
-        else if ((stored?.record.expirySeconds ?? 0) > 0) this.#log.clearReceived(clientId)
+        else if ((stored?.record.expirySeconds ?? 0) > 0) this.#log.clearReceived(session)
         return { session, isPresent: record !== null }
       }
       if (session.isOver) throw new Error('the session is too large')
@@ -339,6 +357,7 @@ export class Sessions implements SessionHost {
   ): void {
     if (session.link !== link || this.#isClosed) return
     session.detach(this.#nowMs())
+    if (expirySeconds === 0 && session.isDurable) session.event = 'DELETE_SESSION'
     if (expirySeconds !== undefined) session.expirySeconds = expirySeconds
     if (isGraceful) session.will = null
     this.#wills.publishIfDue(session, !session.isDurable, true)

@@ -66,7 +66,7 @@ export class Wills {
   }
 
   #publish({ publication, sender }: Will, clientId: string): void {
-    const origin = { clientId, host: NO_HOST, account: sender?.accessKey }
+    const origin = { clientId, host: NO_HOST, account: sender?.accessKey ?? '' }
     const destination = destinationOf(publication.topic)
     const publish = (): void => this.#publisher.publish(publication, destination, origin, [], null)
     const ready = this.#publisher.prepare(destination)

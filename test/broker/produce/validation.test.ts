@@ -42,7 +42,7 @@ async function inAllWays(
   const stored = await client.invoke(
     RequestCode.GATEWAY_STORE,
     null,
-    encodeGatewayStore({ ...head, gateway: topic, sequence: 1 }, [message])
+    encodeGatewayStore({ ...head, gateway: topic, sequence: 1 }, [{ ...message, account: '' }])
   )
   const [rejected] = GatewayStored.decode(stored.body).refused
   return {

@@ -134,8 +134,8 @@ t.test('implicit creations are recorded, and offset commits of others than consu
     { resource: 'Group:new' }
   ])
   const commit = { topic: 'New', consumerGroup: 'new', queueId: 0, commitOffset: 1 }
-  for (const client of [shop!, operator!, operator!])
-    await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
+  await shop!.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
+  await operator!.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...commit, commitOffset: 0 })
   t.match(files.of('UPDATE_CONSUMER_OFFSET'), { length: 1, 0: { account: 'operator' } })
 })
 

@@ -67,6 +67,12 @@ export class UserClient extends LiteClient {
     return { msgId, offset, queueOffset: Number(extFields!['queueOffset']) }
   }
 
+  /** Pops a message without waiting. */
+  popOne(topic: string, consumerGroup: string): Promise<RemotingCommand> {
+    const how = { maxMsgNums: 1, invisibleTime: 60_000, pollTime: 0, bornTime: 0, initMode: 0 }
+    return this.invoke(RequestCode.POP_MESSAGE, { consumerGroup, topic, queueId: -1, ...how })
+  }
+
   /** Begins a transaction of the producer group `PG`. */
   half(topic: string, key: string): Promise<Sent> {
     return this.put(topic, key, { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: key })

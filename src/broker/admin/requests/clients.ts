@@ -100,7 +100,7 @@ export const clientAdminHandlers: Handlers<MetadataContext> = {
       redeliveryNeeds(group, topic)
     )
     if (rejection !== null) return rejection
-    broker.quotas.of(caller.account)?.read(body.length)
+    broker.quotas.of(caller.account)?.read(group, body.length)
     const named = withFields(request, { brokerName: broker.config.settings.brokerName })
     return await relayToConsumer({ group, clientId }, named, body, broker)
   },

@@ -7,7 +7,8 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
-  response
+  response,
+  userNamedIn
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Connection, RequestHandler } from '../../../remoting/index.ts'
@@ -17,6 +18,7 @@ import type { Caller, Handler } from '../../core/handler.ts'
 import { isOldKey } from '../../core/members/keys.ts'
 import { directCaller, markNotLeader, unwrapForwarded } from '../../core/members/mark.ts'
 import { quotaResponse, REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
+import { hasConsumerOf } from '../../metadata/clients/index.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ClusterContext } from '../context.ts'
 import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
@@ -317,9 +319,12 @@ export class Dispatcher {
 function isAudited(request: RemotingCommand, broker: ClusterContext): boolean {
   const { code, extFields } = request
   if (code !== RequestCode.UPDATE_CONSUMER_OFFSET) return broker.audit.covers(code)
+  if (!broker.gate.isOn) return false
+  const group = fieldText(request, 'consumerGroup') ?? ''
   const user = extFields?.[AccessField.ACCESS_KEY] ?? ''
-  const group = broker.consumers.find(fieldText(request, 'consumerGroup') ?? '')
-  for (const member of group?.members.values() ?? [])
-    if (user === '' || member.user === user) return false
-  return broker.gate.isOn
+  if (userNamedIn(request) === '' && hasConsumerOf(user, broker.consumers.find(group))) return false
+  // Idle consumers repeat their offsets.
+  const [topic = '', queueId] = [fieldText(request, 'topic'), fieldText(request, 'queueId')]
+  const known = broker.store.tables.consumerOffset(group, topic, Number(queueId))
+  return known !== Number(fieldText(request, 'commitOffset'))
 }

@@ -103,7 +103,9 @@ export class NextMessages {
 
   /** Counts the messages as sent. Returns how long the response must be delayed, ms. */
   sent(inputs: readonly MessageInput[]): number {
-    return inputs.length === 0 ? 0 : (this.#usage?.sent(inputs.length, bytesOf(inputs)) ?? 0)
+    return inputs.length === 0
+      ? 0
+      : (this.#usage?.sent(this.#topics[0]!, inputs.length, bytesOf(inputs)) ?? 0)
   }
 
   /** The messages may exceed a quota together that none exceeds on its own. */

@@ -50,6 +50,8 @@ export class PopRequest implements RequestHead {
   /** The client's id for the attempt, which it reuses if the response was lost. */
   readonly attemptId: string | null
   readonly gateway: number | undefined
+  /** False for a gateway, which prefetches, and counts what its clients receive by itself. */
+  countsAsRead: boolean = true
   /** Identifies the consumer, for sticky key assignment. RocketMQ does not know this field. */
   readonly worker: string | null
   /**

@@ -12,7 +12,7 @@ import { type Caller, clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { untilReadable } from '../../core/quotas/index.ts'
+import { flowOf, untilReadable } from '../../core/quotas/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { ackHandlers } from './acks.ts'
 import { changeInvisibleTime } from './changeInvisible.ts'
@@ -107,8 +107,9 @@ export class PopService implements Feature<ConsumeContext> {
     )
     if (!takes || pop.gateway === undefined) return pop
     // Heartbeats decide when the gateway's messages are redelivered, so they need permission.
-    if (gate.allows(clientOf(request, caller), gate.operating[0]!))
-      this.gateways.recordHeartbeat(pop.gateway, pop.connection)
+    if (!gate.allows(clientOf(request, caller), gate.operating[0]!)) return pop
+    this.gateways.recordHeartbeat(pop.gateway, pop.connection)
+    pop.countsAsRead = false
     return pop
   }
 
@@ -120,8 +121,8 @@ export class PopService implements Feature<ConsumeContext> {
   /** POP_MESSAGE (200050) and POP_LITE_MESSAGE (200070). Resolves to null if the pop is held. */
   async #take(pop: PopRequest): Promise<RemotingCommand | null> {
     const usage = this.#broker.quotas.of(pop.account)
-    if (usage !== null && usage.readDebtMs > 0) {
-      const rejection = await untilReadable(usage)
+    if (usage !== null && pop.countsAsRead && usage.readWaitMs(flowOf(pop)) > 0) {
+      const rejection = await untilReadable(usage, flowOf(pop))
       if (rejection !== null || pop.connection.closed) return rejection
     }
     const mode = this.#broker.modes.forPop(pop)

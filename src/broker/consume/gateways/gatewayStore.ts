@@ -23,17 +23,14 @@ import {
   Version
 } from '../../../protocol/index.ts'
 import {
-  type Command,
   type MessageInput,
   numberLists,
-  StoreError,
   type StoreTables,
   type TopicSettings,
   ValueMap
 } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Handlers } from '../../core/handler.ts'
-import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import {
   forbidden,
@@ -43,8 +40,9 @@ import {
   type SendRejection
 } from '../../produce/validation/index.ts'
 import type { ConsumeContext } from '../context.ts'
+import { applyChanges, charge, commandOf, rejectionEntry } from './changes.ts'
 import type { GatewayPops } from './pops.ts'
-import { type GatewayQuotas, gatewayValues, sessionCapacity } from './quotas.ts'
+import { type GatewayQuotas, sessionCapacity } from './quotas.ts'
 import { Senders } from './senders.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
 
@@ -61,23 +59,16 @@ const SEQUENCES = new ValueMap(
   `${GATEWAY_SPACE}sequences`,
   numberLists<[sequence: number, ...rejected: number[]]>()
 )
-/**
- * Maximum characters of conflicting values in one response; further changes are left unprocessed.
- */
-const CONFLICTS_LENGTH = 1024 * 1024
 /** Deduplication window for a message that a client resends through another gateway, in ms. */
 const DEDUPLICATION_WINDOW_MS = 600_000
 /** Settings of topics that a gateway's message auto-creates. */
 const NEW_TOPIC: NewTopic = { template: SystemTopic.AUTO_CREATE, queues: 4, sysFlag: 0 }
 
+const WITHOUT_RATES = { ...IN_CHOSEN_QUEUE, skipsRates: true } as const
+
 const FULL: SendRejection = {
   code: ResponseCode.SYSTEM_BUSY,
   remark: 'the topic has exhausted its quota for retained messages: remove some'
-}
-
-const TOO_LARGE: SendRejection = {
-  code: ResponseCode.MESSAGE_ILLEGAL,
-  remark: 'the value is larger than an entry of the log'
 }
 
 const KEYS = Buffer.from(MessageProperty.KEYS)
@@ -92,15 +83,6 @@ const MOVED: SendRejection = {
 const REJECTED_BEFORE: SendRejection = {
   code: ResponseCode.SYSTEM_ERROR,
   remark: 'the message was rejected'
-}
-
-/** Returns the rejection of one message in the form that gateways receive. */
-function rejectionEntry(
-  at: number,
-  { code, remark, setting }: SendRejection
-): GatewayStored['refused'][number] {
-  const hint = setting === undefined ? '' : `. The brokers' ${setting} sets the limit`
-  return { at, code, reason: `${remark}${hint}` }
 }
 
 /**
@@ -127,7 +109,7 @@ export function gatewayStore(
       if (messages.length === 0 && head.acks.length === 0) {
         const { term } = broker
         await mutex.run('changes', async () => {
-          result = await change(term, broker, head.changes)
+          result = await applyChanges(term, broker, head.changes, { account: signer, address })
         })
         return result
       }
@@ -153,47 +135,6 @@ function changesProblem(changes: readonly GatewayChange[]): string | null {
   return null
 }
 
-/** Applies changes without messages, each if its version precondition is met. */
-async function change(
-  term: LeaderTerm,
-  { store }: ConsumeContext,
-  changes: readonly GatewayChange[]
-): Promise<RemotingCommand> {
-  const result = GatewayStored.of()
-  const executing: Promise<unknown>[] = []
-  let conflictsLength = 0
-  /** Values after the earlier changes of this request. */
-  const changed = new Map<string, string | undefined>()
-  for (const [at, requested] of changes.entries()) {
-    if (conflictsLength > CONFLICTS_LENGTH) {
-      result.left = changes.length - at
-      break
-    }
-    const { space, key, version } = requested
-    const changeKey = `${space}\0${key}`
-    const value = changed.has(changeKey)
-      ? changed.get(changeKey)
-      : gatewayValues(space).get(store.tables, key)
-    // Already stored: the response to the first attempt was lost.
-    if (value === requested.value) continue
-    if (version === undefined || version === versionOf(value)) {
-      const failed = (error: unknown): void => {
-        // Retrying the request would not help, and would block all later changes.
-        if (!(error instanceof StoreError && error.reason === 'tooLarge')) throw error
-        result.refused.push(rejectionEntry(at, TOO_LARGE))
-      }
-      executing.push(term.execute(commandOf(requested)).catch(failed))
-      changed.set(changeKey, requested.value)
-    } else {
-      result.conflicts.push({ at, value })
-      conflictsLength += value?.length ?? 0
-    }
-  }
-  await Promise.all(executing)
-  Object.assign(result, sessionCapacity(store.tables))
-  return responseTo(RequestCode.GATEWAY_STORE, {}, result)
-}
-
 /** Returns the last stored request of a gateway; its sequence number is 0 if there is none. */
 function storedRequest(
   tables: StoreTables,
@@ -201,14 +142,6 @@ function storedRequest(
 ): { sequence: number; refused: readonly number[] } {
   const [sequence, ...rejected] = SEQUENCES.get(tables, gateway) ?? [0]
   return { sequence, refused: rejected }
-}
-
-function versionOf(value: string | undefined): string {
-  return value === undefined ? '' : value.slice(0, value.indexOf(' '))
-}
-
-function commandOf({ space, key, value }: GatewayChange): Command {
-  return gatewayValues(space).put(key, value ?? null)
 }
 
 /** Stores the messages of one request. */
@@ -257,7 +190,7 @@ class GatewayRequest {
       changes.filter(each => !this.#quotas.admits(each)).map(each => each.message)
     )
     // A retried request was already counted.
-    const senders = isStored() ? null : new Senders(broker.quotas, isTransaction)
+    const senders = isStored() ? null : new Senders(broker.quotas, this.#path.congestion)
     for (const [at, message] of messages.entries()) {
       if (stored.has(at)) continue
       const topic = topics.get(message.topic)!
@@ -303,10 +236,11 @@ class GatewayRequest {
         return responseTo(RequestCode.GATEWAY_STORE, {}, result)
       }
       if (typeof outcome === 'string') return this.#path.responses.rejected(outcome, Version.V5_0_0)
-      // A retained message is in the log a second time.
-      for (const { message, value = '' } of applied) {
-        const usage = broker.quotas.of(messages[message ?? -1]?.account ?? '')
-        if (usage !== null) broker.quotas.storage?.add(usage, value.length)
+      for (const change of applied) {
+        const usage = broker.quotas.of(messages[change.message ?? -1]?.account ?? '')
+        if (usage === null) charge(change, broker)
+        // A retained message is in the log a second time.
+        else broker.quotas.storage?.add(usage, change.value?.length ?? 0)
       }
       if (!(await outcome)) return this.#path.responses.rejected('busy', Version.V5_0_0)
     } else {
@@ -351,7 +285,7 @@ class GatewayRequest {
     const { validator } = this.#path
     const { quotas } = this.#broker
     const overQuota = new Map<string, SendRejection>()
-    for (const { topic, account = '' } of messages) {
+    for (const { topic, account } of messages) {
       if (found.has(topic)) continue
       const known = validator.find(topic) ?? null
       const usage = known === null ? quotas.of(account) : null
@@ -386,7 +320,7 @@ class GatewayRequest {
     if (!validator.nameSender(this.#signer, usage)) return ILLEGAL
     const input =
       validator.rejection(topic, queueId, this.#address) ??
-      validator.check(topic, queueId, false, IN_CHOSEN_QUEUE, usage) ??
+      validator.check(topic, queueId, false, WITHOUT_RATES, usage) ??
       validator.copiedInput(topic, head, bornHost, body)
     return usage === null ? input : senders!.count(usage, topic, input)
   }

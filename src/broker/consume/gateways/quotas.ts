@@ -45,7 +45,7 @@ export class GatewayQuotas {
   }
 
   /** Returns whether the change fits. A retained message may always replace one of its size. */
-  admits({ space, key, value }: GatewayChange): boolean {
+  admits({ space, key, value }: Omit<GatewayChange, 'account'>): boolean {
     if (value === undefined || !space.startsWith(RETAINED_SPACES)) return true
     const more =
       value.length - (gatewayValues(space).get(this.#broker.store.tables, key)?.length ?? 0)

@@ -1,28 +1,36 @@
+import { getOrInsert } from '../../../platform/index.ts'
 import { type GatewayMessage, type GatewayStored, ResponseCode } from '../../../protocol/index.ts'
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import { type AccountUsage, type Quotas, REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
+import type { SendPath } from '../../produce/send/index.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
 
+/**
+ * Gateways make their clients wait for a rate, because many cannot retry. Only messages that do not
+ * wait, such as wills, can be this far ahead and are rejected, ms.
+ */
+const AHEAD_MS_MAX = 60_000
+
+/** What an account has sent to one topic. */
 interface Sent {
   messages: number
   bytes: number
-  delayMs: number
+  isRejected: boolean
 }
 
 /** Applies the quotas of the accounts whose messages are in one request of a gateway. */
 export class Senders {
   readonly #quotas: Quotas
-  readonly #isTransaction: boolean
-  readonly #sent = new Map<AccountUsage, Sent>()
+  readonly #congestion: SendPath['congestion']
+  readonly #sent = new Map<AccountUsage, { bytes: number; topics: Map<string, Sent> }>()
 
-  /** A transaction is counted at its end; otherwise a large one would always exceed the rate. */
-  constructor(quotas: Quotas, isTransaction: boolean) {
+  constructor(quotas: Quotas, congestion: SendPath['congestion']) {
     this.#quotas = quotas
-    this.#isTransaction = isTransaction
+    this.#congestion = congestion
   }
 
-  usageOf({ account = '' }: GatewayMessage): AccountUsage | null {
+  usageOf({ account }: GatewayMessage): AccountUsage | null {
     return this.#quotas.of(account)
   }
 
@@ -32,30 +40,40 @@ export class Senders {
     topic: TopicSettings,
     input: MessageInput | SendRejection
   ): MessageInput | SendRejection {
-    const sent = this.#sent.get(usage) ?? { messages: 0, bytes: 0, delayMs: 0 }
-    this.#sent.set(usage, sent)
+    const all = getOrInsert(this.#sent, usage, () => ({ bytes: 0, topics: new Map() }))
+    const sent = getOrInsert(all.topics, topic.topicName, nothingSent)
     if ('remark' in input) {
-      if (input.code === ResponseCode.FLOW_CONTROL)
-        sent.delayMs = Math.max(sent.delayMs, REJECTION_DELAY_MS)
+      sent.isRejected ||= input.code === ResponseCode.FLOW_CONTROL
       return input
     }
     const bytes = storedBytes(input)
-    // The earlier messages of this request are not in the log yet.
-    const rejection = this.#quotas.sendRejection(usage, topic, sent.bytes + bytes)
+    const rejection =
+      usage.sendRejection(topic.topicName, bytes, AHEAD_MS_MAX) ??
+      // The earlier messages of this request are not in the log yet.
+      this.#quotas.storeRejection(usage, topic, all.bytes + bytes)
     if (rejection !== null) return this.count(usage, topic, rejection)
     sent.messages += 1
     sent.bytes += bytes
-    if (!this.#isTransaction) sent.delayMs = usage.sent(1, bytes)
+    all.bytes += bytes
     return input
   }
 
-  /** Ends the request. Returns the accounts that the gateway should slow down. */
+  /** Ends the request. Returns the sends that the gateway should slow down. */
   finish(): GatewayStored['slowed'] {
     const slowed: GatewayStored['slowed'] = []
-    for (const [usage, { messages, bytes, delayMs }] of this.#sent) {
-      const ms = Math.max(delayMs, this.#isTransaction ? usage.sent(messages, bytes) : 0)
-      if (ms > 0) slowed.push({ account: usage.name, ms: Math.ceil(ms) })
+    for (const [usage, all] of this.#sent) {
+      const isCongested = !this.#congestion.admits(usage.name, all.bytes)
+      for (const [topic, { messages, bytes, isRejected }] of all.topics) {
+        if (messages > 0) usage.sent(topic, messages, bytes)
+        const pauseMs = isRejected || isCongested ? REJECTION_DELAY_MS : 0
+        const ms = Math.ceil(Math.max(pauseMs, usage.sendWaitMs(topic)))
+        if (ms > 0) slowed.push({ account: usage.name, topic, ms })
+      }
     }
     return slowed
   }
+}
+
+function nothingSent(): Sent {
+  return { messages: 0, bytes: 0, isRejected: false }
 }

@@ -22,6 +22,7 @@ import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { LongPolls } from '../../core/longPolling/index.ts'
+import { flowOf } from '../../core/quotas/index.ts'
 import { shortName } from '../../core/shortName.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -272,8 +273,11 @@ export class KeyDispatcherPool {
         lastStoreMs: getStoreTimestamp(stored, 0)
       })
     }
-    const usage = this.#broker.quotas.of(pop.account)
-    for (const { stored } of delivery.messages) usage?.read(stored.length)
+    const usage = pop.countsAsRead ? this.#broker.quotas.of(pop.account) : null
+    usage?.read(
+      flowOf(pop),
+      delivery.messages.reduce((sum, { stored }) => sum + stored.length, 0)
+    )
     return responseOf(pop, delivery, config.settings.brokerName)
   }
 

@@ -5,6 +5,7 @@ import {
   RetryMark
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
+import { flowOf } from '../../core/quotas/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkPop } from '../delivery/checks.ts'
 import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
@@ -76,7 +77,11 @@ export abstract class PopMode extends QueueProgress {
   ): RemotingCommand {
     const tookMs = this.broker.platform.clock.monotonicMs() - pop.arrivedMs
     this.count(pop, queues, tookMs)
-    this.broker.quotas.of(pop.account)?.read(queues.reduce((sum, { bytes }) => sum + bytes, 0))
+    const usage = pop.countsAsRead ? this.broker.quotas.of(pop.account) : null
+    usage?.read(
+      flowOf(pop),
+      queues.reduce((sum, { bytes }) => sum + bytes, 0)
+    )
     if (!pop.order) this.broker.stats.popped(pop.group, pop.topic)
     const delivered = taken.isOrdered
       ? queues.map(queue => this.#withRetries(queue, taken))

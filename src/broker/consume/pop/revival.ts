@@ -178,8 +178,7 @@ export class Revival {
     return {
       messageOf: async ({ checkpoint, offset }) => {
         // Messages of an account that may store no more stay in flight until it may again.
-        if (this.#broker.quotas.retryRejection(checkpoint.group, checkpoint.topic, 0) !== null)
-          return 'skip'
+        if (this.#broker.quotas.retryRejection(checkpoint.group, 0) !== null) return 'skip'
         if (failed.has(checkpoint)) return 'skip'
         try {
           return await this.#messageOf(checkpoint, offset, wait)

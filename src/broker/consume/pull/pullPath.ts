@@ -15,6 +15,7 @@ import {
   pullHeaderFromCommand,
   type RemotingCommand,
   ResponseCode,
+  requestName,
   response,
   SignedValues,
   scanPullHeader,
@@ -23,7 +24,8 @@ import {
 import type { Connection } from '../../../remoting/index.ts'
 import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/index.ts'
 import type { Handle, Handlers } from '../../core/handler.ts'
-import { quotaResponse } from '../../core/quotas/index.ts'
+import { flowOf, quotaResponse } from '../../core/quotas/index.ts'
+import { hasConsumerOf } from '../../metadata/clients/index.ts'
 import {
   isLogical,
   logicalResponse,
@@ -56,6 +58,7 @@ type Needs = Pick<
   | 'gate'
   | 'limits'
   | 'quotas'
+  | 'audit'
   | 'term'
 >
 
@@ -240,9 +243,9 @@ export class PullPath {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)
       return
     }
-    if (usage !== null && !pull.wasSlowed && usage.readDebtMs > 0) {
+    if (usage !== null && !pull.wasSlowed && usage.readWaitMs(flowOf(pull)) > 0) {
       pull.wasSlowed = true
-      usage.slowRead(rejection => {
+      usage.slowRead(flowOf(pull), rejection => {
         if (rejection === null) this.#scheduler.submit(pull, first)
         else pull.connection.respond(pull, quotaResponse(rejection))
       })
@@ -348,7 +351,17 @@ export class PullPath {
    */
   #commit(pull: Pull): void {
     if ((pull.sysFlag & PullSysFlag.commitOffset) === 0 || pull.commitOffset < 0) return
-    this.#broker.offsets.commitFromPull(pull.group, pull.topic, pull.queueId, pull.commitOffset)
+    const { offsets, consumers, audit } = this.#broker
+    const { account, group, topic, queueId, commitOffset } = pull
+    const hasMoved = offsets.commitFromPull(group, topic, queueId, commitOffset)
+    if (!hasMoved || account === '' || hasConsumerOf(account, consumers.find(group))) return
+    audit.record({
+      account,
+      address: pull.connection.remoteAddress,
+      action: requestName(pull.code),
+      resource: `Topic:${topic} Group:${group}`,
+      details: `queueId=${queueId} commitOffset=${commitOffset}`
+    })
   }
 
   #finish(pull: Pull, result: PullResult, first: boolean): void {
@@ -381,7 +394,7 @@ export class PullPath {
     this.#write(pull, result.bytes)
     if (result.bytes === 0) return
     connection.writeChunks(result.chunks, this.#broker.platform.blocks)
-    this.#broker.quotas.of(pull.account)?.read(result.bytes)
+    this.#broker.quotas.of(pull.account)?.read(flowOf(pull), result.bytes)
     this.#broker.stats.recordGet(pull.group, pull.topic, pull.queueId, {
       messages: result.messageCount,
       bytes: result.bytes,

@@ -57,9 +57,10 @@ export const resendMessage: Handlers<ConsumeContext> = {
       return response(ResponseCode.MESSAGE_ILLEGAL, 'the properties are too long')
     const bytes = body.length + text.length
     const usage = broker.quotas.of(caller.account)
-    const overQuota = usage?.sendRejection() ?? broker.quotas.retryRejection(group, name, bytes)
+    const overQuota =
+      usage?.sendRejection(name, bytes) ?? broker.quotas.retryRejection(group, bytes)
     if (overQuota !== null) return quotaResponse(overQuota)
-    const delayMs = usage?.sent(1, bytes) ?? 0
+    const delayMs = usage?.sent(name, 1, bytes) ?? 0
     const store = (lightQueue?: string) =>
       storeCopy({ topic, group, header, body, properties, lightQueue }, broker)
     const result = await resends.resend({ topic: name, group, properties, store })

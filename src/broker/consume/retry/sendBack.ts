@@ -119,7 +119,7 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
       const needsOf = (topic: string) => redeliveryNeeds(groupName, topic)
       const rejection = await messageRejection(bytes, sender, broker, needsOf)
       if (rejection !== null) return rejection
-      broker.quotas.of(caller.account)?.read(bytes.length)
+      broker.quotas.of(caller.account)?.read(groupName, bytes.length)
       const failure = failureIn(header)
       if (!keepsOrigin(message, sender, broker))
         message.properties.delete(MessageProperty.RETRY_TOPIC)
@@ -202,7 +202,7 @@ async function putBack(
   back: SendBack
 ): Promise<RemotingCommand> {
   const { group, message } = back
-  const overQuota = broker.quotas.retryRejection(group.groupName, message.topic, back.bytes.length)
+  const overQuota = broker.quotas.retryRejection(group.groupName, back.bytes.length)
   if (overQuota !== null) return quotaResponse(overQuota)
   const retry = await broker.topics.ensureRetry(
     group.groupName,

@@ -1,4 +1,10 @@
-import { type Clock, type Logger, type LogThrottle, Rate } from '../../../platform/index.ts'
+import {
+  type Clock,
+  FairRate,
+  type Logger,
+  type LogThrottle,
+  Rate
+} from '../../../platform/index.ts'
 import {
   type QuotaKind,
   type QuotaLimits,
@@ -7,8 +13,10 @@ import {
 } from '../../../protocol/index.ts'
 import { Backpressure, REJECTION_DELAY_MS } from './backpressure.ts'
 
-/** Longest delay with which a client is slowed down, in ms. Beyond it, requests are rejected. */
-export const DELAY_MS_MAX = 1_000
+/** A request is rejected if its account is further ahead of a rate than this, ms. */
+export const AHEAD_MS_MAX = 1_000
+/** Longest delay of a send's response, ms. Java clients wait for three seconds. */
+const DELAY_MS_MAX = 2_000
 /** Maximum number of an account's reads that are delayed at a time. */
 const DEFERRED_MAX = 2_048
 
@@ -24,13 +32,21 @@ export interface QuotaRejection {
   readonly remark: string
 }
 
+/** Returns the flow of a subscription's reads. */
+export function flowOf({ group, topic }: { group: string; topic: string }): string {
+  return `${group} ${topic}`
+}
+
 export interface UsageHost {
   readonly clock: Clock
   readonly logger: Logger
   readonly warnings: LogThrottle
 }
 
-/** The usage and limits of one account on this member. Get it from `Quotas.of`. */
+/**
+ * The usage and limits of one account on this member. Get it from `Quotas.of`. Its rates are shared
+ * fairly among its `flow`s: the topics that it sends to, and the subscriptions that it reads.
+ */
 export class AccountUsage {
   readonly name: string
   limits: QuotaValues
@@ -38,9 +54,9 @@ export class AccountUsage {
   isSuper: boolean = false
   /** The revision of `Quotas` for which `limits` is valid. */
   revision = -1
-  readonly sentBytes = new Rate()
-  readonly sentMessages = new Rate()
-  readonly readBytes = new Rate()
+  readonly sentBytes = new FairRate()
+  readonly sentMessages = new FairRate()
+  readonly readBytes = new FairRate()
   readonly backpressure: Backpressure
   /** Rejected requests since the start. */
   readonly rejections = new Map<RejectedBy, number>()
@@ -51,7 +67,7 @@ export class AccountUsage {
   readonly #host: UsageHost
   /** Without a limit, a send does not read the clock. */
   #limitsSends: boolean = false
-  /** Whether its last send exceeded a rate limit. */
+  /** Whether its sends may be ahead of a rate. */
   #isSlowed: boolean = false
   #deferred = 0
   readonly #freeBytes = new Rate()
@@ -78,26 +94,33 @@ export class AccountUsage {
     return Object.fromEntries(Object.entries(this.limits).filter(([, max]) => Number.isFinite(max)))
   }
 
-  /** Returns why it may not send now; null if its rates allow it. */
-  sendRejection(): QuotaRejection | null {
+  /** Returns why it may not send this many bytes now; null if its rates allow it. */
+  sendRejection(flow: string, bytes: number, aheadMsMax = AHEAD_MS_MAX): QuotaRejection | null {
     if (!this.#isSlowed) return null
     const nowMs = this.#host.clock.monotonicMs()
-    if (this.sentBytes.debtMs(nowMs) > DELAY_MS_MAX) return this.reject('sendBytesPerSecond')
-    if (this.sentMessages.debtMs(nowMs) > DELAY_MS_MAX) return this.reject('sendMessagesPerSecond')
-    this.#isSlowed = false
+    if (this.sentBytes.waitMs(flow, nowMs, bytes) > aheadMsMax)
+      return this.reject('sendBytesPerSecond')
+    if (this.sentMessages.waitMs(flow, nowMs) > aheadMsMax)
+      return this.reject('sendMessagesPerSecond')
     return null
   }
 
+  /** Returns the time until the flow is no longer ahead of a send rate, ms. */
+  sendWaitMs(flow: string): number {
+    if (!this.#isSlowed) return 0
+    const nowMs = this.#host.clock.monotonicMs()
+    return Math.max(this.sentBytes.waitMs(flow, nowMs), this.sentMessages.waitMs(flow, nowMs))
+  }
+
   /** Counts accepted messages. Returns how long their response must be delayed, ms. */
-  sent(messages: number, bytes: number): number {
+  sent(flow: string, messages: number, bytes: number): number {
     const nowMs = this.#limitsSends ? this.#host.clock.monotonicMs() : 0
-    this.sentBytes.use(bytes, nowMs)
-    this.sentMessages.use(messages, nowMs)
-    const debtMs = Math.max(this.sentBytes.debtMs(nowMs), this.sentMessages.debtMs(nowMs))
-    if (debtMs === 0) return 0
-    this.#isSlowed = true
+    this.sentBytes.useFor(flow, bytes, nowMs)
+    this.sentMessages.useFor(flow, messages, nowMs)
+    this.#isSlowed = this.sentBytes.debtMs(nowMs) + this.sentMessages.debtMs(nowMs) > 0
+    if (!this.#isSlowed) return 0
     this.delays += 1
-    return Math.min(debtMs, DELAY_MS_MAX)
+    return Math.min(this.sendWaitMs(flow), DELAY_MS_MAX)
   }
 
   /** Returns whether a command is within the free allowance, and counts it there if so. */
@@ -109,26 +132,26 @@ export class AccountUsage {
   }
 
   /** Counts bytes that it has read. */
-  read(bytes: number): void {
-    this.readBytes.use(bytes, this.#host.clock.monotonicMs())
+  read(flow: string, bytes: number): void {
+    this.readBytes.useFor(flow, bytes, this.#host.clock.monotonicMs())
   }
 
-  /** Returns the time until it may read again without delay, ms. */
-  get readDebtMs(): number {
+  /** Returns the time until the flow may read again without delay, ms. */
+  readWaitMs(flow: string): number {
     if (this.limits.readBytesPerSecond === Number.POSITIVE_INFINITY) return 0
-    return this.readBytes.debtMs(this.#host.clock.monotonicMs())
+    return this.readBytes.waitMs(flow, this.#host.clock.monotonicMs())
   }
 
   /**
-   * Delays a read while `readDebtMs` is above 0. Then calls `proceed` with null, or with the
-   * rejection if the account is too far beyond its rate.
+   * Delays a read while `readWaitMs` is above 0. Then calls `proceed` with null, or with the
+   * rejection if the flow is too far beyond the rate.
    */
-  slowRead(proceed: (rejection: QuotaRejection | null) => void): void {
-    const debtMs = this.readDebtMs
+  slowRead(flow: string, proceed: (rejection: QuotaRejection | null) => void): void {
+    const waitMs = this.readWaitMs(flow)
     const decide = (): void =>
-      proceed(this.readDebtMs > DELAY_MS_MAX ? this.reject('readBytesPerSecond') : null)
+      proceed(this.readWaitMs(flow) > AHEAD_MS_MAX ? this.reject('readBytesPerSecond') : null)
     this.delays += 1
-    if (!this.#defer(debtMs > DELAY_MS_MAX ? REJECTION_DELAY_MS : debtMs, decide))
+    if (!this.#defer(waitMs > AHEAD_MS_MAX ? REJECTION_DELAY_MS : waitMs, decide))
       proceed(this.reject('readBytesPerSecond'))
   }
 

@@ -1,6 +1,13 @@
-export type { AccountUsage } from './accountUsage.ts'
+export { type AccountUsage, AHEAD_MS_MAX, flowOf } from './accountUsage.ts'
 export { REJECTION_DELAY_MS } from './backpressure.ts'
 export { DEFAULT_QUOTAS, QUOTAS } from './definitions.ts'
-export { meterCommand, metered, quotaResponse, untilReadable } from './metering.ts'
+export {
+  chargeCommand,
+  commandRejection,
+  meterCommand,
+  metered,
+  quotaResponse,
+  untilReadable
+} from './metering.ts'
 export { Quotas } from './quotas.ts'
 export type { AccountStorage } from './storage.ts'

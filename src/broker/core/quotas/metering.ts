@@ -1,21 +1,23 @@
 /** Applies quotas to the requests that need no code of their own for it. */
 import { brokerRules, needsOf } from '../../../access/index.ts'
-import { fieldText, type RemotingCommand, response } from '../../../protocol/index.ts'
+import { fieldText, type RemotingCommand, RequestCode, response } from '../../../protocol/index.ts'
 import type { CoreContext } from '../context.ts'
 import type { Handler, HandlerResult } from '../handler.ts'
 import type { AccountUsage, QuotaRejection } from './accountUsage.ts'
 
 /** Approximate size of a command in the log, without its names and body. */
 const COMMAND_BYTES = 64
+/** A server keeps its user's messages in flight until the user has stored this many quotas. */
+const LEASE_QUOTA_FACTOR = 2
 
 export function quotaResponse({ code, remark }: QuotaRejection): RemotingCommand {
   return response(code, remark)
 }
 
 /** Resolves to null when the account may read, or to the response that rejects it. */
-export function untilReadable(usage: AccountUsage): Promise<RemotingCommand | null> {
+export function untilReadable(usage: AccountUsage, flow: string): Promise<RemotingCommand | null> {
   return new Promise(resolve =>
-    usage.slowRead(rejection => resolve(rejection && quotaResponse(rejection)))
+    usage.slowRead(flow, rejection => resolve(rejection && quotaResponse(rejection)))
   )
 }
 
@@ -43,9 +45,17 @@ export function metered(handler: Handler): Handler {
         (isCommand ? countCommand(request, usage, broker) : null)
       if (rejection !== null) return quotaResponse(rejection)
       const run = (): HandlerResult => handler.handle(request, caller, broker)
-      return reads ? read(usage, run) : run()
+      // A server does not retry the dead letter of its user, who would get the message again.
+      const isDeadLetter = request.code === RequestCode.CONSUMER_SEND_MSG_BACK
+      if (!reads || (isDeadLetter && isForUser(request, usage, broker))) return run()
+      return read(usage, `${request.code} ${fieldText(request, 'topic') ?? ''}`, run)
     }
   }
+}
+
+/** Returns whether a server has made the request for the account. */
+function isForUser(request: RemotingCommand, { name }: AccountUsage, broker: CoreContext): boolean {
+  return broker.gate.signerOf(request) !== name
 }
 
 /** Returns whether a rule is for consuming, rather than for read-only inspection. */
@@ -95,7 +105,20 @@ function countCommand(
   // Idle consumers repeat their offsets, which writes nothing.
   if (offset !== undefined && broker.store.tables.consumerOffset(group, topic, queueId) === +offset)
     return null
-  return meterCommand(usage.name, group.length + topic.length + (request.body?.length ?? 0), broker)
+  const bytes = group.length + topic.length + (request.body?.length ?? 0)
+  if (!keepsLease(request, usage, broker)) return meterCommand(usage.name, bytes, broker)
+  chargeCommand(usage.name, bytes, broker)
+  return null
+}
+
+/** Returns whether a server renews or releases a lease, whose loss would be a failed delivery. */
+function keepsLease(request: RemotingCommand, usage: AccountUsage, broker: CoreContext): boolean {
+  const storedBytes = broker.quotas.storage?.ledger.of(usage.name) ?? 0
+  return (
+    (fieldText(request, 'keepHandle') === 'true' || fieldText(request, 'gateway') !== undefined) &&
+    storedBytes < LEASE_QUOTA_FACTOR * usage.limits.storedBytes &&
+    isForUser(request, usage, broker)
+  )
 }
 
 /**
@@ -112,6 +135,32 @@ export function meterCommand(
   return usage === null || usage.writesFreely(bytes) ? null : store(bytes, usage, broker)
 }
 
+/** Counts a command like `meterCommand`, for one that cannot be rejected. */
+export function chargeCommand(
+  account: string,
+  contentBytes: number,
+  { quotas }: Pick<CoreContext, 'quotas'>
+): void {
+  const usage = quotas.of(account)
+  const bytes = COMMAND_BYTES + contentBytes
+  if (usage !== null && !usage.writesFreely(bytes)) quotas.storage?.add(usage, bytes)
+}
+
+/**
+ * Returns why the account may not begin something that `chargeCommand` will count; null if it may.
+ * This uses up the free allowance, so that concurrent requests cannot all rely on the same.
+ */
+export function commandRejection(
+  account: string,
+  contentBytes: number,
+  { quotas }: Pick<CoreContext, 'quotas'>
+): QuotaRejection | null {
+  const usage = quotas.of(account)
+  const bytes = COMMAND_BYTES + contentBytes
+  if (usage === null || usage.writesFreely(bytes)) return null
+  return quotas.storage?.rejection(usage, bytes, true) ?? null
+}
+
 function store(
   bytes: number,
   usage: AccountUsage,
@@ -124,10 +173,11 @@ function store(
 
 async function read(
   usage: AccountUsage,
+  flow: string,
   run: () => HandlerResult
 ): Promise<RemotingCommand | null> {
-  const rejection = usage.readDebtMs > 0 ? await untilReadable(usage) : null
+  const rejection = usage.readWaitMs(flow) > 0 ? await untilReadable(usage, flow) : null
   const result = rejection ?? (await run())
-  usage.read(result?.body?.length ?? 0)
+  usage.read(flow, result?.body?.length ?? 0)
   return result
 }

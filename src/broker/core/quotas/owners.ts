@@ -120,7 +120,6 @@ export class Owners {
 
 /**
  * Returns the owner of a topic. Retry and dead-letter topics belong to the owner of their group.
- * Groups of gateways have none, and their POP retries belong to the owner of the popped topic.
  */
 export function ownerOfTopic(
   { topics, groups }: Readonly<Record<OwnedKind, Owners>>,
@@ -132,7 +131,7 @@ export function ownerOfTopic(
   // `group+topic` or `group_topic`.
   for (const { index } of name.matchAll(name.includes('+') ? /\+/g : /_/g)) {
     const [group, popped] = [name.slice(0, index), name.slice(index + 1)]
-    if (groups.exists(group) && topics.exists(popped)) return groups.of(group) ?? topics.of(popped)
+    if (groups.exists(group) && topics.exists(popped)) return groups.of(group)
   }
   return groups.of(name)
 }

@@ -1,6 +1,7 @@
 import type { AccessGate } from '../../../access/index.ts'
 import { type Logger, LogThrottle, Mutex, type Timer } from '../../../platform/index.ts'
 import {
+  GATEWAY_GROUP,
   isGroupTopic,
   isLightQueue,
   isSystemGroup,
@@ -171,20 +172,30 @@ export class Quotas {
     topic: { readonly topicName: string },
     bytes: number
   ): QuotaRejection | null {
+    if (this.#storage === null) return null
+    return usage.sendRejection(topic.topicName, bytes) ?? this.storeRejection(usage, topic, bytes)
+  }
+
+  /** Like `sendRejection`, without the rates. */
+  storeRejection(
+    usage: AccountUsage,
+    topic: { readonly topicName: string },
+    bytes: number
+  ): QuotaRejection | null {
     const storage = this.#storage
     if (storage === null) return null
     if (usage.lastTopic !== topic) {
       this.claim(usage, 'topics', topic.topicName)
       usage.lastTopic = topic
     }
-    return usage.sendRejection() ?? storage.rejection(usage, bytes, false)
+    return storage.rejection(usage, bytes, false)
   }
 
-  /** Returns why a group may store no more retries of the topic's messages; null if it may. */
-  retryRejection(group: string, topic: string, bytes: number): QuotaRejection | null {
+  /** Returns why a group may store no more retries; null if it may. */
+  retryRejection(group: string, bytes: number): QuotaRejection | null {
     const storage = this.#storage
     if (storage === null) return null
-    const usage = this.of(storage.groups.of(group) ?? storage.ownerOfTopic(topic) ?? '')
+    const usage = this.of(storage.groups.of(group) ?? '')
     return usage === null ? null : storage.rejection(usage, bytes, true)
   }
 
@@ -220,7 +231,8 @@ export class Quotas {
     const { settings, values } = this.#broker.config
     const { groups, topics } = this.#broker.store.tables
     // Clients can create any number of names with the prefixes of the system.
-    if (kind === 'groups') return isSystemGroup(name) && groups.has(name)
+    if (kind === 'groups')
+      return name === GATEWAY_GROUP || (isSystemGroup(name) && groups.has(name))
     return (
       isGroupTopic(name) ||
       isLightQueue(name) ||

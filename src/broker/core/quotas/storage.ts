@@ -106,6 +106,12 @@ export class AccountStorage {
     )
   }
 
+  /** Returns whether the account has reached its quota, or its share of the disk. */
+  isFull(usage: AccountUsage): boolean {
+    const bytes = this.ledger.of(usage.name)
+    return bytes >= usage.limits.storedBytes || !this.#disk.admits(usage, bytes, SHARE_FACTOR)
+  }
+
   /** Counts bytes that the log has accepted for an account. */
   add(usage: AccountUsage, bytes: number): void {
     this.ledger.add(usage.name, bytes, usage.limits.storedBytes)

@@ -21,3 +21,4 @@ export const clientHandlers: Handlers<MetadataContext> = {
   ...checkClientConfig,
   ...clientOwner
 }
+export { hasConsumerOf } from './clientInfo.ts'

@@ -46,12 +46,13 @@ export class OffsetService {
 
   /**
    * Commits an offset that is piggybacked on a pull. It only moves forward; a known offset costs
-   * nothing.
+   * nothing. Returns whether it has moved.
    */
-  commitFromPull(group: string, topic: string, queueId: number, offset: number): void {
+  commitFromPull(group: string, topic: string, queueId: number, offset: number): boolean {
     const { term } = this.#broker
-    if (!term.isActive || this.#store.tables.consumerOffset(group, topic, queueId) >= offset) return
-    term.commitOffset(this.#resolved({ group, topic, queueId, offset }))
+    if (!term.isActive || this.#store.tables.consumerOffset(group, topic, queueId) >= offset)
+      return false
+    return term.commitOffset(this.#resolved({ group, topic, queueId, offset }))
   }
 
   /**

@@ -116,7 +116,7 @@ class Reply {
     if (header.batch || this.#body.length > this.#broker.config.values.maxMessageSize)
       return responses.illegal()
     const usage = this.#broker.quotas.of(this.#caller.account)
-    const overRate = usage?.sendRejection() ?? null
+    const overRate = usage?.sendRejection(header.topic, this.#body.length) ?? null
     if (overRate !== null) return responses.rejection(overRate, header.version)
     const queueId = validator.queueOf(topic as TopicSettings, header.queueId)
     const failure = await this.#push(queueId)
@@ -129,7 +129,7 @@ class Reply {
           })
         : responses.error(ResponseCode.SYSTEM_ERROR, failure)
     if (this.#broker.config.values.storeReplyMessageEnable) await this.#store(queueId, result)
-    const delayMs = usage?.sent(1, this.#body.length + header.propertiesBytes) ?? 0
+    const delayMs = usage?.sent(header.topic, 1, this.#body.length + header.propertiesBytes) ?? 0
     if (delayMs > 0) await pause(this.#broker.platform.clock, delayMs)
     return result
   }

@@ -129,7 +129,8 @@ export function putBatch(
   path.arrived(waiter)
   const rejected = broker.term.submit(messages, ONLY_MESSAGES, waiter)
   if (rejected === null) {
-    if (target.usage !== null) waiter.delayMs = target.usage.sent(messages.length, waiter.bytes)
+    if (target.usage !== null)
+      waiter.delayMs = target.usage.sent(topic.topicName, messages.length, waiter.bytes)
     path.open.appended(header, body, waiter)
     return null
   }

@@ -61,7 +61,7 @@ export class Congestion {
 
   /**
    * Drops the sends that have left the upper half. They move down as older ones are committed, or
-   * are committed themselves while uncounted writes, such as a gateway's, prolong the congestion.
+   * are committed themselves while uncounted writes, such as retries, prolong the congestion.
    */
   #release(): void {
     const { raft, pendingBytes, pendingSends } = this.#store

@@ -223,7 +223,8 @@ export class SendPath implements BatchSender {
     const rejected =
       append === null ? this.#broker.term.submitOne(message, waiter) : append(message, waiter)
     if (rejected === null) {
-      if (target.usage !== null) waiter.delayMs = target.usage.sent(1, waiter.bytes)
+      if (target.usage !== null)
+        waiter.delayMs = target.usage.sent(topic.topicName, 1, waiter.bytes)
       // Sends with their own `append` deduplicate their retries themselves.
       if (append === null) this.open.appended(header, body, waiter)
       return null

@@ -55,6 +55,8 @@ export interface Rules {
   readonly delays: boolean
   /** The priority `chooses` the queue, or is `kept` for consumers, in the queue that was chosen. */
   readonly priority: 'chooses' | 'kept'
+  /** Whether the caller applies the account's rates, because it can wait for them. */
+  readonly skipsRates?: true
 }
 
 /** A client's send. */
@@ -304,7 +306,10 @@ export class SendValidator {
     if (usage !== null) {
       // A delayed message is stored again when it is due.
       const bytes = (waits ? 2 : 1) * (this.bodyBytes + properties.length)
-      const rejection = this.#broker.quotas.sendRejection(usage, topic, bytes)
+      const { quotas } = this.#broker
+      const rejection = rules.skipsRates
+        ? quotas.storeRejection(usage, topic, bytes)
+        : quotas.sendRejection(usage, topic, bytes)
       if (rejection !== null) return rejection
     }
     if (delays) {

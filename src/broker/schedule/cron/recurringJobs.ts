@@ -14,7 +14,6 @@ import {
   response,
   responseTo,
   SCHEDULED_AT_MS,
-  SENT_BY,
   SUB,
   SystemTopic,
   TopicPerm,
@@ -26,6 +25,7 @@ import type { Feature } from '../../core/feature.ts'
 import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import { type AccountUsage, AHEAD_MS_MAX } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { illegal, keyRejection, topicRejection } from '../../produce/jobs/checks.ts'
 import {
@@ -73,6 +73,7 @@ const WEIGHT_BYTES = 4_096
 const PAGE_LENGTH = 1_048_576
 const DATE_MS_MAX = Date.UTC(3000, 0) - 1
 const ANY_USE = [...PUB, ...SUB, ...GET]
+const TICK = { ...SENT, skipsRates: true } as const
 const NO_USAGE = new QuotaUsage()
 
 /** Recurring (cron) jobs: clients define them, and the leader sends their ticks. */
@@ -174,7 +175,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
       queueId: header.queueId ?? -1,
       properties,
       body: body.toString('base64'),
-      owner: account || topic,
+      owner: caller.account || account || topic,
       ...(account === '' ? {} : { author: { account, host: sender.origin.remoteHost } }),
       weight: parts * ticksPerMinute(timing)
     }
@@ -183,7 +184,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const found =
       this.#validator.find(topic) ??
       (await this.#validator.create(topic, requested, caller.address))
-    const trial = 'remark' in found ? found : this.#tickOf(job, firstMs)
+    const trial = 'remark' in found ? found : this.#messageOf(job, firstMs)
     if ('remark' in trial) return trial
     const admits = (weight: number): boolean => this.#limit.admitsAll(job.owner, weight)
     const epoch = store.tables.topicEpochs.startOf(topic)
@@ -231,9 +232,25 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     return page
   }
 
+  /** Like `messageOf`, and counts it as sent. Returns null if it must wait for a rate quota. */
+  #tickOf(job: JobDefinition, atMs: number): MessageInput | SendRejection | null {
+    const usage = this.#usageOf(job)
+    // Busy producers of the same topic must not starve its ticks.
+    const flow = `ticks ${job.topic}`
+    if (usage !== null && usage.sendWaitMs(flow) > AHEAD_MS_MAX) return null
+    const message = this.#messageOf(job, atMs)
+    if (!('remark' in message)) usage?.sent(flow, 1, storedBytes(message))
+    return message
+  }
+
+  #usageOf(job: JobDefinition): AccountUsage | null {
+    // The owner of a job without an account is its topic.
+    return accountOf(job) === undefined ? null : this.#broker.quotas.of(job.owner)
+  }
+
   /** Returns the message of a tick, or why its topic rejects it now. */
-  #tickOf(job: JobDefinition, atMs: number): MessageInput | SendRejection {
-    const { topics, platform, storeHost, address, quotas } = this.#broker
+  #messageOf(job: JobDefinition, atMs: number): MessageInput | SendRejection {
+    const { topics, platform, storeHost, address } = this.#broker
     const validator = this.#validator
     const topic = topics.find(job.topic)
     if (topic === undefined) return noTopic(job.topic)
@@ -241,8 +258,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const own = propertiesText([
       [MessageProperty.UNIQ_KEY, this.#ids.next(platform.clock.wallMs())],
       [REPEATING_JOB, job.key],
-      [SCHEDULED_AT_MS, String(atMs)],
-      ...(job.author === undefined ? [] : [[SENT_BY, job.author.account] as [string, string]])
+      [SCHEDULED_AT_MS, String(atMs)]
     ])
     const properties = Buffer.from(job.properties + own)
     if (!validator.scan(properties, 0, properties.length, body.length)) return ILLEGAL
@@ -256,13 +272,13 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const queueId = topics.queueFor(topic, hasPriorities(topic) ? 0 : chosen)
     if (queueId === null || (topic.perm & TopicPerm.write) === 0) return forbidden(job.topic)
     const head = { flag: 0, sysFlag: 0, bornTimestamp: atMs, reconsumeTimes: 0 }
-    const usage = quotas.of(job.owner)
-    const message =
+    const usage = this.#usageOf(job)
+    if (!validator.nameSender(accountOf(job) ?? '', usage)) return ILLEGAL
+    return (
       validator.rejection(topic, queueId, address) ??
-      validator.check(topic, queueId, false, SENT, usage) ??
+      validator.check(topic, queueId, false, TICK, usage) ??
       validator.copiedInput(topic, head, storeHost, body)
-    if (!('remark' in message)) usage?.sent(1, storedBytes(message))
-    return message
+    )
   }
 }
 

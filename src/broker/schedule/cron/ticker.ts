@@ -37,6 +37,8 @@ const TICKS_MAX = 64
 const MISSED_MAX = 100
 /** Backoff for a job whose topic rejects its tick, in ms. */
 const REJECTED_RETRY_MS = 10_000
+/** The same for a job that waits for a rate quota. */
+const THROTTLED_RETRY_MS = 250
 const SLEEP_MS_MAX = 500
 /** The queue is rebuilt when it has this many more entries than there are jobs. */
 const STALE_MAX = 1_000
@@ -48,6 +50,9 @@ const CORRECTION_MS = 3 * 3_600_000
 /** With `missedTicks: 'skip'`, a tick is missed if it is later than this, as in Quartz. In ms. */
 const MISFIRE_MS = 60_000
 const TIMING = ['cron', 'timeZone', 'startAtMs', 'endAtMs'] as const
+
+/** Returns a job's tick, or why it is rejected; null if it must wait for a rate quota. */
+type TickOf = (job: JobDefinition, atMs: number) => MessageInput | SendRejection | null
 
 /** A change of one job in the log. */
 interface Change {
@@ -63,13 +68,15 @@ export class Ticker {
   /** Weights of the jobs by owner. */
   readonly usage = new QuotaUsage()
   readonly #broker: Needs
-  readonly #tickOf: (job: JobDefinition, atMs: number) => MessageInput | SendRejection
+  readonly #tickOf: TickOf
   readonly #work: DueWork<Change>
   readonly #due = new DueQueue<string>()
   /** Number of consecutive overdue ticks, by job. */
   readonly #missed = new Map<string, number>()
   /** Jobs whose last tick was rejected. */
   readonly #rejected = new Set<string>()
+  /** Jobs whose tick waits for a rate quota in this round. */
+  readonly #throttled = new Set<string>()
   /** Jobs whose last tick was skipped, because their account may not publish. */
   readonly #suspended = new Set<string>()
   /** Latest wall clock time since the schedules were last reviewed, in ms. */
@@ -77,11 +84,7 @@ export class Ticker {
   /** Jobs that may have been scheduled by a clock that was ahead. */
   #jobsToReschedule: string[] = []
 
-  constructor(
-    broker: Needs,
-    term: LeaderTerm,
-    tickOf: (job: JobDefinition, atMs: number) => MessageInput | SendRejection
-  ) {
+  constructor(broker: Needs, term: LeaderTerm, tickOf: TickOf) {
     const { store } = broker
     this.#broker = broker
     this.#tickOf = tickOf
@@ -223,8 +226,10 @@ export class Ticker {
         const nextMs = tickMsOf(tables, name)
         if (nextMs > nowMs) this.#missed.delete(name)
         else if (nextMs > atMs) this.#missed.set(name, (this.#missed.get(name) ?? 0) + 1)
-        this.#due.add(this.#rejected.has(name) ? nowMs + REJECTED_RETRY_MS : nextMs, name)
+        const dueMs = this.#throttled.has(name) ? nowMs + THROTTLED_RETRY_MS : nextMs
+        this.#due.add(this.#rejected.has(name) ? nowMs + REJECTED_RETRY_MS : dueMs, name)
       }
+      this.#throttled.clear()
     }
   }
 
@@ -287,13 +292,17 @@ export class Ticker {
   }
 
   /** Returns the message of a job's next tick, and records the time of its successor. */
-  #tick(change: Change): MessageInput {
+  #tick(change: Change): MessageInput | 'skip' {
     const { store, logger } = this.#broker
     const { name } = change
     const job = definitionOf(store.tables, name)!
     if (isOrphan(store.tables, job)) throw new Error('its topic was deleted')
     const atMs = tickMsOf(store.tables, name)
     const message = this.#tickOf(job, atMs)
+    if (message === null) {
+      this.#throttled.add(name)
+      return 'skip'
+    }
     if ('remark' in message) throw new Error(message.remark)
     const nowMs = store.storeClock.wallMs()
     let nextMs = nextTickMs(job, job.missedTicks === undefined ? atMs : Math.max(atMs, nowMs))

@@ -1,9 +1,15 @@
 import { AUDIT_STREAMS, type AuditCopies, type AuditStream } from '../../../access/index.ts'
 import { LogThrottle, PeriodicTask } from '../../../platform/index.ts'
-import { type AuditEvent, RequestCode, ResponseCode, requestOf } from '../../../protocol/index.ts'
+import {
+  type AuditEvent,
+  encodeHost,
+  RequestCode,
+  ResponseCode,
+  requestOf
+} from '../../../protocol/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { meterCommand } from '../../core/quotas/index.ts'
+import { chargeCommand, meterCommand } from '../../core/quotas/index.ts'
 import { appendCommandsOf, headOf, OPEN_EVENTS, replicated } from './auditLog.ts'
 
 /** Maximum number of a stream's events that wait for a leader. */
@@ -41,6 +47,18 @@ export class AuditReplication implements AuditCopies {
     this.#overflow = new LogThrottle(broker.platform.clock, 60_000)
   }
 
+  payerOf({ account: user, onBehalfOf, address }: AuditEvent): string {
+    const { gate } = this.#broker
+    if (onBehalfOf === undefined || !gate.isOn) return user
+    const host = address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '')
+    const origin = {
+      remoteHost: host,
+      remoteHostBytes: encodeHost(host, 0),
+      remoteAddress: address
+    }
+    return gate.actingFor({ user, origin, code: RequestCode.REPORT_AUDIT_EVENTS }, onBehalfOf)
+  }
+
   begun(event: AuditEvent, stream: AuditStream): void {
     const { gate, term } = this.#broker
     if (!gate.isOn || stream === 'bulk' || !term.isActive) return
@@ -52,15 +70,7 @@ export class AuditReplication implements AuditCopies {
   ended(event: AuditEvent, stream: AuditStream, isKept: boolean): void {
     const { gate, term } = this.#broker
     if (!gate.isOn) return
-    const copy = replicated(event, stream)
-    // An account that has filled its storage must not go on with events. They stay in the file.
-    if (
-      isKept &&
-      stream === 'bulk' &&
-      meterCommand(event.account, JSON.stringify(copy).length, this.#broker) !== null
-    )
-      return
-    if (isKept) this.#enqueue(copy, stream)
+    if (isKept) this.#enqueue(replicated(event, stream), stream)
     else if (stream !== 'bulk') term.execute(OPEN_EVENTS.put(event.id, null)).catch(() => {})
   }
 
@@ -84,8 +94,9 @@ export class AuditReplication implements AuditCopies {
   }
 
   /** Resolves when the events are committed. Leader only. Rejects as `LeaderTerm.execute`. */
-  async append(stream: AuditStream, events: readonly AuditEvent[]): Promise<void> {
+  async append(stream: AuditStream, reported: readonly AuditEvent[]): Promise<void> {
     const { term, store } = this.#broker
+    const events = reported.filter(event => this.#meter(event, stream))
     const sequences = term.find(Sequences) ?? term.hold(new Sequences())
     const last = sequences.get(stream) ?? headOf(store.tables, stream)
     sequences.set(stream, last + events.length)
@@ -94,6 +105,15 @@ export class AuditReplication implements AuditCopies {
       ...(stream === 'bulk' ? [] : [OPEN_EVENTS.put(event.id, null)])
     ])
     await Promise.all(commands.map(command => term.execute(command)))
+  }
+
+  /** Counts an event for its account. Returns false if it stays in its member's file only. */
+  #meter(event: AuditEvent, stream: AuditStream): boolean {
+    const [payer, bytes] = [this.payerOf(event), JSON.stringify(event).length]
+    // An account that has filled its storage must not go on with a flood of events.
+    if (stream === 'bulk') return meterCommand(payer, bytes, this.#broker) === null
+    chargeCommand(payer, bytes, this.#broker)
+    return true
   }
 
   #enqueue(event: AuditEvent, stream: AuditStream): void {

@@ -38,6 +38,17 @@ export const FIRST_POSITION = 'GATEWAY_FIRST_PLACE'
 /** Maximum number of changes in one request. */
 export const GATEWAY_CHANGES_MAX = 1_000
 
+/** What a change means for the audit trail, and the type of the resource that its key names. */
+export const GATEWAY_EVENTS = {
+  CREATE_SESSION: 'Session',
+  TAKE_OVER_SESSION: 'Session',
+  DELETE_SESSION: 'Session',
+  CREATE_SUBSCRIPTION: 'Subscription',
+  TAKE_OVER_SUBSCRIPTION: 'Subscription',
+  DELETE_SUBSCRIPTION: 'Subscription'
+} as const
+export type GatewayEvent = keyof typeof GATEWAY_EVENTS
+
 /** A change of a value. A value is text: its version, a space, and the gateway's own data. */
 export const GatewayChange = bean('GatewayChange', {
   /** Namespace; begins with `GATEWAY_SPACE`. */
@@ -51,7 +62,13 @@ export const GatewayChange = bean('GatewayChange', {
    */
   version: optional(text()),
   /** Index of a message that must be stored for the change to apply. */
-  message: optional(integer())
+  message: optional(integer()),
+  /** The user for whom it is made, who pays for it; empty for a gateway's own state. */
+  account: text(),
+  /** A key of `GATEWAY_EVENTS`. Only in requests without messages. */
+  event: optional(text()),
+  /** Instead of changing anything, queries whether the account may store this many characters. */
+  plannedLength: optional(integer())
 })
 export type GatewayChange = Of<typeof GatewayChange>
 
@@ -85,7 +102,7 @@ export const GatewayStored = bean('GatewayStored', {
   rolledBack: optional(text()),
   /**
    * Messages that were not stored, by their position in the request; all others were. In a request
-   * without messages: changes that are too large.
+   * without messages: changes that are too large, and queries for more than a quota allows.
    */
   refused: list(bean('GatewayRefusal', { at: integer(), code: integer(), reason: text() })),
   /** Changes that did not apply, by their index, with the current value. */
@@ -96,8 +113,10 @@ export const GatewayStored = bean('GatewayStored', {
   full: boolean(),
   /** Free capacity for sessions, in characters; missing from older brokers. */
   free: optional(integer()),
-  /** Accounts that exceed a quota, and how long the gateway should accept nothing from them. */
-  slowed: list(bean('GatewaySlowed', { account: text(), ms: integer() }))
+  /** Accounts that exceed a quota, and how long their next message to a topic should wait. */
+  slowed: list(bean('GatewaySlowed', { account: text(), topic: text(), ms: integer() })),
+  /** Accounts of the changes that have filled their storage. */
+  overQuota: list(text())
 })
 export type GatewayStored = Of<typeof GatewayStored>
 
@@ -140,8 +159,8 @@ export interface GatewayMessage {
   /** Encoded properties. */
   readonly properties: Buffer
   readonly body: Buffer
-  /** The account whose quotas apply; empty or missing if there is none. */
-  readonly account?: string | undefined
+  /** The account whose quotas apply; empty if there is none. */
+  readonly account: string
 }
 
 /** Bytes of a message without its variable parts. */
@@ -164,7 +183,7 @@ export function encodeGatewayStore(head: GatewayHead, messages: readonly Gateway
   const accounts: GatewayHead['accounts'] = []
   const topics: Buffer[] = []
   for (let at = 0; at < messages.length; at++) {
-    const { topic, account = '' } = messages[at]!
+    const { topic, account } = messages[at]!
     if (account !== (accounts.at(-1)?.account ?? '')) accounts.push({ from: at, account })
     topics.push(at > 0 && topic === messages[at - 1]!.topic ? topics[at - 1]! : Buffer.from(topic))
   }
@@ -247,7 +266,7 @@ export function decodeGatewayStore(bytes: Buffer | null): {
       bornHost,
       properties: part(getUint16(bytes, take(2))),
       body: part(getUint32(bytes, take(4))),
-      account: run < 0 ? undefined : head.accounts[run]!.account
+      account: run < 0 ? '' : head.accounts[run]!.account
     })
   }
   return { head, messages }

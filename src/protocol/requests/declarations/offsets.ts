@@ -42,7 +42,7 @@ export const offsetRequests = {
     ['leader', 'writes', 'servedWithoutMaster', 'sentByMembers', 'countsAsCommand'],
     {
       fields: { consumerGroup: text, ...queue, commitOffset: long },
-      permission: { ...consuming, actions: ['Sub', 'Update'], audit: 'once' }
+      permission: { ...consuming, actions: ['Sub', 'Update'], audit: 'always' }
     }
   ),
   SEARCH_OFFSET_BY_TIMESTAMP: define(29, ['leader', 'reads', 'servedWithoutMaster'], {

@@ -1,0 +1,120 @@
+import {
+  GATEWAY_EVENTS,
+  type GatewayChange,
+  type GatewayEvent,
+  GatewayStored,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  responseTo
+} from '../../../protocol/index.ts'
+import { type Command, StoreError } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { chargeCommand, commandRejection } from '../../core/quotas/index.ts'
+import type { SendRejection } from '../../produce/validation/index.ts'
+import type { ConsumeContext } from '../context.ts'
+import { gatewayValues, sessionCapacity } from './quotas.ts'
+
+/**
+ * Maximum characters of conflicting values in one response; further changes are left unprocessed.
+ */
+const CONFLICTS_LENGTH = 1024 * 1024
+/** Limit of a key in an audit event, characters. */
+const KEY_LENGTH_MAX = 256
+
+const TOO_LARGE: SendRejection = {
+  code: ResponseCode.MESSAGE_ILLEGAL,
+  remark: 'the value is larger than an entry of the log'
+}
+
+/** The account of a gateway, and its address. */
+interface Gateway {
+  readonly account: string
+  readonly address: string
+}
+
+/** Returns the rejection of one message in the form that gateways receive. */
+export function rejectionEntry(
+  at: number,
+  { code, remark, setting }: SendRejection
+): GatewayStored['refused'][number] {
+  const hint = setting === undefined ? '' : `. The brokers' ${setting} sets the limit`
+  return { at, code, reason: `${remark}${hint}` }
+}
+
+/** Applies changes without messages, each if its version precondition is met. */
+export async function applyChanges(
+  term: LeaderTerm,
+  broker: ConsumeContext,
+  changes: readonly GatewayChange[],
+  gateway: Gateway
+): Promise<RemotingCommand> {
+  const { store, quotas } = broker
+  const result = GatewayStored.of()
+  const executing: Promise<unknown>[] = []
+  let conflictsLength = 0
+  /** Values after the earlier changes of this request. */
+  const changed = new Map<string, string | undefined>()
+  for (const [at, requested] of changes.entries()) {
+    if (conflictsLength > CONFLICTS_LENGTH) {
+      result.left = changes.length - at
+      break
+    }
+    const { space, key, version, account, plannedLength } = requested
+    if (plannedLength !== undefined) {
+      const rejection = commandRejection(account, plannedLength, broker)
+      if (rejection !== null) result.refused.push(rejectionEntry(at, rejection))
+      continue
+    }
+    const changeKey = `${space}\0${key}`
+    const value = changed.has(changeKey)
+      ? changed.get(changeKey)
+      : gatewayValues(space).get(store.tables, key)
+    // Already stored: the response to the first attempt was lost.
+    if (value === requested.value) continue
+    if (version === undefined || version === versionOf(value)) {
+      const failed = (error: unknown): void => {
+        // Retrying the request would not help, and would block all later changes.
+        if (!(error instanceof StoreError && error.reason === 'tooLarge')) throw error
+        result.refused.push(rejectionEntry(at, TOO_LARGE))
+      }
+      const applied = (): void => record(requested, gateway, broker)
+      executing.push(term.execute(commandOf(requested)).then(applied, failed))
+      charge(requested, broker)
+      changed.set(changeKey, requested.value)
+    } else {
+      result.conflicts.push({ at, value })
+      conflictsLength += value?.length ?? 0
+    }
+  }
+  await Promise.all(executing)
+  Object.assign(result, sessionCapacity(store.tables))
+  result.overQuota = [...new Set(changes.map(({ account }) => account))].filter(account => {
+    const usage = quotas.of(account)
+    return usage !== null && quotas.storage?.isFull(usage) === true
+  })
+  return responseTo(RequestCode.GATEWAY_STORE, {}, result)
+}
+
+function versionOf(value: string | undefined): string {
+  return value === undefined ? '' : value.slice(0, value.indexOf(' '))
+}
+
+export function commandOf({ space, key, value }: GatewayChange): Command {
+  return gatewayValues(space).put(key, value ?? null)
+}
+
+/** Counts an applied change for its account. */
+export function charge(
+  { account, space, key, value = '' }: GatewayChange,
+  broker: Pick<ConsumeContext, 'quotas'>
+): void {
+  chargeCommand(account, space.length + key.length + value.length, broker)
+}
+
+function record(change: GatewayChange, gateway: Gateway, { audit }: ConsumeContext): void {
+  const { event = '', account, key } = change
+  if (account === '' || !Object.hasOwn(GATEWAY_EVENTS, event)) return
+  const resource = `${GATEWAY_EVENTS[event as GatewayEvent]}:${key.slice(0, KEY_LENGTH_MAX)}`
+  audit.record({ ...gateway, onBehalfOf: account, action: event, resource })
+}

@@ -1,0 +1,53 @@
+import t from 'tap'
+import { SendThrottle } from '../../src/gateway/sendThrottle.ts'
+import { FairRate } from '../../src/platform/index.ts'
+import { FakeClock } from '../helpers/fakeClock.ts'
+
+t.test('a flood waits in order for the rate, and a quiet topic does not', async t => {
+  const clock = new FakeClock()
+  const sends = new SendThrottle(
+    clock,
+    () => ({ sendMessagesPerSecond: 100 }),
+    () => 1
+  )
+  const passed: number[] = []
+  for (let i = 0; i < 2_000; i++)
+    void Promise.resolve(sends.admit('flood', 1, 10)).then(() => passed.push(i))
+  for (let second = 0; second < 5; second++) {
+    for (let ms = 0; ms < 1_000; ms++) clock.advance(1)
+    t.equal(sends.admit('quiet', 1, 10), null)
+  }
+  await new Promise(setImmediate)
+  t.ok(passed.length > 550 && passed.length < 610, `${passed.length} in 5 s, with the burst`)
+  sends.stop()
+  await new Promise(setImmediate)
+  t.strictSame(
+    passed,
+    Array.from({ length: 2_000 }, (_, i) => i)
+  )
+  t.equal(clock.timers, 0)
+})
+
+t.test("a broker's throttling holds one topic, and waiting messages are bounded", async t => {
+  const sends = new SendThrottle(
+    new FakeClock(),
+    () => ({}),
+    () => 1
+  )
+  sends.throttle('slow', 5_000)
+  t.equal(sends.admit('other', 1, 1), null)
+  t.not(sends.admit('slow', 1, 20e6), null)
+  t.equal(sends.isFull, false)
+  void sends.admit('slow', 1, 20e6)
+  t.equal(sends.isFull, true)
+})
+
+t.test('many flows together get no more than the rate', async t => {
+  for (const flows of [1, 10, 5_000]) {
+    const rate = new FairRate()
+    rate.limit(100)
+    for (let nowMs = 0; nowMs < 60_000; nowMs++)
+      if (rate.waitMs(`${nowMs % flows}`, nowMs, 1) === 0) rate.useFor(`${nowMs % flows}`, 1, nowMs)
+    t.ok(rate.total > 5_900 && rate.total < 6_300, `${flows} flows: ${rate.total} in a minute`)
+  }
+})
