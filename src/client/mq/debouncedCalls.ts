@@ -30,9 +30,9 @@ export class DebouncedCalls {
     const result = new Promise<SendResult>((resolve, reject) =>
       waiting.push({ send, resolve, reject })
     )
-    const forget = (): void => void this.#open.delete(result)
+    const remove = (): void => void this.#open.delete(result)
     this.#open.add(result)
-    result.then(forget, forget)
+    result.then(remove, remove)
     return signal === undefined ? result : abortable(signal, result)
   }
 
