@@ -134,7 +134,7 @@ export function createFeatures(
     ),
     // admin
     requests(adminHandlers),
-    requests(trackingHandlers(pops)),
+    requests(trackingHandlers(pops, reports)),
     { pinned: pinnedLastValues(broker) },
     new RelocationService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
     new ConditionLog(broker),

@@ -35,6 +35,7 @@ export type {
   PendingMessage,
   PendingOptions
 } from './admin/jobStates.ts'
+export type { QueuedMessage, QueuedOptions } from './admin/queuedJobs.ts'
 export {
   type AllocationStrategy,
   allocateQueues,
@@ -95,7 +96,7 @@ export type { CompleteOptions, Completion, NextMessage } from './mq/completing.t
 export { connect } from './mq/connect.ts'
 export type { ConsumeOptions, Delivery, Handler } from './mq/consuming.ts'
 export type { DeadLetterMessage, DeadLetterOptions, DeadLetterValue } from './mq/deadLetters.ts'
-export type { PendingValue } from './mq/pending.ts'
+export type { PendingValue, QueuedValue } from './mq/pending.ts'
 export type { Responder, ResponseOptions } from './mq/replying.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from './mq/standardSchema.ts'
 export {

@@ -9,6 +9,7 @@ import {
   type JobSummary,
   mergeTracks,
   PENDING_LIST_MAX,
+  type QueuedList,
   type RepeatingJobList,
   RequestCode,
   ResponseCode,
@@ -34,6 +35,12 @@ import {
   type PendingOptions,
   pendingMessageOf
 } from './jobStates.ts'
+import {
+  positionOfEntry,
+  type QueuedMessage,
+  type QueuedOptions,
+  queuedMessageOf
+} from './queuedJobs.ts'
 import { SearchQueue } from './searchQueue.ts'
 
 /** Options of requests that search the brokers' indexes. */
@@ -103,6 +110,12 @@ export interface Cancellation {
   readonly outcome: 'cancelled' | 'uncertain' | 'tooLate'
   /** Why the outcome is not `cancelled`; otherwise null. */
   readonly reason: string | null
+}
+
+/** Options of `abort`. */
+export interface AbortOptions {
+  /** Up to 500 characters, for the signal's reason and the dead letter. */
+  readonly reason?: string
 }
 
 /** The result of `cancel`. */
@@ -237,8 +250,7 @@ export class JobAdmin {
    * @throws {@link ClientError} as for `waiting`.
    */
   async state(topic: string, messageId: string, group?: string): Promise<MessageState | null> {
-    if (typeof messageId !== 'string' || messageId === '')
-      throw badArgument('pass the messageId that send returned')
+    checkMessageId(messageId)
     const groups = this.#fullGroup(group)
     const parts = await this.#onEachBrokerGroup(topic, async (send, brokerName) => {
       const { response, address } = await send(RequestCode.TRACK_MESSAGE, {
@@ -295,6 +307,74 @@ export class JobAdmin {
   }
 
   /**
+   * Lists the messages of a topic that wait or run in a group: by broker group, oldest first.
+   *
+   * @throws {@link ClientError} `REFUSED` for a broadcasting group or a static topic; otherwise as
+   *   for `waiting`.
+   */
+  async queued(
+    topic: string,
+    group: string,
+    state: 'waiting' | 'running',
+    options: QueuedOptions = {}
+  ): Promise<QueuedMessage[]> {
+    checkGroup(group)
+    const [limit, { after }] = [limitOf(options), options]
+    const position = after === undefined ? -1 : positionOfEntry(after)
+    const fields = { group: this.#fullGroup(group)!, isRunning: state === 'running' }
+    const lists = await this.#onEachBrokerGroup(topic, async (send, brokerName) => {
+      const order = compareText(brokerName, after?.brokerName ?? '')
+      const found: QueuedMessage[] = []
+      const from = { afterPosition: order === 0 ? position : -1, isPartial: false }
+      for (let unread = Number.POSITIVE_INFINITY; order >= 0 && found.length < limit; ) {
+        const all = { ...fields, ...from, limit: limit - found.length }
+        const page: QueuedList = (
+          await send(RequestCode.LIST_QUEUED_JOBS, all)
+        ).response.decodeBody()
+        found.push(...page.messages.map(entry => queuedMessageOf(entry, topic, brokerName)))
+        // As for a summary, it waits for the broker's index only while that makes progress.
+        from.isPartial = page.unread === 0 || page.unread >= unread
+        unread = page.unread
+        if (unread > 0) continue
+        if (page.next < 0) break
+        from.afterPosition = page.next
+      }
+      return found
+    })
+    return lists
+      .flat()
+      .sort((a, b) => compareText(a.brokerName, b.brokerName))
+      .slice(0, limit)
+  }
+
+  /**
+   * Fires the signal of the handler that runs a message in a group, and dead-letters the message.
+   * Resolves to false if no handler runs it.
+   *
+   * @throws {@link ClientError} `TIMEOUT` if its consumer does not respond, and may still abort it;
+   *   `REFUSED` if that consumer cannot abort; otherwise as for `waiting`.
+   */
+  async abort(
+    topic: string,
+    group: string,
+    messageId: string,
+    { reason = '' }: AbortOptions = {}
+  ): Promise<boolean> {
+    checkGroup(group)
+    checkMessageId(messageId)
+    if (typeof reason !== 'string') throw badArgument('reason must be a string')
+    const fields = { group: this.#fullGroup(group)!, messageId, reason }
+    const results = await this.#onEachBrokerGroup(
+      topic,
+      async send => (await send(RequestCode.ABORT_JOB, fields)).response.header
+    )
+    if (results.some(each => each.changed && !each.isUnconfirmed)) return true
+    if (!results.some(each => each.isUnconfirmed)) return false
+    const text = `a member of ${group} has not responded: it aborts the message if it still runs it then`
+    throw new ClientError('TIMEOUT', text)
+  }
+
+  /**
    * Delivers the selected delayed messages now, and their pending retries in all groups. Resolves
    * to false if none was pending.
    *
@@ -309,8 +389,7 @@ export class JobAdmin {
     group: string | undefined,
     options: PendingOptions
   ): Promise<PendingMessage[]> {
-    const limit = integer('limit', options.limit, 100, 1)
-    if (limit > PENDING_LIST_MAX) throw badArgument(`limit must be at most ${PENDING_LIST_MAX}`)
+    const limit = limitOf(options)
     const dueFromMs = integer('dueFromMs', options.dueFromMs, 0, 0)
     const { after } = options
     if (after !== undefined) checkCursor(after)
@@ -430,6 +509,17 @@ async function summaryOf(send: Send, fields: Own<CodeOf<'GET_JOB_SUMMARY'>>): Pr
   }
 }
 
+function checkMessageId(messageId: string): void {
+  if (typeof messageId !== 'string' || messageId === '')
+    throw badArgument('pass the messageId that send returned')
+}
+
+function limitOf(options: QueuedOptions | PendingOptions): number {
+  const limit = integer('limit', options.limit, 100, 1)
+  if (limit > PENDING_LIST_MAX) throw badArgument(`limit must be at most ${PENDING_LIST_MAX}`)
+  return limit
+}
+
 function fieldsOf(selector: MessageSelector): Own<CodeOf<'CANCEL_MESSAGES'>> {
   const entries = Object.entries(typeof selector === 'object' ? (selector ?? {}) : {}).filter(
     ([name, value]) => SELECTORS.includes(name) && value !== undefined
@@ -445,7 +535,7 @@ export function explainUnsupported(error: unknown): never {
   if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
   throw new ClientError(
     'REFUSED',
-    `${error.address} does not support job queue features, such as recurring jobs, deduplication, priorities or cancellation: they need LedgerMQ newer than 0.1.0`,
+    `${error.address} does not support job queue features, such as recurring jobs, deduplication, priorities or cancellation: they need a newer LedgerMQ`,
     { responseCode: ResponseCode.REQUEST_CODE_NOT_SUPPORTED, cause: error }
   )
 }

@@ -11,7 +11,9 @@ import {
 } from '../../protocol/index.ts'
 import type { Caller } from '../cluster/caller.ts'
 import { queueKey } from '../cluster/queue.ts'
+import { ClientError } from '../errors.ts'
 import { readMessages } from '../message/received.ts'
+import { DeadLetter } from './failures.ts'
 import type { ConsumerGroup } from './group.ts'
 import type { KeyBatch } from './keyed/keyBatch.ts'
 import { callListener } from './listenerCall.ts'
@@ -19,6 +21,7 @@ import { consumerStatusBody, pushRunningInfo, runningInfoBody } from './runningI
 
 export interface BrokerRequestHooks {
   rebalance(): void
+  isPaused(): boolean
   /** Returns the popped messages that the consumer holds. */
   keyBatches(): Iterable<KeyBatch>
   /** New offsets by `queueKey`. */
@@ -47,13 +50,14 @@ export function serveBrokerRequests(group: ConsumerGroup, hooks: BrokerRequestHo
     return responseTo(request, {}, body)
   })
   serve(RequestCode.GET_CONSUMER_RUNNING_INFO, request =>
-    responseTo(request, {}, runningInfoBody(pushRunningInfo(group, startedMs)))
+    responseTo(request, {}, runningInfoBody(pushRunningInfo(group, startedMs, hooks.isPaused())))
   )
   serve(RequestCode.CHANGE_PREFETCHED, request => {
     changePrefetched(group, hooks.keyBatches(), request)
     // Brokers of 0.2.0 wait for the states of the messages, and do without them after a rejection.
     return isOneway(request) ? null : response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
   })
+  serve(RequestCode.ABORT_HANDLER, request => abortHandler(group, request))
   serve(RequestCode.CONSUME_MESSAGE_DIRECTLY, request => consumeDirectly(group, request))
 }
 
@@ -79,6 +83,25 @@ function changePrefetched(
       if (isOwn && named.has(`${queue.queueId}:${queueOffset}`))
         keyBatch.revoked = (keyBatch.revoked ?? new Set()).add(message)
     }
+}
+
+/** ABORT_HANDLER: ends the call that has a message as if its listener had thrown `DeadLetter`. */
+function abortHandler(
+  { calls }: ConsumerGroup,
+  request: RequestOf<'ABORT_HANDLER'>
+): RemotingCommand {
+  const { topic, messageId, reason } = request.header
+  const found = [...calls].filter(
+    ({ messages, isAborted, isCompleting }) =>
+      !isAborted &&
+      !isCompleting &&
+      messages.some(each => each.messageId === messageId && each.topic === topic)
+  )
+  if (found.some(({ messages }) => messages.length > 1))
+    return response(ResponseCode.ILLEGAL_OPERATION, 'its call has other messages too')
+  const text = reason ? `aborted: ${reason}` : 'aborted'
+  for (const call of found) call.interrupt(new ClientError('ABORTED', text), new DeadLetter(text))
+  return responseTo(request, { changed: found.length > 0 })
 }
 
 const resultOf = {

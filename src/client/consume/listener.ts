@@ -24,6 +24,18 @@ export type Promised<Literal> = Promise<Literal | (string & {})>
 
 /** Describes a listener call, and accepts details of its result. */
 export interface ConsumeContext {
+  /**
+   * Whether the call has ended. After an interruption, its listener may still run.
+   *
+   * @internal
+   */
+  readonly hasEnded: boolean
+  /**
+   * Whether the message's step is being stored, or is stored. It is then too late to abort it.
+   *
+   * @internal
+   */
+  isCompleting: boolean
   readonly queue: MessageQueue
   /**
    * Fires when the result will be ignored, because the queue moved to another member or `close`

@@ -32,6 +32,7 @@ export class ListenerCall extends Link implements ConsumeContext {
   /** JSON of the last progress; empty if there was none. */
   progressText = ''
   hasEnded: boolean = false
+  isCompleting: boolean = false
   durationMs = 0
   readonly #reporter: Reporter
   #controller: AbortController | null = null

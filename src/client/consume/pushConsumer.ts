@@ -148,6 +148,7 @@ export class PushConsumer {
     })
     serveBrokerRequests(this.#group, {
       rebalance: () => this.rebalance(),
+      isPaused: () => this.#paused,
       keyBatches: () => this.#keyService.keyBatches,
       resetOffsets: offsetsByQueue => this.#resetOffsets(offsetsByQueue)
     })

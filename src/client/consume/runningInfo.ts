@@ -32,6 +32,8 @@ export interface RunningInfo {
   readonly subscriptions: readonly Subscription[]
   /** Retries of a push consumer; -1 if they depend on the topic. */
   readonly retries?: number
+  /** What holds a push consumer back, for the console. A limit that it lacks is null. */
+  readonly limits?: Readonly<Record<string, number | boolean | null>>
   /** Stacks of all threads, if requested. */
   readonly jstack?: string | undefined
 }
@@ -52,6 +54,9 @@ export function runningInfoBody(info: RunningInfo): Buffer {
       ['consumeFromWhere', consumeFromName(info.consumeFrom)],
       ['consumerGroup', info.group],
       ...(info.retries === undefined ? [] : [['maxReconsumeTimes', String(info.retries)] as const]),
+      ...Object.entries(info.limits ?? {})
+        .filter(([, value]) => value !== null)
+        .map(([name, value]) => [name, String(value)] as const),
       ['messageModel', info.clustering ? 'CLUSTERING' : 'BROADCASTING']
     ]),
     statusTable: new Map([...info.stats].map(([topic, each]) => [topic, each.body()])),
@@ -61,15 +66,21 @@ export function runningInfoBody(info: RunningInfo): Buffer {
 }
 
 /** Returns the status of a push consumer. */
-export function pushRunningInfo(group: ConsumerGroup, startedMs: number): RunningInfo {
+export function pushRunningInfo(
+  group: ConsumerGroup,
+  startedMs: number,
+  isPaused: boolean
+): RunningInfo {
   const { instance, options, offsets, queues, stats, subscriptions } = group
   const { clock } = instance.platform
+  const { globalConcurrency, ratePerSecond, rateByKey } = options
   const shiftMs = clock.wallMs() - clock.monotonicMs()
   return {
     ...options,
     instance,
     consumeType: 'CONSUME_PASSIVELY',
     retries: options.maxReconsumeTimes === options.keyRetries ? options.keyRetries : -1,
+    limits: { globalConcurrency, ratePerSecond, rateByKey, isPaused },
     startedMs,
     queues: [...queues.values()].map(process => [
       process.queue,

@@ -1,7 +1,13 @@
 import { extended, type Logger } from '../../platform/index.ts'
 import { javaHash } from '../../protocol/index.ts'
-import type { CancelResult, MessageSelector, RepeatingJob } from '../admin/adminJobs.ts'
+import type {
+  AbortOptions,
+  CancelResult,
+  MessageSelector,
+  RepeatingJob
+} from '../admin/adminJobs.ts'
 import type { JobCounts, MessageState, PendingOptions } from '../admin/jobStates.ts'
+import type { QueuedOptions } from '../admin/queuedJobs.ts'
 import { type ClientEvents, EVENT_NAMES, type EventListener, Events } from '../cluster/events.ts'
 import { resolveGroup } from '../cluster/namespace.ts'
 import type { MessageListener } from '../consume/listener.ts'
@@ -41,7 +47,7 @@ import { DeclaredTopics } from './declaredTopics.ts'
 import { deliveriesOf } from './iterating.ts'
 import { isJob, Jobs } from './jobs.ts'
 import { checkNames } from './optionNames.ts'
-import { type PendingValue, withValues } from './pending.ts'
+import { type PendingValue, type QueuedValue, withValues } from './pending.ts'
 import { type Responder, type ResponseOptions, replyingListener } from './replying.ts'
 import type { StandardSchema } from './standardSchema.ts'
 import {
@@ -289,6 +295,63 @@ export class Client {
     checkOptions(options)
     checkNames('retrying', options)
     return withValues(topic, await this.#jobs.admin.retrying(nameOf(topic), group, options))
+  }
+
+  /**
+   * Lists the messages that wait for a handler of a group: by broker group, oldest first.
+   *
+   * @throws {@link ClientError} `REFUSED` for a broadcasting group or a static topic; otherwise as
+   *   for `repeatingJobs`.
+   */
+  async waiting<T extends AnyTopic>(
+    topic: T,
+    group: string,
+    options: QueuedOptions = {}
+  ): Promise<QueuedValue<OutputOf<T>>[]> {
+    checkOptions(options)
+    checkNames('waiting', options)
+    const listed = await this.#jobs.admin.queued(nameOf(topic), group, 'waiting', options)
+    return withValues(topic, listed)
+  }
+
+  /**
+   * Lists the messages that a group's handlers run, with their workers and progress.
+   *
+   * @throws {@link ClientError} `REFUSED` for a broadcasting group or a static topic; otherwise as
+   *   for `repeatingJobs`.
+   */
+  async running<T extends AnyTopic>(
+    topic: T,
+    group: string,
+    options: QueuedOptions = {}
+  ): Promise<QueuedValue<OutputOf<T>>[]> {
+    checkOptions(options)
+    checkNames('running', options)
+    const listed = await this.#jobs.admin.queued(nameOf(topic), group, 'running', options)
+    return withValues(topic, listed)
+  }
+
+  /**
+   * Aborts a running job: its handler's `signal` fires, and the message becomes a dead letter.
+   * Resolves to false if no handler of the group runs it.
+   *
+   * @throws {@link ClientError} `TIMEOUT` if its worker does not respond, and may still abort it;
+   *   `REFUSED` if the worker is one of RocketMQ's clients; otherwise as for `repeatingJobs`.
+   *
+   * @example
+   * ```ts
+   * await mq.abort('Exports', 'exporter', messageId, { reason: 'the user closed the page' })
+   * ```
+   */
+  async abort(
+    topic: AnyTopic,
+    group: string,
+    messageId: string,
+    options: AbortOptions = {}
+  ): Promise<boolean> {
+    checkOptions(options)
+    checkNames('abort', options)
+    return this.#jobs.admin.abort(nameOf(topic), group, messageId, options)
   }
 
   /**

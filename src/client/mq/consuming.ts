@@ -92,7 +92,7 @@ export class Delivery<Value = unknown> {
   /**
    * Fires when the result will be ignored: the handler has exceeded `consumeTimeoutMs`, its message
    * went to another member, or `close` waited longer than `closeTimeoutMs`. The message is then
-   * redelivered.
+   * redelivered. It also fires for `Client.abort`, which dead-letters the message.
    */
   get signal(): AbortSignal {
     return this.#context.signal
@@ -132,10 +132,14 @@ export class Delivery<Value = unknown> {
         return Promise.reject(
           badArgument('call complete() once, before the handler returns, with all messages')
         )
+      // The message may be a dead letter by now.
+      if (this.#context.hasEnded) return Promise.reject(this.signal.reason)
+      this.#context.isCompleting = true
       this.#completion = this.#completer
         .complete(this.message, options as CompleteOptions, this.#context)
         .catch((error: unknown) => {
           this.#completion = null
+          this.#context.isCompleting = false
           throw error
         })
       return this.#completion

@@ -1,4 +1,6 @@
+import type { AbortOptions } from '../admin/adminJobs.ts'
 import type { PendingOptions } from '../admin/jobStates.ts'
+import type { QueuedOptions } from '../admin/queuedJobs.ts'
 import type { ProgressOptions } from '../read/reports.ts'
 import type {
   ConnectOptions,
@@ -119,6 +121,8 @@ const CONNECT: Names<ConnectOptions> = {
 const TRANSACTIONAL: Names<TransactionalOptions> = { producerGroup: true, group: 'deprecated' }
 const DEAD_LETTERS: Names<DeadLetterOptions> = { all: true }
 const PROGRESS: Names<ProgressOptions> = { group: true }
+const QUEUED: Names<QueuedOptions> = { limit: true, after: true }
+const ABORT: Names<AbortOptions> = { reason: true }
 const PENDING: Names<PendingOptions> = { limit: true, dueFromMs: true, after: true }
 
 /** The options of each call. docs/guides/node/options.md describes them. */
@@ -135,7 +139,10 @@ export const KNOWN = {
   progress: PROGRESS,
   state: PROGRESS,
   delayed: PENDING,
-  retrying: PENDING
+  retrying: PENDING,
+  waiting: QUEUED,
+  running: QUEUED,
+  abort: ABORT
 }
 
 /** Throws BAD_ARGUMENT for an option that `call` does not have. */

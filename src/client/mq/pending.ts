@@ -1,4 +1,5 @@
 import type { PendingMessage } from '../admin/jobStates.ts'
+import type { QueuedMessage } from '../admin/queuedJobs.ts'
 import { type AnyTopic, decodeFrom, type OutputOf } from './topic.ts'
 
 /** A delayed or retrying message of a typed topic. */
@@ -7,12 +8,18 @@ export interface PendingValue<Value> extends PendingMessage {
   readonly value: Value | null
 }
 
-export function withValues<T extends AnyTopic>(
+/** A waiting or running message of a typed topic. */
+export interface QueuedValue<Value> extends QueuedMessage {
+  /** Null if `message` is null, or does not match the topic's schema. */
+  readonly value: Value | null
+}
+
+export function withValues<T extends AnyTopic, Entry extends Pick<PendingMessage, 'message'>>(
   topic: T,
-  pending: readonly PendingMessage[]
-): Promise<PendingValue<OutputOf<T>>[]> {
+  pending: readonly Entry[]
+): Promise<(Entry & { value: OutputOf<T> | null })[]> {
   const schema = typeof topic === 'string' ? null : topic.schema
-  const read = async ({ message }: PendingMessage): Promise<unknown> =>
+  const read = async ({ message }: Entry): Promise<unknown> =>
     message === null ? null : decodeFrom(schema, message)
   return Promise.all(
     pending.map(async each => ({

@@ -5,6 +5,7 @@
  */
 export type { Logger, TlsFiles } from '../../platform/index.ts'
 export type {
+  AbortOptions,
   Cancellation,
   CancelResult,
   MessageSelector,
@@ -19,6 +20,7 @@ export type {
   PendingMessage,
   PendingOptions
 } from '../admin/jobStates.ts'
+export type { QueuedMessage, QueuedOptions } from '../admin/queuedJobs.ts'
 export type { ClientEvents, EventListener } from '../cluster/events.ts'
 export type { MessageQueue } from '../cluster/queue.ts'
 export { DeadLetter, RetryLater } from '../consume/failures.ts'
@@ -39,7 +41,7 @@ export type { CompleteOptions, Completion, NextMessage } from '../mq/completing.
 export { connect } from '../mq/connect.ts'
 export type { ConsumeOptions, Delivery, Handler } from '../mq/consuming.ts'
 export type { DeadLetterMessage, DeadLetterOptions, DeadLetterValue } from '../mq/deadLetters.ts'
-export type { PendingValue } from '../mq/pending.ts'
+export type { PendingValue, QueuedValue } from '../mq/pending.ts'
 export type { Responder, ResponseOptions } from '../mq/replying.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from '../mq/standardSchema.ts'
 export {

@@ -141,14 +141,14 @@ export function progressOf({ namespace }: Requester, report: HandlerReport): Pro
     group: namespace.plain(report.group),
     state: report.state.toLowerCase() as Progress['state'],
     attempt: report.attempt,
-    value: parsed(report.progress),
+    value: parseProgress(report.progress),
     reason: report.reason || null,
     updatedAtMs: report.updatedTimestamp
   }
 }
 
 /** Returns null for text that is not JSON, which brokers do not validate. */
-function parsed(text: string): unknown {
+export function parseProgress(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch {

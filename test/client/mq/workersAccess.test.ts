@@ -60,6 +60,15 @@ t.test('only those who may read a group see why its handlers failed', async t =>
   for (const user of ['sender', 'reader', 'bank'])
     t.notOk((await seenBy(user)).includes(true), user)
 
+  await using reading = await connect(optionsOf('reader'))
+  t.strictSame(await shop.running('Orders', 'shop'), [])
+  t.equal(await shop.abort('Orders', 'shop', messageId), false)
+  for (const other of [sender, reading]) {
+    const denied = { code: 'REFUSED', responseCode: ResponseCode.NO_PERMISSION }
+    await t.rejects(other.waiting('Orders', 'shop'), denied)
+    await t.rejects(other.abort('Orders', 'shop', messageId), denied)
+  }
+
   const reader = new UserClient(t, broker.address, 'reader')
   const fields = { consumerGroup: 'shop', topic: 'Orders', clientId: 'c', rate: 1, count: 1 }
   t.match(await reader.invoke(RequestCode.TAKE_PERMITS, fields), {

@@ -1,23 +1,28 @@
 import type { ConsumeContext } from '../../consume/context.ts'
 import { type Handlers, wrapped } from '../../core/handler.ts'
+import { abortJob } from './abortJob.ts'
 import { CancelledIndex } from './cancelledIndex.ts'
 import { findMessages } from './find.ts'
 import { jobSummary } from './jobSummary.ts'
 import { openMessages } from './openMessages.ts'
 import { PendingIndex } from './pendingIndex.ts'
+import { queuedJobs, type Reports } from './queuedJobs.ts'
 import { serialPerUser } from './serialPerUser.ts'
 import { type Pops, trackMessage } from './track.ts'
 
 /** Creates the handlers that find a message and report its state for each group. */
-export function trackingHandlers(pops: Pops): Handlers<ConsumeContext> {
+export function trackingHandlers(pops: Pops, reports: Reports): Handlers<ConsumeContext> {
   const index = new PendingIndex()
-  return wrapped(
+  const searches = wrapped(
     {
       ...findMessages,
       ...trackMessage(pops),
       ...openMessages(pops, index),
+      ...queuedJobs(index, reports),
       ...jobSummary(index, new CancelledIndex())
     },
     serialPerUser
   )
+  // An abort waits for a consumer, which must not hold up the user's searches.
+  return { ...searches, ...abortJob }
 }

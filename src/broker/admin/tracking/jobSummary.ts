@@ -22,7 +22,7 @@ import { countDeadLetters } from './openMessages.ts'
 import { byDueTime, type PendingIndex } from './pendingIndex.ts'
 
 /** Maximum number of messages inspected per delay level and among timer messages. */
-const PER_SOURCE_MAX = 100_000
+export const PER_SOURCE_MAX = 100_000
 /** Maximum size of a listed message that is included whole, and of all of them, in bytes. */
 const STORED_BYTES_MAX = 65_536
 const RESPONSE_BYTES_MAX = 4 * 1_048_576
@@ -104,7 +104,7 @@ async function countQueued(
   summary.dead += (await countDeadLetters(store, dlqTopic(group), yielder)).deadLetters
 }
 
-async function entriesOf(
+export async function entriesOf(
   listed: readonly Listed[],
   group: string,
   { store }: ConsumeContext

@@ -43,6 +43,8 @@ export interface GroupProgress extends Capabilities {
    * Returns a test of whether the log shows a delivered message as done. It is valid in this tick.
    */
   finishedIn(topic: string, group: string): (at: QueuePosition, position: number) => boolean
+  /** Resolves to where the messages are that may wait or run. `stateOf` decides for each. */
+  unfinished(topic: string, group: string, yielder: Yielder): Promise<Unfinished>
   /** Resolves to the state of a message for the group. */
   stateOf(message: Tracked, at: QueuePosition): Promise<MessageState>
 }
@@ -149,6 +151,22 @@ export interface SubQueues {
     from: string,
     group: string
   ): Promise<RemotingCommand | null>
+}
+
+/** The offsets of a queue from `from` to before `end`. */
+export interface Span {
+  readonly topic: string
+  readonly queueId: number
+  readonly from: number
+  readonly end: number
+}
+
+export interface Unfinished {
+  /** Messages that a consumer may have, and those that none has. */
+  readonly delivered: Span[]
+  readonly unread: Span[]
+  /** Log positions of further messages that a consumer may have. */
+  readonly positions: number[]
 }
 
 export interface BlockingFailure {

@@ -17,7 +17,8 @@ import {
   noLag,
   type QueuePosition,
   type Reset,
-  type Tracked
+  type Tracked,
+  type Unfinished
 } from './mode.ts'
 
 /** The progress of a group that reads each queue sequentially from its consumer offset. */
@@ -82,6 +83,25 @@ export abstract class QueueProgress implements GroupProgress {
     return locked.filter(queue =>
       this.#isHead({ ...queue, offset: store.queues.nextOffset(queue) })
     ).length
+  }
+
+  async unfinished(topic: string, group: string, yielder: Yielder): Promise<Unfinished> {
+    const { store, stats } = this.broker
+    const found: Unfinished = { delivered: [], unread: [], positions: [] }
+    for (const queueId of store.queues.queueIds(topic)) {
+      await yielder.step()
+      const queue = { group, topic, queueId }
+      for (const [from, end] of store.tables.pops.ranges(queue))
+        found.delivered.push({ topic, queueId, from, end })
+      const consumed = store.queues.nextOffset(queue)
+      const end = store.queues.maxOffset(topic, queueId)
+      const popped = (store.tables.popOrder(queue)?.messages.at(-1)?.offset ?? -1) + 1
+      const pulled = stats.pulledOffset(group, topic, queueId, { consumed, end })
+      const from = Math.max(consumed, popped, pulled)
+      found.delivered.push({ topic, queueId, from: consumed, end: from })
+      found.unread.push({ topic, queueId, from, end })
+    }
+    return found
   }
 
   async hasBegun(

@@ -55,7 +55,7 @@ import { KeyDispatcherPool } from './dispatchers.ts'
 import { policyOf } from './host.ts'
 import { begunByKey, messageState, resentState } from './messageState.ts'
 import { acknowledge, endPause, hold, type Operation, pause, renew } from './operations.ts'
-import { keyLag, keyMetrics, keyProgress, stuckKeys } from './progress.ts'
+import { keyLag, keyMetrics, keyProgress, keyUnfinished, stuckKeys } from './progress.ts'
 import { KeyedRetries } from './retries.ts'
 import { StrandedMessages } from './strandedMessages.ts'
 import { retryRef } from './topicLog.ts'
@@ -323,6 +323,10 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     for (const { out } of this.#table.find(topic, group)?.keys.values() ?? [])
       if (out?.state === 'given' && out.given > 0 && out.visibleMs > nowMs && !out.isVoid) count++
     return count
+  }
+
+  unfinished(topic: string, group: string) {
+    return keyUnfinished(this.#broker.store, topic, group)
   }
 
   /** Offsets stay at the oldest open message, while other keys have advanced. */

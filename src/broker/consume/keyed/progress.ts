@@ -10,7 +10,7 @@ import {
 } from '../../../store/index.ts'
 import { groupLabels, type Labels, type MetricFamilies } from '../../core/families.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
-import type { StuckKeys } from '../delivery/mode.ts'
+import type { StuckKeys, Unfinished } from '../delivery/mode.ts'
 import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
 
 /** A delivery that lasts longer counts as stuck, ms. */
@@ -114,6 +114,27 @@ export async function keyProgress(
   }
   const oldestTimestamp = await timeFrom(floor)
   return { lag, ...sums, oldestTimestamp, list, unreadTimestamp: await timeFrom(unread) }
+}
+
+/** As `GroupProgress.unfinished`. The offsets stay at the oldest open message of any key. */
+export async function keyUnfinished(
+  store: Store,
+  topic: string,
+  group: string
+): Promise<Unfinished> {
+  const { cursor = 0, keys } = store.tables.keyed.find(topic, group) ?? {}
+  const found: Unfinished = { delivered: [], unread: [], positions: [] }
+  let first = cursor
+  for (const { out, next, waiting, isRewound } of keys?.values() ?? []) {
+    for (const { position } of out?.messages ?? []) found.positions.push(position)
+    if (waiting > 0 || isRewound === true) first = Math.min(first, next)
+  }
+  for (const queueId of store.queues.queueIds(topic)) {
+    const consumed = store.queues.nextOffset({ group, topic, queueId })
+    const from = Math.max(consumed, await store.lookups.offsetByPosition(topic, queueId, first))
+    found.unread.push({ topic, queueId, from, end: store.queues.maxOffset(topic, queueId) })
+  }
+  return found
 }
 
 /** Adds the open and the stuck keys of these groups to a scrape. */

@@ -50,7 +50,7 @@ import type { PoppedQueue } from '../pop/popResult.ts'
 import { checkLitePop, liteIdRejection } from './checks.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { LitePopRequest } from './litePopRequest.ts'
-import { cloneLite, liteFailures, liteLag, resetLite } from './progress.ts'
+import { cloneLite, liteFailures, liteLag, liteUnfinished, resetLite } from './progress.ts'
 import { queueInFlight } from './queueInFlight.ts'
 import { hasMore, type Subscriber, type Subscribers } from './subscribers.ts'
 
@@ -262,6 +262,10 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
 
   override stateOfResent(message: Tracked, at: QueuePosition): Promise<MessageState> {
     return this.stateOf(message, at)
+  }
+
+  override unfinished(topic: string, group: string, yielder: Yielder) {
+    return liteUnfinished(topic, group, yielder, this.broker)
   }
 
   override lag(topic: string, group: string, yielder: Yielder): Promise<Lag> {

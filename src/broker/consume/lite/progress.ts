@@ -11,7 +11,7 @@ import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { BlockingFailure } from '../delivery/mode.ts'
-import { type Lag, noLag, type Reset } from '../delivery/mode.ts'
+import { type Lag, noLag, type Reset, type Unfinished } from '../delivery/mode.ts'
 import { endingBatches, positionAt, wallMsOf } from '../delivery/queueProgress.ts'
 import { liteGroupOf } from './liteGroup.ts'
 import { queuesOf, unreadOf } from './subscribers.ts'
@@ -87,6 +87,29 @@ async function addAges(
     inFlight === 0 ? sinceMs : await storedMs(store.queues.advance(topic, 0, first, inFlight))
   lag.sinceMs = Math.min(lag.sinceMs, sinceMs)
   lag.unreadSinceMs = Math.min(lag.unreadSinceMs, unreadMs)
+}
+
+/** As `GroupProgress.unfinished`. */
+export async function liteUnfinished(
+  parent: string,
+  group: string,
+  yielder: Yielder,
+  broker: Needs
+): Promise<Unfinished> {
+  const { store } = broker
+  const found: Unfinished = { delivered: [], unread: [], positions: [] }
+  await eachQueue(parent, group, yielder, broker, (queue): undefined => {
+    const [topic, open] = [queue.name, unreadOf(store, queue, group)]
+    if (open === 0) return
+    const end = store.queues.maxOffset(topic, 0)
+    const from = store.queues.advance(topic, 0, end, -open)
+    found.unread.push({ topic, queueId: 0, from, end })
+    const order = store.tables.popOrder({ group, topic, queueId: 0 })
+    const first = order?.messages.find(each => !each.acknowledged)?.offset
+    if (first !== undefined)
+      found.delivered.push({ topic, queueId: 0, from: first, end: first + 1 })
+  })
+  return found
 }
 
 /** As `BlockingRetries.failed`. */

@@ -2,7 +2,7 @@
 import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
 import { boolean, integer, list, text } from '../../json/schema.ts'
 
-/** Maximum `limit` of GET_JOB_SUMMARY. */
+/** Maximum `limit` of GET_JOB_SUMMARY and LIST_QUEUED_JOBS. */
 export const PENDING_LIST_MAX = 1_000
 
 const pendingFields = {
@@ -35,3 +35,27 @@ const summaryFields = {
 export interface JobSummary extends BeanOf<typeof summaryFields> {}
 /** @internal */
 export const JobSummary: Bean<JobSummary> = bean('JobSummary', summaryFields)
+
+/** Its `dueAtMs` is the store time. */
+const queuedFields = {
+  ...pendingFields,
+  /** The member that runs it; empty if unknown. */
+  clientId: text(),
+  /** JSON text of its handler's last progress; empty if there is none. */
+  progress: text()
+}
+/** @internal */
+export interface QueuedEntry extends BeanOf<typeof queuedFields> {}
+
+const queuedListFields = {
+  /** In the order of the log. */
+  messages: list(bean('QueuedEntry', queuedFields)),
+  /** `afterPosition` of the request that continues this one; -1 at the end. */
+  next: integer(-1),
+  /** As in `JobSummary`. If there are any, nothing is listed yet. */
+  unread: integer()
+}
+/** @internal */
+export interface QueuedList extends BeanOf<typeof queuedListFields> {}
+/** @internal */
+export const QueuedList: Bean<QueuedList> = bean('QueuedList', queuedListFields)

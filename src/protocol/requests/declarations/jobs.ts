@@ -162,6 +162,32 @@ export const jobRequests = {
     responseBody: bodies.JobSummary,
     permission: { ...readsTopic, group: 'group?' }
   }),
+  /**
+   * Lists up to `limit` messages that wait in the group, or that run with `isRunning`, from the log
+   * position `afterPosition` on. With `isPartial`, it lists them even if some are `unread`.
+   */
+  LIST_QUEUED_JOBS: define(710_120, ['leader', 'reads', 'repeatable', 'searches', 'countsAsRead'], {
+    fields: {
+      ...{ topic: text, group: text, limit: int },
+      ...{ isRunning: flag, afterPosition: optLong, isPartial: flag }
+    },
+    responseBody: bodies.QueuedList,
+    permission: { ...readsTopic, group: 'group' }
+  }),
+  /**
+   * Has the group's member that runs a message abort it. `isUnconfirmed` means that a member which
+   * may run it has not responded.
+   */
+  ABORT_JOB: define(710_121, ['leader', 'changes', 'repeatable', 'searches'], {
+    fields: { topic: text, group: text, messageId: text, reason: optText },
+    response: { ...changed, isUnconfirmed: flag },
+    permission: ofGroup
+  }),
+  /** Fires the signal of the handler that runs a message, and dead-letters the message. */
+  ABORT_HANDLER: define(710_122, ['client', 'changes'], {
+    fields: { consumerGroup: text, topic: text, messageId: text, reason: optText },
+    response: changed
+  }),
   /** Counts the unacknowledged messages that the lag omits. */
   GET_OPEN_MESSAGES: define(710_092, ['member', 'reads'], {
     responseBody: bodies.OpenMessages,
