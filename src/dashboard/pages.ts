@@ -10,6 +10,7 @@ import { DEAD_LETTER_ACTIONS } from './deadLetters/deadLetterActions.ts'
 import { DEAD_LETTER_FILE, DEAD_LETTER_PAGES } from './deadLetters/deadLetterPages.ts'
 import { GROUP_ACTIONS } from './groups/groupActions.ts'
 import { GROUP_PAGES } from './groups/groupPages.ts'
+import { GROUP_JOB_PAGES } from './groups/jobsPage.ts'
 import { KEY_ACTIONS, KEY_PAGES } from './groups/keys.ts'
 import { CHART_PAGES, HISTORY } from './history/chartPages.ts'
 import { JOB_ACTIONS, JOB_PAGES } from './jobs/jobs.ts'
@@ -37,6 +38,7 @@ export const PAGES: readonly Page[] = [
   ...CHART_PAGES,
   ...TOPIC_PAGES,
   ...GROUP_PAGES,
+  ...GROUP_JOB_PAGES,
   ...KEY_PAGES,
   // Must precede the message pages, because its path also matches that of a message.
   ...TAIL_PAGES,

@@ -3,8 +3,15 @@ import { get } from 'node:http'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import { type DashboardOptions, openDashboard } from '../../src/dashboard/index.ts'
-import { silentLogger } from '../../src/platform/index.ts'
+import { type Clock, silentLogger } from '../../src/platform/index.ts'
 import { newDirectory, platform } from '../broker/helpers.ts'
+
+/** Keeps a console from sampling, which it begins at once, so that it has only a test's curves. */
+export const withoutSamples: Clock = {
+  ...platform.clock,
+  after: (delayMs, callback) =>
+    platform.clock.after(delayMs === 0 ? 2 ** 31 - 1 : delayMs, callback)
+}
 
 /** A running console, and requests to it. */
 export class Console {

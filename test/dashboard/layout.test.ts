@@ -32,6 +32,7 @@ t.test('tables with long keys and reasons are readable', options, async t => {
       await page.goto(url + path)
       const fits = await page
         .locator('.scroll')
+        .last()
         .evaluate(({ scrollWidth, clientWidth }) => scrollWidth <= clientWidth)
       t.ok(fits, `${path} shows all columns at ${width} px`)
       const key = await page.getByText(keys).first().boundingBox()

@@ -18,25 +18,18 @@ import { History } from '../../src/dashboard/history/history.ts'
 import { seriesOf } from '../../src/dashboard/history/series.ts'
 import { openDashboard } from '../../src/dashboard/index.ts'
 import type { Found } from '../../src/dashboard/messages/find.ts'
-import { type Clock, silentLogger } from '../../src/platform/index.ts'
+import { silentLogger } from '../../src/platform/index.ts'
 import { newDirectory, platform } from '../broker/helpers.ts'
 import { Collector, startCluster } from '../client/cluster.ts'
 import { startProxy } from '../proxy/rpcClient.ts'
 import { launch } from './browser.ts'
-import { Console } from './console.ts'
+import { Console, withoutSamples } from './console.ts'
 
 const IMAGES = 'docs/images'
 const HOUR_MS = 3_600_000
 const TOPICS = ['Orders', 'Payments', 'Shipments', 'Invoices', 'Emails', 'Returns'] as const
 const LONG_REASON = `POST https://prices.shop.example/v2/articles/A-4713/quotes?customer=c-113&currency=EUR&signature=${'9f86d081884c7d65'.repeat(4)} failed with 422`
 const GROUPS = ['billing', 'shipping', 'mailing', 'statistics'] as const
-
-/** The console takes its first sample at once. Those of this small shop would end all curves at 0. */
-const withoutSamples: Clock = {
-  ...platform.clock,
-  after: (delayMs, callback) =>
-    platform.clock.after(delayMs === 0 ? 2 ** 31 - 1 : delayMs, callback)
-}
 
 t.setTimeout(600_000)
 
@@ -82,6 +75,10 @@ t.test('screenshots', async t => {
     topic: '/topics/Orders',
     groups: '/groups',
     group: '/groups/billing?span=6+hours',
+    'group-jobs': '/groups/exporter/jobs/Returns?state=running',
+    'group-waiting': '/groups/exporter/jobs/Returns',
+    'group-dead': '/groups/billing/jobs/Orders?state=dead',
+    step: `/messages/${(await console.json<Found>('/find?q=return-1')).rows[0]!.id}`,
     client: `/groups/billing/clients/${client}`,
     messages: '/messages?topic=Orders',
     message: `/messages/${stuck}`,
@@ -136,7 +133,7 @@ type Names = readonly (readonly [RegExp, string])[]
 async function saveForDocs(browser: Browser, url: string, pages: Pages, names: Names) {
   const shown = [
     ...['cluster', 'charts', 'topics', 'topic', 'groups', 'group', 'messages', 'message'],
-    ...['dead-letters', 'trace', 'acl', 'confirmation', 'find', 'jobs', 'delayed']
+    ...['dead-letters', 'trace', 'acl', 'confirmation', 'find', 'jobs', 'delayed', 'group-jobs']
   ]
   mkdirSync(IMAGES, { recursive: true })
   const viewport = { width: 1280, height: 800 }
@@ -263,9 +260,20 @@ async function fill(console: Console, mq: Awaited<ReturnType<typeof connect>>): 
   await mq.send('Invoices', { order: 17 }, { keys: 'order-17', delayMs: HOUR_MS })
   for (const order of [18, 19, 20])
     await mq.send('Invoices', { order }, { keys: `invoice-${order}`, delayMs: order * HOUR_MS })
+  await mq.consume(
+    'Returns',
+    { group: 'exporter', globalConcurrency: 3, closeTimeoutMs: 0 },
+    (value, { progress, complete }) => {
+      const { id } = value as { id: number }
+      if (id === 1) return complete({ send: [{ topic: 'Emails', value, keys: 'refund-1' }] })
+      progress(20 * (id % 5) + 15)
+      return new Promise(() => {})
+    }
+  )
+  for (let id = 1; id <= 9; id++) await mq.send('Returns', { id }, { keys: `return-${id}` })
   const timeZone = 'Europe/Berlin'
-  await mq.every('0 7 * * 1-5', 'Emails', { report: 'sales' }, { key: 'daily-report', timeZone })
-  await mq.every('0 3 1 * *', 'Invoices', { run: 'month' }, { key: 'monthly-invoices', timeZone })
+  await mq.every('0 7 * * 1-5', 'Emails', { report: 'sales' }, { name: 'daily-report', timeZone })
+  await mq.every('0 3 1 * *', 'Invoices', { run: 'month' }, { name: 'monthly-invoices', timeZone })
   const { id } = (await console.json<Found>('/find?q=order-22')).rows[0]!
   await post('correctMessage', { id, group: 'billing', body: '{"id":22,"price":44.9}' })
   // Clients gather traces and offsets for a moment.

@@ -43,7 +43,7 @@ export async function trackMessage(admin: Admin, query: TrackQuery): Promise<Clu
     const first = await trackAt(query.brokerName, { offset: query.offset }, groups)
     const { topic, uniqueKey } = first
     const names = first.groups.map(({ name }) => name)
-    const failed = { ...first, copies: [], events: [], isComplete: false }
+    const failed = { ...first, copies: [], events: [], sent: [], moreSent: 0, isComplete: false }
     const rest = (uniqueKey === '' ? [] : others).map(name =>
       trackAt(name, { topic, uniqueKey }, names).catch(() => failed)
     )

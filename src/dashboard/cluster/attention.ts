@@ -5,7 +5,7 @@ import { withUptimeTimeout } from '../../platform/index.ts'
 import { membersOf, progressOf } from '../groups/groups.ts'
 import { keysPath } from '../groups/keys.ts'
 import { outstandingOf } from '../groups/open.ts'
-import { isGrowing } from '../history/catchUp.ts'
+import { isGrowing, isJammed } from '../history/catchUp.ts'
 import { seriesOf } from '../history/series.ts'
 import type { Html, View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
@@ -13,7 +13,7 @@ import type { Text } from '../texts/texts.ts'
 
 /** Findings of one kind that the page shows. */
 const SHOWN_MAX = 5
-/** Groups with the largest lags, whose trends and members are checked. */
+/** Groups with the largest lags, whose trends and members are checked; and as many idle ones. */
 const LAGGING_MAX = 20
 /** Period in which a lag must have grown, ms. */
 const GROWING_MS = 300_000
@@ -24,6 +24,7 @@ const KINDS = [
   'critical',
   'deadLetters',
   'stuckKeys',
+  'jammed',
   'growingLag',
   'noConsumer',
   'warning'
@@ -93,21 +94,26 @@ async function stuckOf(source: ClusterSource, findings: Finding[]): Promise<void
   if (responses.includes(null)) throw new Error('a broker does not count dead letters')
 }
 
-/** Adds groups whose lag grows, or that have a lag and no consumer. */
+/** Adds groups whose lag grows, or that have a lag and no consumer or no progress. */
 async function laggingOf(source: ClusterSource, findings: Finding[]): Promise<void> {
   const all = await progressOf(source, { of: () => '' })
-  const lagging = all.filter(({ lag }) => lag > 0).slice(0, LAGGING_MAX)
+  const behind = all.filter(({ lag }) => lag > 0)
+  const idle = behind.filter(({ getTps }) => getTps === 0)
+  const lagging = [...new Set([behind, idle].flatMap(some => some.slice(0, LAGGING_MAX)))]
   if (lagging.length === 0) return
   const nowMs = source.clock.wallMs()
-  const names = lagging.map(({ name }) => seriesOf.groupLag(name))
+  const names = lagging.flatMap(({ name }) => [seriesOf.groupLag(name), seriesOf.groupOut(name)])
   const curves = await source.history
     .read(names, nowMs - GROWING_MS, nowMs, nowMs)
     .catch(() => null)
   const open = await outstandingOf(source)
   const checks = lagging.map(async ({ name: subject, lag: count }, at) => {
     const isIdle = !open(subject).isPopping && (await membersOf(source, subject)).members === 0
-    if (isIdle || isGrowing(curves?.series[at] ?? [], count))
-      findings.push({ kind: isIdle ? 'noConsumer' : 'growingLag', subject, detail: '', count })
+    const [lags = [], reads = []] = curves?.series.slice(2 * at) ?? []
+    const add = (kind: Finding['kind']) => findings.push({ kind, subject, detail: '', count })
+    if (isIdle) add('noConsumer')
+    else if (isJammed(lags, reads, count)) add('jammed')
+    else if (isGrowing(lags, count)) add('growingLag')
   })
   await Promise.all(checks)
 }
@@ -119,6 +125,11 @@ const FINDING_TEXTS: Readonly<
   critical: ['bad', '{0}: {2}', ''],
   deadLetters: ['bad', 'Unresolved dead letters of {0}: {1}', '/dead-letters'],
   stuckKeys: ['warn', 'Stuck keys of {0} in {2}: {1}', '/groups'],
+  jammed: [
+    'bad',
+    '{0} is jammed: it has consumers and a lag of {1}, but makes no progress',
+    '/groups'
+  ],
   growingLag: ['warn', 'The lag of {0} is growing: {1}', '/groups'],
   noConsumer: ['warn', '{0} has no consumer, and a lag of {1}', '/groups'],
   warning: ['warn', '{0}: {2}', '']

@@ -21,8 +21,10 @@ import {
   loadGroups
 } from './deadLetters.ts'
 import { exportDeadLetters } from './exportDeadLetters.ts'
+import { reasonTable } from './reasons.ts'
 
-const { topic: _, ...FIELDS } = MESSAGES_FIELDS
+const { topic: _, ...OF_MESSAGES } = MESSAGES_FIELDS
+const FIELDS = { ...OF_MESSAGES, reason: 'a `pattern` from `reasons`' }
 
 export const DEAD_LETTER_PAGES = [
   page({
@@ -81,7 +83,7 @@ function pathOf({ to }: View, group: string): string {
 
 function deadLettersBody(
   group: string,
-  { rows, olderMs, ...counts }: DeadLetters,
+  { rows, olderMs, reasons, ...counts }: DeadLetters,
   view: View
 ): Html {
   const { translate, to, query, mayChange } = view
@@ -91,7 +93,10 @@ function deadLettersBody(
   const key = translate('Key or message id')
   const isUpperLimit = counts.waiting !== 0 && rows.some(({ resentMs }) => resentMs > 0)
   const mayResend = mayChange && counts.waiting !== null
-  return html`<form class="search many" role="search">
+  const reason = query.of('reason')
+  return html`${reasons === null || reasons.rows.length === 0 ? '' : html`<div class="reasons">${reasonTable(reasons, group, view)}</div>`}
+${reason === '' ? '' : html`<p>${translate('Reason')}: <span class="long">${reason}</span> <a href="${pathOf(view, group)}">${translate('All')}</a></p>`}
+<form class="search many" role="search">${reason === '' ? '' : html`<input type="hidden" name="reason" value="${reason}">`}
 <input name="key" value="${query.of('key')}" placeholder="${key}" aria-label="${key}">
 <button>${translate('Search')}</button>
 ${moreFilters(view)}

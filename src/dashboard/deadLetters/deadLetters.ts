@@ -13,6 +13,7 @@ import {
 } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { topicConfigs } from '../topics/topics.ts'
+import { loadReasons, reasonsResponse } from './reasons.ts'
 
 const counts = {
   letters: z.int().describe('dead letters'),
@@ -111,6 +112,7 @@ const deadLetterRow = messageRow.extend({
 
 export const deadLettersResponse = z.object({
   ...counts,
+  reasons: reasonsResponse.nullable().describe('null for a key, a reason or a later page'),
   rows: z.array(deadLetterRow).describe('newest first'),
   olderMs: z
     .number()
@@ -140,5 +142,12 @@ export async function loadDeadLetters(
     const isDiscarded = resentMs === 0 && (await isResolved(row).catch(() => false))
     rows.push({ ...row, resentMs: resentMs ?? 0, isDiscarded })
   }
-  return { ...(await countDeadLetters(source, group)), rows, olderMs: found?.olderMs ?? null }
+  const isFirst = ['key', 'reason', 'before'].every(name => query.of(name) === '')
+  const reasons = isFirst ? await loadReasons(source, group).catch(() => null) : null
+  return {
+    ...(await countDeadLetters(source, group)),
+    reasons,
+    rows,
+    olderMs: found?.olderMs ?? null
+  }
 }

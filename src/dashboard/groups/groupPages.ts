@@ -29,6 +29,7 @@ import {
   loadGroup,
   loadGroups
 } from './groups.ts'
+import { jobCountTable, jobsPath } from './jobCounts.ts'
 import { type Keys, keysPath, keyTable } from './keys.ts'
 import type { OutstandingCounts } from './open.ts'
 
@@ -54,8 +55,9 @@ export const GROUP_PAGES = [
         of: ({ members, isPopping }) => (members === 0 && isPopping ? UNKNOWN : number(members)),
         isNumber: true
       },
-      { title: 'Lag', of: ({ lag }) => number(lag), isNumber: true },
-      { title: 'Waiting retries', of: row => retriesText(row, view), isNumber: true },
+      { title: 'Lag', of: row => withPopped(number(row.lag), row, view), isNumber: true },
+      { title: 'Waiting retries', of: retriesText, isNumber: true },
+      { title: 'Dead letters', of: row => deadText(row, view), isNumber: true },
       { title: 'Out/s', of: ({ getTps }) => number(getTps), isNumber: true },
       { title: 'Consumed up to', of: ({ lastMs }) => time(lastMs) },
       { title: 'Consumption', of: row => consumption(row, view) },
@@ -67,7 +69,7 @@ export const GROUP_PAGES = [
     path: '/groups/:group',
     summary: 'A consumer group with its queues, members and subscriptions',
     response: groupResponse,
-    load: loadGroup,
+    load: (source, query) => loadGroup(source, query),
     show: (group, view) => ({
       title: group.name,
       links:
@@ -106,15 +108,19 @@ function lagText({ lag, caughtUpInMs }: Group, { translate }: View): string {
   return translate('{0}, caught up in about {1}', lag, left)
 }
 
-/** A popped message that failed stays in flight until its retry. */
-function retriesText(
-  { retries, mayHaveMore, popped }: OutstandingCounts,
-  { translate }: View
-): Html {
+/** A pop moves the offsets, so the lag omits the messages that run or wait for their redelivery. */
+function withPopped(lag: string, { popped }: OutstandingCounts, { translate }: View): Html {
+  return html`${lag}${popped > 0 ? html` <small>${translate('and {0} not acknowledged', popped)}</small>` : ''}`
+}
+
+function retriesText({ retries, mayHaveMore }: OutstandingCounts): Html | string {
   const known = mayHaveMore ? `≥ ${number(retries)}` : number(retries)
-  const count =
-    retries > 0 ? html`<strong class="warn">${known}</strong>` : mayHaveMore ? UNKNOWN : known
-  return html`${count}${popped > 0 ? html` <small>${translate('and {0} not acknowledged', popped)}</small>` : ''}`
+  return retries > 0 ? html`<strong class="warn">${known}</strong>` : mayHaveMore ? UNKNOWN : known
+}
+
+function deadText({ name, dead }: GroupRow, { to }: View): Html | string {
+  if (dead === null || dead === 0) return number(dead)
+  return html`<a class="bad" href="${to(`/dead-letters/${encodeURIComponent(name)}`)}"><strong>${number(dead)}</strong></a>`
 }
 
 function retryLimit({ retryLimits, places }: Group, { translate }: View): string {
@@ -169,8 +175,8 @@ function groupBody(group: Group, view: View): Html {
   const client = (id: string): Html =>
     html`<a href="${to(`/groups/${encodeURIComponent(group.name)}/clients/${encodeURIComponent(id)}`)}">${id}</a>`
   return html`${definitionList([
-    [translate('Lag'), lagText(group, view)],
-    [translate('Waiting retries'), retriesText(group, view)],
+    [translate('Lag'), withPopped(lagText(group, view), group, view)],
+    [translate('Waiting retries'), retriesText(group)],
     [translate('Retry limit'), retryLimit(group, view)],
     [
       translate('Consumption'),
@@ -179,6 +185,7 @@ function groupBody(group: Group, view: View): Html {
         : consumption(group, view)
     ]
   ])}
+${jobCountTable(group.name, group.jobs, view)}
 ${chart(view, 'Lag, messages', [[group.name, seriesOf.groupLag(group.name)]])}
 ${nextRetries(group, view)}
 ${group.keyed.map(keys => stuckKeys(keys, view))}
@@ -191,7 +198,7 @@ ${table(
     {
       title: 'Actions',
       of: topic =>
-        html`${isGroupTopic(topic) ? '' : html`<a class="button" href="${to('/delayed', { topic, group: group.name })}">${translate('Waiting retries')}</a> `}${offsetLinks(view, topic, group.name)}`
+        html`${isGroupTopic(topic) ? '' : html`<a class="button" href="${to(jobsPath(group.name, topic))}">${translate('Jobs')}</a> `}${offsetLinks(view, topic, group.name)}`
     }
   ],
   part.rows.filter(topic => lags.has(topic)),

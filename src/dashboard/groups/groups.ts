@@ -19,6 +19,7 @@ import { timeToCatchUp } from '../history/catchUp.ts'
 import { matchesSearch, type PageQuery, paginate, type TablePage } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { lagOf } from '../topics/topics.ts'
+import { countJobs, jobsOfTopic } from './jobCounts.ts'
 import { findKeys, keysResponse } from './keys.ts'
 import { outstandingFields, outstandingOf, retriesOf, retryRow } from './open.ts'
 import { ownersOf } from './owners.ts'
@@ -187,6 +188,9 @@ export const groupResponse = z.object({
   kind: z.enum(GROUP_KINDS),
   lag: z.int(),
   ...outstandingFields,
+  jobs: z
+    .array(jobsOfTopic)
+    .describe('for the five topics with the largest lag; empty on RocketMQ'),
   retryLimits: z.array(z.int()).describe('retry limits of its connected members, if they have any'),
   nextRetries: z.array(retryRow).describe('some of the retries that are due first'),
   caughtUpInMs: z
@@ -214,8 +218,15 @@ export const groupResponse = z.object({
 })
 export type Group = z.output<typeof groupResponse>
 
-/** Rejects with NotFoundError if no broker knows the group. */
-export async function loadGroup(source: ClusterSource, query: PageQuery): Promise<Group> {
+/**
+ * Counts the jobs of the topic `only`, if it is given. Rejects with NotFoundError if no broker
+ * knows the group.
+ */
+export async function loadGroup(
+  source: ClusterSource,
+  query: PageQuery,
+  only?: string
+): Promise<Group> {
   const name = query.of('group')
   const brokers = await source.brokers()
   const offsets = await offsetsOf(source, name)
@@ -244,11 +255,35 @@ export async function loadGroup(source: ClusterSource, query: PageQuery): Promis
   const byQueue = offsets.filter(([queue]) => keyed.every(({ topic }) => topic !== queue.topic))
   const lag = keyed.reduce((sum, keys) => sum + keys.lag, lagOf(byQueue))
   const { nextIds, ...open } = (await outstandingOf(source))(name)
+  const parents = configs.flatMap(({ config }) => config.attributes.get('lite.bind.topic') ?? [])
+  const consumed = new Set([...topics, ...(connection?.subscriptionTable.keys() ?? []), ...parents])
+  const reported = members.map(({ clientId }) => owners.properties.get(clientId) ?? null)
+  const { silent, leaderless } = await source.unhealthy()
+  // A count would wait for a leader, and the page must also show an unhealthy cluster.
+  const isCounted = silent.length + leaderless.length === 0 && Number(query.of('page')) <= 1
+  const lags = new Map<string, number>()
+  for (const each of queues) lags.set(each.topic, each.lag + (lags.get(each.topic) ?? 0))
+  const counted = isCounted ? [...consumed] : []
+  counted.sort((a, b) => (lags.get(b) ?? 0) - (lags.get(a) ?? 0))
+  const jobs = await countJobs(
+    source,
+    name,
+    only === undefined ? counted.filter(topic => !isGroupTopic(topic)) : [only],
+    topic => ({
+      mayConsume: configs.every(({ config }) => config.consumeEnable),
+      isConnected: members.length > 0 || open.isPopping,
+      isOrdered:
+        keyed.some(keys => keys.topic === topic) ||
+        reported.some(each => each?.get('PROP_CONSUMEORDERLY') === 'true'),
+      members: reported
+    })
+  )
   return {
     name,
     kind: kindOf(name, configs[0]?.config),
     lag,
     ...open,
+    jobs,
     retryLimits: [...owners.retries].sort((a, b) => a - b),
     nextRetries: await retriesOf(source, nextIds),
     caughtUpInMs: await timeToCatchUp(source, name, lag),

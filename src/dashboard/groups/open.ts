@@ -11,7 +11,11 @@ import type { ClusterSource } from '../source.ts'
 const RETRIES_SHOWN = 5
 
 export const outstandingFields = {
-  retries: z.int().describe('messages that wait for a retry or a rate limit; not part of the lag'),
+  retries: z.int().describe('messages that wait for a retry; `retrying` of `mq.counts`'),
+  dead: z
+    .int()
+    .nullable()
+    .describe('unresolved dead letters and held keys; `dead` of `mq.counts`. Null if unknown'),
   mayHaveMore: z.boolean().describe('whether a broker has not counted all retries'),
   popped: z.int().describe('messages that were popped and not acknowledged; not part of the lag'),
   isPopping: z.boolean().describe('whether it pops, with or without registered members')
@@ -34,7 +38,13 @@ export async function outstandingOf(
   return group => {
     const parts = byName.flatMap(groups => groups.get(group) ?? [])
     return {
-      retries: parts.reduce((sum, { retries }) => sum + retries, 0),
+      retries: parts.reduce(
+        (sum, each) => sum + each.retries - each.throttled + each.blockingRetries,
+        0
+      ),
+      dead: responses.includes(null)
+        ? null
+        : parts.reduce((sum, { deadLetters, held }) => sum + deadLetters + held, 0),
       mayHaveMore,
       popped: parts.reduce((sum, { popped }) => sum + popped, 0),
       isPopping: parts.some(({ isPopping }) => isPopping),

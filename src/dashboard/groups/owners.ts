@@ -13,6 +13,8 @@ export class Owners {
   readonly #clients = new Map<string, string>()
   /** The retry limits that members have reported. */
   readonly retries = new Set<number>()
+  /** The properties of each member that has responded, by client id. */
+  readonly properties = new Map<string, ReadonlyMap<string, string>>()
 
   add(clientId: string, queue: MessageQueue): void {
     this.#clients.set(queueKey(queue), clientId)
@@ -42,6 +44,7 @@ export async function ownersOf(
   const owners = new Owners()
   const requests = members.slice(0, MEMBERS_MAX).map(async ({ clientId }) => {
     const info = await runningInfo(source, brokers, { group, clientId, hasThreads: false })
+    if (info !== null) owners.properties.set(clientId, info.properties)
     // Members without a limit of their own report -1.
     const retries = Number(info?.properties.get('maxReconsumeTimes'))
     if (retries >= 0) owners.retries.add(retries)

@@ -5,40 +5,18 @@ import { compareText } from '../../client/index.ts'
 import { type Html, type PageQuery, page, type View } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
 import { routeOf } from '../topics/topics.ts'
-import {
-  actionLink,
-  type Column,
-  messagePath,
-  noWrap,
-  number,
-  reasonCell,
-  table,
-  time,
-  wrapping
-} from '../views/html.ts'
-import { preview } from './bodies.ts'
+import { noWrap, number, table } from '../views/html.ts'
+import { jobListFields, jobTable, loadJobList } from './jobLists.ts'
 
-const ROWS = 50
 /** Topics with the most delayed messages that the page lists. */
 const TOPICS_MAX = 200
-
-const pendingRow = z.object({
-  id: z.string().describe("the broker's message id"),
-  key: z.string(),
-  text: z.string().describe('beginning of the body; empty if it is large'),
-  dueMs: z.number().describe('ms since 1970'),
-  failures: z.int(),
-  reason: z.string().describe('the last failure; empty if unknown')
-})
-type PendingRow = z.output<typeof pendingRow>
 
 const delayedResponse = z.object({
   topics: z
     .array(z.object({ topic: z.string(), count: z.int() }))
     .describe('without the field `topic`: those with the most delayed messages'),
   isComplete: z.boolean().describe('false if the counts are lower bounds'),
-  rows: z.array(pendingRow).describe('earliest due first'),
-  laterMs: z.number().nullable().describe('`from` of the next page; null if there is none')
+  ...jobListFields
 })
 type Delayed = z.output<typeof delayedResponse>
 
@@ -49,7 +27,8 @@ export const DELAYED_PAGES = [
     fields: {
       topic: 'name of the topic; without it, only counts are returned',
       group: "lists this group's retries instead",
-      from: 'earliest due time, ms since 1970'
+      from: 'earliest due time, ms since 1970',
+      after: '`next` of the previous page'
     },
     response: delayedResponse,
     isSearch: true,
@@ -64,7 +43,12 @@ export const DELAYED_PAGES = [
           group === ''
             ? translate('Delayed messages of {0}', topic)
             : translate('Waiting retries of {0} in {1}', group, topic),
-        body: messageTable(delayed, topic, group, view)
+        body: jobTable(
+          delayed,
+          { group, state: stateOf(group) },
+          view.to('/delayed', { topic, group, after: delayed.next }),
+          view
+        )
       }
     }
   })
@@ -72,29 +56,16 @@ export const DELAYED_PAGES = [
 
 async function loadDelayed(source: ClusterSource, query: PageQuery): Promise<Delayed> {
   const [topic, group] = [query.of('topic').trim(), query.of('group').trim()]
-  if (topic === '') return { ...(await countDelayed(source)), rows: [], laterMs: null }
+  if (topic === '') return { ...(await countDelayed(source)), rows: [], next: '' }
   await routeOf(source, topic)
   const from = Number(query.of('from'))
-  const options = { limit: ROWS + 1, dueFromMs: Number.isSafeInteger(from) ? Math.max(0, from) : 0 }
-  const { jobs } = source.admin
-  const found = await (group === ''
-    ? jobs.delayed(topic, options)
-    : jobs.retrying(topic, group, options))
-  const reader = source.schemas.reader()
-  const rows = found
-    .slice(0, ROWS)
-    .map(({ offsetMessageId, dueAtMs, failures, reason, message }) => ({
-      id: offsetMessageId,
-      key: message?.keys.join(' ') ?? '',
-      text: message === null ? '' : preview(reader.read(message).bytes),
-      dueMs: dueAtMs,
-      failures,
-      reason: reason ?? ''
-    }))
-  // The next page must advance, even if a whole page is due in the same millisecond.
-  const later = found[ROWS]
-  const laterMs = later === undefined ? null : Math.max(later.dueAtMs, rows[0]!.dueMs + 1)
-  return { topics: [], isComplete: true, rows, laterMs }
+  const dueFromMs = Number.isSafeInteger(from) ? Math.max(0, from) : 0
+  const list = await loadJobList(source, { topic, group, state: stateOf(group) }, query, dueFromMs)
+  return { topics: [], isComplete: true, ...list }
+}
+
+function stateOf(group: string): 'delayed' | 'retrying' {
+  return group === '' ? 'delayed' : 'retrying'
 }
 
 async function countDelayed(
@@ -126,29 +97,4 @@ ${table(
   topics,
   'No messages found.'
 )}`
-}
-
-function messageTable({ rows, laterMs }: Delayed, topic: string, group: string, view: View): Html {
-  const { translate, to } = view
-  const actions = ({ id }: PendingRow): Html =>
-    group === ''
-      ? html`${actionLink(view, 'deliverMessageNow', 'Deliver now', { id })}${actionLink(view, 'cancelMessage', 'Cancel message', { id })}`
-      : html`${actionLink(view, 'retryMessage', 'Retry now', { id, group })}${actionLink(view, 'skipMessage', 'Skip message', { id, group })}`
-  const ofRetries: Column<PendingRow>[] = [
-    { title: 'Failures', of: ({ failures }) => number(failures), isNumber: true },
-    { title: 'Reason', of: ({ reason }) => reasonCell(reason) }
-  ]
-  const columns: Column<PendingRow>[] = [
-    {
-      title: 'Message',
-      of: ({ id, text }) =>
-        html`<a class="preview" href="${to(messagePath(id))}">${text.trim() || id}</a>`
-    },
-    { title: 'Keys', of: ({ key }) => wrapping(key) },
-    { title: 'Next delivery', of: ({ dueMs }) => time(dueMs) },
-    ...(group === '' ? [] : ofRetries),
-    ...(view.mayChange ? [{ title: 'Actions' as const, of: actions }] : [])
-  ]
-  return html`${table(view, columns, rows, 'No messages found.')}
-${laterMs === null ? '' : html`<p class="pager"><a href="${to('/delayed', { topic, group, from: String(laterMs) })}">${translate('Next')}</a></p>`}`
 }

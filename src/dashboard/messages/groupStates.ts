@@ -46,7 +46,14 @@ export const groupStateRow = z.object({
 })
 export type GroupState = z.output<typeof groupStateRow>
 
-export interface GroupStates {
+export const sentRow = z.object({
+  group: z.string().describe('the group whose step sent it'),
+  id: z.string().describe("the broker's message id"),
+  topic: z.string(),
+  name: z.string().describe("its keys, or else the producer's id")
+})
+
+export interface GroupStates extends Pick<ClusterTrack, 'sent' | 'moreSent'> {
   /** Topic that the message was sent to. */
   readonly topic: string
   readonly groups: GroupState[]
@@ -93,7 +100,7 @@ export async function groupStatesOf(
     if (!(error instanceof ClientError)) throw error
     return await byOffsets(source, message, owningBroker)
   }
-  const { topic, uniqueKey, moreGroups, isComplete } = found
+  const { topic, uniqueKey, moreGroups, sent, moreSent, isComplete } = found
   // Reports only supplement the log.
   const reports = await admin.messages.reports(topic, uniqueKey).catch(() => [])
   const noGroup = { name: '', expression: '', isPopping: false, mayConsume: true }
@@ -106,7 +113,7 @@ export async function groupStatesOf(
       DETAILED_STATES.indexOf(a.state) - DETAILED_STATES.indexOf(b.state) ||
       compareText(a.name, b.name)
   )
-  return { topic, groups, moreGroups, events: eventsOf(found, groups), isComplete }
+  return { topic, groups, moreGroups, events: eventsOf(found, groups), sent, moreSent, isComplete }
 }
 
 /** Returns null if the group never received the message, or its copies have expired. */
@@ -141,7 +148,15 @@ async function byOffsets(
   { topic, queue, queueOffset, storeTimestamp }: ReceivedMessage,
   owningBroker: BrokerData | undefined
 ): Promise<GroupStates> {
-  const none = { topic, groups: [], moreGroups: 0, events: [], isComplete: false }
+  const none = {
+    topic,
+    groups: [],
+    moreGroups: 0,
+    events: [],
+    sent: [],
+    moreSent: 0,
+    isComplete: false
+  }
   const address = anyAddress(owningBroker)
   if (address === null) return none
   const groupStateOf = async (name: string): Promise<GroupState> => {

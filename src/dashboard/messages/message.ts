@@ -14,7 +14,7 @@ import type { ClusterSource } from '../source.ts'
 import { traceRow, tracesOf } from '../traces/traces.ts'
 import { BODY_FORMS, shownBody } from './bodies.ts'
 import { eventRow } from './events.ts'
-import { type GroupState, groupStateRow, groupStatesOf } from './groupStates.ts'
+import { type GroupState, groupStateRow, groupStatesOf, sentRow } from './groupStates.ts'
 
 /** Maximum number of corrected bodies on a page. */
 const CORRECTIONS_MAX = 10
@@ -44,6 +44,8 @@ export const messageResponse = z.object({
   moreGroups: z.int().describe('groups that are left out'),
   isComplete: z.boolean().describe('whether all retries and dead letters were searched'),
   events: z.array(eventRow).describe('what brokers have stored of it, oldest first'),
+  sent: z.array(sentRow).describe('messages that groups sent by completing it'),
+  moreSent: z.int().describe('further such messages'),
   nowMs: z.number(),
   traces: z.array(traceRow),
   untraced: z.string().describe('reason why no traces were searched; empty if they were')

@@ -7,7 +7,17 @@ import {
   REPEATING_JOB
 } from '../../protocol/index.ts'
 import type { Html, RenderedPage, View } from '../page.ts'
-import { actionLink, definitionList, messagePath, number, time, topicLink } from '../views/html.ts'
+import {
+  actionLink,
+  definitionList,
+  groupLink,
+  messagePath,
+  noWrap,
+  number,
+  table,
+  time,
+  topicLink
+} from '../views/html.ts'
 import { BODY_FORMS } from './bodies.ts'
 import type { Message } from './message.ts'
 import { groupStateCard, traceTimeline } from './stateViews.ts'
@@ -36,6 +46,7 @@ export function showMessage(message: Message, view: View): RenderedPage {
     links: html`${isDelayed ? html`${actionLink(view, 'deliverMessageNow', 'Deliver now', { id })}${actionLink(view, 'cancelMessage', 'Cancel message', { id })}` : ''}`,
     body: html`${origin(message, view)}
 ${states(message, view)}
+${steps(message, view)}
 ${message.corrections.map(({ group, text }) => html`<h2>${translate('Corrected body, for {0}', group)}</h2><pre>${text}</pre>`)}
 ${body(message, view)}
 <h2>${translate('Trace')}</h2>
@@ -70,6 +81,25 @@ function states(message: Message, view: View): Html {
   return html`<h2>${translate('Consumer groups')}</h2>
 ${groups.length === 0 ? html`<p class="empty">${translate(isComplete ? 'No consumer groups.' : 'Unknown')}</p>` : html`<ul class="fates">${groups.map(groupState => groupStateCard(groupState, message, view))}</ul>`}
 ${notes.map(note => (note === false ? '' : html`<small>${note}</small>`))}`
+}
+
+function steps({ sent, moreSent }: Message, view: View): Html | string {
+  if (sent.length + moreSent === 0) return ''
+  const { translate, to } = view
+  return html`<h2>${translate('Sent by its step')}</h2>
+${table(
+  view,
+  [
+    {
+      title: 'Message',
+      of: ({ id, name }) => html`<a href="${to(messagePath(id))}">${noWrap(name)}</a>`
+    },
+    { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
+    { title: 'Group', of: ({ group }) => groupLink(view, group) }
+  ],
+  sent,
+  'No messages found.'
+)}${moreSent > 0 ? html`<small>${translate('and {0} more', moreSent)}</small>` : ''}`
 }
 
 function body(

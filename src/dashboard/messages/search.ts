@@ -87,11 +87,14 @@ export function filterOf(
 ): ((message: ReceivedMessage) => boolean) | null {
   const [tag, property, text] = [of('tag').trim(), of('property').trim(), of('text').toLowerCase()]
   const json = of('json').trim()
-  if (tag === '' && property === '' && text === '' && json === '') return null
+  const reason = of('reason')
+  if ([tag, property, text, json, reason].every(each => each === '')) return null
   const [name, value] = pairOf(property)
   const [path, expected] = pairOf(json)
   return message => {
     const { properties } = message
+    if (reason !== '' && reasonPattern(properties.get(DEAD_LETTER_REASON) ?? '') !== reason)
+      return false
     if (tag !== '' && message.tag !== tag) return false
     if (name !== '' && !(value === null ? properties.has(name) : properties.get(name) === value))
       return false
@@ -102,6 +105,18 @@ export function filterOf(
     const body = bytes.toString('utf8')
     return body.toLowerCase().includes(text) && (path === '' || hasValue(body, path, expected))
   }
+}
+
+/** Length after which reasons are not compared, characters. */
+const PATTERN_LENGTH_MAX = 200
+
+/**
+ * Returns what the reasons of similar failures have in common: ids, amounts and times differ, so
+ * each word with a digit becomes `#`. A missing reason is `-`.
+ */
+export function reasonPattern(reason: string): string {
+  const pattern = reason.replace(/[\w-]+/g, word => (/\d/.test(word) ? '#' : word))
+  return pattern.replace(/\s+/g, ' ').slice(0, PATTERN_LENGTH_MAX).trim() || '-'
 }
 
 /** Splits `name=value`; the value is null if there is only a name. */

@@ -65,15 +65,17 @@ function shortTime(wallMs: number, nowMs: number): string {
   return zonedText(wallMs).replace(`${today} `, '')
 }
 
-/** Shows a number as a percentage, a text as it is, and anything else as JSON. */
 function progressOf(json: string, translate: Translate): Html | string {
   if (json === '') return ''
-  const percent = Number(json)
-  const shown =
-    percent >= 0 && percent <= 100
-      ? html`<progress max="100" value="${percent}"></progress> ${translate('{0} %', percent)}`
-      : json.replace(/^"([^\\]*)"$/, '$1')
-  return html`<span class="progress">${translate('Progress')}: ${shown}</span>`
+  return html`<span class="progress">${translate('Progress')}: ${progressValue(json, translate)}</span>`
+}
+
+/** Shows a number as a percentage, a text as it is, and anything else as JSON. */
+export function progressValue(json: string, translate: Translate): Html | string {
+  const percent = json === '' ? Number.NaN : Number(json)
+  return percent >= 0 && percent <= 100
+    ? html`<progress max="100" value="${percent}"></progress> ${translate('{0} %', percent)}`
+    : json.replace(/^"([^\\]*)"$/, '$1')
 }
 
 /** Creates the card of one group: its state, an explanation, and the available actions. */

@@ -7,6 +7,26 @@ export const CHINESE_JOBS = {
   'Stuck keys of {0} in {2}: {1}': '消费组 {0} 在主题 {2} 中有 {1} 个阻塞的消息组',
   'The lag of {0} is growing: {1}': '消费组 {0} 的堆积正在增长：{1}',
   '{0} has no consumer, and a lag of {1}': '消费组 {0} 没有在线的消费者，堆积 {1} 条',
+  '{0} is jammed: it has consumers and a lag of {1}, but makes no progress':
+    '消费组 {0} 已停滞：有在线的消费者，堆积 {1} 条，但没有进展',
+  Jobs: '任务',
+  'Jobs of {0} in {1}': '消费组 {0} 在主题 {1} 中的任务',
+  Running: '运行中',
+  Delayed: '延迟中',
+  Retrying: '等待重试',
+  Dead: '死信',
+  'Why jobs wait': '等待原因',
+  'All members are paused.': '所有消费者均已暂停。',
+  'All {0} slots of globalConcurrency are taken.': 'globalConcurrency 的 {0} 个名额已全部占用。',
+  'All {0} handlers of its members are busy (concurrency).':
+    '消费者的 {0} 个并发名额已全部占用（concurrency）。',
+  'The group starts at most {0} per second (ratePerSecond).':
+    '消费组每秒最多启动 {0} 个任务（ratePerSecond）。',
+  'Each key starts at most {0} per second (rateByKey).':
+    '每个 Key 每秒最多启动 {0} 个任务（rateByKey）。',
+  'They wait for earlier messages of their key or queue.': '正在等待同一消息组或队列中更早的消息。',
+  '{0} more have other reasons.': '另有 {0} 条为其他原因。',
+  'Sent by its step': '其原子步骤发送的消息',
   '{0} has no leader.': '{0} 没有 Leader。',
   '{0} of {1} is {2}.': '{1} 的 {0}：{2}。',
   '{0} stops if one more voter is lost.': '再有一个投票成员故障，{0} 就会停止服务。',

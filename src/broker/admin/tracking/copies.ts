@@ -175,7 +175,7 @@ export class CopyReader {
   }
 }
 
-function copyOf(bytes: Buffer, store: Store): Copy {
+export function copyOf(bytes: Buffer, store: Store): Copy {
   const { body: _, ...message } = decodeStoredMessage(bytes)
   const { topic, properties } = message
   const target =

@@ -31,7 +31,8 @@ export function openMessages(pops: Pops, index: PendingIndex): Handlers<ConsumeC
         }
         const open = of(retry.group)
         open.retries += 1
-        if (open.nextIds.length < LISTED_RETRIES_MAX) open.nextIds.push(retry.id)
+        if (retry.isRateLimited) open.throttled += 1
+        else if (open.nextIds.length < LISTED_RETRIES_MAX) open.nextIds.push(retry.id)
       }
       for (const { group, remaining } of store.tables.pops.all()) of(group).popped += remaining
       for (const group of store.tables.groups.keys())
@@ -40,6 +41,12 @@ export function openMessages(pops: Pops, index: PendingIndex): Handlers<ConsumeC
       for (const mode of broker.modes.all)
         for (const { group, ...stuck } of (await mode.keyOrder?.stuckKeys(yielder)) ?? [])
           of(group).stuckKeys.push(stuck)
+      for (const [topic, group] of subscriptionsOf(broker)) {
+        await yielder.step()
+        const { blockingRetries } = broker.modes.forGroup(topic, group)
+        for (const { dueMs } of (await blockingRetries?.failed(topic, group, yielder)) ?? [])
+          of(group)[dueMs === null ? 'held' : 'blockingRetries'] += 1
+      }
       for (const topic of [...store.tables.topics.keys()]) {
         if (!topic.startsWith(DLQ_PREFIX)) continue
         const counts = await countDeadLetters(store, topic, yielder)
@@ -54,6 +61,15 @@ export function openMessages(pops: Pops, index: PendingIndex): Handlers<ConsumeC
       return responseTo(request, {}, body)
     }
   }
+}
+
+/** Returns each topic with each group that has progress in it. */
+function subscriptionsOf({ store, modes }: ConsumeContext): [topic: string, group: string][] {
+  const keys = new Set(store.tables.offsets.keys())
+  for (const group of store.tables.groups.keys())
+    for (const mode of modes.all)
+      for (const topic of mode.subQueues?.topicsOf(group) ?? []) keys.add(`${topic}@${group}`)
+  return Array.from(keys, key => key.split('@') as [string, string])
 }
 
 /** Counts the dead letters after the group's offset: unresolved ones, and the others. */

@@ -29,6 +29,7 @@ import { messageRejection } from '../../security/auth/index.ts'
 import { type Copy, CopyReader, STAGING_TOPICS } from './copies.ts'
 import { eventsOf } from './events.ts'
 import { stateOf } from './states.ts'
+import { sentBy } from './steps.ts'
 
 const GROUPS_MAX = 100
 /**
@@ -80,6 +81,9 @@ export const trackMessage = (pops: Pops): Handlers<ConsumeContext> => ({
     }
     // The states do not depend on them, and the search fails while tiered storage is unavailable.
     const events = await eventsOf(broker.store, target, copies, entries).catch(() => [])
+    const mayRead = (name: string): boolean => broker.gate.allows(sender, topicNeed(name, READ))
+    const first = copies.find(copy => copy.uniqueKey !== '')
+    const steps = first && (await sentBy(broker.store, first, groups, mayRead).catch(() => null))
     const body = TrackedMessage.encode({
       topic,
       uniqueKey,
@@ -92,6 +96,7 @@ export const trackMessage = (pops: Pops): Handlers<ConsumeContext> => ({
       moreGroups: all.length - groups.length,
       copies: entries,
       events,
+      ...(steps ?? { sent: [], moreSent: 0 }),
       isComplete: reader.isComplete && uniqueKey !== ''
     })
     return responseTo(request, {}, body)

@@ -11,8 +11,6 @@ import {
   response,
   responseTo,
   retryTopic,
-  SENT_BY,
-  SENT_FOR,
   type StoredMessage
 } from '../../../protocol/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
@@ -21,11 +19,12 @@ import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { meterCommand, quotaResponse } from '../../core/quotas/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { findMarker, markerName, markerRecord } from '../../produce/jobs/markers.ts'
+import { findMarker, markerRecord } from '../../produce/jobs/markers.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { CompletedMarks } from './completedMarks.ts'
 import { NextMessages } from './nextMessages.ts'
+import { stepName } from './stepName.ts'
 
 const MS_PER_HOUR = 3_600_000
 /** The `flag` of a marker that has a second name with the digest of its message. */
@@ -79,14 +78,7 @@ export class CompletionService implements Feature<ConsumeContext> {
       return illegal(`the message ${messageId} of ${topic} is no longer stored`)
     const { properties } = message
     const id = ownId ?? properties.get(MessageProperty.ORIGIN_MESSAGE_ID) ?? messageId
-    // Producers choose their ids, and one account must not suppress the steps of another.
-    const identity = JSON.stringify([
-      group,
-      properties.get(SENT_BY) ?? '',
-      properties.get(SENT_FOR) ?? '',
-      id
-    ])
-    const name = markerName('completed', topic, identity)
+    const name = stepName(topic, group, id, properties)
     const step = { name, digest, topic, group, attemptId, message }
     return await this.#mutex.run(name + digest, () => this.#complete(step, request, caller))
   }

@@ -1,1 +1,2 @@
 export { CompletionService } from './completionService.ts'
+export { stepName } from './stepName.ts'

@@ -34,6 +34,8 @@ export function mergeTracks(parts: readonly ClusterTrack[]): ClusterTrack {
       .flatMap(part => part.copies.filter(copy => !isRepeated(copy)))
       .sort((a, b) => a.storeTimestamp - b.storeTimestamp),
     events: parts.flatMap(part => part.events),
+    sent: parts.flatMap(part => part.sent),
+    moreSent: parts.reduce((sum, part) => sum + part.moreSent, 0),
     isComplete: parts.every(part => part.isComplete)
   }
 }

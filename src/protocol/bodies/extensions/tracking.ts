@@ -163,6 +163,23 @@ const trackedEventFields = {
  */
 export interface TrackedEvent extends BeanOf<typeof trackedEventFields> {}
 
+const sentMessageFields = {
+  /** The group whose step sent it. */
+  group: text(),
+  /** The broker's id. */
+  id: text(),
+  /** Topic that it was sent to. */
+  topic: text(),
+  /** Its keys, or else the producer's id. */
+  name: text()
+}
+/**
+ * A message that was sent by completing another one.
+ *
+ * @internal
+ */
+export interface SentMessage extends BeanOf<typeof sentMessageFields> {}
+
 const trackedMessageFields = {
   /** Topic that the message was sent to. */
   topic: text(),
@@ -173,6 +190,9 @@ const trackedMessageFields = {
   /** In the order of the log. */
   copies: list(MessageCopy),
   events: list(bean('TrackedEvent', trackedEventFields)),
+  /** The first messages that its steps have sent, and the number of further ones. */
+  sent: list(bean('SentMessage', sentMessageFields)),
+  moreSent: integer(),
   /** False if copies may be missing: the message has no id, the index is off, or a read failed. */
   isComplete: boolean()
 }
@@ -187,7 +207,13 @@ const openOfGroupFields = {
   name: text(),
   /** Messages that wait for a retry or a rate limit, outside their queues. */
   retries: integer(),
-  /** The broker's ids of those that are due first. */
+  /** Those of `retries` that wait for a rate limit. */
+  throttled: integer(),
+  /** Messages that wait for a retry in their queues, and so are part of the lag. */
+  blockingRetries: integer(),
+  /** Messages that block their keys until an operator acts. */
+  held: integer(),
+  /** The broker's ids of the `retries` that are due first, without the throttled ones. */
   nextIds: list(text()),
   /** Unacknowledged messages of unordered pops. */
   popped: integer(),
