@@ -36,3 +36,26 @@ t.test('a late attempt does not replace a later call of its client', async t => 
   t.equal(await send('C3', 'other 1'), undefined)
   t.equal(broker.store.tables.timers.count, 1)
 })
+
+t.test('a burst of debounced sends shares one hold of the log', async t => {
+  const broker = await startBroker(t)
+  await serving(broker)
+  const client = new TestClient(t, broker.address)
+  await client.send('T', 'first')
+  const { term } = broker
+  const execute = term.execute.bind(term)
+  let commands = 0
+  term.execute = command => {
+    commands += 1
+    return execute(command)
+  }
+  const send = (_: unknown, at: number) => {
+    const props = { UNIQ_KEY: `A${at}`, TIMER_DELAY_MS: '3600000' }
+    const debounce = { mode: 'DEBOUNCE', deduplicationKey: `k${at}` }
+    const fields = { ...client.sendFields('T', { props, queueId: 0 }), ...debounce }
+    return client.invoke(RequestCode.SEND_UNIQUE, fields, Buffer.from('x'))
+  }
+  await Promise.all(Array.from({ length: 100 }, send))
+  t.equal(broker.store.tables.timers.count, 100)
+  t.ok(commands < 10, `${commands} commands`)
+})

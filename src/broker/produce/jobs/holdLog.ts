@@ -12,6 +12,9 @@ const STEP_MS_MAX = 600_000
 /** The last hold that was used, by tables. It saves most sends a search among hundreds. */
 const lastUsed = new WeakMap<object, LogHold>()
 
+/** The holds that are being written, by term, then by their end and position. */
+const writing = new WeakMap<LeaderTerm, Map<string, Promise<void>>>()
+
 /** Returns whether a hold retains the log from `position` on for at least `forMs`. */
 export function isLogHeld(store: Store, position: number, forMs: number): boolean {
   const { tables } = store
@@ -35,7 +38,6 @@ export async function holdLog(
   forMs: number
 ): Promise<void> {
   if (isLogHeld(store, position, forMs)) return
-  const { tables } = store
   const nowMs = store.raft.timeMs()
   // A power of two, so that similar durations share their holds.
   const roundMs = 2 ** Math.floor(Math.log2(forMs * STEP_RATIO))
@@ -43,7 +45,18 @@ export async function holdLog(
   const untilMs = Math.ceil((nowMs + forMs) / stepMs) * stepMs
   // Segments expire as a whole, so their starts are precise enough.
   const start = position - (position % store.segmentBytes)
-  await term.execute(holdCommand({ untilMs, position: start }, 'add'))
-  const ended = holdsOf(tables).filter(hold => hold.untilMs <= nowMs)
+  // All sends of a burst need the same hold.
+  const open = writing.get(term) ?? new Map<string, Promise<void>>()
+  const key = `${untilMs} ${start}`
+  const written =
+    open.get(key) ?? write(term, store, untilMs, start).finally(() => open.delete(key))
+  writing.set(term, open.set(key, written))
+  await written
+}
+
+async function write(term: LeaderTerm, store: Store, untilMs: number, at: number): Promise<void> {
+  const nowMs = store.raft.timeMs()
+  await term.execute(holdCommand({ untilMs, position: at }, 'add'))
+  const ended = holdsOf(store.tables).filter(hold => hold.untilMs <= nowMs)
   await Promise.all(ended.map(hold => term.execute(holdCommand(hold, 'remove'))))
 }

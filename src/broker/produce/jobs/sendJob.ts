@@ -91,7 +91,12 @@ export class JobSends {
     const sinceMs = isUnique ? uniqueSearchStartMs(this.#broker) : searchStartMs(store, withinMs)
     if (mayHaveMarker(store, name, sinceMs)) return false
     if (isUnique && mayHaveMarker(store, relocatedName(name), sinceMs)) return false
-    if (!isLogHeld(store, store.lookups.endPosition, markerLifeMs(withinMs))) return false
+    const { endPosition } = store.lookups
+    if (!isLogHeld(store, endPosition, markerLifeMs(withinMs))) {
+      if (!isUnique) return false
+      // It precedes the message in the log. If it fails, the next send writes it again.
+      holdLog(term, store, endPosition, markerLifeMs(0)).catch(() => {})
+    }
     return path.takeScanned(header, frame, connection, (message, waiter) =>
       this.#marked.append(term, name, message, waiter)
     )
