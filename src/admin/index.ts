@@ -16,6 +16,12 @@ export {
   value
 } from './cli/options.ts'
 export * as brokerCommands from './cluster/brokerCommands.ts'
+export {
+  OFFSETS_OPTION,
+  type OffsetsChoice,
+  offsetsChoice,
+  offsetsChoiceLines
+} from './cluster/forkOffsets.ts'
 export { callLeader } from './cluster/leaders.ts'
 export * as listCommands from './cluster/listCommands.ts'
 export * as memberCommands from './cluster/memberCommands.ts'

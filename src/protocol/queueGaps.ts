@@ -4,7 +4,15 @@
  *
  *   offset   0 1 2 [3 ……… 900) 900 901
  *   unit     0 1 2             3   4
+ *   alias             897 898 899
+ *
+ * Aliases are the last offsets of a gap. They number the older messages backwards from its end, so
+ * that differences of offsets are numbers of messages (R-F7).
  */
+
+/** Whether queue offsets leap after a fork (R-F2), or continue without a gap (R-F10). */
+export const FORK_OFFSETS = ['leap', 'dense'] as const
+export type ForkOffsets = (typeof FORK_OFFSETS)[number]
 
 /** Unused offsets, `to` excluded. */
 export type Gap = readonly [from: number, to: number]
@@ -45,6 +53,32 @@ export class QueueGaps {
   resolve(offset: number): number {
     for (const [from, to] of this.list) if (offset >= from && offset < to) return to
     return offset
+  }
+
+  /** Returns the offset that an alias stands for; any other offset as it is. */
+  unalias(offset: number): number {
+    const gap = this.list.find(([from, to]) => offset >= from && offset < to)
+    if (gap === undefined) return offset
+    const [from, to] = gap
+    // The offsets of the lost tail are at the start of the gap.
+    const isAlias = to - offset <= Math.min(this.unitOf(to), (to - from) / 2)
+    return isAlias ? this.advance(to, offset - to) : offset
+  }
+
+  /**
+   * Returns the alias of an offset in the gap that ends at `gapEnd` (default: the last gap).
+   * Returns the offset itself if it is not before that end, or if the gap is too small.
+   */
+  aliasOf(offset: number, gapEnd: number = this.list.at(-1)?.[1] ?? 0): number {
+    if (offset >= gapEnd || offset < 0) return offset
+    const alias = gapEnd - this.count(offset, gapEnd)
+    return this.unalias(alias) === this.resolve(offset) ? alias : offset
+  }
+
+  /** Returns the end of the last gap that a reader has passed, or reads the aliases of; else 0. */
+  passedEnd(offset: number): number {
+    const reached = this.unalias(offset) === offset ? offset : this.resolve(offset)
+    return this.list.findLast(([, to]) => to <= reached)?.[1] ?? 0
   }
 
   /** Returns the start of the first gap after the offset; infinite if there is none. */

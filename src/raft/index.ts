@@ -15,6 +15,7 @@ export {
   entryHeaderCrc,
   entryPrevCrc,
   entrySize,
+  FLAG_DENSE,
   FLAG_FORK,
   isEntryValid,
   isHeaderValid,

@@ -106,6 +106,11 @@ export class FeatureLevel {
     return lacking < 0 ? FEATURE_LEVEL_MAX : lacking
   }
 
+  /** Whether all known members accept aliases of offsets (R-F7), which the log never has. */
+  get acceptsAliases(): boolean {
+    return outdated(this.#host.peers(), { capability: Capability.offsetAliases }, true).length === 0
+  }
+
   /** Returns whether the log has the feature's level. */
   has(feature: GatedFeature): boolean {
     const { level, command, isImplied } = levelOf(feature)
@@ -160,7 +165,7 @@ function levelOf(feature: GatedFeature): Level & { readonly level: number } {
 
 function outdated(
   peers: ReturnType<FeatureLevelHost['peers']>,
-  { capability }: Level,
+  { capability }: Pick<Level, 'capability'>,
   trustsUnknown: boolean
 ): string[] {
   return peers

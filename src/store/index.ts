@@ -100,7 +100,7 @@ export type {
 } from './state/types.ts'
 export { hiddenReason, type Subject, subjectIn, subjectOf } from './state/visibility.ts'
 export type { Store, WritableStore } from './store.ts'
-export { MARKERS_TOPIC } from './storedMessageView.ts'
+export { MARKERS_TOPIC, StoredMessageView } from './storedMessageView.ts'
 export { assertNoForeignFiles, assertNoStore, OWN_NAMES as storeNames } from './storeOwner.ts'
 export type { Command } from './tables/commands.ts'
 export type { StoreTables } from './tables/tables.ts'

@@ -9,6 +9,7 @@ import {
   ENTRY_HEADER_BYTES,
   type Entry,
   EntryKind,
+  FLAG_DENSE,
   FLAG_FORK,
   type RaftStatus
 } from '../raft/index.ts'
@@ -162,7 +163,8 @@ export class Machine implements QueueChanges {
       results = this.#applyCommands(entry, ENTRY_HEADER_BYTES, entry.bytes.length)
     } else if (entry.kind === EntryKind.commands && this.#rebuilds(entry)) {
       this.#rebuildQueues(entry, ENTRY_HEADER_BYTES, entry.bytes.length)
-    } else if (fresh && (entry.flags & FLAG_FORK) !== 0) tables.epochs.forked()
+    } else if (fresh && (entry.flags & FLAG_FORK) !== 0)
+      tables.epochs.forked((entry.flags & FLAG_DENSE) !== 0 ? 'dense' : 'leap', entry.timeMs)
     this.appliedIndex = entry.index
     if (this.#ends.length > 0 && entry.index >= this.#restored.tables) this.#finalizeEnds()
     if (fresh) {

@@ -4,11 +4,11 @@ import type { RaftNode, RaftStatus, SavedState, StateMachine, StopOptions } from
 import type { AppendRejection } from './append/append.ts'
 import { Appender } from './append/appender.ts'
 import { failureOf } from './append/failures.ts'
+import { ForkStart } from './append/forkStart.ts'
 import { OffsetCommits } from './append/offsetCommits.ts'
 import { Checkpoints } from './checkpoint/checkpoint.ts'
 import { dumpState } from './checkpoint/stateDump.ts'
 import type { StoreCounters } from './counters.ts'
-import { type Epoch, nextEpoch } from './epochs/epochs.ts'
 import { FeatureLevel } from './featureLevel.ts'
 import { Machine } from './machine.ts'
 import { CompactedLookups } from './read/compactedLookups.ts'
@@ -78,11 +78,11 @@ export class OpenedStore implements StateMachine {
   readonly #repair: DerivedRepair
   readonly #scrubber: Scrubber
   readonly #trimmer: Trimmer
+  readonly #forkStart: ForkStart
   readonly #wholeLog: WholeLog
   readonly #tiered: TieredStore | null
   #node: RaftNode | null = null
   #started = false
-  #termWithoutEpoch = 0
   #stopping: Promise<void> | null = null
 
   constructor(parts: StoreParts) {
@@ -196,6 +196,15 @@ export class OpenedStore implements StateMachine {
       peers: () => this.node.status().peers,
       execute: command => this.appender.execute(command)
     })
+    this.#forkStart = new ForkStart({
+      tables,
+      queues: readable,
+      appender: this.appender,
+      featureLevel: this.featureLevel,
+      storeClock: this.storeClock,
+      logger,
+      uniqueQueueOffsets: parts.uniqueQueueOffsets
+    })
     this.#tiered =
       parts.openTieredStore?.({
         ...shared,
@@ -265,43 +274,10 @@ export class OpenedStore implements StateMachine {
     this.#machine.roleChanged(status)
     this.appender.timeout.roleChanged(status)
     this.appender.roleChanged(status.ready, status.term)
-    if (status.ready && this.#needsEpoch()) this.#beginEpoch(status.term)
+    if (status.ready) this.#forkStart.lead(status.term)
     if (wasReady && !status.ready) this.offsets.clear('notLeader')
     if (status.ready) this.#trimmer.check()
     this.#parts.events.roles.emit(status)
-  }
-
-  /** Returns whether the log has forked (R-F2), or is new and must not begin at offset 0 (R-F6). */
-  #needsEpoch(): boolean {
-    if (this.tables.epochs.isDue) return true
-    return this.#parts.uniqueQueueOffsets && this.queues.highestOffset() === 0
-  }
-
-  /**
-   * Begins the epoch, whose command implicitly raises the feature level. It would halt older
-   * members and might cost the quorum, so while there are any, it is deferred to a later term.
-   */
-  #beginEpoch(term: number): void {
-    if (term === this.#termWithoutEpoch) return
-    const upgrade = this.featureLevel.outdatedMembers('epochs')
-    if (upgrade.length === 0) this.appender.beginEpoch(() => this.#nextEpoch())
-    else {
-      this.#termWithoutEpoch = term
-      this.#parts.logger.error(
-        'LMQ2022: The log may have lost acknowledged messages, but older members do not support a new epoch: consumers that were ahead may skip new messages',
-        { upgrade }
-      )
-    }
-  }
-
-  #nextEpoch(): Epoch {
-    const epoch = nextEpoch(this.storeClock.wallMs(), this.queues.highestOffset())
-    if (!this.tables.epochs.isDue) return epoch
-    this.#parts.logger.warn(
-      'LMQ2023: The log may have lost acknowledged messages: a new epoch begins, and queue offsets jump ahead so that no consumer skips a new message',
-      { firstOffset: epoch.firstOffset }
-    )
-    return epoch
   }
 
   mustWait(): boolean {

@@ -272,6 +272,16 @@ t.test('a running group is backed up, and restored as it was, to the last messag
     const lost = await start('lostVolume', `127.0.0.1:1;${namesrvAddr}`)
     t.match(lost, { status: 0, out: /^Nothing was restored: b is running at/ })
     t.equal(await platform.disk.exists(join(root, 'lostVolume')), false)
+
+    const other = await startBroker(t, { namesrvAddr, brokerName: 'other' })
+    await serving(other)
+    const broadcasting = { messageModel: 'BROADCASTING' } as const
+    await new TestClient(t, other.address).heartbeat('Caches', { T: {} }, broadcasting)
+    const file = await configFile(root, 'dense', `namesrvAddr=${namesrvAddr}`)
+    await eventually(async () => {
+      const { out } = await mqadmin('restore', '-d', position, '-c', file, '-f', '-o', 'dense')
+      return /stay dense.*affected: Caches \(broadcasting, clients: 1\)/s.test(out)
+    })
   })
   t.test('invalid requests are rejected with the reason', async t => {
     const file = await configFile(root, 'last')

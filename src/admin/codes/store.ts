@@ -118,6 +118,12 @@ export const storeCodes: LogCodes = {
     remedy:
       "No action is needed for consumers. Resend any acknowledged messages that were lost with the old log's tail."
   },
+  LMQ2090: {
+    level: 'warn',
+    summary: 'The log has forked with `--offsets dense`, so lost queue offsets are used again.',
+    remedy:
+      'If messages were lost, move broadcasting consumers and stream jobs that keep their own offsets back to the time of the fork.'
+  },
   LMQ2024: {
     level: 'error',
     summary: 'The checkpoint at shutdown could not be written.',

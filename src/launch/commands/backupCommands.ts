@@ -6,6 +6,10 @@ import {
   command,
   flag,
   integer,
+  OFFSETS_OPTION,
+  type OffsetsChoice,
+  offsetsChoice,
+  offsetsChoiceLines,
   oneOf,
   parseTime,
   required,
@@ -18,7 +22,7 @@ import {
 import type { LiveConfig, Settings } from '../../broker/index.ts'
 import { Admin, isRejection } from '../../client/index.ts'
 import { keepingOwner, reasonOf } from '../../platform/index.ts'
-import { hostText, ResponseCode } from '../../protocol/index.ts'
+import { type ForkOffsets, hostText, ResponseCode } from '../../protocol/index.ts'
 import type { BackupOptions, BackupSource, BackupTarget } from '../../store/index.ts'
 import { readEnvironment } from '../startup/environment.ts'
 import { assertConfirmed, loadStore, startText, stderrLogger } from './storeAccess.ts'
@@ -179,12 +183,13 @@ export const restore = command({
       'with -i: size of the group. The broker accepts no writes until a majority of members have joined (default: it waits 30 s for one)',
       integer
     ),
+    offsets: OFFSETS_OPTION,
     force: flag('f', 'Restore although the name servers list a running leader of this brokerName.'),
     confirm: flag('y', 'Proceed. Default: only report what would be done.')
   },
   async *run(context, options) {
     const { platform } = context
-    const { directory: location, configFile, time, ifNeeded } = options
+    const { directory: location, configFile, time, ifNeeded, offsets } = options
     const { openBrokerConfig } = await import('../startup/brokerConfig.ts')
     const config = await openBrokerConfig(configFile, undefined, readEnvironment(), platform)
     const { settings } = config
@@ -219,6 +224,7 @@ export const restore = command({
       hasOlderInBucket: sourceFolder.includes('/') && plan.manifest.start.index > 0,
       isBucketConfigured: isTieredSource
     }
+    yield { type: 'offsets' as const, ...(await choiceInCluster(context, settings, offsets)) }
     assertConfirmed(options)
     const { recordRestore } = await import('../../broker/index.ts')
     const isProvisional = ifNeeded && settings.part === 'member'
@@ -235,6 +241,7 @@ export const restore = command({
         directory,
         selfId,
         raftAddress: `${self.host}:${self.port}`,
+        offsets,
         progress: (part, percent) =>
           context.progress(
             part === 'copying' ? 'copying' : 'building queues and key index',
@@ -246,6 +253,7 @@ export const restore = command({
   },
   text(step) {
     if (step.type === 'skipped') return `Nothing was restored: ${step.reason}.\n`
+    if (step.type === 'offsets') return `${offsetsChoiceLines(step).join('\n')}\n`
     if (step.type === 'restored')
       return `Restored into ${step.directory}. ${startText(step.isMember)}`
     const { folder, timeMs, requestedMs, firstIndex, lastIndex } = step
@@ -281,6 +289,21 @@ async function reasonToSkip(
     .flatMap(({ value }) => [...(value.brokers.get(brokerName)?.addresses.values() ?? [])])
     .find(address => address !== own)
   return other === undefined ? null : `${brokerName} is running at ${other}`
+}
+
+/** Asks all brokers at the new broker's name servers for the readers that the choice affects. */
+async function choiceInCluster(
+  { platform, credentials }: CommandContext,
+  { nameServers }: Settings,
+  offsets: ForkOffsets
+): Promise<OffsetsChoice> {
+  if (nameServers.length === 0) return { offsets, readers: null }
+  const admin = new Admin({ nameServers: [...nameServers], platform, ...credentials })
+  const listed = await Promise.any(nameServers.map(at => admin.nameServers.clusters(at))).then(
+    ({ brokers }) => [...brokers.values()].flatMap(({ addresses }) => [...addresses.values()]),
+    () => []
+  )
+  return await offsetsChoice(admin, offsets, listed).finally(() => admin.close())
 }
 
 /** Rejects if the broker's name servers list a leader of its name that responds. */

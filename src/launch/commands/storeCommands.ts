@@ -7,6 +7,7 @@ import {
   command,
   emitted,
   flag,
+  OFFSETS_OPTION,
   required,
   value
 } from '../../admin/index.ts'
@@ -95,6 +96,7 @@ export const raftRestoreCommand = command({
       'g',
       'Discard the first damaged log entry and everything after it. Default: reject a damaged log.'
     ),
+    offsets: OFFSETS_OPTION,
     confirm: flag('y', 'Proceed. Default: only report what would be done.')
   },
   async *run(context, options) {
@@ -113,7 +115,8 @@ export const raftRestoreCommand = command({
     }
     assertConfirmed(options)
     const logger = stderrLogger(context)
-    const group = await restoreGroup({ platform, directory, logger, selfId, raftAddress, plan })
+    const member = { platform, directory, logger, selfId, raftAddress }
+    const group = await restoreGroup({ ...member, plan, offsets: options.offsets })
     const { clusterId, lastIndex, term } = group
     yield { type: 'created' as const, clusterId, selfId, lastIndex, term }
   },
@@ -212,6 +215,7 @@ export const exportStoreCommand = command({
         root,
         logDirectory: commitLog ?? undefined,
         settings: await group.files(),
+        gaps: topic => group.gaps(topic),
         async *read(topic, queueId, offset) {
           // A queue that clients may not read fails the export only if it has new messages.
           const range = await group.range(topic, queueId)

@@ -12,9 +12,11 @@ import {
   getStoreTimestamp,
   isLightQueue,
   MAGIC_BLANK,
+  NO_GAPS,
   putInt32,
   putInt64,
   putPhysicalOffset,
+  type QueueGaps,
   SystemTopic,
   TopicConfigSerializeWrapper,
   TopicQueueMappingSerializeWrapper
@@ -40,6 +42,8 @@ export interface ExportOptions {
   readonly settings: SettingsFiles
   /** Reads the group's queues. */
   readonly read: QueueReader
+  /** Resolves to the gaps in a topic's queues, by queue id. Default: none. */
+  readonly gaps?: (topic: string) => Promise<ReadonlyMap<number, QueueGaps>>
 }
 
 /**
@@ -73,7 +77,8 @@ export async function exportStore(options: ExportOptions): Promise<number> {
         (_, queueId) => before.queueEnds.get(topicName)?.get(queueId) ?? 0
       )
       const queues = ends.map((end, queueId) => read(topicName, queueId, end))
-      const numberings = ends.map(end => new Numbering(end))
+      const gaps = await options.gaps?.(topicName)
+      const numberings = ends.map((end, id) => new Numbering(end, gaps?.get(id) ?? NO_GAPS))
       for await (const message of inLogOrder(queues)) {
         numberings[getQueueId(message, 0)]!.renumber(message)
         firstMs = Math.min(firstMs, getStoreTimestamp(message, 0))

@@ -16,8 +16,11 @@ export class Numbering {
   /** Offset that the next message has in the group, unless it follows a gap. */
   #expected: number
   readonly #gaps: Gap[] = []
+  readonly #known: QueueGaps
 
-  constructor(end: number) {
+  /** `known`: the gaps that the group reports. */
+  constructor(end: number, known: QueueGaps) {
+    this.#known = known
     this.#end = end
     this.#expected = end
   }
@@ -27,7 +30,7 @@ export class Numbering {
     const offset = getQueueOffset(message, 0)
     if (offset !== this.#end) {
       const { topic, queueId, properties } = decodeStoredMessage(message)
-      if (!isEpochOffset(offset))
+      if (!this.#followsFork(offset))
         throw new SourceError(
           `${topic}, queue ${queueId}: the group has no messages from ${this.#end} to ${offset - 1}: they have expired, or the topic was deleted and recreated`
         )
@@ -43,6 +46,11 @@ export class Numbering {
   /** Returns the offset in RocketMQ's queue that corresponds to a consumer group's offset. */
   translate(offset: number): number {
     const unit = new QueueGaps(this.#gaps).unitOf(offset)
-    return isEpochOffset(offset) ? Math.min(unit, this.#end) : unit
+    return this.#followsFork(offset) ? Math.min(unit, this.#end) : unit
+  }
+
+  /** Version 0.2.0 omits a gap before a queue's first message, but its offsets reveal the fork. */
+  #followsFork(offset: number): boolean {
+    return this.#known.list.some(([, to]) => to <= offset) || isEpochOffset(offset, false)
   }
 }

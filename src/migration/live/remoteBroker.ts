@@ -7,10 +7,12 @@ import {
   configText,
   type FieldsOf,
   GetConsumerListByGroupResponseBody,
+  gapsOf,
   getInt64,
   KVTable,
   parseHostText,
   QueryConsumeQueueResponseBody,
+  type QueueGaps,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -197,6 +199,13 @@ export class RemoteBroker {
       if (range !== null) ranges.set(queueId, range)
     }
     return ranges
+  }
+
+  /** Returns the gaps in a topic's queues (R-F2), by queue id. Rejects as `request`. */
+  async gaps(topic: string): Promise<Map<number, QueueGaps>> {
+    const body = await this.request(RequestCode.GET_TOPIC_STATS_INFO, { topic, ...PHYSICAL })
+    const { offsetTable } = TopicStatsTable.decode(body)
+    return new Map(offsetTable.map(([{ queueId }, range]) => [queueId, gapsOf(range)]))
   }
 
   /** Returns the range of one queue; null if the broker does not report it. */

@@ -46,6 +46,8 @@ export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind]
  * Lower bits belong to the state machine.
  */
 export const FLAG_FORK = 0x8000
+/** With `FLAG_FORK`: the operator has chosen dense offsets (R-F10). Older versions ignore it. */
+export const FLAG_DENSE = 0x4000
 
 /** `bytes` are header and body together; the other fields repeat the header's. */
 export interface Entry {

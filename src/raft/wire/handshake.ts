@@ -6,6 +6,8 @@ export const WIRE_PROTOCOL = 1
 export const Capability = {
   /** Proves to other members' brokers that it is a member, instead of sending them a key. */
   proof: 2,
+  /** Accepts aliases of queue offsets (R-F7). */
+  offsetAliases: 1024,
   /** The feature levels (src/store/featureLevel.ts). */
   level1: 1,
   level2: 4,

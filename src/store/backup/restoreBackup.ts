@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import type { Logger, Platform } from '../../platform/index.ts'
-import { getStoreTimestamp } from '../../protocol/index.ts'
+import { type ForkOffsets, getStoreTimestamp } from '../../protocol/index.ts'
 import {
   copyNewLog,
   decodeEntry,
@@ -58,6 +58,8 @@ export interface RestoreBackupOptions extends Pick<StoreOptions, 'openState'> {
   readonly selfId: string
   /** host:port for traffic within the group, as in dLegerPeers. */
   readonly raftAddress: string
+  /** Default: `leap`. */
+  readonly offsets?: ForkOffsets
   /** 0 to 100. */
   progress(part: 'copying' | 'queues', percent: number): void
 }
@@ -248,7 +250,8 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<NewG
       const state = await (options.openState?.(path) ?? openLevelStore(path, platform, logger))
       await loadState(disk, state, install!, bootId).finally(() => state.close())
     }
-    group = await makeNewGroup({ ...common, selfId, raftAddress, cutFrom: null })
+    const isDense = options.offsets === 'dense'
+    group = await makeNewGroup({ ...common, selfId, raftAddress, cutFrom: null, isDense })
     await disk.rename(unfinished, join(directory, 'raft'))
     await disk.syncDirectory(directory)
   } finally {

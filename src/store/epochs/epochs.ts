@@ -3,23 +3,32 @@
  * acknowledged. Clients keep the queue offsets of that lost tail, so the next epoch assigns offsets
  * that no other branch of the log has used.
  */
-import { SystemTopic } from '../../protocol/index.ts'
+import { type ForkOffsets, SystemTopic } from '../../protocol/index.ts'
+import { type PutValue, TEXT_VALUES, ValueMap } from '../values/valueMap.ts'
 
 export const EPOCHS_NAMESPACE = 'epochs'
 const DUE_KEY = 'due'
 const LIST_KEY = 'list'
 const EPOCHS_KEPT = 64
 
+/** Ends a fork without an epoch (R-F10). */
+export const NO_EPOCH: PutValue = new ValueMap(EPOCHS_NAMESPACE, TEXT_VALUES).put(DUE_KEY, null)
+
 /** 2020-01-01. Counting from here keeps offsets at 15 digits until 2051. */
 const ORIGIN_MS = 1_577_836_800_000
 /** No queue sustains more messages than this, so an epoch's offsets never overtake the clock. */
 const OFFSETS_PER_MS = 1_000
 /** Range of the offsets that epochs take from the clock. The upper half is left for growth. */
-const EPOCH_OFFSET_MIN = 1e14
+const CLOCK_OFFSET_MIN = 1e14
 const EPOCH_OFFSET_MAX = 2 ** 52
 /**
- * The jump if the clock lags behind the offsets: at least the first value, plus up to the second.
+ * Distance beyond a queue's end from which an offset belongs to another branch of the log. A nearer
+ * one may come from a member that has applied more than this one.
  */
+export const FOREIGN_DISTANCE = 1_000_000
+/** The smallest leap, which other branches still recognize as one. */
+const LEAP_MIN = 2 * FOREIGN_DISTANCE
+/** The jump if the clock is wrong: at least the first value, plus up to the second. */
 const RANDOM_JUMP_MIN = 2 ** 36
 const RANDOM_JUMP_SPREAD = 2 ** 40
 
@@ -30,12 +39,19 @@ export interface Epoch {
   readonly timeMs: number
 }
 
+/** A fork whose offsets no leader has decided yet. */
+export interface DueFork {
+  readonly offsets: ForkOffsets
+  /** Log time of the entry that marks it, ms since 1970; 0 if an older version applied that. */
+  readonly timeMs: number
+}
+
 /** Read-only view of `EpochTable`. */
 export interface EpochsView {
-  /** null if the log never forked. */
+  /** null if the log's offsets never leapt. */
   readonly current: Epoch | null
-  /** Whether the log has forked and no leader has begun the next epoch yet. */
-  readonly isDue: boolean
+  /** null unless the log has forked and no leader has begun the next epoch yet. */
+  readonly due: DueFork | null
   /** Returns the lowest offset that a new message of the topic may get. */
   epochBaseOffset(topic: string): number
   /** Returns the first offset of the epoch that the offset belongs to; 0 before the first fork. */
@@ -45,7 +61,7 @@ export interface EpochsView {
 /** Stored as values, so checkpoints, snapshots and backups include it. */
 export class EpochTable implements EpochsView {
   current: Epoch | null = null
-  isDue = false
+  due: DueFork | null = null
   #epochs: readonly Epoch[] = []
   readonly #put: (key: string, value: string | null) => void
 
@@ -55,15 +71,17 @@ export class EpochTable implements EpochsView {
   }
 
   load(key: string, value: string | null): void {
-    if (key === DUE_KEY) this.isDue = value !== null
+    if (key === DUE_KEY)
+      this.due =
+        value === null ? null : { offsets: 'leap', timeMs: 0, ...JSON.parse(value || '{}') }
     if (key !== LIST_KEY) return
     this.#epochs = JSON.parse(value ?? '[]') as Epoch[]
     this.current = this.#epochs.at(-1) ?? null
   }
 
-  /** Applies the entry that marks a fork. */
-  forked(): void {
-    this.#put(DUE_KEY, '')
+  /** Applies the entry that marks a fork. A leap that is still due covers this fork too. */
+  forked(offsets: ForkOffsets, timeMs: number): void {
+    if (this.due?.offsets !== 'leap') this.#put(DUE_KEY, JSON.stringify({ offsets, timeMs }))
   }
 
   begin({ firstOffset, timeMs }: Epoch): void {
@@ -86,20 +104,34 @@ export function followsEpochs(topic: string): boolean {
   return topic !== SystemTopic.SCHEDULE && topic !== SystemTopic.TIMER
 }
 
-/**
- * Returns the epoch that begins now. Its offsets come from the clock, because the log knows neither
- * the lost tail nor other branches, such as an earlier restore of the same backup. `highest` is the
- * highest offset that this log has assigned.
- */
-export function nextEpoch(timeMs: number, highest: number): Epoch {
-  const byClock = Math.floor(timeMs - ORIGIN_MS) * OFFSETS_PER_MS
-  const isPlausible = byClock > Math.max(highest, EPOCH_OFFSET_MIN) && byClock < EPOCH_OFFSET_MAX
-  if (isPlausible) return { firstOffset: byClock, timeMs }
-  const spread = (Math.floor(timeMs) * OFFSETS_PER_MS) % RANDOM_JUMP_SPREAD
-  return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + RANDOM_JUMP_MIN + spread, timeMs }
+/** What a log knows about its offsets when an epoch begins. */
+export interface KnownOffsets {
+  /** An offset that no queue has passed. */
+  readonly highest: number
+  /** Number of messages in the longest queue. */
+  readonly longest: number
+  /** Time until which the log has all messages, ms since 1970; 0 if it is unknown. */
+  readonly untilMs: number
 }
 
-/** Returns whether only a log that has forked can have assigned this offset. */
-export function isEpochOffset(offset: number): boolean {
-  return offset >= EPOCH_OFFSET_MIN && offset < EPOCH_OFFSET_MAX
+/**
+ * Returns the epoch that begins now. Its offsets leap by as many messages as a queue can have
+ * received since `untilMs`, in the lost tail or in an earlier restore of the same backup. The gap's
+ * upper half must also hold an alias for each older message (R-F7).
+ */
+export function nextEpoch(timeMs: number, { highest, longest, untilMs }: KnownOffsets): Epoch {
+  const lostMs = Math.ceil(timeMs - (untilMs || ORIGIN_MS))
+  const base = highest + 2 * longest
+  const firstOffset = base + Math.max(LEAP_MIN, lostMs * OFFSETS_PER_MS)
+  if (lostMs >= 0 && firstOffset < EPOCH_OFFSET_MAX) return { firstOffset, timeMs }
+  const spread = (Math.floor(timeMs) * OFFSETS_PER_MS) % RANDOM_JUMP_SPREAD
+  return { firstOffset: base + RANDOM_JUMP_MIN + spread, timeMs }
+}
+
+/**
+ * Returns whether only an epoch can have assigned an offset that is far beyond a queue's end. A log
+ * without epochs accepts offsets that clients make up, as RocketMQ does, below those of the clock.
+ */
+export function isEpochOffset(offset: number, hasEpochs: boolean): boolean {
+  return (hasEpochs || offset >= CLOCK_OFFSET_MIN) && offset < EPOCH_OFFSET_MAX
 }

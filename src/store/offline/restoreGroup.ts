@@ -1,6 +1,7 @@
 /** Creates a new group from one node's store, when the other disks are lost. */
 import { join } from 'node:path'
 import type { Logger } from '../../platform/index.ts'
+import type { ForkOffsets } from '../../protocol/index.ts'
 import { type Fault, makeNewGroup, type NewGroup, UnusableLogError } from '../../raft/index.ts'
 import { lockStore } from '../storeLock.ts'
 import { type CheckOptions, checkStore, type StoreReport } from './checkStore.ts'
@@ -14,10 +15,15 @@ export interface RestoreOptions extends CheckOptions {
   readonly raftAddress: string
   /** The plan that the operator has confirmed. */
   readonly plan: RestorePlan
+  /** Default: `leap`. */
+  readonly offsets?: ForkOffsets
 }
 
 interface BootstrapMember
-  extends Pick<RestoreOptions, 'platform' | 'logger' | 'directory' | 'selfId' | 'raftAddress'> {
+  extends Pick<
+    RestoreOptions,
+    'platform' | 'logger' | 'directory' | 'selfId' | 'raftAddress' | 'offsets'
+  > {
   /** Address for clients, if it is known. */
   readonly brokerAddress?: string
 }
@@ -112,7 +118,8 @@ async function newGroupOf(options: BootstrapMember, cutFrom: number | null): Pro
     selfId,
     raftAddress,
     brokerAddress,
-    cutFrom
+    cutFrom,
+    isDense: options.offsets === 'dense'
   })
 }
 

@@ -24,6 +24,8 @@ export interface PullRequest {
    * the next one is further away, the result is OFFSET_TOO_SMALL with its offset. Absent: no limit.
    */
   maxSpan?: number
+  /** The response ends before a gap that ends after this offset. Absent: it spans all gaps. */
+  spansGapsUntil?: number | undefined
   /** Whether the limits for clients are lifted, because the caller reads for many of them. */
   isBulk?: boolean
   /**

@@ -1,13 +1,7 @@
-import { isEpochOffset } from '../epochs/epochs.ts'
+import { FOREIGN_DISTANCE, isEpochOffset } from '../epochs/epochs.ts'
 import type { GroupQueue } from '../state/types.ts'
 import type { StoreTables } from '../tables/tables.ts'
 import type { ReadableQueue } from './readableQueue.ts'
-
-/**
- * Distance beyond a queue's end from which an offset belongs to another branch of the log. A nearer
- * one may come from a member that has applied more than this one.
- */
-const FOREIGN_DISTANCE = 1_000_000
 
 /**
  * Arithmetic on queue offsets. They increase but may have gaps (R-F2), so a difference of offsets
@@ -76,13 +70,14 @@ export abstract class QueuePositions {
   resolve(topic: string, queueId: number, offset: number): number {
     const { epochs, gaps } = this.#tables
     const floor = epochs.epochBaseOffset(topic)
-    if (floor === 0 && gaps.isEmpty && !isEpochOffset(offset)) return offset
+    if (floor === 0 && gaps.isEmpty && !isEpochOffset(offset, false)) return offset
     if (!Number.isSafeInteger(offset) || offset < 0) return offset
     const end = this.maxOffset(topic, queueId)
     if (offset <= end)
       return gaps.of(topic, queueId).resolve(Math.max(offset, this.#lightQueueMinOffset(topic)))
     if (offset <= floor) return end
-    const isForeign = offset - Math.max(end, floor) > FOREIGN_DISTANCE && isEpochOffset(offset)
+    const isForeign =
+      offset - Math.max(end, floor) > FOREIGN_DISTANCE && isEpochOffset(offset, floor > 0)
     return isForeign ? this.epochStart(topic, queueId) : offset
   }
 
@@ -100,12 +95,41 @@ export abstract class QueuePositions {
 
   /** Returns whether the offset belongs to an epoch that this log never had. */
   isOfOtherBranch(topic: string, queueId: number, offset: number): boolean {
-    if (!isEpochOffset(offset) || !this.isUnassigned(topic, queueId, offset)) return false
+    if (!this.isUnassigned(topic, queueId, offset)) return false
     const earlier = offset - FOREIGN_DISTANCE
     return (
       earlier > this.#tables.epochs.startOf(offset) &&
       this.resolve(topic, queueId, earlier) !== earlier
     )
+  }
+
+  /**
+   * Returns where a reader continues whose offset is beyond the leader's end of the queue (R-F3):
+   * with the first message after the last fork. Returns null if no fork explains the offset.
+   */
+  restartOffset(topic: string, queueId: number, offset: number): number | null {
+    const { epochs, denseForks } = this.#tables
+    if (!isEpochOffset(offset, true)) return null
+    const start = this.epochStart(topic, queueId)
+    const end = this.maxOffset(topic, queueId)
+    if (!denseForks.isEmpty)
+      return Math.min(end, Math.max(start, ...denseForks.endsOf(topic, queueId)))
+    // A log that never forked may still have been restored elsewhere, and the reader been there.
+    return epochs.current !== null || offset - end > FOREIGN_DISTANCE ? start : null
+  }
+
+  /**
+   * Returns bounds that include every offset from which a reader misses nothing, also those of a
+   * deleted topic or a lost tail (R-F9).
+   */
+  seekBounds(topic: string, queueId: number): { min: number; max: number } {
+    const { epochs, gaps } = this.#tables
+    const first = this.minOffset(topic, queueId)
+    const gap = gaps.of(topic, queueId).list.find(([, to]) => to === first)
+    return {
+      min: this.isUntrimmed(topic, queueId) ? 0 : (gap?.[0] ?? first),
+      max: Math.max(this.maxOffset(topic, queueId), epochs.epochBaseOffset(topic))
+    }
   }
 
   /** Returns whether the queue still has its first message, or never had any. */

@@ -150,6 +150,14 @@ export class ReadableQueues extends QueuePositions {
     return highest
   }
 
+  /** Returns the number of messages in the longest queue of any topic. Visits all queues. */
+  longestQueue(): number {
+    let longest = 0
+    for (const { topic, queueId } of this.#queues.all())
+      longest = Math.max(longest, this.count(topic, queueId, this.minOffset(topic, queueId)))
+    return longest
+  }
+
   /** See `QueueTable`. Light message queues belong to no topic. */
   queueIds(topic: string): number[] {
     return this.#queues.queueIds(topic)

@@ -267,7 +267,8 @@ export class Reader {
     const span = this.#span
     while (!selection.done && selection.lackedSize === 0 && selection.next < queue.maxOffset) {
       const next = queue.gaps?.resolve(selection.next) ?? selection.next
-      if (next > selection.next && request.maxSpan !== undefined) break
+      const spansUntil = request.maxSpan === undefined ? (request.spansGapsUntil ?? next) : 0
+      if (next > selection.next && next > spansUntil) break
       selection.next = next
       if (!queue.spanInMemory(selection.next, span)) {
         if (!this.#host.queues.spanInCache(queue, selection.next, span))

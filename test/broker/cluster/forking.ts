@@ -2,7 +2,7 @@ import { cp } from 'node:fs/promises'
 import type { Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
-import { RequestCode } from '../../../src/protocol/index.ts'
+import { type ForkOffsets, RequestCode } from '../../../src/protocol/index.ts'
 import { promoteSlave } from '../../../src/store/index.ts'
 import { freePorts } from '../../helpers/freePorts.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
@@ -57,13 +57,20 @@ export class Forking {
   }
 
   /** Continues from the copy, as a takeover, `restore` and `raftRestore` do. */
-  async restore(copy: string): Promise<void> {
+  async restore(copy: string, offsets: ForkOffsets = 'leap'): Promise<void> {
     const { selfId } = this.broker.store.raft.status()
     await this.restart(async () => {
       const directory = newDirectory()
       await cp(copy, directory, { recursive: true })
       const raftAddress = '127.0.0.1:1'
-      await promoteSlave({ platform, logger: silentLogger, selfId, raftAddress, directory })
+      await promoteSlave({
+        platform,
+        logger: silentLogger,
+        selfId,
+        raftAddress,
+        directory,
+        offsets
+      })
       this.directory = directory
     })
   }

@@ -9,7 +9,7 @@ import {
   RequestCode,
   ResponseCode
 } from '../../../src/protocol/index.ts'
-import { isEpochOffset, nextEpoch } from '../../../src/store/epochs/epochs.ts'
+import { nextEpoch } from '../../../src/store/epochs/epochs.ts'
 import { TestClient, until } from '../helpers.ts'
 import { LiteClient } from '../liteClient.ts'
 import { PopClient } from '../popClient.ts'
@@ -181,12 +181,17 @@ t.test('a recovery election begins an epoch, and a restart does not', async t =>
 
 t.test('offsets increase regardless of the clock', async t => {
   const nowMs = Date.UTC(2030, 0)
-  const highest = nextEpoch(nowMs, 0).firstOffset + 10
-  for (const timeMs of [0, nowMs - 60_000, nowMs + 1_000, Date.UTC(2400, 0)]) {
-    const { firstOffset } = nextEpoch(timeMs, highest)
-    t.ok(firstOffset > highest + 100_000 && isEpochOffset(firstOffset), `at ${timeMs}`)
-    t.ok(nextEpoch(timeMs + 1_000, highest).firstOffset - firstOffset > 100_000)
+  const known = { highest: 500, longest: 100, untilMs: nowMs }
+  for (const timeMs of [0, nowMs - 60_000, nowMs + 5_000, Date.UTC(2400, 0)]) {
+    const { firstOffset } = nextEpoch(timeMs, known)
+    t.ok(firstOffset > 1_000_000 && firstOffset < 2 ** 52, `at ${timeMs}`)
+    t.ok(nextEpoch(timeMs + 1_000, known).firstOffset - firstOffset > 100_000)
   }
+})
+
+t.test('offsets leap by what a queue can have received since the last known message', async t => {
+  const known = { highest: 500, longest: 100, untilMs: Date.UTC(2030, 0) }
+  t.equal(nextEpoch(known.untilMs + 60_000, known).firstOffset, 60_000_700)
 })
 
 t.test('offsets of groups, and their lag', async t => {

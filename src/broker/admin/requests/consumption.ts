@@ -4,12 +4,14 @@ import {
   type OffsetWrapper,
   QueryConsumeTimeSpanBody,
   type QueueTimeSpan,
+  type RemotingCommand,
   responseTo
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { StatName } from '../../core/stats/index.ts'
+import { hiddenGaps } from '../../metadata/offsets/index.ts'
 import type { AdminContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { topicUnknown } from './rejections.ts'
@@ -31,6 +33,7 @@ export const consumptionAdminHandlers: Handlers<AdminContext> = {
       const stats = ConsumeStats.of()
       for (const settings of topics)
         await addTopic(stats, group, settings, settings.readQueueNums, broker, yielder)
+      useAliases(stats, request, broker)
       return responseTo(request, {}, stats)
     })
   },
@@ -61,6 +64,7 @@ export const consumptionAdminHandlers: Handlers<AdminContext> = {
             list.totalDiff += brokerOffset - consumerOffset
             list.totalInflightDiff += pullOffset - consumerOffset
           }
+          useAliases(stats, request, broker)
           ofTopics.push(stats)
         }
         list.consumeStatsList.push(new Map([[group, ofTopics]]))
@@ -144,6 +148,17 @@ async function addTopic(
     ])
   }
   addRate(stats, group, topic, broker)
+}
+
+/** Shifts the rows of groups that are before a gap, so that they end where their queues end. */
+function useAliases(stats: ConsumeStats, request: RemotingCommand, { store }: AdminContext): void {
+  for (const [{ topic, queueId }, row] of stats.offsetTable) {
+    const gaps = hiddenGaps(request, store, topic, queueId)
+    const shift = gaps.aliasOf(row.consumerOffset) - row.consumerOffset
+    row.consumerOffset += shift
+    row.pullOffset += shift
+    row.brokerOffset += shift
+  }
 }
 
 function addRate(stats: ConsumeStats, group: string, topic: string, broker: AdminContext): void {

@@ -14,6 +14,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { isTagType, type Subscription } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
+import { aliasGaps, shownMessage } from '../../metadata/offsets/index.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { invalidParameter, success, systemError } from './rejections.ts'
@@ -31,7 +32,7 @@ export const messageAdminHandlers: Handlers<MetadataContext> = {
     const rejection = await messageRejection(message, sender, broker, topic => [
       topicNeed(topic, READ)
     ])
-    return rejection ?? success(message)
+    return rejection ?? success(shownMessage(request, broker.store, message))
   },
 
   /**
@@ -52,13 +53,14 @@ export const messageAdminHandlers: Handlers<MetadataContext> = {
       beginTimestamp: header.beginTimestamp,
       endTimestamp: header.endTimestamp
     }
+    const shown = (message: Buffer): Buffer => shownMessage(request, broker.store, message)
     if (indexType === 'T') {
       const { messages, isComplete } = await queryByTag(broker.store, { ...query, tag: query.key })
       const remark = isComplete
         ? null
         : 'only the newest messages were searched: narrow the time range'
       // Clients require the index's position, although no index is involved.
-      return queryResponse(messages, remark, {
+      return queryResponse(messages.map(shown), remark, {
         lastUpdateTimestamp: 0,
         lastUpdatePhysicalOffset: 0
       })
@@ -66,12 +68,13 @@ export const messageAdminHandlers: Handlers<MetadataContext> = {
     const found = await broker.store.lookups.query({ ...query, includeTiered: true })
     const remark =
       found.incomplete === undefined ? null : `tiered storage was not searched: ${found.incomplete}`
-    return queryResponse(found.messages, remark, found)
+    return queryResponse(found.messages.map(shown), remark, found)
   },
 
   /** Units of a queue, and whether a group's filter accepts them. */
   async QUERY_CONSUME_QUEUE(request, _caller, broker) {
-    const { topic, queueId, index } = request.header
+    const { topic, queueId } = request.header
+    const index = aliasGaps(broker.store, topic, queueId).unalias(request.header.index)
     const count = Math.min(UNITS_MAX, request.header.count)
     const { consumerGroup: group = '' } = request.header
     if (!broker.store.queues.queueIds(topic).includes(queueId))

@@ -16,6 +16,7 @@ import { notifyMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import { withRecordedMove } from '../../metadata/groups/index.ts'
+import { aliasGaps } from '../../metadata/offsets/index.ts'
 import { isStatic, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -246,9 +247,10 @@ function noTopic(request: RemotingCommand, topic: string): RemotingCommand {
 function oneQueue(
   { topic, group }: Target,
   queueId: number,
-  offset: number,
+  requested: number,
   broker: AdminContext
 ): QueueTable<number> | RemotingCommand {
+  const offset = aliasGaps(broker.store, topic.topicName, queueId).unalias(requested)
   const min = broker.store.queues.minOffset(topic.topicName, queueId)
   const max = broker.store.queues.maxOffset(topic.topicName, queueId)
   if (queueId >= queueCount(topic))

@@ -21,6 +21,7 @@ import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { removeDeliveryRecords, removePreSubscriptions } from '../../metadata/groups/index.ts'
+import { hiddenGaps } from '../../metadata/offsets/index.ts'
 import { isStatic, mappingDetailOf, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { isLiteParent, ownerOfGroupName, queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -131,16 +132,20 @@ function detailOf(
 async function queueRange(
   topic: string,
   queueId: number,
+  request: RemotingCommand,
   broker: AdminContext
 ): Promise<TopicOffset> {
   const { store } = broker
   const maxOffset = store.queues.maxOffset(topic, queueId)
-  const minOffset = store.queues.minOffset(topic, queueId)
+  const first = store.queues.minOffset(topic, queueId)
+  const minOffset = hiddenGaps(request, store, topic, queueId).aliasOf(first)
   const lastUpdateTimestamp =
     maxOffset > 0 ? await store.lookups.storeTimeAt(topic, queueId, maxOffset - 1) : 0
-  const gaps = store.tables.gaps.of(topic, queueId).list.filter(([, to]) => to > minOffset)
+  const gaps = store.tables.gaps.of(topic, queueId).list.filter(([, to]) => to >= first)
   const range = { lastUpdateTimestamp, maxOffset, minOffset }
-  return gaps.length === 0 ? range : { ...range, gaps: gaps.map(gap => [...gap]) }
+  return gaps.length === 0 || minOffset !== first
+    ? range
+    : { ...range, gaps: gaps.map(gap => [...gap]) }
 }
 
 export const topicAdminHandlers: Handlers<AdminContext> = {
@@ -264,7 +269,7 @@ export const topicAdminHandlers: Handlers<AdminContext> = {
         await yielder.step()
         stats.offsetTable.push([
           { brokerName, queueId, topic },
-          await queueRange(topic, queueId, broker)
+          await queueRange(topic, queueId, request, broker)
         ])
       }
       return responseTo(request, {}, stats)

@@ -84,7 +84,16 @@ export class SiteFile {
     const self = peers.find(({ id }) => id === selfId)!
     const raftAddress = `${self.host}:${self.port}`
     try {
-      await promoteSlave({ platform, logger, directory, selfId, raftAddress, brokerAddress })
+      const offsets = this.#content.isDense ? 'dense' : 'leap'
+      await promoteSlave({
+        platform,
+        logger,
+        directory,
+        selfId,
+        raftAddress,
+        brokerAddress,
+        offsets
+      })
     } catch (error) {
       if (!(error instanceof UnusableLogError)) throw error
       logger.error('LMQ3018: The failover failed: see mqadmin raftRestore', {

@@ -1,4 +1,4 @@
-import type { PullHeader } from '../../../protocol/index.ts'
+import { type PullHeader, PullSysFlag, RequestCode } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
 import type { QueuePart } from '../../metadata/staticTopics/queuePart.ts'
@@ -17,11 +17,11 @@ export class Pull implements RequestHead {
   readonly group: string
   readonly topic: string
   readonly queueId: number
-  /** Advanced if the client's offset belongs to a deleted topic. */
+  /** Replaced if the client's offset is an alias, or belongs to a deleted topic. */
   offset: number
   readonly maxMessages: number
   readonly sysFlag: number
-  readonly commitOffset: number
+  commitOffset: number
   readonly suspendMs: number
   readonly subscription: string | null
   readonly subVersion: number
@@ -49,6 +49,10 @@ export class Pull implements RequestHead {
   unchecked: boolean = false
   /** Whether it was just throttled by its account's read rate limit. */
   wasSlowed: boolean = false
+  /** Whether the client's offset is an alias (R-F7). */
+  isAliased: boolean = false
+  /** `QueueGaps.passedEnd` of the client's offset. */
+  passedGapEnd = 0
 
   constructor(
     header: PullHeader,
@@ -78,5 +82,12 @@ export class Pull implements RequestHead {
     this.expressionType = header.expressionType
     this.arrivedMs = arrivedMs
     this.part = part
+  }
+
+  /** Whether it comes from a `DefaultLitePullConsumer`. */
+  get isLite(): boolean {
+    return (
+      this.code === RequestCode.LITE_PULL_MESSAGE || (this.sysFlag & PullSysFlag.litePull) !== 0
+    )
   }
 }

@@ -26,6 +26,7 @@ import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/i
 import type { Handle, Handlers } from '../../core/handler.ts'
 import { flowOf, quotaResponse } from '../../core/quotas/index.ts'
 import { hasConsumerOf } from '../../metadata/clients/index.ts'
+import { withAliases } from '../../metadata/offsets/index.ts'
 import {
   isLogical,
   logicalResponse,
@@ -34,6 +35,7 @@ import {
 } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullChecks } from './checks.ts'
+import { countsOffsets, hideGaps, spansGapsUntil, unalias } from './gaps.ts'
 import { MemberLag } from './lag.ts'
 import { Pull } from './pull.ts'
 import { QueriedSubscriptions } from './queriedSubscriptions.ts'
@@ -199,7 +201,11 @@ export class PullPath {
     account: string,
     part: QueuePart | null = null
   ): Pull {
-    return new Pull(header, connection, this.#broker.platform.clock.monotonicMs(), part, account)
+    const { platform, store, offsets } = this.#broker
+    const pull = new Pull(header, connection, platform.clock.monotonicMs(), part, account)
+    if (pull.isLite) offsets.seekers.pulled(connection, pull.group)
+    if (!store.tables.gaps.isEmpty) unalias(pull, store)
+    return pull
   }
 
   readonly #evaluate = (pull: Pull, first: boolean): void => {
@@ -238,7 +244,7 @@ export class PullPath {
     if (reset !== null && this.#isReset(pull, reset)) return
     if (first && !pull.wasSlowed) this.#commit(pull)
     if (first && pull.group !== TOOLS_GROUP && this.#redirectAfterFork(pull)) return
-    if (pull.connection.closed) return
+    if (pull.connection.closed || this.#rejectInGap(pull)) return
     if (pull.connection.bufferedBytes > UNREAD_BYTES_MAX) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)
       return
@@ -258,6 +264,7 @@ export class PullPath {
       offset: pull.offset,
       maxMessages: pull.maxMessages,
       isBulk: pull.group === GATEWAY_GROUP,
+      spansGapsUntil: spansGapsUntil(pull),
       isPeek:
         pull.group === TOOLS_GROUP || pull.group === COPYING_GROUP
           ? (pull.sysFlag & PullSysFlag.skipCancelled) === 0
@@ -302,8 +309,19 @@ export class PullPath {
     return stored !== null
   }
 
+  /** Returns true if it rejected a counting reader, whose offset no message has (R-F8). */
+  #rejectInGap(pull: Pull): boolean {
+    const { store, consumers } = this.#broker
+    const next = store.queues.resolve(pull.topic, pull.queueId, pull.offset)
+    if (!(next > pull.offset && countsOffsets(pull, consumers))) return false
+    // Spark continues at the lowest offset of the response.
+    const first = Math.max(next, store.queues.minOffset(pull.topic, pull.queueId))
+    this.#redirect(pull, ResponseCode.PULL_OFFSET_MOVED, PullStatus.OFFSET_TOO_SMALL, first, first)
+    return true
+  }
+
   /** Responds without messages: the client continues at `offset`. */
-  #redirect(pull: Pull, code: number, remark: string, offset: number): void {
+  #redirect(pull: Pull, code: number, remark: string, offset: number, minOffset?: number): void {
     if (pull.connection.closed || (pull.flag & CommandFlag.oneway) !== 0) return
     const { store } = this.#broker
     const head = this.#head
@@ -313,7 +331,7 @@ export class PullPath {
     head.remark = remark
     head.suggestWhichBrokerId = remark === MEMBER_LAGS ? this.lag.suggest(pull) : 0
     head.nextBeginOffset = offset
-    head.minOffset = store.queues.minOffset(pull.topic, pull.queueId)
+    head.minOffset = minOffset ?? store.queues.minOffset(pull.topic, pull.queueId)
     head.maxOffset = store.queues.maxOffset(pull.topic, pull.queueId)
     this.#write(pull, 0)
   }
@@ -322,7 +340,8 @@ export class PullPath {
     const { connection, part } = pull
     this.#head.offsetDelta = null
     if (part !== null) Object.assign(this.#head, logicalResponse(this.#head, part, pull.offset))
-    const { stats, platform } = this.#broker
+    const { stats, platform, store } = this.#broker
+    if (!store.tables.gaps.isEmpty) hideGaps(this.#head, pull, store)
     if (stats.latencies !== null) {
       const tookMs = platform.clock.monotonicMs() - pull.arrivedMs
       stats.latencies.add(pull.code, this.#head.code, tookMs, pull.deadlineMs > 0)
@@ -371,7 +390,7 @@ export class PullPath {
       this.#evaluate(pull, first)
       return
     }
-    const code = pullCode(result.status, pull.offset)
+    const code = this.#codeOf(pull, result)
     const behind = this.#isBehind(result.status, code)
     const isAtEnd = code === ResponseCode.PULL_NOT_FOUND || behind
     const mayHold = !this.lag.lags || this.lag.hasReturned(pull)
@@ -391,9 +410,11 @@ export class PullPath {
     }
     const { connection } = pull
     if ((pull.flag & CommandFlag.oneway) !== 0) return
+    this.#broker.offsets.dense.served(pull, Math.min(result.nextBeginOffset, result.maxOffset))
     this.#write(pull, result.bytes)
     if (result.bytes === 0) return
-    connection.writeChunks(result.chunks, this.#broker.platform.blocks)
+    if (pull.isAliased) this.#writeAliased(pull, result.chunks)
+    else connection.writeChunks(result.chunks, this.#broker.platform.blocks)
     this.#broker.quotas.of(pull.account)?.read(flowOf(pull), result.bytes)
     this.#broker.stats.recordGet(pull.group, pull.topic, pull.queueId, {
       messages: result.messageCount,
@@ -403,6 +424,29 @@ export class PullPath {
       lastStoreMs: result.lastStoreTimestamp,
       nextOffset: result.nextBeginOffset
     })
+  }
+
+  /** Returns the response code, and corrects `nextBeginOffset` for a reader beyond the end. */
+  #codeOf(pull: Pull, result: PullResult): number {
+    const { store, consumers, term } = this.#broker
+    const { topic, queueId, offset } = pull
+    const code = pullCode(result.status, offset)
+    if (offset <= result.maxOffset || !term.isActive || pull.part !== null) return code
+    if (code === ResponseCode.PULL_OFFSET_MOVED)
+      result.nextBeginOffset =
+        store.queues.restartOffset(topic, queueId, offset) ?? result.nextBeginOffset
+    // The reader is in the lost tail of a queue without new messages. Spark fails on "not found".
+    else if (code === ResponseCode.PULL_NOT_FOUND && countsOffsets(pull, consumers)) {
+      result.nextBeginOffset = result.maxOffset
+      return ResponseCode.PULL_OFFSET_MOVED
+    }
+    return code
+  }
+
+  #writeAliased({ connection, topic, queueId, passedGapEnd }: Pull, chunks: Buffer[]): void {
+    const { reader, tables } = this.#broker.store
+    connection.writeChunks([withAliases(chunks, tables.gaps.of(topic, queueId), passedGapEnd)])
+    reader.release(chunks)
   }
 
   /**
@@ -415,6 +459,7 @@ export class PullPath {
     if (offset < 0 || offset >= first) return false
     if (offset > 0 && group !== TOOLS_GROUP)
       this.#broker.offsets.moved.record(pull, pull.connection.remoteAddress, first, 'topicDeleted')
+    if (countsOffsets(pull, this.#broker.consumers)) return false
     pull.offset = first
     return true
   }

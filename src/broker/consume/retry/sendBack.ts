@@ -178,7 +178,8 @@ function isOfLostTail(
   { store }: ConsumeContext
 ): boolean {
   const { originMsgId: id = null } = header
-  if (!id || store.tables.epochs.current === null) return false
+  const { epochs, denseForks } = store.tables
+  if (!id || (epochs.current === null && denseForks.isEmpty)) return false
   return (
     id !== found.properties.get(MessageProperty.UNIQ_KEY) &&
     parseOffsetMessageId(id)?.physicalOffset !== found.physicalOffset

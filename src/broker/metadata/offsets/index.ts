@@ -4,6 +4,7 @@ import { queryConsumerOffset } from './queryConsumerOffset.ts'
 import { getEarliestStoreTime, getMaxOffset, getMinOffset, searchOffset } from './queueOffsets.ts'
 import { updateConsumerOffset } from './updateConsumerOffset.ts'
 
+export { aliasGaps, hiddenGaps, shownMessage, withAliases } from './aliases.ts'
 export { CommitOrder } from './commitOrder.ts'
 export { OffsetService } from './offsetService.ts'
 export { PendingResets } from './pendingResets.ts'

@@ -2,7 +2,9 @@ import type { ConsumerOffset, Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
+import { DenseGroups } from './denseGroups.ts'
 import { MovedReaders } from './movedReaders.ts'
+import { Seekers } from './seekers.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'term' | 'platform' | 'logger'>
 
@@ -25,6 +27,8 @@ export interface SlaveOffsets {
 export class OffsetService {
   readonly order: CommitOrder
   readonly moved: MovedReaders
+  readonly seekers: Seekers
+  readonly dense: DenseGroups
   readonly #broker: Needs
   readonly #store: Store
   readonly #buffered: SlaveOffsets | null
@@ -34,6 +38,8 @@ export class OffsetService {
     const { store, platform, logger } = broker
     this.#broker = broker
     this.moved = new MovedReaders(store, platform.clock, logger)
+    this.seekers = new Seekers(platform.clock)
+    this.dense = new DenseGroups(store)
     this.#store = store
     this.order = order
     this.#buffered = buffered
@@ -105,15 +111,19 @@ export class OffsetService {
   }
 
   /**
-   * Returns the group's stored offset if a reader from another branch of the log must go back to
-   * it; else null. That branch may have forked earlier, and lacked messages of this log (R-F3).
+   * Returns the offset to which a reader from another branch of the log must go back; else null.
+   * That is its group's stored offset, because the branch may have forked earlier and lacked
+   * messages of this log (R-F3), or the fork itself if offsets stayed dense (R-F10).
    */
-  fallback({ group, topic, queueId, offset }: ConsumerOffset): number | null {
+  fallback(reader: ConsumerOffset): number | null {
+    const { group, topic, queueId, offset } = reader
     const { queues } = this.#store
-    if (!queues.isOfOtherBranch(topic, queueId, offset)) return null
+    if (!queues.isOfOtherBranch(topic, queueId, offset)) return this.dense.fallback(reader)
     const stored = this.known(group, topic, queueId)
     const next = queues.resolve(topic, queueId, offset)
-    return stored >= 0 && queues.count(topic, queueId, stored, next) > 0 ? stored : null
+    return stored >= 0 && queues.count(topic, queueId, stored, next) > 0
+      ? stored
+      : this.dense.fallback(reader)
   }
 
   /**

@@ -1,25 +1,51 @@
-import { responseTo } from '../../../protocol/index.ts'
+import { LanguageCode, responseTo } from '../../../protocol/index.ts'
+import type { Store } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
+import { hiddenGaps } from './aliases.ts'
+
+/** How far a lost tail may reach beyond the end of a queue with dense offsets, messages. */
+const LOST_TAIL_MAX = 2 ** 40
 
 /**
  * GET_MAX_OFFSET (30): the queue's end; 0 for a queue that was never written. Uses the read index,
- * because clients choose their first offset by it.
+ * because clients choose their first offset by it. A seeking consumer gets a wider bound (R-F9).
  */
 export const getMaxOffset: Handlers<MetadataContext> = {
-  async GET_MAX_OFFSET(request, _caller, broker) {
+  async GET_MAX_OFFSET(request, caller, { store, offsets }) {
     const { topic, queueId } = request.header
-    await broker.offsets.awaitEndOffsets()
-    return responseTo(request, { offset: broker.store.queues.maxOffset(topic, queueId) })
+    await offsets.awaitEndOffsets()
+    const group = offsets.seekers.groupOf(caller.connection)
+    if (group === null || !isSeekable(store, topic))
+      return responseTo(request, { offset: store.queues.maxOffset(topic, queueId) })
+    const { max } = store.queues.seekBounds(topic, queueId)
+    const mayBeAhead = offsets.dense.forkAhead({ group, topic, queueId }) !== null
+    return responseTo(request, { offset: mayBeAhead ? max + LOST_TAIL_MAX : max })
   }
 }
 
-/** GET_MIN_OFFSET (31): the first offset that the queue still has. */
+/** GET_MIN_OFFSET (31): the first offset that the queue still has, or its alias. */
 export const getMinOffset: Handlers<MetadataContext> = {
-  GET_MIN_OFFSET(request, _caller, broker) {
+  async GET_MIN_OFFSET(request, caller, { store, offsets }) {
     const { topic, queueId } = request.header
-    return responseTo(request, { offset: broker.store.queues.minOffset(topic, queueId) })
+    const { queues } = store
+    const first = hiddenGaps(request, store, topic, queueId).aliasOf(
+      queues.minOffset(topic, queueId)
+    )
+    if (request.language !== LanguageCode.JAVA || !isSeekable(store, topic))
+      return responseTo(request, { offset: first })
+    const { min, max } = queues.seekBounds(topic, queueId)
+    // A seek asks for the end next, so this wait serves both bounds.
+    const isWider =
+      min < first || max > queues.maxOffset(topic, queueId) || !store.tables.denseForks.isEmpty
+    const seeks = isWider && (await offsets.seekers.awaitGroupOf(caller.connection)) !== null
+    return responseTo(request, { offset: seeks ? min : first })
   }
+}
+
+/** Returns false for a static topic, whose logical offsets are calculated from these bounds. */
+function isSeekable({ tables }: Store, topic: string): boolean {
+  return tables.topics.get(topic)?.mapping === undefined
 }
 
 /**
@@ -37,7 +63,8 @@ export const searchOffset: Handlers<MetadataContext> = {
       timestamp,
       upper ? 'upper' : 'lower'
     )
-    return responseTo(request, { offset })
+    const gaps = hiddenGaps(request, broker.store, topic, queueId)
+    return responseTo(request, { offset: gaps.aliasOf(offset) })
   }
 }
 

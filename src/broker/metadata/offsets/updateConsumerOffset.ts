@@ -3,6 +3,7 @@ import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
 import { leasedGroups, withRecordedMove } from '../groups/index.ts'
 import { queueCount } from '../topics/index.ts'
+import { aliasGaps } from './aliases.ts'
 
 /**
  * UPDATE_CONSUMER_OFFSET (15). A one-way request joins the next coalesced command; others get a
@@ -10,7 +11,8 @@ import { queueCount } from '../topics/index.ts'
  */
 export const updateConsumerOffset: Handlers<MetadataContext> = {
   async UPDATE_CONSUMER_OFFSET(request, caller, broker) {
-    const { consumerGroup: group, topic, queueId, commitOffset: offset } = request.header
+    const { consumerGroup: group, topic, queueId, commitOffset } = request.header
+    const offset = aliasGaps(broker.store, topic, queueId).unalias(commitOffset)
     // As in 5.3. RocketMQ 4.9 stores every name, so that its table grows without bound.
     if (broker.groups.findOrDefault(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} not exist!`)
@@ -23,18 +25,20 @@ export const updateConsumerOffset: Handlers<MetadataContext> = {
     if (broker.resets.find(group, topic, queueId) !== null)
       return response(ResponseCode.SUCCESS, 'Offset has been previously reset')
     const progress = { group, topic, queueId, offset }
-    const { order, moved } = broker.offsets
+    const { order, moved, dense } = broker.offsets
     moved.check(progress, caller.address)
     const key = `${topic}@${group}@${queueId}`
     const isInOrder = order.isInOrder(caller, key)
+    const isReset = order.isReset(key, offset)
     const mayGoBack =
-      order.isReset(key, offset) ||
-      (isInOrder && !broker.consumers.isReplaced(group, caller.connection))
+      isReset || (isInOrder && !broker.consumers.isReplaced(group, caller.connection))
+    if (isReset) dense.served(progress, offset)
     const { heldMs } = caller
     if (isOneway(request)) {
       broker.offsets.update(progress, { heldMs, mayGoBack })
       return response(ResponseCode.SUCCESS)
     }
+    if (dense.fallback(progress) !== null) return response(ResponseCode.SYSTEM_ERROR, denseRemark)
     // A client that still waits retries; a client that switched to another member meanwhile has
     // moved on.
     const known = broker.offsets.known(group, topic, queueId)
@@ -54,6 +58,10 @@ export const updateConsumerOffset: Handlers<MetadataContext> = {
 const backRemark =
   'the group has a larger offset, and this one may be stale: it was forwarded by another broker, or arrived over a connection that is older than this leader. ' +
   'To move the offset back, try again over a new connection to the leader.'
+
+const denseRemark =
+  'the offset may be from before a restore or failover, because the group has not read up to it since. ' +
+  'To skip messages, start a consumer of the group and reset its offsets.'
 
 /** Returns the error for an offset or queue that cannot exist; null if there is none. */
 function offsetProblem(queueId: number, queues: number, offset: number): string | null {

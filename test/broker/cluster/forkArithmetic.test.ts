@@ -1,0 +1,203 @@
+/** Programs that calculate with offsets work after a fork or a recreated topic (R-F7 to R-F10). */
+import t, { type Test } from 'tap'
+import {
+  ConsumeStats,
+  decodeStoredMessages,
+  type ForkOffsets,
+  PullSysFlag,
+  QueueGaps,
+  RequestCode,
+  ResponseCode,
+  TOOLS_GROUP,
+  TopicStatsTable
+} from '../../../src/protocol/index.ts'
+import { JavaQueue, litePull, readCounting, seek } from '../../helpers/javaReaders.ts'
+import { TestClient } from '../helpers.ts'
+import { Forking, named } from './forking.ts'
+
+t.setTimeout(300_000)
+
+const OLD = named('old', 5)
+const LOST = named('lost', 3)
+const NEW = named('new', 6)
+/** The offset of a reader that had read everything before the fork. */
+const AHEAD = OLD.length + LOST.length
+
+/** Returns the first queue of a topic, over a new connection. */
+function queueOf(t: Test, site: Forking, consumerGroup = 'G', topic = 'T'): JavaQueue {
+  const { remoting } = new TestClient(t, site.broker.address)
+  const names = { consumerGroup, topic, queueId: 0 }
+  return new JavaQueue(command => remoting.invoke(site.broker.address, command, 20_000), names)
+}
+
+/** Resolves to what a lite pull consumer reads after a seek. */
+async function seekAndRead(queue: JavaQueue, from: number): Promise<string[]> {
+  await seek(queue, from)
+  const bodies: string[] = []
+  for (let offset = from; ; ) {
+    const { code, messages, next } = await litePull(queue, offset)
+    if (code === ResponseCode.PULL_NOT_FOUND) return bodies
+    bodies.push(...messages.map(({ body }) => String(body)))
+    offset = next
+  }
+}
+
+/** Starts a broker whose topics `T` and `Quiet` have `OLD` in the copy, and `LOST` after it. */
+async function withTail(t: Test): Promise<{ site: Forking; copy: string }> {
+  const site = await Forking.start(t)
+  for (const topic of ['T', 'Quiet']) {
+    await site.topic(topic)
+    await site.send(topic, OLD)
+    await queueOf(t, site, 'Behind', topic).commit(2)
+  }
+  const copy = await site.backUp()
+  for (const topic of ['T', 'Quiet']) await site.send(topic, LOST)
+  return { site, copy }
+}
+
+async function restored(t: Test, offsets: ForkOffsets = 'leap'): Promise<Forking> {
+  const { site, copy } = await withTail(t)
+  await site.restore(copy, offsets)
+  await site.send('T', NEW)
+  return site
+}
+
+const EVENTS: Record<string, (site: Forking, copy: string) => Promise<string[]>> = {
+  async 'a restore or a site failover'(site, copy) {
+    await site.restore(copy)
+    return OLD
+  },
+  async 'a recovery election'(site, copy) {
+    await site.restart(async () => {
+      site.directory = copy
+    })
+    return OLD
+  },
+  async 'two forks'(site, copy) {
+    await site.restore(copy)
+    await site.send('T', ['between'])
+    await site.restore(await site.backUp())
+    return [...OLD, 'between']
+  },
+  async 'a topic was recreated'(site) {
+    for (const topic of ['T', 'Quiet']) {
+      await site.broker.store.execute({ type: 'deleteTopic', topic })
+      await site.topic(topic)
+    }
+    return []
+  }
+}
+
+for (const [event, happen] of Object.entries(EVENTS))
+  t.test(`after ${event}`, async t => {
+    const { site, copy } = await withTail(t)
+    const kept = await happen(site, copy)
+    await site.send('T', NEW)
+    const all = [...kept, ...NEW]
+    const unseen = all.filter(body => !OLD.includes(body))
+    const queue = queueOf(t, site)
+    const [min, max] = [await queue.min(), await queue.max()]
+    t.equal(max - min, all.length, 'the range of the queue is its number of messages')
+    t.ok(max < 2 ** 32, 'sums of offsets stay exact')
+    t.strictSame(await readCounting(queue, min, max, true), all, 'a new job meets no gap')
+    t.strictSame(await readCounting(queue, 0, max), all, 'a job from before')
+    t.strictSame(await readCounting(queue, AHEAD, max), unseen, 'a job from the lost tail')
+    const quiet = queueOf(t, site, 'G', 'Quiet')
+    t.strictSame(await readCounting(quiet, AHEAD - 1, AHEAD), [], 'an unfinished batch')
+
+    t.strictSame(await seekAndRead(queueOf(t, site), AHEAD), unseen, 'a seek to a checkpoint')
+    t.strictSame(await seekAndRead(queueOf(t, site), 0), all, 'a seek to 0')
+    t.strictSame(await seekAndRead(queueOf(t, site, 'G', 'Quiet'), AHEAD), [], 'in a quiet queue')
+
+    const backlogs: number[] = []
+    const client = new TestClient(t, site.broker.address)
+    await client.heartbeat('G', { T: {} })
+    for (let offset = 0; backlogs.length < all.length; ) {
+      const { code, messages, next, max } = await queue.pull(offset, 32, PullSysFlag.suspend)
+      if (!t.equal(code, ResponseCode.SUCCESS, 'a push consumer is not paused')) break
+      backlogs.push(...messages.map(({ queueOffset }) => max - queueOffset))
+      offset = next
+    }
+    t.strictSame(
+      backlogs,
+      all.map((_, at) => all.length - at),
+      'MAX_OFFSET minus the offset'
+    )
+
+    const tool = queueOf(t, site, TOOLS_GROUP)
+    const [first, end] = [await tool.search(0), await tool.search(Number.MAX_SAFE_INTEGER)]
+    const pages: string[] = []
+    for (let at = first; at < end && pages.length < 50; at += 4)
+      pages.push(...(await tool.pull(at, 4)).messages.map(({ body }) => String(body)))
+    t.strictSame([end - first, pages], [all.length, all], "a dashboard's pages")
+  })
+
+t.test('the offsets of topic stats, consume stats and queries can be subtracted', async t => {
+  const site = await restored(t)
+  const queue = queueOf(t, site, 'Behind')
+  const progress = async () =>
+    ConsumeStats.decode((await queue.call(RequestCode.GET_CONSUME_STATS)).body).offsetTable[0]![1]
+  const { body } = await queue.call(RequestCode.GET_TOPIC_STATS_INFO)
+  const [, { minOffset, maxOffset }] = TopicStatsTable.decode(body).offsetTable[0]!
+  const { consumerOffset, brokerOffset } = await progress()
+  t.strictSame([maxOffset - minOffset, maxOffset - consumerOffset], [11, 9])
+  t.equal(brokerOffset, maxOffset)
+
+  const { messages } = await queue.pull(consumerOffset)
+  t.equal(String(messages[0]!.body), 'old2', 'Connect seeks to that offset')
+  const offset = messages[0]!.physicalOffset
+  const viewed = await queue.call(RequestCode.VIEW_MESSAGE_BY_ID, { offset })
+  t.equal(decodeStoredMessages(viewed.body!)[0]!.queueOffset, consumerOffset)
+  await queue.commit(consumerOffset + 1)
+  t.equal(site.broker.store.tables.consumerOffset('Behind', 'T', 0), 3, 'no alias is stored')
+  t.equal(maxOffset - (await progress()).consumerOffset, 8)
+  t.notOk(site.logger.lines.some(({ message }) => message.startsWith('LMQ3056')))
+})
+
+t.test('nobody gets an alias while a member would take it for a lost offset', async t => {
+  const site = await restored(t)
+  const { featureLevel } = site.broker.store
+  Object.defineProperty(featureLevel, 'acceptsAliases', { value: false, configurable: true })
+  t.equal(await queueOf(t, site).search(0), 0)
+  Reflect.deleteProperty(featureLevel, 'acceptsAliases')
+  t.ok((await queueOf(t, site).search(0)) > AHEAD)
+})
+
+t.test('aliases in the gaps of version 0.2.0, and in gaps that are too small', async t => {
+  const [first, second] = [220_000_000_000_000, 220_000_060_000_000]
+  const gaps = new QueueGaps([
+    [5, first],
+    [first + 2, second]
+  ])
+  const offsets = [0, 4, first, first + 1, second]
+  const aliases = offsets.map(offset => gaps.aliasOf(offset))
+  t.strictSame(aliases, [second - 7, second - 3, second - 2, second - 1, second])
+  t.strictSame(
+    aliases.map(alias => gaps.unalias(alias)),
+    offsets
+  )
+  for (const lost of [5, 9, first + 2, first + 9]) t.equal(gaps.unalias(lost), lost)
+  t.equal(gaps.unalias(first - 1), 4, 'an alias from before the second fork')
+  t.equal(new QueueGaps([[100, 110]]).aliasOf(3), 3)
+})
+
+t.test('with dense offsets', async t => {
+  const site = await restored(t, 'dense')
+  const all = [...OLD, ...NEW]
+  t.strictSame(await readCounting(queueOf(t, site), 0, all.length, true), all, 'there is no gap')
+  await site.restart()
+  const stored = (): number => site.broker.store.tables.consumerOffset('Behind', 'T', 0)
+  const group = queueOf(t, site, 'Behind')
+  await t.rejects(group.commit(AHEAD), /before a restore/)
+  t.equal(stored(), 2, 'a commit from the lost tail is no progress')
+  t.match(await group.pull(AHEAD), { code: ResponseCode.PULL_OFFSET_MOVED, next: OLD.length })
+  t.equal((await group.pull(OLD.length)).messages.length, NEW.length)
+  await group.commit(AHEAD)
+  await site.restart()
+  t.equal((await queueOf(t, site, 'Behind').pull(AHEAD + 1)).code, 0, 'a group is moved only once')
+
+  await site.send('Quiet', ['one'])
+  t.strictSame(await seekAndRead(queueOf(t, site, 'Behind', 'Quiet'), AHEAD), ['one'], 'a seek')
+  const beyond = await queueOf(t, site, 'NoOffsets', 'Quiet').pull(AHEAD)
+  t.equal(beyond.next, OLD.length, 'any reader beyond the end goes back to the fork')
+})
