@@ -978,8 +978,8 @@ export const MUTANTS: readonly Mutant[] = [
     'an epoch takes its offsets from the log, so two restores of a backup use the same',
     'forks',
     'store/epochs/epochs.js',
-    'export function nextEpoch(timeMs, highest) {',
-    'export function nextEpoch(timeMs, highest) { return { firstOffset: Math.max(highest, EPOCH_OFFSET_MIN) + RANDOM_JUMP_MIN, timeMs };',
+    'Math.max(LEAP_MIN, lostMs * OFFSETS_PER_MS)',
+    'LEAP_MIN',
     { with: ['restore'] }
   ),
   one(
@@ -999,5 +999,32 @@ export const MUTANTS: readonly Mutant[] = [
     'if (position < this.#epochOf(topic).position)',
     'if (false)',
     { with: ['recreate'] }
+  ),
+  one(
+    'F6',
+    'a counting reader in a gap gets the messages after it',
+    'forks',
+    'broker/consume/pull/gaps.js',
+    'export function countsOffsets(pull, consumers) {',
+    'export function countsOffsets(pull, consumers) { return false;',
+    { with: ['restore'] }
+  ),
+  one(
+    'F7',
+    'a seeking reader gets the bounds that tools get',
+    'forks',
+    'broker/metadata/offsets/queueOffsets.js',
+    'seeks ? min : first',
+    'first',
+    { with: ['restore'] }
+  ),
+  one(
+    'F8',
+    'a group is not moved back after a fork with dense offsets',
+    'forks',
+    'broker/metadata/offsets/denseGroups.js',
+    'reader.offset > first ? first : null',
+    'null',
+    { with: ['restore'] }
   )
 ]

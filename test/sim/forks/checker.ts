@@ -15,6 +15,7 @@ interface Send {
  *   kept     A message that was acknowledged after the last fork is in the topic.
  *   skipped  Every reader gets every message that is in the topic, at least once.
  *   deleted  A message of a deleted topic is neither in its successor nor popped from it.
+ *   calculated  No reader that counts offsets or seeks fails, and a new one gets every message.
  *
  * It knows messages by their bodies only, and so does not depend on how offsets survive a fork.
  */
@@ -91,7 +92,10 @@ export class Checker {
   }
 
   /** Waits until the rules hold; rejects if they never do. Producers must have paused. */
-  async verify(readTopic: () => Promise<string[]>): Promise<void> {
+  async verify(
+    readTopic: () => Promise<string[]>,
+    countTopic: () => Promise<string[]>
+  ): Promise<void> {
     const world = this.#world
     let stored: string[] = []
     const lost = (): string[] => {
@@ -108,6 +112,9 @@ export class Checker {
         return false
       }
     )
+    const counted = new Set(await countTopic())
+    const uncounted = stored.filter(body => !counted.has(body))
+    if (uncounted.length > 0) throw new Error(`calculated: a new job lacks ${listed(uncounted)}`)
     const revived = stored.filter(body => this.#deleted.has(body))
     if (revived.length > 0) throw new Error(`deleted: the successor has ${listed(revived)}`)
     const owed = stored.filter(body => this.#sends.get(body)!.calledMs > this.#owedFromMs)

@@ -8,6 +8,7 @@ import {
 import { type PoppedMessage, PopReader, QueueReader } from '../../helpers/readers.ts'
 import type { Dice } from '../dice.ts'
 import { patiently } from '../retry.ts'
+import { count, readStrictly, seekAndRead } from './calculating.ts'
 import type { Checker } from './checker.ts'
 import type { World } from './world.ts'
 
@@ -72,9 +73,22 @@ export class Clients {
   /** Starts the readers at the empty topic, then the producer. */
   async start(): Promise<void> {
     const world = this.#world
-    for (const isGroup of [false, true]) this.#startPulling(isGroup)
+    this.#startPulling(true)
     await this.#startPushConsumer('clustering')
-    await this.#startPushConsumer('broadcasting')
+    // Dense offsets protect only groups with committed offsets (R-F10).
+    if (world.plan.offsets === 'leap') {
+      this.#startPulling(false)
+      await this.#startPushConsumer('broadcasting')
+      this.#startCalculating('counting', count)
+      this.#startCalculating('seeking', seekAndRead)
+    } else {
+      const reader = (group: string) => new QueueReader({ ...world.clientOptions, group })
+      for (const each of ['pull-group', 'push-clustering'].map(reader)) {
+        for (const queue of this.#queues)
+          await patiently(world.clients, RETRY_MS, () => each.commitOffset(queue, 0))
+        await each.close()
+      }
+    }
     world.background(this.#pop(this.#dice.fork('pop')))
     world.background(this.#produce(this.#dice.fork('producer')))
   }
@@ -111,6 +125,32 @@ export class Clients {
     }
     await reader.close()
     return bodies
+  }
+
+  /** Like `readTopic`, as a new job that counts offsets. */
+  async countTopic(): Promise<string[]> {
+    const world = this.#world
+    const bodies: string[] = []
+    for (const { queueId } of this.#queues) {
+      const names = { consumerGroup: 'audit', topic: TOPIC, queueId }
+      await world.until(`queue ${queueId} can be counted`, async () => {
+        const read = await readStrictly({ world, names })
+        bodies.push(...(read ?? []))
+        return read !== null
+      })
+    }
+    return bodies
+  }
+
+  #startCalculating(consumerGroup: string, read: typeof count): void {
+    const consumed = this.#checker.reader(consumerGroup)
+    const gate = this.#gate()
+    for (const { queueId } of this.#queues) {
+      const dice = this.#dice.fork(`${consumerGroup}${queueId}`)
+      const names = { consumerGroup, topic: TOPIC, queueId }
+      const world = this.#world
+      world.background(read({ world, dice, names, consumed, awake: () => gate.pass() }))
+    }
   }
 
   #gate(): Gate {

@@ -1,3 +1,4 @@
+import type { ForkOffsets } from '../../../src/protocol/index.ts'
 import type { Dice } from '../dice.ts'
 
 export const FORKS = ['takeover', 'restore', 'recreate'] as const
@@ -17,19 +18,24 @@ export interface ForkPlan {
   readonly latencyMs: number
   /** Mean time between two sends. */
   readonly sendPauseMs: number
+  /** The operator's choice at each takeover and restore. */
+  readonly offsets: ForkOffsets
 }
 
 const FORKS_MAX = 3
 
 /** Generates a plan with forks of the specified kinds. */
 export function drawForkPlan(dice: Dice, kinds: readonly ForkKind[]): ForkPlan {
+  const forks = Array.from({ length: 1 + dice.below(FORKS_MAX) }, () => dice.pick(kinds))
   return {
-    forks: Array.from({ length: 1 + dice.below(FORKS_MAX) }, () => dice.pick(kinds)),
+    forks,
     members: dice.chance(0.5) ? 3 : 1,
     queues: 1 + dice.below(3),
     hasWitness: dice.chance(0.4),
     hasFaults: dice.chance(0.5),
     latencyMs: dice.skewed(0.05, 10),
-    sendPauseMs: dice.skewed(40, 400)
+    sendPauseMs: dice.skewed(40, 400),
+    // A deletion removes the committed offsets on which dense offsets rely.
+    offsets: !forks.includes('recreate') && dice.chance(0.3) ? 'dense' : 'leap'
   }
 }

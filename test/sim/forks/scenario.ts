@@ -76,7 +76,10 @@ export class Scenario {
     await this.#clients.suspendProducer()
     this.#clients.resumeReaders()
     await this.#world.replicated()
-    await this.#checker.verify(() => this.#clients.readTopic())
+    await this.#checker.verify(
+      () => this.#clients.readTopic(),
+      () => this.#clients.countTopic()
+    )
     this.#clients.resumeProducer()
   }
 
@@ -112,7 +115,14 @@ export class Scenario {
       () => world.running.get(slave)?.store.raft.status().leaderId === null
     )
     if (!keepsRunning) this.#checker.forked('takeover')
-    await world.mqadmin('siteTakeOver', '-b', world.addressOf(slave), '-y')
+    await world.mqadmin(
+      'siteTakeOver',
+      '-b',
+      world.addressOf(slave),
+      '-o',
+      world.plan.offsets,
+      '-y'
+    )
     if (keepsRunning) this.#checker.forked('takeover')
     await this.#workAfterFork()
     if (!keepsRunning && this.#dice.chance(0.3))
@@ -162,6 +172,7 @@ export class Scenario {
       directory: STORE,
       selfId: bootstrapMember!.name,
       raftAddress: `${bootstrapMember!.ip}:${RAFT_PORT}`,
+      offsets: world.plan.offsets,
       openState: directory => world.openState(process, directory),
       progress() {}
     })
