@@ -26,7 +26,7 @@ t.test('a client reports the lost broker and the new leader, but no error', asyn
   mq.on('leaderChanged', event => leaders.add(event))
   mq.on('connected', ({ address }) => connected.add(address))
   const stop = mq.on('rebalanced', event => rebalanced.add(event))
-  await mq.consume('Watched', { group: 'watching' }, () => {})
+  await mq.consume('Watched', { group: 'watching', orderly: true }, () => {})
   await mq.send('Watched', 1)
   await until(() => rebalanced.items.some(({ added }) => added[0]?.topic === 'Watched'))
   t.match(rebalanced.items[0], { group: 'watching', removed: [] })

@@ -65,19 +65,20 @@ t.test('a consumer whose broker stays down calls onError once', async t => {
     logger,
     onError: ({ message }) => errors.push(message)
   })
-  const pulls = (): number => logger.messages('debug').filter(line => /A pull/.test(line)).length
+  const failures = (): number =>
+    logger.messages('debug').filter(line => /cannot be received/.test(line)).length
   const consumer = await mq.consume('Gone', { group: 'left' }, () => {})
   await consumer.commit()
   await cluster.kill(broker)
-  await until(() => pulls() >= 8)
+  await until(() => failures() >= 2)
   t.strictSame(errors, [])
   // A change of the route begins the wait anew.
   await until(() => {
     if (errors.length === 0) nowMs += 500
     return errors.length > 0
   })
-  const before = pulls()
-  await until(() => pulls() >= before + 4)
+  const before = failures()
+  await until(() => failures() >= before + 2)
   t.strictSame(errors.slice(1), [])
   // The retry queue may have appeared after the commit. `close` retries its own commit until a
   // timeout.

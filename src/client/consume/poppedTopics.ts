@@ -74,8 +74,8 @@ export class PoppedTopics {
     const queried = options.liteTopics === null ? this.#query(topic, brokerNames) : 'ordered'
     // If there is no order to preserve, the response can take effect at the next rebalance.
     const mode = known ?? (await queried)
-    const isWanted = !this.#isEnded && subscriptions.has(topic)
-    this.#syncLoops(topic, isWanted ? (mode ?? 'pull') : 'pull', brokerNames)
+    const isSubscribed = !this.#isEnded && subscriptions.has(topic)
+    this.#syncLoops(topic, isSubscribed ? (mode ?? 'pull') : 'pull', brokerNames)
     return mode === null ? null : mode !== 'pull'
   }
 
@@ -101,15 +101,15 @@ export class PoppedTopics {
   #syncLoops(topic: string, mode: Mode, brokerNames: readonly string[]): void {
     const { mode: before = mode, byBroker = new Map<string, ReceiveLoop>() } =
       this.#loops.get(topic) ?? {}
-    const wanted = mode === 'pull' ? [] : brokerNames
+    const popped = mode === 'pull' ? [] : brokerNames
     for (const [brokerName, loop] of byBroker) {
-      if (before === mode && wanted.includes(brokerName)) continue
+      if (before === mode && popped.includes(brokerName)) continue
       byBroker.delete(brokerName)
       const ending: Promise<void> = loop.end().then(() => void this.#ending.delete(ending))
       this.#ending.add(ending)
     }
     const { keys, leases } = this.#services
-    for (const brokerName of wanted.filter(name => !byBroker.has(name))) {
+    for (const brokerName of popped.filter(name => !byBroker.has(name))) {
       const target = { topic, brokerName }
       const loop =
         mode === 'ordered'

@@ -89,6 +89,8 @@ class Stage {
         compacted: new Set(),
         visibility: createTables().visibility,
         topicEpochs: { isUsed: false },
+        values: () => new Map(),
+        topicsOf: () => [],
         consumerOffset: () => -1
       },
       raft: { timeMs: () => this.clock.wallMs(), leaderId: 'n1' },

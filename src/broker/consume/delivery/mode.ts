@@ -85,6 +85,7 @@ export interface Capabilities {
   /** Without it, the client sends a copy to the retry topic. */
   readonly resends?: Resends
   readonly gatewayLeases?: GatewayLeases
+  readonly workerLeases?: WorkerLeases
   readonly keyOrder?: KeyOrder
   readonly subQueues?: SubQueues
 }
@@ -109,6 +110,19 @@ export interface GatewayLeases {
   gateways(): Iterable<number>
   /** Immediately redelivers the messages that a dead gateway holds. */
   release(gateway: number): void
+}
+
+/** A worker's lease ends in the entry that stores the message's retry or dead letter. */
+export interface WorkerLeases {
+  leasesIn(term: LeaderTerm): TermLeases
+}
+
+export interface TermLeases {
+  /** Returns the acknowledgements that end a lease; none if it has ended. */
+  located(lease: PopAck): PopAck[]
+  /** Makes other readers of the leases wait for an entry that ends some of them. */
+  track<T>(entry: Promise<T>): Promise<T>
+  acknowledge(lease: PopAck): Promise<void>
 }
 
 /** Messages are tracked by key, across queues. Such a group needs no retry queues. */

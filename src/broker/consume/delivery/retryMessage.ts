@@ -76,7 +76,8 @@ export function requeuedMessage(
   setOrigin(properties, message, poppedTopicOf(topic, group))
   if (failure !== null) setFailure(properties, failure, false)
   if (mayExpire(store, message, group)) setFirstPosition(properties, message)
-  return retried(stored, groupRetryTopic(group), properties, failures, storeHost)
+  const total = earlierFailures(message) + failures
+  return retried(stored, groupRetryTopic(group), properties, total, storeHost)
 }
 
 function setOrigin(properties: Map<string, string>, message: StoredMessage, topic: string): void {

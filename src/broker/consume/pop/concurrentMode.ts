@@ -53,6 +53,7 @@ const CHANGES_FACTOR = 2
  */
 export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<ConsumeContext> {
   readonly gatewayLeases = this
+  readonly workerLeases = { leasesIn: (term: LeaderTerm): InFlight => term.get(InFlight) }
   /** Limits the batches in flight. */
   readonly #limit: FairLimit
   readonly #pullRetries: PullRetries

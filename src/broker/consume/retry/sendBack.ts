@@ -49,8 +49,8 @@ import {
 } from '../../produce/validation/index.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
+import type { TermLeases } from '../delivery/mode.ts'
 import { mayExpire, setFirstPosition } from '../delivery/retryMessage.ts'
-import { InFlight } from '../pop/index.ts'
 import { RepeatedRequests } from './repeatedRequests.ts'
 
 /** The copy counts one more failure, which must fit into its 32-bit field. */
@@ -155,10 +155,14 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
         : term.get(RepeatedRequests).once(groupName, header.attemptId, run))
       if (back.lease === null || result.code !== ResponseCode.SUCCESS) return result
       // The message needed no copy, or a renewal has moved it to another batch meanwhile.
-      await term.get(InFlight).acknowledge(back.lease)
+      await leasesIn(broker, term).acknowledge(back.lease)
       return responseTo(request, { acknowledged: true })
     }
   }
+}
+
+function leasesIn({ modes }: ConsumeContext, term: LeaderTerm): TermLeases {
+  return modes.all.flatMap(mode => mode.workerLeases ?? [])[0]!.leasesIn(term)
 }
 
 function leaseOf(header: RequestOf<'CONSUMER_SEND_MSG_BACK'>['header']): PopAck | null {
@@ -252,7 +256,7 @@ async function putBack(
   const { address, port } = message.bornHost
   const head = { ...message, reconsumeTimes: message.reconsumeTimes + (back.isDeferred ? 0 : 1) }
   const input = validator.copiedInput(target, head, encodeHost(address, port), message.body)
-  const inFlight = back.lease && term.get(InFlight)
+  const inFlight = back.lease && leasesIn(broker, term)
   const acks = back.lease && inFlight!.located(back.lease)
   // It was requeued when its lease ended, or by this request under an earlier leader.
   if (acks?.length === 0) return response(ResponseCode.SUCCESS)

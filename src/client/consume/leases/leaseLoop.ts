@@ -7,6 +7,7 @@ import {
   pop,
   popNotification
 } from '../../read/pop.ts'
+import { type ReceiveTrace, traceReceive } from '../../trace/telemetry.ts'
 import type { ConsumerGroup } from '../group.ts'
 import { INVISIBLE_MS } from '../keyed/heldMessages.ts'
 import { MESSAGES_MAX, ReceiveLoop, WAIT_MS } from '../keyed/receiveLoop.ts'
@@ -21,6 +22,7 @@ export class LeaseLoop extends ReceiveLoop {
   readonly #service: LeaseService
   /** False for a plain pop by priority, whose retries are pulled. */
   readonly #leases: boolean
+  readonly #trace: ReceiveTrace
   #subscription: Subscription
   /** The pop whose response is missing. The broker resends its messages for the same id. */
   #attempt: { readonly attemptId: string; readonly size: number } | null = null
@@ -32,6 +34,11 @@ export class LeaseLoop extends ReceiveLoop {
     super(group, target)
     this.#service = service
     this.#leases = leases
+    const { namespace } = group.instance
+    this.#trace = {
+      group: namespace.plain(group.options.group),
+      topic: namespace.plain(target.topic)
+    }
     this.#subscription = group.subscriptions.get(target.topic)!
   }
 
@@ -88,7 +95,8 @@ export class LeaseLoop extends ReceiveLoop {
     let messages: PoppedMessage[] = []
     service.reserve(reserved)
     try {
-      messages = await this.#polling(waitMs, this.#pop(size, { attemptId, waitMs, isRepeated }))
+      const receive = () => this.#pop(size, { attemptId, waitMs, isRepeated })
+      messages = await this.#polling(waitMs, traceReceive(this.#trace, receive))
       this.#attempt = null
       this.#isBusy = messages.length > 0
       this.succeeded()
