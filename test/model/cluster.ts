@@ -45,6 +45,8 @@ export class ModelCluster {
   readonly #workers: Machine
   readonly #running = new Map<Machine, Broker>()
   readonly #fail: (text: string) => void
+  /** Adds a machine with the last byte of its address. */
+  readonly addMachine: (name: string, host: number) => Machine
   #skippedMs = 0
 
   constructor(layout: Layout, dice: Dice, fail: (text: string) => void) {
@@ -66,6 +68,7 @@ export class ModelCluster {
     }
     this.#members = Array.from({ length: members }, (_, at) => machine(`n${at}`, 10 + at))
     this.#second = hasTwoGroups ? [machine('second', 15)] : []
+    this.addMachine = machine
     this.#nameServer = machine('ns', 20)
     this.#workers = machine('workers', 31)
     this.platform = this.#spawn(machine('client', 30)).platform
@@ -106,8 +109,21 @@ export class ModelCluster {
 
   /** Kills the consumers' process if there is one, and returns the platform of a new one. */
   respawnWorkers(): Platform {
-    this.#workers.kill()
-    return this.#spawn(this.#workers).platform
+    return this.respawn(this.#workers)
+  }
+
+  /** Like `respawnWorkers`, for an added machine. */
+  respawn(machine: Machine): Platform {
+    machine.kill()
+    return this.#spawn(machine).platform
+  }
+
+  /** Makes the brokers' disks hang for a time. */
+  stallDisks(ms: number): void {
+    for (const machine of this.#members) machine.hangSyncs()
+    void this.scheduler.delay(ms).then(() => {
+      for (const machine of this.#members) machine.resumeSyncs()
+    })
   }
 
   /** Advances the wall clocks and the log time at once, as `advance` of a test cluster does. */

@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { Admin, type SendResult } from '../../src/client/index.ts'
 import { CLUSTER, NAME_SERVER, SEGMENT_BYTES } from './cluster.ts'
 import { check, command, groupAt, index, pick, topicAt } from './command.ts'
+import { JOB_TOPICS, type JobTopic, TROUBLES } from './handlers.ts'
 import { allowRepeats, type Group, type Message, precedes, type Topic } from './model.ts'
 import type { World } from './world.ts'
 
@@ -35,6 +36,19 @@ export const killConsumers = command(1, { afterMs: fc.nat(10) }, async (world, {
   await world.pause(afterMs)
   await world.killConsumers()
 })
+
+/** Starts jobs whose handlers take long, hang or crash, while the following commands run. */
+export const troubledJobs = command(
+  1,
+  {
+    topic: fc.constantFrom(...(Object.keys(JOB_TOPICS) as JobTopic[])),
+    troubles: fc.array(fc.constantFrom(...TROUBLES), { minLength: 1, maxLength: 3 })
+  },
+  async (world, { topic, troubles }) => {
+    await world.settle()
+    await world.handlers.begin(topic, troubles)
+  }
+)
 
 /** Compares a group's dead letters with the model, and resends them. */
 export const resend = command(2, { group: index }, async (world, args) => {

@@ -67,8 +67,11 @@ export async function shrink(seed: number): Promise<Scenario> {
   return counterexample?.[0] ?? scenarioOf(seed)
 }
 
-/** Runs a scenario against the cluster and the model. */
-export async function run(scenario: Scenario): Promise<Outcome> {
+/** Runs a scenario against the cluster and the model. `script` runs after its steps. */
+export async function run(
+  scenario: Scenario,
+  script?: (world: World) => Promise<void>
+): Promise<Outcome> {
   let violation: string | null = null
   let world: World | undefined
   const fail = (error: unknown): void => {
@@ -84,6 +87,7 @@ export async function run(scenario: Scenario): Promise<Outcome> {
       log.add('STEP', name, JSON.stringify(args))
       await (COMMANDS[name] as Command<unknown>).run(world, args)
     }
+    await script?.(world)
     log.add('STEP', 'end', '')
     await drain(world)
     scheduler.stop()

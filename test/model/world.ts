@@ -4,6 +4,7 @@ import type { Platform } from '../../src/platform/index.ts'
 import { Chains } from './chains.ts'
 import { CLUSTER, type ModelCluster, NAME_SERVER } from './cluster.ts'
 import { Drafts } from './drafts.ts'
+import { Handlers } from './handlers.ts'
 import { type Group, type Kind, overlapRestart, RETRIES, TICK_PERIOD_MS, Topic } from './model.ts'
 
 /** Sharding keys, lite topics, and keys of compacted values. */
@@ -49,6 +50,7 @@ export class World {
   readonly chains: Chains
   readonly drafts: Drafts
   hasRestarted: boolean = false
+  readonly handlers: Handlers
   /** Times at which the cluster was settled. No message entered a queue around them. */
   readonly settledMs: number[] = []
   /** How often each case was reached. */
@@ -71,6 +73,7 @@ export class World {
     this.topics = kinds.map(kind => new Topic(kind))
     this.chains = new Chains(this, fail)
     this.drafts = new Drafts(this, fail)
+    this.handlers = new Handlers(this, fail)
     this.#fail = fail
   }
 
@@ -100,6 +103,11 @@ export class World {
   /** Whether a restart is under way, so that requests may be repeated. */
   get isDisturbed(): boolean {
     return this.#restart !== null
+  }
+
+  /** Resolves when no restart is under way. */
+  async untilUndisturbed(): Promise<void> {
+    while (this.#restart !== null) await this.#restart
   }
 
   /** Returns whether a request failed because the only broker is down, and its routes are gone. */
@@ -287,7 +295,7 @@ export class World {
       for (const { name, nextMs } of topic.jobs.values())
         if (isNear(nextMs) || isNear(nextMs - TICK_PERIOD_MS)) return `${name} ticks`
     }
-    return this.chains.busy ?? this.drafts.busy
+    return this.chains.busy ?? this.drafts.busy ?? this.handlers.busy
   }
 
   async #runOn(workers: Client | null): Promise<void> {
