@@ -734,7 +734,8 @@ t.test('a reset of offsets holds for pops, whether their clients are online or n
 t.test("an offset that is set during a pop's scan is not missed", async t => {
   const store = { onApplied: () => {} }
   const holds = new PopHolds({ platform: { clock }, store } as never, null as never, () => {})
-  const pop = { topic: 'W', group: 'G', queueId: -1 } as PopRequest
+  const retryTopics: readonly string[] = ['%RETRY%G_W']
+  const pop = { topic: 'W', group: 'G', queueId: -1, retryTopics } as PopRequest
   const set = async (topic: string, group: string): Promise<boolean> => {
     const { missed } = await holds.scanning(pop, async () => holds.offsetSet(topic, group, 0))
     return missed
