@@ -81,6 +81,7 @@ export class Handlers {
     const { cluster } = this.#world
     this.#machine ??= cluster.addMachine('jobs', 32)
     const worker = await connect(NAME_SERVER, {
+      ...cluster.credentials,
       platform: cluster.respawn(this.#machine),
       logger: cluster.log.of('jobs', () => false)
     })

@@ -7,7 +7,7 @@ import { check } from './command.ts'
 import { run, type Step } from './run.ts'
 import type { World } from './world.ts'
 
-const EMPTY = { timing: 1, members: 1, kinds: [], steps: [] }
+const EMPTY = { timing: 1, members: 1, hasTwoGroups: false, hasQuota: false, kinds: [], steps: [] }
 
 async function violationOf(script: (world: World) => Promise<void>): Promise<string | null> {
   return (await run(EMPTY, script)).violation
