@@ -25,6 +25,9 @@
 #                                       Qpid JMS also send and receive through a restart; Paho's test clients cannot reconnect
 #   scripts/test/interop.sh --streams   a word count with RocketMQ Streams 1.1.0, with a restart in between: test/interop/streams;
 #                                       needs a JDK and Maven, takes two minutes
+#   scripts/test/interop.sh --readers [flink|spark|rust ...]
+#                                       the connectors of Flink and Spark, and rocketmq-client-rust, through a failover, a restore and
+#                                       a recreated topic: test/interop/readers; needs Maven, Git and a JDK 8 in JAVA8_HOME, or Cargo
 #   scripts/test/interop.sh --suite 4.9.7|5.3.3 [CLASS ...]
 #                                       RocketMQ's own integration tests: test/interop/suite; needs a JDK and Maven, takes ten minutes
 #   scripts/test/interop.sh [--group G] [--client java-4.9.8|java-5.3.3|go|all] [more options of the kit]
@@ -38,6 +41,10 @@
 set -eu
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
+if [ "${1:-}" = --readers ]; then
+  scripts/build.sh --all
+  exec node build/test/interop/readers/main.js "${@:2}"
+fi
 if [ "${1:-}" = --restart ]; then
   shift
   case "${1:-}" in
