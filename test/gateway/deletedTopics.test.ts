@@ -37,6 +37,7 @@ t.test('MQTT, JMS and gRPC clients get all messages of a recreated topic', async
     await next(receiver, 'receiver_open')
   }
 
+  await cluster.leader().groups.ensure('G')
   const rpc = new RpcClient(proxy.port, 'one')
   t.teardown(() => rpc.close())
   const receive = async (): Promise<void> => {
