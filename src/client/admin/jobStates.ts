@@ -14,9 +14,9 @@ import { type DetailedState, trackedStateOf } from './trackedStates.ts'
 /**
  * `waiting`: in its queue, and its handler has not begun. `retrying`: it failed and
  * waits for the next attempt. `dead`: it is a dead letter, or blocks its key until an operator
- * acts. `cancelled`: also a skipped message or retry, a discarded dead letter or a rolled back transaction.
- * `filtered`: the group's subscription or start position excludes it. `unknown`: the brokers cannot know, as for a
- * broadcasting group.
+ * acts. `cancelled`: also a skipped message or retry, a discarded dead letter or a rolled back
+ * transaction. `filtered`: the group's subscription or start position excludes it. `unknown`: the
+ * brokers cannot know, as for a broadcasting group.
  */
 export type JobState =
   | 'dead'

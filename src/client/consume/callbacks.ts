@@ -16,7 +16,7 @@ import { readMessages } from '../message/received.ts'
 import { DeadLetter } from './failures.ts'
 import type { ConsumerGroup } from './group.ts'
 import type { KeyBatch } from './keyed/keyBatch.ts'
-import { callListener } from './listenerCall.ts'
+import { callListener } from './callListener.ts'
 import { consumerStatusBody, pushRunningInfo, runningInfoBody } from './runningInfo.ts'
 
 export interface BrokerRequestHooks {

@@ -28,8 +28,8 @@ export interface PushConsumerOptions extends ClientOptions {
   byPriority?: boolean
   /**
    * Set by `Client.consume`: without `orderly`, the topic determines the order, and unordered
-   * messages are leased; and retries stay in the broker group of their message, which has the record
-   * of its completion.
+   * messages are leased; and retries stay in the broker group of their message, which has the
+   * record of its completion.
    *
    * @internal
    */

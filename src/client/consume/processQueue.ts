@@ -177,8 +177,8 @@ export class ProcessQueue {
   }
 
   /**
-   * Drops a message that has not begun, even if a pull returns it later. Returns the offset that may be
-   * committed now; null if it is unchanged.
+   * Drops a message that has not begun, even if a pull returns it later. Returns the offset that
+   * may be committed now; null if it is unchanged.
    */
   revoke(offset: number): number | null {
     this.#revoked ??= new Set()

@@ -166,8 +166,8 @@ export class PushConsumer {
   }
 
   /**
-   * The queues assigned to this client. Excludes topics whose messages it leases, or consumes by key,
-   * lite topic or priority.
+   * The queues assigned to this client. Excludes topics whose messages it leases, or consumes by
+   * key, lite topic or priority.
    */
   get assignment(): readonly MessageQueue[] {
     const { instance, queues } = this.#group

@@ -82,8 +82,8 @@ export async function sendBack(
 
 /**
  * Lets the broker copy a message to the retry topic (36); if that fails, the client sends the copy
- * itself. The client also does so if the copy needs data that RocketMQ brokers would not add: a delay
- * time, or the reason for a dead letter.
+ * itself. The client also does so if the copy needs data that RocketMQ brokers would not add: a
+ * delay time, or the reason for a dead letter.
  */
 async function sendBackOrCopy(
   group: ConsumerGroup,
@@ -120,7 +120,9 @@ export async function deadLetter(
   return outcome !== null
 }
 
-/** Defers a message that is waiting for its turn to the broker. This does not count as a delivery. */
+/**
+ * Defers a message that is waiting for its turn to the broker. This does not count as a delivery.
+ */
 export async function deferMessage(
   group: ConsumerGroup,
   sender: Sender,

@@ -87,7 +87,8 @@ export class Completer {
 
   /**
    * Pauses after an error of a rate quota, for longer with each `attempt` from 0. Resolves to
-   * whether the work is worth repeating: it is not after other errors, or once `context` is aborted.
+   * whether the work is worth repeating: it is not after other errors, or once `context` is
+   * aborted.
    */
   async awaitQuota(error: unknown, attempt: number, context: ConsumeContext): Promise<boolean> {
     if (!isThrottled(error) && !isThrottled((error as Error | null)?.cause)) return false

@@ -2,7 +2,9 @@ import { readInt, readLong } from './decimal.ts'
 import { names } from './names.ts'
 import { SendHeader } from './sendHeader.ts'
 
-/** Header of SEND_JOB and SEND_UNIQUE: that of a send, and a job's options. Absent ones are null. */
+/**
+ * Header of SEND_JOB and SEND_UNIQUE: that of a send, and a job's options. Absent ones are null.
+ */
 export class JobHeader extends SendHeader {
   priority: number | null = null
   deduplicationKey: string | null = null

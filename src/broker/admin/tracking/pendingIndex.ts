@@ -52,7 +52,9 @@ export class PendingIndex {
   /** By log position. */
   #known = new Map<number, Pending>()
 
-  /** Inspects the first `perSource` timer messages from `from` on, and as many of each delay level. */
+  /**
+   * Inspects the first `perSource` timer messages from `from` on, and as many of each delay level.
+   */
   async scan(
     broker: Pick<CoreContext, 'store' | 'platform'>,
     perSource: number,

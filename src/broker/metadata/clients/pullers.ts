@@ -29,8 +29,8 @@ export function hasForeignPullers(
 }
 
 /**
- * Tells our clients in a group to drop prefetched messages that have not begun (`revoke`), or to end
- * their pauses (`retryNow`). Nothing waits for them.
+ * Tells our clients in a group to drop prefetched messages that have not begun (`revoke`), or to
+ * end their pauses (`retryNow`). Nothing waits for them.
  */
 export function changePrefetched(
   { consumers, config }: Pick<MetadataContext, 'consumers' | 'config'>,

@@ -144,7 +144,9 @@ export class JobSends {
     })
   }
 
-  /** Stores a message after its marker; call it within `serially`. Resolves with its outcome known. */
+  /**
+   * Stores a message after its marker; call it within `serially`. Resolves with its outcome known.
+   */
   async storeMarked(
     term: LeaderTerm,
     name: string,

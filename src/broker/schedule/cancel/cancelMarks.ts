@@ -80,9 +80,9 @@ export class TooManyMarksError extends Error {
  *
  * No member delivers a message once it has applied its mark. A cancellation is certain if the log
  * shows after the mark that no group has begun the message, as it does for leases and keys. It does
- * not for consumers that pull: they prefetch, also from followers, and commit later. For those, each
- * member tracks in memory how far it has delivered each queue: a cancellation is also certain if
- * all have tracked since the message was stored and have not reached it.
+ * not for consumers that pull: they prefetch, also from followers, and commit later. For those,
+ * each member tracks in memory how far it has delivered each queue: a cancellation is also certain
+ * if all have tracked since the message was stored and have not reached it.
  */
 export class CancelMarks {
   readonly #broker: ScheduleContext

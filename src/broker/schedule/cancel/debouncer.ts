@@ -152,7 +152,9 @@ export class Debouncer {
     })
   }
 
-  /** Returns whether a group finishes the copy before it begins a later one of its key and queue. */
+  /**
+   * Returns whether a group finishes the copy before it begins a later one of its key and queue.
+   */
   #orders(group: string, { stored }: Copy): boolean {
     const { tables, raft } = this.#broker.store
     if (this.#deliveries.forGroup(stored.topic, group).keyOrder !== undefined)
@@ -160,7 +162,9 @@ export class Debouncer {
     return tables.lockOwner(group, stored, raft.timeMs()) !== null
   }
 
-  /** Resolves to the copies to hide; none if the quota for marks is used up, which it has logged. */
+  /**
+   * Resolves to the copies to hide; none if the quota for marks is used up, which it has logged.
+   */
   async #admitted(copies: readonly Copy[]): Promise<Copy[]> {
     const { tables } = this.#broker.store
     const visible = copies.filter(copy => hiddenReason(tables, subjectOf(copy.stored)) === null)

@@ -3,7 +3,9 @@ import { type Lease, PopLeases } from '../../pop/popLeases.ts'
 import { Sleeper, waitAtMost } from '../../sleeper.ts'
 import type { ConsumerGroup } from '../group.ts'
 
-/** Invisible time of popped messages, ms. After it, those of a dead consumer go to other members. */
+/**
+ * Invisible time of popped messages, ms. After it, those of a dead consumer go to other members.
+ */
 export const INVISIBLE_MS = 30_000
 /** Interval at which leases are renewed, ms. */
 const RENEWAL_MS = 5_000

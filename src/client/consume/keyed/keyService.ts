@@ -5,7 +5,8 @@ import type { PopDelivery } from '../../pop/ackBatcher.ts'
 import type { LeaseHolder } from '../../pop/popLeases.ts'
 import type { PoppedMessage } from '../../read/pop.ts'
 import type { ConsumerGroup } from '../group.ts'
-import { callListener, type ListenerCall, SUSPEND_DEFAULT_MS } from '../listenerCall.ts'
+import { callListener } from '../callListener.ts'
+import { type ListenerCall, SUSPEND_DEFAULT_MS } from '../listenerCall.ts'
 import type { RateLimit } from '../rateLimit.ts'
 import { deadLetter, levelDelayMs } from '../sendBack.ts'
 import type { Slots } from '../slots.ts'
@@ -16,7 +17,8 @@ import { type KeyBatch, keyBatchesOf } from './keyBatch.ts'
 const NO_RESPONSE_PAUSE_MS = 1_000
 
 /**
- * Processes messages that were popped in order: sequentially within a key or lite topic, and concurrently across them.
+ * Processes messages that were popped in order: sequentially within a key or lite topic, and
+ * concurrently across them.
  *
  *   popped ──▶ key batch ──▶ listener ── done ──▶ acknowledged, next message of the batch
  *                               └─ failed ──▶ the batch is released, the broker applies the pause

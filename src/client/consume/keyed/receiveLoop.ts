@@ -9,8 +9,8 @@ import type { ConsumerGroup } from '../group.ts'
 /** Maximum number of messages in a pop that is not a bulk pop. */
 export const MESSAGES_MAX = 32
 /**
- * Long polling timeout, ms. `close` waits for the response, because messages that are delivered to a
- * closed connection would stall, and then count as failed.
+ * Long polling timeout, ms. `close` waits for the response, because messages that are delivered to
+ * a closed connection would stall, and then count as failed.
  */
 export const WAIT_MS = 1_000
 /** Backoff after a transient failure, and after any other failure, ms. */

@@ -8,7 +8,7 @@ import type { PoppedMessage } from '../../read/pop.ts'
 import type { Sender } from '../../send/sender.ts'
 import type { ConsumerGroup } from '../group.ts'
 import { ACK_WITHIN_MS, HeldMessages, INVISIBLE_MS, renewalMs } from '../keyed/heldMessages.ts'
-import { callListener } from '../listenerCall.ts'
+import { callListener } from '../callListener.ts'
 import { deferMessage, type Retry, type SentBack, sendBack } from '../sendBack.ts'
 import type { Slots } from '../slots.ts'
 
@@ -48,7 +48,7 @@ class Job implements LeaseHolder {
  * Processes leased messages, each on its own.
  *
  *   leased ──▶ listener ── done ──▶ acknowledged
- *      │           └─ failed ──▶ sent back: a retry or a dead letter, in the entry that ends the lease
+ *      │           └─ failed ──▶ sent back: a retry or dead letter, in the entry that ends the lease
  *      └─ its key is throttled ──▶ deferred, which does not count as an attempt
  *
  * A worker that dies fails all its jobs. So that one job cannot use up the retries of the others

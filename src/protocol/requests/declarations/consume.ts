@@ -48,9 +48,9 @@ export const consumeRequests = {
   PULL_MESSAGE: define(11, ['member', 'pulls', 'claimsNothing'], pull),
   LITE_PULL_MESSAGE: define(361, ['member', 'pulls', 'claimsNothing'], pull),
   /**
-   * With `leases`, the pop is that of a worker: it also reads %RETRY%group, and skips the queues that
-   * other members pull. Its first pop (`joins`) fixes where a new group starts, and its last one
-   * (`leaves`) ends its long polls. `isRepeated` asks for the messages of a lost response.
+   * With `leases`, the pop is that of a worker: it also reads %RETRY%group, and skips the queues
+   * that other members pull. Its first pop (`joins`) fixes where a new group starts, and its last
+   * one (`leaves`) ends its long polls. `isRepeated` asks for the messages of a lost response.
    */
   POP_MESSAGE: define(200_050, ['leader', 'polls'], {
     fields: { ...queuePoll, maxMsgNums: int, invisibleTime: long, initMode: int },
@@ -117,10 +117,11 @@ export const consumeRequests = {
     }
   ),
   /**
-   * `held` is true if the message blocks its key instead of becoming a dead letter. Requests with the
-   * same `attemptId` store one copy. `delayMs` replaces the delay level, and with `isDeferred` the
-   * delivery does not count. With `leasedFrom`, the topic of the handle in `extraInfo`, the entry of
-   * the copy also ends the lease (`acknowledged`), and nothing is stored if that has ended.
+   * `held` is true if the message blocks its key instead of becoming a dead letter. Requests with
+   * the same `attemptId` store one copy. `delayMs` replaces the delay level, and with `isDeferred`
+   * the delivery does not count. With `leasedFrom`, the topic of the handle in `extraInfo`, the
+   * entry of the copy also ends the lease (`acknowledged`), and nothing is stored if that has
+   * ended.
    */
   CONSUMER_SEND_MSG_BACK: define(36, ['leader', 'writes', 'countsAsRead'], {
     fields: {

@@ -52,7 +52,8 @@ export const jobRequests = {
    * Completes the message at the log position `offset` for a group, and stores the messages of the
    * body (a batch) in the same entry. Their `topics` and `queueIds` (-1: any) are separated by `;`.
    * The response has the `attemptId` and the space-separated `messageIds` of the first completion.
-   * `digest` tells messages with one id apart. Missing topics are created only with `newTopicQueues`.
+   * `digest` tells messages with one id apart. Missing topics are created only with
+   * `newTopicQueues`.
    */
   COMPLETE_MESSAGE: define(710_096, ['leader', 'writes', 'repeatable'], {
     fields: {
