@@ -13,10 +13,10 @@ import type { Caller } from '../cluster/caller.ts'
 import { queueKey } from '../cluster/queue.ts'
 import { ClientError } from '../errors.ts'
 import { readMessages } from '../message/received.ts'
+import { callListener } from './callListener.ts'
 import { DeadLetter } from './failures.ts'
 import type { ConsumerGroup } from './group.ts'
 import type { KeyBatch } from './keyed/keyBatch.ts'
-import { callListener } from './callListener.ts'
 import { consumerStatusBody, pushRunningInfo, runningInfoBody } from './runningInfo.ts'
 
 export interface BrokerRequestHooks {
