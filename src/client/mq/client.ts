@@ -546,7 +546,7 @@ export class Client {
       checkNames('a transaction', provided)
       const declared = this.#topics.declare(topic)
       if (declared !== null) await declared
-      return sender.send(value, work, provided)
+      return sender.send(value, work, withQueueSelector(withCompactionKey(topic, provided)))
     }
   }
 
@@ -691,12 +691,12 @@ export class Client {
 /**
  * Adds the choice of a queue by `shardingKey`, as RocketMQ's `SelectMessageQueueByHash` does it.
  */
-function withQueueSelector(options: ValueOptions): SendOptions {
+function withQueueSelector<Options extends ValueOptions>(options: Options): Options {
   const { shardingKey, queue, selectQueue, liteTopic } = options
   if (shardingKey === undefined || (queue ?? selectQueue ?? liteTopic) !== undefined) return options
   const hash = javaHash(shardingKey)
   const selector: SendOptions = { selectQueue: queues => queues[Math.abs(hash % queues.length)]! }
-  return extended(options, selector)
+  return extended(options, selector) as Options
 }
 
 /**

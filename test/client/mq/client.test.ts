@@ -239,6 +239,14 @@ t.test('with one broker', async t => {
     t.strictSame(new Set(await seen.reach(2)), new Set(['first', 'in time']))
   })
 
+  t.test('transactions use the queue of their sharding key, like other sends', async t => {
+    const options = { shardingKey: 'customer-4' }
+    const { queue } = await mq.send('Sharded', 0, options)
+    const send = mq.transactional('Sharded', () => true, { producerGroup: 'sharded' })
+    for (const value of [1, 2, 3])
+      t.strictSame(await send(value, stored => stored.queue, options), queue)
+  })
+
   t.test('a message is delivered when the local work is done, and only then', async t => {
     const got = new Collector<number>()
     const checked: number[] = []
