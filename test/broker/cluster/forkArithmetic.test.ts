@@ -11,8 +11,9 @@ import {
   TOOLS_GROUP,
   TopicStatsTable
 } from '../../../src/protocol/index.ts'
+import { TEXT_VALUES, ValueMap } from '../../../src/store/index.ts'
 import { JavaQueue, litePull, readCounting, seek } from '../../helpers/javaReaders.ts'
-import { TestClient } from '../helpers.ts'
+import { TestClient, until } from '../helpers.ts'
 import { Forking, named } from './forking.ts'
 
 t.setTimeout(300_000)
@@ -200,4 +201,37 @@ t.test('with dense offsets', async t => {
   t.strictSame(await seekAndRead(queueOf(t, site, 'Behind', 'Quiet'), AHEAD), ['one'], 'a seek')
   const beyond = await queueOf(t, site, 'NoOffsets', 'Quiet').pull(AHEAD)
   t.equal(beyond.next, OLD.length, 'any reader beyond the end goes back to the fork')
+})
+
+t.test('a member that has not applied all of a fork yet', async t => {
+  const { site, copy } = await withTail(t)
+  const hold = async (queue: JavaQueue, offset: number) => {
+    const response = queue.pull(offset, 32, PullSysFlag.suspend, 15_000)
+    await until(() => site.broker.holds.size === 1)
+    return { response }
+  }
+  await new TestClient(t, site.broker.address).heartbeat('Behind', { T: {} })
+  const { store } = site.broker
+  const held = await hold(queueOf(t, site, 'Behind'), AHEAD)
+  for (const command of store.tables.denseForks.commandsFor([['T', [OLD.length]]]))
+    await store.execute(command)
+  await site.send('T', ['new'])
+  const moved = { code: ResponseCode.PULL_OFFSET_MOVED, next: OLD.length }
+  t.match(await held.response, moved, 'moves back a pull that it held')
+
+  await site.restore(copy)
+  await new TestClient(t, site.broker.address).heartbeat('G', { T: {} })
+  const alias = site.broker.store.tables.epochs.epochBaseOffset('T') - 2
+  const aliased = await hold(queueOf(t, site), alias)
+  await site.send('T', ['new'])
+  t.strictSame(
+    (await aliased.response).messages.map(({ body }) => String(body)),
+    ['old3', 'old4', 'new'],
+    'recognizes an alias that came before the gap'
+  )
+
+  // The state of a leader that is ready, and has only proposed the ends of its queues.
+  const due = new ValueMap('epochs', TEXT_VALUES).put('due', '{"offsets":"dense"}')
+  await site.broker.store.execute(due)
+  await t.rejects(queueOf(t, site, 'Behind', 'Quiet').commit(AHEAD), /before a restore/)
 })

@@ -17,7 +17,7 @@ interface Bounds {
   maxOffset: number
 }
 
-/** Replaces the aliases in a new pull, and records which ones its response must use. */
+/** Replaces the aliases in a pull, and records which ones its response must use. */
 export function unalias(pull: Pull, store: Store): void {
   const gaps = aliasGaps(store, pull.topic, pull.queueId)
   const offset = gaps.unalias(pull.offset)

@@ -201,10 +201,9 @@ export class PullPath {
     account: string,
     part: QueuePart | null = null
   ): Pull {
-    const { platform, store, offsets } = this.#broker
+    const { platform, offsets } = this.#broker
     const pull = new Pull(header, connection, platform.clock.monotonicMs(), part, account)
     if (pull.isLite) offsets.seekers.pulled(connection, pull.group)
-    if (!store.tables.gaps.isEmpty) unalias(pull, store)
     return pull
   }
 
@@ -217,6 +216,10 @@ export class PullPath {
   }
 
   #run(pull: Pull, first: boolean): void {
+    const { store, quotas } = this.#broker
+    // A member may apply a fork while it holds a pull that comes from a member ahead of it.
+    if (!store.tables.gaps.isEmpty && !pull.isAliased) unalias(pull, store)
+    const checksFork = (first || !store.tables.denseForks.isEmpty) && pull.group !== TOOLS_GROUP
     if (pull.part !== null && this.#static.hasMoved(pull.topic, pull.part)) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'QUEUE_MOVED', pull.offset)
       return
@@ -227,7 +230,6 @@ export class PullPath {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, MEMBER_LAGS, pull.offset)
       return
     }
-    const { quotas } = this.#broker
     const usage = quotas.of(pull.account)
     const overQuota = usage === null ? null : quotas.claim(usage, 'groups', pull.group)
     const rejected = overQuota === null ? this.#checks.check(pull) : quotaResponse(overQuota)
@@ -243,7 +245,7 @@ export class PullPath {
     const reset = this.#broker.resets.find(pull.group, pull.topic, pull.queueId)
     if (reset !== null && this.#isReset(pull, reset)) return
     if (first && !pull.wasSlowed) this.#commit(pull)
-    if (first && pull.group !== TOOLS_GROUP && this.#redirectAfterFork(pull)) return
+    if (checksFork && this.#redirectAfterFork(pull)) return
     if (pull.connection.closed || this.#rejectInGap(pull)) return
     if (pull.connection.bufferedBytes > UNREAD_BYTES_MAX) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)

@@ -21,11 +21,15 @@ export class DenseGroups {
 
   /** Returns the queue's end at the first fork that the group has not passed; else null. */
   forkAhead({ group, topic, queueId }: GroupQueue): number | null {
-    const { tables } = this.#store
-    if (tables.denseForks.isEmpty) return null
+    const { tables, queues } = this.#store
+    const isDue = tables.epochs.due?.offsets === 'dense'
+    if (tables.denseForks.isEmpty && !isDue) return null
     const stored = tables.consumerOffset(group, topic, queueId)
     if (stored < 0) return null
-    return tables.denseForks.endsOf(topic, queueId).find(end => end >= stored) ?? null
+    const ends = tables.denseForks.endsOf(topic, queueId)
+    // The first leader accepts commits before it has applied its record of the ends.
+    if (isDue) ends.push(queues.maxOffset(topic, queueId))
+    return ends.find(end => end >= stored) ?? null
   }
 
   /** Returns the offset to which a group must go back; null if its offset is of this log. */
