@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type Delivery, PushConsumer, topic } from '../../../src/client/index.ts'
+import { type Delivery, PushConsumer, RetryLater, topic } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { mqadmin } from '../../launch/programs.ts'
@@ -39,6 +39,22 @@ t.test('leased jobs', async t => {
     )
     await counted('Long', { waiting: 0, running: 0 })
     t.strictSame(await again.reach(1), [['long', 1]])
+  })
+
+  t.test("a group has its own attempts for another group's dead letter", async t => {
+    await fill('Dead', ['job'])
+    await using _first = await mq.consume('Dead', { group: 'Dead', retries: 0 }, () => {
+      throw new Error('failed')
+    })
+    await counted('Dead', { dead: 1 })
+    const attempts = new Collector<number>()
+    const options = { group: 'Undertaker', retries: 1 }
+    await using _second = await mq.consume('%DLQ%Dead', options, (_job, { attempt }) => {
+      attempts.add(attempt)
+      if (attempts.items.length === 1) throw new RetryLater({ afterMs: 1 })
+    })
+    t.strictSame(await attempts.reach(1), [1])
+    t.strictSame(await attempts.reach(2), [1, 2])
   })
 
   t.test('the cluster clock does not end the lease of a live worker', async t => {

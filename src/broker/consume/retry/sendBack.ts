@@ -50,7 +50,7 @@ import {
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { TermLeases } from '../delivery/mode.ts'
-import { mayExpire, setFirstPosition } from '../delivery/retryMessage.ts'
+import { earlierFailures, mayExpire, setFirstPosition } from '../delivery/retryMessage.ts'
 import { RepeatedRequests } from './repeatedRequests.ts'
 
 /** The copy counts one more failure, which must fit into its 32-bit field. */
@@ -130,11 +130,12 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
       const requested =
         request.version >= Version.V3_4_9 ? (header.maxReconsumeTimes ?? null) : null
       const retried = Math.min(header.reconsumeTimes ?? 0, RECONSUME_TIMES_MAX)
+      // A pulling consumer continues the count of another group's dead letter, as with RocketMQ.
+      const stored = header.extraInfo ? earlierFailures(message) : message.reconsumeTimes
       const back: SendBack = {
         group,
         bytes,
-        message:
-          retried > message.reconsumeTimes ? { ...message, reconsumeTimes: retried } : message,
+        message: { ...message, reconsumeTimes: Math.max(retried, stored) },
         delayLevel,
         delayMs: broker.config.values.timerWheelEnable ? (header.delayMs ?? null) : null,
         isDeferred: header.isDeferred === true,

@@ -1,5 +1,5 @@
 import { type Link, LinkedSet } from '../../../platform/index.ts'
-import { boundedFailure, LEASE_LOST, RETRY_REASON } from '../../../protocol/index.ts'
+import { boundedFailure, DLQ_PREFIX, LEASE_LOST, RETRY_REASON } from '../../../protocol/index.ts'
 import type { MessageQueue } from '../../cluster/queue.ts'
 import { ITSELF } from '../../cluster/requester.ts'
 import { accepts } from '../../message/subscription.ts'
@@ -84,6 +84,8 @@ export class LeaseService extends HeldMessages<Job> {
     const jobs = messages.map((message, at) => {
       const job = new Job(message)
       const { topic, brokerName } = message.queue
+      // A dead letter has the count of another group.
+      if (topic.startsWith(DLQ_PREFIX)) Object.assign(message, { reconsumeTimes: 0 })
       const delivery = { user: ITSELF, group, topic, brokerName, handle: message.handle }
       job.lease = this.leases.hold(delivery, INVISIBLE_MS, job)
       job.hasPermit = permits === null || at < permits
