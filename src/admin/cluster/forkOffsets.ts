@@ -56,7 +56,7 @@ export async function offsetsChoice(
 const CONSEQUENCES: Record<ForkOffsets, string> = {
   leap: 'Queue offsets will leap, so that no reader skips a message. Spark jobs with failOnDataLoss=true or maxOffsetsPerTrigger stop at the gap. If nothing was lost, use --offsets dense.',
   dense:
-    'Queue offsets will stay dense. Groups with committed offsets are moved back. If messages were lost, readers that keep their own offsets (broadcasting consumers, Spark) skip as many new ones.'
+    'Queue offsets will stay dense. Groups whose offsets this log has are moved back. If messages were lost, all other readers (newer groups, broadcasting consumers, Spark, MQTT and JMS topic subscribers) skip as many new ones.'
 }
 
 export function offsetsChoiceLines({ offsets, readers }: OffsetsChoice): string[] {

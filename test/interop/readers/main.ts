@@ -22,7 +22,7 @@ const PROGRAMS: Record<ProgramId, Omit<ProgramResults, 'results'>> = {
     name: 'Spark connector',
     version: 'f59289a0, Spark 2.3.0',
     faults: [
-      'A query that is older than a restore or a recreated topic needs `failOnDataLoss=false`, and no `maxOffsetsPerTrigger`, [to pass the gap](../operating/backup.md#consumers-after-a-restore).'
+      'A query that is older than a recreated topic, or than the first message of any queue after a restore, needs `failOnDataLoss=false`, and no `maxOffsetsPerTrigger`, [to pass the gap](../operating/backup.md#consumers-after-a-restore).'
     ]
   },
   rust: { name: 'rocketmq-client-rust', version: '1.0.0', faults: [] }
