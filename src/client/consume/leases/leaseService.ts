@@ -48,7 +48,7 @@ class Job implements LeaseHolder {
  * Processes leased messages, each on its own.
  *
  *   leased ──▶ listener ── done ──▶ acknowledged
- *      │           └─ failed ──▶ sent back: a retry or dead letter, in the entry that ends the lease
+ *      │           └─ failed ──▶ sent back: a retry or dead letter, which ends the lease
  *      └─ its key is throttled ──▶ deferred, which does not count as an attempt
  *
  * A worker that dies fails all its jobs. So that one job cannot use up the retries of the others
