@@ -78,6 +78,9 @@ function offersLeases(
 ): boolean {
   if (topic === undefined || isStatic(topic) || topic.topicName.startsWith(RETRY_PREFIX))
     return false
+  // A lease that ends unfinished moves its message to the retry topic. A value would expire there,
+  // or arrive after its successor, although no handler has failed.
+  if (broker.store.tables.compacted.has(topic.topicName)) return false
   return (
     broker.config.values.timerWheelEnable &&
     !broker.offsets.lacksMaster &&
