@@ -12,13 +12,14 @@ import {
   propertiesText,
   RATE_LIMITED,
   RequestCode,
+  ResponseCode,
   retryTopic,
   type StoreReason,
   setFailure,
   Version
 } from '../../protocol/index.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
-import { asError } from '../errors.ts'
+import { asError, isRejection } from '../errors.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 import { withinDelayLimit } from '../pop/delayLimit.ts'
 import type { PoppedMessage } from '../read/pop.ts'
@@ -66,7 +67,7 @@ export async function sendBack(
 ): Promise<SentBack> {
   const dead = retry.delayLevel < 0 || message.reconsumeTimes >= group.options.maxReconsumeTimes
   const sent = isRepeatable(group, message)
-    ? await requestSendBack(group, message, retry, { repeats: true, endsLease: true })
+    ? await sendBackOnce(group, sender, message, retry)
     : await sendBackOrCopy(group, sender, message, retry, dead)
   if (sent === null) {
     group.instance.logger.warn(
@@ -78,6 +79,25 @@ export async function sendBack(
     )
   } else if (dead) reportDeadLetter(group, message, retry.failure)
   return sent
+}
+
+/**
+ * Repeats the request until its outcome is known. The client sends a copy only if the broker
+ * cannot, as when retention has deleted a pulled message, which would then block its queue.
+ */
+function sendBackOnce(
+  group: ConsumerGroup,
+  sender: Sender,
+  message: Failed,
+  retry: Retry
+): Promise<SentBack> {
+  // A leased message is pinned, and may get this error after its copy was stored.
+  const isPulled = message.handle === undefined
+  const recover = async (error: unknown): Promise<boolean> =>
+    isPulled &&
+    isRejection(error, ResponseCode.SYSTEM_ERROR) &&
+    (await sendRetryCopy(group, sender, message, retry))
+  return requestSendBack(group, message, retry, { repeats: true, endsLease: true }, recover)
 }
 
 /**
@@ -149,12 +169,16 @@ export function levelDelayMs(level: number): number {
   return LEVELS_S[Math.min(level, LEVELS_S.length) - 1]! * 1_000
 }
 
-/** CONSUMER_SEND_MSG_BACK (36). With `repeats`, it is repeated while its outcome is unknown. */
+/**
+ * CONSUMER_SEND_MSG_BACK (36). With `repeats`, it is repeated while its outcome is unknown. After a
+ * failure, `recover` resolves to whether it has stored the message in another way.
+ */
 async function requestSendBack(
   group: ConsumerGroup,
   message: Failed,
   { delayLevel, retryAfterMs, failure }: Retry,
-  { repeats = false, endsLease = false, isDeferred = false }
+  { repeats = false, endsLease = false, isDeferred = false },
+  recover?: (error: unknown) => Promise<boolean>
 ): Promise<SentBack> {
   const { instance, options } = group
   const { handle, queue } = message
@@ -201,7 +225,7 @@ async function requestSendBack(
       messageId: message.messageId,
       error: asError(error).message
     })
-    return null
+    return (await recover?.(error)) ? 'stored' : null
   }
 }
 
