@@ -93,13 +93,16 @@ export abstract class HeldMessages<Item> {
     this.#onIdle = () => sleeper.stop()
     if (this.items.size > 0) await sleeper.sleep(options.closeTimeoutMs)
     this.leases.close()
-    for (const item of this.items) this.abandon(item)
-    const settled = popsEnded.then(() => this.leases.flush())
+    const endings = Array.from(this.items, item => this.abandon(item))
+    const settled = Promise.all([popsEnded, ...endings]).then(() => this.leases.flush())
     await waitAtMost(clock, CLOSE_WITHIN_MS, settled)
   }
 
-  /** Releases the messages of an unfinished item, and aborts its listener call. */
-  protected abstract abandon(item: Item): void
+  /**
+   * Releases the messages of an unfinished item, and aborts its listener call. Returns a promise
+   * instead if the item only awaits a broker's response.
+   */
+  protected abstract abandon(item: Item): Promise<void> | null
 
   protected remove(item: Item): void {
     this.items.delete(item)

@@ -88,9 +88,10 @@ export class KeyService extends HeldMessages<KeyBatch> {
       if (keyBatch.liteTopic === liteTopic) keyBatch.isLeaving = true
   }
 
-  protected abandon(keyBatch: KeyBatch): void {
+  protected abandon(keyBatch: KeyBatch): null {
     if (!keyBatch.isLost) this.#release(keyBatch, 0)
     keyBatch.markLost()
+    return null
   }
 
   async #work(keyBatch: KeyBatch): Promise<void> {

@@ -32,6 +32,8 @@ class Job implements LeaseHolder {
   hasPermit = false
   /** Another member may have the message: the result does not count. */
   isLost = false
+  /** Set while it is sent back. Resolves when the job has ended. */
+  ending: Promise<void> | null = null
 
   constructor(message: PoppedMessage) {
     this.message = message
@@ -99,9 +101,12 @@ export class LeaseService extends HeldMessages<Job> {
     else for (const job of jobs) void this.#run(job)
   }
 
-  protected abandon(job: Job): void {
+  protected abandon(job: Job): Promise<void> | null {
+    // A release could overtake the send-back, and the broker would store both.
+    if (job.ending !== null) return job.ending
     if (!job.isLost) this.#release(job, 0, 0)
     job.lost()
+    return null
   }
 
   /** Starts those of the jobs that may run now, and sends the others back. */
@@ -156,15 +161,20 @@ export class LeaseService extends HeldMessages<Job> {
     if (call === null) return this.#skip(job, null)
     rateLimit?.ended()
     if (job.isLost || call.verdict === 'done') return this.#end(job, 'stored', 0)
-    this.#end(job, await sendBack(this.group, this.#sender, message, call), 1)
+    return this.#endAfter(job, sendBack(this.group, this.#sender, message, call), 1)
   }
 
   /** Ends a job without a listener call: when it was sent back, or by releasing it. */
   async #skip(job: Job, sending: Promise<SentBack> | null): Promise<void> {
     if (job.hasPermit) this.group.rateLimit?.returnUnused(1)
-    if (sending !== null) return this.#end(job, await sending, 0)
+    if (sending !== null) return this.#endAfter(job, sending, 0)
     if (!job.isLost) this.#release(job, 0, 0)
     this.#end(job, 'acknowledged', 0)
+  }
+
+  #endAfter(job: Job, sending: Promise<SentBack>, failures: number): Promise<void> {
+    job.ending = sending.then(outcome => this.#end(job, outcome, failures))
+    return job.ending
   }
 
   /** `failures` counts if the message could not be sent back. */
