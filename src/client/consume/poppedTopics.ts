@@ -57,6 +57,17 @@ export class PoppedTopics {
     return modes.includes('leases') || (modes.includes(null) && this.#mayLease ? null : false)
   }
 
+  /**
+   * Returns whether the retries in a broker group are leased. They come with a topic's messages, so
+   * those in a group without the topic must be pulled.
+   */
+  leasesRetriesIn(brokerName: string): boolean {
+    return [...this.#modes].some(([topic, mode]) => {
+      const route = mode === 'leases' ? this.#group.instance.routes.known(topic) : null
+      return route !== null && subscribeGroups(route).includes(brokerName)
+    })
+  }
+
   get #mayLease(): boolean {
     const { isWorker, orderly, clustering } = this.#group.options
     return isWorker && clustering && !orderly

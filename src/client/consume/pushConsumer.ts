@@ -456,7 +456,9 @@ export class PushConsumer {
       topic === retryTopic(this.#group.options.group) && this.#popped.leasesRetries
     const isPopped = mayBePopped ? await this.#popped.popIfSupported(topic) : isLeasedRetry
     if (isPopped === null || this.closed) return false
-    this.#applyAssignment(topic, isPopped ? [] : queues)
+    const isPulled = ({ brokerName }: MessageQueue): boolean =>
+      !isPopped || (isRetry && !this.#popped.leasesRetriesIn(brokerName))
+    this.#applyAssignment(topic, queues.filter(isPulled))
     if (isShared && !isPopped && queues.length === 0) this.#warnIfIdle(topic)
     else this.#idleTopics.delete(topic)
     return true
