@@ -93,8 +93,14 @@ export abstract class QueuePositions {
     )
   }
 
-  /** Returns whether the offset belongs to an epoch that this log never had. */
-  isOfOtherBranch(topic: string, queueId: number, offset: number): boolean {
+  /**
+   * Returns whether the offset belongs to an epoch that this log never had. That epoch may have
+   * begun just above this log's, which only the leader can tell: it knows the queue's true end.
+   */
+  isOfOtherBranch(topic: string, queueId: number, offset: number, isLeader: boolean): boolean {
+    const floor = this.#tables.epochs.epochBaseOffset(topic)
+    if (isLeader && floor > 0 && offset > Math.max(floor, this.maxOffset(topic, queueId)))
+      return isEpochOffset(offset, true)
     if (!this.isUnassigned(topic, queueId, offset)) return false
     const earlier = offset - FOREIGN_DISTANCE
     return (

@@ -166,6 +166,24 @@ t.test('a group skips nothing when a later backup replaces an earlier one', asyn
   t.strictSame(await reader.read(), [...LOST, ...NEW])
 })
 
+t.test("a group skips nothing if another branch's epoch began just above this one", async t => {
+  const { site } = await withTail(t)
+  const commit = (commitOffset: number) =>
+    new TestClient(t, site.broker.address).invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
+      consumerGroup: 'G',
+      topic: 'T',
+      queueId: 0,
+      commitOffset
+    })
+  await commit(OLD.length)
+  await site.restore(await site.backUp())
+  await site.send('T', NEW)
+  const reader = new Reader(t, site)
+  reader.offset = site.broker.store.queues.maxOffset('T', 0) + 500
+  await commit(reader.offset)
+  t.strictSame(await reader.read(), [...LOST, ...NEW])
+})
+
 t.test('a recovery election begins an epoch, and a restart does not', async t => {
   const { site, copy } = await withTail(t)
   const reader = new Reader(t, site)

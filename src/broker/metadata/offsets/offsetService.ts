@@ -118,7 +118,8 @@ export class OffsetService {
   fallback(reader: ConsumerOffset): number | null {
     const { group, topic, queueId, offset } = reader
     const { queues } = this.#store
-    if (!queues.isOfOtherBranch(topic, queueId, offset)) return this.dense.fallback(reader)
+    if (!queues.isOfOtherBranch(topic, queueId, offset, this.#broker.term.isActive))
+      return this.dense.fallback(reader)
     const stored = this.known(group, topic, queueId)
     const next = queues.resolve(topic, queueId, offset)
     return stored >= 0 && queues.count(topic, queueId, stored, next) > 0
