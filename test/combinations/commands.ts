@@ -62,11 +62,14 @@ const corrected = (cell: Cell): Outcome => ({
   unordered: [CORRECTED]
 })
 const TOO_LATE = /tooLate[\s\S]*not all messages were cancelled in time/
+const NOT_IN_TIME = /(?:tooLate|uncertain)[\s\S]*not all messages were cancelled in time/
 /** In these kinds, only delayed messages can be cancelled. */
 const tooLate = rejected(TOO_LATE)
+/** Static topics are pulled, so until a commit the broker cannot tell that a message was consumed. */
+const notInTime = rejected(NOT_IN_TIME)
 /** The message is cancelled in time, unless the consumer has fetched or consumed it. */
 function cancelled(cell: Cell): Outcome {
-  if (cell.state === 'idle') return tooLate(cell)
+  if (cell.state === 'idle') return (cell.kind === 'static' ? notInTime : tooLate)(cell)
   return cell.isTooLate ? unchanged(cell) : { delivered: cell.backlog.slice(0, 1) }
 }
 
@@ -242,7 +245,7 @@ export const COMMANDS = {
       const id = cell.ids.get(cell.state === 'idle' ? OLD[1]! : BACKLOG[1]!)!
       await cell.tool('cancelMessage', '-t', cell.topic, '-i', id).catch((error: Error) => {
         const mayHaveIt = prefetched(cell).length > 0 && cell.kind !== 'compacted'
-        if (!mayHaveIt || !TOO_LATE.test(error.message)) throw error
+        if (!mayHaveIt || !NOT_IN_TIME.test(error.message)) throw error
         cell.isTooLate = true
       })
     }),

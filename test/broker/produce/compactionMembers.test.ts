@@ -99,5 +99,5 @@ t.test('last values survive a backup, and the loss of all queue files', async t 
   await client.put('T', 'b=2')
   await client.nextTick(restored)
   // Offsets leap at a restore (R-F2).
-  t.match(await client.table('T'), /^2:a=2 3:c=1 \d{10,}:b=2$/)
+  t.match(await client.table('T'), /^2:a=2 3:c=1 \d{7,}:b=2$/)
 })

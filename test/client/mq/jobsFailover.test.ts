@@ -76,7 +76,7 @@ t.test('a step stays in the broker group of its message', thorough, async t => {
     }
   )
   t.strictSame((await outcomes.reach(2)).sort(compareText), [
-    'a: OnlyB has no writable queue in a, and one step is atomic only within the broker group of its message, a',
+    'a: OnlyB has no writable queue in a (see mqadmin updateTopic), and one step is atomic only within the broker group of its message, a',
     'b: stored'
   ])
   t.strictSame(
