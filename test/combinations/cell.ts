@@ -82,8 +82,8 @@ export class Cell {
   delivered: string[] = []
   /** Message ids by value. */
   readonly ids = new Map<string, string>()
-  /** Whether a cancellation came after the consumer had fetched the message. */
-  isTooLate = false
+  /** The outcome of a cancellation, which may come after the consumer has fetched the message. */
+  cancellation: 'cancelled' | 'tooLate' | 'uncertain' = 'cancelled'
   #writeQueues = 0
   #reader: Reader | null = null
   #release = (): void => {}

@@ -70,7 +70,9 @@ const notInTime = rejected(NOT_IN_TIME)
 /** The message is cancelled in time, unless the consumer has fetched or consumed it. */
 function cancelled(cell: Cell): Outcome {
   if (cell.state === 'idle') return (cell.kind === 'static' ? notInTime : tooLate)(cell)
-  return cell.isTooLate ? unchanged(cell) : { delivered: cell.backlog.slice(0, 1) }
+  if (cell.cancellation === 'tooLate') return unchanged(cell)
+  const fetched = cell.cancellation === 'uncertain' ? cell.backlog.slice(1) : []
+  return { delivered: cell.backlog.slice(0, 1), fetched }
 }
 
 async function reset(cell: Cell, ...argv: string[]): Promise<void> {
@@ -246,7 +248,7 @@ export const COMMANDS = {
       await cell.tool('cancelMessage', '-t', cell.topic, '-i', id).catch((error: Error) => {
         const mayHaveIt = prefetched(cell).length > 0 && cell.kind !== 'compacted'
         if (!mayHaveIt || !NOT_IN_TIME.test(error.message)) throw error
-        cell.isTooLate = true
+        cell.cancellation = TOO_LATE.test(error.message) ? 'tooLate' : 'uncertain'
       })
     }),
     outcomes: {
