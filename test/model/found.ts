@@ -105,5 +105,17 @@ export const FOUND: Readonly<Record<string, Scenario>> = {
       send({ key: 'k1' }),
       ...[1, 3, 1, 3, 1, 3].map((group): Step => ['reset', { group, time: 0 }])
     ]
+  },
+  'a duplicate may name an older holder of its key in another broker group': {
+    kinds: ['byKey'],
+    members: 1,
+    hasTwoGroups: true,
+    timing: 1,
+    steps: [
+      send({ key: 'k2', deduplication: 'd0' }),
+      ['wait', { ms: 4_000 }],
+      send({ deduplication: 'd0', withinMs: 3_000 }),
+      send({ deduplication: 'd0' })
+    ]
   }
 }

@@ -212,6 +212,13 @@ export interface RecurringJob {
   nextMs: number
 }
 
+/** A message that was stored with a deduplication key, and when it was sent. */
+export interface KeyHolder {
+  readonly message: Message
+  readonly fromMs: number
+  readonly byMs: number
+}
+
 export class Topic {
   readonly name: string
   readonly kind: Kind
@@ -219,8 +226,10 @@ export class Topic {
   readonly messages = new Map<string, Message>()
   /** By their keys. */
   readonly jobs = new Map<string, RecurringJob>()
-  /** The message that holds each deduplication key, and when it was sent. */
-  readonly deduplicated = new Map<string, { message: Message; fromMs: number; byMs: number }>()
+  /** The newest holder of each deduplication key. */
+  readonly deduplicated = new Map<string, KeyHolder>()
+  /** The same within each broker group, by the key and then the group's name. */
+  readonly holdersByGroup = new Map<string, Map<string, KeyHolder>>()
   queues = 0
   /** Whether messages of one key may be in different broker groups. */
   haveKeysMoved: boolean = false

@@ -78,8 +78,12 @@ export const send = command(
     const first = topic.deduplicated.get(deduplication ?? '')
     if (result.isDuplicate === true) {
       world.count('duplicates')
-      check(first !== undefined && startMs - first.byMs <= withinMs, `${name} is no duplicate`)
-      check(result.messageId === first!.message.id, `${name} has not its original's id`)
+      // Each broker group knows only its own newest holder. A longer window than that of the
+      // newest send may cover an older one in another group, which is an original just as well.
+      const original = topic.holdersByGroup.get(deduplication!)?.get(result.queue.brokerName)
+      const isHeld = original !== undefined && original.message.state !== 'void'
+      check(isHeld && startMs - original.byMs <= withinMs, `${name} is no duplicate`)
+      check(result.messageId === original!.message.id, `${name} has not its original's id`)
       check(message.deliveries === 0, `${name} is a duplicate, and was delivered`)
       topic.remove(message, 'a duplicate')
       return
@@ -87,8 +91,12 @@ export const send = command(
     // Retention keeps a key only for the window of its first send.
     const isUsed = first !== undefined && endMs - first.fromMs < withinMs
     check(!isUsed || first.message.mayBeGone, `${name} duplicates ${first?.message.name}`)
-    if (deduplication !== null)
-      topic.deduplicated.set(deduplication, { message, fromMs: startMs, byMs: endMs })
+    if (deduplication !== null) {
+      const holder = { message, fromMs: startMs, byMs: endMs }
+      const holders = topic.holdersByGroup.get(deduplication) ?? new Map()
+      topic.deduplicated.set(deduplication, holder)
+      topic.holdersByGroup.set(deduplication, holders.set(result.queue.brokerName, holder))
+    }
     message.id = result.messageId
     message.queueId = result.queue.queueId
     message.brokerName = result.queue.brokerName
