@@ -91,7 +91,12 @@ export class Drafts {
   }
 
   /** Sends the next value of a key, without waiting for the result. */
-  call(topic: DraftTopic, deduplicationKey: string, fails: boolean): void {
+  call(
+    topic: DraftTopic,
+    deduplicationKey: string,
+    fails: boolean,
+    debounceMs = DEBOUNCE_MS
+  ): void {
     const world = this.#world
     const name = `${deduplicationKey} of ${topic}`
     const key = this.#keys.get(name) ?? { called: 0, sent: 0, ran: 0 }
@@ -103,7 +108,7 @@ export class Drafts {
     void world.mq
       .send(topic, [name, number, fails], {
         deduplicationKey,
-        debounceMs: DEBOUNCE_MS,
+        debounceMs,
         ...sharding
       })
       .then(() => (key.sent = Math.max(key.sent, number)))

@@ -19,6 +19,29 @@ for (const [title, scenario] of Object.entries(FOUND))
     t.equal((await run(scenario)).violation, null)
   })
 
+for (const topic of ['drafts-orderly', 'drafts-byKey'] as const)
+  for (const [where, gapsMs] of [
+    ['alone', [150]],
+    ['before a queued one', [150, 150]],
+    ['before a delayed one', [150, 0]]
+  ] as const)
+    t.test(`${topic}: a failed value ${where} is not retried after its key has moved`, async t => {
+      const layout = { timing: 1, members: 1, hasTwoGroups: true }
+      const { violation } = await run({ ...layout, kinds: [], steps: [] }, async world => {
+        const { drafts } = world
+        await drafts.prepare(topic)
+        await world.pause(2_000)
+        for (const [at, gapMs] of gapsMs.entries()) {
+          drafts.call(topic, 'k2', at === 0, gapMs === 0 ? 2_000 : undefined)
+          await world.pause(gapMs)
+        }
+        // With three queues in each broker group, k2 selects the other group.
+        await drafts.addQueue(topic)
+        drafts.call(topic, 'k2', false, 0)
+      })
+      t.equal(violation, null)
+    })
+
 t.test('a chain neither loses nor doubles a step, whatever dies', thorough, async t => {
   const steps = (['killConsumers', 'kill', 'replay'] as const).flatMap(fault =>
     [1, 7].map((afterMs): Step => ['chain', { habits: [...HABITS], fault, afterMs }])

@@ -72,9 +72,9 @@ function changePrefetched(
   for (const text of named) {
     const [queueId = 0, offset = 0] = text.split(':').map(Number)
     const process = queues.get(queueKey({ topic, brokerName, queueId }))
-    if (retryNow && process?.retry?.offset === offset) process.retry.start()
     const committable = revoke ? (process?.revoke(offset) ?? null) : null
     if (committable !== null) offsets.update(process!.queue, committable)
+    if ((retryNow || revoke) && process?.retry?.offset === offset) process.retry.start()
   }
   for (const keyBatch of revoke ? keyBatches : [])
     for (const message of keyBatch.messages) {

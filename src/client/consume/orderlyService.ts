@@ -99,7 +99,7 @@ export class OrderlyService implements ConsumeService {
     }
     const waitMs = rateLimit === null ? null : await this.#throttleDelayMs(rateLimit, queue, batch)
     if (waitMs !== null) {
-      queue.putBack(batch)
+      this.#putBack(queue, batch)
       rateLimit!.returnUnused(1)
       return Math.min(waitMs, KEY_RECHECK_MS)
     }
@@ -119,7 +119,7 @@ export class OrderlyService implements ConsumeService {
     }
     const pauseMs = Math.min(Math.max(call.suspendMs, SUSPEND_MIN_MS), SUSPEND_MAX_MS)
     if (verdict === 'rollback') {
-      queue.putBack([...this.#takeHeld(queue), ...batch])
+      this.#putBack(queue, [...this.#takeHeld(queue), ...batch])
       return pauseMs
     }
     if (!this.#group.options.clustering) {
@@ -128,10 +128,10 @@ export class OrderlyService implements ConsumeService {
     }
     const { deadLettered, left } = await this.#countFailure(batch, call)
     if (deadLettered.length > 0) this.#finish(queue, deadLettered)
-    if (left.length === 0) return 0
+    const [first] = this.#putBack(queue, left)
+    if (first === undefined) return 0
     reporter.paused(call, pauseMs, true)
-    queue.putBack(left)
-    queue.retry = { offset: left[0]!.queueOffset, start: () => sleeper.wake() }
+    queue.retry = { offset: first.queueOffset, start: () => sleeper.wake() }
     // The broker counts the messages before this one as waiting until they are committed.
     void this.#group.offsets.persist()
     return pauseMs
@@ -157,6 +157,15 @@ export class OrderlyService implements ConsumeService {
     if (waitMs! > 0) return waitMs!
     const isLocked = !options.clustering || queue.isLocked(instance.platform.clock.monotonicMs())
     return this.#stopped || this.#paused || queue.leaving || !isLocked ? 0 : null
+  }
+
+  /** Requeues the messages, except those that were cancelled meanwhile. Returns the requeued. */
+  #putBack(queue: ProcessQueue, messages: readonly ReceivedMessage[]): ReceivedMessage[] {
+    const revoked = messages.filter(message => queue.isRevoked(message))
+    if (revoked.length > 0) this.#finish(queue, revoked)
+    const kept = messages.filter(message => !queue.isRevoked(message))
+    queue.putBack(kept)
+    return kept
   }
 
   #takeHeld(queue: ProcessQueue): readonly ReceivedMessage[] {

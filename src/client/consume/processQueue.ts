@@ -121,7 +121,7 @@ export class ProcessQueue {
     for (const message of messages) {
       // A pull that was retried after a lost response may return a message twice.
       if (this.#endOffset !== null && message.queueOffset < this.#endOffset) continue
-      if (this.#revoked?.has(message.queueOffset) === true) continue
+      if (this.isRevoked(message)) continue
       this.#slots.push({ message, state: STATE_WAITING })
       this.#bytes += message.body.length
       this.#endOffset = message.queueOffset + 1
@@ -191,6 +191,11 @@ export class ProcessQueue {
     const committable = this.finish([slot.message])
     this.putBack([])
     return committable
+  }
+
+  /** Returns whether a message was cancelled. One that was running then must not begin again. */
+  isRevoked({ queueOffset }: ReceivedMessage): boolean {
+    return this.#revoked?.has(queueOffset) === true
   }
 
   /** Binary search, because offsets ascend. */

@@ -112,7 +112,8 @@ export abstract class QueueProgress implements GroupProgress {
   ): Promise<(boolean | null)[]> {
     const all = messages.map(message => queuePositionOf(message, group))
     const begun = all.map(at => isPassed(at, this.broker) || this.#isHead(at) || null)
-    const open = all.filter((_, i) => begun[i] === null)
+    // It includes the head of an ordered queue, which its consumer would retry without the broker.
+    const open = all.filter(at => !isPassed(at, this.broker))
     if (revoke) changePrefetched(this.broker, { group, topic }, open, 'revoke')
     return begun
   }

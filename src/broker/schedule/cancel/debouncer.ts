@@ -11,6 +11,8 @@ import type { Replaced } from '../../produce/jobs/markedSends.ts'
 import {
   cancelledMarker,
   earlierMarker,
+  markerName,
+  newestMarkers,
   wasCancelled,
   wasReplaced
 } from '../../produce/jobs/markers.ts'
@@ -18,6 +20,7 @@ import type { ScheduleContext } from '../context.ts'
 import type { TimerService } from '../timer/index.ts'
 import { type CancelMarks, type Deliveries, TooManyMarksError } from './cancelMarks.ts'
 import {
+  COPIES_MAX,
   type Copy,
   findCopies,
   findRetried,
@@ -41,6 +44,8 @@ export interface Successor {
   readonly shardingKey: string | undefined
   /** Whether it may go to the queue of the last message. */
   readonly keepsQueue: boolean
+  /** Whether it goes to another broker group. */
+  readonly isElsewhere: boolean
 }
 
 /** Stores the new message. Resolves to its response, when the outcome is known. */
@@ -55,6 +60,8 @@ type Result = { readonly response: RemotingCommand | null } | null
  *   in its queue, not yet taken  hides it; a group that keeps the order gets both instead
  *   waiting for a retry          cancels the retry
  *   running                      stores a marker, which drops any later retry (`isReplacedRetry`)
+ *
+ * If the key leaves this broker group, the entry also hides the values that were kept in order.
  */
 export class Debouncer {
   readonly #broker: ScheduleContext
@@ -97,18 +104,22 @@ export class Debouncer {
           `the waiting message with this key in ${topic} belongs to another account`
         )
       const markers = [cancelledMarker({ topic, messageId }, storeHost)]
-      return { response: await write({ markers, commands: endOf(pending), queueId }) }
+      const hidden = await this.#admitted(await this.#leftBehind(topic, next))
+      const commands = [...endOf(pending), ...this.#marks.markOf(hidden).commands]
+      const response = await write({ markers, commands, queueId })
+      this.#revoke(topic, hidden)
+      return { response }
     })
     if (delayed !== 'ended') return delayed
     const copy = { ...last, messageId }
     if (!isOwner || (await wasCancelled(store, copy)) || (await wasReplaced(store, copy)))
       return { response: await write(null) }
-    return await this.#replaceDelivered(last, next.key, queueId, moves, write)
+    return await this.#replaceDelivered(last, next, queueId, moves, write)
   }
 
   async #replaceDelivered(
     last: EarlierSend,
-    key: string,
+    next: Successor,
     queueId: number | null,
     moves: number,
     write: Write
@@ -121,7 +132,7 @@ export class Debouncer {
     const inLevels = await findWaiting(store, SystemTopic.SCHEDULE, selection)
     const timed = await findWaiting(store, SystemTopic.TIMER, selection)
     return await this.#timers.claim(timed.map(timerOf), moves, async pending => {
-      const unread: Copy[] = []
+      const unread = await this.#leftBehind(topic, next)
       for (const group of groups)
         for (const retry of await findRetried(store, selection, group))
           if (!isPassed(store, retry, group)) unread.push(retry)
@@ -141,15 +152,36 @@ export class Debouncer {
       ]
       const response = await write({
         markers: [
-          earlierMarker(last, key, true, storeHost),
+          earlierMarker(last, next.key, true, storeHost),
           ...retries.map(retry => cancelledMarker(retry, storeHost))
         ],
         commands: [...endOf(pending), ...this.#marks.markOf(hidden).commands],
         queueId: isQueued ? queueId : null
       })
-      this.#revoke(topic, groups, hidden)
+      this.#revoke(topic, hidden)
       return { response }
     })
+  }
+
+  /**
+   * Resolves to the queued values before the last one, if `next` goes to another broker group. They
+   * were kept because their queue orders them, which it cannot do for `next`.
+   */
+  async #leftBehind(topic: string, next: Successor): Promise<Copy[]> {
+    if (!next.isElsewhere) return []
+    const { store } = this.#broker
+    const groups = groupsOf(this.#broker, topic)
+    const name = markerName('earlier', topic, next.key)
+    const left: Copy[] = []
+    for (const marker of await newestMarkers(store, name, COPIES_MAX)) {
+      const key = decodeStoredMessage(marker).body.toString()
+      const copies = await findCopies(store, topic, { topic, key, isId: true })
+      const open = copies.filter(copy => groups.some(group => !isPassed(store, copy, group)))
+      // The older ones precede it in its queue.
+      if (open.length === 0) break
+      left.push(...open.filter(copy => this.#marks.obstacleOf(copy) === null))
+    }
+    return left
   }
 
   /**
@@ -179,13 +211,13 @@ export class Debouncer {
   }
 
   /** Makes consumers drop the hidden copies that they have prefetched. */
-  #revoke(topic: string, groups: readonly string[], copies: readonly Copy[]): void {
+  #revoke(topic: string, copies: readonly Copy[]): void {
     const { tables } = this.#broker.store
     const messages = copies
       .map(({ stored }) => stored)
       .filter(each => each.topic === topic && hiddenReason(tables, subjectOf(each)) !== null)
     if (messages.length === 0) return
-    for (const group of groups)
+    for (const group of groupsOf(this.#broker, topic))
       this.#deliveries
         .forGroup(topic, group)
         .hasBegun(topic, group, messages, true)

@@ -105,7 +105,8 @@ export class UniqueSends {
         key,
         sender: clientOf(request, caller),
         shardingKey: properties.get(MessageProperty.SHARDING_KEY),
-        keepsQueue: keepsQueue === true && !isLookup
+        keepsQueue: keepsQueue === true && !isLookup,
+        isElsewhere: isLookup
       }
       const result = await this.#debouncer.replace(last, successor, moves, write)
       if (result !== null) return result.response
