@@ -38,7 +38,7 @@ export class OffsetService {
     const { store, platform, logger } = broker
     this.#broker = broker
     this.moved = new MovedReaders(store, platform.clock, logger)
-    this.seekers = new Seekers(platform.clock)
+    this.seekers = new Seekers(store, platform.clock)
     this.dense = new DenseGroups(store)
     this.#store = store
     this.order = order

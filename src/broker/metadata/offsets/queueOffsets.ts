@@ -18,6 +18,7 @@ export const getMaxOffset: Handlers<MetadataContext> = {
     const group = offsets.seekers.groupOf(caller.connection)
     if (group === null || !isSeekable(store, topic))
       return responseTo(request, { offset: store.queues.maxOffset(topic, queueId) })
+    await offsets.seekers.awaitDueFork()
     const { max } = store.queues.seekBounds(topic, queueId)
     const mayBeAhead = offsets.dense.forkAhead({ group, topic, queueId }) !== null
     return responseTo(request, { offset: mayBeAhead ? max + LOST_TAIL_MAX : max })
@@ -36,8 +37,8 @@ export const getMinOffset: Handlers<MetadataContext> = {
       return responseTo(request, { offset: first })
     const { min, max } = queues.seekBounds(topic, queueId)
     // A seek asks for the end next, so this wait serves both bounds.
-    const isWider =
-      min < first || max > queues.maxOffset(topic, queueId) || !store.tables.denseForks.isEmpty
+    const mayBeAhead = store.tables.epochs.due !== null || !store.tables.denseForks.isEmpty
+    const isWider = min < first || max > queues.maxOffset(topic, queueId) || mayBeAhead
     const seeks = isWider && (await offsets.seekers.awaitGroupOf(caller.connection)) !== null
     return responseTo(request, { offset: seeks ? min : first })
   }
