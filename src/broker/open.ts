@@ -97,11 +97,12 @@ export async function openBroker(
     if (settings.listenPort === 0) await server.start()
     const port = settings.listenPort === 0 ? server.port : settings.listenPort
     const address = hostText({ address: settings.publicHost, port })
-    const siteFile = await SiteFile.open({ settings, platform, logger, client }, address)
+    const opening = { settings, platform, logger, openState: options.adapters?.openState }
+    const siteFile = await SiteFile.open({ ...opening, client }, address)
     const { follows } = siteFile.content
     if (!follows) await assertUniqueBrokerName(settings, address, platform.disk, client)
     await quarantineStore(settings, platform.disk, logger)
-    const store = await openAsMaster({ settings, platform, logger }, () =>
+    const store = await openAsMaster(opening, () =>
       openStoreFor(config, platform, logger, address, follows, options)
     )
     const broker = new Broker({

@@ -25,7 +25,7 @@ import type { PullLimits } from './read/pull.ts'
 import { DEFAULT_PULL_LIMITS } from './read/reader.ts'
 import type { RetentionSettings } from './retention/retention.ts'
 import { WritableStore } from './store.ts'
-import { lockStore, type StoreLock } from './storeLock.ts'
+import { lockRealStore, type StoreLock } from './storeLock.ts'
 import { createTables } from './tables/tables.ts'
 
 const HOUR_MS = 3_600_000
@@ -103,9 +103,7 @@ function persistentOf(options: StoreOptions, onInstall = (): void => {}): Persis
 }
 
 async function openOnce(options: StoreOptions, persistent: Persistent): Promise<OpenedStore> {
-  const { platform, directory } = options
-  await platform.disk.makeDirectory(directory)
-  const lock = options.openState === undefined ? await lockStore(platform.disk, directory) : null
+  const lock = await lockRealStore(options)
   try {
     return await openLocked(options, persistent, lock)
   } catch (error) {

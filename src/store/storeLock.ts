@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { Level } from 'level'
 import { chownAdvice, type Disk } from '../platform/index.ts'
 import { StateOpenError } from './database/keyValueStore.ts'
+import type { StoreOptions } from './options.ts'
 import { assertNoForeignFiles } from './storeOwner.ts'
 
 export interface StoreLock {
@@ -33,6 +34,18 @@ export async function lockStore(disk: Disk, directory: string): Promise<StoreLoc
       await disk.remove(path)
     }
   }
+}
+
+/**
+ * Like `lockStore`, but only creates the directory if `openState` replaces LevelDB. That store may
+ * be on a simulated disk, and LevelDB would lock the same path on the real one.
+ */
+export async function lockRealStore(
+  options: Pick<StoreOptions, 'platform' | 'directory' | 'openState'>
+): Promise<StoreLock | null> {
+  const { platform, directory, openState } = options
+  await platform.disk.makeDirectory(directory)
+  return openState === undefined ? await lockStore(platform.disk, directory) : null
 }
 
 /** Explains why LevelDB did not open the lock. LevelDB reports the system error as text only. */

@@ -9,8 +9,9 @@ const SEED = 1
 
 for (const kind of FORKS) {
   t.test(`no reader skips a message after a fork: ${kind}`, async t => {
-    const { violation, counts } = await playForks(SEED, [kind])
+    const { violation, counts, traceHash } = await playForks(SEED, [kind])
     t.equal(violation, null)
     t.equal(counts.get('checks'), 1)
+    t.equal((await playForks(SEED, [kind])).traceHash, traceHash, 'the seed decides the whole run')
   })
 }

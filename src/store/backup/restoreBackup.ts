@@ -25,7 +25,7 @@ import { DERIVED_DIRECTORIES, rebuildStore } from '../offline/rebuildStore.ts'
 import type { StoreOptions } from '../options.ts'
 import { percentOf } from '../repair/percent.ts'
 import { STORE_TIME_PREFIX_BYTES } from '../storedMessageView.ts'
-import { lockStore } from '../storeLock.ts'
+import { lockRealStore } from '../storeLock.ts'
 import { assertNoStore } from '../storeOwner.ts'
 import type { BackupPoint } from './backupFiles.ts'
 import { pointsFrom, readIfIntact, readManifest, readPoints } from './backupPoints.ts'
@@ -235,7 +235,7 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<NewG
       `${directory} needs ${Math.ceil(neededBytes / MIB)} MiB, but only ${Math.floor(freeBytes / MIB)} MiB are free`
     )
   const bootId = await platform.host.bootId()
-  const lock = await lockStore(disk, directory)
+  const lock = await lockRealStore(options)
   let group: NewGroup
   try {
     // The restored log becomes valid when it is renamed.
@@ -255,7 +255,7 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<NewG
     await disk.rename(unfinished, join(directory, 'raft'))
     await disk.syncDirectory(directory)
   } finally {
-    await lock.release()
+    await lock?.release()
   }
   // Startup would do this too, but that would delay the broker.
   await rebuildStore({

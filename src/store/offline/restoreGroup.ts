@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import type { Logger } from '../../platform/index.ts'
 import type { ForkOffsets } from '../../protocol/index.ts'
 import { type Fault, makeNewGroup, type NewGroup, UnusableLogError } from '../../raft/index.ts'
-import { lockStore } from '../storeLock.ts'
+import type { StoreOptions } from '../options.ts'
+import { lockRealStore, lockStore } from '../storeLock.ts'
 import { type CheckOptions, checkStore, type StoreReport } from './checkStore.ts'
 import { DERIVED_DIRECTORIES } from './rebuildStore.ts'
 
@@ -96,12 +97,14 @@ function assertHasState({ report, firstIndex, cutFrom }: RestorePlan): void {
  * Promotes a slave's store to that of a master: everything in its log counts as committed. Rejects
  * with UnusableLogError if the log is damaged; `restoreGroup` discards the damaged part.
  */
-export async function promoteSlave(options: BootstrapMember): Promise<NewGroup> {
-  const lock = await lockStore(options.platform.disk, options.directory)
+export async function promoteSlave(
+  options: BootstrapMember & Pick<StoreOptions, 'openState'>
+): Promise<NewGroup> {
+  const lock = await lockRealStore(options)
   try {
     return await newGroupOf(options, null)
   } finally {
-    await lock.release()
+    await lock?.release()
   }
 }
 

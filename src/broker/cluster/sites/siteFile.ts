@@ -10,7 +10,7 @@ import {
 } from '../../../protocol/index.ts'
 import { UnusableLogError } from '../../../raft/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
-import { promoteSlave } from '../../../store/index.ts'
+import { promoteSlave, type StoreOptions } from '../../../store/index.ts'
 import type { Settings } from '../../config/index.ts'
 import { listedLeaders } from '../registration/index.ts'
 import { moveStore } from '../slaves/index.ts'
@@ -18,7 +18,7 @@ import { moveStore } from '../slaves/index.ts'
 const NAME = 'sites.json'
 const QUERY_TIMEOUT_MS = 1_000
 
-interface OpenOptions {
+interface OpenOptions extends Pick<StoreOptions, 'openState'> {
   readonly settings: Settings
   readonly platform: Platform
   readonly logger: Logger
@@ -77,7 +77,7 @@ export class SiteFile {
   }
 
   async #takeOver(
-    { settings, platform, logger }: OpenOptions,
+    { settings, platform, logger, openState }: OpenOptions,
     brokerAddress: string
   ): Promise<void> {
     const { selfId, peers, rootDirectory: directory } = settings
@@ -92,7 +92,8 @@ export class SiteFile {
         selfId,
         raftAddress,
         brokerAddress,
-        offsets
+        offsets,
+        openState
       })
     } catch (error) {
       if (!(error instanceof UnusableLogError)) throw error
