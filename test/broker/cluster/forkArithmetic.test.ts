@@ -235,3 +235,17 @@ t.test('a member that has not applied all of a fork yet', async t => {
   await site.broker.store.execute(due)
   await t.rejects(queueOf(t, site, 'Behind', 'Quiet').commit(AHEAD), /before a restore/)
 })
+
+t.test('a seek into the lost tail waits for an epoch that is not committed yet', async t => {
+  const site = await Forking.start(t)
+  await site.topic('T')
+  await site.send('T', OLD)
+  const { store, offsets } = site.broker
+  // The state of a leader that is ready, and waits for its witness.
+  await store.execute(new ValueMap('epochs', TEXT_VALUES).put('due', '{"offsets":"leap"}'))
+  const waits = t.capture(offsets.seekers, 'awaitDueFork', offsets.seekers.awaitDueFork)
+  const seeking = seek(queueOf(t, site), AHEAD)
+  await Promise.race([seeking, until(() => waits.calls.length > 0)])
+  await store.execute({ type: 'beginEpoch', firstOffset: 5_000_000, timeMs: Date.now() })
+  await t.resolves(seeking)
+})
