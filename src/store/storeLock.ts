@@ -7,7 +7,6 @@ import { join } from 'node:path'
 import { Level } from 'level'
 import { chownAdvice, type Disk } from '../platform/index.ts'
 import { StateOpenError } from './database/keyValueStore.ts'
-import type { StoreOptions } from './options.ts'
 import { assertNoForeignFiles } from './storeOwner.ts'
 
 export interface StoreLock {
@@ -40,9 +39,11 @@ export async function lockStore(disk: Disk, directory: string): Promise<StoreLoc
  * Like `lockStore`, but only creates the directory if `openState` replaces LevelDB. That store may
  * be on a simulated disk, and LevelDB would lock the same path on the real one.
  */
-export async function lockRealStore(
-  options: Pick<StoreOptions, 'platform' | 'directory' | 'openState'>
-): Promise<StoreLock | null> {
+export async function lockRealStore(options: {
+  readonly platform: { readonly disk: Disk }
+  readonly directory: string
+  readonly openState?: unknown
+}): Promise<StoreLock | null> {
   const { platform, directory, openState } = options
   await platform.disk.makeDirectory(directory)
   return openState === undefined ? await lockStore(platform.disk, directory) : null
