@@ -79,6 +79,11 @@ async function faultsOf(
     await step(cell => cell.prepare(command.first ?? OLD))
     const run = await command.begin({ cleanups, cluster, cells })
     await step(cell => checkRejection(run(cell), outcomeOf(cell)))
+    // A pop whose response dies with the leader hides its messages for the whole invisible time.
+    if (failsOver)
+      await step(async cell => {
+        if (cell.state === 'idle') await cell.receive(outcomeOf(cell).delivered)
+      })
     await group?.failOver()
     await step(cell => checkDeliveries(cell, outcomeOf(cell)))
   } finally {
