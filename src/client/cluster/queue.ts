@@ -1,7 +1,15 @@
-import { compareText, type MessageQueue } from '../../protocol/index.ts'
+import { compareText, javaHash, type MessageQueue } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
 
 export type { MessageQueue }
+
+/**
+ * Returns the queue of a sharding key, as RocketMQ's `SelectMessageQueueByHash` does. `queues` must
+ * not be empty.
+ */
+export function queueOfKey(queues: readonly MessageQueue[], shardingKey: string): MessageQueue {
+  return queues[Math.abs(javaHash(shardingKey) % queues.length)]!
+}
 
 /** Throws BAD_ARGUMENT for anything but a queue. */
 export function checkQueue(queue: MessageQueue): void {

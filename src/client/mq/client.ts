@@ -1,5 +1,4 @@
 import { extended, type Logger } from '../../platform/index.ts'
-import { javaHash } from '../../protocol/index.ts'
 import type {
   AbortOptions,
   CancelResult,
@@ -10,6 +9,7 @@ import type { JobCounts, MessageState, PendingOptions } from '../admin/jobStates
 import type { QueuedOptions } from '../admin/queuedJobs.ts'
 import { type ClientEvents, EVENT_NAMES, type EventListener, Events } from '../cluster/events.ts'
 import { resolveGroup } from '../cluster/namespace.ts'
+import { queueOfKey } from '../cluster/queue.ts'
 import type { MessageListener } from '../consume/listener.ts'
 import type { PushConsumer } from '../consume/pushConsumer.ts'
 import { badArgument, ClientError } from '../errors.ts'
@@ -694,8 +694,7 @@ export class Client {
 function withQueueSelector<Options extends ValueOptions>(options: Options): Options {
   const { shardingKey, queue, selectQueue, liteTopic } = options
   if (shardingKey === undefined || (queue ?? selectQueue ?? liteTopic) !== undefined) return options
-  const hash = javaHash(shardingKey)
-  const selector: SendOptions = { selectQueue: queues => queues[Math.abs(hash % queues.length)]! }
+  const selector: SendOptions = { selectQueue: queues => queueOfKey(queues, shardingKey) }
   return extended(options, selector) as Options
 }
 

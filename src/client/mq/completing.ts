@@ -5,7 +5,6 @@ import {
   compareText,
   encodeBatch,
   isLogicalBrokerName,
-  javaHash,
   keptProperties,
   MessageProperty,
   RequestCode,
@@ -13,7 +12,7 @@ import {
 } from '../../protocol/index.ts'
 import { explainUnsupported } from '../admin/adminJobs.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
-import type { MessageQueue } from '../cluster/queue.ts'
+import { type MessageQueue, queueOfKey } from '../cluster/queue.ts'
 import { isThrottled, pauseForQuota } from '../cluster/throttling.ts'
 import type { ConsumeContext } from '../consume/listener.ts'
 import { badArgument, ClientError, isRejection } from '../errors.ts'
@@ -212,7 +211,7 @@ export class Completer {
     if (shardingKey === undefined && liteTopic === undefined) return -1
     const queue =
       liteTopic === undefined
-        ? queues[Math.abs(javaHash(shardingKey!) % queues.length)]!
+        ? queueOfKey(queues, shardingKey!)
         : queueOfGroup(liteTopic)(queues, null)
     if (isHere(queue)) return queue.queueId
     throw reject(`${liteTopic ?? shardingKey} of ${topic} belongs to ${queue.brokerName}`)

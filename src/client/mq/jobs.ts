@@ -10,7 +10,7 @@ import {
 import { checkSignal } from '../aborting.ts'
 import { explainUnsupported, JobAdmin, type RepeatingJob } from '../admin/adminJobs.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
-import type { MessageQueue } from '../cluster/queue.ts'
+import { type MessageQueue, queueOfKey } from '../cluster/queue.ts'
 import { badArgument } from '../errors.ts'
 import type { Message } from '../message/outgoing.ts'
 import { integer, renamed } from '../options.ts'
@@ -141,8 +141,7 @@ export class Jobs {
     const holders = (await this.admin.repeating(message.topic, key)).map(job => job.brokerName)
     const job = await withFailoverRetries(instance, topic, producer.retryWithinMs, async () => {
       const queues = await sender.queues(topic, true)
-      const queue =
-        shardingKey === undefined ? null : queues[Math.abs(javaHash(shardingKey) % queues.length)]!
+      const queue = shardingKey === undefined ? null : queueOfKey(queues, shardingKey)
       const brokerName =
         queue?.brokerName ??
         queues.find(each => holders.includes(each.brokerName))?.brokerName ??
