@@ -4,7 +4,7 @@ import { consumerSettings } from '../../src/proxy/clients/settings.ts'
 import { msOf } from '../../src/proxy/times.ts'
 import { Language, Settings } from '../../src/proxy/wire/index.ts'
 
-const theirs = (language = 1, version = ''): Settings =>
+const clientSettings = (language = 1, version = ''): Settings =>
   Settings.decode(
     Settings.encode({
       clientType: 2,
@@ -15,7 +15,7 @@ const theirs = (language = 1, version = ''): Settings =>
 
 t.test("a consumer gets its group's settings in addition to its own", async t => {
   const group = SubscriptionGroupConfig.of({ consumeMessageOrderly: true, retryMaxTimes: 4 })
-  const { subscription, backoffPolicy, clientType } = consumerSettings(theirs(), group)
+  const { subscription, backoffPolicy, clientType } = consumerSettings(clientSettings(), group)
   t.equal(clientType, 2)
   t.match(subscription, { group: { name: 'G' }, fifo: true, receiveBatchSize: 32 })
   t.equal(backoffPolicy?.maxAttempts, 5)
@@ -31,7 +31,7 @@ t.test(
       [2_147_483_647, 2_147_483_647]
     ] as const) {
       const group = SubscriptionGroupConfig.of({ retryMaxTimes })
-      t.equal(consumerSettings(theirs(), group).backoffPolicy?.maxAttempts, maxAttempts)
+      t.equal(consumerSettings(clientSettings(), group).backoffPolicy?.maxAttempts, maxAttempts)
     }
   }
 )
@@ -44,7 +44,7 @@ t.test("a group's own delays, by a list or a formula", async t => {
       exponentialRetryPolicy: undefined
     }
   })
-  const { customizedBackoff } = consumerSettings(theirs(), list).backoffPolicy ?? {}
+  const { customizedBackoff } = consumerSettings(clientSettings(), list).backoffPolicy ?? {}
   t.strictSame(customizedBackoff?.next, [{ seconds: 1, nanos: 500_000_000 }])
   const formula = SubscriptionGroupConfig.of({
     groupRetryPolicy: {
@@ -53,7 +53,7 @@ t.test("a group's own delays, by a list or a formula", async t => {
       exponentialRetryPolicy: { initial: 2000, max: 60_000, multiplier: 3 }
     }
   })
-  t.match(consumerSettings(theirs(), formula).backoffPolicy, {
+  t.match(consumerSettings(clientSettings(), formula).backoffPolicy, {
     exponentialBackoff: { initial: { seconds: 2 }, max: { seconds: 60 }, multiplier: 3 }
   })
 })
@@ -68,7 +68,7 @@ t.test('the Node.js client waits at least as long as an ordered or lite group de
   /** Returns the first delays as version 1.0.8 calculates them, ms. */
   const delaysMs = (given: Partial<SubscriptionGroupConfig>, version = '1.0.8'): number[] => {
     const group = SubscriptionGroupConfig.of(given)
-    const { backoffPolicy } = consumerSettings(theirs(Language.NODE_JS, version), group)
+    const { backoffPolicy } = consumerSettings(clientSettings(Language.NODE_JS, version), group)
     const { initial, max, multiplier } = backoffPolicy!.exponentialBackoff!
     return [0, 1, 2, 3].map(i => Math.min(initial!.seconds! * multiplier! ** i, max!.seconds!))
   }
@@ -83,7 +83,10 @@ t.test('the Node.js client waits at least as long as an ordered or lite group de
 t.test('the Python client gets a formula as a list, in whole seconds if it waits', async t => {
   const delaysMs = (consumeMessageOrderly: boolean): number[] => {
     const given = { consumeMessageOrderly, retryMaxTimes: 3, groupRetryPolicy: EXPONENTIAL }
-    const settings = consumerSettings(theirs(Language.PYTHON), SubscriptionGroupConfig.of(given))
+    const settings = consumerSettings(
+      clientSettings(Language.PYTHON),
+      SubscriptionGroupConfig.of(given)
+    )
     return settings.backoffPolicy!.customizedBackoff!.next!.map(time => msOf(time as never, 0))
   }
   t.strictSame(delaysMs(false), [1500, 4500, 10_000])

@@ -11,7 +11,7 @@ const PROGRESS_MS = 1_000
 const BAR_MS = 100
 const BAR_COLUMNS = 30
 
-/** What a command does with its options `V`, and how its results `R` are printed. */
+/** A command's action on its options `V`, and the renderer of its results `R`. */
 interface Definition<R, V> {
   readonly name: string
   /** Another name that RocketMQ accepts. */
@@ -70,7 +70,7 @@ export async function* emitted<R>(work: (emit: Emit<R>) => Promise<unknown>): As
   await done
 }
 
-/** What the command line and the environment specify for every command. */
+/** Settings of every command, from the command line and the environment. */
 export interface Invocation {
   /** Addresses as for `-n`; empty if there are none. */
   readonly nameServers: string

@@ -25,7 +25,7 @@ export const ITSELF = ''
  */
 export type Backend = Omit<Requester, 'caller'>
 
-/** What the requesters of one client have in common. */
+/** Parts that the requesters of one client share. */
 export interface Shared {
   readonly options: ResolvedOptions
   readonly clientId: string

@@ -79,7 +79,7 @@ export interface DeliveryMode extends GroupProgress {
   extend(change: InvisibleChange): Promise<RemotingCommand>
 }
 
-/** What only some modes do. A mode has all of a capability, or none of it. */
+/** Capabilities that only some modes have. A mode has all of a capability, or none of it. */
 export interface Capabilities {
   readonly blockingRetries?: BlockingRetries
   /** Without it, the client sends a copy to the retry topic. */

@@ -12,7 +12,7 @@ import type { SendRejection } from '../../produce/validation/index.ts'
  */
 const AHEAD_MS_MAX = 60_000
 
-/** What an account has sent to one topic. */
+/** The sends of an account to one topic. */
 interface Sent {
   messages: number
   bytes: number

@@ -26,7 +26,7 @@ export interface Selection {
   readonly topic: string
   readonly key: string
   readonly isId: boolean
-  /** Of the messages with an id, selects those that also have this key. */
+  /** Restricts the messages with an id to those that also have this key. */
   readonly withKey?: string
   /** The log position of a message that has only an offset id. */
   readonly position?: number

@@ -30,7 +30,7 @@ import {
   timerOf
 } from './copies.ts'
 
-/** What the entry of a new message contains about the last one of its key. */
+/** The part of a new message's entry that concerns the last message of its key. */
 export interface Replacement extends Replaced {
   /** The queue for the new message; null for the one that its client chose. */
   readonly queueId: number | null

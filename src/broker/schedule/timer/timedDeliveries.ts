@@ -137,7 +137,7 @@ export class TimedDeliveries {
       return await change(pending)
     } finally {
       release()
-      // What the cursor has read ahead from this time on is out of date.
+      // The cursor's read-ahead is out of date from this time on.
       const dueMs = pending.reduce((minMs, timer) => Math.min(minMs, timer.dueMs), NEVER)
       this.#releasedMs = Math.min(this.#releasedMs, dueMs)
       this.#cursor.changed(dueMs)
