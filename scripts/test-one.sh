@@ -32,5 +32,5 @@ for file in "$@"; do
   fi
   rm -rf "$reports/status" .tap/fixtures/build-test-"$name".test.js*
 done
-node build/test/helpers/countTests.js "$reports"/*.tap ||
+node build/test/runner/countTests.js "$reports"/*.tap ||
   ! grep -q '^ *not ok' "$reports"/*.tap # a file may skip all its tests

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs, checks types, builds, and runs the tests that need only Node.js. The last line counts them.
 #   --all   also format and lint, and tests with other programs, such as Chromium, where installed
-#   --fast  without slow tests: test/helpers/runTests.ts says which
+#   --fast  only the files whose first line is "// tier: fast"
 # If TAP_REPORTS is set, the reports are kept in that folder.
 set -eu
 cd "$(dirname "$0")/.."
@@ -20,7 +20,7 @@ if [ "${1:-}" = --all ]; then
   if node_modules/.bin/biome check . >&2; then verdict=ok; else verdict="not ok"; fi
   echo "$verdict 1 - format and lint" >"$reports/lint.tap"
 fi &
-node build/test/helpers/runTests.js "$reports" "$@" || status=1
+node build/test/runner/runTests.js "$reports" "$@" || status=1
 wait
-node build/test/helpers/countTests.js "$reports"/*.tap || status=1
+node build/test/runner/countTests.js "$reports"/*.tap || status=1
 exit "$status"

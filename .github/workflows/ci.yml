@@ -23,7 +23,7 @@ jobs:
           distribution: temurin
           java-version: 17
           cache: maven
-          cache-dependency-path: test/interop/**/pom.xml
+          cache-dependency-path: test/programs/interop/**/pom.xml
       # Some fault injections need network namespaces and mounts, hence root.
       - run: sudo -E env "PATH=$PATH" bash .ci/run
   # The README's test command on the other supported versions of Node.js.

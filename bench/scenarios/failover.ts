@@ -7,7 +7,7 @@
  *   npm run failover -- --replace 4.9.7|5.5.0|4.9.7-dledger|5.5.0-dledger [--stored MB] [--elect]
  *
  * Per client version, one process runs a plain, an ordered and a transactional producer, each with
- * a push consumer (test/interop/failover). Prints the failed sends, the longest send and the
+ * a push consumer (test/programs/interop/failover). Prints the failed sends, the longest send and the
  * longest delivery gap, over all kills and for the median kill. `--machine`: the broker's parent
  * dies with it, and both restart after the pause. `--rocketmq`: RocketMQ's own DLedger group, whose
  * leader is killed once and stays down. `--address`: three machines (network namespaces) behind an
@@ -28,14 +28,14 @@ import { RemoteBroker } from '../../src/migration/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { SYSTEM_GROUP_PREFIX } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
-import { missingForNamespaces, runInNamespaces } from '../../test/ha/namespaces.ts'
-import { type Kind, Scene } from '../../test/ha/scene.ts'
+import { type Kind, Scene } from '../../test/deploy/fixture.ts'
+import { missingForNamespaces, runInNamespaces } from '../../test/deploy/namespaces.ts'
 import {
   buildDefaultClients,
   DefaultClients,
   prefixOf,
   topicsOf
-} from '../../test/interop/defaultClients.ts'
+} from '../../test/programs/interop/defaultClients.ts'
 import { Brokers, CLUSTER } from '../brokers.ts'
 import { runLoad, until } from '../harness/system.ts'
 import { pause } from '../loads/rateLimitedSends.ts'

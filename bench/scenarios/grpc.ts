@@ -17,7 +17,11 @@ import process from 'node:process'
 import { createInterface } from 'node:readline'
 import { parseArgs } from 'node:util'
 import { Admin } from '../../src/client/index.ts'
-import { buildJava, classPathOf, interopFolder } from '../../test/interop/defaultClients.ts'
+import {
+  buildJava,
+  classPathOf,
+  interopFolder
+} from '../../test/programs/interop/defaultClients.ts'
 import { type Cluster, ours, startProxy, theirs } from '../clusters/proxied.ts'
 import { cpuSeconds } from '../harness/processes.ts'
 import { Children, makeDirectory, runLoad } from '../harness/system.ts'
@@ -44,7 +48,7 @@ const BACKLOG = 50_000
 const RECEIVED_MAX = 10_000
 /** Part of each call that `Load` does not count, s. */
 const WARMUP_SECONDS = 2
-const JAVA_SOURCES = 'test/interop/grpc/java'
+const JAVA_SOURCES = 'test/programs/interop/grpc/java'
 
 const directory = await makeDirectory('grpc')
 

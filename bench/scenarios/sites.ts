@@ -19,7 +19,7 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
 import { Admin, connect } from '../../src/client/index.ts'
 import { silentLogger } from '../../src/platform/index.ts'
-import { runInNamespaces } from '../../test/ha/namespaces.ts'
+import { runInNamespaces } from '../../test/deploy/namespaces.ts'
 import { Children, makeDirectory, until } from '../harness/system.ts'
 
 const outside = runInNamespaces()

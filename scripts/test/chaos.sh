@@ -21,7 +21,7 @@ for run in "$@"; do
   seed="${run%% *}"
   code=0
   # shellcheck disable=SC2086 # the faults, and perhaps an option
-  node build/test/chaos/main.js --minutes "$minutes" --seed "$seed" --once --only ${run#* } --directory "$one/run" --tap "$one/tap" || code=$?
+  node build/test/programs/chaos/main.js --minutes "$minutes" --seed "$seed" --once --only ${run#* } --directory "$one/run" --tap "$one/tap" || code=$?
   if [ "$code" = 2 ]; then exit 2; fi
   if [ -e "$one/tap" ]; then cat "$one/tap" >>"$report"; fi
   if [ "$code" != 0 ]; then

@@ -1,40 +1,40 @@
 #!/usr/bin/env bash
 # Runs scenarios with RocketMQ's official clients against a dedicated cluster, and prints TAP:
-#   scripts/test/interop.sh --own       ours, with the Java client: test/interop/java; needs a JDK and Maven.
+#   scripts/test/interop.sh --own       ours, with the Java client: test/programs/interop/java; needs a JDK and Maven.
 #                                       With ROCKETMQ_VERSION=5.5.0 in the environment: that client
 #   scripts/test/interop.sh --acl       the same with access control: all clients sign their requests
-#   scripts/test/interop.sh --access    JMS, MQTT, gRPC and remoting clients of two teams, with TLS: test/interop/access; a minute
+#   scripts/test/interop.sh --access    JMS, MQTT, gRPC and remoting clients of two teams, with TLS: test/programs/interop/access; a minute
 #   scripts/test/interop.sh --pop       POP with RocketMQ's 5.3.3 client, and RocketMQ's own proxy with a gRPC client behind it:
-#                                       test/interop/pop; needs a JDK and Maven, takes three minutes
+#                                       test/programs/interop/pop; needs a JDK and Maven, takes three minutes
 #   scripts/test/interop.sh --grpc [java|go|nodejs|python|rust ...]
-#                                       the newest gRPC clients of these languages behind our own proxy: test/interop/grpc; needs
-#                                       the languages' own tools, takes five minutes, and records its results in test/interop/results
+#                                       the newest gRPC clients of these languages behind our own proxy: test/programs/interop/grpc; needs
+#                                       the languages' own tools, takes five minutes, and records its results in test/programs/interop/results
 #   scripts/test/interop.sh --pop ours  the gRPC client of --pop behind our own proxy; two minutes
 #   scripts/test/interop.sh --lite [TITLE]
-#                                       lite topics with the gRPC client 5.2.2 behind our own proxy: test/interop/lite; two minutes
+#                                       lite topics with the gRPC client 5.2.2 behind our own proxy: test/programs/interop/lite; two minutes
 #   scripts/test/interop.sh --mqtt [CASE ...]
-#                                       Eclipse Paho's interoperability suite for MQTT: test/interop/mqtt; needs Python 3, and Git
+#                                       Eclipse Paho's interoperability suite for MQTT: test/programs/interop/mqtt; needs Python 3, and Git
 #                                       unless PAHO_TESTING names a clone of it; takes four minutes
 #   scripts/test/interop.sh --hivemq [CASE ...]
-#                                       HiveMQ's MQTT client: test/interop/mqtt/hivemq; needs a JDK and Maven, takes a minute
+#                                       HiveMQ's MQTT client: test/programs/interop/mqtt/hivemq; needs a JDK and Maven, takes a minute
 #   scripts/test/interop.sh --jms [CASE ...]
-#                                       Apache Qpid JMS 2.8.0 and 1.13.0: test/interop/jms; needs a JDK and Maven, takes four minutes.
+#                                       Apache Qpid JMS 2.8.0 and 1.13.0: test/programs/interop/jms; needs a JDK and Maven, takes four minutes.
 #                                       The case "speed" prints messages a second
 #   scripts/test/interop.sh --restart --mqtt|--hivemq|--jms [CASE ...]
 #                                       the same, but the gateway is restarted after half of the cases. HiveMQ's client and
 #                                       Qpid JMS also send and receive through a restart; Paho's test clients cannot reconnect
-#   scripts/test/interop.sh --streams   a word count with RocketMQ Streams 1.1.0, with a restart in between: test/interop/streams;
+#   scripts/test/interop.sh --streams   a word count with RocketMQ Streams 1.1.0, with a restart in between: test/programs/interop/streams;
 #                                       needs a JDK and Maven, takes two minutes
 #   scripts/test/interop.sh --readers [flink|spark|rust ...]
 #                                       the connectors of Flink and Spark, and rocketmq-client-rust, through a failover, a restore and
-#                                       a recreated topic: test/interop/readers; needs Maven, Git and a JDK 8 in JAVA8_HOME, or Cargo
+#                                       a recreated topic: test/programs/interop/readers; needs Maven, Git and a JDK 8 in JAVA8_HOME, or Cargo
 #   scripts/test/interop.sh --suite 4.9.7|5.3.3 [CLASS ...]
-#                                       RocketMQ's own integration tests: test/interop/suite; needs a JDK and Maven, takes ten minutes
+#                                       RocketMQ's own integration tests: test/programs/interop/suite; needs a JDK and Maven, takes ten minutes
 #   scripts/test/interop.sh [--group G] [--client java-4.9.8|java-5.3.3|go|all] [more options of the kit]
 #                                       the interop kit, which stands outside of this repository: INTEROP_KIT names its
 #                                       folder, else ../shared/interop is taken; needs a JDK and Maven, or Go
 #   scripts/test/interop.sh --examples 4.9.8|5.3.3|go [NAME]
-#                                       RocketMQ's own example programs, unmodified: test/interop/examples. Port 9876 is in
+#                                       RocketMQ's own example programs, unmodified: test/programs/interop/examples. Port 9876 is in
 #                                       their sources: a network of its own is made for them where that is allowed (root, on
 #                                       Linux), else that port must be free here
 # The cluster uses its own ports and data directory: PORT_OFFSET, by default 20500.
@@ -43,7 +43,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 if [ "${1:-}" = --readers ]; then
   scripts/build.sh --all
-  exec node build/test/interop/readers/main.js "${@:2}"
+  exec node build/test/programs/interop/readers/main.js "${@:2}"
 fi
 if [ "${1:-}" = --restart ]; then
   shift
@@ -70,7 +70,7 @@ elif [ "${1:-}" = --mqtt ]; then
   fi
 elif [ "${1:-}" = --examples ]; then
   # Nothing can be downloaded from inside that network namespace.
-  if [ -z "${EXAMPLES_APART:-}" ]; then test/interop/examples/run.sh "${2:-}" --build; fi
+  if [ -z "${EXAMPLES_APART:-}" ]; then test/programs/interop/examples/run.sh "${2:-}" --build; fi
   if [ -z "${EXAMPLES_APART:-}" ] && unshare --net true 2>/dev/null; then
     EXAMPLES_APART=1 exec unshare --net "$0" "$@"
   fi
@@ -82,7 +82,7 @@ fi
 export PORT_OFFSET="${PORT_OFFSET:-20500}"
 if [ "${1:-}" = --access ]; then
   scripts/build.sh
-  exec test/interop/access/run.sh
+  exec test/programs/interop/access/run.sh
 fi
 namesrv="127.0.0.1:$((9876 + PORT_OFFSET))"
 try="scripts/fast-try.sh"
@@ -91,7 +91,7 @@ trap '$try clean >/dev/null; rm -rf "${paho_cloned:-}"' EXIT
 $try clean >/dev/null
 $try start >&2
 if [ "${1:-}" = --own ]; then
-  test/interop/java/run.sh "$namesrv"
+  test/programs/interop/java/run.sh "$namesrv"
   exit
 fi
 if [ "${1:-}" = --acl ]; then
@@ -100,60 +100,60 @@ if [ "${1:-}" = --acl ]; then
   done
   $try restart >&2
   # The sample account in conf/plain_acl.yml that has all permissions.
-  test/interop/java/run.sh "$namesrv" rocketmq2 12345678
+  test/programs/interop/java/run.sh "$namesrv" rocketmq2 12345678
   exit
 fi
 proxy_port="$((8081 + PORT_OFFSET))"
 if [ "${1:-}" = --pop ]; then
   if [ "${2:-}" = ours ]; then $try start proxy >&2; fi
-  test/interop/pop/run.sh "$namesrv" "$proxy_port" \
+  test/programs/interop/pop/run.sh "$namesrv" "$proxy_port" \
     "'$PWD/$try' kill \"\$BROKER_ADDR\"" "'$PWD/$try' start \"\$BROKER_ADDR\"" "${2:-}"
   exit
 fi
 if [ "${1:-}" = --grpc ]; then
   $try start proxy >&2
   scripts/build.sh --all
-  test/interop/grpc/run.sh "$namesrv" "127.0.0.1:$proxy_port" "${@:2}"
+  test/programs/interop/grpc/run.sh "$namesrv" "127.0.0.1:$proxy_port" "${@:2}"
   exit
 fi
 # The caller appends the topic name.
 export MAKE_KEYED="'$PWD/bin/mqadmin' updateTopic -n $namesrv -c RaftCluster -a +order.by=KEY -t"
 if [ "${1:-}" = --mqtt ]; then
   $try start mqtt >&2
-  test/interop/mqtt/suite.py "$PAHO_TESTING" "$((1883 + PORT_OFFSET))" "${@:2}"
+  test/programs/interop/mqtt/suite.py "$PAHO_TESTING" "$((1883 + PORT_OFFSET))" "${@:2}"
   exit
 fi
 if [ "${1:-}" = --hivemq ]; then
   $try start mqtt >&2
-  test/interop/mqtt/hivemq/run.sh "$((1883 + PORT_OFFSET))" "${@:2}"
+  test/programs/interop/mqtt/hivemq/run.sh "$((1883 + PORT_OFFSET))" "${@:2}"
   exit
 fi
 if [ "${1:-}" = --jms ]; then
   $try start amqp >&2
   KILL_LEADER="'$PWD/$try' kill leader" KILL_GATEWAY="'$PWD/$try' kill amqp; '$PWD/$try' start amqp" \
-    test/interop/jms/run.sh "$((5672 + PORT_OFFSET))" "$namesrv" "${@:2}"
+    test/programs/interop/jms/run.sh "$((5672 + PORT_OFFSET))" "$namesrv" "${@:2}"
   exit
 fi
 if [ "${1:-}" = --streams ]; then
-  test/interop/streams/run.sh "$namesrv" "$try restart"
+  test/programs/interop/streams/run.sh "$namesrv" "$try restart"
   exit
 fi
 if [ "${1:-}" = --lite ]; then
   $try start proxy >&2
-  test/interop/lite/run.sh "$namesrv" "$((8081 + PORT_OFFSET))" "'$PWD/$try' kill leader" "${@:2}"
+  test/programs/interop/lite/run.sh "$namesrv" "$((8081 + PORT_OFFSET))" "'$PWD/$try' kill leader" "${@:2}"
   exit
 fi
 if [ "${1:-}" = --suite ]; then
-  test/interop/suite/run.sh "${2:-}" "$namesrv" "${@:3}"
+  test/programs/interop/suite/run.sh "${2:-}" "$namesrv" "${@:3}"
   exit
 fi
 if [ "${1:-}" = --examples ]; then
   shift
   # The name server's port is hard-coded in the programs; the brokers' ports come from the routes.
-  node test/interop/examples/forward.mjs 9876 "${namesrv#*:}" &
+  node test/programs/interop/examples/forward.mjs 9876 "${namesrv#*:}" &
   trap 'kill %1; $try clean >/dev/null' EXIT
   until (exec 3<>/dev/tcp/127.0.0.1/9876) 2>/dev/null; do sleep 0.2; done
-  test/interop/examples/run.sh "$@"
+  test/programs/interop/examples/run.sh "$@"
   exit
 fi
 here="$PWD"

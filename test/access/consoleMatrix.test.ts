@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { roleFor } from '../../src/dashboard/access/rules.ts'
 import { type AppOptions, appOf } from '../../src/dashboard/app.ts'

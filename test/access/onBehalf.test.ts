@@ -1,3 +1,4 @@
+// tier: fast
 /** What servers store for a user has that user as its owner. */
 import t from 'tap'
 import { Producer } from '../../src/client/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import type rhea from 'rhea'
 import t from 'tap'
 import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 import type rhea from 'rhea'
 import t, { type Test } from 'tap'
 import {

@@ -1,3 +1,4 @@
+// tier: fast
 import { connect as connectTcp } from 'node:net'
 import type rhea from 'rhea'
 import t from 'tap'

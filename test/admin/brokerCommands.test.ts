@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { createRealPlatform, type Platform, silentLogger } from '../../src/platform/index.ts'

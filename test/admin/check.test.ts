@@ -1,3 +1,4 @@
+// tier: default
 /** Tests `mqadmin check` when brokers do not report the status of their Raft group. */
 import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'

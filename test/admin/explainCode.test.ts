@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { logCodes } from '../../src/admin/codes/index.ts'
 import { runMqadmin } from '../../src/admin/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { command, emitted } from '../../src/admin/cli/command.ts'
 import { COMMANDS, runMqadmin } from '../../src/admin/index.ts'

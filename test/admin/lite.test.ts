@@ -1,3 +1,4 @@
+// tier: default
 process.env['TZ'] = 'UTC'
 
 import t from 'tap'

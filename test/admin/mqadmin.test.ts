@@ -1,3 +1,4 @@
+// tier: default
 process.env['TZ'] = 'UTC'
 
 import { readFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// tier: default
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'

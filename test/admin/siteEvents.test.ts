@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { quarantinedEvent, siteEventText } from '../../src/admin/cluster/siteEvents.ts'
 

@@ -1,3 +1,4 @@
+// tier: default
 import t, { type Test } from 'tap'
 import { type ForwardedMessage, type Notice, SelectorHandoff } from '../../src/amqp/exchange.ts'
 import type { PoppedMessage } from '../../src/client/parts.ts'

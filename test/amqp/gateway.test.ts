@@ -1,3 +1,4 @@
+// tier: default
 import { connect as connectTcp, type Socket } from 'node:net'
 import rhea from 'rhea'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// tier: default
 // @ts-expect-error: without types
 import frames from 'rhea/lib/frames.js'
 // @ts-expect-error: without types

@@ -1,3 +1,4 @@
+// tier: default
 import type rhea from 'rhea'
 import t from 'tap'
 import { consume, startCluster } from '../client/cluster.ts'

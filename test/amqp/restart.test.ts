@@ -1,3 +1,4 @@
+// tier: default
 /** A gateway shutdown changes neither the order of messages nor their outcome. */
 import { connect as connectTcp } from 'node:net'
 import { buffer } from 'node:stream/consumers'

@@ -1,3 +1,4 @@
+// tier: default
 import rhea from 'rhea'
 import t from 'tap'
 import { lookupOf, parseSentMessage } from '../../src/amqp/message.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type FeedMembership, Subscriptions } from '../../src/amqp/subscriptions.ts'
 import type { GatewayStorage } from '../../src/gateway/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type Delivery, Descriptor, OtherOutcome, types } from '../../src/amqp/library.ts'
 import type { SettlementBatcher } from '../../src/amqp/settling.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 /** Every WARN and ERROR line begins with a code of src/admin/codes. */
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'

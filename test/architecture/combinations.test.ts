@@ -1,10 +1,11 @@
-/** Keeps the table of test/combinations complete when a kind of topic or a command is added. */
+// tier: fast
+/** Keeps the table of test/programs/combinations complete when a kind of topic or a command is added. */
 import t from 'tap'
 import { COMMANDS as TOOL_COMMANDS } from '../../src/admin/index.ts'
 import { compareText } from '../../src/protocol/index.ts'
 import { TOPIC_KINDS } from '../../src/protocol/topicKinds.ts'
-import { KINDS } from '../combinations/cell.ts'
-import { COMMANDS } from '../combinations/commands.ts'
+import { KINDS } from '../programs/combinations/cell.ts'
+import { COMMANDS } from '../programs/combinations/commands.ts'
 
 /** Commands that take a topic and need no column, by the reason. */
 const WITHOUT_COLUMN = {
@@ -38,7 +39,7 @@ t.test('each mqadmin command that takes a topic has a column, or a reason for no
   t.strictSame(
     takeTopic.map(({ name }) => name).filter(name => !listed.includes(name)),
     [],
-    'add a column to test/combinations/commands.ts, or the command to WITHOUT_COLUMN'
+    'add a column to test/programs/combinations/commands.ts, or the command to WITHOUT_COLUMN'
   )
   t.strictSame(
     listed.filter(name => !TOOL_COMMANDS.some(command => command.name === name)),

@@ -1,3 +1,4 @@
+// tier: fast
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
 

@@ -1,3 +1,4 @@
+// tier: fast
 /** Keeps hand-made copies of shared mechanisms out. src/raft has its own, without promises. */
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'

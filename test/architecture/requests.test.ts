@@ -1,3 +1,4 @@
+// tier: fast
 /** Keeps all that is known about a request in its declaration, in src/protocol/requests. */
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// tier: fast
 /** Keeps the retired words of docs/glossary.md out of identifiers and file names. */
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// tier: thorough (runs the benchmark's programs)
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import net from 'node:net'

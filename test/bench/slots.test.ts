@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { NONE, Rate, type Schedule, Slots, scheduleOf, slotsOf } from '../../bench/loads/slots.ts'
 

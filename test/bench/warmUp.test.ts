@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { LOADS } from '../../bench/harness/options.ts'
 import { warmUntilLevel } from '../../bench/harness/warmUp.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { MessageSysFlag, parseOffsetMessageId, RequestCode } from '../../src/protocol/index.ts'
 import { spoiltBlocks } from '../helpers/poisonedBlocks.ts'

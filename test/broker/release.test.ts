@@ -1,3 +1,4 @@
+// tier: fast
 /** The store of the last release, filled by `fillRelease.ts`, is opened by this version. */
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -47,7 +48,7 @@ for (const name of releases) {
       again = (await client.popped('Popped', { pollMs: 1_000 })).map(({ body }) => body)
     t.strictSame(again, ['popped'])
     t.equal((await client.send('Plain', 'new')).code, 0)
-    // test/launch/upgrade.ts upgrades in place, which raises no feature level, and rolls back.
+    // test/programs/release/upgrade.ts upgrades in place, which raises no feature level, and rolls back.
     t.equal(
       store.featureLevel.current,
       3,

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { LiveConfig } from '../../src/broker/config/index.ts'
 import { movedPlatform } from './helpers.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { Admin } from '../../src/client/index.ts'
 import { pause } from '../../src/platform/index.ts'

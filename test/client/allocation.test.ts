@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import {
   type AllocationStrategy,

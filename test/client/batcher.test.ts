@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { TopicStats } from '../../src/client/consume/consumeStats.ts'
 import { ClientError } from '../../src/client/errors.ts'

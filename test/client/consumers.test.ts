@@ -1,3 +1,4 @@
+// tier: default
 import { copyFileSync, renameSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { connect, PushConsumer } from '../../src/client/index.ts'
 import { Collector, startCluster } from './cluster.ts'

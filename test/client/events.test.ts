@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type ClientEvents, connect, PushConsumer } from '../../src/client/index.ts'
 import { eventually, platform } from '../broker/helpers.ts'

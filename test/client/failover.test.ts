@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { Producer, PushConsumer, type ReceivedMessage } from '../../src/client/index.ts'
 import { hostText, parseOffsetMessageId } from '../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import type { PushConsumer } from '../../src/client/index.ts'
 import { handoverName } from '../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { SendsInFlight } from '../../src/client/send/inFlight.ts'
 

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import type { ReceivedMessage } from '../../src/client/index.ts'
 import { type Collector, consume, producerOf, startCluster } from './cluster.ts'

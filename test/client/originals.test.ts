@@ -1,3 +1,4 @@
+// tier: default
 import { readFileSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import t from 'tap'

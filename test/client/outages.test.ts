@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { Outages } from '../../src/client/cluster/outages.ts'
 import { ClientError, rejectionError } from '../../src/client/errors.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type ClientError, Producer, type SendOptions } from '../../src/client/index.ts'
 import { popRetryTopic } from '../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { rejectionError } from '../../src/client/errors.ts'
 import { ClientError } from '../../src/client/index.ts'

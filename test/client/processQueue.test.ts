@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { LOCK_VALIDITY_MS, ProcessQueue } from '../../src/client/consume/processQueue.ts'
 import type { MessageQueue, ReceivedMessage } from '../../src/client/index.ts'

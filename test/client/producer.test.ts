@@ -1,3 +1,4 @@
+// tier: default
 import { inflateSync } from 'node:zlib'
 import t from 'tap'
 import { Producer, type ProducerOptions, PushConsumer } from '../../src/client/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t, { type Test } from 'tap'
 import { RateLimit } from '../../src/client/consume/rateLimit.ts'
 import { connect } from '../../src/client/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import type { RebalancedGroup } from '../../src/client/assignment/rebalance.ts'
 import { Rebalancer } from '../../src/client/assignment/rebalancer.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { movedPlatform } from '../broker/helpers.ts'
 import { consume, producerOf, startCluster, until } from './cluster.ts'

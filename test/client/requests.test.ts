@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { consume, producerOf, startCluster, TIMEOUT_MS, until } from './cluster.ts'
 

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import type { NameServers } from '../../src/client/cluster/nameServers.ts'
 import { Outages } from '../../src/client/cluster/outages.ts'

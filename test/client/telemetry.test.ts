@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases); needs: own-process
 import diagnostics from 'node:diagnostics_channel'
 import { context, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
 import {

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { TransactionProducer } from '../../src/client/index.ts'
 import { consume, producerOf, startCluster, until } from './cluster.ts'

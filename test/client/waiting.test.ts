@@ -1,3 +1,4 @@
+// tier: default
 /** Tests consumers that start before their topic, their name server or their leader. */
 import t from 'tap'
 import { connect, PushConsumer } from '../../src/client/index.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 import { readFileSync } from 'node:fs'
 import { hash } from 'bcryptjs'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// tier: default; needs: chromium
 import t from 'tap'
 import { Producer } from '../../src/client/index.ts'
 import { consume, producerOf, startCluster } from '../client/cluster.ts'

@@ -1,3 +1,4 @@
+// tier: default; needs: chromium
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'

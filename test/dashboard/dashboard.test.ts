@@ -1,3 +1,4 @@
+// tier: default
 import t, { type Test } from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { Producer, PushConsumer } from '../../src/client/index.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (every kind of consumer; find.test.ts has the basics)
 import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
 import type { DeadLetters } from '../../src/dashboard/deadLetters/deadLetters.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 import t from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import type { Group } from '../../src/dashboard/groups/groups.ts'

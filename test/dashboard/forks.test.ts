@@ -1,3 +1,4 @@
+// tier: default
 /** The console counts and pages by messages, although offsets leap at a fork (R-F2). */
 import t from 'tap'
 import type { Messages } from '../../src/dashboard/messages/messages.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (every kind of consumer; find.test.ts has the basics)
 import { readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// tier: default; needs: prometheus
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'

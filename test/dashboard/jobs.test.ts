@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { DeadLetter, RetryLater, topic } from '../../src/client/index.ts'
 import type { Attention } from '../../src/dashboard/cluster/attention.ts'

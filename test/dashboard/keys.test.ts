@@ -1,3 +1,4 @@
+// tier: default
 import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
 import { connect, DeadLetter } from '../../src/client/index.ts'

@@ -1,3 +1,4 @@
+// tier: default; needs: chromium
 import t from 'tap'
 import { DeadLetter } from '../../src/client/index.ts'
 import { eventually } from '../broker/helpers.ts'

@@ -1,3 +1,4 @@
+// tier: default; needs: chromium
 import type { Page } from 'playwright-core'
 import t from 'tap'
 import { startBroker } from '../broker/helpers.ts'

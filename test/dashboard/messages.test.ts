@@ -1,3 +1,4 @@
+// tier: default; needs: chromium
 import { readFileSync } from 'node:fs'
 import { runInNewContext } from 'node:vm'
 import { strFromU8, unzipSync } from 'fflate'

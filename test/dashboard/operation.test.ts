@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases); needs: chromium
 import { readFileSync } from 'node:fs'
 import type { Page } from 'playwright-core'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// tier: default; needs: chromium
 import t from 'tap'
 import type { Quotas } from '../../src/dashboard/quotas/quotas.ts'
 import { makeTeams, secretOf, UserClient, withUsers } from '../broker/security/teams.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { roundRobinCounts } from '../../src/dashboard/rocketmq/messageEndpoints.ts'
 import { CHANGES, READS } from '../../src/dashboard/rocketmq/routes.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases); needs: chromium
 import avro from 'avsc'
 import { strFromU8, unzipSync } from 'fflate'
 import protobuf from 'protobufjs'

@@ -1,3 +1,4 @@
+// tier: default
 import { strFromU8, unzipSync } from 'fflate'
 import t from 'tap'
 import { sheetFile } from '../../src/dashboard/deadLetters/sheet.ts'

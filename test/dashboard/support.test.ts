@@ -1,3 +1,4 @@
+// tier: default
 /** What a support engineer does with orders that went wrong. */
 import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'

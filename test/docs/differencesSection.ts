@@ -1,11 +1,11 @@
 /** Generates the section of docs/reference/compatibility.md that lists the differential test's results. */
 import { readFileSync } from 'node:fs'
-import { DIFFERENCES_BY_AREA } from '../differential/differences/index.ts'
+import { DIFFERENCES_BY_AREA } from '../programs/differential/differences/index.ts'
 import { table } from './markdown.ts'
 
 export const COMPATIBILITY_PAGE = 'docs/reference/compatibility.md'
 const START =
-  '<!-- Generated from test/differential/differences by "npm run docs:reference". Do not edit. -->'
+  '<!-- Generated from test/programs/differential/differences by "npm run docs:reference". Do not edit. -->'
 const END = '<!-- End of the generated part. -->'
 
 export function compatibilityPage(): string {

@@ -1,3 +1,4 @@
+// tier: default
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
 import { KNOWN } from '../../src/client/mq/optionNames.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { serving, startBroker } from '../broker/helpers.ts'

@@ -7,7 +7,7 @@ import { acceptedOptions, alternativesOf, argumentOf } from '../../src/admin/cli
 import { logCodes } from '../../src/admin/codes/index.ts'
 import { COMMANDS } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
-import { INTEGRATIONS_PAGE, integrationsPage } from '../interop/results.ts'
+import { INTEGRATIONS_PAGE, integrationsPage } from '../programs/interop/results.ts'
 import { COMPATIBILITY_PAGE, compatibilityPage } from './differencesSection.ts'
 import { code, page, table, text } from './markdown.ts'
 import { protocolPage } from './protocolPage.ts'

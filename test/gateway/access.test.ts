@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { typedResponse } from '../../src/client/cluster/caller.ts'
 import type { AnyBroker } from '../../src/client/parts.ts'

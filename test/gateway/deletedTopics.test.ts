@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { connect, next, startGateway as startJms } from '../amqp/amqpClient.ts'
 import { TestClient, until } from '../broker/helpers.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { parseAmqpSettings } from '../../src/amqp/index.ts'
 import { groupOf } from '../../src/amqp/message.ts'

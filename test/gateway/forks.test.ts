@@ -1,3 +1,4 @@
+// tier: default
 /** Clients of gateways and of the proxy that live through a fork of the log skip no message. */
 import t from 'tap'
 import { connect, next, startGateway as startJms } from '../amqp/amqpClient.ts'

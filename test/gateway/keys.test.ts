@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import * as amqp from '../amqp/amqpClient.ts'
 import { Collector, startCluster } from '../client/cluster.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { GatewayNotices } from '../../src/gateway/index.ts'
 import { platform } from '../broker/helpers.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type ClientInstance, readReceived, tagSubscription } from '../../src/client/parts.ts'
 import {

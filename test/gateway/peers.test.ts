@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { Peers } from '../../src/gateway/index.ts'
 import type { PeersHost } from '../../src/gateway/peers.ts'

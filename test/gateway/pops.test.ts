@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { ClientError } from '../../src/client/index.ts'
 import type { ClientInstance, PoppedMessage } from '../../src/client/parts.ts'

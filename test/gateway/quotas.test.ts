@@ -1,3 +1,4 @@
+// tier: default
 import { once } from 'node:events'
 import t from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'

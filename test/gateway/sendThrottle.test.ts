@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { SendThrottle } from '../../src/gateway/sendThrottle.ts'
 import { FairRate } from '../../src/platform/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import type { ClientInstance } from '../../src/client/parts.ts'
 import { type DedupMode, GatewayStorage } from '../../src/gateway/index.ts'

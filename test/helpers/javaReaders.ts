@@ -1,6 +1,6 @@
 /**
  * Readers that calculate with offsets, as the programs around RocketMQ's Java client do. The real
- * ones run in test/interop/readers.
+ * ones run in test/programs/interop/readers.
  */
 import {
   decodeStoredMessages,

@@ -1,3 +1,4 @@
+// tier: thorough (repeats with a group of processes what other files test in one)
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { Admin, Producer, PushConsumer } from '../../src/client/index.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 /** mqadmin backup and restore: a running group of three is copied, and every message compared. */
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'

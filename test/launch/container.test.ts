@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 /** `bin/mqbrokercontainer`: several brokers on one machine, one process each. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

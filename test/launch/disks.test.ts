@@ -1,3 +1,4 @@
+// tier: thorough (repeats with a group of processes what other files test in one)
 import { randomBytes } from 'node:crypto'
 import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 /** The way back to RocketMQ: what a group has stored goes into the store of the broker that it replaced. */
 import { readdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'

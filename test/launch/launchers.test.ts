@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 import { spawn } from 'node:child_process'
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'

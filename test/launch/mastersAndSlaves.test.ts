@@ -1,3 +1,4 @@
+// tier: thorough (repeats with a group of processes what other files test in one)
 import t from 'tap'
 import { TestClient } from '../broker/helpers.ts'
 import { freePortOffset } from '../helpers/freePorts.ts'

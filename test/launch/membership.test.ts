@@ -1,3 +1,4 @@
+// tier: thorough (repeats with a group of processes what other files test in one)
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

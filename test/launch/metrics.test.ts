@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 import t from 'tap'
 import { startMetrics } from '../../src/launch/startup/metricsStart.ts'
 import { type Settings, startBroker } from '../broker/helpers.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

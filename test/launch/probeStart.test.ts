@@ -1,3 +1,4 @@
+// tier: default
 import { get } from 'node:http'
 import t from 'tap'
 import type { Broker } from '../../src/broker/index.ts'

@@ -1,3 +1,4 @@
+// tier: default; needs: promtool
 /** Alert rules and Grafana board: the metrics that they name exist, and Prometheus reads them. */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -55,7 +56,7 @@ t.test(
   'each alert has a case in which it fires, a scene on a real cluster and a remedy',
   async t => {
     const cases = readFileSync('deploy/prometheus/ledgermq.test.yml', 'utf8')
-    const scenes = readFileSync('test/alerts/scenes.ts', 'utf8')
+    const scenes = readFileSync('test/programs/alerts/scenarios.ts', 'utf8')
     const guide = readFileSync('docs/operating/monitoring.md', 'utf8')
     for (const [, name = ''] of readFileSync(RULES, 'utf8').matchAll(/- alert: LedgerMQ(\w+)/g)) {
       t.match(cases, new RegExp(`alertname: LedgerMQ${name}\\s+exp_alerts:\\s+- `), name)

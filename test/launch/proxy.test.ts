@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 import { X509Certificate } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// tier: default
 import { once } from 'node:events'
 import net from 'node:net'
 import { connect as connectWithTls } from 'node:tls'

@@ -1,3 +1,4 @@
+// tier: thorough (runs other programs); needs: npm, tar
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
   chmodSync,

@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 /** checkStore, raftRestore and importStore on real stores: of a group of one, written by the store itself, and of RocketMQ. */
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 import { writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'

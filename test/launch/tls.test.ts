@@ -1,3 +1,4 @@
+// tier: thorough (starts many processes)
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

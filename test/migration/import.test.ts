@@ -1,3 +1,4 @@
+// tier: default
 /** Stores of the running original (4.9.7, 5.3.3), imported, and read as ours. */
 import {
   cpSync,

@@ -1,3 +1,4 @@
+// tier: fast
 /** Where `importStore` finds the log of a RocketMQ broker. */
 import {
   appendFileSync,

@@ -1,3 +1,4 @@
+// tier: fast
 /** Settings that a RocketMQ broker keeps in files, as `importStore` takes them over. */
 import { readFileSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

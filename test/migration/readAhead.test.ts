@@ -1,3 +1,4 @@
+// tier: fast
 import t, { type Test } from 'tap'
 import { ledgerRecordAt } from '../../src/migration/files/records.ts'
 import { LedgerLink } from '../../src/migration/live/links/ledgerLink.ts'
@@ -5,7 +6,7 @@ import type { LedgerMember } from '../../src/migration/live/links/ledgerMember.t
 import type { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
 import { platform } from '../broker/helpers.ts'
 import { RecordedLog } from '../broker/recordedLog.ts'
-import { Dice } from '../differential/dice.ts'
+import { Dice } from '../programs/differential/seededRandom.ts'
 
 const HEADER_BYTES = 48
 const MESSAGES = 3_000

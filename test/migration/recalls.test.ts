@@ -1,3 +1,4 @@
+// tier: fast
 import t, { type Test } from 'tap'
 import { recallHandle } from '../../src/broker/index.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'

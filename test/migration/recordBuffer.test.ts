@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { recordAt } from '../../src/migration/files/records.ts'
 import { ReceiveQueue } from '../../src/migration/live/links/receiveQueue.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t, { type Test } from 'tap'
 import { recordRollback } from '../../src/migration/live/state.ts'
 import { RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// tier: fast
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { RequestCode } from '../../src/protocol/index.ts'
 import { TestClient, until } from '../broker/helpers.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { halt, newDirectory, type Settings, TestClient, until } from '../broker/helpers.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import { readdirSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'

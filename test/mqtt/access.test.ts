@@ -1,3 +1,4 @@
+// tier: default
 import { createHmac } from 'node:crypto'
 import type { IConnectPacket } from 'mqtt-packet'
 import t from 'tap'

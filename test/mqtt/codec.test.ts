@@ -1,3 +1,4 @@
+// tier: default
 import { type Packet, parser } from 'mqtt-packet'
 import t from 'tap'
 import { encodePacket, PacketReader, type Version } from '../../src/mqtt/packets/codec.ts'

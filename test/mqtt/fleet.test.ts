@@ -1,3 +1,4 @@
+// tier: default
 /** The work for a fleet's messages does not grow with its sessions that are away. */
 import t from 'tap'
 import { CatchUp } from '../../src/mqtt/delivery/catchUp.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { connect } from 'node:net'
 import t from 'tap'
 import { createWebSocketStream, WebSocket } from 'ws'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { GatewayPops, GatewayStorages, Routes } from '../../src/gateway/index.ts'
 import { ReadTopics } from '../../src/mqtt/delivery/readTopics.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { LevelTree, matches } from '../../src/mqtt/delivery/levelTree.ts'
 import {

@@ -1,3 +1,4 @@
+// tier: default
 /** Messages of one publisher keep their order, whatever their topics. */
 import t from 'tap'
 import { type Cluster, startCluster } from '../client/cluster.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { Outbox, type OutboxHost } from '../../src/mqtt/delivery/outbox.ts'
 import type { Source } from '../../src/mqtt/delivery/source.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import type { IPublishPacket } from 'mqtt-packet'
 import t from 'tap'
 import type { StoreWaiter } from '../../src/gateway/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { deflateSync } from 'node:zlib'
 import t from 'tap'
 import { readReceived } from '../../src/client/parts.ts'

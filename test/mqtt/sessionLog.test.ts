@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import type { Peers } from '../../src/gateway/index.ts'
 import type { Account } from '../../src/mqtt/account.ts'

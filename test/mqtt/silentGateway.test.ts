@@ -1,3 +1,4 @@
+// tier: default
 import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { Gateways } from '../../src/broker/consume/delivery/gateways.ts'

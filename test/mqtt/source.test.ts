@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { Source, type SourceHost } from '../../src/mqtt/delivery/source.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type Cluster, startCluster } from '../client/cluster.ts'
 import { sized } from '../helpers/needs.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { connect as connectTls } from 'node:tls'
 import t, { type Test } from 'tap'
 import { createWebSocketStream, WebSocket } from 'ws'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { KvTable } from '../../src/namesrv/kvTable.ts'
 import { createRealPlatform, type Disk } from '../../src/platform/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import { readFileSync, writeFileSync } from 'node:fs'
 import { crc32, deflateSync } from 'node:zlib'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// tier: default
 import fastify from 'fastify'
 import t from 'tap'
 import { ledgermq } from '../../packages/fastify/index.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (runs other programs); needs: npm, tar
 import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'

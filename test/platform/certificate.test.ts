@@ -1,3 +1,4 @@
+// tier: default
 import { X509Certificate } from 'node:crypto'
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// tier: default
 import { once } from 'node:events'
 import net from 'node:net'
 import t, { type Test } from 'tap'

@@ -1,3 +1,4 @@
+// tier: default; needs: root
 import fs from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

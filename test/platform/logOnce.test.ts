@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { LogOnce, LogThrottle } from '../../src/platform/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'

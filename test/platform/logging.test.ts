@@ -1,3 +1,4 @@
+// tier: default
 import { spawnSync } from 'node:child_process'
 import {
   mkdirSync,

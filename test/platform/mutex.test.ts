@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { KeyedMutex, Mutex } from '../../src/platform/index.ts'
 

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { PeriodicTask } from '../../src/platform/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { connect as connectTls } from 'node:tls'

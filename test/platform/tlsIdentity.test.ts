@@ -1,3 +1,4 @@
+// tier: default
 import files from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// tier: fast
 import { crc32 } from 'node:zlib'
 import t from 'tap'
 import { bodyCrcOf, compressBody, inflateLimited } from '../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import {

@@ -1,3 +1,4 @@
+// tier: fast
 import { createHmac } from 'node:crypto'
 import t from 'tap'
 import { decodeCommand, isSignedWith, request, signRequest } from '../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { keptProperties, type StoreReason } from '../../src/protocol/index.ts'
 

@@ -1,3 +1,4 @@
+// tier: default
 import { once } from 'node:events'
 import { connect } from 'node:http2'
 import t, { type Test } from 'tap'

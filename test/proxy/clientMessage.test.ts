@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import type { ReceivedMessage } from '../../src/client/index.ts'
 import { clientMessage } from '../../src/proxy/clientMessage.ts'

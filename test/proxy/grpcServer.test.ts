@@ -1,3 +1,4 @@
+// tier: default
 import { once } from 'node:events'
 import { type ClientHttp2Stream, connect } from 'node:http2'
 import { promisify } from 'node:util'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import type { Call } from '../../src/proxy/call.ts'
 import { invisibleMsOf, pollingMs } from '../../src/proxy/receive/polling.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { createHash, randomBytes } from 'node:crypto'
 import t, { type Test } from 'tap'
 import { Producer } from '../../src/client/index.ts'

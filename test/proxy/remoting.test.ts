@@ -1,3 +1,4 @@
+// tier: default
 import { createServer } from 'node:net'
 import t, { type Test } from 'tap'
 import { Admin, Producer, PushConsumer, TransactionProducer } from '../../src/client/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { ClientError, rejectionError } from '../../src/client/errors.ts'
 import { PopLeases } from '../../src/client/parts.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { gzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import type { ReceivedMessage } from '../../src/client/index.ts'

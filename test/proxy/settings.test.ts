@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { SubscriptionGroupConfig } from '../../src/protocol/index.ts'
 import { consumerSettings } from '../../src/proxy/clients/settings.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { AddressScheme, ClientType, Code } from '../../src/proxy/wire/index.ts'
 import { startCluster, until } from '../client/cluster.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import { readFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import { once } from 'node:events'
 import net from 'node:net'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { collectedBlocks, ReusedBlocks } from '../../src/platform/index.ts'
 import {

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { decodeStoredMessage } from '../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { encodeManifest, type Manifest } from '../../src/raft/log/snapshots/manifest.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'

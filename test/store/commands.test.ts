@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, NotLeaderError } from '../../src/raft/index.ts'

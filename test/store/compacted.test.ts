@@ -1,3 +1,4 @@
+// tier: fast
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
@@ -5,7 +6,7 @@ import { lastCopies } from '../../src/broker/admin/relocation/lastValues.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
 import type { MessageInput, TopicSettings, WritableStore } from '../../src/store/index.ts'
 import { sized } from '../helpers/needs.ts'
-import { Dice } from '../sim/dice.ts'
+import { Dice } from '../programs/sim/seededRandom.ts'
 import {
   bodies,
   HOST,

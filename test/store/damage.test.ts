@@ -1,3 +1,4 @@
+// tier: default
 /** Files that were made from the log and are damaged: what a reader sees, and that they are built again. */
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// tier: fast
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -5,7 +6,7 @@ import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../../src/store/database/keyValueStore.ts'
 import { openLevelStore } from '../../src/store/database/levelStore.ts'
 import { PackedChanges } from '../../src/store/database/packedChanges.ts'
-import { Dice } from '../sim/dice.ts'
+import { Dice } from '../programs/sim/seededRandom.ts'
 
 const MAPS = '/proc/self/maps'
 

@@ -1,3 +1,4 @@
+// tier: fast
 import t, { type Test } from 'tap'
 import { Capability, ENTRY_HEADER_BYTES, EntryKind, FLAG_FORK } from '../../src/raft/index.ts'
 import { FEATURE_LEVEL_MAX } from '../../src/store/featureLevel.ts'

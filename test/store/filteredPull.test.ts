@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { decodeStoredMessage } from '../../src/protocol/index.ts'
 import type { MessageFilter, WritableStore } from '../../src/store/index.ts'

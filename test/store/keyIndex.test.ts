@@ -1,3 +1,4 @@
+// tier: fast
 import { join } from 'node:path'
 import t from 'tap'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import type { KeyedChange, KeyOut } from '../../src/store/index.ts'
 import { decodeChange, encodeChange } from '../../src/store/keyed/changeCodec.ts'

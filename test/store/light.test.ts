@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { encodeProperties } from '../../src/protocol/index.ts'
 import type { MessageInput, WritableStore } from '../../src/store/index.ts'

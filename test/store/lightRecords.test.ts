@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import type { LightQueue } from '../../src/store/light/lightQueue.ts'
 import { LightTable } from '../../src/store/light/lightTable.ts'

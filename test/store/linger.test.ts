@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { Linger } from '../../src/store/append/linger.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'

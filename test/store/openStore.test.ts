@@ -1,3 +1,4 @@
+// tier: fast
 /** The store on the real log (a group of one), LevelDB and files. */
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

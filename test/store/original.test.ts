@@ -1,3 +1,4 @@
+// tier: fast
 /**
  * Replays the store of a real RocketMQ 4.9.7 into ours, which must yield the same queues, tags, due
  * times and keys.

@@ -1,3 +1,4 @@
+// tier: fast
 import { join } from 'node:path'
 import t from 'tap'
 import type { PopAck, TopicSettings, WritableStore } from '../../src/store/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { createRealPlatform, type Disk, type DiskFile } from '../../src/platform/index.ts'
 import { FileCache } from '../../src/store/queues/fileCache.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import { join } from 'node:path'
 import t from 'tap'
 import { javaHash } from '../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
@@ -15,7 +16,7 @@ import {
 } from '../../src/store/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
-import { steady } from '../helpers/steady.ts'
+import { steady } from '../helpers/pausingClock.ts'
 import { TIMINGS } from '../raft/node/cluster.ts'
 import {
   fingerprint,

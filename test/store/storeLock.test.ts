@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { lockError, lockStore } from '../../src/store/storeLock.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { encodeHost, writeStoredMessage } from '../../src/protocol/index.ts'
 import { StoredMessageView } from '../../src/store/storedMessageView.ts'

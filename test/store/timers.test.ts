@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { TimerCursor } from '../../src/broker/schedule/timer/timerCursor.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

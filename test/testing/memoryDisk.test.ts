@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { MemoryDisk } from '../../src/testing/memoryDisk.ts'

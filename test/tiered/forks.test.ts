@@ -1,3 +1,4 @@
+// tier: thorough (a simulated group for each case; reading.test.ts has the main ones)
 /** Histories of logs that fork: by a takeover, `raftRestore` or `restore`. */
 import { cp } from 'node:fs/promises'
 import t from 'tap'
@@ -12,7 +13,7 @@ import { promoteSlave } from '../../src/store/index.ts'
 import { OpenedStore } from '../../src/store/openedStore.ts'
 import { folderToRestore } from '../../src/tiered/index.ts'
 import { halt, newDirectory, platform, serving, startBroker } from '../broker/helpers.ts'
-import { targetOf } from '../sim/tiered.ts'
+import { targetOf } from '../programs/sim/tiered.ts'
 import { message, send } from '../store/helpers.ts'
 import { MemoryBucket, SMALL_TIERED_STORE, toBucket } from './memoryBucket.ts'
 import { A_SEGMENT, names, onCluster, readAll, SEGMENT_BYTES } from './onCluster.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { findMarker, markerRecord } from '../../src/broker/produce/jobs/markers.ts'
 import { compareText } from '../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (waits for uploads in real time)
 /** Tests `siteTakeOver`, `raftRestore` and restores of groups with tiered storage. */
 import t from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
@@ -14,7 +15,7 @@ import {
   until
 } from '../broker/helpers.ts'
 import { mqadmin } from '../launch/programs.ts'
-import { targetOf } from '../sim/tiered.ts'
+import { targetOf } from '../programs/sim/tiered.ts'
 import { message, messagesOf, pull, send } from '../store/helpers.ts'
 import { MemoryBucket, SMALL_TIERED_STORE, toBucket } from './memoryBucket.ts'
 import { readAll } from './onCluster.ts'

@@ -1,6 +1,7 @@
+// tier: thorough (an hour of simulated time)
 import t from 'tap'
 import { Admin, Producer } from '../../src/client/index.ts'
-import { CLUSTER } from '../sim/cluster.ts'
+import { CLUSTER } from '../programs/sim/cluster.ts'
 import { names, onCluster, readAll, SEGMENT_BYTES } from './onCluster.ts'
 
 const HOUR_MS = 3_600_000

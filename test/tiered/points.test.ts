@@ -1,9 +1,10 @@
+// tier: thorough (a simulated group for each case; reading.test.ts has the main ones)
 /** Tests point-in-time restores from tiered storage. */
 import t from 'tap'
 import { readPoints } from '../../src/store/backup/backupPoints.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { planBackupRestore } from '../../src/store/index.ts'
-import { targetOf } from '../sim/tiered.ts'
+import { targetOf } from '../programs/sim/tiered.ts'
 import { onCluster } from './onCluster.ts'
 
 t.test('a point is whole in a bucket that lacks the one before', t =>

@@ -1,3 +1,4 @@
+// tier: thorough (waits for uploads in real time)
 /** Messages that only the bucket has, where a path of its own reads them. */
 import t from 'tap'
 import { CopyReader } from '../../src/broker/admin/tracking/copies.ts'

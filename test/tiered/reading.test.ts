@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { messagesOf, pull } from '../store/helpers.ts'
 import { A_SEGMENT, byKey, names, onCluster, readAll } from './onCluster.ts'

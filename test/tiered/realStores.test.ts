@@ -1,3 +1,4 @@
+// tier: default; needs: weed, minio, garage, rclone
 /** A broker, its clients and `mqadmin restore` against real object stores. */
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'

@@ -1,10 +1,11 @@
+// tier: thorough (a simulated group for each case; reading.test.ts has the main ones)
 import t from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import { readPoints } from '../../src/store/backup/backupPoints.ts'
 import { type GroupSettings, planBackupRestore, type WritableStore } from '../../src/store/index.ts'
 import { encodeSums, sumsName } from '../../src/tiered/layout.ts'
-import { SHOWN_DISK_BYTES } from '../sim/machine.ts'
-import { targetOf } from '../sim/tiered.ts'
+import { SHOWN_DISK_BYTES } from '../programs/sim/machine.ts'
+import { targetOf } from '../programs/sim/tiered.ts'
 import { message, messagesOf, pull, send } from '../store/helpers.ts'
 import {
   A_SEGMENT,

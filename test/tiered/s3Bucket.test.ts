@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type IncomingHttpHeaders } from 'node:http'

@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 /** Stores that confirm what they have not kept, lose objects, or hang. */
 import t from 'tap'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
@@ -6,7 +7,7 @@ import { RequestCode } from '../../src/protocol/index.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { type GroupSettings, planBackupRestore } from '../../src/store/index.ts'
 import { folderToRestore } from '../../src/tiered/index.ts'
-import { targetOf } from '../sim/tiered.ts'
+import { targetOf } from '../programs/sim/tiered.ts'
 import { message, send } from '../store/helpers.ts'
 import { A_SEGMENT, names, onCluster, readAll, type Scene, SEGMENT_BYTES } from './onCluster.ts'
 

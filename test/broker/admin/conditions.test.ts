@@ -1,3 +1,4 @@
+// tier: fast
 /**
  * Conditions that operators must know of reach the log, `mqadmin check`, metrics, alerts and
  * documentation.

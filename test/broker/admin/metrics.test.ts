@@ -1,3 +1,4 @@
+// tier: fast
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import type { MetricFamily, MetricValue } from '../../../src/platform/index.ts'

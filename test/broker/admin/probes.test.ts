@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { handleProbe } from '../../../src/broker/index.ts'

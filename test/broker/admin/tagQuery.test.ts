@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { decodeStoredMessages, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { queryByTag } from '../../../src/store/index.ts'

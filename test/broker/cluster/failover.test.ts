@@ -1,3 +1,4 @@
+// tier: default
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

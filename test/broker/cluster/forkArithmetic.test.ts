@@ -1,3 +1,4 @@
+// tier: fast
 /** Programs that calculate with offsets work after a fork or a recreated topic (R-F7 to R-F10). */
 import t, { type Test } from 'tap'
 import {

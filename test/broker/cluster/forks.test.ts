@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 /** After a fork of the log, no reader skips a message (R-F1 to R-F5). */
 import { rm } from 'node:fs/promises'
 import t, { type Test } from 'tap'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import {
   decodeStoredMessages,
@@ -6,7 +7,7 @@ import {
   ResponseCode
 } from '../../../src/protocol/index.ts'
 import { thorough } from '../../helpers/needs.ts'
-import { steady } from '../../helpers/steady.ts'
+import { steady } from '../../helpers/pausingClock.ts'
 import { halt, platform, TestClient, until } from '../helpers.ts'
 import { Group } from '../threeMembers.ts'
 

@@ -1,3 +1,4 @@
+// tier: fast
 import { rm } from 'node:fs/promises'
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { existsSync } from 'node:fs'
 import { cp, rm } from 'node:fs/promises'
 import t from 'tap'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { memberKeyOf } from '../../../src/broker/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'

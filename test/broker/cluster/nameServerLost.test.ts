@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 /** Name servers that some or all members of a group cannot reach (R-E12). */
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (waits for the members' queries in real time)
 import { writeFileSync } from 'node:fs'
 import t from 'tap'
 import { memberKeyOf } from '../../../src/broker/index.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (restarts four brokers; sites.test.ts has the same with two)
 import { rmSync } from 'node:fs'
 import t from 'tap'
 import { eventually, leaderOf, until } from '../helpers.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import { rmSync } from 'node:fs'
 import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'

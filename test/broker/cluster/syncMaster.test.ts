@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { RaftStatusBody, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 

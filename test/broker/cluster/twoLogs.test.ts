@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 /** A restore finds out that its group lives, and two logs under one name are critical. */
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

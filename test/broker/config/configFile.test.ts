@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { LiveConfig } from '../../../src/broker/index.ts'
 import { createRealPlatform, type Disk } from '../../../src/platform/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { KEYED_LIMITS, type KeyedHost } from '../../../src/broker/consume/keyed/host.ts'
 import type { KeyReader } from '../../../src/broker/consume/keyed/keyReader.ts'

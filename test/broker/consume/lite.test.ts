@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { LiteExpiry } from '../../../src/broker/consume/lite/expiry.ts'
 import { silentLogger } from '../../../src/platform/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t, { type Test } from 'tap'
 import { PopHolds } from '../../../src/broker/consume/delivery/holds.ts'
 import type { PopRequest } from '../../../src/broker/consume/delivery/popRequest.ts'

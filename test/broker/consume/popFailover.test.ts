@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'

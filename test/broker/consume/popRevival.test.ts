@@ -1,3 +1,4 @@
+// tier: fast
 import { crc32 } from 'node:zlib'
 import t from 'tap'
 import { Gateways } from '../../../src/broker/consume/delivery/gateways.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { decodeStoredMessages, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { parseOffsetMessageId, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { serving, startBroker, until } from '../helpers.ts'

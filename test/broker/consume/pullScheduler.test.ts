@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { Pull } from '../../../src/broker/consume/pull/pull.ts'
 import { PullScheduler } from '../../../src/broker/consume/pull/scheduler.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { OWN_LANGUAGE, OWN_VERSION, RequestCode } from '../../../src/protocol/index.ts'
 import { serving, startBroker, TestClient } from '../helpers.ts'

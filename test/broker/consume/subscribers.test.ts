@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { Subscriber } from '../../../src/broker/consume/lite/subscribers.ts'
 import type { LightQueue } from '../../../src/store/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 /** `reserve.time`, as set by `mqadmin` and seen by clients. timeToLive.test.ts has its rules. */
 import t, { type Test } from 'tap'
 import { connect } from '../../../src/client/index.ts'

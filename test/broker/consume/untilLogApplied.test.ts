@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import type { AdminContext } from '../../../src/broker/admin/context.ts'
 import { untilLogApplied } from '../../../src/broker/consume/gateways/untilLogApplied.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { DueQueue } from '../../../src/broker/core/due/index.ts'
 import { createRealPlatform } from '../../../src/platform/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import type { Broker } from '../../../src/broker/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { FairLimits } from '../../../src/broker/core/limits/index.ts'
 import { PollQuota } from '../../../src/broker/core/longPolling/index.ts'

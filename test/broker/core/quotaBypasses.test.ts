@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import {

@@ -1,3 +1,4 @@
+// tier: fast
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import t, { type Test } from 'tap'

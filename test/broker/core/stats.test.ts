@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { BrokerStats } from '../../../src/broker/core/stats/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'

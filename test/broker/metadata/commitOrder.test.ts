@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import type { Caller } from '../../../src/broker/core/handler.ts'
 import { CommitOrder } from '../../../src/broker/metadata/offsets/index.ts'

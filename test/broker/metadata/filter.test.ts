@@ -1,3 +1,4 @@
+// tier: fast
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import {
@@ -25,7 +26,7 @@ import { parseDouble, parseInteger, parseLong } from '../../../src/broker/metada
 import { encodeProperties } from '../../../src/protocol/index.ts'
 import { sized } from '../../helpers/needs.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
-import { Dice } from '../../robustness/dice.ts'
+import { Dice } from '../../programs/robustness/seededRandom.ts'
 
 /** Rounds of the tests with random input. */
 const ROUNDS = sized(3_000, 20_000)

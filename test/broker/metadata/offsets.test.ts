@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { RequestCode } from '../../../src/protocol/index.ts'
 import { NotLeaderError } from '../../../src/raft/index.ts'

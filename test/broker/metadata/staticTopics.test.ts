@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../../src/admin/index.ts'
 import type { Broker } from '../../../src/broker/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import {

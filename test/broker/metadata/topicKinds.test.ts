@@ -1,3 +1,4 @@
+// tier: fast
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../../src/admin/index.ts'
 import { connect } from '../../../src/client/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
 import { compactedBytesMax } from '../../../src/broker/produce/validation/index.ts'

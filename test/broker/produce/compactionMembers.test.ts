@@ -1,3 +1,4 @@
+// tier: thorough (repeats with a group of processes what other files test in one)
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { CALL_NUMBER, RequestCode } from '../../../src/protocol/index.ts'
 import { serving, startBroker, TestClient } from '../helpers.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 /** Sends with a new deduplication key bypass the handlers, and must still obey all their rules. */
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 /** Transactions, deduplication keys and cancel records do not end with `fileReservedTime`. */
 import t, { type Test } from 'tap'
 import { connect } from '../../../src/client/index.ts'

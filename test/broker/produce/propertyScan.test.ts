@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { encodePair, PropertyScan } from '../../../src/broker/produce/validation/index.ts'
 import { decodeProperties } from '../../../src/protocol/index.ts'

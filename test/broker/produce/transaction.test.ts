@@ -1,3 +1,4 @@
+// tier: default
 import { readFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'

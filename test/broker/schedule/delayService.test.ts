@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import { DelayLevels } from '../../../src/broker/schedule/delay/index.ts'

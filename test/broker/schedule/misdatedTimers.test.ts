@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { judgeDelayLevel } from '../../../src/broker/schedule/timer/misdatedTimers.ts'
 import { SystemTopic, storedMessageSize, writeStoredMessage } from '../../../src/protocol/index.ts'

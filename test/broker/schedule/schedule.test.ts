@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { scheduleOf } from '../../../src/broker/schedule/cron/schedule.ts'
 

@@ -1,3 +1,4 @@
+// tier: default
 import { mkdirSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import {

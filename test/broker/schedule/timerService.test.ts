@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { handlersOf } from '../../../src/broker/core/handler.ts'
 import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'

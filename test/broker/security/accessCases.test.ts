@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 import { readFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'

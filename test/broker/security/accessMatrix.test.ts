@@ -1,3 +1,4 @@
+// tier: thorough (a long series of cases)
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { auditingOf, brokerRules, nameServerRules, type Rules } from '../../../src/access/index.ts'

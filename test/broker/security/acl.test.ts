@@ -1,3 +1,4 @@
+// tier: fast
 import { readFileSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import {

@@ -1,3 +1,4 @@
+// tier: fast
 import t, { type Test } from 'tap'
 import { AuditTrail, auditingOf, brokerRules } from '../../../src/access/index.ts'
 import type { Broker } from '../../../src/broker/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { brokerRules } from '../../../src/access/index.ts'
 import { isInRange, parseRange, type Resource } from '../../../src/access/model.ts'

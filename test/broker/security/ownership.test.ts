@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { recallHandle } from '../../../src/broker/produce/validation/recallHandle.ts'
 import {

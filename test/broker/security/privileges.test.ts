@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { type Origin, PasswordGuesses } from '../../../src/access/index.ts'
 import { memberKeyOf } from '../../../src/broker/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { Admin } from '../../../src/client/index.ts'
 import { RequestCode, signRequest } from '../../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import type { Accounts, Decision } from '../../../src/access/index.ts'
 import { UsedPermissions } from '../../../src/broker/security/auth/usedAccess.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type Delivery, RetryLater, topic } from '../../../src/client/index.ts'
 import { retryPolicyOf } from '../../../src/client/mq/backoff.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { Admin, connect, type Delivery, RetryLater } from '../../../src/client/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'

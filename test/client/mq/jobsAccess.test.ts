@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type Client, connect, type Delivery, topic } from '../../../src/client/index.ts'
 import { SENT_BY } from '../../../src/protocol/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { connect, topic } from '../../../src/client/index.ts'
 import { compareText } from '../../../src/protocol/index.ts'

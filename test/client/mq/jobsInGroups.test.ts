@@ -1,3 +1,4 @@
+// tier: thorough (waits for ticks and an election in real time)
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { connect } from '../../../src/client/index.ts'

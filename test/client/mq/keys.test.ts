@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { keyBatchesOf } from '../../../src/client/consume/keyed/keyBatch.ts'
 import {

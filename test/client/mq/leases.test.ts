@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type Delivery, PushConsumer, RetryLater, topic } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type Client, type ClientEvents, connect, RetryLater } from '../../../src/client/index.ts'
 import { lightQueueOf } from '../../../src/protocol/index.ts'

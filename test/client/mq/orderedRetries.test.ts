@@ -1,3 +1,4 @@
+// tier: default
 /** Ordered consumers retry a message in its queue or key, without storing a copy for each retry. */
 import t from 'tap'
 import { eventually } from '../../broker/helpers.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { getEventListeners } from 'node:events'
 import t from 'tap'
 import { connect } from '../../../src/client/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { resentMsOf } from '../../../src/admin/index.ts'
 import { Admin, connect, DeadLetter, RetryLater } from '../../../src/client/index.ts'

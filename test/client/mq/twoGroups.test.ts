@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { connect } from '../../../src/client/index.ts'
 import { Collector, startCluster, TIMEOUT_MS } from '../cluster.ts'

@@ -1,3 +1,4 @@
+// tier: thorough (waits at a rate limit in real time)
 import t from 'tap'
 import { connect, RetryLater } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'

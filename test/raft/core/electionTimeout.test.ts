@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { ElectionTimeout } from '../../../src/raft/core/electionTimeout.ts'
 

@@ -1,3 +1,4 @@
+// tier: fast
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { Script } from './script.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { EntryLocations, Faults, LogIndex, TermMap } from '../../../src/raft/core/index.ts'
 

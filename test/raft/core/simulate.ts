@@ -1,7 +1,7 @@
 import type { MembershipChange, NodeId } from '../../../src/raft/core/index.ts'
-import { Dice } from '../../sim/dice.ts'
+import { Dice } from '../../programs/sim/seededRandom.ts'
 import { Cluster, type Connection, type Packet } from './cluster.ts'
-import { chooseMajority, LastingFaults } from './lasting.ts'
+import { chooseMajority, LastingFaults } from './lastingFaults.ts'
 import { showEffect, showMessage } from './show.ts'
 import type { TestNode } from './testNode.ts'
 

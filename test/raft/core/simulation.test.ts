@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { sized } from '../../helpers/needs.ts'
 import { Coverage, FIRST_DEMOTING_SEED, Simulation, USUAL_STEPS } from './simulate.ts'

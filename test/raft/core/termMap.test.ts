@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { TermMap } from '../../../src/raft/core/termMap.ts'
 import { Chance } from './simulate.ts'

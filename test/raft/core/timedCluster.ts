@@ -1,6 +1,6 @@
 import { DEFAULT_TIMINGS, type NodeId } from '../../../src/raft/core/index.ts'
-import type { Dice } from '../../sim/dice.ts'
-import { MTU_BYTES, roundMs, type Speed } from '../../sim/speeds.ts'
+import type { Dice } from '../../programs/sim/seededRandom.ts'
+import { MTU_BYTES, roundMs, type Speed } from '../../programs/sim/speeds.ts'
 import type { Cluster, Connection, Packet } from './cluster.ts'
 import type { TestEntry } from './invariants.ts'
 import type { TestNode } from './testNode.ts'

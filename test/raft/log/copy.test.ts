@@ -1,3 +1,4 @@
+// tier: default
 import { crc32 } from 'node:zlib'
 import t from 'tap'
 import type { Disk } from '../../../src/platform/index.ts'

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { createRealPlatform, type Disk, silentLogger } from '../../../src/platform/index.ts'
 import {

@@ -1,3 +1,4 @@
+// tier: fast
 import t, { type Test } from 'tap'
 import { ReusedBlocks } from '../../../src/platform/index.ts'
 import {

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { diskSuite } from '../../helpers/diskSuite.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'

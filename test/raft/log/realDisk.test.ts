@@ -1,3 +1,4 @@
+// tier: fast
 import { cpSync, renameSync } from 'node:fs'
 import t from 'tap'
 import { createRealPlatform, silentLogger } from '../../../src/platform/index.ts'

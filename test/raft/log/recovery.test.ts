@@ -1,3 +1,4 @@
+// tier: default
 import t, { type Test } from 'tap'
 import {
   ENTRY_HEADER_BYTES,

@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import type { Entry } from '../../../src/raft/log/index.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import type { Entry, RaftLog } from '../../../src/raft/log/index.ts'
 import { Applier } from '../../../src/raft/node/applier.ts'

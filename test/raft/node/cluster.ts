@@ -19,7 +19,7 @@ import {
   type SegmentInfo
 } from '../../../src/raft/index.ts'
 import { freePort, freePorts } from '../../helpers/freePorts.ts'
-import { steady } from '../../helpers/steady.ts'
+import { steady } from '../../helpers/pausingClock.ts'
 import { Mortal } from './killablePlatform.ts'
 
 export const TIMINGS = {

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import type { AppendMessage } from '../../../src/raft/core/index.ts'
 import { CommitNotices } from '../../../src/raft/node/commitNotices.ts'

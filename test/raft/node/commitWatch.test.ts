@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { CommitLatencyTracker } from '../../../src/raft/node/commitWatch.ts'
 import { HandClock } from '../../helpers/manualClock.ts'

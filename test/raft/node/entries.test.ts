@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { ENTRY_HEADER_BYTES, EntryKind, sealEntry } from '../../../src/raft/log/index.ts'
 import { receiveEntries } from '../../../src/raft/node/entries.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { EntryClock } from '../../../src/raft/node/clocks/entryClock.ts'
 import { GroupClock } from '../../../src/raft/node/clocks/groupClock.ts'

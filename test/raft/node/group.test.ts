@@ -1,3 +1,4 @@
+// tier: default
 import t, { type Test } from 'tap'
 import { EntryKind, NotLeaderError } from '../../../src/raft/index.ts'
 import { generator } from '../../helpers/generator.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type ClockReading, GroupClock } from '../../../src/raft/node/clocks/groupClock.ts'
 import { HandClock } from '../../helpers/manualClock.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { createRealPlatform, pause } from '../../../src/platform/index.ts'
 import { leaderlessReason } from '../../../src/raft/node/leaderless.ts'

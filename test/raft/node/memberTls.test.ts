@@ -1,3 +1,4 @@
+// tier: default
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import {

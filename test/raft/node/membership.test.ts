@@ -1,3 +1,4 @@
+// tier: default
 import { cp, rm } from 'node:fs/promises'
 import t, { type Test } from 'tap'
 import type { ChangeResult, MembershipChange } from '../../../src/raft/index.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { type DatedProposal, ENTRY_HEADER_BYTES, EntryKind } from '../../../src/raft/index.ts'
 import { writeNewLog } from '../../../src/raft/node/newLog.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { Reads } from '../../../src/raft/node/reads.ts'
 import { NotLeaderError } from '../../../src/raft/types.ts'

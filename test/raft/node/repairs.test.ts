@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { RepairResult } from '../../../src/raft/core/index.ts'
 import type { Entry } from '../../../src/raft/log/index.ts'

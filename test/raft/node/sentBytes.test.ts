@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { ReusedBlocks } from '../../../src/platform/index.ts'
 import { SentBytes } from '../../../src/raft/node/transport/sentBytes.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import t from 'tap'
 import { Ticker } from '../../../src/raft/node/clocks/ticker.ts'
 import { HandClock } from '../../helpers/manualClock.ts'

@@ -1,3 +1,4 @@
+// tier: default
 import { open, readdir } from 'node:fs/promises'
 import net from 'node:net'
 import { join } from 'node:path'

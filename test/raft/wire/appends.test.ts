@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import type { AppendMessage, AppendReplyMessage, Message } from '../../../src/raft/core/index.ts'
 import { codec } from '../../../src/raft/wire/codec.ts'

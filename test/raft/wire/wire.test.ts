@@ -1,3 +1,4 @@
+// tier: fast
 import t from 'tap'
 import { collectedBlocks, fill } from '../../../src/platform/index.ts'
 import type { Configuration, Message } from '../../../src/raft/core/index.ts'

@@ -1,5 +1,0 @@
-/** `npm run docs:reference` */
-import { writeFileSync } from 'node:fs'
-import { referencePages } from './reference.ts'
-
-for (const [path, generate] of Object.entries(referencePages)) writeFileSync(path, generate())

@@ -1,0 +1,71 @@
+/** Faults of the tiered storage bucket. Each also kills a leader, unless it is calm. */
+import type { Misbehaviour } from '../../helpers/objectStores.ts'
+import { sharedNowMs } from './events.ts'
+import type { Fault } from './fault.ts'
+import type { Scene } from './scenario.ts'
+import { seconds } from './summary.ts'
+import { OUTAGE_MS, pause } from './topics.ts'
+
+const KILL_EVERY_MS = 300_000
+const KINDS = ['killed', 'slow', 'full', '503'] as const satisfies readonly (
+  | Misbehaviour
+  | 'killed'
+)[]
+
+const oneKind: readonly Fault[] = KINDS.flatMap(kind =>
+  [true, false].map(calm => ({
+    name: `bucket-${kind}${calm ? '' : '-kill-leader'}`,
+    ownOnly: true,
+    calm,
+    async run(scene, began) {
+      const leader = await scene.leader()
+      began(leader)
+      await scene.agent({ op: 'bucket', state: kind })
+      await pause(OUTAGE_MS / 2)
+      if (!calm) await killLeader(scene)
+      await pause(OUTAGE_MS / 2)
+      await scene.agent({ op: 'bucket', state: null })
+      return `${await scene.offloaded()} bytes went to the bucket afterwards`
+    }
+  }))
+)
+
+/** The bucket goes through all kinds without being well in between. No send may fail. */
+const allKinds: Fault = {
+  name: 'bucket-all-kill-leaders',
+  ownOnly: true,
+  async run(scene, began) {
+    const killsPerKind = Math.ceil(OUTAGE_MS / KINDS.length / KILL_EVERY_MS)
+    const kills = killsPerKind * KINDS.length
+    const before = await scene.counts()
+    began(await scene.leader())
+    const startMs = sharedNowMs()
+    const untilRound = (round: number): Promise<void> =>
+      pause(Math.max(0, startMs + (OUTAGE_MS * round) / kills - sharedNowMs()))
+    for (let round = 0; round < kills; round += 1) {
+      await scene.agent({ op: 'bucket', state: KINDS[Math.floor(round / killsPerKind)]! })
+      await untilRound(round + 0.5)
+      await killLeader(scene)
+      await scene.whole()
+      await untilRound(round + 1)
+    }
+    await scene.agent({ op: 'bucket', state: null })
+    const wellMs = sharedNowMs()
+    const bytes = await scene.offloaded()
+    const failed = (await scene.counts()).failed - before.failed
+    const note =
+      `${kills} leaders killed in ${seconds(wellMs - startMs)}, ${failed} sends failed, ` +
+      `${bytes} bytes went to the bucket in ${seconds(sharedNowMs() - wellMs)} afterwards`
+    if (failed > 0) throw new Error(note)
+    return note
+  }
+}
+
+export const bucketFaults: readonly Fault[] = [...oneKind, allKinds]
+
+async function killLeader(scene: Scene): Promise<void> {
+  const nodes = [await scene.leader()]
+  await scene.agent({ op: 'kill', nodes })
+  await scene.furtherSends(20)
+  await scene.agent({ op: 'start', nodes })
+}

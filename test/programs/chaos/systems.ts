@@ -1,0 +1,226 @@
+import { mkdir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import process from 'node:process'
+import { pathToFileURL } from 'node:url'
+import {
+  JAVA_17_FLAGS,
+  resolveClassPath,
+  VERSION,
+  writeLogging
+} from '../../../bench/peers/rocketmq.ts'
+import { tieredKeys } from '../../helpers/objectStores.ts'
+import { HARNESS_ADDRESS } from './links.ts'
+import { HAS_BUCKET, IS_SECURE, OPERATOR } from './topics.ts'
+
+export const CLUSTER = 'ChaosCluster'
+export const BROKERS: readonly string[] = Array.from(
+  { length: Number(process.env['LEDGERMQ_CHAOS_MEMBERS'] ?? 3) },
+  (_, number) => `n${number}`
+)
+export const NAME_SERVERS = ['ns0', 'ns1'] as const
+export const GROUP = 'chaos'
+const BROKER_PORT = 10_911
+export const RAFT_PORT = 40_911
+const NAME_SERVER_PORT = 9876
+export const BUCKET_PORT = 9000
+const HISTORY = {
+  ...tieredKeys(`http://${HARNESS_ADDRESS}:${BUCKET_PORT}`),
+  fileReservedTime: 0,
+  tieredStoreRestorePointMinutes: 1
+}
+
+export interface Position {
+  /** Everything of the node lies below it. */
+  directory: string
+  /** Its data; what is harmed. */
+  store: string
+  address: string
+  /** Folder with the members' certificates; null if they do not use TLS. */
+  certificates: string | null
+}
+
+export interface Command {
+  program: string
+  args: readonly string[]
+  env: Readonly<Record<string, string>>
+}
+
+/** A system under test: how its processes are started, and where its log is. */
+export interface System {
+  readonly name: string
+  /** A member that cannot get its port within this has failed. */
+  readonly startTimeoutMs: number
+  /** Folders below a store that hold the replicated log. */
+  logFolders(node: string): readonly string[]
+  /** Writes the node's configuration and returns its start command. */
+  prepare(node: string, positions: ReadonlyMap<string, Position>): Promise<Command>
+}
+
+/** Where a broker of ours takes the orders of `inject.ts`. */
+export function injectSocket(position: Position): string {
+  return join(position.directory, 'inject.sock')
+}
+
+export function portOf(node: string): number {
+  return node.startsWith('ns') ? NAME_SERVER_PORT : BROKER_PORT
+}
+
+export function nameServerList(positions: ReadonlyMap<string, Position>): string {
+  return NAME_SERVERS.map(name => `${positions.get(name)?.address}:${NAME_SERVER_PORT}`).join(';')
+}
+
+export async function openSystem(
+  name: string,
+  flush: string,
+  segmentBytes: number
+): Promise<System> {
+  if (name === 'ledgermq') return new LedgerMq(flush, segmentBytes)
+  const classPath = await resolveClassPath()
+  if ('reason' in classPath) throw new Error(`RocketMQ cannot be started: ${classPath.reason}.`)
+  return new RocketMq(classPath.text, flush)
+}
+
+function nameServerConfig(position: Position): string {
+  return `listenPort=${NAME_SERVER_PORT}\nkvConfigPath=${position.directory}/kvConfig.json\n`
+}
+
+function brokerConfig(
+  node: string,
+  positions: ReadonlyMap<string, Position>,
+  more: Readonly<Record<string, string | number>>
+): string {
+  const { store, address } = positions.get(node)!
+  const peers = BROKERS.map(id => `${id}-${positions.get(id)?.address}:${RAFT_PORT}`)
+  const entries = {
+    brokerClusterName: CLUSTER,
+    brokerName: GROUP,
+    brokerIP1: address,
+    listenPort: BROKER_PORT,
+    namesrvAddr: nameServerList(positions),
+    storePathRootDir: store,
+    storePathCommitLog: join(store, 'commitlog'),
+    enableDLegerCommitLog: 'true',
+    dLegerGroup: GROUP,
+    dLegerPeers: peers.join(';'),
+    dLegerSelfId: node,
+    ...more
+  }
+  return linesOf(entries)
+}
+
+function linesOf(entries: Readonly<Record<string, string | number>>): string {
+  return Object.entries(entries)
+    .map(([key, value]) => `${key}=${value}\n`)
+    .join('')
+}
+
+/** Accounts of brokers and name servers. */
+const ACCOUNTS = {
+  initAuthenticationUser: JSON.stringify({
+    username: OPERATOR.accessKey,
+    password: OPERATOR.secretKey
+  }),
+  innerClientAuthenticationCredentials: JSON.stringify({
+    accessKey: 'inner',
+    secretKey: 'password of the servers'
+  })
+}
+const CHECKS = { ...ACCOUNTS, authenticationEnabled: 'true', authorizationEnabled: 'true' }
+
+function tlsOf(node: string, certificates: string): Record<string, string> {
+  return {
+    raftTlsKeyPath: join(certificates, `${node}.key`),
+    raftTlsCertPath: join(certificates, `${node}.pem`),
+    raftTlsCaPath: join(certificates, 'ca.pem')
+  }
+}
+
+class LedgerMq implements System {
+  readonly name = 'LedgerMQ'
+  readonly startTimeoutMs = 90_000
+  readonly #flush: string
+  readonly #segmentBytes: number
+
+  constructor(flush: string, segmentBytes: number) {
+    this.#flush = flush
+    this.#segmentBytes = segmentBytes
+  }
+
+  logFolders(): readonly string[] {
+    return ['raft/data']
+  }
+
+  async prepare(node: string, positions: ReadonlyMap<string, Position>): Promise<Command> {
+    const position = positions.get(node)!
+    const root = process.cwd()
+    const logs = join(position.directory, 'logs')
+    await mkdir(logs, { recursive: true })
+    const file = join(position.directory, 'conf')
+    const inject = pathToFileURL(join(root, 'build/test/programs/chaos/inject.js')).href
+    const tls = IS_SECURE ? { JAVA_OPT_EXT: '-Dtls.server.mode=enforcing' } : {}
+    const env = { ROCKETMQ_HOME: root, LEDGERMQ_LOG_DIR: logs, ...tls }
+    if (node.startsWith('ns')) {
+      await writeFile(file, nameServerConfig(position) + linesOf(IS_SECURE ? ACCOUNTS : {}))
+      return { program: join(root, 'bin/mqnamesrv'), args: ['-c', file], env }
+    }
+    const more = {
+      mappedFileSizeCommitLog: this.#segmentBytes,
+      flushDiskType: this.#flush,
+      // A full disk must reject sends, not free space by deleting messages that the checkers need.
+      cleanFileForciblyEnable: 'false',
+      ...(IS_SECURE ? CHECKS : {}),
+      ...(HAS_BUCKET ? HISTORY : {}),
+      ...(position.certificates === null ? {} : tlsOf(node, position.certificates))
+    }
+    await writeFile(file, brokerConfig(node, positions, more))
+    return {
+      program: join(root, 'bin/mqbroker'),
+      args: ['-c', file],
+      env: {
+        ...env,
+        LEDGERMQ_NODE_OPTIONS: `--import=${inject}`,
+        LEDGERMQ_CHAOS_SOCKET: injectSocket(position)
+      }
+    }
+  }
+}
+
+/** The original with DLedger, as its samples configure it. */
+class RocketMq implements System {
+  readonly name = `RocketMQ ${VERSION} DLedger`
+  readonly startTimeoutMs = 120_000
+  readonly #classPath: string
+  readonly #flush: string
+
+  constructor(classPath: string, flush: string) {
+    this.#classPath = classPath
+    this.#flush = flush
+  }
+
+  logFolders(node: string): readonly string[] {
+    return [`dledger-${node}/data`]
+  }
+
+  async prepare(node: string, positions: ReadonlyMap<string, Position>): Promise<Command> {
+    const position = positions.get(node)!
+    await mkdir(position.directory, { recursive: true })
+    await writeLogging(position.directory)
+    const file = join(position.directory, 'conf.properties')
+    const isNameServer = node.startsWith('ns')
+    const more = { sendMessageThreadPoolNums: 16, flushDiskType: this.#flush }
+    await writeFile(
+      file,
+      isNameServer ? nameServerConfig(position) : brokerConfig(node, positions, more)
+    )
+    const heap = isNameServer ? '256m' : '1g'
+    const main = isNameServer ? 'namesrv.NamesrvStartup' : 'broker.BrokerStartup'
+    return {
+      program: 'java',
+      args: [
+        ...[`-Xms${heap}`, `-Xmx${heap}`, ...JAVA_17_FLAGS, `-Duser.home=${position.directory}`],
+        ...['-cp', this.#classPath, `org.apache.rocketmq.${main}`, '-c', file]
+      ],
+      env: { ROCKETMQ_HOME: position.directory }
+    }
+  }
+}

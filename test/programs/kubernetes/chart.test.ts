@@ -1,0 +1,263 @@
+// tier: default; needs: helm
+/** The manifests that Helm renders from the chart. `npm run kubernetes` installs them. */
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import process from 'node:process'
+import t from 'tap'
+import { parse, parseAllDocuments } from 'yaml'
+import type { CommandContext } from '../../../src/admin/index.ts'
+import { validateConfigs } from '../../../src/launch/kubernetes/configs.ts'
+import { platform } from '../../broker/helpers.ts'
+import { needs } from '../../helpers/needs.ts'
+import type { Manifest } from './controlPlane.ts'
+import { EFFECTS, type Rendered } from './effects.ts'
+
+const CHART = 'deploy/kubernetes/ledgermq'
+const HELM = needs('helm')
+const read = (path: string): string => readFileSync(path, 'utf8')
+
+function template(values: Manifest, release = 'ledgermq', ...more: string[]): string {
+  const options = ['--kube-version', '1.34.0', '--namespace', 'default', '-f', '-', ...more]
+  return execFileSync('helm', ['template', release, CHART, ...options], {
+    input: JSON.stringify(values),
+    encoding: 'utf8',
+    stdio: 'pipe'
+  })
+}
+
+function objectsOf(text: string): Manifest[] {
+  return parseAllDocuments(text).flatMap(document => {
+    if (document.errors.length > 0) throw document.errors[0]
+    return document.toJS() ?? []
+  })
+}
+
+function render(values: Manifest, release?: string): Rendered {
+  const all = objectsOf(template(values, release))
+  const get = (kind: string, suffix = ''): Manifest =>
+    all.find(each => each['kind'] === kind && each['metadata'].name === `ledgermq${suffix}`) ?? {}
+  const pods = all.flatMap(({ kind, spec, metadata }) =>
+    kind === 'Pod' ? { metadata, spec } : ((spec?.jobTemplate?.spec ?? spec)?.template ?? [])
+  )
+  return { all, get, pods, broker: get('StatefulSet')['spec']?.template }
+}
+
+/** Merges objects at every depth. */
+function merged(base: Manifest, more: Manifest): Manifest {
+  const result = { ...base }
+  for (const [key, value] of Object.entries(more))
+    result[key] = value?.constructor === Object ? merged(base[key] ?? {}, value) : value
+  return result
+}
+
+const EVERY_PART = {
+  mqtt: { enabled: true },
+  amqp: { enabled: true },
+  console: { enabled: true },
+  backup: { enabled: true, destination: '/backups' },
+  extraGroups: { b: {} }
+}
+
+t.test(
+  "the chart's copies equal their sources: scripts/release/check-chart.sh writes them",
+  async t => {
+    for (const name of ['grafana.json', 'ledgermq.rules.yml'])
+      t.ok(read(`${CHART}/files/${name}`) === read(`deploy/prometheus/${name}`), name)
+    for (const name of ['kind', 'company', 'cloud'])
+      t.ok(
+        read('docs/operating/kubernetes.md').includes(
+          read(`deploy/kubernetes/examples/${name}.yaml`)
+        ),
+        name
+      )
+    const { version } = JSON.parse(read('package.json'))
+    t.equal(parse(read(`${CHART}/Chart.yaml`)).appVersion, version)
+  }
+)
+
+t.test("each value in the README's table has a check of its effect", async t => {
+  const rows = read(`${CHART}/README.md`).matchAll(/^\| \d+ \| [^|]+ \| `([^`]+)`/gm)
+  t.strictSame(
+    [...rows].map(([, name]) => name),
+    Object.keys(EFFECTS)
+  )
+})
+
+t.test('each of these values has its effect, which is missing without it', HELM, async t => {
+  const effects = Object.entries(EFFECTS)
+  const without = render(EVERY_PART)
+  const all = render(effects.reduce<Manifest>((sum, [, [own]]) => merged(sum, own), EVERY_PART))
+  t.equal(all.pods.length, 12)
+  for (const [name, [, check, expected]] of effects) {
+    t.strictSame(check(all), expected, name)
+    t.strictNotSame(await (async () => check(without))().catch(() => null), expected, `no ${name}`)
+  }
+})
+
+t.test('the plain manifests and the schema are up to date', HELM, async t => {
+  const plain = objectsOf(template({}, 'ledgermq', '--no-hooks'))
+  t.strictSame(objectsOf(read('deploy/kubernetes/ledgermq.yaml')), plain)
+  const schema = execFileSync(process.execPath, ['scripts/release/chart-schema.js'], {
+    encoding: 'utf8'
+  })
+  t.strictSame(JSON.parse(read(`${CHART}/values.schema.json`)), JSON.parse(schema))
+})
+
+t.test('a backup that hangs is ended, so that later ones run', HELM, async t => {
+  const deadlineOf = (backup: Manifest): unknown => {
+    const { spec } = render(merged(EVERY_PART, { backup })).get('CronJob', '-backup')
+    return spec.jobTemplate.spec.activeDeadlineSeconds
+  }
+  t.strictSame([deadlineOf({}), deadlineOf({ timeoutSeconds: 2_000_000 })], [21_600, 2_000_000])
+})
+
+t.test('every hook has a deadline', HELM, async t => {
+  const { all } = render({ hooks: { deadlineSeconds: 900_000 } })
+  const hooks = all.filter(({ kind }) => kind === 'Job' || kind === 'Pod')
+  t.strictSame(
+    hooks.map(({ spec }) => spec.activeDeadlineSeconds),
+    Array(4).fill(900_000)
+  )
+})
+
+t.test('proxies advertise their Service, unless the values name another address', HELM, async t => {
+  const addressOf = (config: Manifest): string => {
+    const { stringData } = render({ proxies: { config } }).get('Secret', '-proxy')
+    return JSON.parse(stringData['rmq-proxy.json']).remotingAccessAddr
+  }
+  t.equal(addressOf({}), 'ledgermq-proxy.default.svc')
+  t.equal(addressOf({ remotingAccessAddr: 'mq.example.com' }), 'mq.example.com')
+})
+
+t.test('the prepare hook rejects invalid settings of each part', HELM, async t => {
+  const validate = async (values: Manifest): Promise<string> => {
+    const secret = render(merged(EVERY_PART, values)).get('Secret', '-prepare')
+    const env = { LEDGERMQ_CONFIGS: secret['stringData'].configs }
+    const printed: unknown[] = []
+    const note = (...line: unknown[]) => printed.push(...line.slice(1))
+    await validateConfigs({ io: { env }, platform, note } as unknown as CommandContext)
+    return printed.join(' ')
+  }
+  for (const name of ['kind', 'company', 'cloud'])
+    t.equal(
+      await validate(parse(read(`deploy/kubernetes/examples/${name}.yaml`), { merge: true })),
+      '',
+      name
+    )
+  t.match(await validate({ brokers: { config: 'fileReservdTime=1' } }), /fileReservdTime has no/)
+  const error = await validate({
+    brokers: { config: 'flushDiskType=SYNC' },
+    nameServers: { config: 'listenPort=none' },
+    proxies: { config: { grpcServerPort: 'none' } },
+    mqtt: { config: 'mqttPort=none' }
+  }).catch(String)
+  for (const value of ['brokers', 'extraGroups.b', 'nameServers', 'proxies', 'mqtt'])
+    t.match(error, `${value}.config: `)
+  await t.rejects(validate({ brokers: { config: 'listenPort=20911' } }), /must be 10911/)
+  await t.rejects(validate({ brokers: { config: 'storePathRootDir=/tmp' } }), /on the volume/)
+})
+
+t.test('brokers get the encryption key as a file, also for a restore', HELM, async t => {
+  const auth = { enabled: true, encryptionSecret: 'key' }
+  const { get, broker } = render({ auth, restore: { enabled: true, source: '/backups' } })
+  const { containers, initContainers, volumes } = broker['spec']
+  const volume = volumes.find(({ secret }: Manifest) => secret?.secretName === 'key')
+  for (const { volumeMounts } of [...containers, ...initContainers]) {
+    const { mountPath } = volumeMounts.find(({ name }: Manifest) => name === volume.name)
+    const setting = `secretsKeyPath=${mountPath}/${volume.secret.items[0].path}\n`
+    t.match(get('Secret')['stringData']['broker.conf'], setting)
+  }
+})
+
+t.test('the same values render the same text, without a cluster', HELM, async t => {
+  const values = parse(read('deploy/kubernetes/examples/company.yaml'))
+  const first = template(values)
+  t.ok(template(values) === first)
+})
+
+t.test('fields that Kubernetes cannot change stay those of the first chart', HELM, async t => {
+  const { get, pods } = render({ ...EVERY_PART, commonLabels: { team: 'a' } })
+  const labels = (component: string) => ({
+    'app.kubernetes.io/name': 'ledgermq',
+    'app.kubernetes.io/instance': 'ledgermq',
+    'app.kubernetes.io/component': component
+  })
+  const { selector, serviceName, podManagementPolicy, volumeClaimTemplates } =
+    get('StatefulSet')['spec']
+  t.strictSame(
+    [selector.matchLabels, serviceName, podManagementPolicy],
+    [labels('broker'), 'ledgermq-members', 'Parallel']
+  )
+  const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '100Gi' } } }
+  t.strictSame(volumeClaimTemplates, [{ metadata: { name: 'store' }, spec }])
+  t.strictSame(get('StatefulSet', '-namesrv')['spec'].selector.matchLabels, labels('namesrv'))
+  t.strictSame(get('Deployment', '-proxy')['spec'].selector.matchLabels, labels('proxy'))
+  const brokers = pods.filter(
+    pod => pod['metadata'].labels['app.kubernetes.io/component'] === 'broker'
+  )
+  t.equal(brokers.length, 1, 'the first group selects no pod of another one')
+})
+
+t.test('more members, larger disks and another group restart no pod', HELM, async t => {
+  const before = render({ auth: { enabled: true }, brokers: { replicas: 1 } })
+  const brokers = { replicas: 5, storage: { size: '1Ti' } }
+  const after = render({ auth: { enabled: true }, brokers, extraGroups: { b: {} } })
+  t.strictSame(after.broker, before.broker)
+  t.strictSame(after.get('StatefulSet', '-namesrv'), before.get('StatefulSet', '-namesrv'))
+})
+
+t.test("a group's own values override those for all groups", HELM, async t => {
+  const { get } = render({
+    brokers: { config: 'brokerName=first\nfileReservedTime=1', onePerNode: true },
+    extraGroups: { b: { config: 'fileReservedTime=2', onePerNode: false, replicas: 0 } }
+  })
+  const settings = (suffix: string): Manifest => {
+    const lines: string[] = get('Secret', suffix)['stringData']['broker.conf'].split('\n')
+    return Object.fromEntries(lines.map(line => line.split('=')))
+  }
+  t.hasStrict(settings(''), { brokerName: 'first', fileReservedTime: '1' })
+  t.hasStrict(settings('-b'), { brokerName: 'ledgermq-b', fileReservedTime: '2' })
+  const { replicas, template } = get('StatefulSet', '-b')['spec']
+  t.equal(replicas, 0)
+  t.notOk(template.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution)
+})
+
+t.test('the longest release name yields valid and distinct names', HELM, async t => {
+  const more = { extraGroups: { longest: { replicas: 16 } }, externalAccess: { enabled: true } }
+  const values = merged(
+    merged(parse(read('deploy/kubernetes/examples/company.yaml')), EVERY_PART),
+    more
+  )
+  const { all } = render(values, 'a'.repeat(53))
+  const limits: Manifest = { StatefulSet: 52, CronJob: 52 }
+  const tooLong = all.filter(({ kind, metadata }) => metadata.name.length > (limits[kind] ?? 63))
+  t.strictSame(tooLong, [])
+  t.equal(new Set(all.map(({ kind, metadata }) => `${kind}/${metadata.name}`)).size, all.length)
+})
+
+t.test("Roles name their objects, and hooks keep the API's authority", HELM, async t => {
+  const extraEnv = [{ name: 'NODE_EXTRA_CA_CERTS', value: '/own.crt' }]
+  const { all, get } = render({ externalAccess: { enabled: true }, extraEnv })
+  const rules = all.flatMap(({ kind, rules }) => (kind === 'Role' ? rules : []))
+  t.strictSame(
+    rules.filter(({ resourceNames }) => !resourceNames?.length),
+    [{ apiGroups: [''], resources: ['pods'], verbs: ['list'] }]
+  )
+  const { env } = get('Job', '-prepare')['spec'].template.spec.containers[0]
+  t.match(env.findLast(({ name }: Manifest) => name === extraEnv[0]!.name).value, /serviceaccount/)
+})
+
+t.test('mistakes in values are rejected, and the message names them', HELM, async t => {
+  const mistakes: [Manifest, RegExp][] = [
+    [{ brokers: { stroage: { size: '1Ti' } } }, /stroage/],
+    [{ extraGroups: { b: { storage: { sise: '1Ti' } } } }, /sise/],
+    [{ brokers: { storage: { size: '100GB' } } }, /size/],
+    [{ extraGroups: { proxy: {} } }, /extraGroups/],
+    [{ proxies: { ingress: { enabled: true } } }, /needs a host/],
+    [{ brokers: { oneEachNode: true } }, /use onePerNode/],
+    [{ tls: { existingSecret: 'mine' } }, /tls.enabled=true/],
+    [{ auth: { enabled: true }, hooks: { enabled: false } }, /A hook makes the passwords/],
+    [{ monitoring: { prometheusRule: { enabled: true, without: ['X'] } } }, /no alert X/]
+  ]
+  for (const [values, message] of mistakes) t.throws(() => template(values), message)
+})

@@ -1,0 +1,165 @@
+import { execFileSync } from 'node:child_process'
+import { appendFile, readFile, rename, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Admin, ClientError } from '../../../src/client/index.ts'
+import { sharedNowMs } from '../chaos/events.ts'
+import { Nodes } from '../chaos/nodes.ts'
+import { BROKERS, CLUSTER, openSystem, portOf, type System } from '../chaos/systems.ts'
+import { pause, QUEUES } from '../chaos/topics.ts'
+
+const SEGMENT_BYTES = 16_777_216
+const POLL_MS = 200
+const UNTIL_TIMEOUT_MS = 120_000
+
+export interface ClusterOptions {
+  readonly system: 'ledgermq' | 'rocketmq'
+  /** Folder with the output of `buildTools`. */
+  readonly tools: string
+  readonly directory: string
+  /** Further lines of the brokers' configuration. */
+  readonly settings: readonly string[]
+}
+
+/** Compiles the library that slows disks and the program that delays packets. */
+export function buildTools(folder: string): void {
+  const library = ['-shared', '-fPIC', '-o', join(folder, 'slowSync.so')]
+  execFileSync('cc', ['-O2', ...library, 'test/helpers/slowSync.c', '-ldl'])
+  execFileSync('cc', ['-O2', '-o', join(folder, 'delayLink'), 'bench/scenarios/delayLink.c'])
+}
+
+/** The nodes of a chaos run, with disks and links whose speed can be set. */
+export class Cluster {
+  readonly nodes: Nodes
+  readonly admin: Admin
+  readonly nameServers: string
+  readonly #options: ClusterOptions
+
+  private constructor(options: ClusterOptions, nodes: Nodes, nameServers: string) {
+    this.#options = options
+    this.nodes = nodes
+    this.nameServers = nameServers
+    this.admin = new Admin({ nameServers })
+  }
+
+  static async open(options: ClusterOptions): Promise<Cluster> {
+    const system = await openSystem(options.system, 'SYNC_FLUSH', SEGMENT_BYTES)
+    const nodes = new Nodes(withSlowDisks(system, options), options.directory)
+    const { nameServers } = await nodes.open({ episode: 1, smallDisks: false, encrypted: false })
+    return new Cluster(options, nodes, nameServers)
+  }
+
+  get directory(): string {
+    return this.#options.directory
+  }
+
+  address(node: string): string {
+    return `${this.nodes.links.address(node)}:${portOf(node)}`
+  }
+
+  /** Repeats `attempt` until it resolves to a value. A client's error counts as none. */
+  async until<T>(what: string, attempt: () => Promise<T | undefined | false>): Promise<T> {
+    const deadlineMs = sharedNowMs() + UNTIL_TIMEOUT_MS
+    while (sharedNowMs() < deadlineMs) {
+      const value = await attempt().catch(error => {
+        if (!(error instanceof ClientError)) throw error
+      })
+      if (value !== undefined && value !== false) return value
+      await pause(POLL_MS)
+    }
+    throw new Error(`${what}: not within ${UNTIL_TIMEOUT_MS} ms`)
+  }
+
+  /** Resolves to the members, with the one first that the name servers list as leader. */
+  async members(): Promise<[leader: string, follower: string, ...others: string[]]> {
+    const leader = await this.until('a leader', async () => {
+      const [address] = await this.admin.leaders(CLUSTER)
+      return BROKERS.find(node => this.address(node) === address)
+    })
+    const [follower, ...others] = BROKERS.filter(node => node !== leader)
+    return [leader, follower!, ...others]
+  }
+
+  async createTopics(topics: readonly string[]): Promise<void> {
+    for (const topic of topics) {
+      await this.until(`the topic ${topic}`, async () => {
+        await this.admin.createTopic(CLUSTER, topic, { queues: QUEUES })
+        return true
+      })
+    }
+  }
+
+  /** Resolves to the highest term of a majority. Each election begins one, also if nobody wins. */
+  term(): Promise<number> {
+    return this.until('the terms of a majority', async () => {
+      const results = await Promise.allSettled(BROKERS.map(node => this.#termOf(node)))
+      const terms = results.flatMap(each => (each.status === 'fulfilled' ? [each.value] : []))
+      return 2 * terms.length > BROKERS.length && Math.max(...terms)
+    })
+  }
+
+  /** Makes each sync of the nodes take `ms` longer: those of the log, and those of the state. */
+  async slowDisks(nodes: readonly string[], ms: number): Promise<void> {
+    for (const node of nodes) {
+      const file = syncFile(this.#options, node)
+      await writeFile(`${file}.new`, String(ms))
+      await rename(`${file}.new`, file)
+    }
+  }
+
+  /** Delays the packets between all members by `ms` each way. */
+  async delayLinks(ms: number): Promise<void> {
+    const program = join(this.#options.tools, 'delayLink')
+    for (const [at, one] of BROKERS.entries())
+      for (const other of BROKERS.slice(at + 1))
+        await this.nodes.links.delay(one, other, ms, program)
+  }
+
+  /** Kills all processes of the node at once. */
+  async kill(node: string): Promise<void> {
+    const ended = this.nodes.end(node, 'SIGKILL')
+    this.nodes.signal(node, 'SIGKILL')
+    await ended
+  }
+
+  /** Resolves to what the node has printed. */
+  output(node: string): Promise<string> {
+    return readFile(this.#path(node, 'out'), 'utf8')
+  }
+
+  /** Restores disks and links. Nodes that were killed stay down. */
+  async heal(): Promise<void> {
+    await this.slowDisks(BROKERS, 0)
+    await this.nodes.links.heal()
+  }
+
+  async #termOf(node: string): Promise<number> {
+    if (this.#options.system === 'ledgermq')
+      return Number((await this.admin.brokers.raftStatus(this.address(node))).term)
+    const text = await readFile(this.#path(node, `store/dledger-${node}/currterm`), 'utf8')
+    return Number(/currTerm=(\d+)/.exec(text)![1])
+  }
+
+  #path(node: string, name: string): string {
+    return join(this.#options.directory, 'episode-1', node, name)
+  }
+}
+
+function syncFile({ directory }: ClusterOptions, node: string): string {
+  return join(directory, `sync-ms-${node}`)
+}
+
+function withSlowDisks(system: System, options: ClusterOptions): System {
+  return {
+    name: system.name,
+    startTimeoutMs: system.startTimeoutMs,
+    logFolders: node => system.logFolders(node),
+    async prepare(node, positions) {
+      const command = await system.prepare(node, positions)
+      if (!BROKERS.includes(node)) return command
+      await appendFile(command.args.at(-1)!, options.settings.map(line => `${line}\n`).join(''))
+      const LD_PRELOAD = join(options.tools, 'slowSync.so')
+      const SLOW_SYNC_FILE = syncFile(options, node)
+      return { ...command, env: { ...command.env, LD_PRELOAD, SLOW_SYNC_FILE } }
+    }
+  }
+}

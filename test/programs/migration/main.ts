@@ -1,0 +1,88 @@
+/**
+ * Rehearses docs/start/migration.md with its own command lines, on a real RocketMQ with accounts:
+ *
+ *   npm run test:migration -- [--seeds 1..5] [--release 4.9.7] [--source dledger|master|controller]
+ *                             [--rounds 1] [--jobs 1] [--java]
+ *
+ * Each seed makes a random history, replaces RocketMQ with three members while clients run, adds
+ * more history, and rolls back; `--rounds` times. Then it stops RocketMQ and imports its store.
+ * After each move, everything that clients can read is compared. `--java` adds RocketMQ's Java
+ * clients with their default settings, which need the default 35 s for a cutover. `--jobs` runs
+ * several seeds at once, and prints only their results. A seed that fails keeps its logs and stores
+ * in TMPDIR. Needs JDK 17, Maven, iproute2, procps and namespaces.
+ */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import process from 'node:process'
+import { setTimeout as pause } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { resolveClassPath } from '../../../bench/peers/rocketmq.ts'
+import { isInside, runInside } from '../chaos/isolation.ts'
+import { buildDefaultClients } from '../interop/defaultClients.ts'
+import { cost, log, logTo } from './log.ts'
+import { JAVA_CLIENT, Rehearsal } from './rehearsal.ts'
+import { Runbook } from './runbook.ts'
+import { Source, type SourceKind } from './source.ts'
+
+/** Ends a seed in which a command hangs. */
+const SEED_MS_MAX = 900_000
+/** Time for the JVMs to print their threads after a failure. */
+const THREADS_MS = 1_000
+
+const { values: options } = parseArgs({
+  options: {
+    seeds: { type: 'string', default: '1' },
+    release: { type: 'string', default: '4.9.7' },
+    source: { type: 'string', default: 'dledger' },
+    rounds: { type: 'string', default: '1' },
+    jobs: { type: 'string', default: '1' },
+    java: { type: 'boolean', default: false }
+  }
+})
+const { release, java } = options
+const jobs = Number(options.jobs)
+
+if (!isInside()) {
+  // The namespaces have no network.
+  await resolveClassPath(release)
+  if (java) await buildDefaultClients(JAVA_CLIENT)
+  const [first = 1, last = first] = options.seeds.split('..').map(Number)
+  let [next, ended, failed] = [first, 0, 0]
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => (next = last + 1))
+  const work = async (): Promise<void> => {
+    while (next <= last) {
+      const seed = next++
+      const isOk = (await runInside([...process.argv.slice(2), '--seeds', String(seed)])) === 0
+      if (!isOk) failed += 1
+      console.log(
+        `${isOk ? 'ok' : 'not ok'} ${++ended} - ${options.source} of ${release}, seed ${seed}`
+      )
+    }
+  }
+  await Promise.all(Array.from({ length: jobs }, work))
+  process.exit(failed > 0 ? 1 : 0)
+}
+
+const name = `ledgermq-rehearsal-${options.source}-${release}-${options.seeds}-`
+const directory = mkdtempSync(join(tmpdir(), name))
+logTo(`${directory}/rehearsal.log`, jobs > 1)
+const runbook = await Runbook.open(directory)
+const source = new Source(release, options.source as SourceKind, runbook.workstation, runbook.old)
+process.once('uncaughtException', fail)
+setTimeout(() => fail(new Error('the seed does not end')), SEED_MS_MAX)
+await new Rehearsal(runbook, source, Number(options.seeds), java)
+  .run(Number(options.rounds))
+  .catch(fail)
+console.log(`# seed ${options.seeds} took ${cost()}`)
+await Promise.all([runbook.stop(), source.stop()])
+rmSync(directory, { recursive: true })
+process.exit(0)
+
+async function fail({ stack, cause }: Error): Promise<never> {
+  logTo(`${directory}/rehearsal.log`, false)
+  log(`${stack}\n${cause ?? ''}\nLogs: ${directory}`)
+  source.printThreads()
+  await pause(THREADS_MS)
+  process.exit(1)
+}

@@ -1,0 +1,318 @@
+/** One seed of `main.ts`. */
+import assert from 'node:assert/strict'
+import { KVTable, RequestCode, request } from '../../../src/protocol/index.ts'
+import { Dice } from '../differential/seededRandom.ts'
+import { DefaultClients, topicsOf } from '../interop/defaultClients.ts'
+import { until } from '../operating/machines.ts'
+import { History } from './history.ts'
+import { log } from './log.ts'
+import { POPPED, Pops } from './pops.ts'
+import type { Runbook } from './runbook.ts'
+import {
+  APPLICATION,
+  BROKER_NAME,
+  NAME_SERVER,
+  SEGMENT_BYTES,
+  type Source,
+  TRANSACTION_TIMEOUT_MS
+} from './source.ts'
+import { TRAFFIC, Traffic } from './traffic.ts'
+import { assertUser, createApplication, createUser } from './users.ts'
+import {
+  copyDifferences,
+  readQueue,
+  readView,
+  rollbackDifferences,
+  since,
+  type View
+} from './views.ts'
+import { configure, Wire } from './wire.ts'
+
+export const JAVA_CLIENT = '4.9.8'
+const STEPS = 60
+const DAY_MS = 86_400_000
+/** Keeps the new members small, and their cutover short. */
+const SMALL = 'mappedFileSizeCommitLog=8388608\n'
+const SHORT_CUTOVER = 'shutdownGraceSeconds=4\n'
+/** The last byte of `bornTimestamp` in a stored message. */
+const BORN_TIME_END = 47
+const SAMPLE_ADMIN = { accessKey: 'rocketmq2', secretKey: '12345678' }
+
+export class Rehearsal {
+  readonly #runbook: Runbook
+  readonly #source: Source
+  readonly #dice: Dice
+  readonly #hasJava: boolean
+  readonly #wire = new Wire()
+  readonly #history: History
+  readonly #traffic = new Traffic()
+  readonly #pops: Pops | null
+  #users = 0
+
+  constructor(runbook: Runbook, source: Source, seed: number, hasJava: boolean) {
+    this.#runbook = runbook
+    this.#source = source
+    this.#dice = new Dice(seed)
+    this.#hasJava = hasJava
+    this.#history = new History(this.#wire, this.#dice, source)
+    this.#pops = source.is4 ? null : new Pops(this.#wire, this.#dice)
+    runbook.settings = SMALL + (hasJava ? '' : SHORT_CUTOVER)
+  }
+
+  /** Rejects at the first difference. */
+  async run(rounds: number): Promise<void> {
+    await this.#source.start()
+    await this.#makeHistory()
+    await this.#traffic.start()
+    for (let round = 0; round < rounds; round++) await this.#rollBack(await this.#replace())
+    await this.#traffic.stop()
+    await this.#import()
+    await this.#replaceNameServer()
+    assert.deepEqual(this.#runbook.page.untaken().filter(isMigration), [], 'lines that never ran')
+    log([...this.#history.counts].map(([name, count]) => `${count} ${name}`).join(', '))
+  }
+
+  /** Waits until RocketMQ accepts writes, and continues the history there. */
+  #attachToRocketMq(except = ''): Promise<true> {
+    return until('RocketMQ accepts writes', async () => {
+      await this.#wire.find(address => this.#source.machineOf(address) && address !== except)
+      await this.#history.createTopic(TRAFFIC, 2)
+      await this.#history.attach()
+      return true as const
+    })
+  }
+
+  async #makeHistory(): Promise<void> {
+    const [source, history] = [this.#source, this.#history]
+    await this.#attachToRocketMq()
+    await this.#allRegistered()
+    log('RocketMQ runs')
+    if (!source.is4) {
+      for (const { address } of source.machines) await createApplication(`${address}:10911`)
+      await history.createTopic(POPPED, 2)
+    }
+    await history.run(STEPS, false)
+    if (this.#dice.chance(0.5)) {
+      await history.fillSegment()
+      await history.run(STEPS / 4, false)
+      const end = await this.#runtime('commitLogMaxOffset')
+      source.age(end)
+      // A master first looks for expired files a minute after its start.
+      await until(
+        'expiry',
+        async () => (await this.#runtime('commitLogMinOffset')) > end - SEGMENT_BYTES
+      )
+      log('segments have expired')
+    }
+    await history.run(STEPS)
+    if (source.machines.length > 1 && this.#dice.chance(0.5)) await this.#elect()
+    await history.run(STEPS / 2)
+    if (this.#hasJava)
+      for (const topic of topicsOf(JAVA_CLIENT)) await history.createTopic(topic, 4)
+  }
+
+  async #elect(): Promise<void> {
+    const { address } = this.#wire
+    log(`${address} is suspended`)
+    const checkAfter = (ms: number) => configure(address, `transactionTimeOut=${ms}`)
+    // A transaction check of the deposed leader would spin for a minute, because its writes fail.
+    await checkAfter(DAY_MS)
+    await this.#source.suspend(address, () => this.#attachToRocketMq(address))
+    await this.#allRegistered()
+    await this.#attachToRocketMq()
+    await checkAfter(TRANSACTION_TIMEOUT_MS)
+    log(`${this.#wire.address} was elected`)
+  }
+
+  async #allRegistered(): Promise<void> {
+    const { length } = this.#source.machines
+    await until(
+      'all brokers',
+      async () => new Set((await this.#wire.brokers()).values()).size === length
+    )
+    if (this.#source.kind === 'controller')
+      await until('the in-sync slave', async () => (await this.#wire.inSync()) === length)
+  }
+
+  async #runtime(key: string): Promise<number> {
+    const { body } = await this.#wire.call(RequestCode.GET_BROKER_RUNTIME_INFO)
+    return Number(KVTable.decode(body).table.get(key))
+  }
+
+  /** Resolves to RocketMQ's view before the cutover. */
+  async #replace(): Promise<View> {
+    const [runbook, wire, history, traffic] = [
+      this.#runbook,
+      this.#wire,
+      this.#history,
+      this.#traffic
+    ]
+    log('clients run')
+    const java = await this.#startJava()
+    assert.match(await runbook.prepare(), /Nothing prevents/)
+    await this.#pops?.run()
+    await runbook.start(0, 1, 2)
+    log('the members run')
+    log(await runbook.run('migrate copy'))
+    await history.run(STEPS / 2)
+    await this.#disturbCopy()
+    log(await runbook.run('migrate verify'))
+    await this.#checkRefusal()
+    await history.run(STEPS / 4)
+    await this.#pops?.run()
+    const before = await readView(wire)
+    const failed = traffic.failures.length
+    log(await traffic.busy(() => runbook.run('migrate cutover')))
+    log(`the slowest send took ${traffic.slowestMs} ms`)
+    await wire.find(address => !this.#source.machineOf(address))
+    assert.deepEqual(copyDifferences(before, await readView(wire)), [], 'after the cutover')
+    await this.#checkAccounts()
+    await traffic.flows()
+    assert.deepEqual(traffic.failures.slice(failed), [], 'sends during the cutover')
+    await this.#pops?.drain()
+    await history.attach()
+    await history.run(STEPS)
+    await checkJava(java)
+    log('the copy is equal')
+    return before
+  }
+
+  async #startJava(): Promise<DefaultClients | null> {
+    if (!this.#hasJava) return null
+    return until('Java clients', () => DefaultClients.start(JAVA_CLIENT, NAME_SERVER, APPLICATION))
+  }
+
+  /** Kills a member of the new group, or makes the old one elect another leader. */
+  async #disturbCopy(): Promise<void> {
+    const runbook = this.#runbook
+    const choice = this.#dice.int(0, 3)
+    if (choice === 0) {
+      const n = this.#dice.int(0, 2)
+      await runbook.members[n]!.kill()
+      await this.#history.run(STEPS / 2)
+      await runbook.start(n)
+      log(`n${n} was killed`)
+    } else if (choice === 1 && this.#source.machines.length > 1 && !this.#hasJava) {
+      await this.#elect()
+      await this.#history.run(STEPS / 2)
+      await this.#traffic.flows()
+    }
+  }
+
+  /** Changes one byte of a message that is copied already, which must prevent the cutover. */
+  async #checkRefusal(): Promise<void> {
+    const [runbook, wire, source] = [this.#runbook, this.#wire, this.#source]
+    const first = (await readQueue(wire, TRAFFIC, 0)).messages[0]!
+    const position = first.physicalOffset + BORN_TIME_END
+    source.invert(wire.address, position)
+    const line = runbook.page.line('migrate cutover')
+    const { status, output } = await runbook.members[0]!.attempt(line)
+    source.invert(wire.address, position)
+    assert.match(output, /DIFFERENCE: message Traffic\/0: offset \d+ has another message/)
+    assert.equal(status, 1)
+    assert.equal((await wire.brokers()).get(0), wire.address, 'RocketMQ stays in the routes')
+    log('a changed byte prevents the cutover')
+  }
+
+  async #checkAccounts(): Promise<void> {
+    if (!this.#source.is4) return assertUser(this.#wire, APPLICATION)
+    const code = RequestCode.DELETE_TOPIC_IN_BROKER
+    for (const account of [SAMPLE_ADMIN, APPLICATION]) {
+      const response = await this.#wire.attempt(code, { topic: 'Unknown' }, null, account)
+      assert.notEqual(response.code, 0, `${account.accessKey} is no admin`)
+    }
+  }
+
+  async #rollBack(cutover: View): Promise<void> {
+    const [runbook, wire, traffic] = [this.#runbook, this.#wire, this.#traffic]
+    const isRestarted = this.#source.kind === 'dledger' && this.#dice.chance(0.5)
+    if (isRestarted) await this.#restartRocketMq()
+    const user = { accessKey: `user${++this.#users}`, secretKey: 'secret-of-user' }
+    if (!this.#source.is4) await createUser(wire, user)
+    await this.#pops?.run()
+    await traffic.stopConsumer()
+    const repeated = traffic.repeated.length
+    // Another leader may serve older messages differently: it has the queues of deleted topics.
+    const before = isRestarted ? since(cutover, await readView(wire)) : await readView(wire)
+    log(await traffic.busy(() => runbook.run('migrate rollback')))
+    this.#history.rolledBack()
+    assert.match(await runbook.run('migrate status'), /is rolled back/)
+    await wire.find(address => this.#source.machineOf(address))
+    log(`the routes list ${[...(await wire.brokers())].join(' ')}`)
+    const after = await readView(wire)
+    assert.deepEqual(rollbackDifferences(cutover, before, after), [], 'after the rollback')
+    await runbook.wipe()
+    if (!this.#source.is4) await assertUser(wire, user)
+    await this.#pops?.drain()
+    await traffic.startConsumer()
+    log('the consumer runs')
+    await traffic.flows()
+    assert.deepEqual(traffic.repeated.slice(repeated), [], 'delivered again after the rollback')
+    log(`${traffic.acknowledged.size} sends were acknowledged and delivered`)
+    const java = await this.#startJava()
+    await this.#history.attach()
+    await this.#history.run(STEPS / 2)
+    await checkJava(java)
+  }
+
+  /** Restarts the replaced DLedger group with the files that RocketMQ has rewritten. */
+  async #restartRocketMq(): Promise<void> {
+    await this.#source.stopBrokers()
+    this.#source.startBrokers()
+    const leader = await until('the replaced group', async () => {
+      const brokers = await this.#wire.brokers(`${BROKER_NAME}-replaced`)
+      return new Set(brokers.values()).size === this.#source.machines.length && brokers.get(0)
+    })
+    log(`RocketMQ was restarted, and ${leader} leads`)
+  }
+
+  async #import(): Promise<void> {
+    const [runbook, wire, source] = [this.#runbook, this.#wire, this.#source]
+    await runbook.prepare()
+    await runbook.run("sed -i '/^rocketmqMaster=/d'")
+    for (const machine of runbook.members.slice(1))
+      await machine.run(runbook.page.line("sed -i '/^rocketmqMaster=/d'"))
+    const before = await readView(wire)
+    // A leader that outlives its followers would spin in a transaction check for a minute.
+    await configure(wire.address, `transactionTimeOut=${DAY_MS}`)
+    await source.stopBrokers()
+    const store = { '/mnt/rocketmq/store': `${source.machineOf(wire.address)!.root}/store` }
+    log(await runbook.run('importStore -s /mnt/rocketmq/store', store))
+    await runbook.start(0, 1, 2)
+    await wire.find(address => !source.machineOf(address))
+    await runbook.members[0]!.run(runbook.page.block('raftAddMember'))
+    assert.deepEqual(copyDifferences(before, await readView(wire)), [], 'after the import')
+    await this.#checkAccounts()
+    assert.deepEqual(await this.#history.settle(), [], 'delayed messages and transactions')
+  }
+
+  async #replaceNameServer(): Promise<void> {
+    const { page, workstation, members } = this.#runbook
+    const { client } = this.#wire
+    const entry = { namespace: 'Own', key: 'key' }
+    const put = request(RequestCode.PUT_KV_CONFIG, { ...entry, value: 'a "b"' })
+    await client.invoke(NAME_SERVER, put, 20_000)
+    await this.#source.stopNameServer()
+    await members[0]!.run(`cp -r /etc/ledgermq/namesrv ${workstation.root}/etc/*/`)
+    await workstation.run(`${page.line('mqnamesrv -c /etc/ledgermq')} >namesrv.log 2>&1 &`)
+    await this.#wire.find()
+    const found = await client.invoke(
+      NAME_SERVER,
+      request(RequestCode.GET_KV_CONFIG, entry),
+      20_000
+    )
+    assert.equal(found.extFields?.['value'], 'a "b"', "the name server's KV configuration")
+  }
+}
+
+/** Ends the Java clients. Rejects unless they have received each message, in order. */
+async function checkJava(java: DefaultClients | null): Promise<void> {
+  for (const result of (await java?.results()) ?? []) {
+    log(JSON.stringify(result))
+    assert.deepEqual([result.missing, result.disorders], [0, 0], 'lost, and out of order')
+  }
+}
+
+function isMigration(line: string): boolean {
+  return /mqadmin (migrate|importStore)/.test(line)
+}

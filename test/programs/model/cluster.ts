@@ -1,0 +1,204 @@
+import { type Broker, LiveConfig, openBroker } from '../../../src/broker/index.ts'
+import { NameServer, NamesrvConfig } from '../../../src/namesrv/index.ts'
+import type { Clock, Platform } from '../../../src/platform/index.ts'
+import { openRaft } from '../../../src/raft/index.ts'
+import { Machine, type SimProcess } from '../sim/machine.ts'
+import { SimNetwork } from '../sim/network.ts'
+import { Scheduler } from '../sim/scheduler.ts'
+import type { Dice } from '../sim/seededRandom.ts'
+import { LogRecorder } from '../sim/simLogger.ts'
+
+export const CLUSTER = 'C'
+export const NAME_SERVER = '10.0.0.20:9876'
+export const SEGMENT_BYTES = 65_536
+/** How long a killed broker stays down, ms. Its group elects another leader meanwhile. */
+const DOWN_MS = 2_500
+const POLL_MS = 50
+export const SENDS_PER_SECOND = 10
+
+/** The only account of a cluster with access control. */
+export const ACCOUNT = { accessKey: 'admin', secretKey: 'password-of-admin' }
+
+export interface Layout {
+  /** Members of the first broker group. */
+  readonly members: number
+  /** Whether there is a second broker group, of one member. */
+  readonly hasTwoGroups?: boolean
+  /** Whether all clients share an account with a quota for sends. */
+  readonly hasQuota?: boolean
+}
+
+/** A name server, broker groups and clients, on the simulation's time, disks and network. */
+export class ModelCluster {
+  readonly scheduler = new Scheduler()
+  readonly log = new LogRecorder(() => this.scheduler.nowMs)
+  /** The platform of producers and operators. */
+  readonly platform: Platform
+  readonly layout: Layout
+  /** Options of all clients. */
+  readonly credentials: Partial<typeof ACCOUNT>
+  readonly #network: SimNetwork
+  readonly #machines: Machine[] = []
+  readonly #nameServer: Machine
+  readonly #members: Machine[]
+  readonly #second: Machine[]
+  readonly #workers: Machine
+  readonly #running = new Map<Machine, Broker>()
+  readonly #fail: (text: string) => void
+  /** Adds a machine with the last byte of its address. */
+  readonly addMachine: (name: string, host: number) => Machine
+  #skippedMs = 0
+
+  constructor(layout: Layout, dice: Dice, fail: (text: string) => void) {
+    const { members, hasTwoGroups, hasQuota } = layout
+    this.layout = layout
+    this.credentials = hasQuota ? ACCOUNT : {}
+    this.#fail = fail
+    this.#network = new SimNetwork(this.scheduler, dice.fork('network'), {
+      latencyMs: dice.skewed(0.1, 3),
+      windowBytes: 262_144,
+      violation: fail
+    })
+    const settings = { clockRate: 1, diskMs: 0.1, syncMs: dice.skewed(0.2, 5) }
+    const machine = (name: string, host: number): Machine => {
+      const made = new Machine(name, `10.0.0.${host}`, this.scheduler, dice.fork(name), settings)
+      this.#network.add(made)
+      this.#machines.push(made)
+      return made
+    }
+    this.#members = Array.from({ length: members }, (_, at) => machine(`n${at}`, 10 + at))
+    this.#second = hasTwoGroups ? [machine('second', 15)] : []
+    this.addMachine = machine
+    this.#nameServer = machine('ns', 20)
+    this.#workers = machine('workers', 31)
+    this.platform = this.#spawn(machine('client', 30)).platform
+  }
+
+  /** Wall-clock time of all machines, ms. */
+  get nowMs(): number {
+    return this.platform.clock.wallMs()
+  }
+
+  /** Resolves when each group has a leader. */
+  async start(): Promise<void> {
+    const process = this.#spawn(this.#nameServer)
+    const config = NamesrvConfig.parse(new Map(), { userHome: '/ns', rocketmqHome: '/ns' })
+    await new NameServer(config, process.platform, this.#logger(process)).start()
+    await Promise.all([...this.#members, ...this.#second].map(each => this.#startBroker(each)))
+    for (const group of this.#second.length > 0 ? [this.#members, this.#second] : [this.#members]) {
+      const [, leader] = await this.#elected(group)
+      if (!this.layout.hasQuota) continue
+      await this.scheduler.delay(POLL_MS)
+      await leader.quotas.change(ACCOUNT.accessKey, () => ({
+        sendMessagesPerSecond: SENDS_PER_SECOND
+      }))
+    }
+  }
+
+  /** Stops or kills the first group's leader. Resolves when it is back and the group has a leader. */
+  async restartLeader(how: 'stop' | 'kill'): Promise<void> {
+    const [machine, broker] = await this.#elected()
+    this.log.add('FAULT', machine.name, how)
+    this.#running.delete(machine)
+    if (how === 'stop') await broker.stop()
+    machine.kill()
+    await this.scheduler.delay(DOWN_MS)
+    await this.#startBroker(machine)
+    await this.#elected()
+  }
+
+  /** Kills the consumers' process if there is one, and returns the platform of a new one. */
+  respawnWorkers(): Platform {
+    return this.respawn(this.#workers)
+  }
+
+  /** Like `respawnWorkers`, for an added machine. */
+  respawn(machine: Machine): Platform {
+    machine.kill()
+    return this.#spawn(machine).platform
+  }
+
+  /** Makes the brokers' disks hang for a time. */
+  stallDisks(ms: number): void {
+    for (const machine of this.#members) machine.hangSyncs()
+    void this.scheduler.delay(ms).then(() => {
+      for (const machine of this.#members) machine.resumeSyncs()
+    })
+  }
+
+  /** Advances the wall clocks and the log time at once, as `advance` of a test cluster does. */
+  jump(ms: number): void {
+    this.#skippedMs += ms
+    for (const machine of this.#machines) machine.wallOffsetMs += ms
+  }
+
+  async #elected(group = this.#members): Promise<[Machine, Broker]> {
+    for (;;) {
+      const found = [...this.#running].find(([at, { term }]) => group.includes(at) && term.isActive)
+      if (found !== undefined) return found
+      await this.scheduler.delay(POLL_MS)
+    }
+  }
+
+  async #startBroker(machine: Machine): Promise<void> {
+    const process = this.#spawn(machine)
+    const group = this.#second.includes(machine) ? this.#second : this.#members
+    const user = JSON.stringify({ username: ACCOUNT.accessKey, password: ACCOUNT.secretKey })
+    const accounts = {
+      authenticationEnabled: 'true',
+      authorizationEnabled: 'true',
+      initAuthenticationUser: user
+    }
+    const entries = Object.entries({
+      ...(this.layout.hasQuota ? accounts : {}),
+      brokerClusterName: CLUSTER,
+      brokerName: group === this.#members ? 'b' : 'c',
+      brokerIP1: machine.ip,
+      listenPort: '10911',
+      namesrvAddr: NAME_SERVER,
+      enableDLegerCommitLog: 'true',
+      dLegerGroup: 'g',
+      dLegerPeers: group.map(({ name, ip }) => `${name}-${ip}:40911`).join(';'),
+      dLegerSelfId: machine.name,
+      storePathRootDir: '/store',
+      mappedFileSizeCommitLog: String(SEGMENT_BYTES),
+      mappedFileSizeConsumeQueue: '2000',
+      autoCreateTopicEnable: 'false',
+      transactionTimeOut: '1000',
+      transactionCheckInterval: '2000',
+      transactionCheckMax: '1000',
+      shutdownGraceSeconds: '1',
+      cancelReservedTime: '0',
+      // Every sealed segment has expired, but only an operator's command deletes any.
+      deleteWhen: '20'
+    })
+    const { platform } = process
+    const logClock: Clock = {
+      wallMs: () => machine.wallMs(),
+      monotonicMs: () => machine.monotonicMs() + this.#skippedMs,
+      after: (delayMs, callback) => platform.clock.after(delayMs, callback),
+      every: (periodMs, callback) => platform.clock.every(periodMs, callback),
+      atTickEnd: callback => platform.clock.atTickEnd(callback)
+    }
+    const config = new LiveConfig(entries, {}, platform)
+    const broker = await openBroker(config, platform, this.#logger(process), {
+      fileReservedMs: 1,
+      onFatal: reason => this.#fail(`${process.name} ended: ${reason}`),
+      adapters: {
+        openState: directory => machine.state.open(directory),
+        openNode: (options, ...rest) =>
+          openRaft({ ...options, platform: { ...platform, clock: logClock } }, ...rest)
+      }
+    })
+    await broker.start()
+    this.#running.set(machine, broker)
+  }
+
+  #spawn(machine: Machine): SimProcess {
+    return machine.spawn(process => this.#network.of(process))
+  }
+
+  #logger(process: SimProcess): ReturnType<LogRecorder['of']> {
+    return this.log.of(process.name, () => !process.alive)
+  }
+}

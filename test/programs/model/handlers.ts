@@ -1,0 +1,179 @@
+/**
+ * Jobs whose handlers take long, hang, or kill their process. They run on a machine of their own,
+ * where a supervisor restarts the worker.
+ */
+import { type Client, connect, type Delivery } from '../../../src/client/index.ts'
+import type { Machine } from '../sim/machine.ts'
+import { NAME_SERVER } from './cluster.ts'
+import { check } from './command.ts'
+import { RETRIES } from './model.ts'
+import type { World } from './world.ts'
+
+/** The topics, which are also the groups, and their attributes. */
+export const JOB_TOPICS = {
+  'jobs-ordinary': '+message.type=NORMAL',
+  'jobs-priority': '+message.type=PRIORITY',
+  'jobs-byKey': '+order.by=KEY'
+} as const
+export type JobTopic = keyof typeof JOB_TOPICS
+export const TROUBLES = ['none', 'long', 'hangs', 'crashes'] as const
+export type Trouble = (typeof TROUBLES)[number]
+
+/** A long job outlasts a lease that is not renewed, ms. */
+const LONG_MS = 37_000
+const TIMEOUT_MS = 40_000
+/** Time in which a handler kills its process, in which an untroubled one ends, and of a restart. */
+const CRASH_MS = 100
+const SHORT_MS = 500
+const RESTART_MS = 200
+const POLL_MS = 500
+
+interface Job {
+  readonly name: string
+  readonly trouble: Trouble
+  /** The attempt of each call. */
+  readonly attempts: number[]
+  isRunning: boolean
+  isDone: boolean
+  hasTimedOut: boolean
+}
+
+export class Handlers {
+  readonly #world: World
+  readonly #fail: (error: unknown) => void
+  readonly #created = new Set<JobTopic>()
+  #machine: Machine | null = null
+  #worker: Client | null = null
+  #jobs = new Map<string, Job>()
+  /** Whether a restart or a crash may have lost deliveries and acknowledgements of these jobs. */
+  #isDisturbed = false
+  #hasSeenRestart = false
+  /** What the current jobs wait for; null if there are none. */
+  busy: string | null = null
+
+  constructor(world: World, fail: (error: unknown) => void) {
+    this.#world = world
+    this.#fail = fail
+  }
+
+  /** Starts jobs, which run while the following commands do. The world must be settled. */
+  async begin(topic: JobTopic, troubles: readonly Trouble[]): Promise<void> {
+    const world = this.#world
+    if (!this.#created.has(topic)) await world.updateTopic(topic, 2, '-a', JOB_TOPICS[topic])
+    this.#created.add(topic)
+    this.#jobs = new Map()
+    this.#isDisturbed = this.#hasSeenRestart = false
+    await this.#startWorker(topic)
+    // Keys share their worker's fate, so a crash there gets no company.
+    const isAlone = topic === 'jobs-byKey' && troubles.includes('crashes')
+    for (const trouble of isAlone ? (['crashes'] as const) : troubles) {
+      const name = world.nextName()
+      const flags = { isRunning: false, isDone: false, hasTimedOut: false }
+      this.#jobs.set(name, { name, trouble, attempts: [], ...flags })
+      await world.mq.send(topic, name, { shardingKey: name })
+      world.count(`jobs with trouble: ${trouble}`)
+    }
+    this.busy = `the jobs of ${topic} do not end`
+    this.#watch(topic).catch(this.#fail)
+  }
+
+  async #startWorker(topic: JobTopic): Promise<void> {
+    const { cluster } = this.#world
+    this.#machine ??= cluster.addMachine('jobs', 32)
+    const worker = await connect(NAME_SERVER, {
+      ...cluster.credentials,
+      platform: cluster.respawn(this.#machine),
+      logger: cluster.log.of('jobs', () => false)
+    })
+    this.#worker = worker
+    const options = { group: topic, retries: RETRIES, backoff: 100, consumeTimeoutMs: TIMEOUT_MS }
+    await worker.consume(topic, { ...options, consumeFrom: 'first' }, (name, delivery) =>
+      this.#handle(topic, worker, this.#jobs.get(String(name)), delivery)
+    )
+  }
+
+  async #handle(topic: JobTopic, worker: Client, job: Job | undefined, delivery: Delivery) {
+    const world = this.#world
+    const { attempt, signal } = delivery
+    world.cluster.log.add('RECEIVED', topic, job?.name ?? '?', { attempt, trouble: job?.trouble })
+    this.#noteRestart()
+    if (job === undefined) return this.#expect(false, 'a job of an earlier step ran again')
+    const { name, trouble, attempts } = job
+    const isRepeated = job.isDone || job.isRunning || attempt !== attempts.length + 1
+    this.#expect(!isRepeated || this.#isDisturbed, `${name} ran again, as attempt ${attempt}`)
+    this.#expect(attempt <= RETRIES + 1, `${name} has exceeded its retries`)
+    attempts.push(attempt)
+    job.isRunning = true
+    if (trouble === 'hangs' && attempts.length === 1) {
+      signal.addEventListener('abort', () => {
+        job.hasTimedOut = signal.reason.code === 'TIMEOUT'
+        job.isRunning = false
+      })
+      return await new Promise<void>(() => {})
+    }
+    await world.pause(trouble === 'long' ? LONG_MS : trouble === 'crashes' ? CRASH_MS : SHORT_MS)
+    if (worker === this.#worker && trouble === 'crashes') this.#crash(topic)
+    if (worker !== this.#worker) await new Promise<void>(() => {})
+    job.isRunning = false
+    job.isDone = true
+  }
+
+  #crash(topic: JobTopic): void {
+    this.#machine!.kill()
+    this.#worker = null
+    this.#isDisturbed = true
+    for (const job of this.#jobs.values()) job.isRunning = false
+    this.#world.count('crashed workers')
+    this.#world
+      .pause(RESTART_MS)
+      .then(() => this.#world.untilUndisturbed())
+      .then(() => this.#startWorker(topic))
+      .catch(this.#fail)
+  }
+
+  /** Waits until the brokers count no open job, then compares the outcomes. */
+  async #watch(topic: JobTopic): Promise<void> {
+    const world = this.#world
+    const jobs = [...this.#jobs.values()]
+    for (let isOpen = true; isOpen; ) {
+      await world.pause(POLL_MS)
+      if (this.#noteRestart()) continue
+      const before = jobs.filter(job => job.isRunning)
+      const counts = await world.mq.counts(topic, topic).catch(() => null)
+      if (counts === null || this.#noteRestart()) continue
+      const running = before.filter(job => job.isRunning).length
+      if (!this.#isDisturbed)
+        check(counts.running >= running, `${running} jobs run, but ${counts.running} are counted`)
+      const isIdle = this.#worker !== null && jobs.every(job => !job.isRunning)
+      isOpen = !isIdle || counts.waiting + counts.running + counts.retrying > 0
+    }
+    const dead: string[] = []
+    for await (const letter of world.mq.deadLetters(topic, topic)) {
+      dead.push(String(letter.value))
+      await letter.discard()
+    }
+    for (const { name, trouble, attempts, isDone, hasTimedOut } of jobs) {
+      const letters = dead.filter(each => each === name).length
+      const outcome = `${name} (${trouble}) has ${letters} dead letters after the attempts ${attempts}`
+      // A restart may lose a delivery, which costs an attempt.
+      if (this.#hasSeenRestart) check(letters <= 1 && (isDone || letters === 1), outcome)
+      else if (trouble === 'crashes') check(letters === 1 && attempts.length > RETRIES, outcome)
+      else check(letters === 0 && isDone, outcome)
+      if (trouble === 'hangs' && !this.#isDisturbed) check(hasTimedOut, `${name} got no signal`)
+    }
+    await this.#worker?.close()
+    this.busy = null
+  }
+
+  #noteRestart(): boolean {
+    const { isDisturbed } = this.#world
+    this.#hasSeenRestart ||= isDisturbed
+    this.#isDisturbed ||= isDisturbed
+    return isDisturbed
+  }
+
+  /** Like `check`, within a handler, whose exceptions the client would catch. */
+  #expect(holds: boolean, violation: string): void {
+    if (!holds) this.#fail(new Error(violation))
+  }
+}

@@ -1,0 +1,320 @@
+/** Commands of producers. */
+import fc from 'fast-check'
+import type { JobOptions, TransactionalSend } from '../../../src/client/index.ts'
+import { HABITS, STEP_TOPICS } from './chains.ts'
+import { SENDS_PER_SECOND } from './cluster.ts'
+import { check, command, index, pick, topicAt } from './command.ts'
+import { DRAFT_TOPICS, type DraftTopic } from './debounce.ts'
+import { allowRepeats, type Message, RETRIES, TICK_PERIOD_MS, type Topic } from './model.ts'
+import { KEYS, type World } from './world.ts'
+
+/** Longer than the rest of a run, so that retention meets waiting messages. */
+export const LONG_DELAY_MS = 3_600_000
+/** Due times are multiples of this, so that messages share them, ms. */
+const DUE_STEP_MS = 2_000
+const DELAY_LEVEL_2_MS = 5_000
+
+const key = fc.constantFrom(...KEYS)
+const failures = fc.constantFrom(0, 0, 0, 1, 2, RETRIES + 1)
+const senders = new WeakMap<Topic, TransactionalSend<string>>()
+/** Messages whose local transaction has failed. */
+const rolledBack = new WeakSet<Message>()
+
+/** Returns the options that route a message of this key. */
+function routing({ kind }: Topic, key: string): Pick<JobOptions, 'keys' | 'shardingKey'> {
+  if (kind === 'priority') return { keys: key }
+  return { keys: key, ...(kind === 'lite' ? { liteTopic: key } : { shardingKey: key }) }
+}
+
+function markTwice(topic: Topic, message: Message): void {
+  message.mayBeTwice = true
+  if (message.state === 'void') return
+  for (const group of topic.groups) allowRepeats(group.expected.get(message)!)
+}
+
+/** Rethrows the error of a send, unless the only broker is down and has taken the route along. */
+function unrouted(world: World, topic: Topic, message: Message, error: unknown): null {
+  if (!world.isUnrouted(error)) throw error
+  topic.remove(message, 'not sent')
+  return null
+}
+
+export const send = command(
+  12,
+  {
+    topic: index,
+    key,
+    priority: fc.nat(2),
+    failures,
+    delay: fc.constantFrom('none', 'none', 'none', 'timer', 'level', 'long'),
+    deduplication: fc.constantFrom(null, null, null, 'd0', 'd0', 'd1'),
+    withinMs: fc.constantFrom(60_000, 3_000)
+  },
+  async (world, { key, failures, delay, deduplication, withinMs, ...args }) => {
+    const topic = topicAt(world, args.topic)
+    const startMs = world.nowMs
+    const step = delay === 'long' ? LONG_DELAY_MS : DUE_STEP_MS
+    const isTimer = delay === 'timer' || delay === 'long'
+    const timerMs = isTimer ? (Math.floor(startMs / step) + 2) * step : null
+    const fromMs = timerMs ?? startMs + (delay === 'level' ? DELAY_LEVEL_2_MS : 0)
+    const priority = topic.kind === 'priority' ? args.priority : 0
+    const name = world.nextName()
+    const message = topic.add({ name, key, priority, failures, timerMs, fromMs })
+    // A deduplication key makes the send idempotent.
+    if (world.isDisturbed && deduplication === null) markTwice(topic, message)
+    if (deduplication !== null) world.count('deduplication keys')
+    const sending = world.mq.send(topic.name, name, {
+      ...routing(topic, key),
+      ...(topic.kind === 'priority' ? { priority } : {}),
+      ...(timerMs === null ? {} : { deliverAtMs: timerMs }),
+      ...(delay === 'level' ? { delayLevel: 2 } : {}),
+      ...(deduplication === null
+        ? {}
+        : { deduplicationKey: deduplication, deduplicationWindowMs: withinMs })
+    })
+    const result = await sending.catch(error => unrouted(world, topic, message, error))
+    if (result === null) return
+    const endMs = world.nowMs
+    const first = topic.deduplicated.get(deduplication ?? '')
+    if (result.isDuplicate === true) {
+      world.count('duplicates')
+      // Each broker group knows only its own newest holder. A longer window than that of the
+      // newest send may cover an older one in another group, which is an original just as well.
+      const original = topic.holdersByGroup.get(deduplication!)?.get(result.queue.brokerName)
+      const isHeld = original !== undefined && original.message.state !== 'void'
+      check(isHeld && startMs - original.byMs <= withinMs, `${name} is no duplicate`)
+      check(result.messageId === original!.message.id, `${name} has not its original's id`)
+      check(message.deliveries === 0, `${name} is a duplicate, and was delivered`)
+      topic.remove(message, 'a duplicate')
+      return
+    }
+    // Retention keeps a key only for the window of its first send.
+    const isUsed = first !== undefined && endMs - first.fromMs < withinMs
+    check(!isUsed || first.message.mayBeGone, `${name} duplicates ${first?.message.name}`)
+    if (deduplication !== null) {
+      const holder = { message, fromMs: startMs, byMs: endMs }
+      const holders = topic.holdersByGroup.get(deduplication) ?? new Map()
+      topic.deduplicated.set(deduplication, holder)
+      topic.holdersByGroup.set(deduplication, holders.set(result.queue.brokerName, holder))
+    }
+    message.id = result.messageId
+    message.queueId = result.queue.queueId
+    message.brokerName = result.queue.brokerName
+    if (delay === 'none') message.byMs = endMs
+    // A restart has held up the send beyond its due time.
+    else if (endMs > fromMs) message.mayBeTwice = true
+  }
+)
+
+/** Sends several messages at once. With a quota, some of them are throttled. */
+export const burst = command(
+  1,
+  { topic: index, count: fc.constantFrom(3, 3, 2.5 * SENDS_PER_SECOND), failures },
+  async (world, { topic, count, failures }) => {
+    const plain = { topic, delay: 'none', deduplication: null, withinMs: 60_000 } as const
+    const length = world.cluster.layout.hasQuota ? count : 3
+    await Promise.all(
+      Array.from({ length }, (_, at) =>
+        send.run(world, {
+          ...plain,
+          key: pick(KEYS, at),
+          priority: at % 3,
+          failures: at === 0 ? failures : 0
+        })
+      )
+    )
+  }
+)
+
+/** Sends debounced values of one key without awaiting them, while something gets in their way. */
+export const debounce = command(
+  2,
+  {
+    topic: fc.constantFrom(...(Object.keys(DRAFT_TOPICS) as DraftTopic[])),
+    key,
+    calls: fc.array(
+      fc.record(
+        { gapMs: fc.constantFrom(0, 3, 100, 150, 300), fails: fc.boolean() },
+        { noNullPrototype: true }
+      ),
+      { minLength: 2, maxLength: 6 }
+    ),
+    hasBacklog: fc.boolean(),
+    fault: fc.constantFrom('none', 'none', 'addQueue', 'addQueue', 'kill', 'stop')
+  },
+  async (world, { topic, key, calls, hasBacklog, fault }) => {
+    const { drafts } = world
+    await world.settle()
+    await drafts.prepare(topic)
+    if (hasBacklog) await drafts.suspend(topic)
+    for (const [at, { gapMs, fails }] of calls.entries()) {
+      if (at === 1 && fault === 'addQueue') await drafts.addQueue(topic)
+      if (at === 1 && (fault === 'kill' || fault === 'stop')) await world.beginRestart(fault, 2)
+      drafts.call(topic, key, fails)
+      await world.pause(gapMs)
+    }
+    await drafts.resume(topic)
+  }
+)
+
+export const transaction = command(
+  3,
+  { topic: index, key, failures, end: fc.constantFrom('commit', 'checkCommits', 'checkRollsBack') },
+  async (world, { key, failures, end, ...args }) => {
+    const topic = topicAt(world, args.topic)
+    const name = world.nextName()
+    const message = topic.add({ name, key, failures, fromMs: world.nowMs, state: 'open' })
+    if (end === 'checkRollsBack') rolledBack.add(message)
+    if (world.isDisturbed) markTwice(topic, message)
+    const failure = new Error('the local transaction has failed')
+    const work = ({ messageId }: { messageId: string }): void => {
+      message.id = messageId
+      if (end !== 'commit') throw failure
+      message.state = 'stored'
+      message.fromMs = world.nowMs
+    }
+    await senderOf(world, topic)(name, work, routing(topic, key)).catch((error: unknown) => {
+      if (error !== failure) unrouted(world, topic, message, error)
+    })
+  }
+)
+
+function senderOf(world: World, topic: Topic): TransactionalSend<string> {
+  const isCommitted = (name: unknown): boolean => {
+    const message = topic.messages.get(String(name))!
+    world.count('transaction checks')
+    if (message.state === 'open') {
+      message.state = 'stored'
+      message.fromMs = world.nowMs
+      if (rolledBack.has(message)) topic.remove(message, 'rolled back')
+      else if (world.isDisturbed) markTwice(topic, message)
+    }
+    return !rolledBack.has(message)
+  }
+  if (!senders.has(topic))
+    senders.set(
+      topic,
+      world.mq.transactional(topic.name, isCommitted, { group: `p-${topic.name}` })
+    )
+  return senders.get(topic)!
+}
+
+export const cancel = command(
+  4,
+  { topic: index, age: fc.nat(4), by: fc.constantFrom('messageId', 'key', 'deduplicationKey') },
+  async (world, { age, by, ...args }) => {
+    const topic = topicAt(world, args.topic)
+    const sent = [...topic.messages.values()].filter(({ id }) => id !== null).reverse()
+    if (sent.length === 0) return
+    let target = pick(sent, age)
+    let selector: Parameters<World['mq']['cancel']>[1] = { messageId: target.id! }
+    // Ticks have keys too, but no ids that the model knows.
+    if (by === 'key' && ![...topic.messages.keys()].some(name => name.includes('@')))
+      selector = topic.jobs.size === 0 ? { key: target.key } : selector
+    if (by === 'deduplicationKey' && topic.deduplicated.size > 0) {
+      const [deduplicationKey, { message }] = pick([...topic.deduplicated], age)
+      target = message
+      selector = { deduplicationKey }
+    }
+    const { messages } = await world.mq.cancel(topic.name, selector).catch(async error => {
+      if (!world.isUnrouted(error)) throw error
+      await world.settle()
+      return await world.mq.cancel(topic.name, selector)
+    })
+    world.cluster.log.add('RESULT', 'cancel', target.name, { selector, messages })
+    for (const message of sent) {
+      const results = messages.filter(({ messageId }) => messageId === message.id)
+      const isSelected = message === target || ('key' in selector && message.key === target.key)
+      const outcome = results.find(({ group }) => group === null)?.outcome
+      // Retention may have deleted a message that an earlier call cancelled.
+      if (
+        isSelected &&
+        message.state === 'stored' &&
+        !message.mayBeGone &&
+        message.fromMs > world.nowMs
+      )
+        check(outcome === 'cancelled', `${message.name} is not due, but its cancel is ${outcome}`)
+      if (!isSelected && !('deduplicationKey' in selector))
+        check(results.length === 0, `${message.name} was not selected, but cancelled`)
+      for (const result of results) applyCancel(world, topic, message, result)
+      // If all known groups have failed it, it is also cancelled for one that has no offsets yet.
+      if (results.length > 0 && outcome === undefined)
+        for (const group of topic.groups) group.excuse(message)
+    }
+  }
+)
+
+function applyCancel(
+  world: World,
+  topic: Topic,
+  message: Message,
+  { group: name, outcome }: { group: string | null; outcome: string }
+): void {
+  world.count(`cancels of ${name === null ? 'messages' : 'retries'}: ${outcome}`)
+  if (outcome === 'tooLate' || message.state === 'void') return
+  if (name === null && outcome === 'cancelled' && !message.mayBeTwice) {
+    check(message.deliveries === 0, `${message.name} was delivered, but cancelled in time`)
+    topic.remove(message, 'cancelled')
+    for (const [key, first] of topic.deduplicated)
+      if (first.message === message) topic.deduplicated.delete(key)
+    return
+  }
+  message.mayBeGone = true
+  for (const group of topic.groups) {
+    const { mayRepeat, isResent, attempt } = group.expected.get(message)!
+    if (name !== null && name !== group.name) continue
+    // The result also lists retries that an earlier call has cancelled.
+    if (name !== null && !mayRepeat && !isResent && attempt > 1) group.forbid(message, 'cancelled')
+    else group.excuse(message)
+  }
+}
+
+/** Defines, replaces or removes the recurring job of a key. */
+export const recurringJob = command(
+  1,
+  { topic: index, key, removes: fc.boolean() },
+  async (world, { key, removes, ...args }) => {
+    const topic = topicAt(world, args.topic)
+    if (topic.kind === 'lite') return
+    await world.settle()
+    if (removes && topic.jobs.size > 0) {
+      const [first] = topic.jobs.keys()
+      check(await world.mq.removeRepeatingJob(topic.name, first!), `the job ${first} is unknown`)
+      topic.jobs.delete(first!)
+      return
+    }
+    const name = world.nextName()
+    const cron = `*/${TICK_PERIOD_MS / 1000} * * * * *`
+    const options = { key, ...routing(topic, key) }
+    const { nextAtMs } = await world.mq.every(cron, topic.name, name, options)
+    topic.jobs.set(key, { name, key, nextMs: nextAtMs })
+  }
+)
+
+/** Starts chains of atomic steps, and lets a fault hit them on their way. */
+export const chain = command(
+  1,
+  {
+    habits: fc.array(fc.constantFrom(...HABITS), { minLength: 1, maxLength: 4 }),
+    fault: fc.constantFrom(
+      'none',
+      'killConsumers',
+      'killConsumers',
+      'kill',
+      'kill',
+      'stop',
+      'replay'
+    ),
+    afterMs: fc.nat(60)
+  },
+  async (world, { habits, fault, afterMs }) => {
+    const { chains } = world
+    await chains.prepare()
+    await Promise.all(habits.map(habit => chains.begin(habit)))
+    if (fault === 'kill' || fault === 'stop') await world.beginRestart(fault, afterMs)
+    if (fault === 'killConsumers') await world.pause(afterMs).then(() => world.killConsumers())
+    if (fault !== 'replay') return
+    await world.settle()
+    await chains.replay(afterMs % STEP_TOPICS.length)
+  }
+)

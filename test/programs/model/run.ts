@@ -1,0 +1,116 @@
+import process from 'node:process'
+import fc from 'fast-check'
+import { describe } from '../sim/cluster.ts'
+import { guardGlobals } from '../sim/guard.ts'
+import { Dice } from '../sim/seededRandom.ts'
+import { type Layout, ModelCluster } from './cluster.ts'
+import type { Command } from './command.ts'
+import type { Kind } from './model.ts'
+import * as operating from './operating.ts'
+import * as producing from './producing.ts'
+import { World } from './world.ts'
+
+const { resendDeadLetters, ...OPERATIONS } = operating
+const { LONG_DELAY_MS, ...SENDS } = producing
+const COMMANDS = { ...SENDS, ...OPERATIONS }
+const KINDS: Kind[] = ['ordinary', 'byKey', 'lite', 'priority', 'compacted']
+const STEPS_MAX = 36
+/** The end of a run waits so long for deliveries that must not happen, ms. */
+const LAST_WAIT_MS = 1_500
+/** A command that takes longer hangs, ms. */
+const RUN_MS_MAX = 3_600_000
+
+type Commands = typeof COMMANDS
+export type Step = {
+  [Name in keyof Commands]: Commands[Name] extends Command<infer Args> ? [Name, Args] : never
+}[keyof Commands]
+
+/** A run, as plain data. The same scenario always takes the same course. */
+export interface Scenario extends Layout {
+  /** Seeds the timing of disks and network. */
+  readonly timing: number
+  readonly kinds: readonly Kind[]
+  readonly steps: readonly Step[]
+}
+
+export interface Outcome {
+  /** The first violation of the model, or null. */
+  readonly violation: string | null
+  readonly counts: ReadonlyMap<string, number>
+  /** The last lines of the steps, the deliveries and the logs. */
+  readonly lines: readonly string[]
+}
+
+const steps = Object.entries(COMMANDS).map(([name, { weight, args }]) => ({
+  weight,
+  arbitrary: fc.tuple(fc.constant(name), args as fc.Arbitrary<unknown>) as fc.Arbitrary<Step>
+}))
+
+const scenarios: fc.Arbitrary<Scenario> = fc.record({
+  steps: fc.array(fc.oneof(...steps), { maxLength: STEPS_MAX, size: 'max' }),
+  kinds: fc.shuffledSubarray(KINDS, { minLength: 1, maxLength: 2 }),
+  // A group of three costs several times as much.
+  members: fc.constantFrom(1, 1, 1, 1, 1, 3),
+  hasTwoGroups: fc.constantFrom(false, false, false, true),
+  hasQuota: fc.constantFrom(false, false, false, false, true),
+  timing: fc.noShrink(fc.nat(9_999))
+})
+
+export function scenarioOf(seed: number): Scenario {
+  return fc.sample(scenarios, { seed, numRuns: 1, unbiased: true })[0]!
+}
+
+/** Resolves to the smallest scenario that fast-check derives from a failing seed. */
+export async function shrink(seed: number): Promise<Scenario> {
+  const holds = fc.asyncProperty(scenarios, async each => (await run(each)).violation === null)
+  const { counterexample } = await fc.check(holds, { seed, numRuns: 1, unbiased: true })
+  return counterexample?.[0] ?? scenarioOf(seed)
+}
+
+/** Runs a scenario against the cluster and the model. `script` runs after its steps. */
+export async function run(
+  scenario: Scenario,
+  script?: (world: World) => Promise<void>
+): Promise<Outcome> {
+  let violation: string | null = null
+  let world: World | undefined
+  const fail = (error: unknown): void => {
+    violation ??= error instanceof Error ? error.message : String(error)
+    cluster.log.add('VIOLATION', 'model', describe(error))
+    cluster.scheduler.stop()
+  }
+  const cluster = new ModelCluster(scenario, new Dice(scenario.timing), fail)
+  const { scheduler, log } = cluster
+  const play = async (): Promise<void> => {
+    world = await World.start(cluster, scenario.kinds, fail)
+    for (const [name, args] of scenario.steps) {
+      log.add('STEP', name, JSON.stringify(args))
+      await (COMMANDS[name] as Command<unknown>).run(world, args)
+    }
+    await script?.(world)
+    log.add('STEP', 'end', '')
+    await drain(world)
+    scheduler.stop()
+  }
+  scheduler.onThrow = fail
+  scheduler.after(0, null, 'sim', () => void play().catch(fail))
+  const release = guardGlobals(fail)
+  process.on('unhandledRejection', fail)
+  try {
+    if ((await scheduler.run(RUN_MS_MAX)) !== 'stopped') fail('a command does not end')
+  } finally {
+    process.off('unhandledRejection', fail)
+    release()
+  }
+  return { violation, counts: world?.counts ?? new Map(), lines: log.lines }
+}
+
+/** Makes everything due, and checks that each group receives exactly what it must. */
+async function drain(world: World): Promise<void> {
+  await world.settle()
+  for (const group of world.groups) await world.startConsumer(group)
+  await world.skipTime(2 * LONG_DELAY_MS)
+  for (const group of world.groups) await resendDeadLetters(world, group)
+  await world.pause(LAST_WAIT_MS)
+  await world.settle()
+}

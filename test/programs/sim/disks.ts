@@ -1,0 +1,83 @@
+import { findings } from '../../../src/broker/admin/conditions/index.ts'
+import type { SimCluster } from './cluster.ts'
+import { type Machine, SHOWN_DISK_BYTES } from './machine.ts'
+import type { Dice } from './seededRandom.ts'
+import { TOPIC } from './workload.ts'
+
+const FORCE_SHARE = 0.85
+/** A majority of the smallest group that a run has. */
+const MAJORITY_MIN = 2
+
+/** Disks of different sizes and files of other programs, and what they may cost. */
+export class Disks {
+  readonly #cluster: SimCluster
+  /** Machines whose disk the log may outgrow. */
+  #small: readonly Machine[] = []
+
+  constructor(cluster: SimCluster) {
+    this.#cluster = cluster
+  }
+
+  /** Gives one to three machines disks that their stores will outgrow soon, once in a run. */
+  shrink(dice: Dice): readonly Machine[] {
+    if (this.#small.length > 0) return []
+    const { brokers, plan } = this.#cluster
+    this.#small = dice.shuffled([...brokers]).slice(0, dice.pick([1, 1, 2, 3, 3]))
+    for (const { disk } of this.#small) {
+      const spareBytes = dice.between(0.2, 2) * plan.segmentBytes
+      disk.foreignBytes = 0
+      disk.shownBytes = Math.ceil((disk.usedBytes() + spareBytes) / FORCE_SHARE)
+    }
+    return this.#small
+  }
+
+  /**
+   * Writes an unrelated file, usually sized so that deleting part of the log would free enough
+   * space. Returns false until the store has measured its disk, because the file would count as
+   * part of that baseline.
+   */
+  fill({ disk }: Machine, dice: Dice): boolean {
+    if (!disk.paths().includes('/store/otherFiles')) return false
+    const totalBytes = disk.shownBytes ?? SHOWN_DISK_BYTES
+    const overBytes = dice.chance(0.8)
+      ? dice.between(0, 1) * this.#cluster.plan.segmentBytes
+      : 0.1 * totalBytes
+    disk.foreignBytes = Math.ceil(
+      Math.max(0, FORCE_SHARE * totalBytes - disk.usedBytes()) + overBytes
+    )
+    return true
+  }
+
+  heal(): void {
+    for (const { disk } of this.#cluster.brokers) {
+      disk.shownBytes = SHOWN_DISK_BYTES
+      disk.foreignBytes = 0
+    }
+  }
+
+  /**
+   * Judges the end of a run. `gone`: messages that were acknowledged, not consumed, and are deleted.
+   */
+  async checker(gone: number): Promise<void> {
+    const cluster = this.#cluster
+    const broker = cluster.running.get(cluster.leader()!)!
+    const { losses, tables } = broker.store
+    const isEarly =
+      cluster.plan.reservedMs === null ? tables.trim.position > 0 : losses.of('early') !== null
+    if (isEarly && this.#small.length < MAJORITY_MIN)
+      cluster.violation(
+        `messages were deleted early, and ${this.#small.length} disks are too small`
+      )
+    const names = (await findings(broker)).map(({ condition }) => condition.name)
+    const reported = (cause: 'disk' | 'expired' | 'noGroup'): number =>
+      losses.of(cause)?.topics.find(({ topic }) => topic === TOPIC)?.messages ?? 0
+    const reportedOf =
+      reported('noGroup') +
+      (names.includes('deletedUnconsumed') ? reported('disk') : 0) +
+      (names.includes('expiredUnconsumed') ? reported('expired') : 0)
+    if (gone > reportedOf)
+      cluster.violation(
+        `${gone} messages are acknowledged, not consumed and gone; the operator knows of ${reportedOf}`
+      )
+  }
+}

@@ -1,0 +1,108 @@
+/** Readers that keep checkpoints of their own and calculate with offsets, like Spark and Flink. */
+import { silentLogger } from '../../../../src/platform/index.ts'
+import { RemotingClient } from '../../../../src/remoting/index.ts'
+import {
+  JavaQueue,
+  litePull,
+  ReaderFailure,
+  readCounting,
+  seek
+} from '../../../helpers/javaReaders.ts'
+import type { Dice } from '../seededRandom.ts'
+import type { World } from './world.ts'
+
+const RETRY_MS = 500
+const LONG_POLL_MS = 2_000
+const TIMEOUT_MS = 5_000
+
+export interface CalculatingReader {
+  readonly world: World
+  readonly dice: Dice
+  readonly names: { consumerGroup: string; topic: string; queueId: number }
+  /** Resolves to whether the reader has slept. */
+  awake(): Promise<boolean>
+  consumed(body: string): void
+}
+
+/** Returns a queue that is read over new connections, at whichever broker accepts writes. */
+function connect({ world, names }: Pick<CalculatingReader, 'world' | 'names'>) {
+  const { clock, network } = world.clients.platform
+  const client = new RemotingClient({ clock, network, logger: silentLogger })
+  let address: string | undefined
+  const queue = new JavaQueue(command => {
+    const leader = world.brokers.find(each => world.running.get(each)?.member.acceptsWrites())
+    address ??= leader && world.addressOf(leader)
+    if (leader === undefined || address !== world.addressOf(leader)) throw new Error('no leader')
+    return client.invoke(address, command, TIMEOUT_MS)
+  }, names)
+  return { queue, close: () => client.close() }
+}
+
+/** Runs `job` again whenever it ends or the cluster fails it. Its own failure is a violation. */
+async function restarting(
+  reader: CalculatingReader,
+  job: (queue: JavaQueue) => Promise<void>
+): Promise<never> {
+  for (;;) {
+    const { queue, close } = connect(reader)
+    await job(queue).catch((error: unknown) => {
+      if (error instanceof ReaderFailure)
+        throw new Error(`calculated: ${reader.names.consumerGroup}: ${error.message}`)
+    })
+    await close()
+    await reader.world.scheduler.delay(RETRY_MS)
+  }
+}
+
+/** Reads batches up to the queue's end, and repeats a batch that has failed. */
+export function count(reader: CalculatingReader): Promise<never> {
+  let offset = 0
+  let until: number | null = null
+  return restarting(reader, async queue => {
+    for (;;) {
+      until ??= await queue.max()
+      await reader.awake()
+      for (const body of await readCounting(queue, offset, until)) reader.consumed(body)
+      offset = until
+      until = null
+      await reader.world.scheduler.delay(reader.dice.waitMs(RETRY_MS))
+    }
+  })
+}
+
+/** Seeks to its checkpoint at each start, which is after the last message that it has read. */
+export function seekAndRead(reader: CalculatingReader): Promise<never> {
+  let checkpoint = 0
+  return restarting(reader, async queue => {
+    await seek(queue, checkpoint).catch(async (error: unknown) => {
+      if (!(error instanceof ReaderFailure)) throw error
+      // The second attempt fails if the topic is deleted, and its bounds are 0.
+      if (!reader.world.counts.has('restore of an earlier log')) await seek(queue, checkpoint)
+    })
+    reader.world.count('seeks')
+    for (let offset = checkpoint; !(await reader.awake()); ) {
+      const { messages, next } = await litePull(queue, offset, LONG_POLL_MS)
+      for (const { body, queueOffset } of messages) {
+        reader.consumed(String(body))
+        checkpoint = queueOffset + 1
+      }
+      offset = next
+    }
+  })
+}
+
+/** Resolves to the bodies that a new job reads, if it tolerates no gap in the queue's range. */
+export async function readStrictly(
+  reader: Pick<CalculatingReader, 'world' | 'names'>
+): Promise<string[] | null> {
+  const { queue, close } = connect(reader)
+  try {
+    return await readCounting(queue, await queue.min(), await queue.max(), true)
+  } catch (error) {
+    if (error instanceof ReaderFailure)
+      throw new Error(`calculated: a new job: ${error.message}`, { cause: error })
+    return null
+  } finally {
+    await close()
+  }
+}

@@ -1,0 +1,313 @@
+/** Clients that keep running through forks without being notified of them. */
+import {
+  ClientError,
+  type MessageQueue,
+  Producer,
+  PushConsumer
+} from '../../../../src/client/index.ts'
+import { type PoppedMessage, PopReader, QueueReader } from '../../../helpers/readers.ts'
+import { patiently } from '../retry.ts'
+import type { Dice } from '../seededRandom.ts'
+import type { Checker } from './checker.ts'
+import { count, readStrictly, seekAndRead } from './checkpointReaders.ts'
+import type { World } from './world.ts'
+
+export const TOPIC = 'Forked'
+const RETRY_MS = 500
+const LONG_POLL_MS = 3_000
+const DELAY_MS_MAX = 4_000
+/** Share of the readers that sleep through a fork. */
+const SLEEP_SHARE = 0.5
+
+/** Resolves to null if the cluster fails the call. */
+async function attempt<T>(world: World, call: Promise<T>): Promise<T | null> {
+  try {
+    return await call
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error
+    await world.scheduler.delay(RETRY_MS)
+    return null
+  }
+}
+
+/** Holds a client up while it is closed. */
+class Gate {
+  #opened: Promise<void> | null = null
+  #open: () => void = () => {}
+
+  close(): void {
+    this.#opened ??= new Promise(resolve => {
+      this.#open = resolve
+    })
+  }
+
+  open(): void {
+    this.#opened = null
+    this.#open()
+  }
+
+  /** Resolves to whether it had to wait. */
+  async pass(): Promise<boolean> {
+    if (this.#opened === null) return false
+    await this.#opened
+    return true
+  }
+}
+
+export class Clients {
+  readonly #world: World
+  readonly #checker: Checker
+  readonly #dice: Dice
+  readonly #queues: readonly MessageQueue[]
+  readonly #readerGates: Gate[] = []
+  readonly #producerGate = new Gate()
+  #sending: Promise<unknown> = Promise.resolve()
+
+  constructor(world: World, checker: Checker, dice: Dice) {
+    this.#world = world
+    this.#checker = checker
+    this.#dice = dice
+    this.#queues = Array.from({ length: world.plan.queues }, (_, queueId) => queueOf(queueId))
+  }
+
+  /** Starts the readers at the empty topic, then the producer. */
+  async start(): Promise<void> {
+    const world = this.#world
+    this.#startPulling(true)
+    await this.#startPushConsumer('clustering')
+    // Dense offsets protect only groups with committed offsets (R-F10).
+    if (world.plan.offsets === 'leap') {
+      this.#startPulling(false)
+      await this.#startPushConsumer('broadcasting')
+      this.#startCalculating('counting', count)
+      this.#startCalculating('seeking', seekAndRead)
+    } else {
+      const reader = (group: string) => new QueueReader({ ...world.clientOptions, group })
+      for (const each of ['pull-group', 'push-clustering'].map(reader)) {
+        for (const queue of this.#queues)
+          await patiently(world.clients, RETRY_MS, () => each.commitOffset(queue, 0))
+        await each.close()
+      }
+    }
+    world.background(this.#pop(this.#dice.fork('pop')))
+    world.background(this.#produce(this.#dice.fork('producer')))
+  }
+
+  /** Stops some readers where they are, with their offsets and handles. */
+  suspendSomeReaders(): void {
+    for (const gate of this.#readerGates) if (this.#dice.chance(SLEEP_SHARE)) gate.close()
+  }
+
+  resumeReaders(): void {
+    for (const gate of this.#readerGates) gate.open()
+  }
+
+  /** Resolves when no send is in flight. */
+  async suspendProducer(): Promise<void> {
+    this.#producerGate.close()
+    await this.#sending
+  }
+
+  resumeProducer(): void {
+    this.#producerGate.open()
+  }
+
+  /** Returns the bodies of all messages in the topic, as a new client reads them. */
+  async readTopic(): Promise<string[]> {
+    const reader = new QueueReader({ ...this.#world.clientOptions, group: 'audit' })
+    const bodies: string[] = []
+    for (const queue of this.#queues) {
+      await this.#world.until(`queue ${queue.queueId} can be read`, async () => {
+        const read = await attempt(this.#world, readQueue(reader, queue))
+        bodies.push(...(read ?? []))
+        return read !== null
+      })
+    }
+    await reader.close()
+    return bodies
+  }
+
+  /** Like `readTopic`, as a new job that counts offsets. */
+  async countTopic(): Promise<string[]> {
+    const world = this.#world
+    const bodies: string[] = []
+    for (const { queueId } of this.#queues) {
+      const names = { consumerGroup: 'audit', topic: TOPIC, queueId }
+      await world.until(`queue ${queueId} can be counted`, async () => {
+        const read = await readStrictly({ world, names })
+        bodies.push(...(read ?? []))
+        return read !== null
+      })
+    }
+    return bodies
+  }
+
+  #startCalculating(consumerGroup: string, read: typeof count): void {
+    const consumed = this.#checker.reader(consumerGroup)
+    const gate = this.#gate()
+    for (const { queueId } of this.#queues) {
+      const dice = this.#dice.fork(`${consumerGroup}${queueId}`)
+      const names = { consumerGroup, topic: TOPIC, queueId }
+      const world = this.#world
+      world.background(read({ world, dice, names, consumed, awake: () => gate.pass() }))
+    }
+  }
+
+  #gate(): Gate {
+    const gate = new Gate()
+    this.#readerGates.push(gate)
+    return gate
+  }
+
+  /** Sends each body once. Some messages wait in the broker, and are due after a fork. */
+  async #produce(dice: Dice): Promise<void> {
+    const world = this.#world
+    const options = { retries: 0, retryWithinMs: 1, newTopicQueues: world.plan.queues }
+    const producer = new Producer({ ...world.clientOptions, ...options, group: 'producer' })
+    await patiently(world.clients, RETRY_MS, () => producer.start())
+    for (let sequence = 0; ; sequence++) {
+      await this.#producerGate.pass()
+      const [kind, delay] = dice.chance(0.8)
+        ? ['plain', {}]
+        : dice.chance(0.5)
+          ? ['delayed', { delayLevel: 1 + dice.below(4) }]
+          : ['timed', { delayMs: 1 + dice.below(DELAY_MS_MAX) }]
+      const body = `${kind}${sequence}`
+      const acknowledged = this.#checker.sending(body)
+      this.#sending = attempt(
+        world,
+        producer.send({ topic: TOPIC, body, ...delay }).then(acknowledged)
+      )
+      await this.#sending
+      await world.scheduler.delay(dice.waitMs(world.plan.sendPauseMs))
+    }
+  }
+
+  #startPulling(isGroup: boolean): void {
+    const name = isGroup ? 'pull-group' : 'pull-own-offsets'
+    const consumed = this.#checker.reader(name)
+    const gate = this.#gate()
+    for (const queue of this.#queues) {
+      const dice = this.#dice.fork(`${name}${queue.queueId}`)
+      this.#world.background(this.#pull(name, isGroup, queue, gate, consumed, dice))
+    }
+  }
+
+  /**
+   * Pulls as RocketMQ's clients do: it continues at whatever offset the response names. After a
+   * sleep it may be a new process, which has the offset from its file, or asks for its group's and
+   * starts at the end without one (CONSUME_FROM_LAST_OFFSET).
+   */
+  async #pull(
+    group: string,
+    isGroup: boolean,
+    queue: MessageQueue,
+    gate: Gate,
+    consumed: (body: string) => void,
+    dice: Dice
+  ): Promise<void> {
+    const world = this.#world
+    const connect = (): QueueReader =>
+      new QueueReader({ ...world.clientOptions, group, retryWithinMs: 1 })
+    const storedOffset = async (): Promise<number> =>
+      (await reader.committed(queue)) ?? (await reader.maxOffset(queue))
+    let reader = connect()
+    let offset = 0
+    for (;;) {
+      if ((await gate.pass()) && dice.chance(0.5)) {
+        world.count('readers restarted')
+        if (isGroup) await attempt(world, reader.commitOffset(queue, offset))
+        await reader.close()
+        reader = connect()
+        if (isGroup) offset = await patiently(world.clients, RETRY_MS, storedOffset)
+      }
+      const options = { maxMessages: 1 + dice.below(32), waitMs: LONG_POLL_MS }
+      const result = await attempt(world, reader.fetch(queue, offset, options))
+      if (result === null) continue
+      for (const { body } of result.messages) consumed(body.toString())
+      offset = result.nextOffset
+      if (result.status === 'offsetIllegal') await world.scheduler.delay(RETRY_MS)
+      if (isGroup && dice.chance(0.3)) await attempt(world, reader.commitOffset(queue, offset))
+    }
+  }
+
+  /** Starts our own client, whose listener hangs while it sleeps. */
+  async #startPushConsumer(messageModel: 'clustering' | 'broadcasting'): Promise<void> {
+    const group = `push-${messageModel}`
+    const consumed = this.#checker.reader(group)
+    const gate = this.#gate()
+    const consumer = new PushConsumer({
+      ...this.#world.clientOptions,
+      group,
+      messageModel,
+      consumeFrom: 'first',
+      offsetDirectory: '/offsets',
+      pullSuspendMs: LONG_POLL_MS,
+      rebalanceIntervalMs: 5_000,
+      // It stops pulling soon after its listener does.
+      queueMessagesMax: 2,
+      listener: async messages => {
+        await gate.pass()
+        for (const { body } of messages) consumed(body.toString())
+        return 'done' as const
+      }
+    })
+    consumer.subscribe(TOPIC)
+    await patiently(this.#world.clients, RETRY_MS, () => consumer.start())
+  }
+
+  /**
+   * Pops, and lets some messages time out. It keeps handles for a while, also across forks: an old
+   * handle must not acknowledge the new message that it has just let go.
+   */
+  async #pop(dice: Dice): Promise<void> {
+    const world = this.#world
+    const consumed = this.#checker.reader('pop')
+    const gate = this.#gate()
+    const options = { group: 'pop', topic: TOPIC, retryWithinMs: 1 }
+    const reader = new PopReader({ ...world.clientOptions, ...options })
+    await patiently(world.clients, RETRY_MS, () => reader.start())
+    const handles: PoppedMessage[] = []
+    for (;;) {
+      await gate.pass()
+      const calledMs = world.nowMs
+      const invisibleMs = Math.round(dice.between(1_000, 5_000))
+      const popped = await attempt(world, reader.receive({ invisibleMs, waitMs: LONG_POLL_MS }))
+      const done: PoppedMessage[] = []
+      for (const message of popped ?? []) {
+        this.#checker.popped(message.body.toString(), calledMs)
+        if (message.deliveryAttempt < 3 && dice.chance(0.3)) {
+          const stale = handles.filter(old => isAtSameOffset(old, message))
+          world.count('stale handles used', stale.length)
+          done.push(...stale)
+          continue
+        }
+        consumed(message.body.toString())
+        handles.push(message)
+        if (dice.chance(0.9)) done.push(message)
+      }
+      if (dice.chance(0.1) && handles.length > 0) done.push(dice.pick(handles))
+      for (const message of done) await attempt(world, reader.ack(message))
+    }
+  }
+}
+
+function queueOf(queueId: number): MessageQueue {
+  return { topic: TOPIC, brokerName: 'b', queueId }
+}
+
+function isAtSameOffset(a: PoppedMessage, b: PoppedMessage): boolean {
+  return a.queue.queueId === b.queue.queueId && a.queueOffset === b.queueOffset
+}
+
+async function readQueue(reader: QueueReader, queue: MessageQueue): Promise<string[]> {
+  const bodies: string[] = []
+  const end = await reader.maxOffset(queue)
+  for (let offset = await reader.minOffset(queue); offset < end; ) {
+    const { messages, nextOffset } = await reader.fetch(queue, offset)
+    bodies.push(...messages.map(({ body }) => body.toString()))
+    if (nextOffset === offset) break
+    offset = nextOffset
+  }
+  return bodies
+}

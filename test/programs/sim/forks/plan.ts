@@ -1,0 +1,41 @@
+import type { ForkOffsets } from '../../../../src/protocol/index.ts'
+import type { Dice } from '../seededRandom.ts'
+
+export const FORKS = ['takeover', 'restore', 'recreate'] as const
+export type ForkKind = (typeof FORKS)[number]
+
+/** The choices that a seed determines before the start. */
+export interface ForkPlan {
+  /** In their order. */
+  readonly forks: readonly ForkKind[]
+  /** Voters of the first site. */
+  readonly members: 1 | 3
+  readonly queues: number
+  /** With a witness, a site may be cut off and keep running while the other takes over. */
+  readonly hasWitness: boolean
+  /** Whether leaders are killed and replaced between the forks. */
+  readonly hasFaults: boolean
+  readonly latencyMs: number
+  /** Mean time between two sends. */
+  readonly sendPauseMs: number
+  /** The operator's choice at each takeover and restore. */
+  readonly offsets: ForkOffsets
+}
+
+const FORKS_MAX = 3
+
+/** Generates a plan with forks of the specified kinds. */
+export function drawForkPlan(dice: Dice, kinds: readonly ForkKind[]): ForkPlan {
+  const forks = Array.from({ length: 1 + dice.below(FORKS_MAX) }, () => dice.pick(kinds))
+  return {
+    forks,
+    members: dice.chance(0.5) ? 3 : 1,
+    queues: 1 + dice.below(3),
+    hasWitness: dice.chance(0.4),
+    hasFaults: dice.chance(0.5),
+    latencyMs: dice.skewed(0.05, 10),
+    sendPauseMs: dice.skewed(40, 400),
+    // A deletion removes the committed offsets on which dense offsets rely.
+    offsets: !forks.includes('recreate') && dice.chance(0.3) ? 'dense' : 'leap'
+  }
+}

@@ -1,0 +1,59 @@
+import { realClock } from '../../../src/platform/real/realClock.ts'
+
+/**
+ * During a run nothing may reach the real clock, timers or chance: who does is named, once. The simulator itself has
+ * taken what it needs before.
+ */
+export function guardGlobals(reached: (what: string) => void): () => void {
+  const undo: (() => void)[] = []
+  const reject = (target: object, name: string, what: string): void => {
+    const before = Object.getOwnPropertyDescriptor(target, name)
+    if (before === undefined) return
+    Object.defineProperty(target, name, {
+      configurable: true,
+      writable: true,
+      enumerable: before.enumerable ?? false,
+      value: () => {
+        const error = new Error(`${what} was reached`)
+        reached(error.stack ?? error.message)
+        throw error
+      }
+    })
+    undo.push(() => Object.defineProperty(target, name, before))
+  }
+  for (const name of ['setTimeout', 'setInterval', 'setImmediate']) reject(globalThis, name, name)
+  // It keeps the functions that it found at load.
+  for (const name of Object.keys(realClock)) reject(realClock, name, `realClock.${name}`)
+  reject(Date, 'now', 'Date.now')
+  reject(Math, 'random', 'Math.random')
+  reject(performance, 'now', 'performance.now')
+  reject(globalThis.crypto, 'getRandomValues', 'crypto.getRandomValues')
+  reject(globalThis.crypto, 'randomUUID', 'crypto.randomUUID')
+  const RealDate = Date
+  globalThis.Date = new Proxy(RealDate, {
+    construct(target, values, newTarget) {
+      // croner reads the clock even when it is given a time, and then ignores what it has read.
+      if (values.length === 0 && isCalledByCroner()) return new RealDate(0)
+      if (values.length === 0) {
+        const error = new Error('new Date() was reached')
+        reached(error.stack ?? error.message)
+        throw error
+      }
+      return Reflect.construct(target, values, newTarget) as object
+    }
+  })
+  undo.push(() => {
+    globalThis.Date = RealDate
+  })
+  return () => {
+    for (const restore of undo.reverse()) restore()
+  }
+}
+
+function isCalledByCroner(): boolean {
+  const limit = Error.stackTraceLimit
+  Error.stackTraceLimit = 3
+  const { stack = '' } = new Error('a probe of the stack')
+  Error.stackTraceLimit = limit
+  return stack.includes('/croner/')
+}

@@ -1,0 +1,23 @@
+// tier: default
+import t from 'tap'
+import { playSeeds } from './keyOrder/run.ts'
+
+/** Enough for every planted bug. keyOrder/main.ts plays more. */
+const SEEDS = 40
+const CASES = [
+  'crashes',
+  'leader changes',
+  'failed commits',
+  'void commands',
+  'lost answers',
+  'dead letters',
+  'rewinds',
+  'resets',
+  'trims'
+]
+
+t.test('each key stays in order whatever happens to leaders and consumers', async t => {
+  const { failure, reached } = await playSeeds(1, SEEDS)
+  t.equal(failure, null, failure ?? 'all seeds held')
+  for (const name of CASES) t.ok(reached.has(name), name)
+})

@@ -1,0 +1,1030 @@
+/**
+ * Deliberately planted bugs (docs/internals/durability.md). Each changes one or two locations in a
+ * copy of the compiled program, and must be detected. `with` lists faults that every run includes,
+ * where the usual mix would rarely produce them; for the fork simulation, it lists the kinds of
+ * forks.
+ */
+export interface Edit {
+  /** Below build/src. */
+  readonly file: string
+  /** Must occur there exactly once. */
+  readonly from: string
+  readonly to: string
+}
+
+export interface Mutant {
+  readonly id: string
+  readonly bug: string
+  readonly edits: readonly Edit[]
+  readonly by: 'core' | 'cluster' | 'forks' | 'golden' | 'test'
+  /** File of `test` below build/test. */
+  readonly test?: string
+  readonly with?: readonly string[]
+  readonly flush?: 'sync' | 'async'
+}
+
+/** Bugs that are not planted, and why. */
+export const HARMLESS: Readonly<Record<string, string>> = {
+  M9: 'the check against truncating below the commit index is a guard: it is only reached when another rule is broken, so it is planted together with M7',
+  M16: 'a candidate that ignores a leader of its term gets no pre-votes (R-E3), and the next append finds a follower'
+}
+
+const CORE = 'raft/core'
+
+function one(
+  id: string,
+  bug: string,
+  by: Mutant['by'],
+  file: string,
+  from: string,
+  to: string,
+  more: Pick<Mutant, 'with' | 'flush' | 'test'> = {}
+): Mutant {
+  return { id, bug, by, edits: [{ file, from, to }], ...more }
+}
+
+/** Returns a bug for the order checker. */
+function keyOrder(id: string, bug: string, file: string, from: string, to: string): Mutant {
+  return one(id, bug, 'test', file, from, to, { test: 'programs/sim/keyOrder.test.js' })
+}
+
+const NO_TERM_BEFORE: Edit = {
+  file: `${CORE}/follower.js`,
+  from: 'if (ownTerm === m.prevTerm)',
+  to: 'if (ownTerm >= 0)'
+}
+
+const CUTS_AT_BAD_RECORD: Edit = {
+  file: 'raft/log/recovery/scanner.js',
+  from: 'if (!(await this.#mayBeAcknowledged(record, unit)))',
+  to: 'if (record !== null)'
+}
+
+const CONSTANT_TIMEOUT: Edit = {
+  file: `${CORE}/electionTimeout.js`,
+  from: 'this.#gaps.length < 2 ?',
+  to: 'true ?'
+}
+const NO_PADDING: Edit = {
+  file: `${CORE}/votes.js`,
+  from: 'const padded = pre &&',
+  to: 'const padded = false &&'
+}
+
+export const MUTANTS: readonly Mutant[] = [
+  one(
+    'M1',
+    'a vote is not saved before the answer',
+    'core',
+    `${CORE}/votes.js`,
+    's.vote = m.candidateId;\n            s.saveHardState();',
+    's.vote = m.candidateId;'
+  ),
+  one(
+    'M2',
+    'the term is not saved when a node steps down',
+    'core',
+    `${CORE}/roles.js`,
+    's.vote = null;\n        s.saveHardState();',
+    's.vote = null;'
+  ),
+  one(
+    'M3',
+    'the up-to-date check compares the index before the term',
+    'core',
+    `${CORE}/powerLossRecovery.js`,
+    'return a.term > b.term || (a.term === b.term && a.index >= b.index);',
+    'return a.index > b.index || (a.index === b.index && a.term >= b.term);'
+  ),
+  one(
+    'M3b',
+    'the up-to-date check takes the candidate’s current term for that of its last entry',
+    'core',
+    `${CORE}/votes.js`,
+    'const candidate = { index: m.lastIndex, term: m.lastTerm };',
+    'const candidate = { index: m.lastIndex, term: m.term };'
+  ),
+  one(
+    'M4',
+    'entries of older terms are committed by counting',
+    'core',
+    `${CORE}/commit.js`,
+    ' || s.log.terms.termAt(index) !== s.term)\n        return;\n    commitTo',
+    ')\n        return;\n    commitTo'
+  ),
+  one(
+    'M5',
+    'a term begins without an entry of its own',
+    'core',
+    `${CORE}/proposals.js`,
+    'appendOwn(s, role, EntryKind.noop, ENTRY_HEADER_BYTES, 0, null);',
+    ''
+  ),
+  one(
+    'M6',
+    'a follower commits what the leader has, not what matched',
+    'core',
+    `${CORE}/commit.js`,
+    'Math.min(role.provedCommit, s.log.validIndex)',
+    'Math.min(role.leaderCommit, s.log.validIndex)'
+  ),
+  {
+    id: 'M7',
+    bug: 'appends are taken without a look at the term before',
+    by: 'core',
+    edits: [NO_TERM_BEFORE]
+  },
+  one(
+    'M8',
+    'the log is cut on every append',
+    'core',
+    `${CORE}/follower.js`,
+    'return log.terms.termAt(entry.index) === entry.term;',
+    'return false;'
+  ),
+  {
+    id: 'M9',
+    bug: 'committed entries may be cut (with M7)',
+    by: 'core',
+    edits: [
+      NO_TERM_BEFORE,
+      {
+        file: `${CORE}/follower.js`,
+        from: 'if (entry.index <= s.commitIndex) {',
+        to: 'if (entry.index < 0) {'
+      }
+    ]
+  },
+  one(
+    'M10',
+    'an append is acknowledged before it is durable (SYNC_FLUSH)',
+    'cluster',
+    'raft/log/segmentWriter.js',
+    'await segments.append(file, group.buffers, group.at)',
+    'await file.write(group.buffers, group.at)',
+    { flush: 'sync' }
+  ),
+  one(
+    'M11',
+    'the leader counts itself at once',
+    'core',
+    `${CORE}/commit.js`,
+    'quorumValue(s, role, s.log.countedIndex, p',
+    'quorumValue(s, role, s.log.lastIndex, p'
+  ),
+  one(
+    'M12',
+    'half of the members are a majority',
+    'core',
+    `${CORE}/state.js`,
+    'return (this.voters.length >> 1) + 1;',
+    'return this.voters.length >> 1;'
+  ),
+  one(
+    'M13',
+    'the end of a write counts for what came later under its indexes',
+    'core',
+    `${CORE}/logState.js`,
+    'write.lastIndex = Math.min(write.lastIndex, fromIndex - 1);',
+    ';'
+  ),
+  {
+    id: 'M14',
+    bug: 'an acknowledgement of a former process is counted',
+    by: 'core',
+    edits: [
+      { file: `${CORE}/replies.js`, from: ' || p.incarnation !== m.incarnation)', to: ')' },
+      { file: `${CORE}/replies.js`, from: 'm.streamSeq < p.validFromSeq || ', to: '' }
+    ]
+  },
+  one(
+    'M15',
+    'votes of different campaigns are added up',
+    'golden',
+    `${CORE}/votes.js`,
+    ' && m.term === s.term) {',
+    ') {'
+  ),
+  one(
+    'M17',
+    'pre-votes are given while a leader is heard',
+    'golden',
+    `${CORE}/votes.js`,
+    'if (!m.force && s.activeLeaderId !== null)',
+    'if (!m.force && !m.pre && s.activeLeaderId !== null)'
+  ),
+  one(
+    'M17b',
+    'a question for pre-votes raises the term',
+    'core',
+    `${CORE}/votes.js`,
+    'if (!m.pre && m.term > s.term)\n        becomeFollower',
+    'if (m.term > s.term)\n        becomeFollower'
+  ),
+  one(
+    'M18',
+    'the window is not emptied with a new connection',
+    'core',
+    `${CORE}/progress.js`,
+    'this.#frames.length = 0;\n        this.inFlightBytes = 0;',
+    ''
+  ),
+  one(
+    'M19',
+    'a node votes while it is recovering from a power loss',
+    'core',
+    `${CORE}/votes.js`,
+    'if (!s.recovering &&\n        isAtLeastAsUpToDate(candidate',
+    'if (isAtLeastAsUpToDate(candidate'
+  ),
+  one(
+    'M22',
+    'a failed write is repeated and trusted',
+    'cluster',
+    'raft/log/storageQueue.js',
+    '        await this.#writeAll(this.#current);',
+    '        await this.#writeAll(this.#current).catch(() => this.#o.writer.sync());',
+    { with: ['failWrite', 'failSync'], flush: 'sync' }
+  ),
+  {
+    id: 'M23',
+    bug: 'sends that wait outlive their leadership, and are answered by another entry at their index',
+    by: 'cluster',
+    with: ['isolate', 'killLeader', 'stall'],
+    edits: [
+      {
+        file: 'store/append/appender.js',
+        from: "this.failAll('notLeader');\n        this.#host.gate.emptied();",
+        to: 'this.#host.gate.emptied();'
+      },
+      {
+        file: 'store/append/pendingBatches.js',
+        from: 'head.index !== index || head.term !== term',
+        to: 'head.index > index'
+      }
+    ]
+  },
+  {
+    id: 'M24',
+    bug: 'recovery cuts at the first bad record (without its second guard: a node whose log may have lost something says so)',
+    by: 'cluster',
+    with: ['bitRot', 'hardCase'],
+    edits: [
+      CUTS_AT_BAD_RECORD,
+      {
+        file: 'raft/log/recovery/open.js',
+        from: 'if (lastIndex < acknowledged) {',
+        to: 'if (lastIndex < 0) {'
+      },
+      {
+        file: 'raft/log/recovery/open.js',
+        from: 'if (state.commit > lastIndex) {',
+        to: 'if (lastIndex < 0) {'
+      },
+      {
+        file: 'raft/log/recovery/open.js',
+        from: 'if (lastIndex < state.watermark) {',
+        to: 'if (lastIndex < 0) {'
+      }
+    ]
+  },
+  {
+    id: 'M24b',
+    bug: 'recovery cuts at the first bad record, and says so',
+    by: 'test',
+    test: 'raft/log/recovery.test.js',
+    edits: [CUTS_AT_BAD_RECORD]
+  },
+  one(
+    'M26',
+    'reads are answered without asking a majority',
+    'core',
+    `${CORE}/reads.js`,
+    'const confirmed = quorumValue(s, role, role.readSeq, p => p.readSeqAcked);',
+    'const confirmed = role.readSeq;'
+  ),
+  one(
+    'M27',
+    'entries are applied, and shown, when they are written',
+    'cluster',
+    'raft/node/effects.js',
+    'this.#parts.commits.appended(effect.index);',
+    'this.#parts.commits.appended(effect.index);\n                this.#parts.applier.commitTo(effect.index);'
+  ),
+  one(
+    'M28',
+    'the table of queue offsets is kept over a lost leadership',
+    'cluster',
+    'store/append/appender.js',
+    'this.#host.gate.emptied();\n        this.#cursors.clear();',
+    'this.#host.gate.emptied();',
+    { with: ['isolate', 'transfer', 'restart'] }
+  ),
+  one(
+    'M29',
+    'commands are applied again after a restart',
+    'cluster',
+    'store/machine.js',
+    'const fresh = entry.index > this.#restored.tables;\n        if (fresh)',
+    'const fresh = true;\n        if (fresh)',
+    { with: ['kill', 'powerLoss'] }
+  ),
+  {
+    id: 'M30',
+    bug: 'TimeoutNow is sent before the target has everything, and its campaign is not compared by its log',
+    by: 'core',
+    edits: [
+      { file: `${CORE}/transfer.js`, from: ' || p.matchIndex !== s.log.lastIndex)', to: ')' },
+      {
+        file: `${CORE}/votes.js`,
+        from: 'if (!s.recovering &&\n        isAtLeastAsUpToDate(candidate',
+        to: 'if (m.force || !s.recovering && isAtLeastAsUpToDate(candidate'
+      }
+    ]
+  },
+  one(
+    'M31',
+    'no fsync of the directory when a segment is made',
+    'cluster',
+    'raft/log/segments.js',
+    'await this.disk.syncDirectory(this.directory);\n            segment.preparedBytes',
+    'segment.preparedBytes',
+    { with: ['powerLossAll', 'powerLoss'], flush: 'sync' }
+  ),
+  {
+    id: 'M33',
+    bug: 'a kill makes a node forget that it is recovering',
+    by: 'cluster',
+    with: ['powerLoss', 'killAll', 'kill'],
+    flush: 'async',
+    edits: [
+      {
+        file: 'raft/log/recovery/open.js',
+        from: "recovering: recovering !== null,\n        bootId: recovering !== null || damaged ? '' : options.bootId,",
+        to: 'recovering: false,\n        bootId: options.bootId,'
+      }
+    ]
+  },
+  one(
+    'M34',
+    'a node leads before its own vote is durable',
+    'core',
+    `${CORE}/votes.js`,
+    'if (role.votes.get(s.selfId) === true && isMajority',
+    'if (isMajority'
+  ),
+  one(
+    'M20',
+    'members are changed again before the change before is committed',
+    'core',
+    `${CORE}/membership.js`,
+    'if (s.configurationIndex > s.commitIndex)',
+    'if (s.configurationIndex < 0)'
+  ),
+  one(
+    'M21',
+    'learners count in the majority',
+    'core',
+    `${CORE}/state.js`,
+    "this.voters = this.configuration?.members.filter(member => member.role === 'voter') ?? [];",
+    'this.voters = this.configuration?.members ?? [];'
+  ),
+  one(
+    'R-M3',
+    'a cut of the log leaves the configuration that it took away in force',
+    'core',
+    `${CORE}/logState.js`,
+    'this.configurations.pop();',
+    'break;'
+  ),
+  one(
+    'R-M8',
+    'a voter learns that it is a slave before that is committed',
+    'golden',
+    `${CORE}/leaderSend.js`,
+    ' || isLosingVote(s, p)',
+    ''
+  ),
+  one(
+    'R-M5',
+    'a leader proposes its own removal',
+    'core',
+    `${CORE}/membership.js`,
+    'if (id === s.selfId)',
+    "if (id === '')"
+  ),
+  {
+    id: 'M35',
+    bug: 'a member with another disk counts by its name',
+    by: 'core',
+    edits: [
+      {
+        file: `${CORE}/state.js`,
+        from: 'voter.id === id && voter.uid === uid',
+        to: 'voter.id === id'
+      },
+      {
+        file: `${CORE}/state.js`,
+        from: 'member.id === id && member.uid === uid',
+        to: 'member.id === id'
+      }
+    ]
+  },
+  one(
+    'M25',
+    'a snapshot is installed without moving the start of the log and its term',
+    'test',
+    'raft/log/snapshots/switchLog.js',
+    'start: manifest.start,',
+    '',
+    { test: 'raft/log/copy.test.js' }
+  ),
+  one(
+    'M32',
+    'the log is trimmed beyond a half message that is in doubt',
+    'test',
+    'store/tiered/trims.js',
+    "if (position > Math.min(...tables.collect('oldestOnDisk')))",
+    'if (position < 0)',
+    { test: 'store/transactions.test.js' }
+  ),
+  one(
+    'M37',
+    'segments go before the state that knows of it is on the disk',
+    'test',
+    'store/retention/trimmer.js',
+    'else\n            await checkpoints.sync();',
+    '',
+    { test: 'store/retention.test.js' }
+  ),
+  one(
+    'H1',
+    'a block from the bucket is used whatever its checksum',
+    'test',
+    'tiered/downloads.js',
+    '!== crcs[at / BLOCK_BYTES]',
+    '< 0',
+    { test: 'tiered/reading.test.js' }
+  ),
+  one(
+    'R-H9',
+    'a repeated upload uses the name of the one that stalled',
+    'test',
+    'tiered/attempts.js',
+    'isOld ? 0 : ++this.highest',
+    '0',
+    { test: 'tiered/verification.test.js' }
+  ),
+  one(
+    'H2',
+    'a segment leaves the disk while its keys are in memory only',
+    'test',
+    'store/retention/trimmer.js',
+    'isDue && isTiered && index !== null',
+    'false',
+    { test: 'tiered/reading.test.js' }
+  ),
+  one(
+    'H3',
+    'a member with a snapshot takes the start of its log for the start of its queues',
+    'test',
+    'store/checkpoint/stateDump.js',
+    'lacksTiered ? Math.min(lacksFrom, minOffset) : -1',
+    '-1',
+    { test: 'tiered/reading.test.js' }
+  ),
+  one(
+    'M36',
+    'a snapshot that is no longer needed takes the log’s place',
+    'core',
+    `${CORE}/snapshots.js`,
+    'if (!isNeeded(s, snapshot)) {',
+    'if (snapshot === null) {'
+  ),
+  one(
+    'R-D5',
+    'derived state is written ahead of the own durable log',
+    'cluster',
+    'store/checkpoint/checkpoint.js',
+    'while (this.#host.durableIndex() < capture.index) {',
+    'while (capture.index < 0) {',
+    { with: ['powerLossAll', 'trim'], flush: 'async' }
+  ),
+  one(
+    'R-D6',
+    'recovered by a commit of an older term',
+    'golden',
+    `${CORE}/commit.js`,
+    ' || log.terms.termAt(commit) !== s.term)',
+    ')'
+  ),
+  one(
+    'R-D6a',
+    'recovered by what the leader said to a former process',
+    'golden',
+    `${CORE}/follower.js`,
+    'if (isForThisProcess(s, m))',
+    'if (true)'
+  ),
+  one(
+    'R-D7',
+    'a member that was never founded votes for nobody',
+    'golden',
+    `${CORE}/votes.js`,
+    's.configuration === null && m.lastIndex === 0)',
+    's.configuration === null)'
+  ),
+  {
+    id: 'R-D7a',
+    bug: 'a member that was never founded votes for who has no entry',
+    by: 'golden',
+    edits: [
+      {
+        file: `${CORE}/votes.js`,
+        from: 's.configuration === null && m.lastIndex === 0)',
+        to: 's.configuration === null && m.lastIndex < 0)'
+      },
+      {
+        file: `${CORE}/votes.js`,
+        from: 'return !isAtLeastAsUpToDate(own, {',
+        to: 'return s.configuration === null || !isAtLeastAsUpToDate(own, {'
+      }
+    ]
+  },
+  one(
+    'R-D7b',
+    'the vote of a disk that is gone counts',
+    'golden',
+    `${CORE}/votes.js`,
+    'if (!s.isLinked(from) || s.links.get(from)?.uid !== m.voterUid)',
+    'if (m.voterUid === "")'
+  ),
+  one(
+    'R-D7c',
+    'an entry that nobody else has keeps out the members of the group that came about',
+    'golden',
+    `${CORE}/bootstrap.js`,
+    'if (s.hasOtherBootstrap(hello.clusterId))',
+    "if (s.onlyBootstrapped && hello.clusterId !== '')"
+  ),
+  one(
+    'R-D6x',
+    'a slave’s log does not count although a lost entry promoted it',
+    'golden',
+    `${CORE}/powerLossRecovery.js`,
+    "s.lostConfigurations.some(lost => roleIn(lost) === 'voter')",
+    'false'
+  ),
+  one(
+    'R-D6w',
+    'a member that was never founded is waited for as a whole one',
+    'golden',
+    `${CORE}/votes.js`,
+    'losesEntries : s.configuration === null),',
+    'losesEntries : false),'
+  ),
+  one(
+    'R-L2',
+    'what the leader has is written over a damaged entry of which nothing is known',
+    'core',
+    `${CORE}/follower.js`,
+    'return mayBeLostEntry(s, entry) ? null : false;',
+    'return true;'
+  ),
+  one(
+    'R-L2',
+    'nothing remembers that what was cut unrecognized may have been acknowledged',
+    'golden',
+    `${CORE}/follower.js`,
+    'const dropsUnverified = fromIndex < entry.index;',
+    'const dropsUnverified = false;'
+  ),
+  one(
+    'R-E8',
+    'a campaign goes on over damage below what it counts on',
+    'core',
+    `${CORE}/repair.js`,
+    'if (campaigns && s.log.validIndex < role.lastIndex)',
+    'if (campaigns && s.log.validIndex < 0)'
+  ),
+  one(
+    'R-E9',
+    'proposals are taken before the own entry is committed',
+    'golden',
+    `${CORE}/commit.js`,
+    'if (role.ready || s.commitIndex < role.ownFirstIndex || s.appliedIndex < role.ownFirstIndex)',
+    'if (role.ready || s.commitIndex < 0)'
+  ),
+  one(
+    'R-E10',
+    'a leader without a majority leads on',
+    'golden',
+    `${CORE}/contact.js`,
+    'if (countVoters(role, isActive) >= s.majority)',
+    'if (true)'
+  ),
+  one(
+    'R-E11',
+    'a leader keeps a damaged entry that nobody else has',
+    'core',
+    `${CORE}/transfer.js`,
+    'if (role.stuckTicks < 2 * s.ticks.election)',
+    'if (role.stuckTicks >= 0)'
+  ),
+  one(
+    'R-L5',
+    'a log that was cut behind an own entry does not know its header CRC',
+    'core',
+    `${CORE}/logIndex.js`,
+    'this.locations.seal(index, headerCrc);',
+    ';'
+  ),
+  one(
+    'R-L5',
+    'what is cut stays on the disk',
+    'test',
+    'raft/log/storageQueue.js',
+    'await this.#o.writer.zeroFrom(operation.end, operation.positions);',
+    '',
+    { test: 'raft/log/crash.test.js' }
+  ),
+  one(
+    'R-M7',
+    'a leader counts by a configuration that its own disk does not have yet',
+    'core',
+    `${CORE}/commit.js`,
+    'if (s.log.countedIndex < s.configurationIndex)',
+    'if (s.configurationIndex < 0)'
+  ),
+  one(
+    'R-R1',
+    'a new connection keeps what was acknowledged on the one before',
+    'core',
+    `${CORE}/progress.js`,
+    'this.matchIndex = 0;\n        this.result',
+    'this.result'
+  ),
+  one(
+    'L1',
+    'votes that arrive after their round do not count',
+    'core',
+    `${CORE}/votes.js`,
+    'if (before !== null && (before.lastIndex',
+    'if (before !== null && (true || before.lastIndex'
+  ),
+  {
+    id: 'L2',
+    bug: 'a leader with a slow disk transfers leadership to a follower that is no faster',
+    by: 'core',
+    edits: [
+      {
+        file: `${CORE}/transfer.js`,
+        from: 'if (s.syncMs >= HUNG_FACTOR * s.slowDiskMs)',
+        to: 'if (true)'
+      },
+      {
+        file: `${CORE}/transfer.js`,
+        from: 'return isMuchSlower(s, s.syncMs, latencyMs(s, p));',
+        to: 'return true;'
+      }
+    ]
+  },
+  {
+    id: 'L3',
+    bug: 'half a frame is no contact (with L6)',
+    by: 'core',
+    edits: [
+      {
+        file: `${CORE}/contact.js`,
+        from: 'export function partialFrame(s, peer) {',
+        to: 'export function partialFrame(s, peer) { return;'
+      },
+      CONSTANT_TIMEOUT
+    ]
+  },
+  one(
+    'L4',
+    'a preferred leader whose terms fail gets leadership back at once',
+    'core',
+    `${CORE}/transfer.js`,
+    'return s.backoff.remainingTicks(p.id, s.nowTick) > 0;',
+    'return false;'
+  ),
+  one(
+    'L5',
+    'a member that lags keeps its consumers',
+    'cluster',
+    'broker/consume/pull/lag.js',
+    'this.#isLate(status) ?',
+    'false ?'
+  ),
+  { id: 'L6', bug: 'the election timeout never grows', by: 'core', edits: [CONSTANT_TIMEOUT] },
+  {
+    id: 'L7',
+    bug: 'a leader that committed nothing campaigns again at once (with L8)',
+    by: 'core',
+    edits: [{ file: `${CORE}/roles.js`, from: 'if (failures === 0)', to: 'if (true)' }, NO_PADDING]
+  },
+  {
+    id: 'L8',
+    bug: 'a former leader whose links drop large packets wins again',
+    by: 'golden',
+    edits: [NO_PADDING]
+  },
+  one(
+    'L9',
+    'a leader whose disk hangs stays if no follower has caught up',
+    'golden',
+    `${CORE}/transfer.js`,
+    'if (!hasFaster ||',
+    'if (true ||'
+  ),
+  one(
+    'S1',
+    'queues that a killed process left to the page cache count as synced',
+    'cluster',
+    'store/checkpoint/checkpoint.js',
+    'this.#syncedIndex = restored.syncedIndex;',
+    'this.#syncedIndex = restored.checkpointIndex;',
+    { with: ['kill', 'powerLoss', 'powerLossAll'], flush: 'sync' }
+  ),
+  one(
+    'S2',
+    'the guessed place of an entry without a header stands against its repair',
+    'golden',
+    `${CORE}/repair.js`,
+    'fault.term !== null && fault.position !==',
+    'fault.position !=='
+  ),
+  one(
+    'S3',
+    'units of a queue are believed as they stand on the disk',
+    'cluster',
+    'store/queues/queueFiles.js',
+    'return expected !== null && checkedCrc(queue, first, bytes) === expected ? bytes : null;',
+    'return bytes;',
+    { with: ['bitRot', 'kill'] }
+  ),
+  one(
+    'S4',
+    'the copy of the hard state is written and not read',
+    'cluster',
+    'raft/log/metadata/slotFile.js',
+    'slots.push(...(await readSlots(file, format.slotBytes)));',
+    'if (slots.length === 0) slots.push(...(await readSlots(file, format.slotBytes)));',
+    { with: ['bitRot', 'kill'] }
+  ),
+  one(
+    'S5',
+    'memory is used again that the socket to a peer still sends from',
+    'cluster',
+    'raft/node/transport/sentBytes.js',
+    'const takenBytes = this.#writtenBytes - bytes;',
+    'const takenBytes = this.#writtenBytes;',
+    { with: ['slowLink', 'isolate', 'stall'] }
+  ),
+  one(
+    'S6',
+    'memory is used again that a socket to a client still sends from',
+    'cluster',
+    'remoting/output.js',
+    'this.#lent.push({ view, blocks });',
+    'blocks.release(view);',
+    { with: ['slowLink', 'isolate', 'stallClient'] }
+  ),
+  one(
+    'S7',
+    'a start takes away a bad end of the log before it says that it recovers',
+    'test',
+    'raft/log/recovery/open.js',
+    'if (recovering !== null && torn && !fresh)',
+    'if (false)',
+    { test: 'raft/log/recovery.test.js' }
+  ),
+  one(
+    'S8',
+    'a node tells of entries before its mark says so',
+    'cluster',
+    'raft/log/storageQueue.js',
+    'await this.#retryOnShortage(async () => acknowledged.raise(claim.lastIndex));',
+    '',
+    { with: ['bitRot', 'hardCase'] }
+  ),
+  one(
+    'S9',
+    'a cut leaves the mark behind the end of the log',
+    'test',
+    'raft/log/storageQueue.js',
+    'await this.#o.acknowledged.lower(operation.fromIndex - 1);',
+    '',
+    { test: 'raft/log/crash.test.js' }
+  ),
+  one(
+    'S10',
+    'an append leaves what a trimmed segment held directly behind it',
+    'test',
+    'raft/log/segmentWriter.js',
+    'group.buffers.push(segments.zeroPadding(groupEnd));',
+    '',
+    { test: 'raft/log/recycled.test.js' }
+  ),
+  one(
+    'D1',
+    'one full disk has messages deleted on all members',
+    'cluster',
+    'store/retention/diskUsage.js',
+    '[Math.floor(values.length / 2)]',
+    '[0]',
+    { with: ['smallDisk'] }
+  ),
+  one(
+    'D2',
+    "messages are deleted for another program's file",
+    'cluster',
+    'store/retention/diskUsage.js',
+    'usedBytes - newBytes - limitBytes',
+    'usedBytes - limitBytes',
+    { with: ['foreignFile'] }
+  ),
+  one(
+    'D3',
+    'unconsumed messages are deleted in silence',
+    'cluster',
+    'store/retention/retention.js',
+    'index, position }, lost)',
+    'index, position }, [])',
+    { with: ['smallDisk'] }
+  ),
+  one(
+    'D4',
+    'a leader that no name server lists stays',
+    'cluster',
+    `${CORE}/transfer.js`,
+    'if (listed.length > 0)',
+    'if (false)',
+    { with: ['noNameServer'] }
+  ),
+  keyOrder(
+    'K1',
+    'a key is free while a consumer has it',
+    'broker/consume/keyed/key.js',
+    'out === undefined || out.given === 0 ? 0 : out.visibleMs',
+    '0'
+  ),
+  keyOrder(
+    'K2',
+    'the handle of an earlier delivery acknowledges',
+    'broker/consume/keyed/keyRegistry.js',
+    ' || out.popTime !== message.popTime',
+    ''
+  ),
+  keyOrder(
+    'K3',
+    'a new leader forgets which messages are out',
+    'broker/consume/keyed/keyRegistry.js',
+    'if (out !== undefined) {\n                key.out',
+    'if (false) {\n                key.out'
+  ),
+  keyOrder(
+    'K4',
+    'a new message is listed before older ones that are not in memory',
+    'broker/consume/keyed/keyRegistry.js',
+    'if (key.isComplete && !this.#list(key, position))',
+    'if (!this.#list(key, position))'
+  ),
+  keyOrder(
+    'K5',
+    'a key continues in a slice that begins behind its place',
+    'broker/consume/keyed/keyRegistry.js',
+    'key.resume >= from && key.resume <= end',
+    'key.resume <= end'
+  ),
+  keyOrder(
+    'K6',
+    'a slice goes beyond the unread messages of a queue',
+    'broker/consume/keyed/topicLog.js',
+    'if (read.length < count)',
+    'if (false)'
+  ),
+  keyOrder(
+    'K7',
+    'a change applies that does not follow the last one',
+    'store/keyed/keyed.js',
+    'if (serial !== (this.find(topic, group)?.serial ?? 0) + 1)',
+    'if (false)'
+  ),
+  keyOrder(
+    'K8',
+    'a reset keeps the keys',
+    'store/metadata/offsets.js',
+    'const isSet = mayGoBack ||',
+    'const isSet ='
+  ),
+  keyOrder(
+    'K9',
+    'a checkpoint keeps the record of a key that is done',
+    'store/keyed/keyed.js',
+    'if (value === null && !isStored)',
+    'if (value === null)'
+  ),
+  keyOrder(
+    'K10',
+    'a rewind leaves the consumer offsets ahead',
+    'broker/consume/keyed/keyReader.js',
+    'Math.min(offset, this.#offsets.get(queueId) ?? 0)',
+    'this.#offsets.get(queueId) ?? 0'
+  ),
+  keyOrder(
+    'K11',
+    'a rewound key is free while a consumer has it',
+    'broker/consume/keyed/keyRegistry.js',
+    'key.out?.isVoid === true && unblockAtMs <= nowMs',
+    'key.out?.isVoid === true'
+  ),
+  keyOrder(
+    'K12',
+    'consumer offsets follow the cursor',
+    'broker/consume/keyed/keyReader.js',
+    'registry.firstOpenPosition()',
+    'registry.cursor'
+  ),
+  keyOrder(
+    'K13',
+    'no alarm is set for a key that pauses',
+    'broker/consume/keyed/dispatcher.js',
+    'Math.min(graceMs, registry.nextDueMs, reading.readMs)',
+    'Math.min(graceMs, reading.readMs)'
+  ),
+  one(
+    'F1',
+    'a forced takeover begins no epoch',
+    'forks',
+    'store/offline/restoreGroup.js',
+    'return await makeNewGroup({',
+    'return await makeNewGroup({ isComplete: true,',
+    { with: ['takeover'] }
+  ),
+  one(
+    'F2',
+    'a restore begins no epoch',
+    'forks',
+    'store/backup/restoreBackup.js',
+    'await makeNewGroup({',
+    'await makeNewGroup({ isComplete: true,',
+    { with: ['restore'] }
+  ),
+  one(
+    'F3',
+    'an epoch takes its offsets from the log, so two restores of a backup use the same',
+    'forks',
+    'store/epochs/epochs.js',
+    'Math.max(LEAP_MIN, lostMs * OFFSETS_PER_MS)',
+    'LEAP_MIN',
+    { with: ['restore'] }
+  ),
+  one(
+    'F4',
+    'a recreated topic starts at offset 0',
+    'forks',
+    'store/append/topicChanges.js',
+    'endOffset = cursor.endOffset(host.queues)',
+    'endOffset = 0',
+    { with: ['recreate'] }
+  ),
+  one(
+    'F5',
+    'waiting messages of a deleted topic go to its successor',
+    'forks',
+    'store/epochs/topicEpochs.js',
+    'if (position < this.#epochOf(topic).position)',
+    'if (false)',
+    { with: ['recreate'] }
+  ),
+  one(
+    'F6',
+    'a counting reader in a gap gets the messages after it',
+    'forks',
+    'broker/consume/pull/gaps.js',
+    'export function countsOffsets(pull, consumers) {',
+    'export function countsOffsets(pull, consumers) { return false;',
+    { with: ['restore'] }
+  ),
+  one(
+    'F7',
+    'a seeking reader gets the bounds that tools get',
+    'forks',
+    'broker/metadata/offsets/queueOffsets.js',
+    'seeks ? min : first',
+    'first',
+    { with: ['restore'] }
+  ),
+  one(
+    'F8',
+    'a group is not moved back after a fork with dense offsets',
+    'forks',
+    'broker/metadata/offsets/denseGroups.js',
+    'reader.offset > first ? first : null',
+    'null',
+    { with: ['restore'] }
+  )
+]

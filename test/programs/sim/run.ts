@@ -1,0 +1,179 @@
+import { describe, SimCluster } from './cluster.ts'
+import { Faults } from './faults.ts'
+import { guardGlobals } from './guard.ts'
+import { JOB_SEEDS_FROM, JobClient } from './jobs.ts'
+import { KeyClients } from './keys.ts'
+import { LastingFaults } from './lastingFaults.ts'
+import { LightWork } from './lightMessageQueues.ts'
+import { describePlan, drawPlan, NOTHING_EXPECTED, type Plan, type RunOptions } from './plan.ts'
+import { PopClients } from './pops.ts'
+import { Story } from './scenario.ts'
+import { Dice } from './seededRandom.ts'
+import { Steps } from './steps.ts'
+import { TimedClient } from './timers.ts'
+import { Workload } from './workload.ts'
+
+const CHECK_EVERY_EVENTS = 20
+/** Runs in which clients consume by POP too. */
+const POP_SHARE = 0.4
+/** In which an offset is committed in every way that there is. */
+const STEPS_SHARE = 0.4
+/** In which messages name the time of their delivery. */
+const TIMED_SHARE = 0.3
+/** Runs that use light message queues. */
+const LIGHT_SHARE = 0.3
+/** In which a topic is ordered by key. */
+const KEYS_SHARE = 0.25
+/** In which two members have to go on without the third when the faults are over. */
+const OFFLINE_SHARE = 0.3
+
+export interface RunResult {
+  readonly seed: number
+  readonly plan: string
+  readonly violations: readonly string[]
+  readonly traceHash: string
+  readonly events: number
+  readonly virtualMs: number
+  readonly faults: Readonly<Record<string, number>>
+  /** Ids of the faults, in their order. */
+  readonly happened: readonly string[]
+  readonly senders: readonly string[]
+  readonly faultyMs: number
+  readonly acknowledged: number
+  readonly delivered: number
+  readonly duplicates: number
+  /** Messages that were gone by retention at the end. */
+  readonly trimmed: number
+  /** Those that were acknowledged and not consumed; each was reported to the operator. */
+  readonly gone: number
+  readonly committedEntries: number
+  readonly statesCompared: number
+  readonly elections: number
+  readonly registerReads: number
+  readonly fatals: readonly string[]
+  /** The last lines of all processes' logs. */
+  readonly lines: readonly string[]
+}
+
+/** Parts left out of a run; the rest stays the same. */
+export interface RunCut {
+  /** Faults end so soon, ms. */
+  readonly untilMs: number | null
+  readonly faults: ReadonlySet<string> | null
+  readonly senders: ReadonlySet<string> | null
+}
+
+export const WHOLE_RUN: RunCut = { untilMs: null, faults: null, senders: null }
+
+/** One whole life of a cluster, decided by the seed alone. `change` alters the plan, for tests. */
+export async function runSeed(
+  seed: number,
+  change: (plan: Plan) => Plan = p => p,
+  cut: RunCut = WHOLE_RUN,
+  expected: RunOptions = NOTHING_EXPECTED
+): Promise<RunResult> {
+  const dice = new Dice(seed)
+  const drawn = change(drawPlan(seed, dice.fork('plan'), expected))
+  const plan = { ...drawn, faultyMs: Math.min(drawn.faultyMs, cut.untilMs ?? drawn.faultyMs) }
+  const cluster = new SimCluster(plan, dice.fork('cluster'))
+  const faults = new Faults(cluster, dice.fork('faults'), cut.faults)
+  const workload = new Workload(cluster, dice.fork('workload'), cut.senders)
+  const popDice = dice.fork('pops')
+  const hasPops = popDice.chance(POP_SHARE) && cut.senders?.has('pops') !== false
+  const pops = hasPops ? new PopClients(cluster, popDice, workload.consumerProcess) : null
+  const stepDice = dice.fork('steps')
+  const hasSteps = stepDice.chance(STEPS_SHARE) && cut.senders?.has('steps') !== false
+  const steps = hasSteps ? new Steps(cluster, stepDice, workload.consumerProcess) : null
+  const timedDice = dice.fork('timed')
+  const hasTimed = timedDice.chance(TIMED_SHARE) && cut.senders?.has('timed') !== false
+  const timed = hasTimed ? new TimedClient(cluster, timedDice, workload.consumerProcess) : null
+  const lightDice = dice.fork('light')
+  const hasLight = lightDice.chance(LIGHT_SHARE) && cut.senders?.has('light') !== false
+  const light = hasLight ? new LightWork(cluster, lightDice, workload.consumerProcess) : null
+  const keyDice = dice.fork('keys')
+  const hasKeys = keyDice.chance(KEYS_SHARE) && cut.senders?.has('keys') !== false
+  const keys = hasKeys ? new KeyClients(cluster, keyDice, workload.consumerProcess) : null
+  const hasJobs = seed >= JOB_SEEDS_FROM && cut.senders?.has('jobs') !== false
+  const jobs = hasJobs ? new JobClient(cluster, dice.fork('jobs'), workload.consumerProcess) : null
+  const hasLasting = plan.faults.size > 0 && cut.senders?.has('lasting') !== false
+  const lasting = hasLasting
+    ? new LastingFaults(cluster, faults, dice.fork('lasting'), workload.consumerProcess)
+    : null
+  const others = [
+    hasLasting ? 'lasting' : '',
+    hasJobs ? 'jobs' : '',
+    hasPops ? 'pops' : '',
+    hasSteps ? 'steps' : '',
+    hasTimed ? 'timed' : '',
+    hasLight ? 'light' : '',
+    hasKeys ? 'keys' : ''
+  ]
+  const { scheduler, checker } = cluster
+  const rejected = (error: unknown): void => {
+    cluster.violation(`a rejection that nobody handled: ${describe(error)}`)
+  }
+  const release = guardGlobals(what => cluster.violation(what))
+  process.on('unhandledRejection', rejected)
+  let countdown = CHECK_EVERY_EVENTS
+  scheduler.afterEvent = () => {
+    if (--countdown > 0) return
+    countdown = CHECK_EVERY_EVENTS
+    checker.look()
+  }
+  const offlineDice = dice.fork('aside')
+  const mayStayDown = !plan.faults.has('members') && !plan.faults.has('wipe')
+  const offline =
+    offlineDice.chance(OFFLINE_SHARE) && mayStayDown ? offlineDice.pick(cluster.brokers) : null
+  const story = new Story(
+    cluster,
+    faults,
+    workload,
+    { pops, steps, timed, light, keys, jobs, lasting },
+    offline
+  )
+  scheduler.after(0, null, 'sim', () => {
+    story.tell().then(
+      () => scheduler.stop(),
+      (error: unknown) => {
+        if (cluster.violations.length === 0) cluster.violation(describe(error))
+      }
+    )
+  })
+  try {
+    const ended = await scheduler.run(Number.MAX_SAFE_INTEGER)
+    if (ended !== 'stopped') cluster.violation(`the run came to nothing: ${ended}`)
+  } finally {
+    process.off('unhandledRejection', rejected)
+    release()
+  }
+  return {
+    seed,
+    plan: describePlan(plan),
+    violations: cluster.violations,
+    traceHash: scheduler.traceHash,
+    events: scheduler.events,
+    virtualMs: scheduler.nowMs,
+    faults: Object.fromEntries([
+      ...faults.counts,
+      ...(steps?.counts ?? []),
+      ...(light?.counts ?? []),
+      ...(jobs?.counts ?? []),
+      ...(lasting?.counts ?? []),
+      ...story.counts
+    ]),
+    happened: faults.happened,
+    senders: [...workload.senderNames, ...others.filter(name => name !== '')],
+    faultyMs: plan.faultyMs,
+    acknowledged: workload.acknowledged.length,
+    delivered: workload.delivered.length,
+    duplicates: story.duplicates,
+    trimmed: story.trimmed,
+    gone: story.gone,
+    committedEntries: checker.committedCount,
+    statesCompared: checker.statesCompared,
+    elections: checker.electionsWon,
+    registerReads: workload.registerReads,
+    fatals: cluster.fatals,
+    lines: cluster.log.lines
+  }
+}

@@ -1,0 +1,191 @@
+import { type ChildProcess, fork } from 'node:child_process'
+import {
+  closeSync,
+  existsSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync
+} from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { join, resolve } from 'node:path'
+import process from 'node:process'
+import { pathToFileURL } from 'node:url'
+import { OWN_PROCESS, testFiles } from './declarations.ts'
+
+/**
+ * Runs the compiled tests and writes TAP reports: `runTests.js REPORTS [--fast | --all]`, where
+ * REPORTS is a folder, for `countTests.ts`. TAP_JOBS processes (default: 4 for each core) run at a
+ * time.
+ */
+
+const ROOT = 'build/test'
+const WITHOUT_DOMAINS = pathToFileURL(resolve(ROOT, 'runner/withoutDomains.js')).href
+/**
+ * Options of V8 that save a fifth of the CPU time: a process holds all modules, which each full
+ * collection marks, and most code runs too briefly to pay for its optimization.
+ */
+const V8_OPTIONS = [
+  '--min-semi-space-size=32',
+  '--max-semi-space-size=64',
+  '--initial-old-space-size=512',
+  '--no-memory-reducer',
+  '--no-concurrent-marking',
+  '--no-parallel-scavenge',
+  // Later versions count invocations instead, and reject this option.
+  ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=500000'] : [])
+]
+/** Parent of tap's test directories. */
+const FIXTURES = '.tap/fixtures'
+/** Files that take longest, in the order of their start: a late one would leave cores idle. */
+const LONG = [
+  'launch/disks',
+  'launch/fastTry',
+  'launch/',
+  'packages/packages',
+  'amqp/gateway',
+  'programs/robustness/',
+  'client/',
+  'mqtt/',
+  'amqp/',
+  'broker/',
+  'migration/',
+  'proxy/',
+  'raft/node/',
+  'dashboard/'
+]
+/** Processes for each core: tests wait more than half of their time. */
+const JOBS_PER_CORE = 4
+const JOBS_MAX = 12
+/** Time limit of a file, s. */
+const FILE_LIMIT_S = 480
+/** Time limit of a file whose process is too busy to notice the one above, ms. */
+const BUSY_LIMIT_MS = 600_000
+/** Characters shown of the error output of a process that fails. */
+const LAST_WORDS_MAX = 4000
+/** Files that take longer are named, ms. */
+const NAMED_MS = 5000
+
+const [reports = '', mode] = process.argv.slice(2)
+if (mode !== undefined && mode !== '--fast' && mode !== '--all') {
+  console.error(`Unknown option ${mode}: use --fast, --all or none.`)
+  process.exit(2)
+}
+const isFast = mode === '--fast'
+const isAll = mode === '--all'
+const ENVIRONMENT = {
+  ...process.env,
+  TESTS: isAll ? 'all' : 'usual',
+  TAP_TIMEOUT: String(FILE_LIMIT_S),
+  // tap removes a test's directory before its teardown stops the servers that write there.
+  TAP_SAVE_FIXTURE: '1',
+  // Node.js 20 parses these at each start, for 75 ms. No test talks to another machine.
+  NODE_EXTRA_CA_CERTS: undefined,
+  // Programs of bin end before optimizing them pays.
+  LEDGERMQ_NODE_OPTIONS: process.env['LEDGERMQ_NODE_OPTIONS'] ?? '--no-opt --single-threaded-gc'
+}
+const files = testFiles()
+  .filter(({ tier }) => isAll || tier === 'fast' || (tier === 'default' && !isFast))
+  .map(({ path, needs }) => ({ file: path.replace(/^test\/(.*)ts$/, '$1js'), needs }))
+  .sort((a, b) => rank(a.file) - rank(b.file))
+const alone = files.flatMap(({ file, needs }) => (needs.includes(OWN_PROCESS) ? file : []))
+const shared = files.flatMap(({ file }) => (alone.includes(file) ? [] : file))
+const troubles: string[] = []
+
+const jobs = Number(
+  process.env['TAP_JOBS'] ?? Math.min(JOBS_MAX, JOBS_PER_CORE * availableParallelism())
+)
+await Promise.all(Array.from({ length: jobs }, (_, index) => runSerially(index)))
+writeFileSync(join(reports, 'processes.tap'), troubles.map(text => `not ok - ${text}\n`).join(''))
+
+function rank(file: string): number {
+  const at = LONG.findIndex(prefix => file.startsWith(prefix))
+  return at < 0 ? LONG.length : at
+}
+
+async function runSerially(index: number): Promise<void> {
+  for (let file = alone.shift(); file !== undefined; file = alone.shift()) {
+    const startedMs = performance.now()
+    await start(file, file.replace('.test.js', '').replaceAll('/', '-')).ended
+    reportTime(file, startedMs)
+  }
+  for (let round = 1; shared.length > 0; round += 1) await runShared(index, round)
+}
+
+/** Runs files in one process, until none is left or the process ends. */
+async function runShared(index: number, round: number): Promise<void> {
+  // The name keeps the test directories of two such processes apart.
+  const name = `shared-${index}-${round}`
+  const { child, ended } = start('runner/severalFiles.js', name, [name])
+  let file: string | undefined
+  let startedMs = 0
+  const next = (): void => {
+    // The last files compute, and keep a core busy while all others wait for timers.
+    file = index === jobs - 1 ? shared.pop() : shared.shift()
+    startedMs = performance.now()
+    if (file === undefined) child.disconnect()
+    else child.send(pathToFileURL(resolve(ROOT, file)).href)
+  }
+  child.on('message', message => {
+    // tap sends messages too.
+    if ((message as { done?: string }).done === undefined) return
+    reportTime(file ?? '', startedMs)
+    removeFixtures(`runner/severalFiles.js-${name}`)
+    next()
+  })
+  next()
+  await ended
+  if (file !== undefined) troubles.push(`${name} ended with ${file}`)
+}
+
+interface Started {
+  readonly child: ChildProcess
+  readonly ended: Promise<void>
+}
+
+/** Starts a program of the tests with a report of its own. Notes an end that the report lacks. */
+function start(program: string, name: string, argv: string[] = []): Started {
+  const report = join(reports, `${name}.tap`)
+  const output = openSync(report, 'w')
+  // Clients warn of each fault that a test causes, which would look like failures.
+  const log = join(reports, `${name}.log`)
+  const errors = openSync(log, 'w')
+  const child = fork(join(ROOT, program), argv, {
+    execArgv: [...V8_OPTIONS, '--enable-source-maps', '--import', WITHOUT_DOMAINS],
+    env: ENVIRONMENT,
+    stdio: ['ignore', output, errors, 'ipc']
+  })
+  closeSync(output)
+  closeSync(errors)
+  const limit = setTimeout(() => child.kill('SIGKILL'), BUSY_LIMIT_MS)
+  child.on('message', () => limit.refresh())
+  const ended = new Promise<void>(done => {
+    child.once('exit', (status, signal) => {
+      clearTimeout(limit)
+      const failed = /^ *not ok\b/m.test(readFileSync(report, 'utf8'))
+      if (status !== 0 && !failed) troubles.push(`${name} ended with ${signal ?? status}`)
+      if (status !== 0)
+        console.error(`FAILED: ${name}\n${readFileSync(log, 'utf8').slice(-LAST_WORDS_MAX)}`)
+      removeFixtures([program, ...argv].join('-'))
+      done()
+    })
+  })
+  return { child, ended }
+}
+
+/** Removes the test directories of a program, by its path and arguments. */
+function removeFixtures(program: string): void {
+  const prefix = `${ROOT}/${program}`.replaceAll('/', '-')
+  for (const name of existsSync(FIXTURES) ? readdirSync(FIXTURES) : [])
+    try {
+      if (name.startsWith(prefix)) rmSync(join(FIXTURES, name), { recursive: true, force: true })
+    } catch {
+      // A write was still under way. The next file's end, or that of the process, tries again.
+    }
+}
+
+function reportTime(file: string, startedMs: number): void {
+  const ms = performance.now() - startedMs
+  if (ms > NAMED_MS) console.error(`${(ms / 1000).toFixed(0)} s: ${file.replace('.test.js', '')}`)
+}
