@@ -74,30 +74,35 @@ export interface LedgerEntry {
   readonly body: Buffer
 }
 
+const header = Buffer.alloc(LEDGER_HEADER_BYTES)
+
 /**
- * Returns entries in their log format from `position` on, including any unused file end before
- * them.
+ * Writes entries in their log format from `position` on, including any unused file end before
+ * them. `write` must copy the bytes that it gets.
  */
-export function ledgerBytes(entries: readonly LedgerEntry[], position: number): Buffer {
-  const last = entries.at(-1)
-  const bytes = Buffer.alloc(last === undefined ? 0 : last.pos + last.size - position)
+export function writeLedgerEntries(
+  entries: readonly LedgerEntry[],
+  position: number,
+  write: (bytes: Buffer) => void
+): void {
   let end = position
   for (const { magic, size, index, term, pos, body } of entries) {
     if (pos > end) {
-      putInt32(bytes, end - position, LEDGER_BLANK)
-      putInt32(bytes, end - position + 4, pos - end)
+      const blank = Buffer.alloc(pos - end)
+      putInt32(blank, 0, LEDGER_BLANK)
+      putInt32(blank, 4, blank.length)
+      write(blank)
     }
-    const at = pos - position
-    putInt32(bytes, at, magic)
-    putInt32(bytes, at + 4, size)
-    putInt64(bytes, at + 8, index)
-    putInt64(bytes, at + 16, term)
-    putInt64(bytes, at + 24, pos)
-    putInt32(bytes, at + LEDGER_HEADER_BYTES - 4, body.length)
-    bytes.set(body, at + LEDGER_HEADER_BYTES)
+    putInt32(header, 0, magic)
+    putInt32(header, 4, size)
+    putInt64(header, 8, index)
+    putInt64(header, 16, term)
+    putInt64(header, 24, pos)
+    putInt32(header, LEDGER_HEADER_BYTES - 4, body.length)
+    write(header)
+    write(body)
     end = pos + size
   }
-  return bytes
 }
 
 const body = new ByteRange()

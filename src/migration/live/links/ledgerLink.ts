@@ -3,7 +3,7 @@ import {
   LEDGER_HEADER_BYTES,
   LEDGER_MESSAGE,
   type LedgerEntry,
-  ledgerBytes
+  writeLedgerEntries
 } from '../../files/records.ts'
 import { ReadAhead } from '../readAhead.ts'
 import type { RemoteBroker } from '../remoteBroker.ts'
@@ -131,7 +131,7 @@ export class LedgerLink implements LogLink {
     const length = Math.min(this.#window, Math.ceil(leftBytes / this.#entryBytes))
     const requests = Array.from({ length }, (_, i) => this.#member.entry(this.#index + i))
     this.#takeFetched(entries, await Promise.all(requests))
-    this.#receiveQueue.add(ledgerBytes(entries, from))
+    writeLedgerEntries(entries, from, bytes => this.#receiveQueue.add(bytes))
     this.#receiveQueue.deliver()
   }
 
@@ -191,7 +191,11 @@ export class LedgerLink implements LogLink {
   }
 
   #check(entry: LedgerEntry): void {
-    const { index, pos, size } = entry
+    const { index, pos, size, body } = entry
+    if (size !== LEDGER_HEADER_BYTES + body.length)
+      throw new Error(
+        `the DLedger group's entry ${index} has ${size} bytes, ${body.length} in its body`
+      )
     const blankBytes = pos - this.#position
     if (index !== this.#index || blankBytes < 0 || blankBytes >= size + BLANK_BYTES_MIN)
       throw new Error(

@@ -49,7 +49,8 @@ export class ReceiveQueue {
         this.#blocks.push(this.#spares.pop() ?? Buffer.allocUnsafeSlow(BLOCK_BYTES))
         this.#writeAt = 0
       }
-      const some = bytes.subarray(at, at + BLOCK_BYTES - this.#writeAt)
+      const free = BLOCK_BYTES - this.#writeAt
+      const some = at === 0 && bytes.length <= free ? bytes : bytes.subarray(at, at + free)
       this.#blocks.at(-1)!.set(some, this.#writeAt)
       this.#writeAt += some.length
       at += some.length
