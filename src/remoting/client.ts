@@ -5,7 +5,13 @@ import { Endpoint } from './endpoint.ts'
 import { RemotingError } from './errors.ts'
 import { PromiseReceiver } from './invocation.ts'
 import { clientLimits, type RemotingLimits } from './limits.ts'
-import type { CloseListener, Connection, RequestHandler, ResponseReceiver } from './types.ts'
+import type {
+  CloseListener,
+  Connection,
+  RequestHandler,
+  RequestTimeout,
+  ResponseReceiver
+} from './types.ts'
 
 export interface RemotingClientOptions {
   clock: Clock
@@ -60,9 +66,13 @@ export class RemotingClient {
    * Sends `command` to `host:port` and resolves to the response, regardless of its code; rejects
    * with RemotingError.
    */
-  invoke(address: string, command: RemotingCommand, timeoutMs: number): Promise<RemotingCommand> {
+  invoke(
+    address: string,
+    command: RemotingCommand,
+    timeout: RequestTimeout
+  ): Promise<RemotingCommand> {
     return new Promise((resolve, reject) => {
-      this.call(address, command, timeoutMs, new PromiseReceiver(resolve, reject))
+      this.call(address, command, timeout, new PromiseReceiver(resolve, reject))
     })
   }
 
@@ -70,12 +80,12 @@ export class RemotingClient {
   call(
     address: string,
     command: RemotingCommand,
-    timeoutMs: number,
+    timeout: RequestTimeout,
     receiver: ResponseReceiver
   ): void {
     const link = this.#link(address)
     if (link instanceof RemotingError) receiver.failed(link)
-    else link.call(command, timeoutMs, receiver)
+    else link.call(command, timeout, receiver)
   }
 
   /** Sends a one-way request. Resolves once it is sent; rejects if there is no connection. */

@@ -16,7 +16,13 @@ import { RemotingError } from './errors.ts'
 import { InputQueue } from './input.ts'
 import { Invocations, PromiseReceiver } from './invocation.ts'
 import { OutputBuffer } from './output.ts'
-import type { OwnedConnection, RequestHead, Reservation, ResponseReceiver } from './types.ts'
+import type {
+  OwnedConnection,
+  RequestHead,
+  RequestTimeout,
+  Reservation,
+  ResponseReceiver
+} from './types.ts'
 
 /** Shortest request timeout whose expiry indicates a dead connection, ms. */
 const SILENCE_MIN_MS = 1_000
@@ -55,7 +61,6 @@ export class SocketConnection implements OwnedConnection {
   readonly #socket: Socket
   readonly #input: InputQueue
   readonly #output: OutputBuffer
-  #receivedTick: number
   #remoteHostBytes: Buffer | null = null
   #connected: boolean
   #flushScheduled = false
@@ -83,9 +88,8 @@ export class SocketConnection implements OwnedConnection {
     this.remotePort = socket.remotePort
     this.localHost = socket.localAddress
     this.remoteAddress = connectedTo ?? printAddress(this.remoteHost, this.remotePort)
-    this.#receivedTick = this.activeTick
-    this.invocations = new Invocations(endpoint.wheel, this.remoteAddress, (sinceTick, ms) => {
-      if (connectedTo !== null) this.#closeIfSilent(sinceTick, ms)
+    this.invocations = new Invocations(endpoint.wheel, this.remoteAddress, ms => {
+      if (connectedTo !== null) this.#closeSilent(ms)
     })
     endpoint.connections.add(this)
     socket.onData({ nextSpace: () => endpoint.received, received: bytes => this.#received(bytes) })
@@ -162,7 +166,7 @@ export class SocketConnection implements OwnedConnection {
     })
   }
 
-  call(command: RemotingCommand, timeoutMs: number, receiver: ResponseReceiver): void {
+  call(command: RemotingCommand, timeout: RequestTimeout, receiver: ResponseReceiver): void {
     const rejection = this.#rejectionError()
     if (rejection !== null) {
       receiver.failed(rejection)
@@ -178,7 +182,7 @@ export class SocketConnection implements OwnedConnection {
       receiver.failed(tooLarge)
       return
     }
-    this.invocations.add(opaque, timeoutMs, receiver)
+    this.invocations.add(opaque, timeout, receiver)
     this.writeChunks(parts)
   }
 
@@ -373,20 +377,19 @@ export class SocketConnection implements OwnedConnection {
   #received(bytes: number): void {
     if (this.closed) return
     this.activeTick = this.#endpoint.wheel.now
-    this.#receivedTick = this.activeTick
+    this.invocations.receivedTick = this.activeTick
     this.#input.push(this.#endpoint.received.subarray(0, bytes))
     this.#pump()
     this.#input.copyRemainder()
   }
 
   /**
-   * Closes the connection if nothing has arrived during a whole request (RocketMQ
+   * Closes a connection on which nothing has arrived during a whole request (RocketMQ
    * `clientCloseSocketIfTimeout`): its machine may be dead, while new connections to the address
    * reach another one.
    */
-  #closeIfSilent(sinceTick: number, timeoutMs: number): void {
-    if (timeoutMs < SILENCE_MIN_MS || this.#held || this.#receivedTick > sinceTick) return
-    this.close(`silent for ${timeoutMs} ms`)
+  #closeSilent(silentMs: number): void {
+    if (silentMs >= SILENCE_MIN_MS && !this.#held) this.close(`silent for ${silentMs} ms`)
   }
 
   /** Handles received frames until held. */

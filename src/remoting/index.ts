@@ -7,5 +7,6 @@ export type {
   FrameHandler,
   RequestHandler,
   RequestHead,
+  RequestTimeout,
   ResponseReceiver
 } from './types.ts'

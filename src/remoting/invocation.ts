@@ -1,21 +1,21 @@
 import type { RemotingCommand } from '../protocol/index.ts'
-import { Deadline, type DeadlineWheel } from './deadlines.ts'
+import { Deadline, type DeadlineWheel, TICK_MS } from './deadlines.ts'
 import { RemotingError } from './errors.ts'
-import type { ResponseReceiver } from './types.ts'
+import type { RequestTimeout, ResponseReceiver } from './types.ts'
 
 /** An outgoing request that awaits its response. */
 class Invocation extends Deadline {
   readonly opaque: number
   /** null when the request has ended. */
   receiver: ResponseReceiver | null
-  readonly timeoutMs: number
+  readonly timeout: RequestTimeout
   readonly sinceTick: number
   readonly #owner: Invocations
 
   constructor(
     owner: Invocations,
     opaque: number,
-    timeoutMs: number,
+    timeout: RequestTimeout,
     sinceTick: number,
     receiver: ResponseReceiver
   ) {
@@ -23,7 +23,7 @@ class Invocation extends Deadline {
     this.sinceTick = sinceTick
     this.#owner = owner
     this.opaque = opaque
-    this.timeoutMs = timeoutMs
+    this.timeout = timeout
     this.receiver = receiver
   }
 
@@ -36,16 +36,14 @@ class Invocation extends Deadline {
 export class Invocations {
   readonly #wheel: DeadlineWheel
   readonly #remoteAddress: string
-  readonly #onTimeout: (sinceTick: number, timeoutMs: number) => void
+  readonly #onSilence: (silentMs: number) => void
   readonly #waiting = new Map<number, Invocation>()
+  /** When the connection last received bytes. */
+  receivedTick = -1
 
-  /** `onTimeout` is called after a request has timed out. */
-  constructor(
-    wheel: DeadlineWheel,
-    remoteAddress: string,
-    onTimeout: (sinceTick: number, timeoutMs: number) => void
-  ) {
-    this.#onTimeout = onTimeout
+  /** `onSilence` is called after a timeout during which nothing has arrived. */
+  constructor(wheel: DeadlineWheel, remoteAddress: string, onSilence: (silentMs: number) => void) {
+    this.#onSilence = onSilence
     this.#wheel = wheel
     this.#remoteAddress = remoteAddress
   }
@@ -58,10 +56,10 @@ export class Invocations {
     return this.#waiting.has(opaque)
   }
 
-  add(opaque: number, timeoutMs: number, receiver: ResponseReceiver): void {
-    const invocation = new Invocation(this, opaque, timeoutMs, this.#wheel.now, receiver)
+  add(opaque: number, timeout: RequestTimeout, receiver: ResponseReceiver): void {
+    const invocation = new Invocation(this, opaque, timeout, this.#wheel.now, receiver)
     this.#waiting.set(opaque, invocation)
-    this.#wheel.add(invocation, timeoutMs)
+    this.#wheel.add(invocation, typeof timeout === 'number' ? timeout : timeout.idleMs)
   }
 
   /** Returns false if no request is pending for the response. */
@@ -73,9 +71,21 @@ export class Invocations {
   }
 
   expired(invocation: Invocation): void {
-    const message = `${this.#remoteAddress} did not respond within ${Math.ceil(invocation.timeoutMs)} ms`
+    const { timeout, sinceTick } = invocation
+    let isSilent = this.receivedTick <= sinceTick
+    let waitedMs = typeof timeout === 'number' ? timeout : timeout.idleMs
+    if (typeof timeout !== 'number' && !isSilent) {
+      const leftMs = timeout.idleMs - (this.#wheel.now - this.receivedTick) * TICK_MS
+      isSilent = leftMs <= 0
+      if (!isSilent) waitedMs = (this.#wheel.now - sinceTick) * TICK_MS
+      if (!isSilent && waitedMs < timeout.totalMs) {
+        this.#wheel.add(invocation, leftMs)
+        return
+      }
+    }
+    const message = `${this.#remoteAddress} did not respond within ${Math.ceil(waitedMs)} ms`
     this.#remove(invocation)?.failed(new RemotingError('LMQ_REQUEST_TIMEOUT', message))
-    this.#onTimeout(invocation.sinceTick, invocation.timeoutMs)
+    if (isSilent) this.#onSilence(waitedMs)
   }
 
   /** Fails all requests, because the connection has closed. */

@@ -136,3 +136,17 @@ export interface OwnedConnection extends Connection {
 
 export type ConnectionListener = (connection: Connection) => void
 export type CloseListener = (connection: Connection, reason: string) => void
+
+/**
+ * A timeout that restarts whenever the connection receives bytes, for requests whose responses may
+ * queue behind large ones on a slow link.
+ */
+export interface IdleTimeout {
+  /** Time without any received byte, ms. */
+  readonly idleMs: number
+  /** Limit of the whole wait, ms. Accurate to `idleMs`. */
+  readonly totalMs: number
+}
+
+/** A fixed time, ms, or an IdleTimeout. */
+export type RequestTimeout = number | IdleTimeout

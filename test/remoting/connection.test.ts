@@ -1,5 +1,6 @@
 // tier: fast
 import { readFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import t, { type Test } from 'tap'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import {
@@ -817,4 +818,46 @@ t.test('a quiesced server responds to accepted requests and accepts no more', as
   t.equal(first?.opaque, 1)
   await server.stop()
   t.equal(taken, 1, 'the second was not begun, so its sender may repeat it elsewhere')
+})
+
+t.test('an idle timeout waits for a slow link, but not for a silent one or for ever', async t => {
+  const fake = new FakeClock()
+  let write: ((bytes: Buffer) => void) | null = null
+  const peer = createServer(socket => {
+    socket.on('error', () => {}).setNoDelay()
+    socket.once('data', () => (write = bytes => socket.write(bytes)))
+    socket.resume()
+  })
+  await new Promise<void>(resolve => peer.listen(0, '127.0.0.1', resolve))
+  const client = new RemotingClient({ clock: fake, network, logger: silentLogger })
+  t.teardown(() => void peer.close())
+  const address = `127.0.0.1:${(peer.address() as AddressInfo).port}`
+
+  /** Sends a byte of the response every 2 s, `count` times. Returns how the request ends. */
+  async function outcome(count: number, totalMs: number): Promise<string> {
+    write = null
+    const command = request(ECHO)
+    const ended = client.invoke(address, command, { idleMs: 3_000, totalMs }).then(
+      () => 'responded',
+      (error: Error) => error.message.replace(`${address} `, '')
+    )
+    await until(() => write !== null)
+    const [link] = [...client.connections].filter(({ closed }) => !closed)
+    const { invocations } = link as unknown as { invocations: { receivedTick: number } }
+    const reply = numbered(response(ResponseCode.SUCCESS), command.opaque)
+    const bytes = bytesOf(reply)
+    for (let at = 0; at < Math.min(count, bytes.length); at++) {
+      await fake.advance(2_000)
+      const before = invocations.receivedTick
+      write!(bytes.subarray(at, at + 1))
+      await until(() => invocations.receivedTick > before)
+    }
+    await fake.advance(3_300)
+    client.disconnect(address, 'next case')
+    return await ended
+  }
+
+  t.equal(await outcome(Number.POSITIVE_INFINITY, 3_600_000), 'responded')
+  t.equal(await outcome(4, 3_600_000), 'did not respond within 3000 ms')
+  t.match(await outcome(10, 10_000), /^did not respond within 1[0-3]\d00 ms$/)
 })

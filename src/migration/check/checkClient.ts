@@ -1,6 +1,6 @@
 import { type Platform, silentLogger } from '../../platform/index.ts'
 import type { RemotingCommand } from '../../protocol/index.ts'
-import { RemotingClient } from '../../remoting/index.ts'
+import { RemotingClient, type RequestTimeout } from '../../remoting/index.ts'
 
 /** Ends an unattended check of a frozen process, ms. */
 const TIMEOUT_MS = 600_000
@@ -17,7 +17,12 @@ export class CheckClient extends RemotingClient {
     this.#warn = warn
   }
 
-  override invoke(address: string, command: RemotingCommand, ms: number): Promise<RemotingCommand> {
+  override invoke(
+    address: string,
+    command: RemotingCommand,
+    timeout: RequestTimeout
+  ): Promise<RemotingCommand> {
+    const ms = typeof timeout === 'number' ? timeout : timeout.idleMs
     const text = `still waiting for ${address}: it is overloaded, unreachable, or another kind of server`
     const timer = this.#clock.after(ms, () => this.#warn(text))
     return super.invoke(address, command, TIMEOUT_MS).finally(() => timer.cancel())

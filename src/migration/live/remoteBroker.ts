@@ -29,7 +29,10 @@ import type { SettingsFiles } from '../files/sourceFiles.ts'
 import { parseSettings, type SharedSettings } from '../files/sourceSettings.ts'
 import { EMPTY_QUEUE, type QueueRange, queueCount, type TopicRanges } from '../queueRanges.ts'
 
-const TIMEOUT_MS = 10_000
+/** Any response may queue behind megabytes of pulled messages. */
+const TIMEOUT = { idleMs: 10_000, totalMs: 120_000 }
+/** Time for which the broker may dispatch nothing to its queues, ms. */
+const DISPATCH_STALL_MS = 10_000
 const DISPATCH_POLL_MS = 20
 /** PullSysFlag: the request has a subscription. */
 const WITH_SUBSCRIPTION = 4
@@ -138,11 +141,13 @@ export class RemoteBroker {
    * stands for the current end of the log.
    */
   async awaitDispatched(position: number | null, clock: Clock): Promise<number> {
-    const deadlineMs = clock.monotonicMs() + TIMEOUT_MS
-    for (;;) {
+    let deadlineMs = 0
+    for (let dispatched = Number.NEGATIVE_INFINITY; ; ) {
       const { end, notQueued } = await this.log()
       position ??= end
-      if (end - notQueued >= position) return end - notQueued
+      if (end - notQueued > dispatched) deadlineMs = clock.monotonicMs() + DISPATCH_STALL_MS
+      dispatched = end - notQueued
+      if (dispatched >= position) return dispatched
       if (clock.monotonicMs() > deadlineMs)
         throw new Error(`the master still has ${notQueued} bytes to dispatch to its queues`)
       await pause(clock, DISPATCH_POLL_MS)
@@ -334,6 +339,6 @@ export class RemoteBroker {
     const command = requestOf<C, F>(code, fields, body)
     command.extFields ??= {}
     if (this.#credentials !== null) signRequest(command, this.#credentials)
-    return await this.#client.invoke(this.address, command, TIMEOUT_MS)
+    return await this.#client.invoke(this.address, command, TIMEOUT)
   }
 }

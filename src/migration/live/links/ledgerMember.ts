@@ -9,8 +9,8 @@ import type { LedgerEntry } from '../../files/records.ts'
 const SUCCESS = 200
 const INDEX_OUT_OF_RANGE = 410
 const INDEX_LESS_THAN_LOCAL_BEGIN = 419
-/** The request timeout that DLedger's members use, ms. */
-const TIMEOUT_MS = 3_000
+/** DLedger's members time out after 3 s. Entries in flight may take longer on a slow link. */
+const TIMEOUT = { idleMs: 3_000, totalMs: 120_000 }
 
 interface LedgerResponse {
   readonly code: number
@@ -64,7 +64,7 @@ export class LedgerMember {
   ): Promise<LedgerResponse> {
     const body = { group: this.#group, remoteId: this.id, ...fields }
     const command = requestOf(code, undefined, Buffer.from(JSON.stringify(body)))
-    const response = await this.#client.invoke(this.address, command, TIMEOUT_MS)
+    const response = await this.#client.invoke(this.address, command, TIMEOUT)
     if (response.body === null)
       throw new Error(
         `${this.address} responded with code ${response.code}: ${response.remark ?? ''}`
