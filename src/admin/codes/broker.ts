@@ -251,8 +251,8 @@ export const brokerCodes: LogCodes = {
   LMQ3045: {
     level: 'warn',
     summary:
-      'Retries that a group left behind when it switched from PULL to POP could not be moved.',
-    remedy: 'No action is needed unless it repeats: the next pop retries it.'
+      'Retries that a group left behind when it switched between PULL and POP, or those of a compacted topic that near their expiry, could not be moved.',
+    remedy: 'No action is needed unless it repeats: the broker tries again.'
   },
   LMQ3046: {
     level: 'warn',

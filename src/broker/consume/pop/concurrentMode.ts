@@ -38,6 +38,7 @@ import type { PoppedQueue, PopResult } from './popResult.ts'
 import { PopPositions } from './positions.ts'
 import { PullRetries } from './pullRetries.ts'
 import { Revival } from './revival.ts'
+import { UnreadRetries } from './unreadRetries.ts'
 import { isReleased, Workers } from './workers.ts'
 
 /**
@@ -80,6 +81,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     term.hold(new PopReplayer(broker, inFlight))
     const workers = term.hold(new Workers(broker, term, lost => revival.expire(lost)))
     const revival: Revival = term.hold(new Revival(broker, term, inFlight, workers))
+    term.hold(new UnreadRetries(broker, term, this.polls))
   }
 
   /**

@@ -1,24 +1,9 @@
 import { reasonOf } from '../../../platform/index.ts'
 import { decodeStoredMessage, MessageProperty, retryTopic } from '../../../protocol/index.ts'
-import { dropIfHidden, type MessageInput, subjectIn } from '../../../store/index.ts'
-import { storeOnce } from '../../core/due/index.ts'
+import type { MessageInput } from '../../../store/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { copyForTopic } from '../../produce/validation/delivery.ts'
-import type { ConsumeContext } from '../context.ts'
-
-type Needs = Pick<
-  ConsumeContext,
-  | 'platform'
-  | 'logger'
-  | 'config'
-  | 'store'
-  | 'term'
-  | 'consumers'
-  | 'topics'
-  | 'stats'
-  | 'gate'
-  | 'storeHost'
->
+import { type MoveContext, moveRetries } from './retryMoves.ts'
 
 /**
  * Migrates the retries of a group that switched from PULL to POP, as when a service upgrades from a
@@ -26,10 +11,10 @@ type Needs = Pick<
  * them. Resent dead letters are there too. Each is moved to the POP retry topic exactly once.
  */
 export class PullRetries {
-  readonly #broker: Needs
+  readonly #broker: MoveContext
   readonly #moving = new Set<string>()
 
-  constructor(broker: Needs) {
+  constructor(broker: MoveContext) {
     this.#broker = broker
   }
 
@@ -46,10 +31,10 @@ export class PullRetries {
       this.#move(group, topic, queueId)
         .catch((error: unknown) => {
           const reason = reasonOf(error)
-          this.#broker.logger.warn(
-            'LMQ3045: Failed to move the retries of a group that switched to POP',
-            { group, reason }
-          )
+          this.#broker.logger.warn('LMQ3045: Failed to move the retries of a group', {
+            group,
+            reason
+          })
         })
         .finally(() => this.#moving.delete(group))
     }
@@ -65,42 +50,22 @@ export class PullRetries {
   }
 
   async #move(group: string, topic: string, queueId: number): Promise<void> {
-    const { store, logger, term } = this.#broker
-    let moved = 0
-    while (this.#hasOrphanedRetries(group, topic, queueId)) {
-      const offset = store.queues.nextOffset({ group, topic, queueId })
-      const message = await this.#messageAt(group, topic, queueId, offset)
-      const offsets = [{ group, topic, queueId, offset: offset + 1 }]
-      const stored = storeOnce(this.#broker, term, message === null ? [] : [message], {
-        commands: [{ type: 'commitOffsets', offsets }],
-        isSet: () => store.queues.nextOffset({ group, topic, queueId }) > offset
-      })
-      if (typeof stored === 'string') throw new Error(`the log rejected a message: ${stored}`)
-      if (!(await stored)) throw new Error('an entry did not reach the log')
-      if (message !== null) moved += 1
-    }
-    logger.info('Moved the retries of a group that switched to POP', { group, moved })
+    const broker = this.#broker
+    const moved = await moveRetries(
+      broker,
+      broker.term,
+      { group, topic, queueId },
+      {
+        applies: () => this.#hasOrphanedRetries(group, topic, queueId),
+        copyOf: stored => this.#copyOf(stored, group)
+      }
+    )
+    broker.logger.info('Moved the retries of a group that switched to POP', { group, moved })
   }
 
-  /**
-   * Resolves to the message to store, or null if it was deleted, is hidden or names no topic.
-   * Rejects if it cannot be read now.
-   */
-  async #messageAt(
-    group: string,
-    topic: string,
-    queueId: number,
-    offset: number
-  ): Promise<MessageInput | null> {
-    const { store, topics, storeHost } = this.#broker
-    const unit = await store.lookups.unit(topic, queueId, offset)
-    const stored = unit === null ? null : await store.lookups.messageAt(unit.physicalOffset)
-    if (stored === null) {
-      if (unit !== null && !store.lookups.isDeleted(unit.physicalOffset))
-        throw new Error(`no message can be read at ${unit.physicalOffset}`)
-      return null
-    }
-    if (dropIfHidden(store, subjectIn(stored, group)) !== null) return null
+  /** Resolves to null if the message names no topic. */
+  async #copyOf(stored: Buffer, group: string): Promise<MessageInput | null> {
+    const { topics, storeHost } = this.#broker
     const origin = decodeStoredMessage(stored).properties.get(MessageProperty.RETRY_TOPIC)
     // Made-up names would use up the limit of retry topics, which all groups share.
     if (origin === undefined || topics.find(origin) === undefined) return null
