@@ -4,7 +4,7 @@ import type { AdminContext } from './admin/context.ts'
 import { brokerMetrics } from './admin/metrics/index.ts'
 import { pinnedLastValues, RelocationService } from './admin/relocation/index.ts'
 import { adminHandlers } from './admin/requests/index.ts'
-import { trackingHandlers } from './admin/tracking/index.ts'
+import { Aborts, trackingHandlers } from './admin/tracking/index.ts'
 import { initialState } from './cluster/initialState.ts'
 import type { FastPaths, Member } from './cluster/member.ts'
 import { routeUpdates } from './cluster/registration/routeUpdates.ts'
@@ -135,6 +135,7 @@ export function createFeatures(
     // admin
     requests(adminHandlers),
     requests(trackingHandlers(pops, reports)),
+    new Aborts(broker),
     { pinned: pinnedLastValues(broker) },
     new RelocationService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
     new ConditionLog(broker),

@@ -351,7 +351,7 @@ export class JobAdmin {
    * Fires the signal of the handler that runs a message in a group, and dead-letters the message.
    * Resolves to false if no handler runs it.
    *
-   * @throws {@link ClientError} `TIMEOUT` if its consumer does not respond, and may still abort it;
+   * @throws {@link ClientError} `TIMEOUT` if its consumer does not confirm, and may still finish it;
    *   `REFUSED` if that consumer cannot abort; otherwise as for `waiting`.
    */
   async abort(
@@ -370,7 +370,7 @@ export class JobAdmin {
     )
     if (results.some(each => each.changed && !each.isUnconfirmed)) return true
     if (!results.some(each => each.isUnconfirmed)) return false
-    const text = `a member of ${group} has not responded: it aborts the message if it still runs it then`
+    const text = `a member of ${group} has not confirmed the abort: it takes effect unless the handler succeeds first`
     throw new ClientError('TIMEOUT', text)
   }
 

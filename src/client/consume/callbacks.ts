@@ -1,4 +1,5 @@
 import {
+  abortText,
   ConsumeMessageDirectlyResult,
   fieldText,
   isOneway,
@@ -90,16 +91,21 @@ function abortHandler(
   { calls }: ConsumerGroup,
   request: RequestOf<'ABORT_HANDLER'>
 ): RemotingCommand {
-  const { topic, messageId, reason } = request.header
+  const { topic, messageId, reason, position } = request.header
   const found = [...calls].filter(
     ({ messages, isAborted, isCompleting }) =>
       !isAborted &&
       !isCompleting &&
-      messages.some(each => each.messageId === messageId && each.topic === topic)
+      messages.some(
+        each =>
+          each.messageId === messageId &&
+          each.topic === topic &&
+          each.commitLogOffset === (position ?? each.commitLogOffset)
+      )
   )
   if (found.some(({ messages }) => messages.length > 1))
     return response(ResponseCode.ILLEGAL_OPERATION, 'its call has other messages too')
-  const text = reason ? `aborted: ${reason}` : 'aborted'
+  const text = abortText(reason)
   for (const call of found) call.interrupt(new ClientError('ABORTED', text), new DeadLetter(text))
   return responseTo(request, { changed: found.length > 0 })
 }

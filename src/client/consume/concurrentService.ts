@@ -202,7 +202,8 @@ export class ConcurrentService implements ConsumeService {
     const kept: ReceivedMessage[] = []
     for (const message of failed) {
       const outcome = await sendBack(this.#group, this.#sender, message, retry)
-      ;(outcome === null ? kept : finished).push(message)
+      if (outcome !== null) finished.push(message)
+      else kept.push({ ...message, reconsumeTimes: message.reconsumeTimes + 1 })
     }
     return kept
   }

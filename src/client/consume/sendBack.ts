@@ -58,6 +58,17 @@ export type SentBack = 'stored' | 'acknowledged' | 'held' | null
 /** A message as it is sent back; a popped one has its handle. */
 type Failed = ReceivedMessage & { readonly handle?: string }
 
+/** Returns the time until a failed message is redelivered, ms; null if it becomes a dead letter. */
+export function retryDelayMs(
+  { options }: ConsumerGroup,
+  { reconsumeTimes }: ReceivedMessage,
+  { delayLevel, retryAfterMs }: Retry
+): number | null {
+  if (delayLevel < 0 || reconsumeTimes >= options.maxReconsumeTimes) return null
+  if (retryAfterMs !== null) return Math.max(0, Math.round(retryAfterMs))
+  return levelDelayMs(delayLevel || FIRST_RETRY_LEVEL + reconsumeTimes)
+}
+
 /** Sends a message back for redelivery, or as a dead letter. */
 export async function sendBack(
   group: ConsumerGroup,
@@ -65,7 +76,7 @@ export async function sendBack(
   message: Failed,
   retry: Retry
 ): Promise<SentBack> {
-  const dead = retry.delayLevel < 0 || message.reconsumeTimes >= group.options.maxReconsumeTimes
+  const dead = retryDelayMs(group, message, retry) === null
   const sent = isRepeatable(group, message)
     ? await sendBackOnce(group, sender, message, retry)
     : await sendBackOrCopy(group, sender, message, retry, dead)

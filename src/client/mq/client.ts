@@ -335,7 +335,7 @@ export class Client {
    * Aborts a running job: its handler's `signal` fires, and the message becomes a dead letter.
    * Resolves to false if no handler of the group runs it.
    *
-   * @throws {@link ClientError} `TIMEOUT` if its worker does not respond, and may still abort it;
+   * @throws {@link ClientError} `TIMEOUT` if its worker does not confirm, and may still finish it;
    *   `REFUSED` if the worker is one of RocketMQ's clients; otherwise as for `repeatingJobs`.
    *
    * @example

@@ -43,6 +43,11 @@ export function failureIn(header: Record<'reason' | 'stack', string | undefined>
   return header.reason ? boundedFailure(header.reason, header.stack) : null
 }
 
+/** Returns the reason of an aborted job's dead letter, for the one that the caller has given. */
+export function abortText(reason: string | undefined): string {
+  return reason ? `aborted: ${reason}` : 'aborted'
+}
+
 /** Replaces the properties about earlier deliveries. Leaves out texts that do not fit. */
 export function setFailure(
   properties: Map<string, string>,

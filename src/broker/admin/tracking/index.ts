@@ -1,6 +1,5 @@
 import type { ConsumeContext } from '../../consume/context.ts'
 import { type Handlers, wrapped } from '../../core/handler.ts'
-import { abortJob } from './abortJob.ts'
 import { CancelledIndex } from './cancelledIndex.ts'
 import { findMessages } from './find.ts'
 import { jobSummary } from './jobSummary.ts'
@@ -10,10 +9,12 @@ import { queuedJobs, type Reports } from './queuedJobs.ts'
 import { serialPerUser } from './serialPerUser.ts'
 import { type Pops, trackMessage } from './track.ts'
 
+export { Aborts } from './abortJob.ts'
+
 /** Creates the handlers that find a message and report its state for each group. */
 export function trackingHandlers(pops: Pops, reports: Reports): Handlers<ConsumeContext> {
   const index = new PendingIndex()
-  const searches = wrapped(
+  return wrapped(
     {
       ...findMessages,
       ...trackMessage(pops),
@@ -23,6 +24,4 @@ export function trackingHandlers(pops: Pops, reports: Reports): Handlers<Consume
     },
     serialPerUser
   )
-  // An abort waits for a consumer, which must not hold up the user's searches.
-  return { ...searches, ...abortJob }
 }

@@ -119,7 +119,7 @@ export interface WorkerLeases {
 
 export interface TermLeases {
   /** Returns the acknowledgements that end a lease; none if it has ended. */
-  located(lease: PopAck): PopAck[]
+  ending(lease: PopAck): PopAck[]
   /** Makes other readers of the leases wait for an entry that ends some of them. */
   track<T>(entry: Promise<T>): Promise<T>
   acknowledge(lease: PopAck): Promise<void>

@@ -270,6 +270,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     const checkpoint = store.tables.pops.find({ ...queue, startOffset: offset, popTime })
     if (checkpoint === undefined || (worker === null && checkpoint.holder === undefined)) return
     checkpoint.holder = keepsHandle ? term.find(Workers)?.holder(worker ?? '', invisibleMs) : null
+    if (change.failure !== null) term.find(Workers)?.failures.set(checkpoint, change.failure)
   }
 
   *gateways(): Iterable<number> {

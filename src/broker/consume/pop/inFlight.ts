@@ -114,6 +114,17 @@ export class InFlight {
   }
 
   /**
+   * Like `located` for one message, in an entry that cannot be repeated. The result also holds if a
+   * renewal precedes that entry in the log, and moves the message to a batch of its own.
+   */
+  ending(ack: PopAck): PopAck[] {
+    return this.located(ack).flatMap(each => {
+      const startOffset = each.offsets[0]!
+      return startOffset === each.startOffset ? [each] : [each, { ...each, startOffset }]
+    })
+  }
+
+  /**
    * Changes the invisible time of one message. Resolves to false if it is no longer in this batch.
    * Rejects like `LeaderTerm.execute`.
    */

@@ -4,6 +4,7 @@ import {
   decodeStoredMessage,
   getReconsumeTimes,
   LEASE_LOST,
+  poppedTopicOf,
   RETRY_PREFIX,
   retriesOf
 } from '../../../protocol/index.ts'
@@ -20,6 +21,7 @@ import {
 import { AT_ONCE, type DueJob, DueQueue, DueWork, type Mark } from '../../core/due/index.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { abortFailure } from '../../metadata/groups/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import { isReplacedRetry } from '../../produce/jobs/markers.ts'
 import type { ConsumeContext } from '../context.ts'
@@ -252,10 +254,18 @@ export class Revival {
       return null
     }
     if (dropIfHidden(store, subjectIn(stored, group)) !== null) return null
+    const abort = abortFailure(store.tables, group, position!)
+    if (abort !== null) {
+      await topics.ensureDeadLetter(group)
+      const origin = poppedTopicOf(topic, group)
+      return deadMessage(stored, { group, topic: origin, failures: 1 }, storeHost, abort)
+    }
     if (await isReplacedRetry(store, stored, group)) return null
     if (isLeased(store, checkpoint)) {
       await topics.ensureRetry(group, Math.max(1, settings.retryQueueNums), false)
-      const failure = isReleased(checkpoint) ? null : boundedFailure(LEASE_LOST)
+      const failure = isReleased(checkpoint)
+        ? (this.#workers.failures.get(checkpoint) ?? null)
+        : boundedFailure(LEASE_LOST)
       return requeuedMessage(stored, checkpoint, failure, this.#broker)
     }
     const before = earlierFailures({ topic, reconsumeTimes: getReconsumeTimes(stored, 0) })

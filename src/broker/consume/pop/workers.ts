@@ -1,3 +1,4 @@
+import type { Failure } from '../../../protocol/index.ts'
 import type { LeaseHolder, PopCheckpoint } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { leasedGroups } from '../../metadata/groups/index.ts'
@@ -19,6 +20,8 @@ const GRACE_MS = 6_000
  * a new leader learns it from the renewals.
  */
 export class Workers {
+  /** Why released messages have failed, if their workers could not send them back. */
+  readonly failures = new WeakMap<PopCheckpoint, Failure>()
   readonly #broker: Needs
   /** The number of consecutive checks that found each worker disconnected, by client id. */
   readonly #missed = new Map<string, number>()

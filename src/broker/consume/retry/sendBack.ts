@@ -40,6 +40,7 @@ import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
+import { abortFailure } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import {
   ILLEGAL,
@@ -120,7 +121,9 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
       const rejection = await messageRejection(bytes, sender, broker, needsOf)
       if (rejection !== null) return rejection
       broker.quotas.of(caller.account)?.read(groupName, bytes.length)
-      const failure = failureIn(header)
+      // Its worker may not have learned of the abort.
+      const abort = abortFailure(broker.store.tables, groupName, offset)
+      const failure = abort ?? failureIn(header)
       if (!keepsOrigin(message, sender, broker))
         message.properties.delete(MessageProperty.RETRY_TOPIC)
       // A message in a retry topic of POP does not name the topic that it was popped from.
@@ -136,9 +139,9 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
         group,
         bytes,
         message: { ...message, reconsumeTimes: Math.max(retried, stored) },
-        delayLevel,
+        delayLevel: abort === null ? delayLevel : -1,
         delayMs: broker.config.values.timerWheelEnable ? (header.delayMs ?? null) : null,
-        isDeferred: header.isDeferred === true,
+        isDeferred: header.isDeferred === true && abort === null,
         lease: leaseOf(header),
         isRepeatable: header.attemptId !== undefined,
         failure,
@@ -155,7 +158,7 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
         ? run()
         : term.get(RepeatedRequests).once(groupName, header.attemptId, run))
       if (back.lease === null || result.code !== ResponseCode.SUCCESS) return result
-      // The message needed no copy, or a renewal has moved it to another batch meanwhile.
+      // The message may have needed no copy.
       await leasesIn(broker, term).acknowledge(back.lease)
       return responseTo(request, { acknowledged: true })
     }
@@ -215,13 +218,15 @@ async function putBack(
     Math.max(1, group.retryQueueNums),
     back.unitMode
   )
-  if ((retry.perm & TopicPerm.write) === 0)
+  const isExhausted = message.reconsumeTimes >= back.maxReconsumeTimes || back.delayLevel < 0
+  const dead = isExhausted && !back.isDeferred
+  // A worker has no other way to end a job.
+  const isLastResort = dead && back.isRepeatable
+  if ((retry.perm & TopicPerm.write) === 0 && !isLastResort)
     return response(
       ResponseCode.NO_PERMISSION,
       `the topic[${retry.topicName}] sending message is forbidden`
     )
-  const isExhausted = message.reconsumeTimes >= back.maxReconsumeTimes || back.delayLevel < 0
-  const dead = isExhausted && !back.isDeferred
   if (dead && (await term.find(EarlierDeadLetters)?.has(group.groupName, message)))
     return response(ResponseCode.SUCCESS)
   const target = dead ? await broker.topics.ensureDeadLetter(group.groupName) : retry
@@ -247,18 +252,22 @@ async function putBack(
     Math.min(level, broker.config.settings.delayLevelsMs.length),
     back.delayMs
   )
-  // The properties already include those that the broker adds.
-  const propertiesFit = validator.properties.scan(properties, 0, properties.length, true)
-  const rejection = propertiesFit
-    ? validator.check(target, queueId, false, dead ? IN_BATCH : IN_CHOSEN_QUEUE)
-    : ILLEGAL
+  const check = (encoded: Buffer) =>
+    // The properties already include those that the broker adds.
+    validator.properties.scan(encoded, 0, encoded.length, true)
+      ? validator.check(target, queueId, false, dead ? IN_BATCH : IN_CHOSEN_QUEUE)
+      : ILLEGAL
+  let rejection = check(properties)
+  // The original properties fit before: drop the additions rather than the message.
+  if (rejection === ILLEGAL && isLastResort)
+    rejection = check(encodeProperties(keptProperties(message.properties, 'deadLetter')))
   if (rejection === ILLEGAL) return response(ResponseCode.SYSTEM_ERROR, 'PROPERTIES_SIZE_EXCEEDED')
   if (rejection !== null) return response(rejection.code, rejection.remark)
   const { address, port } = message.bornHost
   const head = { ...message, reconsumeTimes: message.reconsumeTimes + (back.isDeferred ? 0 : 1) }
   const input = validator.copiedInput(target, head, encodeHost(address, port), message.body)
   const inFlight = back.lease && leasesIn(broker, term)
-  const acks = back.lease && inFlight!.located(back.lease)
+  const acks = back.lease && inFlight!.ending(back.lease)
   // It was requeued when its lease ended, or by this request under an earlier leader.
   if (acks?.length === 0) return response(ResponseCode.SUCCESS)
   const result = term.tryAppend([input], acks ? { commands: [{ type: 'popAcks', acks }] } : {})

@@ -1,3 +1,4 @@
+export { ABORTED, abortFailure, abortsOf } from './abortedJobs.ts'
 export {
   isPreSubscribed,
   preSubscriptions,

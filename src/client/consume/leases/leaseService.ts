@@ -1,25 +1,33 @@
 import { type Link, LinkedSet } from '../../../platform/index.ts'
-import { boundedFailure, DLQ_PREFIX, LEASE_LOST, RETRY_REASON } from '../../../protocol/index.ts'
+import {
+  boundedFailure,
+  DLQ_PREFIX,
+  FAILURE_STACK,
+  LEASE_LOST,
+  RETRY_PREFIX,
+  RETRY_REASON
+} from '../../../protocol/index.ts'
 import type { MessageQueue } from '../../cluster/queue.ts'
 import { ITSELF } from '../../cluster/requester.ts'
 import { accepts } from '../../message/subscription.ts'
-import type { Lease, LeaseHolder } from '../../pop/popLeases.ts'
+import type { Lease, LeaseHolder, ReleaseOptions } from '../../pop/popLeases.ts'
 import type { PoppedMessage } from '../../read/pop.ts'
 import type { Sender } from '../../send/sender.ts'
 import { callListener } from '../callListener.ts'
 import type { ConsumerGroup } from '../group.ts'
 import { ACK_WITHIN_MS, HeldMessages, INVISIBLE_MS, renewalMs } from '../keyed/heldMessages.ts'
-import { deferMessage, type Retry, type SentBack, sendBack } from '../sendBack.ts'
+import { deferMessage, type Retry, retryDelayMs, type SentBack, sendBack } from '../sendBack.ts'
 import type { Slots } from '../slots.ts'
 
-/** Pause of a message whose key's rate limit is unknown, or that could not be sent back, ms. */
+/** Pause of a message whose key's rate limit is unknown, or that could not be deferred, ms. */
 const UNCERTAIN_PAUSE_MS = 1_000
 /** Number of failed attempts from which a job that has lost its worker is a suspect. */
 const SUSPECT_FAILURES = 2
 /** Limits of the time that a suspect waits for another one, ms. */
 const SUSPECT_WAIT_MS_MIN = 1_000
 const SUSPECT_WAIT_MS_MAX = 60_000
-const LOST: Retry = { delayLevel: -1, retryAfterMs: null, failure: boundedFailure(LEASE_LOST) }
+/** Pause of a job whose dead letter was rejected, ms. Each attempt stores the job again. */
+const REJECTED_PAUSE_MS = 10_000
 
 /** A leased message. */
 class Job implements LeaseHolder {
@@ -96,7 +104,7 @@ export class LeaseService extends HeldMessages<Job> {
     })
     rateLimit?.returnUnused(Math.max(0, (permits ?? 0) - jobs.length))
     if (this.isStopped || this.isPaused) for (const job of jobs) void this.#skip(job, null)
-    else if (options.rateByKey !== null || jobs.some(job => hasLostWorker(job.message)))
+    else if (options.rateByKey !== null || jobs.some(job => this.#needsCheck(job)))
       void this.#admit(jobs)
     else for (const job of jobs) void this.#run(job)
   }
@@ -104,9 +112,27 @@ export class LeaseService extends HeldMessages<Job> {
   protected abandon(job: Job): Promise<void> | null {
     // A release could overtake the send-back, and the broker would store both.
     if (job.ending !== null) return job.ending
-    if (!job.isLost) this.#release(job, 0, 0)
+    if (!job.isLost) this.#release(job)
     job.lost()
     return null
+  }
+
+  #needsCheck(job: Job): boolean {
+    return hasLostWorker(job.message) || this.#isExhausted(job)
+  }
+
+  /** Returns whether the job's last attempt has ended without a dead letter. */
+  #isExhausted({ message, queue }: Job): boolean {
+    const isRetry = queue.topic.startsWith(RETRY_PREFIX) || hasLostWorker(message)
+    return isRetry && message.reconsumeTimes > this.group.options.maxReconsumeTimes
+  }
+
+  #deadLetter(job: Job): Promise<void> {
+    const { properties } = job.message
+    const reason = properties.get(RETRY_REASON) ?? 'it has used up its retries'
+    const failure = boundedFailure(reason, properties.get(FAILURE_STACK))
+    if (job.hasPermit) this.group.rateLimit?.returnUnused(1)
+    return this.#sendBack(job, { delayLevel: -1, retryAfterMs: null, failure }, 0)
   }
 
   /** Starts those of the jobs that may run now, and sends the others back. */
@@ -122,8 +148,8 @@ export class LeaseService extends HeldMessages<Job> {
       const isLost = hasLostWorker(message)
       const failures = Math.min(SUSPECT_FAILURES, options.maxReconsumeTimes)
       let waitMs = waits === null ? UNCERTAIN_PAUSE_MS : (waits[at] ?? 0)
-      if (isLost && message.reconsumeTimes > options.maxReconsumeTimes) {
-        deferrals.push(this.#skip(job, sendBack(this.group, this.#sender, message, LOST)))
+      if (this.#isExhausted(job)) {
+        deferrals.push(this.#deadLetter(job))
         continue
       }
       if (waitMs === 0 && isLost && message.reconsumeTimes >= failures)
@@ -160,35 +186,46 @@ export class LeaseService extends HeldMessages<Job> {
     )
     if (call === null) return this.#skip(job, null)
     rateLimit?.ended()
-    if (job.isLost || call.verdict === 'done') return this.#end(job, 'stored', 0)
-    return this.#endAfter(job, sendBack(this.group, this.#sender, message, call), 1)
+    if (job.isLost || call.verdict === 'done') return this.#end(job, 'stored')
+    return this.#sendBack(job, call, 1)
+  }
+
+  /** If the broker rejects that, the lease takes the backoff, and `failures` are counted. */
+  #sendBack(job: Job, retry: Retry, failures: number): Promise<void> {
+    const { message } = job
+    const delayMs = retryDelayMs(this.group, message, retry) ?? REJECTED_PAUSE_MS
+    const sending = sendBack(this.group, this.#sender, message, retry)
+    return this.#endAfter(job, sending, { delayMs, failures, failure: retry.failure })
   }
 
   /** Ends a job without a listener call: when it was sent back, or by releasing it. */
   async #skip(job: Job, sending: Promise<SentBack> | null): Promise<void> {
     if (job.hasPermit) this.group.rateLimit?.returnUnused(1)
-    if (sending !== null) return this.#endAfter(job, sending, 0)
-    if (!job.isLost) this.#release(job, 0, 0)
-    this.#end(job, 'acknowledged', 0)
+    if (sending !== null)
+      return this.#endAfter(job, sending, { delayMs: UNCERTAIN_PAUSE_MS, failures: 0 })
+    if (!job.isLost) this.#release(job)
+    this.#end(job, 'acknowledged')
   }
 
-  #endAfter(job: Job, sending: Promise<SentBack>, failures: number): Promise<void> {
-    job.ending = sending.then(outcome => this.#end(job, outcome, failures))
+  /** `release` applies if the message could not be sent back. */
+  #endAfter(job: Job, sending: Promise<SentBack>, release: ReleaseOptions): Promise<void> {
+    job.ending = sending.then(outcome => {
+      if (!job.isLost && outcome === null) this.#release(job, release)
+      this.#end(job, outcome)
+    })
     return job.ending
   }
 
-  /** `failures` counts if the message could not be sent back. */
-  #end(job: Job, outcome: SentBack, failures: number): void {
+  #end(job: Job, outcome: SentBack): void {
     this.leases.end(job.lease)
     if (!job.isLost && outcome === 'stored') this.leases.acknowledge(job.lease.delivery)
-    if (!job.isLost && outcome === null) this.#release(job, UNCERTAIN_PAUSE_MS, failures)
     if (this.#suspect?.job === job) this.#suspect = null
     this.remove(job)
   }
 
-  #release({ lease }: Job, delayMs: number, failures: number): void {
+  #release({ lease }: Job, how: ReleaseOptions = { delayMs: 0, failures: 0 }): void {
     this.leases.end(lease)
-    this.leases.release(lease.delivery, { delayMs, failures, retryMs: ACK_WITHIN_MS })
+    this.leases.release(lease.delivery, { ...how, retryMs: ACK_WITHIN_MS })
   }
 
   #isHalted(job: Job): boolean {

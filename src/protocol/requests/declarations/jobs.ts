@@ -41,10 +41,18 @@ export const jobRequests = {
    * Like SEND_JOB with a `deduplicationKey`, but with `mode` instead of `withinMs`. If the key's
    * last message still waits, UNIQUE stores nothing, and DEBOUNCE replaces that message. With
    * `keepsQueue`, it goes to that message's queue until all groups have passed it. With
-   * `lookUpOnly`, DEBOUNCE ends that message and stores none: the key has moved to another group.
+   * `lookUpOnly`, DEBOUNCE stores no message, and names the last one if it may still run. A client
+   * that has stored the next value in another broker group then passes that id as `ends`.
    */
   SEND_UNIQUE: define(31_051, ['leader', 'writes'], {
-    fields: { ...job, deduplicationKey: text, mode: text, keepsQueue: flag, lookUpOnly: flag },
+    fields: {
+      ...job,
+      deduplicationKey: text,
+      mode: text,
+      keepsQueue: flag,
+      lookUpOnly: flag,
+      ends: optText
+    },
     response: sent,
     permission: { ...sending, topic: 'b', text: `to replace a message: ${OTHER_ACCOUNTS}` }
   }),
@@ -177,16 +185,25 @@ export const jobRequests = {
   }),
   /**
    * Has the group's member that runs a message abort it. `isUnconfirmed` means that a member which
-   * may run it has not responded.
+   * may run it has not responded or is not connected. The leader then repeats the abort.
    */
   ABORT_JOB: define(710_121, ['leader', 'changes', 'repeatable', 'searches'], {
     fields: { topic: text, group: text, messageId: text, reason: optText },
     response: { ...changed, isUnconfirmed: flag },
     permission: ofGroup
   }),
-  /** Fires the signal of the handler that runs a message, and dead-letters the message. */
+  /**
+   * Fires the signal of the handler that runs a message, and dead-letters the message. A log
+   * `position` selects one of its copies.
+   */
   ABORT_HANDLER: define(710_122, ['client', 'changes'], {
-    fields: { consumerGroup: text, topic: text, messageId: text, reason: optText },
+    fields: {
+      consumerGroup: text,
+      topic: text,
+      messageId: text,
+      reason: optText,
+      position: optLong
+    },
     response: changed
   }),
   /** Counts the unacknowledged messages that the lag omits. */
