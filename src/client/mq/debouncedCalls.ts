@@ -30,13 +30,19 @@ export class DebouncedCalls {
     const result = new Promise<SendResult>((resolve, reject) =>
       waiting.push({ send, resolve, reject })
     )
-    const remove = (): void => void this.#open.delete(result)
-    this.#open.add(result)
-    result.then(remove, remove)
+    void this.track(result)
     return signal === undefined ? result : abortable(signal, result)
   }
 
-  /** Resolves when the calls that wait now have settled. */
+  /** Makes `settled` wait for a result, and returns it. */
+  track(result: Promise<SendResult>): Promise<SendResult> {
+    const remove = (): void => void this.#open.delete(result)
+    this.#open.add(result)
+    result.then(remove, remove)
+    return result
+  }
+
+  /** Resolves when the calls that wait now, and the tracked results, have settled. */
   async settled(): Promise<void> {
     await Promise.allSettled(this.#open)
   }

@@ -19,7 +19,7 @@ import type { ProducerParts, SendOptions } from '../send/producerParts.ts'
 import type { DuplicateLookup, SendResult } from '../send/sendRequest.ts'
 import type { EveryOptions, Interval, JobOptions } from './clientOptions.ts'
 import { DebouncedCalls } from './debouncedCalls.ts'
-import { duplicateElsewhere, GroupChanges } from './duplicates.ts'
+import { GroupChanges, OlderValues, sentElsewhere } from './duplicates.ts'
 
 /** Default deduplication window, ms. */
 const DEDUPLICATION_MS = 3_600_000
@@ -83,6 +83,7 @@ export class Jobs {
     const isDebounced = debounceMs !== undefined
     let sending: SendOptions = options
     let findEarlier: DuplicateLookup | undefined
+    let older: OlderValues | undefined
     if (key !== undefined) {
       const hasQueue = (options.queue ?? options.selectQueue ?? options.liteTopic) !== undefined
       const selectQueue = (queues: readonly MessageQueue[]): MessageQueue =>
@@ -93,8 +94,13 @@ export class Jobs {
       if (
         fields.mode !== 'UNIQUE' &&
         (hasQueue || this.#groupChanges.mayHaveMoved(message.topic, windowMs))
-      )
-        findEarlier = (target, id) => duplicateElsewhere(instance, target, id, code, fields)
+      ) {
+        if (isDebounced) older = new OlderValues(instance, fields, debounceMs)
+        findEarlier =
+          older?.find ??
+          (async (target, { uniqueKeys }) =>
+            (await sentElsewhere(instance, target, uniqueKeys, code, fields))[0] ?? null)
+      }
       if (isDebounced) {
         properties[CALL_NUMBER] = `${this.#callerId} ${++this.#calls}`
         const isChosen = hasQueue ? options.shardingKey === undefined : 'priority' in fields
@@ -103,9 +109,12 @@ export class Jobs {
     }
     const marks = { sysFlag: 0, properties, request: { code, fields } }
     const delayed = isDebounced ? extended(message, { delayMs: debounceMs }) : message
-    return this.#parts
+    const sent = this.#parts
       .sendMarked(delayed, sending, marks, findEarlier)
       .then(key === undefined ? undefined : withIsDuplicate, explainUnsupported)
+    return older === undefined
+      ? sent
+      : this.#debounced.track(sent.then(result => older.end(result)))
   }
 
   #queueOfKey(queues: readonly MessageQueue[], key: string, isFixed: boolean): MessageQueue {

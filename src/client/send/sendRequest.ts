@@ -73,10 +73,7 @@ export interface SendParts {
 }
 
 /** Runs before each attempt. If it resolves to a result, the send ends with that instead. */
-export type DuplicateLookup = (
-  target: MessageQueue,
-  uniqueKeys: string
-) => Promise<SendResult | null>
+export type DuplicateLookup = (target: MessageQueue, parts: SendParts) => Promise<SendResult | null>
 
 export function singleParts(
   message: PreparedMessage,

@@ -130,7 +130,7 @@ export class Sender<Instance extends Backend = Requester> {
         }
         avoidBroker = queue.brokerName
         if (parts.findEarlier !== undefined) {
-          const earlier = await parts.findEarlier(queue, parts.uniqueKeys)
+          const earlier = await parts.findEarlier(queue, parts)
           if (earlier !== null) return earlier
         }
         const timeoutMs = Math.min(this.#options.sendTimeoutMs, leftMs)

@@ -41,3 +41,32 @@ t.test('a debounced value is replaced after its key has moved to another group',
     [0, 1]
   )
 })
+
+/** Returns the options of a debounced send to one broker group. */
+function debouncedAt(topic: string, brokerName: string) {
+  return { deduplicationKey: 'k', debounceMs: 3_600_000, queue: { topic, brokerName, queueId: 0 } }
+}
+
+t.test('a debounced send that fails keeps the value in the other group', async t => {
+  for (const cluster of [a, b]) await cluster.topic('Kept', 1)
+  const mq = await connected()
+  await mq.send('Kept', 'old', debouncedAt('Kept', 'a'))
+  const tooLong = { ...debouncedAt('Kept', 'b'), debounceMs: 1e10 }
+  await t.rejects(mq.send('Kept', 'new', tooLong), { code: 'REFUSED' })
+  t.strictSame(
+    (await mq.delayed('Kept')).map(({ value }) => value),
+    ['old']
+  )
+})
+
+t.test('concurrent debounced sends to two groups do not end each other', async t => {
+  for (const cluster of [a, b]) await cluster.topic('Raced', 1)
+  const [first, second] = [await connected(), await connected()]
+  for (let round = 0; round < 3; round++) {
+    await Promise.all([
+      first.send('Raced', round, debouncedAt('Raced', 'a')),
+      second.send('Raced', round, debouncedAt('Raced', 'b'))
+    ])
+    t.strictSame([...new Set((await first.delayed('Raced')).map(({ value }) => value))], [round])
+  }
+})

@@ -12,6 +12,8 @@ import {
   cancelledMarker,
   earlierMarker,
   markerName,
+  markerRecord,
+  mayHaveMarker,
   newestMarkers,
   wasCancelled,
   wasReplaced
@@ -61,7 +63,7 @@ type Result = { readonly response: RemotingCommand | null } | null
  *   waiting for a retry          cancels the retry
  *   running                      stores a marker, which drops any later retry (`isReplacedRetry`)
  *
- * If the key leaves this broker group, the entry also hides the values that were kept in order.
+ * If the key leaves its queue, the entry also hides the values that were kept in order.
  */
 export class Debouncer {
   readonly #broker: ScheduleContext
@@ -96,6 +98,8 @@ export class Debouncer {
       next.shardingKey === properties.get(MessageProperty.SHARDING_KEY) &&
       last.queueId < (topics.find(topic)?.writeQueueNums ?? 0)
     const queueId = follows ? last.queueId : null
+    const leaves = next.isElsewhere || (next.keepsQueue && !follows)
+    const leftBehind = async () => (leaves ? await this.#earlier(topic, next.key) : [])
     const timers = dueMs === null ? [] : [{ dueMs, position }]
     const delayed = await this.#timers.claim(timers, moves, async pending => {
       if (pending.length === 0) return 'ended'
@@ -104,7 +108,7 @@ export class Debouncer {
           `the waiting message with this key in ${topic} belongs to another account`
         )
       const markers = [cancelledMarker({ topic, messageId }, storeHost)]
-      const hidden = await this.#admitted(await this.#leftBehind(topic, next))
+      const hidden = await this.#admitted(await leftBehind())
       const commands = [...endOf(pending), ...this.#marks.markOf(hidden).commands]
       const response = await write({ markers, commands, queueId })
       this.#revoke(topic, hidden)
@@ -112,15 +116,37 @@ export class Debouncer {
     })
     if (delayed !== 'ended') return delayed
     const copy = { ...last, messageId }
-    if (!isOwner || (await wasCancelled(store, copy)) || (await wasReplaced(store, copy)))
-      return { response: await write(null) }
-    return await this.#replaceDelivered(last, next, queueId, moves, write)
+    if (!isOwner || (await wasReplaced(store, copy))) return { response: await write(null) }
+    if (!(await wasCancelled(store, copy)))
+      return await this.#replaceDelivered(last, next, queueId, leftBehind, moves, write)
+    // The values before a cancelled one may still be queued.
+    const earlier = await this.#earlier(topic, next.key)
+    if (earlier.length === 0) return { response: await write(null) }
+    const hidden = follows ? [] : await this.#admitted(earlier)
+    const markers = [markerRecord(markerName('change', topic, ''), storeHost)]
+    const response = await write({
+      markers,
+      commands: this.#marks.markOf(hidden).commands,
+      queueId
+    })
+    this.#revoke(topic, hidden)
+    return { response }
+  }
+
+  /** Resolves to whether `last`, or an earlier value of its key, may still run or be retried. */
+  async mayRun(last: EarlierSend, key: string): Promise<boolean> {
+    const { store } = this.#broker
+    const copy = { ...last, messageId: last.key }
+    if (await wasReplaced(store, copy)) return false
+    if (!(await wasCancelled(store, copy))) return true
+    return this.#visible(await this.#earlier(last.topic, key)).length > 0
   }
 
   async #replaceDelivered(
     last: EarlierSend,
     next: Successor,
     queueId: number | null,
+    leftBehind: () => Promise<Copy[]>,
     moves: number,
     write: Write
   ): Promise<Result> {
@@ -132,7 +158,7 @@ export class Debouncer {
     const inLevels = await findWaiting(store, SystemTopic.SCHEDULE, selection)
     const timed = await findWaiting(store, SystemTopic.TIMER, selection)
     return await this.#timers.claim(timed.map(timerOf), moves, async pending => {
-      const unread = await this.#leftBehind(topic, next)
+      const unread = await leftBehind()
       for (const group of groups)
         for (const retry of await findRetried(store, selection, group))
           if (!isPassed(store, retry, group)) unread.push(retry)
@@ -164,14 +190,14 @@ export class Debouncer {
   }
 
   /**
-   * Resolves to the queued values before the last one, if `next` goes to another broker group. They
-   * were kept because their queue orders them, which it cannot do for `next`.
+   * Resolves to the queued values of a key before its last one. They were kept because their queue
+   * orders them, which it cannot do for a value in another queue.
    */
-  async #leftBehind(topic: string, next: Successor): Promise<Copy[]> {
-    if (!next.isElsewhere) return []
+  async #earlier(topic: string, deduplicationKey: string): Promise<Copy[]> {
     const { store } = this.#broker
+    const name = markerName('earlier', topic, deduplicationKey)
+    if (!mayHaveMarker(store, name, 0)) return []
     const groups = groupsOf(this.#broker, topic)
-    const name = markerName('earlier', topic, next.key)
     const left: Copy[] = []
     for (const marker of await newestMarkers(store, name, COPIES_MAX)) {
       const key = decodeStoredMessage(marker).body.toString()
@@ -198,8 +224,7 @@ export class Debouncer {
    * Resolves to the copies to hide; none if the quota for marks is used up, which it has logged.
    */
   async #admitted(copies: readonly Copy[]): Promise<Copy[]> {
-    const { tables } = this.#broker.store
-    const visible = copies.filter(copy => hiddenReason(tables, subjectOf(copy.stored)) === null)
+    const visible = this.#visible(copies)
     try {
       if (visible.length > 0) await this.#marks.admit(visible)
       return visible
@@ -208,6 +233,11 @@ export class Debouncer {
       if (error instanceof TooManyMarksError) return []
       throw error
     }
+  }
+
+  #visible(copies: readonly Copy[]): Copy[] {
+    const { tables } = this.#broker.store
+    return copies.filter(copy => hiddenReason(tables, subjectOf(copy.stored)) === null)
   }
 
   /** Makes consumers drop the hidden copies that they have prefetched. */

@@ -81,7 +81,7 @@ export class UniqueSends {
     properties: ReadonlyMap<string, string>
   ): Promise<RemotingCommand | null> {
     const { store, term } = this.#broker
-    const { priority = null, deduplicationKey: key, mode, keepsQueue } = request.header
+    const { priority = null, deduplicationKey: key, mode, keepsQueue, ends } = request.header
     const isLookup = request.header.lookUpOnly === true && mode === 'DEBOUNCE'
     term.throwIfEnded()
     if (!isLookup) await holdLog(term, store, store.lookups.endPosition, markerLifeMs(0))
@@ -94,6 +94,10 @@ export class UniqueSends {
       const { moves } = this.#timers
       const last = await lastSent(store, name, uniqueSearchStartMs(this.#broker))
       if (last === null) return await write(null)
+      if (isLookup && ends === undefined && (await this.#debouncer.mayRun(last, key)))
+        return this.#jobs.responseOf(last)
+      // A value that has arrived since the lookup may be the newest of all.
+      if (isLookup && ends !== last.key) return await write(null)
       if (!isLookup && (await this.#isOutdated(properties, last)))
         return this.#jobs.responseOf(last)
       if (mode === 'UNIQUE') {
