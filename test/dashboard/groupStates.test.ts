@@ -333,9 +333,14 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
   })
 
   await t.test('recurring jobs are listed and deleted', async t => {
-    await mq.every('0 7 1 1 *', 'Orders', { report: 1 }, { key: '<daily>', timeZone: 'Asia/Tokyo' })
+    await mq.every(
+      '0 7 1 1 *',
+      'Orders',
+      { report: 1 },
+      { name: '<daily>', timeZone: 'Asia/Tokyo' }
+    )
     t.match(await console.text('/jobs?q=daily'), /&lt;daily&gt;.*0 7 1 1 \*.*Asia\/Tokyo/s)
-    const job = { topic: 'Orders', key: '<daily>' }
+    const job = { topic: 'Orders', name: '<daily>' }
     t.equal((await console.post('removeRepeatingJob', job)).status, 200)
     t.match(await console.json('/jobs'), { total: 0 })
     t.equal((await console.post('removeRepeatingJob', job)).status, 404)

@@ -7,7 +7,7 @@ import { printable, table, timeOr } from '../text/format.ts'
 
 const JOBS = table(
   '%-24s  %-24s  %-20s  %-20s  %-20s  %-20s  %s%n',
-  '#Topic|#Key|#Cron|#Time Zone|#Next Tick|#Broker Name|#Account'
+  '#Topic|#Name|#Cron|#Time Zone|#Next Tick|#Broker Name|#Account'
 )
 const OUTCOMES = table('%-32s  %-24s  %s%n', '#Message ID|#Retry Of Group|#Outcome')
 
@@ -29,28 +29,35 @@ export const listRepeatingJobs = command({
   options: { topic: value('t', 'topic (default: all)') },
   async *run({ admin }, options) {
     for (const job of await admin.jobs.repeating(options.topic ?? undefined)) {
-      const { topic, name: key, cron, timeZone, brokerName, isSuspended } = job
+      const { topic, name, cron, timeZone, brokerName, isSuspended } = job
       const [nextAtMs, account] = [isSuspended ? null : job.nextAtMs, job.account || null]
-      yield { topic, key, cron, timeZone, isSuspended, nextAtMs, brokerName, account }
+      yield { topic, name, cron, timeZone, isSuspended, nextAtMs, brokerName, account }
     }
   },
   head: JOBS.head,
-  text({ topic, key, cron, timeZone, nextAtMs, brokerName, account }) {
+  text({ topic, name, cron, timeZone, nextAtMs, brokerName, account }) {
     const [next, owner] = [timeOr(nextAtMs, 'suspended'), printable(account ?? '-')]
-    return JOBS.row(topic, printable(key), cron, timeZone, next, brokerName, owner)
+    return JOBS.row(topic, printable(name), cron, timeZone, next, brokerName, owner)
   }
 })
 
 export const removeRepeatingJob = command({
   name: 'removeRepeatingJob',
   description: 'Remove a recurring job',
-  options: { topic: required('t', 'topic'), key: required('k', 'key of the job') },
-  async *run({ admin }, { topic, key }) {
-    if (!(await admin.jobs.removeRepeating(topic, key)))
-      throw new CommandError(`${topic} has no recurring job ${key}: see listRepeatingJobs`)
-    yield { topic, key }
+  options: {
+    topic: required('t', 'topic'),
+    ...oneOf({
+      name: value('j', 'name of the job'),
+      key: value('k', 'deprecated: the same as --name')
+    })
   },
-  text: ({ key }) => `Recurring job ${key} removed\n`
+  async *run({ admin }, options) {
+    const [topic, name] = [options.topic, options.name ?? options.key!]
+    if (!(await admin.jobs.removeRepeating(topic, name)))
+      throw new CommandError(`${topic} has no recurring job ${name}: see listRepeatingJobs`)
+    yield { topic, name }
+  },
+  text: ({ name }) => `Recurring job ${name} removed\n`
 })
 
 export const cancelMessage = command({

@@ -11,7 +11,7 @@ import { actionLink, noWrap, pager, search, table, time, topicLink } from '../vi
 
 const jobRow = z.object({
   topic: z.string(),
-  key: z.string(),
+  name: z.string(),
   cron: z.string(),
   timeZone: z.string(),
   nextAtMs: z.number().describe('next tick, ms since 1970'),
@@ -24,18 +24,18 @@ const jobRow = z.object({
 export const JOB_PAGES = [
   page({
     path: '/jobs',
-    summary: 'Recurring jobs, by topic and key',
+    summary: 'Recurring jobs, by topic and name',
     fields: PAGINATION_FIELDS,
     response: tablePageSchema(jobRow),
     load: async ({ admin }, query) => {
       const all = await admin.jobs.repeating()
-      const found = all.filter(({ topic, key }) => matchesSearch(`${topic} ${key}`, query))
+      const found = all.filter(({ topic, name }) => matchesSearch(`${topic} ${name}`, query))
       const part = paginate(found, query)
       const rows = part.rows.map(
-        ({ topic, key, cron, timeZone, nextAtMs, endAtMs, account, isSuspended, body }) => {
+        ({ topic, name, cron, timeZone, nextAtMs, endAtMs, account, isSuspended, body }) => {
           return {
             topic,
-            key,
+            name,
             cron,
             timeZone,
             nextAtMs,
@@ -55,9 +55,9 @@ ${table(
   view,
   [
     {
-      title: 'Key',
-      of: ({ topic, key }) =>
-        html`<a href="${view.to('/messages', { topic, property: `${REPEATING_JOB}=${key}` })}">${noWrap(key)}</a>`
+      title: 'Job name',
+      of: ({ topic, name }) =>
+        html`<a href="${view.to('/messages', { topic, property: `${REPEATING_JOB}=${name}` })}">${noWrap(name)}</a>`
     },
     { title: 'Topic', of: ({ topic }) => topicLink(view, topic) },
     {
@@ -74,7 +74,7 @@ ${table(
     { title: 'Body', of: ({ text }) => html`<span class="preview">${text}</span>` },
     {
       title: 'Actions',
-      of: ({ topic, key }) => actionLink(view, 'removeRepeatingJob', 'Delete', { topic, key })
+      of: ({ topic, name }) => actionLink(view, 'removeRepeatingJob', 'Delete', { topic, name })
     }
   ],
   part.rows,
@@ -88,25 +88,25 @@ export const JOB_ACTIONS: readonly Action[] = [
   action({
     name: 'removeRepeatingJob',
     title: 'Delete recurring job',
-    fields: z.object({ topic: nameField('Topic'), key: labelled(z.string().min(1), 'Key') }),
+    fields: z.object({ topic: nameField('Topic'), name: labelled(z.string().min(1), 'Job name') }),
     isComplete: true,
     isDangerous: true,
-    effect: async ({ topic, key }, { source, translate }) => {
-      const job = (await source.admin.jobs.repeating(topic)).find(each => each.name === key)
-      if (job === undefined) throw new NotFoundError('{0} has no recurring job {1}', [topic, key])
+    effect: async ({ topic, name }, { source, translate }) => {
+      const job = (await source.admin.jobs.repeating(topic)).find(each => each.name === name)
+      if (job === undefined) throw new NotFoundError('{0} has no recurring job {1}', [topic, name])
       return [
         translate(
           '{0} receives no further messages of {1} ({2}, {3}).',
           topic,
-          key,
+          name,
           job.cron,
           job.timeZone
         ),
         translate('An application that defines the job at startup will recreate it.')
       ]
     },
-    commands: async ({ topic, key }) => [
-      commandLine(jobCommands.removeRepeatingJob, { topic, key })
+    commands: async ({ topic, name }) => [
+      commandLine(jobCommands.removeRepeatingJob, { topic, name })
     ],
     next: () => '/jobs'
   })

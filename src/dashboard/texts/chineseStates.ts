@@ -95,6 +95,7 @@ export const CHINESE_STATES = {
 
   // Recurring jobs
   'Recurring jobs': '周期任务',
+  'Job name': '任务名称',
   'Recurring job': '周期任务',
   Schedule: '执行计划',
   'No recurring jobs.': '没有周期任务。',

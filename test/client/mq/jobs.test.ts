@@ -67,7 +67,7 @@ t.test('jobs in the cluster for tests', async t => {
       ]
     )
     t.match((await tool('listRepeatingJobs')).text, /Reports +report +0 8 \* \* \* +Asia\/Tokyo/)
-    t.equal((await tool('removeRepeatingJob', '-t', 'Reports', '-k', 'report')).status, 0)
+    t.equal((await tool('removeRepeatingJob', '-t', 'Reports', '--name', 'report')).status, 0)
     t.equal(await mq.removeRepeatingJob('Reports', 'report'), false)
     t.strictSame(await mq.repeatingJobs(), [])
   })

@@ -285,7 +285,7 @@ export const recurringJob = command(
     }
     const name = world.nextName()
     const cron = `*/${TICK_PERIOD_MS / 1000} * * * * *`
-    const options = { key, ...routing(topic, key) }
+    const options = { name: key, ...routing(topic, key) }
     const { nextAtMs } = await world.mq.every(cron, topic.name, name, options)
     topic.jobs.set(key, { name, key, nextMs: nextAtMs })
   }

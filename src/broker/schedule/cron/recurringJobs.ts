@@ -130,7 +130,11 @@ export class RecurringJobs implements Feature<ScheduleContext> {
             .get(Ticker)
             .remove(jobName(topic, key), clientOf(request, caller)))
         if (changed)
-          this.#broker.logger.info('Recurring job removed', { topic, key, by: caller.address })
+          this.#broker.logger.info('Recurring job removed', {
+            topic,
+            name: key,
+            by: caller.address
+          })
         return responseTo(request, { changed })
       }
     })
@@ -150,7 +154,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const properties = propertiesText(requestedProperties)
     const priority = requestedProperties.get(MessageProperty.PRIORITY)
     const rejection =
-      keyRejection('key', key) ??
+      keyRejection('name', key) ??
       topicRejection(
         topic,
         topics.find(topic),
