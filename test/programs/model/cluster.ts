@@ -107,6 +107,11 @@ export class ModelCluster {
     await this.#elected()
   }
 
+  /** Resolves to the first group's leader. */
+  async leader(): Promise<Broker> {
+    return (await this.#elected())[1]
+  }
+
   /** Kills the consumers' process if there is one, and returns the platform of a new one. */
   respawnWorkers(): Platform {
     return this.respawn(this.#workers)

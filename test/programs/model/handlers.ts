@@ -1,6 +1,6 @@
 /**
- * Jobs whose handlers take long, hang, or kill their process. They run on a machine of their own,
- * where a supervisor restarts the worker.
+ * Jobs whose handlers take long, hang, are aborted, or kill their process. They run on a machine of
+ * their own, where a supervisor restarts the worker.
  */
 import { type Client, connect, type Delivery } from '../../../src/client/index.ts'
 import type { Machine } from '../sim/machine.ts'
@@ -16,7 +16,7 @@ export const JOB_TOPICS = {
   'jobs-byKey': '+order.by=KEY'
 } as const
 export type JobTopic = keyof typeof JOB_TOPICS
-export const TROUBLES = ['none', 'long', 'hangs', 'crashes'] as const
+export const TROUBLES = ['none', 'long', 'hangs', 'crashes', 'isAborted'] as const
 export type Trouble = (typeof TROUBLES)[number]
 
 /** A long job outlasts a lease that is not renewed, ms. */
@@ -36,6 +36,9 @@ interface Job {
   isRunning: boolean
   isDone: boolean
   hasTimedOut: boolean
+  /** Whether `abort` has confirmed that it is aborted. */
+  isAborted: boolean
+  messageId: string | null
 }
 
 export class Handlers {
@@ -68,8 +71,8 @@ export class Handlers {
     const isAlone = topic === 'jobs-byKey' && troubles.includes('crashes')
     for (const trouble of isAlone ? (['crashes'] as const) : troubles) {
       const name = world.nextName()
-      const flags = { isRunning: false, isDone: false, hasTimedOut: false }
-      this.#jobs.set(name, { name, trouble, attempts: [], ...flags })
+      const flags = { isRunning: false, isDone: false, hasTimedOut: false, isAborted: false }
+      this.#jobs.set(name, { name, trouble, attempts: [], messageId: null, ...flags })
       await world.mq.send(topic, name, { shardingKey: name })
       world.count(`jobs with trouble: ${trouble}`)
     }
@@ -102,9 +105,12 @@ export class Handlers {
     const isRepeated = job.isDone || job.isRunning || attempt !== attempts.length + 1
     this.#expect(!isRepeated || this.#isDisturbed, `${name} ran again, as attempt ${attempt}`)
     this.#expect(attempt <= RETRIES + 1, `${name} has exceeded its retries`)
+    // By key, a redelivery starts before it is aborted again.
+    this.#expect(!job.isAborted || topic === 'jobs-byKey', `${name} ran after its abort`)
     attempts.push(attempt)
+    job.messageId = delivery.message.messageId
     job.isRunning = true
-    if (trouble === 'hangs' && attempts.length === 1) {
+    if ((trouble === 'hangs' && attempts.length === 1) || trouble === 'isAborted') {
       signal.addEventListener('abort', () => {
         job.hasTimedOut = signal.reason.code === 'TIMEOUT'
         job.isRunning = false
@@ -137,6 +143,7 @@ export class Handlers {
     const jobs = [...this.#jobs.values()]
     for (let isOpen = true; isOpen; ) {
       await world.pause(POLL_MS)
+      for (const job of jobs) await this.#abort(topic, job)
       if (this.#noteRestart()) continue
       const before = jobs.filter(job => job.isRunning)
       const counts = await world.mq.counts(topic, topic).catch(() => null)
@@ -158,11 +165,21 @@ export class Handlers {
       // A restart may lose a delivery, which costs an attempt.
       if (this.#hasSeenRestart) check(letters <= 1 && (isDone || letters === 1), outcome)
       else if (trouble === 'crashes') check(letters === 1 && attempts.length > RETRIES, outcome)
+      else if (trouble === 'isAborted') check(letters === 1, outcome)
       else check(letters === 0 && isDone, outcome)
       if (trouble === 'hangs' && !this.#isDisturbed) check(hasTimedOut, `${name} got no signal`)
     }
     await this.#worker?.close()
     this.busy = null
+  }
+
+  async #abort(topic: JobTopic, job: Job): Promise<void> {
+    if (job.trouble !== 'isAborted' || !job.isRunning) return
+    const { mq } = this.#world
+    const isAborted = await mq.abort(topic, topic, job.messageId!).catch(() => false)
+    this.#noteRestart()
+    check(isAborted || this.#isDisturbed, `${job.name} runs, but was not aborted`)
+    job.isAborted ||= isAborted
   }
 
   #noteRestart(): boolean {

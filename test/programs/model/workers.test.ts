@@ -1,24 +1,11 @@
 // tier: thorough (a long run); needs: own-process
 /** Workers that die or stall, and brokers that stall, on simulated time. */
 import t from 'tap'
-import { type Client, connect, DeadLetter } from '../../../src/client/index.ts'
-import type { Machine } from '../sim/machine.ts'
-import { NAME_SERVER } from './cluster.ts'
+import { DeadLetter } from '../../../src/client/index.ts'
 import { check } from './command.ts'
 import { run, type Step } from './run.ts'
+import { EMPTY, violationOf, workerOf } from './scripted.ts'
 import type { World } from './world.ts'
-
-const EMPTY = { timing: 1, members: 1, hasTwoGroups: false, hasQuota: false, kinds: [], steps: [] }
-
-async function violationOf(script: (world: World) => Promise<void>): Promise<string | null> {
-  return (await run(EMPTY, script)).violation
-}
-
-async function workerOf({ cluster }: World): Promise<[Client, Machine]> {
-  const machine = cluster.addMachine('worker', 33)
-  const logger = cluster.log.of('worker', () => false)
-  return [await connect(NAME_SERVER, { platform: cluster.respawn(machine), logger }), machine]
-}
 
 t.test('a job that kills its worker is given up, and those beside it end', async t => {
   const steps: Step[] = [

@@ -1,0 +1,208 @@
+// tier: default; needs: own-process
+/** A job that fails, loses its worker or is aborted ends once, on simulated time. */
+import t from 'tap'
+import { DeadLetter } from '../../../src/client/index.ts'
+import { CLUSTER, SEGMENT_BYTES } from './cluster.ts'
+import { check } from './command.ts'
+import { deadLettersOf, violationOf, workerOf } from './scripted.ts'
+import type { World } from './world.ts'
+
+const HOUR_MS = 3_600_000
+const hang = (): Promise<void> => new Promise(() => {})
+const fail = (): never => {
+  throw new Error('no bank')
+}
+
+function scripted(title: string, script: (world: World) => Promise<void>): void {
+  t.test(title, async t => t.equal(await violationOf(script), null))
+}
+
+function expect(found: unknown, wanted: string): void {
+  check(String(found) === wanted, `found "${found}" instead of "${wanted}"`)
+}
+
+scripted('a lease that expires after its group has begun to pull is redelivered', async world => {
+  const { mq, cluster } = world
+  await world.updateTopic('Jobs', 1)
+  const [worker, machine] = await workerOf(world)
+  await worker.consume('Jobs', { group: 'jobs' }, hang)
+  await mq.send('Jobs', 'job')
+  await world.pause(500)
+  machine.powerLoss()
+  // The new leader does not know that a worker holds the message.
+  await cluster.restartLeader('kill')
+  const ran: unknown[] = []
+  await mq.consume('Jobs', { group: 'jobs', orderly: true }, (job, { attempt, message }) =>
+    ran.push([job, attempt, message.topic])
+  )
+  await world.pause(60_000)
+  expect(ran, 'job,2,Jobs')
+})
+
+scripted('a retry is stored once if it follows a renewal, and the leader dies', async world => {
+  const { mq, cluster } = world
+  await world.updateTopic('Jobs', 1)
+  // They share a batch, which the renewal splits.
+  for (const job of ['long', 'fails']) await mq.send('Jobs', job)
+  const retried: unknown[] = []
+  await mq.consume('Jobs', { group: 'jobs', backoff: 100 }, async (job, { attempt }) => {
+    if (attempt > 1) return void retried.push(job)
+    await world.pause(job === 'long' ? 20_000 : 10_500)
+    if (job === 'fails') fail()
+  })
+  await world.pause(4_000)
+  cluster.stallDisks(7_000)
+  const { store } = await cluster.leader()
+  await new Promise<void>(resolve => {
+    store.onApplied(() => store.tables.timers.count > 0 && resolve())
+  })
+  await cluster.restartLeader('kill')
+  await world.pause(45_000)
+  expect(retried, 'fails')
+})
+
+for (const [way, attribute] of [
+  ['leased', '+message.type=NORMAL'],
+  ['pulled', '+cleanup.policy=COMPACTION']
+] as const)
+  for (const obstacle of ['its retry topic is read-only', 'its properties are at their limit'])
+    scripted(`a ${way} job becomes a dead letter although ${obstacle}`, async world => {
+      const { mq } = world
+      await world.updateTopic('Jobs', 1, '-a', attribute)
+      const startsMs: number[] = []
+      await mq.consume('Jobs', { group: 'jobs', retries: 2, backoff: 3_000 }, () => {
+        startsMs.push(world.nowMs)
+        fail()
+      })
+      const isLarge = obstacle.includes('properties')
+      if (!isLarge) await world.updateTopic('%RETRY%jobs', 1, '-p', '4')
+      await mq.send('Jobs', 'job', {
+        keys: 'k',
+        properties: { a: 'x'.repeat(isLarge ? 32_650 : 1) }
+      })
+      await world.pause(20_000)
+      expect(startsMs.length, '3')
+      check(startsMs[1]! - startsMs[0]! >= 3_000, 'the retry did not wait')
+      expect(await deadLettersOf(world, 'jobs'), `job: ${isLarge ? null : 'no bank'}`)
+    })
+
+scripted('a job does not run beyond its retries while its dead letter is rejected', async world => {
+  const { mq } = world
+  await world.updateTopic('Jobs', 1)
+  const permit = (permission: number) =>
+    world.mqadmin('updateBrokerConfig', '-c', CLUSTER, '-k', 'brokerPermission', '-v', permission)
+  let calls = 0
+  await mq.consume('Jobs', { group: 'jobs', retries: 0 }, async () => {
+    calls += 1
+    await permit(4)
+    throw new DeadLetter('no bank')
+  })
+  await mq.send('Jobs', 'job')
+  await world.pause(15_000)
+  await permit(6)
+  await world.pause(10_000)
+  expect(calls, '1')
+  expect(await deadLettersOf(world, 'jobs'), 'job: no bank')
+})
+
+scripted(
+  "a compacted topic's failed value outlives retention while its group is away",
+  async world => {
+    const { mq, cluster } = world
+    await world.updateTopic('Prices', 1, '-a', '+cleanup.policy=COMPACTION')
+    await world.updateTopic('Filler', 1)
+    const first = await mq.consume('Prices', { group: 'prices', backoff: 2_000 }, fail)
+    await mq.send('Prices', 'tea', { keys: 'tea' })
+    await world.pause(1_000)
+    await first.close()
+    await world.pause(2_000)
+    const { store } = await cluster.leader()
+    const { endPosition } = store.lookups
+    for (let n = 0; n < 4; n++) await mq.send('Filler', 'x'.repeat(SEGMENT_BYTES / 3))
+    cluster.jump(48 * HOUR_MS)
+    await world.pause(6_000)
+    while (store.runtime().logStartPosition < endPosition) {
+      await world.mqadmin('deleteExpiredCommitLog', '-c', CLUSTER)
+      await world.pause(1_000)
+    }
+    const ran: unknown[] = []
+    await mq.consume('Prices', { group: 'prices' }, (value, { attempt }) =>
+      ran.push([value, attempt])
+    )
+    await world.pause(2_000)
+    expect(ran, 'tea,2')
+  }
+)
+
+for (const [way, attribute, options, runs] of [
+  ['leased', '+message.type=NORMAL', {}, 0],
+  ['by key', '+order.by=KEY', {}, 1],
+  ['by queue', '+message.type=NORMAL', { orderly: true }, 1]
+] as const)
+  scripted(`an abort outlives its worker and its leader: ${way}`, async world => {
+    const { mq, cluster } = world
+    await world.updateTopic('Jobs', 1, '-a', attribute)
+    const [worker, machine] = await workerOf(world)
+    await worker.consume('Jobs', { group: 'jobs', ...options }, hang)
+    const { messageId } = await mq.send('Jobs', 'job', { shardingKey: 'k' })
+    await world.pause(1_000)
+    machine.powerLoss()
+    const abort = mq.abort('Jobs', 'jobs', messageId, { reason: 'too late' })
+    expect(await abort.catch(error => error.code), 'TIMEOUT')
+    await world.pause(3_000)
+    await cluster.restartLeader('kill')
+    cluster.jump(64_000)
+    let calls = 0
+    await mq.consume('Jobs', { group: 'jobs', ...options }, () => {
+      calls += 1
+      return hang()
+    })
+    await world.pause(15_000)
+    expect(await deadLettersOf(world, 'jobs'), 'job: aborted: too late')
+    expect(calls, String(runs))
+    // The record has ended with the job.
+    for await (const letter of mq.deadLetters('Jobs', 'jobs')) await letter.resend()
+    await world.pause(3_000)
+    expect([calls, (await mq.counts('Jobs', 'jobs')).running], `${runs + 1},1`)
+  })
+
+scripted('a job whose worker has just died can be aborted', async world => {
+  const { mq } = world
+  await world.updateTopic('Jobs', 1)
+  const [worker, machine] = await workerOf(world)
+  await worker.consume('Jobs', { group: 'jobs' }, hang)
+  const { messageId } = await mq.send('Jobs', 'job')
+  await world.pause(500)
+  machine.kill()
+  await mq.consume('Jobs', { group: 'jobs' }, () => {})
+  expect(await mq.abort('Jobs', 'jobs', messageId).catch(error => error.code), 'TIMEOUT')
+  await world.pause(6_000)
+  expect(await deadLettersOf(world, 'jobs'), 'job: aborted')
+})
+
+for (const hasTwoGroups of [false, true])
+  t.test(`no value before a cancelled one runs last, two groups: ${hasTwoGroups}`, async t => {
+    const script = async (world: World): Promise<void> => {
+      const { mq } = world
+      await world.updateTopic('Drafts', 2)
+      const ran: unknown[] = []
+      await mq.consume('Drafts', { group: 'drafts', orderly: true }, value =>
+        value === 'backlog' ? world.pause(5_000) : ran.push(value)
+      )
+      const options = { shardingKey: 'k2', deduplicationKey: 'k2' }
+      await mq.send('Drafts', 'backlog', { shardingKey: 'k2' })
+      const first = await mq.send('Drafts', 1, { ...options, debounceMs: 0 })
+      const { messageId } = await mq.send('Drafts', 2, { ...options, debounceMs: 60_000 })
+      await mq.cancel('Drafts', { messageId })
+      await world.updateTopic('Drafts', hasTwoGroups ? 3 : 4)
+      // It refreshes the route.
+      await mq.cancel('Drafts', { key: 'none' })
+      const { queue } = await mq.send('Drafts', 'probe', { shardingKey: 'k2', delayMs: HOUR_MS })
+      check(JSON.stringify(queue) !== JSON.stringify(first.queue), 'the key has not moved')
+      await mq.consume('Drafts', { group: 'drafts', orderly: true }, value => ran.push(value))
+      await mq.send('Drafts', 3, { ...options, debounceMs: 0 })
+      await world.pause(12_000)
+      expect(ran, hasTwoGroups ? '3' : '1,3')
+    }
+    t.equal(await violationOf(script, { hasTwoGroups }), null)
+  })

@@ -1,0 +1,38 @@
+/** Helpers for tests that script single faults on the model's cluster. */
+import { type Client, connect } from '../../../src/client/index.ts'
+import type { Machine } from '../sim/machine.ts'
+import { type Layout, NAME_SERVER } from './cluster.ts'
+import { run } from './run.ts'
+import type { World } from './world.ts'
+
+export const EMPTY = {
+  timing: 1,
+  members: 1,
+  hasTwoGroups: false,
+  hasQuota: false,
+  kinds: [],
+  steps: []
+}
+
+/** Resolves to the first failed check of a script, or to null. */
+export async function violationOf(
+  script: (world: World) => Promise<void>,
+  layout: Partial<Layout> = {}
+): Promise<string | null> {
+  return (await run({ ...EMPTY, ...layout }, script)).violation
+}
+
+/** Resolves to a client on a machine of its own. */
+export async function workerOf({ cluster }: World, host = 33): Promise<[Client, Machine]> {
+  const machine = cluster.addMachine(`worker${host}`, host)
+  const logger = cluster.log.of('worker', () => false)
+  return [await connect(NAME_SERVER, { platform: cluster.respawn(machine), logger }), machine]
+}
+
+/** Resolves to the value and the reason of each dead letter. */
+export async function deadLettersOf({ mq }: World, group: string): Promise<string[]> {
+  const found: string[] = []
+  for await (const { message, reason } of mq.deadLetters(group))
+    found.push(`${message.json()}: ${reason}`)
+  return found
+}
