@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Runs scenarios with RocketMQ's official clients against a dedicated cluster, and prints TAP:
-#   scripts/test/interop.sh --own       ours, with the Java client: test/programs/interop/java; needs a JDK and Maven.
-#                                       With ROCKETMQ_VERSION=5.5.0 in the environment: that client
-#   scripts/test/interop.sh --acl       the same with access control: all clients sign their requests
+#   scripts/test/interop.sh [--group G] [--client java-VERSION|go|all] [OPTION ...]
+#                                       the Java and Go remoting clients: test/programs/interop/remoting; needs a JDK and Maven, or Go
+#   scripts/test/interop.sh --acl [...] the same with access control: all Java clients sign their requests
 #   scripts/test/interop.sh --access    JMS, MQTT, gRPC and remoting clients of two teams, with TLS: test/programs/interop/access; a minute
 #   scripts/test/interop.sh --pop       POP with RocketMQ's 5.3.3 client, and RocketMQ's own proxy with a gRPC client behind it:
 #                                       test/programs/interop/pop; needs a JDK and Maven, takes three minutes
@@ -30,9 +30,6 @@
 #                                       a recreated topic: test/programs/interop/readers; needs Maven, Git and a JDK 8 in JAVA8_HOME, or Cargo
 #   scripts/test/interop.sh --suite 4.9.7|5.3.3 [CLASS ...]
 #                                       RocketMQ's own integration tests: test/programs/interop/suite; needs a JDK and Maven, takes ten minutes
-#   scripts/test/interop.sh [--group G] [--client java-4.9.8|java-5.3.3|go|all] [more options of the kit]
-#                                       the interop kit, which stands outside of this repository: INTEROP_KIT names its
-#                                       folder, else ../shared/interop is taken; needs a JDK and Maven, or Go
 #   scripts/test/interop.sh --examples 4.9.8|5.3.3|go [NAME]
 #                                       RocketMQ's own example programs, unmodified: test/programs/interop/examples. Port 9876 is in
 #                                       their sources: a network of its own is made for them where that is allowed (root, on
@@ -54,8 +51,7 @@ if [ "${1:-}" = --restart ]; then
   esac
   export RESTART_GATEWAY="'$PWD/scripts/fast-try.sh' restart $gateway >&2"
 fi
-kit="${INTEROP_KIT:-../shared/interop}"
-if [[ "${1:-}" =~ ^--(own|acl|access|pop|jms|hivemq|lite|streams|suite)$ ]]; then
+if [[ "${1:-}" =~ ^--(acl|access|pop|jms|hivemq|lite|streams|suite)$ ]]; then
   if ! command -v java >/dev/null 2>&1 || ! command -v mvn >/dev/null 2>&1; then
     echo "The Java scenarios need java and mvn on the PATH." >&2
     exit 2
@@ -75,9 +71,6 @@ elif [ "${1:-}" = --examples ]; then
     EXAMPLES_APART=1 exec unshare --net "$0" "$@"
   fi
   if [ -n "${EXAMPLES_APART:-}" ]; then ip link set lo up; fi
-elif [ "${1:-}" != --grpc ] && [ ! -x "$kit/run" ]; then
-  echo "No interop kit in $kit: set INTEROP_KIT to the folder that holds its \"run\"." >&2
-  exit 2
 fi
 export PORT_OFFSET="${PORT_OFFSET:-20500}"
 if [ "${1:-}" = --access ]; then
@@ -90,18 +83,13 @@ try="scripts/fast-try.sh"
 trap '$try clean >/dev/null; rm -rf "${paho_cloned:-}"' EXIT
 $try clean >/dev/null
 $try start >&2
-if [ "${1:-}" = --own ]; then
-  test/programs/interop/java/run.sh "$namesrv"
-  exit
-fi
 if [ "${1:-}" = --acl ]; then
   for port in 30911 30921 30931; do
     bin/mqadmin updateBrokerConfig -n "$namesrv" -b "127.0.0.1:$((port + PORT_OFFSET))" -k aclEnable -v true >&2
   done
   $try restart >&2
   # The sample account in conf/plain_acl.yml that has all permissions.
-  test/programs/interop/java/run.sh "$namesrv" rocketmq2 12345678
-  exit
+  set -- --access-key rocketmq2 --secret-key 12345678 --group acl,basic,consume,delay "${@:2}"
 fi
 proxy_port="$((8081 + PORT_OFFSET))"
 if [ "${1:-}" = --pop ]; then
@@ -157,7 +145,7 @@ if [ "${1:-}" = --examples ]; then
   exit
 fi
 here="$PWD"
-"$kit/run" --namesrv "$namesrv" \
+test/programs/interop/remoting/run.sh --namesrv "$namesrv" \
   --kill-leader "'$here/$try' kill \"\$BROKER_ADDR\"" \
   --restore "'$here/$try' start \"\$BROKER_ADDR\"" \
   --restart "'$here/$try' restart \"\$BROKER_ADDR\"" \

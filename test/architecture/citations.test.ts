@@ -18,7 +18,7 @@ const FOLDERS = [
 ]
 const SOURCE = /\.(?:ts|mjs|sh|md|conf)$/
 /** Installed packages and recorded bytes are other people's words. */
-const FOREIGN = /(?:^|\/)(?:node_modules|target|vectors|kit|docs\/site)\//
+const FOREIGN = /(?:^|\/)(?:node_modules|target|vectors|docs\/site)\//
 
 const files = [
   ...readdirSync('.').filter(name => name.endsWith('.md')),

@@ -1,0 +1,91 @@
+package ledgermq.interop;
+
+import java.util.List;
+import java.util.Set;
+
+/** All scenarios, by group. */
+public final class Catalog {
+    /** Groups that "all" leaves out: they need options, a server of RocketMQ 5, or check more than RocketMQ guarantees. */
+    static final Set<String> OPTIONAL = Set.of("acl", "timer", "failover", "guarantees");
+
+    private Catalog() { }
+
+    static List<Scenario> all() {
+        return List.of(
+            new ledgermq.interop.basic.AutoCreatedTopic(),
+            new ledgermq.interop.basic.BodySizes(),
+            new ledgermq.interop.basic.IllegalTopicRejected(),
+            new ledgermq.interop.basic.LitePullAssign(),
+            new ledgermq.interop.basic.LitePullSubscribe(),
+            new ledgermq.interop.basic.ProducerCreatesTopic(),
+            new ledgermq.interop.basic.PublishQueues(),
+            new ledgermq.interop.basic.PushConcurrent(),
+            new ledgermq.interop.basic.QueueIdOutOfRange(),
+            new ledgermq.interop.basic.QueueSelector(),
+            new ledgermq.interop.basic.SendAsync(),
+            new ledgermq.interop.basic.SendBatch(),
+            new ledgermq.interop.basic.SendOneway(),
+            new ledgermq.interop.basic.SendResultFields(),
+            new ledgermq.interop.basic.SendSync(),
+            new ledgermq.interop.basic.TooLargeRejected(),
+            new ledgermq.interop.basic.TooManyPropertiesRejected(),
+            new ledgermq.interop.basic.TopicPermissions(),
+            new ledgermq.interop.basic.TopicUpdated(),
+            new ledgermq.interop.consume.Broadcasting(),
+            new ledgermq.interop.consume.DeadLetter(),
+            new ledgermq.interop.consume.FromFirst(),
+            new ledgermq.interop.consume.FromLast(),
+            new ledgermq.interop.consume.FromTimestamp(),
+            new ledgermq.interop.consume.LargePullBatch(),
+            new ledgermq.interop.consume.LongPolling(),
+            new ledgermq.interop.consume.OffsetsPersist(),
+            new ledgermq.interop.consume.Orderly(),
+            new ledgermq.interop.consume.OrderlySuspend(),
+            new ledgermq.interop.consume.PullStatuses(),
+            new ledgermq.interop.consume.Rebalance(),
+            new ledgermq.interop.consume.RetryLater(),
+            new ledgermq.interop.consume.SqlErrorRejected(),
+            new ledgermq.interop.consume.SqlFilter(),
+            new ledgermq.interop.consume.StartedTwice(),
+            new ledgermq.interop.consume.TagFilter(),
+            new ledgermq.interop.consume.TwoTopics(),
+            new ledgermq.interop.delay.LevelTooHigh(),
+            new ledgermq.interop.delay.Levels(),
+            new ledgermq.interop.delay.TagsAndKeys(),
+            new ledgermq.interop.transaction.CheckBackCommit(),
+            new ledgermq.interop.transaction.CheckBackRollback(),
+            new ledgermq.interop.transaction.Commit(),
+            new ledgermq.interop.transaction.HalfInvisible(),
+            new ledgermq.interop.transaction.Rollback(),
+            new ledgermq.interop.request.Reply(),
+            new ledgermq.interop.request.ReplyAsync(),
+            new ledgermq.interop.request.Timeout(),
+            new ledgermq.interop.admin.BrokerConfig(),
+            new ledgermq.interop.admin.ClusterInfo(),
+            new ledgermq.interop.admin.ConsumerConnection(),
+            new ledgermq.interop.admin.ConsumerProgress(),
+            new ledgermq.interop.admin.ConsumerRunningInfo(),
+            new ledgermq.interop.admin.Housekeeping(),
+            new ledgermq.interop.admin.KvConfig(),
+            new ledgermq.interop.admin.NameServer(),
+            new ledgermq.interop.admin.Offsets(),
+            new ledgermq.interop.admin.ProducerConnection(),
+            new ledgermq.interop.admin.QueryConsumeQueue(),
+            new ledgermq.interop.admin.QueryMessage(),
+            new ledgermq.interop.admin.ResetOffsetOffline(),
+            new ledgermq.interop.admin.ResetOffsetOnline(),
+            new ledgermq.interop.admin.RuntimeStats(),
+            new ledgermq.interop.admin.StatsData(),
+            new ledgermq.interop.admin.SubscriptionGroups(),
+            new ledgermq.interop.admin.TopicLifecycle(),
+            new ledgermq.interop.admin.UpdateConsumeOffset(),
+            new ledgermq.interop.admin.WritePermission(),
+            new ledgermq.interop.trace.SendAndConsume(),
+            new ledgermq.interop.acl.BadSignatureRejected(),
+            new ledgermq.interop.timer.TimerDelay(),
+            new ledgermq.interop.failover.KillLeader(),
+            new ledgermq.interop.failover.KillLeaderQuickRoute(),
+            new ledgermq.interop.guarantees.OffsetsExactAcrossFailover(),
+            new ledgermq.interop.guarantees.RollingRestart());
+    }
+}
