@@ -2,6 +2,7 @@
 import t from 'tap'
 import { type ClientEvents, connect, PushConsumer } from '../../src/client/index.ts'
 import { eventually, platform } from '../broker/helpers.ts'
+import { NO_ITEMS } from '../helpers/patterns.ts'
 import { Collector, startCluster, until } from './cluster.ts'
 
 t.test('a client reports the lost broker and the new leader, but no error', async t => {
@@ -30,7 +31,7 @@ t.test('a client reports the lost broker and the new leader, but no error', asyn
   await mq.consume('Watched', { group: 'watching', orderly: true }, () => {})
   await mq.send('Watched', 1)
   await until(() => rebalanced.items.some(({ added }) => added[0]?.topic === 'Watched'))
-  t.match(rebalanced.items[0], { group: 'watching', removed: [] })
+  t.match(rebalanced.items[0], { group: 'watching', removed: NO_ITEMS })
   stop()
   // A stall may have changed the leader.
   await until(() => cluster.brokers.every(({ address }) => connected.items.includes(address)))

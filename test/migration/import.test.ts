@@ -94,9 +94,10 @@ t.test('a master of 5.3.3: timers, pops, deleted topics', async t => {
     held.filter(body => !ahead.includes(body)),
     []
   )
+  const before = await allBodies(store, 'Again')
   await store.stop()
   const again = await open(t, directory)
-  t.strictSame(await allBodies(again, 'Again'), await allBodies(again, 'Again'))
+  t.strictSame(await allBodies(again, 'Again'), before)
   t.equal((await send(again, message('Plain', 1, 'next'))).queueOffset, 150)
 })
 

@@ -416,10 +416,9 @@ t.test('registrations read in all their forms', async t => {
     true
   )
   t.strictSame([...read4.topicConfigSerializeWrapper.topicConfigTable.keys()], ['T', 'M'])
-  t.match(read4.topicConfigSerializeWrapper.topicConfigTable.get('T'), {
-    readQueueNums: 4,
-    attributes: new Map()
-  })
+  const topic4 = read4.topicConfigSerializeWrapper.topicConfigTable.get('T')
+  t.equal(topic4?.readQueueNums, 4)
+  t.strictSame(topic4?.attributes, new Map())
   const old = TopicConfigSerializeWrapper.encode(body.topicConfigSerializeWrapper)
   t.strictSame(
     decodeRegisterBrokerBody(old, 30, false).topicConfigSerializeWrapper,

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { decodeStoredMessage } from '../../src/protocol/index.ts'
 import type { MessageFilter, WritableStore } from '../../src/store/index.ts'
+import { NO_ITEMS } from '../helpers/patterns.ts'
 import { bodies, message, openLeader, pull, Waiter } from './helpers.ts'
 
 /** Accepts messages with certain bodies; each evaluation costs `cost`. */
@@ -52,7 +53,7 @@ t.test('only matches are returned, and the next offset follows the scanned range
   t.match(await pull(store, { filter: new BodyFilter(() => false), offset: 3 }), {
     status: 'NO_MATCHED_MESSAGE',
     nextBeginOffset: 12,
-    chunks: []
+    chunks: NO_ITEMS
   })
   t.match(await pull(store, { filter: new BodyFilter(even), offset: 12 }), {
     status: 'OFFSET_OVERFLOW_ONE',

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { javaHash } from '../../src/protocol/index.ts'
 import type { WritableStore } from '../../src/store/index.ts'
+import { NO_ITEMS } from '../helpers/patterns.ts'
 import { bodies, message, messagesOf, openFake, openLeader, pull, send, Waiter } from './helpers.ts'
 
 async function fill(
@@ -49,7 +50,7 @@ t.test('a pull returns the same status and next offset as RocketMQ', async t => 
   t.match(await pull(store, { offset: 10, tagHashes: new Set([1]) }), {
     status: 'NO_MATCHED_MESSAGE',
     nextBeginOffset: 20,
-    chunks: []
+    chunks: NO_ITEMS
   })
   for (const boundary of ['lower', 'upper'] as const)
     t.equal(

@@ -6,6 +6,7 @@ import {
   RequestCode,
   ResponseCode
 } from '../../../src/protocol/index.ts'
+import { NO_ITEMS } from '../../helpers/patterns.ts'
 import {
   halt,
   newDirectory,
@@ -85,7 +86,7 @@ t.test('the state of the group, as the tools of RocketMQ 5 ask for it', async t 
       () => haStatus(slaves[0]!),
       ({ haClientRuntimeInfo: own }) => own.maxOffset === end && own.lastReadTimestamp >= beganMs
     )
-    t.match(info, { master: false, haConnectionInfo: [] })
+    t.match(info, { master: false, haConnectionInfo: NO_ITEMS })
     const { masterAddr, maxOffset, lastReadTimestamp } = info.haClientRuntimeInfo
     t.equal(masterAddr, leader.address)
     t.equal(maxOffset, end)
@@ -153,7 +154,7 @@ t.test('epochs of earlier starts are read from the disk', async t => {
       epochList.map(({ startOffset }) => startOffset),
       [0, ...ends]
     )
-    t.match(await haStatus(client), { master: true, haConnectionInfo: [] })
+    t.match(await haStatus(client), { master: true, haConnectionInfo: NO_ITEMS })
     ends.push(maxOffset)
     await halt(broker)
   }

@@ -5,6 +5,7 @@ import { reportKeys } from '../../../src/broker/config/index.ts'
 import { configKeys, LiveConfig } from '../../../src/broker/index.ts'
 import { createRealPlatform, type LogFields, type Logger } from '../../../src/platform/index.ts'
 import { ConfigError, parsePropertiesFile } from '../../../src/protocol/index.ts'
+import { NO_ITEMS } from '../../helpers/patterns.ts'
 
 const platform = createRealPlatform()
 const base: [string, string][] = [['storePathRootDir', '/data/store']]
@@ -292,10 +293,10 @@ t.test('irrelevant keys are logged in one line, unsupported ones with a reason',
     ['enableRocksDBLog', 'false']
   ])
   t.match(changed, {
-    applied: [],
-    atNextStart: [],
+    applied: NO_ITEMS,
+    atNextStart: NO_ITEMS,
     withoutEffect: ['lockInStrictMode', 'coldDataFlowControlEnable'],
-    unknown: []
+    unknown: NO_ITEMS
   })
 })
 

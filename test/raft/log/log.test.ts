@@ -16,6 +16,7 @@ import {
 import { UNIT_BYTES } from '../../../src/raft/log/indexFile.ts'
 import { HARD_STATE_NAME } from '../../../src/raft/log/metadata/hardState.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
+import { NO_ITEMS } from '../../helpers/patterns.ts'
 import { DATA, DIRECTORY, flip, INDEX, Process, readAll, SEGMENT_BYTES } from './harness.ts'
 
 t.test('positions follow from end, size and segment size alone', async t => {
@@ -534,7 +535,7 @@ t.test('a watermark that is saved while the log is cut does not count what is cu
   t.equal(a.log.hardState.watermark, 4)
   disk.kill()
   const b = await Process.start(disk)
-  t.match(b.log, { lastIndex: 4, recovery: { recovering: null, faults: [] } })
+  t.match(b.log, { lastIndex: 4, recovery: { recovering: null, faults: NO_ITEMS } })
   await b.stop()
 })
 
@@ -693,7 +694,7 @@ t.test('whole segments are trimmed, and one is kept to be used again', async t =
   disk.kill()
   const b = await Process.start(disk)
   t.match(b.log, { firstIndex, startPosition: firstPosition, lastIndex: 100 })
-  t.match(b.log.recovery, { recovering: null, faults: [] })
+  t.match(b.log.recovery, { recovering: null, faults: NO_ITEMS })
   t.equal((await readAll(b)).length, 101 - firstIndex)
   for (let i = 0; i < 30; i++) b.append(600)
   await b.written()

@@ -14,6 +14,7 @@ import {
   type RaftLog,
   sealEntry
 } from '../../../src/raft/log/index.ts'
+import { NO_ITEMS } from '../../helpers/patterns.ts'
 
 const SEGMENT_BYTES = 1024 * 1024
 const { clock, disk, random } = createRealPlatform()
@@ -97,7 +98,13 @@ for (const mode of ['sync', 'async'] as const) {
     await log.close({ orderly: true })
 
     const again = await openLog(options(directory, mode))
-    t.match(again.recovery, { fresh: false, faults: [], recovering: null, cutFrom: 0, commit: 250 })
+    t.match(again.recovery, {
+      fresh: false,
+      faults: NO_ITEMS,
+      recovering: null,
+      cutFrom: 0,
+      commit: 250
+    })
     t.match(again, {
       firstIndex: third.firstIndex,
       startPosition: third.firstPosition,

@@ -13,6 +13,7 @@ import { ACKNOWLEDGED_NAME } from '../../../src/raft/log/metadata/acknowledgedMa
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
 import { sized } from '../../helpers/needs.ts'
+import { NO_ITEMS } from '../../helpers/patterns.ts'
 import {
   DATA,
   DIRECTORY,
@@ -114,7 +115,7 @@ for (const [part, byte] of [
       const b = await Process.start(disk)
       t.match(b.log, { lastIndex: ENTRIES - 1, endPosition: made[ENTRIES - 2]!.position + 564 })
       const recovering = /ends at entry 39, and 40 may have been acknowledged/
-      t.match(b.log.recovery, { powerLoss: false, recovering, faults: [], cutFrom: ENTRIES })
+      t.match(b.log.recovery, { powerLoss: false, recovering, faults: NO_ITEMS, cutFrom: ENTRIES })
       t.equal(b.log.hardState.bootId, '', 'the next start is as careful')
       t.ok(isClearBehind(disk, b.log.endPosition))
       await same(t, b, made)
@@ -144,7 +145,7 @@ for (const [part, byte] of [
       disk.kill()
       const d = await Process.start(disk)
       t.match(d.log, { lastIndex: ENTRIES + 1 })
-      t.match(d.log.recovery, { faults: [], recovering: null })
+      t.match(d.log.recovery, { faults: NO_ITEMS, recovering: null })
       await same(t, d, [...made, c.log.entryAt(ENTRIES + 1)!])
       await d.stop()
     }
@@ -162,7 +163,7 @@ for (const [part, byte] of [
         powerLoss: true,
         recovering: /torn record/,
         cutFrom: 31,
-        faults: []
+        faults: NO_ITEMS
       })
       disk.kill()
       const c = await Process.start(disk, { bootId: 'boot-2' })
@@ -188,7 +189,7 @@ for (const [part, byte] of [
           t.match(b.log.recovery, { recovering: null, faults: [{ index: 31, term: 3 }] })
           await repairAll(b, made)
         } else {
-          t.match(b.log.recovery, { recovering: /page cache/, cutFrom: 31, faults: [] })
+          t.match(b.log.recovery, { recovering: /page cache/, cutFrom: 31, faults: NO_ITEMS })
           t.equal(b.log.lastIndex, 30)
         }
         await same(t, b, made)
@@ -244,7 +245,7 @@ t.test(
     await b.wait(b.log.markIntact())
     disk.kill()
     const c = await Process.start(disk)
-    t.match(c.log.recovery, { faults: [], recovering: null })
+    t.match(c.log.recovery, { faults: NO_ITEMS, recovering: null })
     await same(t, c, made)
     await c.stop()
   }
@@ -275,7 +276,7 @@ t.test('the last files are gone: damage, which is fetched again into new ones', 
       disk.kill()
     }
     const c = await Process.start(disk)
-    t.match(c.log.recovery, { faults: [], recovering: null })
+    t.match(c.log.recovery, { faults: NO_ITEMS, recovering: null })
     t.equal(c.log.lastIndex, ENTRIES + 1)
     await same(t, c, [...made, (await c.wait(c.log.readEntries(ENTRIES + 1, 1)))[0]!])
     await c.stop()
@@ -305,7 +306,7 @@ for (const [part, ofPage] of [
     await notReported(disk, 2)
     disk.overwrite(file, PAGE_BYTES, Buffer.alloc(PAGE_BYTES))
     const b = await Process.start(disk)
-    t.match(b.log.recovery, { powerLoss: false, recovering: null, faults: [], cutFrom: 3 })
+    t.match(b.log.recovery, { powerLoss: false, recovering: null, faults: NO_ITEMS, cutFrom: 3 })
     t.equal(b.log.hardState.bootId, 'boot-1')
     t.ok(isClearBehind(disk, b.log.endPosition))
     await same(t, b, made)
@@ -378,7 +379,7 @@ t.test(
         else disk.delete(path)
         const b = await Process.start(disk)
         const { recovering } = b.log.recovery
-        t.match(b.log.recovery, { faults: [], cutFrom: 0 })
+        t.match(b.log.recovery, { faults: NO_ITEMS, cutFrom: 0 })
         if (orderly) t.equal(recovering, null, harm)
         else t.match(recovering, /is damaged or missing/, harm)
         await same(t, b, made)
@@ -403,7 +404,7 @@ t.test(
     }
     const b = await Process.start(disk)
     t.equal(b.log.lastIndex, ENTRIES - 2)
-    t.match(b.log.recovery, { recovering: null, faults: [], cutFrom: ENTRIES - 1 })
+    t.match(b.log.recovery, { recovering: null, faults: NO_ITEMS, cutFrom: ENTRIES - 1 })
     t.ok(isClearBehind(disk, b.log.endPosition))
     await same(t, b, made)
     await b.stop()
@@ -416,7 +417,7 @@ t.test('a last entry without any identity is dropped, and the node is recovering
   flip(disk, made[ENTRIES - 1]!, 5)
   const b = await Process.start(disk)
   t.equal(b.log.lastIndex, ENTRIES - 1)
-  t.match(b.log.recovery, { faults: [], cutFrom: ENTRIES })
+  t.match(b.log.recovery, { faults: NO_ITEMS, cutFrom: ENTRIES })
   t.type(b.log.recovery.recovering, 'string')
   await same(t, b, made)
   await b.stop()
@@ -459,7 +460,7 @@ t.test(
     before.disk.kill()
     const c = await Process.start(before.disk)
     t.match(c.log, { lastIndex: 10, lastTerm: 4 })
-    t.match(c.log.recovery, { faults: [], recovering: null })
+    t.match(c.log.recovery, { faults: NO_ITEMS, recovering: null })
     await c.stop()
 
     const stopped = { uncut: 0, recovering: 0 }
@@ -494,7 +495,7 @@ t.test('the index is rebuilt when it is missing, cut short or damaged', async t 
     if (harm === 'short') disk.shorten(file, 700)
     if (harm === 'flips') for (let at = 40; at < before.length; at += 97) disk.corrupt(file, at)
     const b = await Process.start(disk)
-    t.match(b.log.recovery, { faults: [], recovering: null, cutFrom: 0 }, harm)
+    t.match(b.log.recovery, { faults: NO_ITEMS, recovering: null, cutFrom: 0 }, harm)
     t.same(
       b.log.index.terms.starts.map(({ term, firstIndex }) => [term, firstIndex]),
       [
@@ -532,7 +533,7 @@ t.test('a truncated or missing segment is damage, and is restored from the peers
     await same(t, b, made)
     await b.stop()
     const c = await Process.start(disk)
-    t.match(c.log.recovery, { faults: [], recovering: null })
+    t.match(c.log.recovery, { faults: NO_ITEMS, recovering: null })
     await same(t, c, made)
     await c.stop()
   }
@@ -662,7 +663,7 @@ t.test(
   async t => {
     const { disk } = await dead({ flushMode: 'async' })
     const b = await Process.start(disk, { bootId: 'boot-2', flushMode: 'sync' })
-    t.match(b.log.recovery, { powerLoss: true, recovering: /page cache/, faults: [] })
+    t.match(b.log.recovery, { powerLoss: true, recovering: /page cache/, faults: NO_ITEMS })
     await b.wait(b.log.markIntact())
     disk.kill()
     const c = await Process.start(disk, { bootId: 'boot-3', flushMode: 'sync' })

@@ -2,6 +2,7 @@
 import t from 'tap'
 import type { Entry } from '../../../src/raft/log/index.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
+import { NO_ITEMS } from '../../helpers/patterns.ts'
 import { DATA, isClearBehind, location, notReported, Process } from './harness.ts'
 
 /** Space for many old entries after the new ones. */
@@ -49,7 +50,7 @@ t.test('a trimmed segment is reused as is, and none of its old entries reappears
     const b = await Process.start(disk, { segmentBytes: ROUND_BYTES, bootId })
     t.match(b.log, {
       lastIndex: made.length,
-      recovery: { recovering: null, faults: [], cutFrom: 0 }
+      recovery: { recovering: null, faults: NO_ITEMS, cutFrom: 0 }
     })
     t.ok(isClearBehind(disk, b.log.endPosition, ROUND_BYTES))
     await b.stop()
