@@ -1,0 +1,9 @@
+// tier: fast
+import { readdirSync, readFileSync } from 'node:fs'
+import t from 'tap'
+
+t.test('the index of findings/README.md lists each finding once', async t => {
+  const links = readFileSync('findings/README.md', 'utf8').matchAll(/^- \[.+\]\((.+\.sh)\)/gm)
+  const scripts = readdirSync('findings').filter(name => name.endsWith('.sh'))
+  t.strictSame([...links].map(([, name]) => name).sort(), scripts.sort())
+})
