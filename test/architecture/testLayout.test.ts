@@ -1,11 +1,12 @@
 // tier: fast
 /** Keeps the layout of `test`, and the declarations of its files. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import t from 'tap'
 import { declarationOf, testFiles } from '../runner/declarations.ts'
 
 /** Folders of `test` that mirror nothing. */
 const OTHER_FOLDERS = ['architecture', 'helpers', 'programs', 'runner', 'vectors']
+const CONTRIBUTING_BYTES_MAX = 6000
 
 t.test('a folder of tests mirrors a module or a folder of the repository', async t => {
   const mirrors = (name: string): boolean => existsSync(`src/${name}`) || existsSync(name)
@@ -21,6 +22,13 @@ t.test('every test file declares its tier, and the programs that its tests need'
     return used.filter(name => !needs.includes(name)).map(name => `${path}: ${name}`)
   })
   t.strictSame(undeclared, [])
+})
+
+t.test('CONTRIBUTING.md stays short enough to be read', async t => {
+  t.ok(
+    statSync('CONTRIBUTING.md').size <= CONTRIBUTING_BYTES_MAX,
+    'details belong in docs/internals'
+  )
 })
 
 t.test('a declaration has a known tier, and a reason if that is thorough', async t => {
