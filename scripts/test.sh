@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs, checks types, builds, and runs the tests that need only Node.js. The last line counts them.
+# Installs, checks types, builds, and runs the tests that need only Node.js. The last line counts their cases.
 #   --all   also format and lint, and tests with other programs, such as Chromium, where installed
 #   --fast  only the files whose first line is "// tier: fast"
 # If TAP_REPORTS is set, the reports are kept in that folder.

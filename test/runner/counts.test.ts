@@ -16,7 +16,7 @@ function count(t: Test, ...reports: string[]): Promise<Ended> {
   return runProgram(t, process.execPath, [join(root, 'build/test/runner/countTests.js'), ...files])
 }
 
-t.test("tap's own sum counts, with files that ended early", async t => {
+t.test('a test counts once, also if it ended early', async t => {
   const report = `TAP version 14
 1..2
 # Subtest: a.test.js
@@ -31,7 +31,7 @@ not ok 2 - b.test.js
 `
   const { status, stdout } = await count(t, report)
   t.match(stdout, /^ {4}not ok 2 - two\nnot ok 1 - a.test.js\nnot ok 2 - b.test.js\n/)
-  t.match(stdout, /\n# tests 3, pass 1, fail 2\n1 passed, 2 failed\n$/)
+  t.match(stdout, /\n# tests 2, pass 0, fail 2\n0 passed, 2 failed\n$/)
   t.equal(status, 1)
 })
 
@@ -58,15 +58,15 @@ t.test('several reports are summed; skipped tests do not count', async t => {
     t,
     'ok 1 - format and lint\n',
     'ok 1 - a # 0.9s\nok 2 - b # SKIP for later\n# not ok is only said here\nok 3\n',
-    '# { total: 5, pass: 4, skip: 1 }\n'
+    '# Subtest: c\n    ok 1\n    ok 2\n    1..2\nok 1 - c\n# { total: 2, pass: 2 }\n'
   )
-  t.equal(stdout, '# tests 7, pass 7, fail 0\n7 passed, 0 failed\n')
+  t.equal(stdout, '# tests 4, pass 4, fail 0\n4 passed, 0 failed\n')
   t.equal(status, 0)
 })
 
 t.test('a failure of any report, and no test at all, is a failure', async t => {
-  const failing = await count(t, 'ok 1 - a\nnot ok 2 - b\n', '# { total: 4, pass: 4 }\n')
-  t.match(failing.stdout, /^not ok 2 - b\n.*\n# tests 6, pass 5, fail 1\n5 passed, 1 failed\n$/s)
+  const failing = await count(t, 'ok 1 - a\nnot ok 2 - b\n', 'ok 1 - c\n')
+  t.match(failing.stdout, /^not ok 2 - b\n.*\n# tests 3, pass 2, fail 1\n2 passed, 1 failed\n$/s)
   t.equal(failing.status, 1)
   const none = await count(t, 'TAP version 14\n')
   t.equal(none.stdout, '# tests 0, pass 0, fail 0\n0 passed, 0 failed\n')

@@ -1,6 +1,6 @@
 /**
  * Measures a group under lasting faults: slow disks, slow links and stalls. Prints the table of
- * docs/operating/failover.md. `npm run limping -- --help` shows the options.
+ * docs/operating/failover.md. `scripts/suite.sh lasting-faults --help` shows the options.
  *
  * Exits with status 1 if a row misses a goal, and with 2 if it cannot run here.
  */
@@ -19,7 +19,7 @@ import { ROWS } from './rows.ts'
 /** Elections in a minute, or in a shorter run. */
 const ELECTIONS_MAX = 3
 
-const options = new Command('limping')
+const options = new Command('lasting-faults')
   .description('Measures a group of real processes under lasting faults (root, Linux, cc).')
   .option('--only <pattern>', 'the rows whose whole names match this regular expression', '.*')
   .option('--list', 'show the rows')
@@ -63,7 +63,7 @@ async function main(): Promise<number> {
   // The rows have no network for downloads.
   if (!isOwn) await resolveClassPath()
   for (const row of rows) await row.install?.()
-  const root = options.directory ?? (await mkdtemp(join(tmpdir(), 'ledgermq-limping-')))
+  const root = options.directory ?? (await mkdtemp(join(tmpdir(), 'ledgermq-lasting-faults-')))
   await mkdir(root, { recursive: true })
   buildTools(root)
   process.setMaxListeners(rows.length + 1)

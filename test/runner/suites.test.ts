@@ -1,0 +1,93 @@
+// tier: default
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import process from 'node:process'
+import t, { type Test } from 'tap'
+import { countCases } from './cases.ts'
+import { runReported } from './runSuite.ts'
+import { type Suite, suitesBySection } from './suites.ts'
+
+const suites = Object.values(suitesBySection()).flat()
+const names = suites.map(({ name }) => name)
+
+/** Runs a suite that is this shell script. Resolves to whether it passed, and its report. */
+async function reported(t: Test, script: string, more: Partial<Suite>): Promise<[boolean, string]> {
+  const folder = t.testdir({ 'suite.sh': script })
+  const suite = { name: 'x', checks: '', after: '', command: `sh '${folder}/suite.sh'`, ...more }
+  const report = join(folder, 'x.tap')
+  // The suite's output is not this test's TAP.
+  const { restore } = t.capture(process.stdout, 'write', () => true)
+  const hasPassed = await runReported(suite, ['a b'], report).finally(restore)
+  return [hasPassed, readFileSync(report, 'utf8')]
+}
+
+const output = { results: 'output' } as const
+const folder = { results: 'folder' } as const
+const CASES: [string, string, Partial<Suite>, boolean, string][] = [
+  ['exits with 0', '[ "$1" = "a b" ]', {}, true, 'ok - x a b\n'],
+  ['exits with 3', 'exit 3', {}, false, 'not ok - x a b\n'],
+  ['lacks a need', '', { needs: ['no-such'] }, false, 'not ok - x a b needs no-such\n'],
+  ['prints a result', 'echo ok 1', output, true, 'ok 1\n'],
+  ['prints a failure', 'echo not ok 1', output, false, 'not ok 1\n'],
+  ['prints nothing', '', output, false, 'not ok - x a b ran no case\n'],
+  ['ends early', 'echo ok 1; exit 2', output, false, 'not ok - x a b ended with 2\nok 1\n'],
+  [
+    'skips a case',
+    'echo ok 1; echo "ok 2 # SKIP"',
+    output,
+    false,
+    'not ok - x a b skipped 1 of its cases\nok 1\nok 2 # SKIP\n'
+  ],
+  ['writes a result', '[ "$2" = --tap ] && echo ok 1 >"$3"', { results: 'file' }, true, 'ok 1\n'],
+  ['writes no file', '', { results: 'file' }, false, 'not ok - x a b ran no case\n'],
+  ['writes reports', 'echo ok 1 >"$TAP_REPORTS/a.tap"', folder, true, ''],
+  ['writes no report', 'exit 1', folder, false, 'not ok - x a b ended with 1\n'],
+  [
+    'writes reports but lacks a need',
+    'echo ok 1 >"$TAP_REPORTS/a.tap"',
+    { ...folder, needs: ['no-such'] },
+    false,
+    'not ok - x a b needs no-such\n'
+  ]
+]
+for (const [what, script, more, hasPassed, report] of CASES)
+  t.test(`a suite that ${what} ${hasPassed ? 'passes' : 'fails'}`, async t => {
+    t.strictSame(await reported(t, script, more), [hasPassed, report])
+  })
+
+t.test('each suite has a unique name, and its programs exist', async t => {
+  t.strictSame(names, [...new Set(names)])
+  const paths = suites.flatMap(({ command }) => command.match(/\S+\.(?:js|sh)\b/g) ?? [command])
+  const sources = paths.map(path => path.replace(/^build\/(.*)js$/, '$1ts'))
+  t.strictSame(
+    sources.filter(path => !existsSync(path)),
+    []
+  )
+})
+
+t.test('CI, package.json and the documents name only suites that exist', async t => {
+  const named = [
+    ...readFileSync('.ci/run', 'utf8').matchAll(/^[^#\n]*\bsuite ([a-z][\w-]*)/gm),
+    ...['package.json', 'CONTRIBUTING.md', 'docs/internals/testing.md'].flatMap(path => [
+      ...readFileSync(path, 'utf8').matchAll(/suite\.sh ([a-z][\w-]*)/g)
+    ])
+  ].map(([, name]) => name!)
+  t.ok(named.includes('thorough') && named.includes('mutants'), 'names were found')
+  t.strictSame(
+    named.filter(name => !names.includes(name)),
+    []
+  )
+})
+
+t.test('a case is an innermost test, or a test that fails by itself', async t => {
+  const counts = (...lines: string[]): number[] => Object.values(countCases(lines.join('\n')))
+  const passes = ['    # Subtest: b', '        ok 1', '        ok 2', '    ok 1 - b']
+  const fails = ['    # Subtest: c', '        not ok 1', '        not ok 2', '    not ok 2 - c']
+  t.strictSame(counts('# Subtest: a', ...passes, ...passes, '    ok 3', 'ok 1 - a'), [2, 0, 0])
+  t.strictSame(counts('# Subtest: a', ...passes, ...fails, 'not ok 1 - a'), [1, 1, 0])
+  t.strictSame(counts('# Subtest: a', ...passes, '    not ok 2', 'not ok 1 - a'), [1, 1, 0])
+  t.strictSame(counts('# Subtest: a', ...passes), [1, 1, 0], 'the process ended in a')
+  t.strictSame(counts('ok 1 - a # SKIP', 'not ok 2 - about \\# SKIP'), [0, 1, 1])
+  const details = ['  ---', '  source: |', '    # Subtest: b', '    not ok 1', '  ...']
+  t.strictSame(counts('not ok 1 - a', ...details, 'ok 2 - b'), [1, 1, 0])
+})
