@@ -66,6 +66,8 @@ export class FakeClock implements Clock {
     const overdue = [...this.#pending].filter(pending => pending.dueMs <= this.#nowMs)
     overdue.sort((a, b) => a.dueMs - b.dueMs || a.order - b.order)
     for (const pending of overdue) {
+      // An earlier callback may have cancelled it.
+      if (!this.#pending.has(pending)) continue
       if (pending.periodMs === null) this.#pending.delete(pending)
       else pending.dueMs = this.#nowMs + pending.periodMs
       pending.callback()

@@ -53,3 +53,17 @@ t.test('the items of many queues leave capacity for topics and groups', async t 
   stats.put('Late', 0, 3, 10)
   t.equal(stats.find('TOPIC_PUT_NUMS', 'Late')?.value, 3)
 })
+
+t.test('the sizes of an idle topic are evicted too, even if samples were skipped', async t => {
+  const clock = new FakeClock()
+  const stats = new BrokerStats(clock, 'C', clock, true)
+  stats.start()
+  stats.put('Idle', 0, 1, 10)
+  for (let hour = 0; hour < 28; hour++) {
+    stats.put('Busy', 0, 1, 10)
+    clock.stall(3_600_000)
+  }
+  t.strictSame([...stats.items('TOPIC_PUT_NUMS').keys()], ['Busy'])
+  t.strictSame([...stats.sizes.keys()], ['Busy'])
+  stats.stop()
+})

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../../platform/index.ts'
 import { SystemTopic, TOOLS_GROUP } from '../../../protocol/index.ts'
 import { Histogram } from './histogram.ts'
-import { SAMPLE_PERIOD_MS, SAMPLES_PER_HOUR, StatItem } from './item.ts'
+import { HOUR_MS, SAMPLE_PERIOD_MS, StatItem } from './item.ts'
 import { RpcLatencies } from './rpcLatencies.ts'
 
 /** Names of RocketMQ's statistics (`BrokerStatsManager`), used by VIEW_BROKER_STATS_DATA (315). */
@@ -141,6 +141,9 @@ export class BrokerStats {
   readonly #timers: Timer[] = []
   #count = 0
   #round = 0
+  /** Monotonic times of the last sample and the last eviction, ms. */
+  #sampledMs: number
+  #evictedMs: number
   #day: number
 
   /** `storeClock` provides the wall clock. `detailed` adds statistics that only metrics show. */
@@ -157,6 +160,8 @@ export class BrokerStats {
     this.#brokerPut = this.item(StatName.BROKER_PUT_NUMS, clusterName)
     this.#brokerGet = this.item(StatName.BROKER_GET_NUMS, clusterName)
     this.#day = this.#localDay()
+    this.#sampledMs = clock.monotonicMs()
+    this.#evictedMs = this.#sampledMs
   }
 
   get clusterName(): string {
@@ -193,9 +198,13 @@ export class BrokerStats {
   sample(): void {
     this.#round++
     const nowMs = this.#storeClock.wallMs()
+    const elapsedMs = this.#clock.monotonicMs() - this.#sampledMs
+    this.#sampledMs += elapsedMs
     for (const items of this.#items.values())
-      for (const item of items.values()) item.sample(this.#round, nowMs)
-    if (this.#round % SAMPLES_PER_HOUR === 0) this.#evictIdle()
+      for (const item of items.values()) item.sample(this.#round, nowMs, elapsedMs)
+    if (this.#sampledMs - this.#evictedMs < HOUR_MS) return
+    this.#evictedMs = this.#sampledMs
+    this.#evictIdle()
   }
 
   /**
@@ -207,6 +216,7 @@ export class BrokerStats {
       for (const [key, item] of items)
         if (item.isIdle && !name.startsWith('BROKER_')) this.#drop(items, key)
     evictIdleQueues(this.#puts)
+    for (const topic of this.sizes.keys()) if (!this.#puts.has(topic)) this.sizes.delete(topic)
     for (const [group, topics] of this.#gets) {
       evictIdleQueues(topics)
       if (topics.size === 0) this.#gets.delete(group)

@@ -1,9 +1,3 @@
-interface Sample {
-  atMs: number
-  value: number
-  times: number
-}
-
 /** Statistics of an item over a time window (RocketMQ `StatsSnapshot`). */
 export interface Span {
   sum: number
@@ -15,8 +9,12 @@ export interface Span {
 
 const noSpan: Span = { sum: 0, tps: 0, avgpt: 0 }
 
+/** Numbers per sample: its time in ms, the value and the count. */
+const FIELDS = 3
+
 class Window {
-  readonly #samples: Sample[] = []
+  /** Oldest first. An object for each sample would need three times the memory. */
+  #samples: number[] = []
   readonly #periodMs: number
   readonly #kept: number
 
@@ -27,19 +25,26 @@ class Window {
 
   sample(atMs: number, value: number, times: number): void {
     // The first sample needs one to compare with. RocketMQ takes a zero one a period earlier.
-    if (this.#samples.length === 0)
-      this.#samples.push({ atMs: atMs - this.#periodMs, value: 0, times: 0 })
-    this.#samples.push({ atMs, value, times })
-    if (this.#samples.length > this.#kept) this.#samples.shift()
+    if (this.#samples.length === 0) this.#samples = [atMs - this.#periodMs, 0, 0]
+    const samples = this.#samples
+    const last = samples.length - FIELDS
+    // Unlike `push`, `concat` allocates no spare capacity.
+    if (samples.length < this.#kept * FIELDS) this.#samples = samples.concat([atMs, value, times])
+    else {
+      for (let at = 0; at < last; at++) samples[at] = samples[at + FIELDS]!
+      samples[last] = atMs
+      samples[last + 1] = value
+      samples[last + 2] = times
+    }
   }
 
   span(): Span {
-    const first = this.#samples[0]
-    const last = this.#samples.at(-1)
-    if (first === undefined || last === undefined || last === first) return noSpan
-    const sum = last.value - first.value
-    const times = last.times - first.times
-    const elapsedMs = last.atMs - first.atMs
+    const samples = this.#samples
+    if (samples.length === 0) return noSpan
+    const growth = (field: number): number => samples.at(field - FIELDS)! - samples[field]!
+    const elapsedMs = growth(0)
+    const sum = growth(1)
+    const times = growth(2)
     return {
       sum,
       tps: elapsedMs > 0 ? (sum * 1_000) / elapsedMs : 0,
@@ -50,7 +55,8 @@ class Window {
 
 export const SAMPLE_PERIOD_MS = 10_000
 const SAMPLES_PER_TEN_MINUTES = 60
-export const SAMPLES_PER_HOUR = 360
+const SAMPLES_PER_HOUR = 360
+export const HOUR_MS = SAMPLE_PERIOD_MS * SAMPLES_PER_HOUR
 const MINUTE_SAMPLES = 7
 const HOUR_SAMPLES = 7
 const DAY_SAMPLES = 25
@@ -61,13 +67,13 @@ export class StatItem {
   times = 0
   readonly #minute = new Window(SAMPLE_PERIOD_MS, MINUTE_SAMPLES)
   readonly #hour = new Window(SAMPLE_PERIOD_MS * SAMPLES_PER_TEN_MINUTES, HOUR_SAMPLES)
-  readonly #day = new Window(SAMPLE_PERIOD_MS * SAMPLES_PER_HOUR, DAY_SAMPLES)
+  readonly #day = new Window(HOUR_MS, DAY_SAMPLES)
   #sampledTimes = 0
-  #idleSamples = 0
+  #idleMs = 0
 
   /** Whether nothing was added for a day, so that all spans are 0. */
   get isIdle(): boolean {
-    return this.#idleSamples > SAMPLES_PER_HOUR * DAY_SAMPLES
+    return this.#idleMs > HOUR_MS * DAY_SAMPLES
   }
 
   add(value: number, times: number): void {
@@ -77,10 +83,10 @@ export class StatItem {
 
   /**
    * Samples the current values. `round` counts from 1: every 60th sample is kept for the hour,
-   * every 360th for the day.
+   * every 360th for the day. `elapsedMs` is the time since the previous round.
    */
-  sample(round: number, nowMs: number): void {
-    this.#idleSamples = this.times === this.#sampledTimes ? this.#idleSamples + 1 : 0
+  sample(round: number, nowMs: number, elapsedMs: number): void {
+    this.#idleMs = this.times === this.#sampledTimes ? this.#idleMs + elapsedMs : 0
     this.#sampledTimes = this.times
     this.#minute.sample(nowMs, this.value, this.times)
     if (round % SAMPLES_PER_TEN_MINUTES === 0) this.#hour.sample(nowMs, this.value, this.times)
