@@ -48,15 +48,12 @@ import { MessageWriter } from './messageWriter.ts'
 import { PendingBatches } from './pendingBatches.ts'
 import { proposeTopicChange, type TopicChangesHost } from './topicChanges.ts'
 import { TopicCursor } from './topicCursor.ts'
+import { TopicCursors } from './topicCursors.ts'
 import type { WriteGate } from './writeGate.ts'
 
 const NO_COMMANDS: readonly Command[] = []
 /** Batch size above which the fixed cost of an entry is negligible. */
 const ENOUGH_BYTES = 64 * 1024
-/**
- * Topics whose next offsets are cached. Beyond that the cache is cleared when nothing is pending.
- */
-const CURSORS_MAX = 20_000
 /**
  * Commands have a limit of their own, so that offsets and admin commands continue while sends are
  * rejected.
@@ -89,7 +86,7 @@ export interface AppenderHost {
 export class Appender implements ProposalSource {
   readonly timeout = new CommitTimeout()
   readonly #host: AppenderHost
-  readonly #cursors = new Map<string, TopicCursor>()
+  readonly #cursors: TopicCursors
   readonly #slab: Slab
   /** Maximum size of the messages and commands of one entry. */
   readonly #appendBytesMax: number
@@ -127,6 +124,7 @@ export class Appender implements ProposalSource {
     this.#slab = new Slab(Math.min(BATCH_BYTES_TARGET, entryBytesMax), host.blocks)
     const capacityBytes = entryBytesMax - ENTRY_HEADER_BYTES - TRAILER_LENGTH_BYTES
     this.#appendBytesMax = Math.min(APPEND_BYTES_MAX, capacityBytes)
+    this.#cursors = new TopicCursors(host.clock)
     this.#linger = new Linger(host.clock, () => host.wake(false))
     this.#timer = host.clock.every(TIMEOUT_CHECK_MS, () => this.#checkTimeouts())
   }
@@ -145,13 +143,13 @@ export class Appender implements ProposalSource {
 
   /** Whether messages of the topic are pending, or were until recently. */
   hasAppended(topic: string): boolean {
-    const cursor = this.#cursors.get(topic)
+    const cursor = this.#cursors.find(topic)
     return cursor !== undefined && cursor.endOffset(this.#host.queues) > cursor.firstOffset
   }
 
   /** See `Store.isBeingDeleted`. */
   isBeingDeleted(topic: string): boolean {
-    return this.#cursors.get(topic)?.deleted === true && this.#host.tables.topics.has(topic)
+    return this.#cursors.find(topic)?.deleted === true && this.#host.tables.topics.has(topic)
   }
 
   get isFullOfCommands(): boolean {
@@ -163,11 +161,7 @@ export class Appender implements ProposalSource {
   }
 
   append(message: MessageInput, waiter: AppendWaiter): AppendRejection | null {
-    let cursor: TopicCursor | AppendRejection | undefined = this.#cursors.get(message.topic)
-    if (cursor === undefined) {
-      this.#evictCursors()
-      cursor = this.#newCursor(message.topic)
-    }
+    const cursor = this.#cursors.use(message.topic) ?? this.#newCursor(message.topic)
     if (typeof cursor === 'string') return this.#rejected(cursor)
     if (cursor.deleted) return this.#rejected('topicDeleted')
     const offsets = this.#light.assign(message)
@@ -188,7 +182,7 @@ export class Appender implements ProposalSource {
     waiter: BatchAppendWaiter
   ): AppendRejection | null {
     for (const { topic } of messages)
-      if (this.#cursors.get(topic)?.deleted === true) return this.#rejected('topicDeleted')
+      if (this.#cursors.find(topic)?.deleted === true) return this.#rejected('topicDeleted')
     return this.appendAtomic(messages, NO_COMMANDS, waiter)
   }
 
@@ -202,13 +196,12 @@ export class Appender implements ProposalSource {
     // The topic's queues restart after its deletion, so the deletion must be the end of its entry.
     if (commands.some(command => command.type === 'deleteTopic')) return 'illegal'
     const encoded = commands.map(encodeCommand)
-    this.#evictCursors()
     let size = 0
     const offsets = this.#light.assignAll(messages)
     const cursors: TopicCursor[] = []
     for (let i = 0; i < messages.length; i++) {
       const message = messages[i]!
-      const cursor = this.#cursors.get(message.topic) ?? this.#newCursor(message.topic)
+      const cursor = this.#cursors.use(message.topic) ?? this.#newCursor(message.topic)
       if (typeof cursor === 'string') return this.#rejected(cursor)
       const rejection = messageRejection(message, offsets[i]!.length)
       if (rejection !== null) return this.#rejected(rejection)
@@ -410,8 +403,7 @@ export class Appender implements ProposalSource {
   }
 
   #cursorOf(topic: string): TopicCursor | null {
-    this.#evictCursors()
-    const cursor = this.#cursors.get(topic) ?? this.#newCursor(topic)
+    const cursor = this.#cursors.use(topic) ?? this.#newCursor(topic)
     return typeof cursor === 'string' ? null : cursor
   }
 
@@ -433,17 +425,8 @@ export class Appender implements ProposalSource {
     const rejection = topicRejection(topic, topicBytes.length)
     if (rejection !== null) return rejection
     const cursor = new TopicCursor(topic, topicBytes)
-    this.#cursors.set(topic, cursor)
+    this.#cursors.add(cursor)
     return cursor
-  }
-
-  /**
-   * Clears the cache if it is full and all assigned offsets are applied. A batch without waiters
-   * may still be pending.
-   */
-  #evictCursors(): void {
-    if (this.#cursors.size < CURSORS_MAX) return
-    if (this.#pending.isEmpty && this.#open === null) this.#cursors.clear()
   }
 
   #validationRejection(bytes: number, freesSpace = false): AppendRejection | null {
@@ -545,7 +528,9 @@ export class Appender implements ProposalSource {
     this.timeout.checks += 1
     const ageMs = (batch: MessageBatch | CommandBatch): number => this.timeout.ageMs(batch, nowMs)
     if (this.#open !== null && ageMs(this.#open) >= APPEND_TIMEOUT_MS) this.#closeOpen()
-    for (const batch of this.#pending.all()) {
+    const pending = this.#pending.all()
+    this.#cursors.sweep((pending[0] ?? this.#open)?.openedMs ?? Number.POSITIVE_INFINITY)
+    for (const batch of pending) {
       if (ageMs(batch) < APPEND_TIMEOUT_MS) break
       if (batch.waiting === 0 && batch.commandWaiters.length === 0) continue
       if (ageMs(batch) >= this.timeout.ms) this.#fail(batch, 'timeout')
