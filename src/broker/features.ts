@@ -122,7 +122,7 @@ export function createFeatures(
     keyed,
     lite,
     requests({ ...consumerSendBack(sends.validator), ...resendMessage }),
-    { lead: term => void term.hold(new RepeatedRequests()) },
+    { lead: term => void term.hold(new RepeatedRequests(broker.platform.clock)) },
     { lead: term => void term.hold(new EarlierDeadLetters(broker.store)) },
     { pinned: pinnedPops(broker) },
     new CompletionService(broker, sends),

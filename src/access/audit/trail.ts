@@ -229,6 +229,7 @@ export class AuditTrail {
     const key = [account, onBehalfOf, address, action, shortened(resource)].join('\n')
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - (this.#recordedAtMs.get(key) ?? Number.NEGATIVE_INFINITY) < ONCE_MS) return true
+    this.#recordedAtMs.evictWhile(atMs => nowMs - atMs >= ONCE_MS)
     this.#recordedAtMs.set(key, nowMs)
     return false
   }

@@ -17,4 +17,12 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
     while (this.size > this.capacity) this.delete(this.keys().next().value!)
     return this
   }
+
+  /** Evicts entries, oldest first, up to the first one that has not expired. */
+  evictWhile(isExpired: (value: Value) => boolean): void {
+    for (const [key, value] of this) {
+      if (!isExpired(value)) return
+      this.delete(key)
+    }
+  }
 }

@@ -28,6 +28,8 @@ import { NO_UNIT } from './unitPool.ts'
 const SPAN_UNITS = 1_024
 /** Number of queues that are cached by name: a delivery looks its queue up a dozen times. */
 const RECENT_MAX = 1_024
+/** Number of interned group names. An evicted one only costs another copy of its string. */
+const GROUP_NAMES_MAX = 4_096
 
 /** Read-only view of the light message queues. Do not keep it beyond one event loop tick. */
 export interface LightView {
@@ -63,7 +65,7 @@ export class LightTable implements LightView {
   readonly #records: LightMemory
   readonly #clients = new Map<string, LightClient>()
   /** Names of groups, which many queues share. */
-  readonly #groups = new Map<string, string>()
+  readonly #groups = new BoundedMap<string, string>(GROUP_NAMES_MAX)
   readonly #checkpoint: LightCheckpoint
   readonly #recent = new BoundedMap<string, LightQueue>(RECENT_MAX)
   #takenOver: TakenOver[] = []

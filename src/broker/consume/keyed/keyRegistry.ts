@@ -25,6 +25,9 @@ export interface RegistryLimits {
 
 /** Number of stale entries that the due queue may contain. */
 const STALE_ENTRIES_MAX = 1_000
+/** Time after which an idle key or worker is evicted, in ms. Only their affinity is lost. */
+const IDLE_MS = 600_000
+const SWEEP_MS = 60_000
 
 /** A delivered message, as identified by its receipt handle. */
 export interface Delivered {
@@ -59,13 +62,15 @@ export class KeyRegistry {
   readonly #limits: RegistryLimits
   readonly #keys = new Map<string, Key>()
   readonly #due = new DueQueue<Key>()
-  readonly #idle = new Set<Key>()
+  /** With the log time since which each is idle, oldest first. */
+  readonly #idle = new Map<Key, number>()
   readonly #incomplete = new Set<Key>()
   readonly #dirty = new Set<Key>()
   /** Keys by the queue id and offset of their outstanding messages. */
   readonly #byMessage = new Map<number, Map<number, Key>>()
   readonly #byAttempt = new Map<string, Set<Key>>()
   #listed = 0
+  #sweepDueMs = 0
 
   constructor(progress: KeyedProgress | undefined, limits: RegistryLimits, nowMs: number) {
     this.#limits = limits
@@ -306,8 +311,8 @@ export class KeyRegistry {
     const isFree = unblockAtMs <= nowMs
     if (isFree && !hasNext && !key.isComplete) this.starving.add(key)
     else this.starving.delete(key)
-    if (isFree && !hasNext && key.isComplete) this.#idle.add(key)
-    else this.#idle.delete(key)
+    if (!isFree || hasNext || !key.isComplete) this.#idle.delete(key)
+    else if (!this.#idle.has(key)) this.#idle.set(key, nowMs)
     if (isFree && hasNext && key.readyMs < 0) this.ready.add(key, nowMs)
     if (isFree || unblockAtMs >= key.dueMs) return
     key.dueMs = unblockAtMs
@@ -363,19 +368,29 @@ export class KeyRegistry {
   }
 
   #evict(): void {
-    if (this.#idle.size > this.#limits.idle)
-      for (const key of this.#idle) {
-        if (this.#idle.size <= this.#limits.idle * 0.9) break
-        // A ready list still references it.
-        if (key.readyMs >= 0) continue
-        this.#idle.delete(key)
-        this.#keys.delete(key.name)
-        key.dueMs = Number.POSITIVE_INFINITY
-      }
+    const { idle } = this.#limits
+    if (this.#idle.size > idle) this.#evictIdle(idle * 0.9)
+    if (this.nowMs >= this.#sweepDueMs) {
+      this.#sweepDueMs = this.nowMs + SWEEP_MS
+      this.#evictIdle(idle)
+      this.ready.evictWorkers(this.nowMs, IDLE_MS)
+    }
     if (this.#due.size <= 2 * this.#keys.size + STALE_ENTRIES_MAX) return
     this.#due.clear()
     for (const key of this.#keys.values())
       if (key.dueMs !== Number.POSITIVE_INFINITY) this.#due.add(key.dueMs, key)
+  }
+
+  /** Evicts the oldest idle keys, until at most `kept` are left and none of them has expired. */
+  #evictIdle(kept: number): void {
+    for (const [key, sinceMs] of this.#idle) {
+      if (this.#idle.size <= kept && this.nowMs - sinceMs < IDLE_MS) break
+      // A ready list still references it.
+      if (key.readyMs >= 0) continue
+      this.#idle.delete(key)
+      this.#keys.delete(key.name)
+      key.dueMs = Number.POSITIVE_INFINITY
+    }
   }
 
   #getOrCreate(name: string): Key {

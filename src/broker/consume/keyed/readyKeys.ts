@@ -21,8 +21,18 @@ export class ReadyKeys {
 
   worker(id: string): Worker {
     const worker = this.#workers.get(id) ?? new Worker(id)
+    worker.unusedSinceMs = -1
     this.#workers.set(id, worker)
     return worker
+  }
+
+  /** Evicts the workers that have been unused for `idleMs`. Call it regularly. */
+  evictWorkers(nowMs: number, idleMs: number): void {
+    for (const worker of this.#workers.values()) {
+      if (worker.load > 0 || worker.pops > 0 || worker.hasReady) worker.unusedSinceMs = -1
+      else if (worker.unusedSinceMs < 0) worker.unusedSinceMs = nowMs
+      else if (nowMs - worker.unusedSinceMs >= idleMs) this.#workers.delete(worker.id)
+    }
   }
 
   add(key: Key, nowMs: number): void {

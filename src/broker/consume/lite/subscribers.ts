@@ -213,11 +213,14 @@ export class Subscribers {
     if (clients?.delete(clientId) === true && clients.size === 0) this.#byClient.delete(group)
   }
 
-  /** Evicts clients without a request since `beforeMs`. */
+  /** Evicts clients and wildcard groups without a request since `beforeMs`. */
   removeIdle(beforeMs: number): void {
+    const isIdle = ({ seenMs, waiting }: Subscriber): boolean =>
+      seenMs < beforeMs && waiting.size === 0
     for (const [group, clients] of this.#byClient)
-      for (const [clientId, { seenMs, waiting }] of clients)
-        if (seenMs < beforeMs && waiting.size === 0) this.remove(group, clientId)
+      for (const [clientId, client] of clients) if (isIdle(client)) this.remove(group, clientId)
+    for (const [group, wildcard] of this.#wildcards)
+      if (isIdle(wildcard)) this.#wildcards.delete(group)
   }
 
   /** Notifies all groups of these lite topics of their new messages. */
