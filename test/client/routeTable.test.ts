@@ -46,3 +46,36 @@ t.test('a broker that is queried for a route is distinguished from a name server
   })
   routes.close()
 })
+
+t.test('a deleted topic is no longer polled, unless it is used or subscribed to', async t => {
+  const body = TopicRouteData.encode(TopicRouteData.of())
+  const existing = new Set(['Kept', 'Deleted', 'Used', 'Subscribed'])
+  const polled = new Set<string>()
+  const call = async (_: number, { topic }: { topic: string }): Promise<unknown> => {
+    polled.add(topic)
+    const code = existing.has(topic) ? ResponseCode.SUCCESS : ResponseCode.TOPIC_NOT_EXIST
+    return { address: 'n:1', command: response(code, null, null, body) }
+  }
+  const clock = new FakeClock()
+  const routes = new RouteCache({ call } as unknown as NameServers, clock, outages, 30_000)
+  const evicted: string[] = []
+  routes.onEvicted(topic => evicted.push(topic))
+  routes.watch('Subscribed')
+  for (const topic of [...existing, 'Mistyped']) {
+    routes.watchWhileUsed(topic)
+    await routes.get(topic)
+  }
+  for (const topic of ['Deleted', 'Used', 'Subscribed']) existing.delete(topic)
+  for (let poll = 1; poll <= 24; poll++) {
+    polled.clear()
+    routes.known('Used')
+    clock.advance(30_000)
+    await new Promise(resolve => setImmediate(resolve))
+    if (poll === 19) t.strictSame(evicted, [], 'a name server may lose a topic for a while')
+  }
+  t.strictSame([...polled].sort(), ['Kept', 'Subscribed', 'Used'])
+  t.strictSame(new Set(evicted), new Set(['Deleted', 'Mistyped']))
+  t.equal(routes.known('Deleted'), null)
+  t.ok(routes.known('Used'))
+  routes.close()
+})

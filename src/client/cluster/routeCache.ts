@@ -14,19 +14,22 @@ import { type BrokerData, leaderAddress, sameRoute, type TopicRoute } from './ro
 const TOPICS_MAX = 10_000
 /** Age below which a route is not fetched again, however many sends fail, ms. */
 const REFRESH_GAP_MS = 50
+/** Time for which a topic must be missing and unused before it is no longer polled, ms. */
+const MISSING_MS = 600_000
 
 export type RouteListener = (route: TopicRoute, before: TopicRoute | null) => void
 
 interface CachedRoute {
   route: TopicRoute
   fetchedMs: number
-  /** Whether it was looked up since `#ensureCapacity` last scanned it. */
+  /** Whether it was looked up since `#ensureCapacity` or `#missing` last checked. */
   isUsed: boolean
 }
 
 /**
  * Caches the routes of the topics in use, refreshing them periodically and after failures. A cached
- * route is kept even if a name server does not respond or no longer knows the topic.
+ * route is kept even if a name server does not respond, and for as long as it is used even if the
+ * name server no longer knows the topic.
  */
 export class RouteCache {
   readonly #nameServers: NameServers
@@ -34,6 +37,11 @@ export class RouteCache {
   readonly #outages: Outages
   readonly #known = new Map<string, CachedRoute>()
   readonly #watched = new Set<string>()
+  /** Those of `#watched` that are polled even if they stay missing. */
+  readonly #pinned = new Set<string>()
+  /** Monotonic time since which each polled topic has been missing and unused, ms. */
+  readonly #missingSinceMs = new Map<string, number>()
+  readonly #evictionListeners: ((topic: string) => void)[] = []
   readonly #fetching = new Map<string, Promise<TopicRoute | null>>()
   readonly #listeners = new Set<RouteListener>()
   readonly #leaderListeners: ((broker: BrokerData) => void)[] = []
@@ -59,8 +67,19 @@ export class RouteCache {
     this.#leaderListeners.push(listener)
   }
 
+  /** Registers a listener for topics that are no longer polled because they do not exist. */
+  onEvicted(listener: (topic: string) => void): void {
+    this.#evictionListeners.push(listener)
+  }
+
   /** Updates the topic's route regularly from now on, even if it does not exist yet. */
   watch(topic: string): void {
+    this.watchWhileUsed(topic)
+    if (this.#watched.has(topic)) this.#pinned.add(topic)
+  }
+
+  /** Like `watch`, until the topic has been missing and unused for ten minutes. */
+  watchWhileUsed(topic: string): void {
     if (this.#watched.size < TOPICS_MAX) this.#watched.add(topic)
   }
 
@@ -155,7 +174,11 @@ export class RouteCache {
     this.#outages.ended(this)
     const known = this.#known.get(topic)
     const before = known?.route ?? null
-    if (command.code === ResponseCode.TOPIC_NOT_EXIST) return before
+    if (command.code === ResponseCode.TOPIC_NOT_EXIST) {
+      this.#missing(topic, known)
+      return before
+    }
+    this.#missingSinceMs.delete(topic)
     if (command.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
       // Broker and name server addresses are easily confused, and a broker's remark only states the
       // request code.
@@ -180,6 +203,20 @@ export class RouteCache {
     return route
   }
 
+  /** Evicts a deleted topic, which would otherwise be polled for as long as the client runs. */
+  #missing(topic: string, known: CachedRoute | undefined): void {
+    if (this.#pinned.has(topic) || (known === undefined && !this.#watched.has(topic))) return
+    const nowMs = this.#clock.monotonicMs()
+    const sinceMs = known?.isUsed === true ? nowMs : (this.#missingSinceMs.get(topic) ?? nowMs)
+    if (known !== undefined) known.isUsed = false
+    this.#missingSinceMs.set(topic, sinceMs)
+    if (nowMs - sinceMs < MISSING_MS) return
+    this.#missingSinceMs.delete(topic)
+    this.#known.delete(topic)
+    this.#watched.delete(topic)
+    for (const listener of this.#evictionListeners) listener(topic)
+  }
+
   /** Evicts a route that was not used recently (CLOCK algorithm) if the cache is full. */
   #ensureCapacity(): boolean {
     if (this.#known.size < TOPICS_MAX) return true
@@ -189,7 +226,10 @@ export class RouteCache {
     for (const [topic, known] of this.#known) {
       if (left-- === 0) break
       this.#known.delete(topic)
-      if (!known.isUsed && !this.#watched.has(topic)) return true
+      if (!known.isUsed && !this.#watched.has(topic)) {
+        this.#missingSinceMs.delete(topic)
+        return true
+      }
       known.isUsed = false
       this.#known.set(topic, known)
     }

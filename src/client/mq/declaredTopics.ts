@@ -33,6 +33,17 @@ export class DeclaredTopics {
 
   constructor(parts: ProducerParts) {
     this.#parts = parts
+    parts.instance.routes.onEvicted(topic => this.#evict(topic))
+  }
+
+  /** Removes what is known about a deleted topic. Its next use declares it again. */
+  #evict(full: string): void {
+    const { instance, declaredTopics } = this.#parts
+    declaredTopics.delete(full)
+    for (const known of [this.#checks, this.#creations])
+      for (const [key, running] of known)
+        if (running === null && instance.namespace.full(key.split(' ')[0]!) === full)
+          known.delete(key)
   }
 
   /**

@@ -181,7 +181,7 @@ export class Sender<Instance extends Backend = Requester> {
    */
   async queues(topic: string, all = false): Promise<readonly MessageQueue[]> {
     const { routes } = this.#instance
-    routes.watch(topic)
+    routes.watchWhileUsed(topic)
     let route = await routes.get(topic)
     if (route !== null && this.queuesOf(route, all).length === 0)
       route = await routes.refresh(topic)
@@ -235,7 +235,7 @@ export class Sender<Instance extends Backend = Requester> {
     const { routes } = this.#instance
     const route = this.#lookingUp === 0 ? routes.known(topic) : null
     if (route === null) return null
-    routes.watch(topic)
+    routes.watchWhileUsed(topic)
     const queues = this.queuesOf(route, all)
     return queues.length === 0 ? null : queues
   }

@@ -91,7 +91,7 @@ export class Routes {
         Code.HA_NOT_AVAILABLE,
         `no broker group of ${topic} has a leader: try again`
       )
-    routes.watch(topic)
+    routes.watchWhileUsed(topic)
     return route
   }
 
