@@ -3,7 +3,7 @@ import type { Test } from 'tap'
 import { AmqpGateway, parseAmqpSettings } from '../../src/amqp/index.ts'
 import { Descriptor, type Typed, types } from '../../src/amqp/library.ts'
 import { silentLogger } from '../../src/platform/index.ts'
-import { platform } from '../broker/helpers.ts'
+import { platform } from '../helpers/platform.ts'
 
 /** A gateway in this process; stopped with the test. `more`: of its file. */
 export async function startGateway(

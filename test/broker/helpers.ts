@@ -3,13 +3,7 @@ import root, { type Test } from 'tap'
 import { type Broker, LiveConfig, openBroker } from '../../src/broker/index.ts'
 import type { BrokerOptions } from '../../src/broker/open.ts'
 import { openMigration } from '../../src/migration/index.ts'
-import {
-  createRealPlatform,
-  type Logger,
-  type Platform,
-  pause,
-  silentLogger
-} from '../../src/platform/index.ts'
+import { type Logger, type Platform, pause, silentLogger } from '../../src/platform/index.ts'
 import {
   decodeStoredMessages,
   HeartbeatData,
@@ -25,16 +19,14 @@ import { RemotingClient } from '../../src/remoting/index.ts'
 import { AdvanceableClock, logClockOf } from '../../src/testing/movedClock.ts'
 import { brokerTieredStore } from '../../src/tiered/index.ts'
 import { freePorts } from '../helpers/freePorts.ts'
+import { platform, TIMEOUT_MS } from '../helpers/platform.ts'
 import { type SendFields, sendExtFields } from '../helpers/sendFields.ts'
 import { Mortal } from '../raft/node/killablePlatform.ts'
 
 /** Properties that a broker adds to every message. */
 export const ofBroker = { CLUSTER: 'C', MSG_REGION: 'DefaultRegion', TRACE_ON: 'true' }
 
-export const platform = createRealPlatform()
-
-/** Slow machines elect and deliver late; nothing waits for so long when all is well. */
-export const TIMEOUT_MS = 30_000
+export { platform, TIMEOUT_MS }
 
 export type Settings = Partial<Record<string, string>>
 

@@ -12,7 +12,7 @@ import {
 import type { Test } from 'tap'
 import { MqttGateway, parseMqttSettings } from '../../src/mqtt/index.ts'
 import { createRealPlatform, silentLogger, TLS_DEFAULTS } from '../../src/platform/index.ts'
-import { platform as real, TIMEOUT_MS } from '../broker/helpers.ts'
+import { platform as real, TIMEOUT_MS } from '../helpers/platform.ts'
 
 /** A gateway in this process; stopped with the test. `more`: of its file. */
 export async function startGateway(

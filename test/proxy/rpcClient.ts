@@ -14,7 +14,7 @@ import { type Clock, silentLogger, TLS_DEFAULTS } from '../../src/platform/index
 import type { UnaryCalls } from '../../src/proxy/handlers.ts'
 import { ProxyServer, parseProxySettings } from '../../src/proxy/index.ts'
 import type * as wire from '../../src/proxy/wire/index.ts'
-import { platform } from '../broker/helpers.ts'
+import { platform } from '../helpers/platform.ts'
 import { serviceDefinition } from './serviceDefinition.ts'
 
 export type Part = wire.Read<typeof wire.ReceiveMessageResponse>

@@ -1,0 +1,64 @@
+/**
+ * Measures a process. Preloaded into a server (`node --import`), it responds to each connection on
+ * the socket named by LEDGERMQ_SOAK_SOCKET with a `Usage` in JSON.
+ */
+import { readdirSync, rmSync } from 'node:fs'
+import { connect, createServer } from 'node:net'
+import process from 'node:process'
+import { text } from 'node:stream/consumers'
+import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+
+export interface Usage {
+  /** MB, without compiled code, which grows for as long as V8 finds functions to optimize. */
+  readonly heap: number
+  /** MB. */
+  readonly buffers: number
+  /** MB. */
+  readonly rss: number
+  readonly descriptors: number
+  /** CPU time since the start, without that of these measurements, ms. */
+  readonly cpuMs: number
+}
+
+setFlagsFromString('--expose-gc')
+const collectGarbage = runInNewContext('gc') as () => void
+let measuringMs = 0
+
+/** Returns the CPU time of this process, ms. */
+export function cpuMs(): number {
+  const { user, system } = process.cpuUsage()
+  return (user + system) / 1000
+}
+
+/** Collects garbage, and measures this process. */
+export function ownUsage(): Usage {
+  const beforeMs = cpuMs()
+  collectGarbage()
+  const { rss, arrayBuffers } = process.memoryUsage()
+  const heap = getHeapSpaceStatistics()
+    .filter(({ space_name }) => !space_name.startsWith('code'))
+    .reduce((sum, { space_used_size }) => sum + space_used_size, 0)
+  const usage = {
+    heap: heap / 1e6,
+    buffers: arrayBuffers / 1e6,
+    rss: rss / 1e6,
+    descriptors: readdirSync('/dev/fd').length,
+    cpuMs: beforeMs - measuringMs
+  }
+  measuringMs += cpuMs() - beforeMs
+  return usage
+}
+
+/** Resolves to the usage of the server with this socket. Rejects if it does not run. */
+export async function usageAt(path: string): Promise<Usage> {
+  return JSON.parse(await text(connect(path)))
+}
+
+const path = process.env['LEDGERMQ_SOAK_SOCKET']
+if (path !== undefined) {
+  rmSync(path, { force: true })
+  createServer(socket => socket.on('error', () => {}).end(JSON.stringify(ownUsage())))
+    .listen(path)
+    .unref()
+}

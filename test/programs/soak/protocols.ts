@@ -1,0 +1,148 @@
+/** The clients of the proxy and the gateways. Each round has new ones, with new ids. */
+import { Code } from '../../../src/proxy/wire/index.ts'
+import { connect, send } from '../../amqp/amqpClient.ts'
+import { MqttClient } from '../../mqtt/mqttClient.ts'
+import { RpcClient } from '../../proxy/rpcClient.ts'
+import type { Ledger, Payload } from './ledger.ts'
+
+export interface GatewayPorts {
+  readonly grpc: number
+  readonly mqtt: number
+  readonly amqp: number
+}
+
+interface Visit {
+  readonly ports: GatewayPorts
+  readonly ledger: Ledger
+  readonly round: number
+  readonly perKind: number
+  /** Rejects if the condition does not hold soon. */
+  until(condition: () => boolean): Promise<void>
+}
+
+/** A connected client, which passes what it receives to the ledger. */
+interface Session {
+  send(payload: Payload): Promise<void>
+  /** Requests messages, if the protocol does not push them. */
+  poll?(): Promise<void>
+}
+
+type Closer = { teardown(close: () => unknown): void }
+
+const GRPC = 'Grpc'
+const MQTT = 'Devices'
+const AMQP = 'Jms'
+export const PROTOCOL_TOPICS = [GRPC, MQTT, AMQP]
+const SESSION_EXPIRY_SECONDS = 300
+
+/** Each returns an attempt, to be repeated until it resolves. Only the first to connect sends. */
+export const PROTOCOLS = [
+  attemptOf('gRPC', openGrpc),
+  attemptOf('MQTT', openMqtt),
+  attemptOf('AMQP', openAmqp)
+]
+
+function attemptOf(kind: string, open: (visit: Visit, closer: Closer) => Promise<Session>) {
+  return (visit: Visit): (() => Promise<void>) => {
+    const { ledger, perKind, until } = visit
+    const within = async <T>(work: Promise<T>): Promise<T> => {
+      let isSettled = false
+      const settle = (): void => {
+        isSettled = true
+      }
+      work.then(settle, settle)
+      await Promise.race([work, until(() => isSettled)])
+      return work
+    }
+    let sent = 0
+    return async () => {
+      const closers: (() => unknown)[] = []
+      try {
+        const session = await within(open(visit, { teardown: close => closers.push(close) }))
+        for (; sent < perKind; sent++) await ledger.send(kind, each => within(session.send(each)))
+        if (session.poll === undefined) await until(() => ledger.isComplete(kind))
+        else await session.poll()
+        if (!ledger.isComplete(kind)) throw new Error(`${kind} messages are missing`)
+      } finally {
+        for (const close of closers) close()
+      }
+    }
+  }
+}
+
+async function openGrpc({ ports, round, ledger }: Visit, closer: Closer): Promise<Session> {
+  const client = new RpcClient(ports.grpc, `grpc-${round}`, '', true)
+  closer.teardown(() => client.close())
+  const [topic, group] = [{ name: GRPC }, { name: `Of${GRPC}` }]
+  const route = await client.call('QueryRoute', {
+    topic,
+    endpoints: { scheme: 1, addresses: [{ host: '127.0.0.1', port: ports.grpc }] }
+  })
+  const broker = { name: route.messageQueues[0]!.broker!.name }
+  const receive = async (seconds: number): Promise<number> => {
+    const parts = await client.receive({
+      group,
+      messageQueue: { topic, broker },
+      batchSize: 32,
+      invisibleDuration: { seconds: 30, nanos: 0 },
+      longPollingTimeout: { seconds, nanos: 0 }
+    })
+    const entries = parts.flatMap(({ message }) => {
+      if (message === undefined) return []
+      ledger.receive(JSON.parse(Buffer.from(message.body).toString()))
+      const { messageId, receiptHandle = '' } = message.systemProperties!
+      return [{ messageId, receiptHandle }]
+    })
+    if (entries.length > 0) await client.call('AckMessage', { group, topic, entries })
+    return entries.length
+  }
+  // A new group starts at the end of the topic.
+  if (round === 0) await receive(5)
+  return {
+    async send(payload) {
+      const body = Buffer.from(JSON.stringify(payload))
+      const messages = [{ topic, body, systemProperties: { messageId: payload.id } }]
+      const { status } = await client.call('SendMessage', { messages })
+      if (status?.code !== Code.OK) throw new Error(status?.message)
+    },
+    async poll() {
+      while (!ledger.isComplete('gRPC') && (await receive(5)) > 0);
+    }
+  }
+}
+
+async function openMqtt({ ports, round, ledger }: Visit, closer: Closer): Promise<Session> {
+  const client = new MqttClient(closer, ports.mqtt)
+  const properties = { sessionExpiryInterval: SESSION_EXPIRY_SECONDS }
+  await client.connect({ clientId: `device-${round}`, clean: false, properties })
+  const [granted] = await client.subscribe(`${MQTT}/${round}/#`)
+  if (granted !== 1) throw new Error(`the subscription was rejected with ${granted}`)
+  const receiveAll = async (): Promise<void> => {
+    for (;;) ledger.receive(JSON.parse((await client.message()).text))
+  }
+  // It ends with the connection.
+  receiveAll().catch(() => {})
+  return {
+    async send(payload) {
+      const response = await client.publish(`${MQTT}/${round}/state`, JSON.stringify(payload))
+      const { reasonCode = 0 } = response as { reasonCode?: number }
+      if (reasonCode >= 0x80) throw new Error(`rejected with ${reasonCode}`)
+    }
+  }
+}
+
+async function openAmqp({ ports, round, ledger }: Visit, closer: Closer): Promise<Session> {
+  const connection = await connect(closer, ports.amqp, { container_id: `jms-${round}` })
+  const queue = { address: AMQP, capabilities: ['queue'] }
+  const receiver = connection.open_receiver({ source: queue })
+  receiver.on('message', ({ message }) => ledger.receive(JSON.parse(message!.body)))
+  const sender = connection.open_sender({ target: queue })
+  connection.on('error', () => {})
+  connection.container.on('error', () => {})
+  return {
+    async send(payload) {
+      const outcome = await send(sender, { body: JSON.stringify(payload), durable: true })
+      if (outcome !== 'accepted') throw new Error(outcome)
+    }
+  }
+}

@@ -1,0 +1,48 @@
+// tier: fast
+import t from 'tap'
+import { Ledger } from './ledger.ts'
+import { problemsOf, type Run, type Sample } from './samples.ts'
+
+function runOf(heapAt: (day: number) => number, last: Partial<Sample> = {}): Run {
+  const samples = Array.from({ length: 91 }, (_, at) => ({
+    at,
+    values: { heap: { broker: heapAt(at) } },
+    counts: { plain: { acknowledged: at, failed: 0, lost: 0 } },
+    trimmedBytes: at,
+    ...(at === 90 ? { isLast: true, ...last } : {})
+  }))
+  return { title: '', unit: 'days', length: 90, commit: '', samples }
+}
+
+t.test('a heap that warms up and has spikes has levelled off', async t => {
+  const run = runOf(day => Math.min(20 + day, 40) + (day % 7 === 0 ? day : 0))
+  t.strictSame(problemsOf(run, true), [])
+})
+
+t.test('a heap that keeps growing fails a run that is long enough', async t => {
+  const run = runOf(day => 30 + day / 10)
+  t.strictSame(problemsOf(run, true), [
+    'Heap after garbage collection, MB: broker grew from 34.5 to 37.5'
+  ])
+  t.strictSame(problemsOf(run, false), [])
+})
+
+t.test('a loss, a kind that stalls and a missing end fail a run', async t => {
+  const counts = { plain: { acknowledged: 60, failed: 30, lost: 2 } }
+  const run = runOf(() => 30, { counts, isLast: false })
+  t.strictSame(problemsOf(run, true), [
+    'the run has not ended',
+    '2 acknowledged messages were lost: plain',
+    'nothing was acknowledged in the last third: plain'
+  ])
+})
+
+t.test('only an acknowledged message that never arrives is lost', async t => {
+  const ledger = new Ledger()
+  await ledger.send('early', async payload => ledger.receive(payload))
+  await ledger.send('rejected', () => Promise.reject(new Error('no leader')))
+  t.ok(ledger.isComplete())
+  await ledger.send('lost', async () => {})
+  t.notOk(ledger.isComplete())
+  t.strictSame(ledger.endRound(), ['0/lost/2'])
+})

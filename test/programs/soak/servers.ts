@@ -1,0 +1,133 @@
+/** The processes of the run in real time: those of the chaos test, a proxy and both gateways. */
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { appendFileSync, cpSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs'
+import { readdir, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import process from 'node:process'
+import { Level } from 'level'
+import { Nodes } from '../chaos/nodes.ts'
+import { BROKERS, openSystem, type System } from '../chaos/systems.ts'
+import { type Usage, usageAt } from './probe.ts'
+import type { GatewayPorts } from './protocols.ts'
+import type { Values } from './samples.ts'
+import { stateValues } from './state.ts'
+
+export const PORTS: GatewayPorts = { grpc: 8081, mqtt: 1883, amqp: 5672 }
+const SEGMENT_BYTES = 1_048_576
+const SETTINGS = [
+  // The shortest `fileReservedTime` is an hour, so a small disk causes the trims instead.
+  'cleanFileForciblyEnable=true',
+  'diskSpaceCleanForciblyRatio=30',
+  // These would otherwise keep growing for longer than the run lasts.
+  'autoDeleteUnusedStats=true',
+  'tailCacheBytes=4194304'
+]
+const GATEWAYS = {
+  proxy: ['mqproxy', '-pc', `{"grpcServerPort":${PORTS.grpc},"remotingListenPort":0}`],
+  mqtt: ['mqmqtt', '-c', `mqttPort=${PORTS.mqtt}\nmqttTlsPort=0\nmqttWebSocketPort=0\n`],
+  amqp: ['mqamqp', '-c', `amqpPort=${PORTS.amqp}\n`]
+} as const
+
+export class Servers {
+  readonly nodes: Nodes
+  nameServers = ''
+  /** Client addresses by member. */
+  readonly addresses = new Map<string, string>()
+  readonly #root: string
+  readonly #gateways = new Map<string, ChildProcess>()
+
+  private constructor(system: System, root: string) {
+    this.#root = root
+    const prepare: System['prepare'] = async (node, positions) => {
+      const command = await system.prepare(node, positions)
+      if (BROKERS.includes(node)) appendFileSync(command.args[1]!, `${SETTINGS.join('\n')}\n`)
+      const { LEDGERMQ_CHAOS_SOCKET: _, ...env } = command.env
+      return { ...command, env: { ...env, ...this.#probed(node) } }
+    }
+    const { name, startTimeoutMs } = system
+    this.nodes = new Nodes({ name, startTimeoutMs, logFolders: () => [], prepare }, root)
+  }
+
+  /** Starts all. They end with the namespaces of this process. */
+  static async start(root: string, diskMb: number): Promise<Servers> {
+    const servers = new Servers(await openSystem('ledgermq', 'SYNC_FLUSH', SEGMENT_BYTES), root)
+    const options = { episode: 0, smallDisks: true, encrypted: false }
+    const { nameServers, brokers } = await servers.nodes.open(options)
+    servers.nameServers = nameServers
+    for (const [address, name] of Object.entries(brokers)) {
+      servers.addresses.set(name, address)
+      execFileSync('mount', ['-o', `remount,size=${diskMb}m`, servers.#store(name)])
+    }
+    for (const name of Object.keys(GATEWAYS)) servers.#startGateway(name as keyof typeof GATEWAYS)
+    return servers
+  }
+
+  usage(name: string): Promise<Usage> {
+    return usageAt(this.#socket(name))
+  }
+
+  /** Returns the processes that have ended by themselves. */
+  ended(): string[] {
+    const gateways = [...this.#gateways].filter(([, child]) => child.exitCode ?? child.signalCode)
+    return [...Object.keys(this.nodes.ended()), ...gateways.map(([name]) => name)]
+  }
+
+  /** Measures the files of a member. */
+  async diskValues(name: string): Promise<Values> {
+    const store = this.#store(name)
+    const paths = await readdir(store, { recursive: true })
+    let bytes = 0
+    // A file may be deleted meanwhile.
+    for (const path of paths)
+      bytes += 512 * ((await stat(join(store, path)).catch(() => null))?.blocks ?? 0)
+    return { disk: { [name]: bytes / 1e6 }, files: { [name]: paths.length } }
+  }
+
+  /** Measures the state of a stopped member, on a copy. */
+  async stateValues(name: string, series: string): Promise<Values> {
+    const copy = join(this.#root, 'state')
+    rmSync(copy, { recursive: true, force: true })
+    cpSync(join(this.#store(name), 'state'), copy, { recursive: true })
+    const state = new Level<Buffer, Buffer>(copy, {
+      keyEncoding: 'buffer',
+      valueEncoding: 'buffer'
+    })
+    try {
+      return stateValues(series, await state.iterator().all())
+    } finally {
+      await state.close()
+    }
+  }
+
+  #startGateway(name: keyof typeof GATEWAYS): void {
+    const [program, option, settings] = GATEWAYS[name]
+    const directory = join(this.#root, name)
+    mkdirSync(directory, { recursive: true })
+    writeFileSync(join(directory, 'conf'), settings)
+    const output = openSync(join(directory, 'out'), 'a')
+    const args = [option, join(directory, 'conf'), '-n', this.nameServers]
+    const env = { ...process.env, ...this.#probed(name), LEDGERMQ_LOG_DIR: directory }
+    this.#gateways.set(
+      name,
+      spawn(`bin/${program}`, args, { env, stdio: ['ignore', output, output] })
+    )
+  }
+
+  #probed(name: string): Record<string, string> {
+    const probe = new URL('probe.js', import.meta.url)
+    return {
+      LEDGERMQ_NODE_OPTIONS: `--import=${probe} --heapsnapshot-signal=SIGPWR --diagnostic-dir=${this.#root}`,
+      LEDGERMQ_SOAK_SOCKET: this.#socket(name),
+      // Else each start spends 0.4 s on a key.
+      JAVA_OPT: '-Dtls.server.mode=disabled'
+    }
+  }
+
+  #socket(name: string): string {
+    return join(this.#root, `${name}.sock`)
+  }
+
+  #store(name: string): string {
+    return join(this.#root, 'episode-0', name, 'store')
+  }
+}
