@@ -1,6 +1,7 @@
 import {
   BoundedMap,
   type Clock,
+  extended,
   type Logger,
   type Platform,
   reasonOf
@@ -113,14 +114,14 @@ export class AuditTrail {
       return handle()
     const attempt = attemptOf(request, address, rules, cluster)
     if (auditing === 'once' && this.#isRepeated(attempt)) return handle()
-    const event = this.#eventOf({ ...attempt, details: detailsOf(request) }, 'unknown')
+    const event = this.#eventOf(extended(attempt, { details: detailsOf(request) }), 'unknown')
     const isClusterChange = rule.all === 'Cluster' && rule.audit === undefined
     const stream = isClusterChange ? 'cluster' : this.#charge(event)
     this.#o.copies?.begun(event, stream)
     const responded = (response: RemotingCommand | null): RemotingCommand | null => {
       const isReported = response !== null && this.#reported.has(response)
       if (isReported) this.#o.copies?.ended(event, stream, false)
-      else this.#end({ ...event, ...outcomeOf(request.code, response, event.details) }, stream)
+      else this.#end(extended(event, outcomeOf(request.code, response, event.details)), stream)
       return response
     }
     const failed = (error: unknown): never => {

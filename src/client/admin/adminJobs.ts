@@ -41,7 +41,7 @@ import {
   type QueuedOptions,
   queuedMessageOf
 } from './queuedJobs.ts'
-import { SearchQueue } from './searchQueue.ts'
+import { CHANGES_MAX, READS_MAX, SearchQueue } from './searchQueue.ts'
 
 /** Options of requests that search the brokers' indexes. */
 const SEARCHING = { timeoutMs: 15_000 }
@@ -141,11 +141,13 @@ type Send = <C extends RequestCode>(
  */
 export class JobAdmin {
   readonly #instance: Requester
-  readonly #searches: SearchQueue
+  readonly #reads: SearchQueue
+  readonly #changes: SearchQueue
 
   constructor(instance: Requester) {
     this.#instance = instance
-    this.#searches = new SearchQueue(instance)
+    this.#reads = new SearchQueue(instance, READS_MAX)
+    this.#changes = new SearchQueue(instance, CHANGES_MAX)
   }
 
   /**
@@ -477,11 +479,12 @@ export class JobAdmin {
           known = undefined
           if (address === null)
             throw new ClientError('NO_LEADER', `no broker of ${brokerName} is registered`)
-          const all = { ...fields, topic, bname: brokerName } as Checked<C, FieldsOf<C>>
-          const searches = declarations.get(code)?.searches === true
+          const all = extended(fields, { topic, bname: brokerName }) as Checked<C, FieldsOf<C>>
+          const { searches, effect } = declarations.get(code)!
+          const queue = effect === 'reads' ? this.#reads : this.#changes
           const request = () =>
             instance.caller.request<C, FieldsOf<C>>(address, code, all, searches ? SEARCHING : {})
-          const responding = searches ? this.#searches.run(brokerName, request) : request()
+          const responding = searches ? queue.run(brokerName, request) : request()
           const response = await responding.catch(explainUnsupported)
           return { response, address }
         })

@@ -5,7 +5,9 @@ import { isRejection } from '../errors.ts'
 import { pause } from '../sleeper.ts'
 
 /** Searches in flight at one broker group. It allows 64 for all clients of a user or host. */
-const IN_FLIGHT_MAX = 32
+export const READS_MAX = 32
+/** Changes in flight there, such as cancellations. The more there are, the more share an entry. */
+export const CHANGES_MAX = 512
 /** How long a search is repeated while other clients use up that limit, and the pause, ms. */
 const BUSY_WITHIN_MS = 30_000
 const BUSY_PAUSE_MS = 50
@@ -13,14 +15,16 @@ const BUSY_PAUSE_MS = 50
 /** Queues the requests that search a broker's indexes, so that any number can be made at once. */
 export class SearchQueue {
   readonly #instance: Requester
+  readonly #inFlightMax: number
   readonly #slots = new Map<string, Slots>()
 
-  constructor(instance: Requester) {
+  constructor(instance: Requester, inFlightMax: number) {
     this.#instance = instance
+    this.#inFlightMax = inFlightMax
   }
 
   run<T>(brokerName: string, request: () => Promise<T>): Promise<T> {
-    const slots = this.#slots.get(brokerName) ?? new Slots(IN_FLIGHT_MAX)
+    const slots = this.#slots.get(brokerName) ?? new Slots(this.#inFlightMax)
     this.#slots.set(brokerName, slots)
     return slots.run(() => this.#whileBusy(request))
   }

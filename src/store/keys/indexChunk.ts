@@ -119,7 +119,8 @@ export class IndexChunk {
   sort(completeIndex: number, lastIndex: number, hasFilter = false): SortedChunk {
     const filter = hasFilter ? new BloomFilter(this.records) : null
     const order = sortedOrder(this.#hashes, this.records)
-    const bytes = new Uint8Array(this.records * RECORD_BYTES)
+    // Any other type of array would slow down the integer codecs, which the whole broker shares.
+    const bytes = Buffer.alloc(this.records * RECORD_BYTES)
     for (let i = 0; i < this.records; i++) {
       const from = order[i]!
       const at = i * RECORD_BYTES

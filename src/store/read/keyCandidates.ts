@@ -20,52 +20,58 @@ export interface KeySelection {
 /** A selection of messages by key, expressed as hashes of the key index. */
 export class KeyCandidates {
   readonly #selection: KeySelection
-  readonly #topic: Buffer
-  readonly #key: Buffer
-  readonly #seed: number
   readonly #origin: string | undefined
   readonly #hashes: number[]
-  readonly #view = new StoredMessageView()
 
   /** `topics` lists all origins, for a selection of undelivered messages without one. */
   constructor(selection: KeySelection, topics: () => Iterable<string>) {
-    const key = Buffer.from(selection.key)
-    const waits = isHoldingTopic(selection.topic)
     this.#selection = selection
-    this.#topic = Buffer.from(selection.topic)
-    this.#key = key
-    this.#seed = topicSeed(this.#topic)
-    this.#origin = waits ? selection.origin : undefined
-    const origins = !waits ? [] : this.#origin === undefined ? [...topics()] : [this.#origin]
-    // Version 0.1.0 indexed messages awaiting delivery without their origin.
-    this.#hashes = [
-      this.#seed,
-      ...origins.map(origin => topicSeed(Buffer.from(origin), this.#seed))
-    ].map(seed => keyHash(seed, key, 0, key.length))
+    this.#origin = isHoldingTopic(selection.topic) ? selection.origin : undefined
+    this.#hashes = hashesOf(selection, topics)
   }
 
   /** Resolves to the newest `max` positions from `from` up to `end`, newest first. */
   async search(index: KeyIndex, max: number, from: number, end: number): Promise<number[]> {
     const { beginTimestamp, endTimestamp } = this.#selection
-    const found = new Set<number>()
+    const found: number[] = []
     for (const hash of this.#hashes)
       for (const position of await index.search(hash, beginTimestamp, endTimestamp, max, end, from))
-        if (position >= from) found.add(position)
-    return [...found].sort((a, b) => b - a).slice(0, max)
+        if (position >= from) found.push(position)
+    return found.length < 2 ? found : [...new Set(found)].sort((a, b) => b - a).slice(0, max)
   }
 
   /** Returns whether a stored message belongs to the selection. */
   includes(bytes: Buffer): boolean {
-    const view = this.#view
+    const { topic, key } = this.#selection
+    const view = new StoredMessageView()
     if (view.read(bytes, 0, bytes.length) !== null) return false
-    if (!bytes.subarray(view.topicStart, view.topicEnd).equals(this.#topic)) return false
+    if (bytes.toString('utf8', view.topicStart, view.topicEnd) !== topic) return false
     if (this.#origin !== undefined) {
-      const origin = originOf(view, this.#seed)
+      const origin = originOf(view, seedOf(topic))
       if (origin === null || !Buffer.from(this.#origin).equals(origin)) return false
     }
     view.scanProperties()
-    if (bytes.subarray(view.uniqueKeyStart, view.uniqueKeyEnd).equals(this.#key)) return true
+    if (bytes.toString('utf8', view.uniqueKeyStart, view.uniqueKeyEnd) === key) return true
     const words = bytes.toString('utf8', view.keysStart, view.keysEnd).split(' ')
-    return words.includes(this.#selection.key)
+    return words.includes(key)
   }
+}
+
+/** Returns the hashes under which the index has the selected messages. */
+export function hashesOf(
+  { topic, key, origin }: Pick<KeySelection, 'topic' | 'key' | 'origin'>,
+  topics: () => Iterable<string>
+): number[] {
+  const bytes = Buffer.from(key)
+  const seed = seedOf(topic)
+  // Version 0.1.0 indexed messages awaiting delivery without their origin.
+  const hashes = [keyHash(seed, bytes, 0, bytes.length)]
+  if (isHoldingTopic(topic))
+    for (const each of origin === undefined ? topics() : [origin])
+      hashes.push(keyHash(topicSeed(Buffer.from(each), seed), bytes, 0, bytes.length))
+  return hashes
+}
+
+function seedOf(topic: string): number {
+  return topicSeed(Buffer.from(topic))
 }

@@ -12,7 +12,6 @@ import {
 } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type LogReader } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
-import { keyHash, topicSeed } from '../keyHash.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import { decodeUnit, type QueueUnit, UNIT_BYTES, UnitSpan } from '../queues/consumeQueue.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
@@ -26,7 +25,7 @@ import {
 import type { Tables } from '../tables/tables.ts'
 import { pendingTimers, readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
 import { BucketWait, limited } from './bucketWait.ts'
-import { KeyCandidates, type KeySelection } from './keyCandidates.ts'
+import { hashesOf, KeyCandidates, type KeySelection } from './keyCandidates.ts'
 import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'
 import { NOT_INDEXED, type ReadableQueue, type ReadableQueues } from './readableQueues.ts'
 import { estimateStoreTime, rangeOfTime } from './tieredTimes.ts'
@@ -469,17 +468,21 @@ export class Lookups {
   }
 
   #candidates(selection: KeySelection): KeyCandidates {
-    return new KeyCandidates(selection, () => this.#host.tables.topics.keys())
+    return new KeyCandidates(selection, this.#topics)
   }
+
+  readonly #topics = (): Iterable<string> => this.#host.tables.topics.keys()
 
   /**
    * Returns false if the local log has no message with this key from `sinceMs` on. Reads nothing
    * from the disk; after true, `query` decides.
    */
-  mayHaveKey(topic: Uint8Array, key: string, sinceMs: number): boolean {
-    const bytes = Buffer.from(key)
-    const hash = keyHash(topicSeed(topic), bytes, 0, bytes.length)
-    return this.#host.index?.mayContain(hash, sinceMs, this.#host.log().startPosition) ?? false
+  mayHaveKey(selection: Pick<KeySelection, 'topic' | 'key' | 'origin'>, sinceMs = 0): boolean {
+    const { index } = this.#host
+    const { startPosition } = this.#host.log()
+    for (const hash of hashesOf(selection, this.#topics))
+      if (index?.mayContain(hash, sinceMs, startPosition)) return true
+    return false
   }
 
   /** Finds messages by key, the newest first if there are too many. */
@@ -535,14 +538,15 @@ export class Lookups {
       const [from] = rangeOfTime(tables.tiered, tables.trim.position, query.beginTimestamp)
       if (whole.isRemote(from) && from < whole.indexedPosition) incomplete ??= NOT_INDEXED
     }
-    return {
+    const result: KeyQueryResult = {
       messages: messages.reverse(),
       unreadable,
-      ...(isCut ? { isCut } : {}),
-      ...(incomplete === null ? {} : { incomplete }),
       lastUpdateTimestamp: index.lastTimestamp,
       lastUpdatePhysicalOffset: index.lastPosition
     }
+    if (isCut) result.isCut = true
+    if (incomplete !== null) result.incomplete = incomplete
+    return result
   }
 
   /**

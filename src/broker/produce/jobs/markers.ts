@@ -23,7 +23,6 @@ import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { ProduceContext } from '../context.ts'
 import { encodePair } from '../validation/propertyScan.ts'
 
-const MARKERS_TOPIC_BYTES = Buffer.from(MARKERS_TOPIC)
 const CALL_NUMBER_NAME = Buffer.from(CALL_NUMBER)
 const UNIQUE_KEY_NAME = Buffer.from(MessageProperty.UNIQ_KEY)
 const BODY = Buffer.from('-')
@@ -97,7 +96,7 @@ export function earlierMarker(
 
 /** Returns false if `findMarker` would find none. It takes no disk read. */
 export function mayHaveMarker(store: Store, name: string, sinceMs: number): boolean {
-  return store.lookups.mayHaveKey(MARKERS_TOPIC_BYTES, name, sinceMs)
+  return store.lookups.mayHaveKey({ topic: MARKERS_TOPIC, key: name }, sinceMs)
 }
 
 /**

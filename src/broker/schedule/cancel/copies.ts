@@ -116,8 +116,14 @@ export async function findAll(
 ): Promise<Copy[]> {
   const copies: Copy[] = []
   for (const selection of selections)
-    copies.push(...(await findCopies(store, where, selection, isChosen)))
+    if (mayHaveCopies(store, where, selection))
+      copies.push(...(await findCopies(store, where, selection, isChosen)))
   return copies
+}
+
+/** Returns false if memory shows that `findCopies` would find nothing. */
+function mayHaveCopies(store: Store, where: string, { topic, key, position }: Selection): boolean {
+  return position !== undefined || store.lookups.mayHaveKey({ topic: where, origin: topic, key })
 }
 
 /** Like `findCopies` in a holding topic, for those that are neither delivered nor cancelled. */
