@@ -59,3 +59,43 @@ t.test('a batch is proposed when no more senders can arrive', async t => {
   clock.advance(5)
   t.equal(completed(), 1)
 })
+
+/** Returns a linger whose 100 senders have returned once after `turnMs`, and get responses again. */
+function withSenders(turnMs: number): ReturnType<typeof opened> {
+  const result = opened()
+  result.gathering.responding(100)
+  result.clock.advance(turnMs)
+  result.gathering.joined(1)
+  result.gathering.responding(100)
+  return result
+}
+
+t.test('commands wait for senders that return in time, and delay no send', async t => {
+  const { clock, gathering, completed } = withSenders(5)
+  t.ok(gathering.holds(0))
+  clock.advance(5)
+  t.equal(completed(), 0)
+  gathering.joined(1)
+  clock.advance(1)
+  t.equal(completed(), 1, 'a send waits no longer than usual')
+})
+
+t.test('commands do not wait for senders that come in bursts', async t => {
+  const { clock, gathering, completed } = withSenders(500)
+  gathering.holds(0)
+  clock.advance(1)
+  t.equal(completed(), 1)
+})
+
+t.test('commands that the senders wait for are not held again', async t => {
+  const { clock, gathering, completed } = withSenders(5)
+  t.ok(gathering.holds(0))
+  clock.advance(10)
+  t.equal(completed(), 1)
+  gathering.responding(100)
+  gathering.joined(1)
+  gathering.responding(100)
+  gathering.holds(0)
+  clock.advance(1)
+  t.equal(completed(), 2)
+})
