@@ -1,5 +1,6 @@
 import { KeyedMutex, pause } from '../../../platform/index.ts'
 import {
+  decodePopHandle,
   decodeStoredMessage,
   featureProblem,
   MessageProperty,
@@ -13,13 +14,14 @@ import {
   retryTopic,
   type StoredMessage
 } from '../../../protocol/index.ts'
+import type { PopAck } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { meterCommand, quotaResponse } from '../../core/quotas/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { findMarker, markerRecord } from '../../produce/jobs/markers.ts'
+import { findMarker, markerRecord, mayHaveMarker } from '../../produce/jobs/markers.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { CompletedMarks } from './completedMarks.ts'
@@ -36,7 +38,8 @@ const HAS_DIGEST = 1
  *   a marker record     by group, message id and digest. Whoever completes the message again, from
  *                       any copy of it, finds the marker and stores nothing.
  *   the next messages
- *   a mark              by log position, which hides this copy from the group.
+ *   its acknowledgement if it is leased. Otherwise a mark by log position, which hides this copy
+ *                       from the group until the consumer acknowledges or commits it.
  */
 export class CompletionService implements Feature<ConsumeContext> {
   readonly #broker: ConsumeContext
@@ -71,8 +74,11 @@ export class CompletionService implements Feature<ConsumeContext> {
     if (problem !== null) return illegal(problem)
     if (groups.find(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-    const message = await this.#messageAt(request.header.offset, topic, group)
-    const { messageId } = request.header
+    const { offset, messageId } = request.header
+    const { lookups } = this.#broker.store
+    const recent = lookups.peekMessage(offset)
+    const bytes = recent === null ? await lookups.messageAtOrThrow(offset) : Buffer.from(recent)
+    const message = bytes === null ? null : this.#deliverable(bytes, topic, group)
     const ownId = message?.properties.get(MessageProperty.UNIQ_KEY)
     if (message === null || (ownId ?? offsetIdOf(message)) !== messageId)
       return illegal(`the message ${messageId} of ${topic} is no longer stored`)
@@ -83,12 +89,11 @@ export class CompletionService implements Feature<ConsumeContext> {
     return await this.#mutex.run(name + digest, () => this.#complete(step, request, caller))
   }
 
-  /** Resolves to null unless the group can have received a message of the topic from there. */
-  async #messageAt(position: number, topic: string, group: string): Promise<StoredMessage | null> {
-    const bytes = await this.#broker.store.lookups.messageAtOrThrow(position)
-    const message = bytes === null ? null : decodeStoredMessage(bytes)
-    const sources = [topic, retryTopic(group), ...retryTopicsOfPop(topic, group, this.#broker)]
-    return message !== null && sources.includes(message.topic) ? message : null
+  /** Returns null unless the group can have received this as a message of the topic. */
+  #deliverable(bytes: Buffer, topic: string, group: string): StoredMessage | null {
+    const message = decodeStoredMessage(bytes)
+    if (message.topic === topic || message.topic === retryTopic(group)) return message
+    return retryTopicsOfPop(topic, group, this.#broker).includes(message.topic) ? message : null
   }
 
   async #complete(
@@ -101,14 +106,20 @@ export class CompletionService implements Feature<ConsumeContext> {
     const { term } = broker
     const { responses } = this.#path
     term.throwIfEnded()
-    const first = await this.#markerOf(step)
+    const first = this.#mayHaveMarker(step) ? await this.#markerOf(step) : null
     if (first !== null) return responseOf(first.body.toString())
     const overQuota = meterCommand(caller.account, name.length + attemptId.length, broker)
     if (overQuota !== null) return quotaResponse(overQuota)
     const next = new NextMessages(this.#path, broker, request, caller)
     const inputs = await next.inputs()
     if ('remark' in inputs) return responses.rejection(inputs, request.version)
-    const mark = this.#marks.markOf(message, topic, group)
+    const leases = broker.modes.leasesIn(term)
+    const lease = leases.isReleasing ? null : leaseOf(step, request.header.extraInfo)
+    const acks = lease === null ? [] : leases.ending(lease)
+    const mark =
+      acks.length > 0
+        ? ({ type: 'popAcks', acks } as const)
+        : this.#marks.markOf(message, topic, group)
     if (mark === null) return responses.rejected('busy', request.version)
     const result = [attemptId, ...next.ids].join(' ')
     const marker = markerRecord(digest === '' ? name : `${name} ${name}${digest}`, broker.storeHost)
@@ -122,23 +133,38 @@ export class CompletionService implements Feature<ConsumeContext> {
     if (stored === 'tooLarge') return illegal('the messages are too large for one log entry')
     if (typeof stored === 'string') return responses.rejected(stored, request.version)
     const delayMs = next.sent(inputs)
-    if (!(await stored)) return responses.failed('notStarted')
+    if (!(await leases.track(stored))) return responses.failed('notStarted')
+    if (acks.length > 0) broker.stats.acknowledged(group, message.topic, 1)
     if (delayMs > 0) await pause(broker.platform.clock, delayMs)
-    return responseOf(result)
+    const fields = { attemptId, messageIds: next.ids.join(' '), acknowledged: acks.length > 0 }
+    return responseTo(request, fields)
   }
 
-  /** Resolves to the marker of the step's first completion, or to null. */
-  async #markerOf({ name, digest, message }: Step): Promise<StoredMessage | null> {
+  /** Returns false if memory shows that the step has no marker, as usual. */
+  #mayHaveMarker({ name, message }: Step): boolean {
+    const { sinceMs, isOld } = this.#searchOf(message)
+    return isOld || mayHaveMarker(this.#broker.store, name, sinceMs)
+  }
+
+  /** Returns the range in which the marker of a message may be. */
+  #searchOf(message: StoredMessage): { sentMs: number; sinceMs: number; isOld: boolean } {
     const { store, config } = this.#broker
     // Another copy of the message may have been completed before this one was stored.
     const earlierMs = config.values.deduplicationReservedTime * MS_PER_HOUR
     const sentMs = Math.min(message.storeTimestamp, message.bornTimestamp)
+    // Steps of recent messages must not depend on the object store.
+    const isOld = sentMs <= store.lookups.offloadedMs
+    return { sentMs, sinceMs: Math.max(0, sentMs - earlierMs), isOld }
+  }
+
+  /** Resolves to the marker of the step's first completion, or to null. */
+  async #markerOf({ name, digest, message }: Step): Promise<StoredMessage | null> {
     const find = async (named: string): Promise<StoredMessage | null> => {
-      // Steps of recent messages must not depend on the object store.
-      const isOld = sentMs <= store.lookups.offloadedMs
-      const found = await findMarker(store, named, Math.max(0, sentMs - earlierMs), isOld)
+      const { sinceMs, isOld } = this.#searchOf(message)
+      const found = await findMarker(this.#broker.store, named, sinceMs, isOld)
       return found && decodeStoredMessage(found)
     }
+    const { sentMs } = this.#searchOf(message)
     const newest = await find(name)
     if (newest === null || digest === '') return newest
     // Version 0.2.0 knows only the id. It cannot have completed a message that was sent later.
@@ -156,6 +182,14 @@ interface Step {
   readonly group: string
   readonly attemptId: string
   readonly message: StoredMessage
+}
+
+/** Returns the lease of the step's own message. The handle only selects among its deliveries. */
+function leaseOf({ group, message }: Step, handle: string | undefined): PopAck | null {
+  if (!handle) return null
+  const { startOffset, popTime } = decodePopHandle(handle)
+  const { topic, queueId, queueOffset } = message
+  return { group, topic, queueId, startOffset, popTime, offsets: [queueOffset] }
 }
 
 /** `result` is the body of a marker: the attempt's id, then those of its messages. */

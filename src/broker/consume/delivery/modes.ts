@@ -4,7 +4,8 @@ import {
   type RequestOf
 } from '../../../protocol/index.ts'
 import type { PopQueueRef, TopicSettings } from '../../../store/index.ts'
-import type { DeliveryMode, GroupProgress, Reset } from './mode.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { DeliveryMode, GroupProgress, Reset, TermLeases } from './mode.ts'
 import type { PopRequest } from './popRequest.ts'
 
 /** Chooses the delivery mode for a pop, a handle or a group: the first one that claims it. */
@@ -29,6 +30,11 @@ export class DeliveryModes {
 
   forGroup(topic: string, group: string): GroupProgress {
     return this.all.find(mode => mode.serves(topic, group)) ?? this.#pull
+  }
+
+  /** Returns the leases of workers. Throws NotLeaderError if the term has ended. */
+  leasesIn(term: LeaderTerm): TermLeases {
+    return this.all.find(mode => mode.workerLeases !== undefined)!.workerLeases!.leasesIn(term)
   }
 
   /** Returns why a mode does not allow the topic to change to these settings yet, or null. */

@@ -1,4 +1,4 @@
-import { endOfTick, pushTo } from '../../../platform/index.ts'
+import { pushTo } from '../../../platform/index.ts'
 import type {
   PopAck,
   PopChange,
@@ -9,18 +9,14 @@ import type {
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ConsumeContext } from '../context.ts'
 
-type Needs = Pick<ConsumeContext, 'platform' | 'store'>
+type Needs = Pick<ConsumeContext, 'store'>
 
-/**
- * Maximum number of acknowledgements in one command; an event loop tick may produce several
- * commands.
- */
+/** Maximum number of acknowledgements in one command. */
 const ACKS_MAX = 2_000
 
 /**
- * The leader's in-flight state that is not in the log's tables: the acknowledgements of this event
- * loop tick, which are batched into one command, and batches that are being redelivered, which
- * cannot be changed.
+ * The leader's in-flight state that is not in the log's tables: acknowledgements that are about to
+ * be proposed, and batches that are being redelivered, which cannot be changed.
  */
 export class InFlight {
   readonly #broker: Needs
@@ -29,6 +25,8 @@ export class InFlight {
   #flushing: Promise<void> | null = null
   /** Number of pending commands that end in-flight deliveries. */
   #pending = 0
+  /** Number of pending commands that give a message a new receipt handle. */
+  #releasing = 0
   readonly #reviving = new Set<PopCheckpoint>()
 
   constructor(broker: Needs, term: LeaderTerm) {
@@ -39,7 +37,7 @@ export class InFlight {
   /** Resolves when all earlier requests are applied. Rejects like `LeaderTerm.execute`. */
   async awaitApplied(): Promise<void> {
     if (this.#pending === 0) return
-    await endOfTick(this.#broker.platform.clock)
+    await this.#flushing
     await this.#term.barrier()
   }
 
@@ -146,7 +144,18 @@ export class InFlight {
       failures: to.failures,
       gateway: to.gateway
     }
-    return (await this.track(this.#term.execute({ type: 'popChange', change }))).changed
+    const releases = to.popTime === popTime ? 0 : 1
+    this.#releasing += releases
+    try {
+      return (await this.track(this.#term.execute({ type: 'popChange', change }))).changed
+    } finally {
+      this.#releasing -= releases
+    }
+  }
+
+  /** Whether a release is pending, after which the result of `ending` may not hold. */
+  get isReleasing(): boolean {
+    return this.#releasing > 0
   }
 
   /**
@@ -162,11 +171,14 @@ export class InFlight {
         this.change(checkpoint, offset, { popTime, invisibleMs, gateway }).catch(() => {})
   }
 
-  /** Proposes this tick's acknowledgements as one command, at about 100 bytes each. */
+  /**
+   * Proposes the acknowledgements that arrived together as one command, at about 100 bytes each.
+   * The end of the tick would be too late for the entry of a pop that arrived with them.
+   */
   async #flush(): Promise<void> {
     this.#pending += 1
     try {
-      await endOfTick(this.#broker.platform.clock)
+      await Promise.resolve()
       const acks = this.#acks
       this.#acks = []
       this.#flushing = null

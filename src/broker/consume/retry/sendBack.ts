@@ -50,7 +50,6 @@ import {
 } from '../../produce/validation/index.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import type { TermLeases } from '../delivery/mode.ts'
 import { earlierFailures, mayExpire, setFirstPosition } from '../delivery/retryMessage.ts'
 import { RepeatedRequests } from './repeatedRequests.ts'
 
@@ -159,14 +158,10 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
         : term.get(RepeatedRequests).once(groupName, header.attemptId, run))
       if (back.lease === null || result.code !== ResponseCode.SUCCESS) return result
       // The message may have needed no copy.
-      await leasesIn(broker, term).acknowledge(back.lease)
+      await broker.modes.leasesIn(term).acknowledge(back.lease)
       return responseTo(request, { acknowledged: true })
     }
   }
-}
-
-function leasesIn({ modes }: ConsumeContext, term: LeaderTerm): TermLeases {
-  return modes.all.flatMap(mode => mode.workerLeases ?? [])[0]!.leasesIn(term)
 }
 
 function leaseOf(header: RequestOf<'CONSUMER_SEND_MSG_BACK'>['header']): PopAck | null {
@@ -266,7 +261,7 @@ async function putBack(
   const { address, port } = message.bornHost
   const head = { ...message, reconsumeTimes: message.reconsumeTimes + (back.isDeferred ? 0 : 1) }
   const input = validator.copiedInput(target, head, encodeHost(address, port), message.body)
-  const inFlight = back.lease && leasesIn(broker, term)
+  const inFlight = back.lease && broker.modes.leasesIn(term)
   const acks = back.lease && inFlight!.ending(back.lease)
   // It was requeued when its lease ended, or by this request under an earlier leader.
   if (acks?.length === 0) return response(ResponseCode.SUCCESS)

@@ -61,14 +61,16 @@ export const jobRequests = {
    * body (a batch) in the same entry. Their `topics` and `queueIds` (-1: any) are separated by `;`.
    * The response has the `attemptId` and the space-separated `messageIds` of the first completion.
    * `digest` tells messages with one id apart. Missing topics are created only with
-   * `newTopicQueues`.
+   * `newTopicQueues`. `extraInfo` is the receipt handle of a leased message; the response says
+   * whether the entry has also `acknowledged` it.
    */
   COMPLETE_MESSAGE: define(710_096, ['leader', 'writes', 'repeatable'], {
     fields: {
       ...{ consumerGroup: text, topic: text, messageId: text, offset: long, attemptId: text },
-      ...{ topics: optText, queueIds: optText, newTopicQueues: optInt, digest: optText }
+      ...{ topics: optText, queueIds: optText, newTopicQueues: optInt, digest: optText },
+      ...{ extraInfo: optText }
     },
-    response: { attemptId: optText, messageIds: optText },
+    response: { attemptId: optText, messageIds: optText, acknowledged: flag },
     permission: {
       ...consuming,
       text: '`Pub` on the topics in `topics`',
