@@ -15,13 +15,15 @@ export async function callListener(
   group: ConsumerGroup,
   process: Pick<ProcessQueue, 'queue' | 'calls'> | null,
   messages: readonly ReceivedMessage[],
-  isOrdered: boolean
+  isOrdered: boolean,
+  lease: ListenerCall['lease'] = null
 ): Promise<ListenerCall> {
   const { clock } = group.instance.platform
   const { namespace } = group.instance
   const plain = namespace.plainMessages(messages)
   const queue = process?.queue ?? messages[0]!.queue
   const call = new ListenerCall(namespace.plainQueue(queue), messages, group.reporter)
+  call.lease = lease
   const traced = group.tracer?.consuming(plain) ?? null
   const startedMs = clock.monotonicMs()
   const { consumeTimeoutMs, orderedTimeoutMs, clustering } = group.options

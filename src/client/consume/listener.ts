@@ -22,6 +22,19 @@ export type ConsumeVerdict = 'done' | 'later' | 'hold' | 'rollback' | void
  */
 export type Promised<Literal> = Promise<Literal | (string & {})>
 
+/**
+ * The lease of a message, as its step sees it.
+ *
+ * @internal
+ */
+export interface StepLease {
+  readonly handle: string
+  /** Called before the step is sent. */
+  completing(): void
+  /** Called when that request has ended. `isAcknowledged` is whether it has ended the lease. */
+  completed(isAcknowledged: boolean): void
+}
+
 /** Describes a listener call, and accepts details of its result. */
 export interface ConsumeContext {
   /**
@@ -36,6 +49,12 @@ export interface ConsumeContext {
    * @internal
    */
   isCompleting: boolean
+  /**
+   * The lease that a step may end in its own entry; null if the message has none.
+   *
+   * @internal
+   */
+  readonly lease: StepLease | null
   readonly queue: MessageQueue
   /**
    * Fires when the result will be ignored, because the queue moved to another member or `close`

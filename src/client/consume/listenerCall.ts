@@ -29,6 +29,7 @@ export class ListenerCall extends Link implements ConsumeContext {
   progressText = ''
   hasEnded: boolean = false
   isCompleting: boolean = false
+  lease: ConsumeContext['lease'] = null
   durationMs = 0
   readonly #reporter: Reporter
   #controller: AbortController | null = null

@@ -8,7 +8,7 @@ export class Slots {
   }
 
   /** Runs `work` when a slot is free, in the order of the calls, and never before this returns. */
-  async run<T>(work: () => Promise<T>): Promise<T> {
+  async run<T>(work: () => T | Promise<T>): Promise<T> {
     await this.#take()
     try {
       return await work()

@@ -139,7 +139,7 @@ export class Completer {
             const ensured = this.#topics.ensure(topic, isMissing)
             if (ensured !== null) await ensured
           }
-          return await this.#request(group, message, attemptId, traced, prepared)
+          return await this.#request(group, message, context, attemptId, traced, prepared)
         } catch (error) {
           // A topic was deleted after this client had learned its route.
           if (!isMissing && isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) isMissing = true
@@ -152,6 +152,7 @@ export class Completer {
   async #request(
     group: string,
     message: ReceivedMessage,
+    { lease }: ConsumeContext,
     attemptId: string,
     messages: readonly Message[],
     prepared: readonly PreparedMessage[]
@@ -175,15 +176,21 @@ export class Completer {
         topics: prepared.map(each => each.topic).join(';') || null,
         queueIds: queueIds.join(';') || null,
         digest,
+        extraInfo: lease?.handle,
         bname: brokerName
       }
       const address = await instance.leader(topic, brokerName)
       const call = { body, timeoutMs: options.sendTimeoutMs }
-      return instance.caller
-        .request(address, RequestCode.COMPLETE_MESSAGE, fields, call)
-        .catch(explainUnsupported)
+      lease?.completing()
+      try {
+        return await instance.caller.request(address, RequestCode.COMPLETE_MESSAGE, fields, call)
+      } catch (error) {
+        lease?.completed(false)
+        return explainUnsupported(error)
+      }
     })
-    const { attemptId: firstId, messageIds = '' } = response.header
+    const { attemptId: firstId, messageIds = '', acknowledged } = response.header
+    lease?.completed(acknowledged === true)
     return { messageIds: messageIds.match(/\S+/g) ?? [], isDuplicate: firstId !== attemptId }
   }
 

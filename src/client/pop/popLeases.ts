@@ -119,10 +119,15 @@ export class PopLeases {
   hold(delivery: PopDelivery, invisibleMs: number, holder: LeaseHolder): Lease {
     const { clock } = this.#instance.platform
     const lease = new Lease(delivery, holder, clock.monotonicMs(), invisibleMs)
-    if (this.#isClosed) return lease
-    this.#leases.add(lease)
-    this.#timer ??= clock.every(this.#options.checkMs, () => this.#check())
+    this.resume(lease)
     return lease
+  }
+
+  /** Renews a lease again that has ended or was reported as lost. */
+  resume(lease: Lease): void {
+    if (this.#isClosed) return
+    this.#leases.add(lease)
+    this.#timer ??= this.#instance.platform.clock.every(this.#options.checkMs, () => this.#check())
   }
 
   /** Stops renewing. The message stays invisible until the lease expires. */

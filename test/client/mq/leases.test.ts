@@ -42,6 +42,43 @@ t.test('leased jobs', async t => {
     t.strictSame(await again.reach(1), [['long', 1]])
   })
 
+  for (const name of ['Fast', 'FastSteps'])
+    t.test(`jobs that were leased ahead in vain wait, and lose no attempt: ${name}`, async t => {
+      await fill(name, range(200))
+      await fill(name, range(400).slice(200))
+      const gate = newGate()
+      const calls = new Collector<number>()
+      const attempts = new Set<number>()
+      const options = { group: name, concurrency: 40 }
+      await using _ = await mq.consume(name, options, async (job, { attempt, complete }) => {
+        calls.add(Number(job))
+        attempts.add(attempt)
+        if (Number(job) >= 200) await gate.opened
+        if (name === 'FastSteps') await complete()
+      })
+      await calls.reach(240)
+      await counted(name, { waiting: 160, running: 40 })
+      gate.open()
+      await counted(name, { waiting: 0, running: 0 })
+      t.strictSame(sorted(await calls.reach(400)), range(400))
+      t.strictSame([...attempts], [1])
+    })
+
+  t.test('a step ends its lease, even if its handler continues', async t => {
+    await fill('Step', [1])
+    const signals = new Collector<AbortSignal>()
+    const gate = newGate()
+    await using _ = await mq.consume('Step', { group: 'Step' }, async (_, { complete, signal }) => {
+      await complete()
+      signals.add(signal)
+      await gate.opened
+    })
+    const [signal] = await signals.reach(1)
+    t.match(await mq.counts('Step', 'Step'), { waiting: 0, running: 0 })
+    t.equal(signal!.aborted, false)
+    gate.open()
+  })
+
   t.test("a group has its own attempts for another group's dead letter", async t => {
     await fill('Dead', ['job'])
     await using _first = await mq.consume('Dead', { group: 'Dead', retries: 0 }, () => {

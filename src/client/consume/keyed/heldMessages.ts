@@ -1,4 +1,3 @@
-import { endOfTick } from '../../../platform/index.ts'
 import { type Lease, PopLeases } from '../../pop/popLeases.ts'
 import { Sleeper, waitAtMost } from '../../sleeper.ts'
 import type { ConsumerGroup } from '../group.ts'
@@ -32,6 +31,8 @@ export abstract class HeldMessages<Item> {
   protected isStopped: boolean = false
   protected isPaused: boolean = false
   #onCapacity: (() => void)[] = []
+  /** Callbacks that wait for the end of the tick, or for the last handler. */
+  #onGathered: (() => void)[] = []
   #onIdle = (): void => {}
 
   /** With `renewsExpired`, work continues during an outage until a broker ends its lease. */
@@ -50,20 +51,43 @@ export abstract class HeldMessages<Item> {
   /** Number of further items that can be handled now. */
   get free(): number {
     if (this.isStopped || this.isPaused) return 0
-    return Math.max(0, this.group.options.concurrency - this.items.size - this.reserved)
+    return Math.max(0, this.group.options.concurrency - this.occupied - this.reserved)
+  }
+
+  /** Number of handlers that are busy when the response to the next pop arrives. */
+  protected get occupied(): number {
+    return this.items.size
   }
 
   /** Resolves to `free` once that is positive; to 0 after `close`. */
   async capacity(): Promise<number> {
-    while (!this.isStopped) {
+    for (let wasFull = false; !this.isStopped; wasFull = true) {
       // Handlers that end in this tick free capacity for the same pop, and their acknowledgements
       // share its socket write and its log entry.
-      await endOfTick(this.group.instance.platform.clock)
+      if (wasFull && this.occupied === 0) void this.leases.flush()
+      else await this.#gathered()
       if (this.isStopped) break
       if (this.free > 0) return this.free
       await new Promise<void>(resolve => this.#onCapacity.push(resolve))
     }
     return 0
+  }
+
+  /**
+   * Resolves at the end of the tick, or as soon as no handler is left. The pop then leaves with the
+   * sends and steps of this tick, and can share their entry too.
+   */
+  #gathered(): Promise<void> {
+    return new Promise(resolve => {
+      if (this.#onGathered.push(resolve) === 1)
+        this.group.instance.platform.clock.atTickEnd(() => this.#endGathering())
+    })
+  }
+
+  #endGathering(): void {
+    if (this.#onGathered.length === 0) return
+    void this.leases.flush()
+    for (const resolve of this.#onGathered.splice(0)) resolve()
   }
 
   pause(): void {
@@ -111,6 +135,7 @@ export abstract class HeldMessages<Item> {
   }
 
   protected wake(): void {
+    if (this.occupied === 0) this.#endGathering()
     if (this.#onCapacity.length === 0) return
     const waiting = this.#onCapacity
     this.#onCapacity = []

@@ -13,10 +13,17 @@ import { INVISIBLE_MS } from '../keyed/heldMessages.ts'
 import { MESSAGES_MAX, ReceiveLoop, WAIT_MS } from '../keyed/receiveLoop.ts'
 import type { LeaseService } from './leaseService.ts'
 
+interface Attempt {
+  readonly attemptId: string
+  readonly size: number
+  /** How many of these messages had a free slot. The others are leased ahead. */
+  readonly slots: number
+}
+
 /**
- * Leases messages from one broker group, never more than the consumer starts at once. A long poll
- * needs free handlers while it waits, so a loop that shares them with other loops, or that needs
- * permits, waits for a notification first.
+ * Leases messages from one broker group, only as many as the consumer expects to start at once
+ * (`LeaseAhead`). A long poll needs free handlers while it waits, so a loop that shares them with
+ * other loops, or that needs permits, waits for a notification first.
  */
 export class LeaseLoop extends ReceiveLoop {
   readonly #service: LeaseService
@@ -25,7 +32,7 @@ export class LeaseLoop extends ReceiveLoop {
   readonly #trace: ReceiveTrace
   #subscription: Subscription
   /** The pop whose response is missing. The broker resends its messages for the same id. */
-  #attempt: { readonly attemptId: string; readonly size: number } | null = null
+  #attempt: Attempt | null = null
   /** Whether the last pop found messages. */
   #isBusy = false
   #isPolling = false
@@ -88,10 +95,12 @@ export class LeaseLoop extends ReceiveLoop {
     const allowed = needsPermits && !isRepeated ? Math.min(permits, service.free) : desired
     if (allowed === 0 || this.isEnded) return rateLimit?.returnUnused(permits)
     const attemptId = this.#attempt?.attemptId ?? instance.platform.random.bytes(12).toString('hex')
-    const size = this.#attempt?.size ?? allowed
-    this.#attempt = { attemptId, size }
+    const ahead = this.#leases ? service.ahead.jobs : 0
+    const slots = this.#attempt?.slots ?? Math.max(0, allowed - service.ahead.endingSlots)
+    const size = this.#attempt?.size ?? Math.min(allowed + ahead, BULK_POP_MESSAGES_MAX)
+    this.#attempt = { attemptId, size, slots }
     const waitMs = mayWait ? WAIT_MS : 0
-    const reserved = isRepeated ? 0 : size
+    const reserved = isRepeated ? 0 : allowed
     let messages: PoppedMessage[] = []
     service.reserve(reserved)
     try {
@@ -101,7 +110,7 @@ export class LeaseLoop extends ReceiveLoop {
       this.#isBusy = messages.length > 0
       this.succeeded()
     } finally {
-      service.add(messages, needsPermits ? permits : null)
+      service.add(messages, needsPermits ? permits : null, slots)
       service.reserve(-reserved)
     }
   }

@@ -1,4 +1,3 @@
-import { type Link, LinkedSet } from '../../../platform/index.ts'
 import {
   boundedFailure,
   DLQ_PREFIX,
@@ -7,17 +6,17 @@ import {
   RETRY_PREFIX,
   RETRY_REASON
 } from '../../../protocol/index.ts'
-import type { MessageQueue } from '../../cluster/queue.ts'
-import { ITSELF } from '../../cluster/requester.ts'
 import { accepts } from '../../message/subscription.ts'
-import type { Lease, LeaseHolder, ReleaseOptions } from '../../pop/popLeases.ts'
+import type { ReleaseOptions } from '../../pop/popLeases.ts'
 import type { PoppedMessage } from '../../read/pop.ts'
 import type { Sender } from '../../send/sender.ts'
 import { callListener } from '../callListener.ts'
 import type { ConsumerGroup } from '../group.ts'
-import { ACK_WITHIN_MS, HeldMessages, INVISIBLE_MS, renewalMs } from '../keyed/heldMessages.ts'
+import { ACK_WITHIN_MS, HeldMessages } from '../keyed/heldMessages.ts'
 import { deferMessage, type Retry, retryDelayMs, type SentBack, sendBack } from '../sendBack.ts'
 import type { Slots } from '../slots.ts'
+import { Job } from './job.ts'
+import { LeaseAhead } from './leaseAhead.ts'
 
 /** Pause of a message whose key's rate limit is unknown, or that could not be deferred, ms. */
 const UNCERTAIN_PAUSE_MS = 1_000
@@ -28,31 +27,6 @@ const SUSPECT_WAIT_MS_MIN = 1_000
 const SUSPECT_WAIT_MS_MAX = 60_000
 /** Pause of a job whose dead letter was rejected, ms. Each attempt stores the job again. */
 const REJECTED_PAUSE_MS = 10_000
-
-/** A leased message. */
-class Job implements LeaseHolder {
-  readonly message: PoppedMessage
-  readonly queue: MessageQueue
-  readonly calls = new LinkedSet<Link & { abort(): void }>()
-  readonly renewalMs = renewalMs
-  lease!: Lease
-  /** Whether it holds a permit of the group's limits. */
-  hasPermit = false
-  /** Another member may have the message: the result does not count. */
-  isLost = false
-  /** Set while it is sent back. Resolves when the job has ended. */
-  ending: Promise<void> | null = null
-
-  constructor(message: PoppedMessage) {
-    this.message = message
-    this.queue = message.queue
-  }
-
-  lost(): void {
-    this.isLost = true
-    for (const call of this.calls) call.abort()
-  }
-}
 
 /**
  * Processes leased messages, each on its own.
@@ -67,6 +41,7 @@ class Job implements LeaseHolder {
 export class LeaseService extends HeldMessages<Job> {
   /** Number of running loops. */
   loops = 0
+  readonly ahead: LeaseAhead
   readonly #slots: Slots
   readonly #sender: Sender
   /** The running suspect, with its monotonic start time, ms. */
@@ -76,6 +51,18 @@ export class LeaseService extends HeldMessages<Job> {
     super(group, true)
     this.#slots = slots
     this.#sender = sender
+    const { maxReconsumeTimes } = group.options
+    this.ahead = new LeaseAhead(group, {
+      // A crash fails the jobs that were leased ahead too, which must not exhaust their retries.
+      isAllowed: () => this.loops === 1 && maxReconsumeTimes > SUSPECT_FAILURES && !group.rateLimit,
+      has: job => this.items.has(job),
+      release: job => void this.abandon(job),
+      wake: () => this.wake()
+    })
+  }
+
+  protected override get occupied(): number {
+    return this.items.size - this.ahead.endingSlots
   }
 
   /** Sets capacity aside for a pop; a negative `count` returns it. */
@@ -86,18 +73,15 @@ export class LeaseService extends HeldMessages<Job> {
 
   /**
    * Takes ownership of a pop's messages, and of the permits that were acquired for them. `permits`
-   * is null if the group has no limit that needs any.
+   * is null if the group has no limit that needs any. `slots` were free for the pop.
    */
-  add(messages: readonly PoppedMessage[], permits: number | null): void {
+  add(messages: readonly PoppedMessage[], permits: number | null, slots: number): void {
     const { options, rateLimit } = this.group
     const { group } = options
     const jobs = messages.map((message, at) => {
-      const job = new Job(message)
-      const { topic, brokerName } = message.queue
+      const job = new Job(message, group, this.leases, this.ahead)
       // A dead letter has the count of another group.
-      if (topic.startsWith(DLQ_PREFIX)) Object.assign(message, { reconsumeTimes: 0 })
-      const delivery = { user: ITSELF, group, topic, brokerName, handle: message.handle }
-      job.lease = this.leases.hold(delivery, INVISIBLE_MS, job)
+      if (job.queue.topic.startsWith(DLQ_PREFIX)) Object.assign(message, { reconsumeTimes: 0 })
       job.hasPermit = permits === null || at < permits
       this.items.add(job)
       return job
@@ -107,13 +91,14 @@ export class LeaseService extends HeldMessages<Job> {
     else if (options.rateByKey !== null || jobs.some(job => this.#needsCheck(job)))
       void this.#admit(jobs)
     else for (const job of jobs) void this.#run(job)
+    this.ahead.leased(jobs, slots)
   }
 
   protected abandon(job: Job): Promise<void> | null {
     // A release could overtake the send-back, and the broker would store both.
     if (job.ending !== null) return job.ending
-    if (!job.isLost) this.#release(job)
-    job.lost()
+    if (!job.isOver) this.#release(job)
+    job.abort()
     return null
   }
 
@@ -181,12 +166,13 @@ export class LeaseService extends HeldMessages<Job> {
     if (subscription === undefined || this.#isHalted(job)) return this.#skip(job, null)
     // Brokers compare only the hashes of tags.
     if (!accepts(subscription, message.tag)) return this.#skip(job, Promise.resolve('stored'))
-    const call = await this.#slots.run(async () =>
-      this.#isHalted(job) ? null : await callListener(this.group, job, [message], false)
-    )
+    const call = await this.#slots.run(() => {
+      job.hasStarted = true
+      return this.#isHalted(job) ? null : callListener(this.group, job, [message], false, job)
+    })
     if (call === null) return this.#skip(job, null)
     rateLimit?.ended()
-    if (job.isLost || call.verdict === 'done') return this.#end(job, 'stored')
+    if (job.isOver || call.verdict === 'done') return this.#end(job, 'stored')
     return this.#sendBack(job, call, 1)
   }
 
@@ -203,14 +189,14 @@ export class LeaseService extends HeldMessages<Job> {
     if (job.hasPermit) this.group.rateLimit?.returnUnused(1)
     if (sending !== null)
       return this.#endAfter(job, sending, { delayMs: UNCERTAIN_PAUSE_MS, failures: 0 })
-    if (!job.isLost) this.#release(job)
+    if (!job.isOver) this.#release(job)
     this.#end(job, 'acknowledged')
   }
 
   /** `release` applies if the message could not be sent back. */
   #endAfter(job: Job, sending: Promise<SentBack>, release: ReleaseOptions): Promise<void> {
     job.ending = sending.then(outcome => {
-      if (!job.isLost && outcome === null) this.#release(job, release)
+      if (!job.isOver && outcome === null) this.#release(job, release)
       this.#end(job, outcome)
     })
     return job.ending
@@ -218,9 +204,11 @@ export class LeaseService extends HeldMessages<Job> {
 
   #end(job: Job, outcome: SentBack): void {
     this.leases.end(job.lease)
-    if (!job.isLost && outcome === 'stored') this.leases.acknowledge(job.lease.delivery)
+    if (!job.isOver && outcome === 'stored') this.leases.acknowledge(job.lease.delivery)
     if (this.#suspect?.job === job) this.#suspect = null
+    this.ahead.stepEnded(job)
     this.remove(job)
+    if (this.items.size === 0) this.ahead.drained()
   }
 
   #release({ lease }: Job, how: ReleaseOptions = { delayMs: 0, failures: 0 }): void {
@@ -229,7 +217,7 @@ export class LeaseService extends HeldMessages<Job> {
   }
 
   #isHalted(job: Job): boolean {
-    return job.isLost || this.isPaused || this.isStopped
+    return job.isOver || this.isPaused || this.isStopped
   }
 }
 
