@@ -60,7 +60,7 @@ t.test('a batch is proposed when no more senders can arrive', async t => {
   t.equal(completed(), 1)
 })
 
-/** Returns a linger whose 100 senders have returned once after `turnMs`, and get responses again. */
+/** Returns a linger whose 100 senders have returned after `turnMs`, and get responses again. */
 function withSenders(turnMs: number): ReturnType<typeof opened> {
   const result = opened()
   result.gathering.responding(100)
