@@ -111,6 +111,13 @@ const FAULTS: Suite[] = [
     results: 'output'
   },
   {
+    name: 'soak',
+    checks: 'that memory, files and state level off: hours (of processes), year (of a moved clock)',
+    after: 'caches, state by topic, group, key or client',
+    command: program('soak/main'),
+    needs: ['root', 'ip']
+  },
+  {
     name: 'fuzz',
     checks: 'hostile input for brokers and name servers',
     after: 'codecs, limits',

@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util'
 import { isInside, missingNamespaces, runInside } from '../chaos/isolation.ts'
 import { openSamples, problemsOf, readRun } from './samples.ts'
 
-const USAGE = `Usage: npm run soak -- hours|year|report [options]
+const USAGE = `Usage: scripts/suite.sh soak hours|year|report [options]
   hours    real processes with trims and faults (Linux)
     --minutes 120        its length
     --round-seconds 20   the time from one round of the load to the next

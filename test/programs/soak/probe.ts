@@ -6,11 +6,11 @@ import { readdirSync, rmSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import process from 'node:process'
 import { text } from 'node:stream/consumers'
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
+import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
 export interface Usage {
-  /** MB, without compiled code, which grows for as long as V8 finds functions to optimize. */
+  /** MB, without code and its metadata, which grow while V8 finds functions to optimize. */
   readonly heap: number
   /** MB. */
   readonly buffers: number
@@ -35,10 +35,9 @@ export function cpuMs(): number {
 export function ownUsage(): Usage {
   const beforeMs = cpuMs()
   collectGarbage()
-  const { rss, arrayBuffers } = process.memoryUsage()
-  const heap = getHeapSpaceStatistics()
-    .filter(({ space_name }) => !space_name.startsWith('code'))
-    .reduce((sum, { space_used_size }) => sum + space_used_size, 0)
+  const { rss, arrayBuffers, heapUsed } = process.memoryUsage()
+  const code = getHeapCodeStatistics()
+  const heap = heapUsed - code.code_and_metadata_size - code.bytecode_and_metadata_size
   const usage = {
     heap: heap / 1e6,
     buffers: arrayBuffers / 1e6,

@@ -43,6 +43,7 @@ const SETTINGS = {
   listenPort: '0',
   storePathRootDir: STORE,
   mappedFileSizeCommitLog: '262144',
+  mappedFileSizeConsumeQueue: '4000',
   tailCacheBytes: '1048576',
   flushDiskType: 'ASYNC_FLUSH',
   deleteWhen: Array.from({ length: 24 }, (_, hour) => String(hour).padStart(2, '0')).join(';'),
