@@ -7,6 +7,7 @@ import {
   rmSync,
   writeFileSync
 } from 'node:fs'
+import { join } from 'node:path'
 import { build } from 'esbuild'
 import { exportsOf, joinTypes } from './types.js'
 
@@ -31,7 +32,19 @@ function replacing(name, filter, codeOf) {
   }
 }
 
+/** Lets the bundler drop the unused modules of `protocol`, which only define values. */
+const PURE_PROTOCOL = {
+  name: 'pure',
+  setup(context) {
+    context.onResolve({ filter: /^\./ }, ({ path, resolveDir }) => {
+      const file = join(resolveDir, path)
+      return file.includes('/build/src/protocol/') ? { path: file, sideEffects: false } : null
+    })
+  }
+}
+
 const PLUGINS = [
+  PURE_PROTOCOL,
   // Only servers with files and supervised ports use native code, which Deno has to permit.
   replacing('native', /^(koffi|level)$/, () => 'module.exports = {}'),
   // Only TLS servers make certificates, and the library would double the client's size.

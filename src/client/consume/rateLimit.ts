@@ -230,7 +230,7 @@ export class RateLimit {
     const options = { body, timeoutMs: REQUEST_TIMEOUT_MS }
     try {
       if (address === null) throw new ClientError('NO_LEADER', `${name} has no leader`)
-      const response = await caller.request(address, code, all, options)
+      const response = await caller.request<Code, FieldsOf<Code>>(address, code, all, options)
       this.#leaderless.delete(name)
       return response as Granted
     } catch (error) {
