@@ -63,7 +63,7 @@ export type { Declaration } from './requests/define.ts'
 export { textsOf } from './requests/fields.ts'
 export * from './requests/permission.ts'
 export * from './requests/registry.ts'
-export { NOT_COMMITTED_REMARK, ResponseCode } from './responseCodes.ts'
+export { NOT_COMMITTED_REMARK, ResponseCode, TransientRemark } from './responseCodes.ts'
 export * from './signature.ts'
 export * from './storedMessage.ts'
 export {

@@ -63,3 +63,10 @@ export type ResponseCode = (typeof ResponseCode)[keyof typeof ResponseCode]
 
 /** RocketMQ's remark for a send that was not committed in time. It may still be stored. */
 export const NOT_COMMITTED_REMARK = 'in-sync replicas not enough'
+
+/** Remarks of a SYSTEM_ERROR for a change that the log may accept if it is repeated. */
+export const TransientRemark = {
+  busy: 'too many commands are pending: try again',
+  timeout: 'not committed in time: it may still be applied',
+  stopped: 'the store is shutting down'
+} as const

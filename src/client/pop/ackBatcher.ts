@@ -1,5 +1,5 @@
 import { pushTo, type Timer } from '../../platform/index.ts'
-import { RequestCode, ResponseCode } from '../../protocol/index.ts'
+import { RequestCode, ResponseCode, TransientRemark } from '../../protocol/index.ts'
 import { isFailoverError, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { Backend } from '../cluster/requester.ts'
 import { asError, ClientError, rejectionError } from '../errors.ts'
@@ -109,7 +109,7 @@ export class AckBatcher {
     const { routeTopic = topic, ackRetryMs } = this.#options
     try {
       await withFailoverRetries(this.#instance, routeTopic, ackRetryMs, () =>
-        this.#request(routeTopic, deliveries)
+        this.#request(routeTopic, deliveries).catch(rethrowAsTimeout)
       )
       for (const { waiter } of batch) waiter?.resolve()
     } catch (error) {
@@ -164,6 +164,13 @@ export class AckBatcher {
 
 function isLite({ liteTopic = null }: PopDelivery): boolean {
   return liteTopic !== null
+}
+
+/** Makes an acknowledgement retryable that the log has not committed. */
+function rethrowAsTimeout(error: unknown): never {
+  const { message } = asError(error)
+  if (!Object.values(TransientRemark).some(remark => message.includes(remark))) throw error
+  throw new ClientError('TIMEOUT', message, { cause: error })
 }
 
 function isRejection(error: unknown): boolean {

@@ -1,3 +1,4 @@
+import { TransientRemark } from '../../protocol/index.ts'
 import { NotLeaderError } from '../../raft/index.ts'
 
 /**
@@ -7,11 +8,9 @@ import { NotLeaderError } from '../../raft/index.ts'
 export function failureOf(reason: string, leaderId: string | null): Error {
   switch (reason) {
     case 'busy':
-      return new StoreError('busy', 'too many commands are pending: try again')
     case 'timeout':
-      return new StoreError('timeout', 'not committed in time: it may still be applied')
     case 'stopped':
-      return new StoreError('stopped', 'the store is shutting down')
+      return new StoreError(reason, TransientRemark[reason])
     case 'tooLarge':
       return new StoreError('tooLarge', 'the command is larger than an entry of the log')
     default:

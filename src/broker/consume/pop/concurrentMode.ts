@@ -245,6 +245,9 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     while (!isChanged) {
       const checkpoint = inFlight.holding(ref, offset)
       if (checkpoint === undefined) break
+      // The worker is alive, however long this renewal takes to commit.
+      if (keepsHandle && change.worker !== null)
+        checkpoint.holder = broker.term.find(Workers)?.holder(change.worker, invisibleMs)
       const splits = keepsHandle && offset === checkpoint.startOffset
       const added = splits ? checkpoint.remaining - 1 : Math.min(1, checkpoint.remaining - 1)
       if (added > 0 && !this.#limit.admits(queue.group, added, CHANGES_FACTOR))

@@ -27,6 +27,8 @@ export class InFlight {
   #pending = 0
   /** Number of pending commands that give a message a new receipt handle. */
   #releasing = 0
+  /** Set while a command that has failed may still be applied. Each failure replaces it. */
+  #uncertain: object | null = null
   readonly #reviving = new Set<PopCheckpoint>()
 
   constructor(broker: Needs, term: LeaderTerm) {
@@ -36,9 +38,11 @@ export class InFlight {
 
   /** Resolves when all earlier requests are applied. Rejects like `LeaderTerm.execute`. */
   async awaitApplied(): Promise<void> {
-    if (this.#pending === 0) return
+    const uncertain = this.#uncertain
+    if (this.#pending === 0 && uncertain === null) return
     await this.#flushing
     await this.#term.barrier()
+    if (this.#uncertain === uncertain) this.#uncertain = null
   }
 
   /** Makes `awaitApplied` wait for another entry that ends deliveries. */
@@ -46,6 +50,9 @@ export class InFlight {
     this.#pending += 1
     try {
       return await entry
+    } catch (error) {
+      this.#uncertain = {}
+      throw error
     } finally {
       this.#pending -= 1
     }
@@ -77,7 +84,7 @@ export class InFlight {
   async acknowledge(ack: PopAck): Promise<void> {
     // A renewal that precedes the acknowledgement in the log moves the message to another batch.
     for (let acks = this.located(ack); acks.length > 0; acks = this.located(ack)) {
-      this.#acks.push(...acks)
+      this.#acks.push(...(this.#uncertain === null ? acks : acks.flatMap(withOwnBatches)))
       this.#flushing ??= this.#flush()
       await this.#flushing
     }
@@ -116,10 +123,7 @@ export class InFlight {
    * renewal precedes that entry in the log, and moves the message to a batch of its own.
    */
   ending(ack: PopAck): PopAck[] {
-    return this.located(ack).flatMap(each => {
-      const startOffset = each.offsets[0]!
-      return startOffset === each.startOffset ? [each] : [each, { ...each, startOffset }]
-    })
+    return this.located(ack).flatMap(withOwnBatches)
   }
 
   /**
@@ -182,14 +186,25 @@ export class InFlight {
       const acks = this.#acks
       this.#acks = []
       this.#flushing = null
+      const uncertain = this.#uncertain
       const commands = []
       for (let at = 0; at < acks.length; at += ACKS_MAX)
         commands.push(this.#term.execute({ type: 'popAcks', acks: acks.slice(at, at + ACKS_MAX) }))
       await Promise.all(commands)
+      if (this.#uncertain === uncertain) this.#uncertain = null
+    } catch (error) {
+      this.#uncertain = {}
+      throw error
     } finally {
       this.#pending -= 1
     }
   }
+}
+
+/** Adds the batches to which pending renewals would move the messages. */
+function withOwnBatches(ack: PopAck): PopAck[] {
+  const movable = ack.offsets.filter(offset => offset !== ack.startOffset)
+  return [ack, ...movable.map(offset => ({ ...ack, startOffset: offset, offsets: [offset] }))]
 }
 
 /** Returns the log position of a popped message, or null if it was deleted. */
