@@ -112,7 +112,9 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
       const keyOrder = isAbandoned
         ? broker.modes.forGroup(poppedTopicOf(message.topic, groupName), groupName).keyOrder
         : undefined
-      if (group.retryQueueNums <= 0 && keyOrder === undefined) return response(ResponseCode.SUCCESS)
+      // RocketMQ drops the message. A worker has its own `retries`, and also defers jobs this way.
+      const isDropped = group.retryQueueNums <= 0 && header.attemptId === undefined
+      if (isDropped && keyOrder === undefined) return response(ResponseCode.SUCCESS)
       if (bytes === null || message === null || isOfLostTail(header, message, broker))
         return response(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`)
       const sender = clientOf(request, caller)
