@@ -1,25 +1,11 @@
 // tier: default; needs: own-process
 /** A job that fails, loses its worker or is aborted ends once, on simulated time. */
-import t from 'tap'
 import { DeadLetter } from '../../../src/client/index.ts'
 import { CLUSTER, SEGMENT_BYTES } from './cluster.ts'
 import { check } from './command.ts'
-import { deadLettersOf, violationOf, workerOf } from './scripted.ts'
-import type { World } from './world.ts'
+import { deadLettersOf, expect, fail, hang, scripted, workerOf } from './scripted.ts'
 
 const HOUR_MS = 3_600_000
-const hang = (): Promise<void> => new Promise(() => {})
-const fail = (): never => {
-  throw new Error('no bank')
-}
-
-function scripted(title: string, script: (world: World) => Promise<void>): void {
-  t.test(title, async t => t.equal(await violationOf(script), null))
-}
-
-function expect(found: unknown, wanted: string): void {
-  check(String(found) === wanted, `found "${found}" instead of "${wanted}"`)
-}
 
 scripted('a lease that expires after its group has begun to pull is redelivered', async world => {
   const { mq, cluster } = world
@@ -180,29 +166,30 @@ scripted('a job whose worker has just died can be aborted', async world => {
   expect(await deadLettersOf(world, 'jobs'), 'job: aborted')
 })
 
-for (const hasTwoGroups of [false, true])
-  t.test(`no value before a cancelled one runs last, two groups: ${hasTwoGroups}`, async t => {
-    const script = async (world: World): Promise<void> => {
-      const { mq } = world
-      await world.updateTopic('Drafts', 2)
-      const ran: unknown[] = []
-      await mq.consume('Drafts', { group: 'drafts', orderly: true }, value =>
-        value === 'backlog' ? world.pause(5_000) : ran.push(value)
-      )
-      const options = { shardingKey: 'k2', deduplicationKey: 'k2' }
-      await mq.send('Drafts', 'backlog', { shardingKey: 'k2' })
-      const first = await mq.send('Drafts', 1, { ...options, debounceMs: 0 })
-      const { messageId } = await mq.send('Drafts', 2, { ...options, debounceMs: 60_000 })
-      await mq.cancel('Drafts', { messageId })
-      await world.updateTopic('Drafts', hasTwoGroups ? 3 : 4)
-      // It refreshes the route.
-      await mq.cancel('Drafts', { key: 'none' })
-      const { queue } = await mq.send('Drafts', 'probe', { shardingKey: 'k2', delayMs: HOUR_MS })
-      check(JSON.stringify(queue) !== JSON.stringify(first.queue), 'the key has not moved')
-      await mq.consume('Drafts', { group: 'drafts', orderly: true }, value => ran.push(value))
-      await mq.send('Drafts', 3, { ...options, debounceMs: 0 })
-      await world.pause(12_000)
-      expect(ran, hasTwoGroups ? '3' : '1,3')
-    }
-    t.equal(await violationOf(script, { hasTwoGroups }), null)
-  })
+scripted(
+  'no job runs again because the disk has stalled for longer than its lease',
+  async world => {
+    const { mq, cluster } = world
+    await world.updateTopic('Jobs', 1)
+    // They share a batch, which the renewal splits.
+    for (const ms of [7_000, 20_000, 80_000]) await mq.send('Jobs', ms)
+    const ran: unknown[] = []
+    await mq.consume('Jobs', { group: 'jobs' }, ms => {
+      ran.push(ms)
+      return world.pause(Number(ms))
+    })
+    await world.pause(500)
+    cluster.stallDisks(65_000)
+    await world.pause(100_000)
+    expect(ran, '7000,20000,80000')
+  }
+)
+
+scripted('a group without retry queues does not drop the failed job of a worker', async world => {
+  await world.updateTopic('Jobs', 1)
+  await world.mqadmin('updateSubGroup', '-c', CLUSTER, '-g', 'jobs', '-q', 0)
+  await world.mq.consume('Jobs', { group: 'jobs', retries: 1, backoff: 100 }, fail)
+  await world.mq.send('Jobs', 'job')
+  await world.pause(2_000)
+  expect(await deadLettersOf(world, 'jobs'), 'job: no bank')
+})

@@ -264,7 +264,8 @@ function applyCancel(
     const { mayRepeat, isResent, attempt } = group.expected.get(message)!
     if (name !== null && name !== group.name) continue
     // The result also lists retries that an earlier call has cancelled.
-    if (name !== null && !mayRepeat && !isResent && attempt > 1) group.forbid(message, 'cancelled')
+    const isRetry = name !== null && !mayRepeat && !isResent && attempt > 1
+    if (isRetry && outcome === 'cancelled') group.forbid(message, 'cancelled')
     else group.excuse(message)
   }
 }

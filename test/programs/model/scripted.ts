@@ -1,7 +1,9 @@
 /** Helpers for tests that script single faults on the model's cluster. */
+import t from 'tap'
 import { type Client, connect } from '../../../src/client/index.ts'
 import type { Machine } from '../sim/machine.ts'
 import { type Layout, NAME_SERVER } from './cluster.ts'
+import { check } from './command.ts'
 import { run } from './run.ts'
 import type { World } from './world.ts'
 
@@ -35,4 +37,20 @@ export async function deadLettersOf({ mq }: World, group: string): Promise<strin
   for await (const { message, reason } of mq.deadLetters(group))
     found.push(`${message.json()}: ${reason}`)
   return found
+}
+
+/** Adds a test that passes if all checks of the script hold. */
+export function scripted(title: string, script: (world: World) => Promise<void>): void {
+  t.test(title, async t => t.equal(await violationOf(script), null))
+}
+
+/** Checks that a value, or a list joined by commas, has this text. */
+export function expect(found: unknown, text: string): void {
+  check(String(found) === text, `found "${found}" instead of "${text}"`)
+}
+
+export const hang = (): Promise<void> => new Promise(() => {})
+
+export function fail(): never {
+  throw new Error('no bank')
 }

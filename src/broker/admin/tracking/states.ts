@@ -1,11 +1,13 @@
 /** The state of one copy of a message for one group, from the log's tables. */
 
 import {
+  CALL_NUMBER,
   dlqTopic,
   encodeProperties,
   isHoldingTopic,
   MessageProperty,
   poppedTopicOf,
+  retryTopic,
   SystemTopic
 } from '../../../protocol/index.ts'
 import { hiddenReason, subjectOf } from '../../../store/index.ts'
@@ -14,6 +16,7 @@ import { isPassed, type MessageState } from '../../consume/delivery/index.ts'
 import { isTagType, type Subscription, tagSubscription } from '../../metadata/clients/index.ts'
 import { SqlFilter } from '../../metadata/filter/index.ts'
 import { leasedGroups, mayHaveRun, skipOf } from '../../metadata/groups/index.ts'
+import { wasCancelled } from '../../produce/jobs/markers.ts'
 import type { Copy } from './copies.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'consumers' | 'modes' | 'filters'>
@@ -52,6 +55,8 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
   if (isFiltered(copy, group, broker)) return { state: 'FILTERED' }
   // An offset does not tell whether the group passed the message before it expired.
   if (isExpired) return { state: found.state === 'PASSED' ? 'PASSED' : 'WITHDRAWN', isExpired }
+  if (found.state === 'PASSED' && (await wasDropped(copy, group, broker)))
+    return { state: 'WITHDRAWN' }
   const { tables } = broker.store
   const skip = found.state === 'PASSED' ? skipOf(tables, location) : null
   if (skip === null) return found
@@ -61,6 +66,12 @@ export async function stateOf(copy: Copy, group: string, broker: Needs): Promise
     state: isCertain ? 'WITHDRAWN' : 'UNKNOWN',
     reason: "the group's offset was moved past it"
   }
+}
+
+/** Resolves to whether a debounced value lost its worker, and was replaced instead of retried. */
+async function wasDropped(copy: Copy, group: string, { store }: Needs): Promise<boolean> {
+  if (!copy.properties.has(CALL_NUMBER)) return false
+  return await wasCancelled(store, { ...copy, topic: retryTopic(group), messageId: copy.uniqueKey })
 }
 
 async function stagedStateOf(copy: Copy, { store }: Needs): Promise<MessageState> {

@@ -3,7 +3,9 @@ import {
   boundedFailure,
   decodeStoredMessage,
   getReconsumeTimes,
+  retryTopic as groupRetryTopic,
   LEASE_LOST,
+  MessageProperty,
   poppedTopicOf,
   RETRY_PREFIX,
   retriesOf
@@ -23,7 +25,7 @@ import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { abortFailure } from '../../metadata/groups/index.ts'
 import { newTopic, retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { isReplacedRetry } from '../../produce/jobs/markers.ts'
+import { cancelledMarker, isReplacedRetry } from '../../produce/jobs/markers.ts'
 import type { ConsumeContext } from '../context.ts'
 import {
   deadMessage,
@@ -224,7 +226,8 @@ export class Revival {
 
   /**
    * Resolves to null if the message, its group or its topic was deleted, or if it is hidden
-   * from the group. Rejects if it cannot be read now.
+   * from the group. A replaced one becomes the marker of its cancellation. Rejects if it
+   * cannot be read now.
    */
   async #messageOf(
     checkpoint: PopCheckpoint,
@@ -260,7 +263,10 @@ export class Revival {
       const origin = poppedTopicOf(topic, group)
       return deadMessage(stored, { group, topic: origin, failures: 1 }, storeHost, abort)
     }
-    if (await isReplacedRetry(store, stored, group)) return null
+    if (await isReplacedRetry(store, stored, group)) {
+      const messageId = decodeStoredMessage(stored).properties.get(MessageProperty.UNIQ_KEY)!
+      return cancelledMarker({ topic: groupRetryTopic(group), messageId }, storeHost)
+    }
     if (isLeased(store, checkpoint)) {
       await topics.ensureRetry(group, Math.max(1, settings.retryQueueNums), false)
       const failure = isReleased(checkpoint)

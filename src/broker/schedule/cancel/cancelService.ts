@@ -16,6 +16,7 @@ import {
   UPDATE,
   WaitingList
 } from '../../../protocol/index.ts'
+import { hiddenReason, subjectOf } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Feature } from '../../core/feature.ts'
 import { type Caller, catching, type Handlers } from '../../core/handler.ts'
@@ -227,7 +228,7 @@ export class CancelService implements Feature<ScheduleContext> {
     }
   }
 
-  /** Follows the path of each message: delay levels, timer messages, its queue. */
+  /** Follows the path of each message: delay levels, timer messages, its queue, retry topics. */
   async #cancelAll(
     topic: string,
     selections: readonly Selection[],
@@ -251,9 +252,14 @@ export class CancelService implements Feature<ScheduleContext> {
       if (ended.has(copy) || (await wasCancelled(store, copy))) add(copy, 'cancelled')
       else if (copy.group === '' && !queued.some(({ messageId }) => messageId === copy.messageId))
         add(copy, 'tooLate')
-    if (queued.length === 0 && copies.every(({ group }) => group === ''))
+    if (queued.length === 0 && copies.length > 0 && copies.every(({ group }) => group === ''))
       return [...results.values()]
     const groups = consumersOf(store, topic)
+    const isOpen = (copy: Copy): boolean => !results.has(nameOf(copy)) && mayEnd(copy)
+    if (queued.length === 0 || outcomes.some(outcome => outcome !== 'cancelled'))
+      for (const group of groups)
+        for (const [copy, outcome] of await this.#cancelQueuedRetries(group, selections, isOpen))
+          add(copy, outcome)
     const open: Copy[] = []
     for (const [at, copy] of queued.entries()) {
       const stopped = [...results.values()]
@@ -275,6 +281,26 @@ export class CancelService implements Feature<ScheduleContext> {
       )
     }
     return [...results.values()]
+  }
+
+  /** Cancels what waits in a group's retry topic: due retries, and jobs that lost their worker. */
+  async #cancelQueuedRetries(
+    group: string,
+    selections: readonly Selection[],
+    isChosen: (copy: Copy) => boolean
+  ): Promise<[Copy, Outcome][]> {
+    const { store } = this.#broker
+    const topic = retryTopic(group)
+    if (store.queues.queueIds(topic).length === 0) return []
+    // An earlier attempt of this request may have cancelled them.
+    const waits = (copy: Copy): boolean =>
+      !isPassed(store, copy, group) ||
+      hiddenReason(store.tables, subjectOf(copy.stored)) === 'cancelled'
+    const copies = await findAll(store, topic, selections, copy => waits(copy) && isChosen(copy))
+    const outcomes = copies.length === 0 ? [] : await this.#marks.cancel(topic, copies)
+    return copies
+      .map((copy, at): [Copy, Outcome] => [copy, outcomes[at]!])
+      .filter(([, outcome]) => outcome !== 'tooLate')
   }
 
   /**
