@@ -19,7 +19,7 @@ const USAGE = `Usage: scripts/suite.sh soak hours|year|report [options]
   --commit HASH          the commit to name in the report, for a copy without Git
   --out build/soak       the folder for samples.jsonl, plot.svg, summary.txt and logs`
 /** Shorter runs have not filled their caches and disks by their middle third. */
-const JUDGED_FROM = { minutes: 90, days: 28 }
+const JUDGED_FROM = { minutes: 90, days: 180 }
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,

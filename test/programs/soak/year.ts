@@ -34,7 +34,7 @@ const DAY_MS = 86_400_000
 /** The rest of a day passes in jumps, after each of which every overdue timer fires once. */
 const JUMPS = 4
 const AFTER_JUMP_MS = 300
-const SAMPLES = 73
+const SAMPLE_DAYS = 5
 const SETTINGS = {
   brokerClusterName: 'Year',
   brokerName: 'year',
@@ -97,7 +97,7 @@ export async function runYear(
       clock.stall((startMs + day * DAY_MS - clock.monotonicMs()) / left)
       await pause(clock, AFTER_JUMP_MS)
     }
-    if (day % Math.ceil(days / SAMPLES) !== 0) continue
+    if (day % SAMPLE_DAYS !== 0) continue
     const cpu = (1000 * (cpuMs() - before.cpuMs)) / (ledger.acknowledged - before.messages)
     const { heap, descriptors } = ownUsage()
     const records = [...state.pairs].map(
