@@ -24,7 +24,7 @@ public interface Scenario {
         return null;
     }
 
-    /** The package is the group: interop.basic.SendSync is basic/send-sync. */
+    /** The package is the group: ledgermq.interop.basic.SendSync is basic/send-sync. */
     default String group() {
         String pack = getClass().getPackageName();
         return pack.substring(pack.lastIndexOf('.') + 1);

@@ -1,6 +1,7 @@
 package ledgermq.interop.admin;
 
 import ledgermq.interop.Check;
+import ledgermq.interop.ClientVersion;
 import ledgermq.interop.Inbox;
 import ledgermq.interop.Kit;
 import ledgermq.interop.Scenario;
@@ -13,7 +14,7 @@ public final class UpdateConsumeOffset implements Scenario {
         String topic = kit.topic(1);
         String group = kit.fresh("g");
         kit.sendAll(kit.producer(), topic, "a", Kit.keys("k", 0, 20));
-        interop.ClientVersion.setGroup(kit.admin(), kit.leader(), group, 16, true);
+        ClientVersion.setGroup(kit.admin(), kit.leader(), group, 16, true);
         kit.admin().updateConsumeOffset(kit.leader(), group, new MessageQueue(topic, kit.options.broker, 0), 15);
         Inbox inbox = new Inbox();
         var consumer = kit.consumer(group);
