@@ -57,7 +57,7 @@ export class Worker {
   load = 0
   /** Number of its waiting pops. */
   pops = 0
-  /** Log time since which `ReadyKeys.evictWorkers` has found it unused, in ms; -1 if it is in use. */
+  /** Log time since which `ReadyKeys.evictWorkers` has found it unused, ms; -1 if it is in use. */
   unusedSinceMs = -1
   #keys: Key[] = []
   #head = 0
