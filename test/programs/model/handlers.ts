@@ -105,8 +105,9 @@ export class Handlers {
     const isRepeated = job.isDone || job.isRunning || attempt !== attempts.length + 1
     this.#expect(!isRepeated || this.#isDisturbed, `${name} ran again, as attempt ${attempt}`)
     this.#expect(attempt <= RETRIES + 1, `${name} has exceeded its retries`)
-    // By key, a redelivery starts before it is aborted again.
-    this.#expect(!job.isAborted || topic === 'jobs-byKey', `${name} ran after its abort`)
+    // A redelivery by key, or of a lease that had ended before, starts before it is aborted again.
+    const mayStart = !job.isAborted || topic === 'jobs-byKey' || this.#hasSeenRestart
+    this.#expect(mayStart, `${name} ran after its abort`)
     attempts.push(attempt)
     job.messageId = delivery.message.messageId
     job.isRunning = true
