@@ -353,7 +353,7 @@ export class JobAdmin {
    * Fires the signal of the handler that runs a message in a group, and dead-letters the message.
    * Resolves to false if no handler runs it.
    *
-   * @throws {@link ClientError} `TIMEOUT` if its consumer does not confirm, and may still finish it;
+   * @throws {@link ClientError} `TIMEOUT` if its consumer does not confirm, and may finish it;
    *   `REFUSED` if that consumer cannot abort; otherwise as for `waiting`.
    */
   async abort(
