@@ -1,20 +1,24 @@
 /**
- * A group of the last release is upgraded while clients use it, and one member goes back: `npm run
+ * A group of the last release is upgraded while clients use it, and then downgraded: `npm run
  * test:upgrade`. The release is built with its own dependencies, which needs a registry.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
+import { connect } from '../../../src/client/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
 import { BrokerGroup, CLUSTER, TOPIC } from '../../launch/brokerGroup.ts'
 import { root } from '../../launch/programs.ts'
 import { buildDefaultClients, DefaultClients, topicsOf } from '../interop/defaultClients.ts'
+import { JobLoad } from './jobLoad.ts'
 
-/** Commit of the last release, 0.1.0. */
-const RELEASE = '2b80c3dc3e7f656d2f28e64598cd9ceeddf5f121'
+/** Commit of the last release, 0.2.0. */
+const RELEASE = '5a8615d38566c8d247890e9e825b52812344039f'
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024
 const SENDERS = 16
+const JOBS_PER_STEP = 60
 const SEGMENT = 'mappedFileSizeCommitLog=8388608'
 const JAVA_CLIENT = '4.9.8'
 
@@ -52,10 +56,16 @@ function lacksJava(): string | false {
 }
 
 /**
- * Upgrades each member to this version, the leader last, then rolls the new leader back to the
- * release. `goesOn` is called after each replacement, and resolves when the load has made progress.
+ * Upgrades each member to this version, the leader last. Then downgrades `downgraded` members, the
+ * leader first. `goesOn` is called after each replacement, and resolves when the load has made
+ * progress.
  */
-async function upgrade(t: Test, group: BrokerGroup, goesOn: () => Promise<void>): Promise<void> {
+async function upgrade(
+  t: Test,
+  group: BrokerGroup,
+  downgraded: number,
+  goesOn: () => Promise<void>
+): Promise<void> {
   const exchange = async (id: string, programs: string): Promise<void> => {
     t.match(await group.end(id, 'SIGTERM'), { status: 0 })
     group.programs = programs
@@ -70,7 +80,9 @@ async function upgrade(t: Test, group: BrokerGroup, goesOn: () => Promise<void>)
     await group.admin.brokers.runtimeInfo(group.address('n0'))
   )
   t.ok(ledgermqVersion, 'this version runs')
-  await exchange(await group.leader(), releaseFolder())
+  const first = await group.leader()
+  const order = [first, ...group.ids.filter(other => other !== first)]
+  for (const id of order.slice(0, downgraded)) await exchange(id, releaseFolder())
 }
 
 const skip = hasRelease() ? false : 'git fetch --unshallow brings the release'
@@ -90,7 +102,7 @@ t.test(
         sent.push(body)
       }
     })
-    await upgrade(t, group, async () => {
+    await upgrade(t, group, group.ids.length, async () => {
       const before = sent.length
       await group.until('more sends', async () => sent.length > before)
     })
@@ -114,6 +126,23 @@ t.test(
   }
 )
 
+t.test('jobs of all kinds complete, with workers of both versions', { skip }, async t => {
+  const group = await BrokerGroup.start(t, [SEGMENT], undefined, releaseFolder())
+  const old = await import(pathToFileURL(join(releaseFolder(), 'build/client/index.js')).href)
+  const jobs = await JobLoad.start(group.nameServer, [connect, old.connect])
+  t.teardown(() => jobs.close())
+  const goesOn = async (): Promise<void> => {
+    const before = jobs.sent
+    await group.until('more jobs', async () => jobs.sent > before + JOBS_PER_STEP)
+  }
+  await goesOn()
+  await upgrade(t, group, group.ids.length, goesOn)
+  await jobs.stopSending()
+  await group.until('all jobs', async () => jobs.missing().length === 0).catch(() => {})
+  t.strictSame(jobs.missing(), [], `${jobs.sent} jobs`)
+  t.strictSame(jobs.doubledSteps(), [], 'no step is stored twice')
+})
+
 t.test(
   `the same with RocketMQ's Java client ${JAVA_CLIENT} and its default settings`,
   { skip: skip || lacksJava() },
@@ -126,7 +155,8 @@ t.test(
       await group.admin.createTopic(CLUSTER, topic, { queues: 4 })
     const clients = await DefaultClients.start(JAVA_CLIENT, group.nameServer)
     t.teardown(() => clients.kill())
-    await upgrade(t, group, async () => clients.mark())
+    // Each leader's shutdown takes 35 s.
+    await upgrade(t, group, 1, async () => clients.mark())
     const results = await clients.results()
     t.equal(results.length, topicsOf(JAVA_CLIENT).length)
     for (const result of results) {
