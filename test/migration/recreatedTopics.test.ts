@@ -177,6 +177,24 @@ for (const [count, isExpired, isCopiedBefore] of [
     }
   )
 
+// Found by seed 16 of the rehearsal, with a DLedger group of 5.5.0.
+t.test('such a queue is also copied as it is served if its topic is write-only', async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  master.log.deleteQueues(TOPIC, 0)
+  master.minOffset = master.log.end
+  adder(master)(...Array<number>(60).fill(0))
+  master.log.dispatchAsReplica(TOPIC, 0)
+  master.rejects = ({ code, extFields }) =>
+    code === RequestCode.PULL_MESSAGE && extFields?.['topic'] === TOPIC ? 'forbidden' : null
+  const broker = await copyOf(t, master.address)
+  await caughtUp(broker)
+  await mqadmin('migrate', 'verify', '-b', broker.address)
+  master.rejects = () => null
+  await cutOver(t, broker)
+  const [first] = await new TestClient(t, broker.address).read(TOPIC, 0, 50)
+  t.equal(String(first?.body), 'new 0')
+})
+
 t.test('an import places the messages of such a queue where the replica has them', async t => {
   const place = (start: { offset: number; position: number }): (number | null)[] => {
     const served = new ServedQueues(new Map([[TOPIC, new Map([[0, start]])]]))

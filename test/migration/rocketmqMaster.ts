@@ -174,6 +174,7 @@ export class RocketMqMaster {
       [RequestCode.GET_MIN_OFFSET, request => this.#offset(request, 'first')],
       [RequestCode.GET_MAX_OFFSET, request => this.#offset(request, 'end')],
       [RequestCode.QUERY_CONSUME_QUEUE, request => this.#unit(request)],
+      [RequestCode.VIEW_MESSAGE_BY_ID, request => this.#view(request)],
       [RequestCode.SEND_MESSAGE, request => this.#send(request)],
       [RequestCode.SEND_MESSAGE_V2, request => this.#send(request)]
     ]
@@ -297,6 +298,11 @@ export class RocketMqMaster {
       .filter(({ queueOffset }) => queueOffset === Number(index))
       .filter(({ at }) => this.listsExpired || at >= this.minOffset)
     return respond(JSON.stringify({ queueData: units.map(({ at }) => ({ physicOffset: at })) }))
+  }
+
+  #view({ extFields }: RemotingCommand): RemotingCommand {
+    const { at, size } = this.log.records.find(each => each.at === Number(extFields?.['offset']))!
+    return response(ResponseCode.SUCCESS, null, null, this.log.bytes.subarray(at, at + size))
   }
 
   #pull({ extFields }: RemotingCommand): RemotingCommand {

@@ -245,6 +245,17 @@ export class RemoteBroker {
     return QueryConsumeQueueResponseBody.decode(body).queueData?.[0]?.physicOffset ?? null
   }
 
+  /**
+   * Returns the message at an offset; null if there is none. Unlike a pull, this needs no read
+   * permission on the topic.
+   */
+  async messageAt(topic: string, queueId: number, index: number): Promise<Buffer | null> {
+    const offset = await this.positionAt(topic, queueId, index)
+    if (offset === null) return null
+    const { code, body } = await this.call(RequestCode.VIEW_MESSAGE_BY_ID, { topic, offset })
+    return code === ResponseCode.SUCCESS ? body : null
+  }
+
   /** Returns the ids of a group's connected consumers. One with two connections is listed twice. */
   async members(consumerGroup: string): Promise<readonly string[]> {
     const code = RequestCode.GET_CONSUMER_LIST_BY_GROUP

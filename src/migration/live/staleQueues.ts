@@ -105,10 +105,15 @@ export class StaleQueues {
   /** Whether the two sides have messages of different times at this offset. */
   async #differsAt(topic: string, queueId: number, offset: number): Promise<boolean> {
     const own = await storeReader(this.#store)(topic, queueId, offset, 1)
-    const pulled = await this.#master.pull(topic, queueId, offset, 1).catch((error: unknown) => {
-      if (!(error instanceof BrokerRejection)) throw error
-    })
-    if (!own?.length || !pulled?.bytes.length || pulled.next !== offset + 1) return false
-    return getStoreTimestamp(own, 0) !== getStoreTimestamp(pulled.bytes, 0)
+    const served = await this.#master.pull(topic, queueId, offset, 1).then(
+      ({ bytes, next }) => (next === offset + 1 ? bytes : null),
+      (error: unknown) => {
+        if (!(error instanceof BrokerRejection)) throw error
+        // The topic may be write-only now, and readable later.
+        return this.#master.messageAt(topic, queueId, offset)
+      }
+    )
+    if (!own?.length || !served?.length) return false
+    return getStoreTimestamp(own, 0) !== getStoreTimestamp(served, 0)
   }
 }
