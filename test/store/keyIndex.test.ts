@@ -294,3 +294,16 @@ t.test('beyond the memory limit the oldest runs lose their filters, but no key',
   t.ok(index.mayContain(spread(count), 0, 0))
   await index.close()
 })
+
+t.test('one round of maintenance writes the whole backlog', async t => {
+  const index = await openIndex(join(t.testdir(), 'index'), new MemoryState())
+  const count = CHUNK * 4 * 6
+  for (let i = 0; i <= count; i++) index.add(spread(i), i, i, i + 1)
+  index.maintain(1e9)
+  await index.idle()
+  t.equal(
+    index.runs.reduce((sum, { records }) => sum + records, 0),
+    count
+  )
+  await index.close()
+})

@@ -53,8 +53,8 @@ export interface SortedChunk {
    * Last entry with a record here. The chunk is not written before that entry is durable (R-D5).
    */
   readonly lastIndex: number
-  /** Saves most searches the cache misses of a binary search. May be null. */
-  readonly filter: BloomFilter | null
+  /** Saves most searches the cache misses of a binary search. Null until it is needed. */
+  filter: BloomFilter | null
 }
 
 export class IndexChunk {
@@ -116,21 +116,27 @@ export class IndexChunk {
     }
   }
 
-  sort(completeIndex: number, lastIndex: number, hasFilter = false): SortedChunk {
-    const filter = hasFilter ? new BloomFilter(this.records) : null
+  sort(completeIndex: number, lastIndex: number): SortedChunk {
     const order = sortedOrder(this.#hashes, this.records)
     // Any other type of array would slow down the integer codecs, which the whole broker shares.
     const bytes = Buffer.alloc(this.records * RECORD_BYTES)
     for (let i = 0; i < this.records; i++) {
       const from = order[i]!
       const at = i * RECORD_BYTES
-      filter?.add(this.#hashes[from]!)
       putInt32(bytes, at, this.#hashes[from]!)
       putUint48(bytes, at + 4, this.#positions[from]!)
       putUint48(bytes, at + 10, this.#times[from]!)
     }
-    return { bytes, records: this.records, range: this.range, completeIndex, lastIndex, filter }
+    const { records, range } = this
+    return { bytes, records, range, completeIndex, lastIndex, filter: null }
   }
+}
+
+/** Returns a filter of the chunk's hashes. It takes about 1 ms. */
+export function filterOf({ bytes, records }: SortedChunk): BloomFilter {
+  const filter = new BloomFilter(records)
+  for (let i = 0; i < records; i++) filter.add(recordHash(bytes, i * RECORD_BYTES))
+  return filter
 }
 
 /** Like `IndexChunk.search`, for sorted records. */

@@ -14,7 +14,7 @@ import { putUint48 } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { encodeNumber, RecordKind } from '../database/tablesCodec.ts'
 import { FileCache } from '../queues/fileCache.ts'
-import { CHUNK_RECORDS, IndexChunk, type SortedChunk, searchSorted } from './indexChunk.ts'
+import { CHUNK_RECORDS, filterOf, IndexChunk, type SortedChunk, searchSorted } from './indexChunk.ts'
 import {
   mergeRuns,
   RecordStream,
@@ -254,9 +254,16 @@ export class KeyIndex implements KeySink {
   ): number[] {
     const found: number[] = []
     this.#chunk.search(hash, beginTime, endTime, max, found, belowPosition)
-    for (const { bytes, records, filter } of this.#sorted)
-      if (filter?.mayContain(hash) ?? true)
-        searchSorted(bytes, records, hash, beginTime, endTime, max, found, belowPosition)
+    // One filter for each search, so that none blocks the event loop for long.
+    let mayBuild = this.#summaries.isInUse
+    for (const chunk of this.#sorted) {
+      if (mayBuild && chunk.filter === null) {
+        chunk.filter = filterOf(chunk)
+        mayBuild = false
+      }
+      if (chunk.filter?.mayContain(hash) ?? true)
+        searchSorted(chunk.bytes, chunk.records, hash, beginTime, endTime, max, found, belowPosition)
+    }
     return found
   }
 
@@ -424,7 +431,7 @@ export class KeyIndex implements KeySink {
   }
 
   #seal(completeIndex: number): void {
-    this.#sorted.push(this.#chunk.sort(completeIndex, this.#currentIndex, this.#summaries.isInUse))
+    this.#sorted.push(this.#chunk.sort(completeIndex, this.#currentIndex))
     this.#chunk = new IndexChunk(this.#chunkRecords)
   }
 
@@ -439,6 +446,8 @@ export class KeyIndex implements KeySink {
       const runs = this.#runs.filter(run => run.level === level && !this.#lost.has(run))
       if (runs.length >= LEVEL_RUNS) await this.#merge(runs.slice(0, LEVEL_RUNS), level + 1)
     }
+    // Each search visits all chunks, so a backlog must not wait for further checkpoints.
+    if (ready.length >= 2 * RUN_CHUNKS) await this.#maintain(durableIndex)
   }
 
   async #writeRun(count: number): Promise<void> {
