@@ -120,7 +120,7 @@ export interface WorkerLeases {
 export interface TermLeases {
   /** Returns the acknowledgements that end a lease; none if it has ended. */
   ending(lease: PopAck): PopAck[]
-  /** Whether a release is pending, after which the result of `ending` may not hold. */
+  /** Whether a release may be pending, after which the result of `ending` may not hold. */
   readonly isReleasing: boolean
   /** Makes other readers of the leases wait for an entry that ends some of them. */
   track<T>(entry: Promise<T>): Promise<T>

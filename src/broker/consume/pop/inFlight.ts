@@ -157,9 +157,9 @@ export class InFlight {
     }
   }
 
-  /** Whether a release is pending, after which the result of `ending` may not hold. */
+  /** Whether a release may be pending, after which the result of `ending` may not hold. */
   get isReleasing(): boolean {
-    return this.#releasing > 0
+    return this.#releasing > 0 || this.#uncertain !== null
   }
 
   /**
