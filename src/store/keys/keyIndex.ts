@@ -14,7 +14,13 @@ import { putUint48 } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { encodeNumber, RecordKind } from '../database/tablesCodec.ts'
 import { FileCache } from '../queues/fileCache.ts'
-import { CHUNK_RECORDS, filterOf, IndexChunk, type SortedChunk, searchSorted } from './indexChunk.ts'
+import {
+  CHUNK_RECORDS,
+  filterOf,
+  IndexChunk,
+  type SortedChunk,
+  searchSorted
+} from './indexChunk.ts'
 import {
   mergeRuns,
   RecordStream,
@@ -262,7 +268,16 @@ export class KeyIndex implements KeySink {
         mayBuild = false
       }
       if (chunk.filter?.mayContain(hash) ?? true)
-        searchSorted(chunk.bytes, chunk.records, hash, beginTime, endTime, max, found, belowPosition)
+        searchSorted(
+          chunk.bytes,
+          chunk.records,
+          hash,
+          beginTime,
+          endTime,
+          max,
+          found,
+          belowPosition
+        )
     }
     return found
   }
