@@ -237,12 +237,18 @@ t.test('quotas of one broker', async t => {
       count: 0,
       sequence: 1
     }
-    let code: number = SUCCESS
-    for (let joins = 0; joins < 5_000 && code === SUCCESS; joins++) {
-      code = await codeOf(client.invoke(RequestCode.TAKE_SLOTS, slots))
-      await client.invoke(RequestCode.TAKE_SLOTS, { ...slots, leaves: 'true' })
+    const joinAndLeave = async (_: unknown, number: number): Promise<number> => {
+      const fields = { ...slots, clientId: String(number).padEnd(100, 'c') }
+      const code = await codeOf(client.invoke(RequestCode.TAKE_SLOTS, fields))
+      await client.invoke(RequestCode.TAKE_SLOTS, { ...fields, leaves: 'true' })
+      return code
     }
-    t.equal(code, FLOW_CONTROL)
+    // The allowance refills with time, which one client after another may not outrun.
+    const codes = new Set<number>()
+    for (let round = 0; round < 50 && !codes.has(FLOW_CONTROL); round++)
+      for (const code of await Promise.all(Array.from({ length: 100 }, joinAndLeave)))
+        codes.add(code)
+    t.strictSame([...codes], [SUCCESS, FLOW_CONTROL])
   })
 
   await t.test('an account creates no more topics and groups than its quotas allow', async t => {
