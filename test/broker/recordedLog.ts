@@ -34,6 +34,8 @@ export class RecordedLog {
   readonly bytes = Buffer.alloc(LOG_BYTES_MAX)
   readonly records: StoredRecord[] = []
   readonly #headerBytes: number
+  /** Caches `ends` for this number of records: the master needs it for each queue of a request. */
+  #ends: { count: number; byQueue: Map<string, number> } | null = null
   end = 0
 
   /** `isLedger`: it is that of a DLedger member. */
@@ -45,14 +47,17 @@ export class RecordedLog {
 
   /** Next offsets of all queues, as `topic/queueId`. */
   get ends(): Map<string, number> {
-    const ends = new Map<string, number>()
+    if (this.#ends?.count === this.records.length) return this.#ends.byQueue
+    const byQueue = new Map<string, number>()
     for (const { topic, queueId, queueOffset, isDeleted } of this.records)
-      if (!isDeleted) ends.set(`${topic}/${queueId}`, queueOffset + 1)
-    return ends
+      if (!isDeleted) byQueue.set(`${topic}/${queueId}`, queueOffset + 1)
+    this.#ends = { count: this.records.length, byQueue }
+    return byQueue
   }
 
   /** Deletes a topic's queues, or one of them. As in RocketMQ, the log does not show it. */
   deleteQueues(topic: string, queueId?: number): void {
+    this.#ends = null
     for (const record of this.records)
       if (record.topic === topic && record.queueId === (queueId ?? record.queueId))
         record.isDeleted = true
@@ -60,6 +65,7 @@ export class RecordedLog {
 
   /** Rebuilds a queue as a replica has it, which never learns that its topic was deleted. */
   dispatchAsReplica(topic: string, queueId: number): void {
+    this.#ends = null
     let end = 0
     for (const record of this.records) {
       if (record.topic !== topic || record.queueId !== queueId) continue
@@ -81,7 +87,7 @@ export class RecordedLog {
       Pick<StoredFields, 'queueOffset' | 'sysFlag' | 'bornTimestamp' | 'preparedTransactionOffset'>
     > = {}
   ): number {
-    const queueOffset = given.queueOffset ?? this.ends.get(`${topic}/${queueId}`) ?? 0
+    const queueOffset = given.queueOffset ?? this.#endOf(topic, queueId)
     const head = this.#headerBytes
     const message = Buffer.alloc(1024 + body.length + properties.length)
     const size = writeStoredMessage(message, head, {
@@ -102,6 +108,13 @@ export class RecordedLog {
     })
     this.#append(message.subarray(0, head + size))
     return queueOffset
+  }
+
+  #endOf(topic: string, queueId: number): number {
+    const last = this.records.findLast(
+      record => record.queueId === queueId && record.topic === topic && !record.isDeleted
+    )
+    return last === undefined ? 0 : last.queueOffset + 1
   }
 
   #append(record: Buffer): void {
