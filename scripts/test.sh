@@ -2,6 +2,8 @@
 # Installs, checks types, builds, and runs the tests that need only Node.js. The last line counts their cases.
 #   --all   also format and lint, and tests with other programs, such as Chromium, where installed
 #   --fast  only the files whose first line is "// tier: fast"
+# Further arguments select files by the start of their paths: scripts/test.sh --all test/raft
+# TEST_MEMORY=/dev/shm puts the test directories there.
 # If TAP_REPORTS is set, the reports are kept in that folder.
 set -eu
 cd "$(dirname "$0")/.."

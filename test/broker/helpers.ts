@@ -53,7 +53,7 @@ let directories = 0
 
 /** A directory that outlives the test's teardown, in which its brokers stop. */
 export function newDirectory(): string {
-  rootDirectory ??= root.testdir()
+  if (rootDirectory !== root.testdirName) rootDirectory = root.testdir()
   // The runner removes it after each file of a shared process.
   mkdirSync(rootDirectory, { recursive: true })
   return `${rootDirectory}/${directories++}`

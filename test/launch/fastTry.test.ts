@@ -1,4 +1,4 @@
-// tier: default
+// tier: default; needs: disk
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'

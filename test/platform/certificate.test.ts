@@ -1,4 +1,4 @@
-// tier: default
+// tier: default; needs: disk
 import { X509Certificate } from 'node:crypto'
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'

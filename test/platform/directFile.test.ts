@@ -1,4 +1,4 @@
-// tier: default
+// tier: default; needs: disk
 import fs from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'

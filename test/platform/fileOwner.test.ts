@@ -1,4 +1,4 @@
-// tier: default; needs: root
+// tier: default; needs: root, disk
 import fs from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

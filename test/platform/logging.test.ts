@@ -1,4 +1,4 @@
-// tier: default
+// tier: default; needs: disk
 import { spawnSync } from 'node:child_process'
 import {
   mkdirSync,

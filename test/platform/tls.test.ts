@@ -1,4 +1,4 @@
-// tier: default
+// tier: default; needs: disk
 import { once } from 'node:events'
 import { copyFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: default; needs: disk
 import files from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'

@@ -14,13 +14,16 @@ import { readdirSync, readFileSync } from 'node:fs'
 export const TIERS = ['fast', 'default', 'thorough'] as const
 export type Tier = (typeof TIERS)[number]
 
-/** The need of a file that changes the process it runs in. Other needs are `root` and programs. */
+/** The need of a file that changes the process it runs in. */
 export const OWN_PROCESS = 'own-process'
+/** The need of a file whose directories must be on the real disk, inside the repository. */
+export const DISK = 'disk'
 
 export interface TestFile {
   /** Path of the source, from the repository's root. */
   readonly path: string
   readonly tier: Tier
+  /** The two needs above, `root`, and programs. */
   readonly needs: readonly string[]
 }
 

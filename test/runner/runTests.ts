@@ -2,6 +2,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import {
   closeSync,
   existsSync,
+  mkdtempSync,
   openSync,
   readdirSync,
   readFileSync,
@@ -12,12 +13,13 @@ import { availableParallelism } from 'node:os'
 import { join, resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
-import { OWN_PROCESS, testFiles } from './declarations.ts'
+import { DISK, OWN_PROCESS, testFiles } from './declarations.ts'
+import type { Task } from './severalFiles.ts'
 
 /**
- * Runs the compiled tests and writes TAP reports: `runTests.js REPORTS [--fast | --all]`, where
- * REPORTS is a folder, for `countTests.ts`. TAP_JOBS processes (default: 4 for each core) run at a
- * time.
+ * Runs the compiled tests and writes TAP reports: `runTests.js REPORTS [--fast | --all] [PATH …]`,
+ * where REPORTS is a folder, for `countTests.ts`. Each PATH selects the sources that begin with it.
+ * TAP_JOBS processes (default: 4 for each core) run at a time.
  */
 
 const ROOT = 'build/test'
@@ -67,7 +69,8 @@ const LAST_WORDS_MAX = 4000
 /** Files that take longer are named, ms. */
 const NAMED_MS = 5000
 
-const [reports = '', mode] = process.argv.slice(2)
+const [reports = '', ...paths] = process.argv.slice(2)
+const mode = paths[0]?.startsWith('-') ? paths.shift() : undefined
 if (mode !== undefined && mode !== '--fast' && mode !== '--all') {
   console.error(`Unknown option ${mode}: use --fast, --all or none.`)
   process.exit(2)
@@ -87,10 +90,15 @@ const ENVIRONMENT = {
 }
 const files = testFiles()
   .filter(({ tier }) => isAll || tier === 'fast' || (tier === 'default' && !isFast))
+  .filter(({ path }) => paths.length === 0 || paths.some(start => path.startsWith(start)))
   .map(({ path, needs }) => ({ file: path.replace(/^test\/(.*)ts$/, '$1js'), needs }))
   .sort((a, b) => rank(a.file) - rank(b.file))
-const alone = files.flatMap(({ file, needs }) => (needs.includes(OWN_PROCESS) ? file : []))
+const needing = (need: string): string[] =>
+  files.flatMap(({ file, needs }) => (needs.includes(need) ? file : []))
+const alone = needing(OWN_PROCESS)
+const onDisk = needing(DISK)
 const shared = files.flatMap(({ file }) => (alone.includes(file) ? [] : file))
+const memory = createMemoryFolder(process.env['TEST_MEMORY'])
 const troubles: string[] = []
 
 const jobs = Number(
@@ -98,6 +106,15 @@ const jobs = Number(
 )
 await Promise.all(Array.from({ length: jobs }, (_, index) => runSerially(index)))
 writeFileSync(join(reports, 'processes.tap'), troubles.map(text => `not ok - ${text}\n`).join(''))
+
+/** Creates a folder for test directories in a file system in memory; null if none is named. */
+function createMemoryFolder(parent: string | undefined): string | null {
+  if (parent === undefined) return null
+  const folder = mkdtempSync(join(parent, 'ledgermq-tests-'))
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(130))
+  return folder
+}
 
 function rank(file: string): number {
   const at = LONG.findIndex(prefix => file.startsWith(prefix))
@@ -125,7 +142,11 @@ async function runShared(index: number, round: number): Promise<void> {
     file = index === jobs - 1 ? shared.pop() : shared.shift()
     startedMs = performance.now()
     if (file === undefined) child.disconnect()
-    else child.send(pathToFileURL(resolve(ROOT, file)).href)
+    else {
+      const parent = memory === null || onDisk.includes(file) ? FIXTURES : memory
+      const directory = resolve(parent, fixtureName(`runner/severalFiles.js-${name}`))
+      child.send({ url: pathToFileURL(resolve(ROOT, file)).href, directory } satisfies Task)
+    }
   }
   child.on('message', message => {
     // tap sends messages too.
@@ -174,15 +195,21 @@ function start(program: string, name: string, argv: string[] = []): Started {
   return { child, ended }
 }
 
-/** Removes the test directories of a program, by its path and arguments. */
+/** Returns the name that tap chooses for the directory of a program, by its path and arguments. */
+function fixtureName(program: string): string {
+  return `${ROOT}/${program}`.replaceAll('/', '-')
+}
+
+/** Removes the test directories of a program. */
 function removeFixtures(program: string): void {
-  const prefix = `${ROOT}/${program}`.replaceAll('/', '-')
-  for (const name of existsSync(FIXTURES) ? readdirSync(FIXTURES) : [])
-    try {
-      if (name.startsWith(prefix)) rmSync(join(FIXTURES, name), { recursive: true, force: true })
-    } catch {
-      // A write was still under way. The next file's end, or that of the process, tries again.
-    }
+  for (const parent of memory === null ? [FIXTURES] : [FIXTURES, memory])
+    for (const name of existsSync(parent) ? readdirSync(parent) : [])
+      try {
+        if (name.startsWith(fixtureName(program)))
+          rmSync(join(parent, name), { recursive: true, force: true })
+      } catch {
+        // A write was still under way. The next file's end, or that of the process, tries again.
+      }
 }
 
 function reportTime(file: string, startedMs: number): void {

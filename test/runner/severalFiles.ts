@@ -6,6 +6,12 @@ import t from 'tap'
  * most files do. Receives their URLs from `runTests.ts` and reports when each is done.
  */
 
+export interface Task {
+  readonly url: string
+  /** Prefix of the paths of its test directories. */
+  readonly directory: string
+}
+
 const LIMIT_MS = Number(process.env['TAP_TIMEOUT']) * 1000
 /** Time for a process to end by itself after its last file, ms. */
 const LINGER_MS = 10_000
@@ -16,8 +22,9 @@ t.teardown = t.after = teardown => {
   teardowns.push(teardown)
 }
 
-process.on('message', (file: string) => {
-  void run(file)
+process.on('message', ({ url, directory }: Task) => {
+  t.testdirName = directory
+  void run(url)
 })
 
 // A timer or socket that some test left behind must not hold up the run.

@@ -1,5 +1,5 @@
 /** Declares all suites: the tiers of test files, and the programs. `scripts/suite.sh` lists them. */
-import { OWN_PROCESS, testFiles } from './declarations.ts'
+import { DISK, OWN_PROCESS, testFiles } from './declarations.ts'
 
 export interface Suite {
   readonly name: string
@@ -47,7 +47,9 @@ const tiers = (): Suite[] => [
     checks: 'default, plus format and lint, long scenarios, and tests with other programs',
     after: 'each pull request',
     command: 'scripts/test.sh --all',
-    needs: [...new Set(testFiles().flatMap(file => file.needs))].filter(n => n !== OWN_PROCESS),
+    needs: [...new Set(testFiles().flatMap(file => file.needs))].filter(
+      need => need !== OWN_PROCESS && need !== DISK
+    ),
     results: 'folder'
   }
 ]

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: fast; needs: disk
 /** Directories that hold something already: what is not ours stays as it is, to the byte. */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: default; needs: disk
 /** Runs the chart's start script with stub programs that print their input file. */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs'

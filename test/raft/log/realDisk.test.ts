@@ -1,4 +1,4 @@
-// tier: fast
+// tier: fast; needs: disk
 import { cpSync, renameSync } from 'node:fs'
 import t from 'tap'
 import { createRealPlatform, silentLogger } from '../../../src/platform/index.ts'
