@@ -20,7 +20,8 @@ export {
   OFFSETS_OPTION,
   type OffsetsChoice,
   offsetsChoice,
-  offsetsChoiceLines
+  offsetsChoiceLines,
+  readersAt
 } from './cluster/forkOffsets.ts'
 export { callLeader } from './cluster/leaders.ts'
 export * as listCommands from './cluster/listCommands.ts'

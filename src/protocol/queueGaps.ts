@@ -72,7 +72,7 @@ export class QueueGaps {
   aliasOf(offset: number, gapEnd: number = this.list.at(-1)?.[1] ?? 0): number {
     if (offset >= gapEnd || offset < 0) return offset
     const alias = gapEnd - this.count(offset, gapEnd)
-    return this.unalias(alias) === this.resolve(offset) ? alias : offset
+    return this.count(this.unalias(alias), offset) === 0 ? alias : offset
   }
 
   /** Returns the end of the last gap that a reader has passed, or reads the aliases of; else 0. */

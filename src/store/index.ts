@@ -16,7 +16,12 @@ export type { OffsetCommitOptions } from './append/offsetCommits.ts'
 export type { Applied, InheritedMessage } from './applied.ts'
 export type { BackupSource } from './backup/backupCopy.ts'
 export { type BackupTarget, folderTarget } from './backup/backupTarget.ts'
-export { type BackupPlan, planBackupRestore, restoreBackup } from './backup/restoreBackup.ts'
+export {
+  type BackupPlan,
+  planBackupRestore,
+  recordedReaders,
+  restoreBackup
+} from './backup/restoreBackup.ts'
 export { type BackupOptions, takeBackup } from './backup/takeBackup.ts'
 export { hasTombstoneMark, type LastRef } from './compacted/compactedTable.ts'
 export { PUT_LATENCY_BUCKETS } from './counters.ts'
@@ -25,6 +30,9 @@ export {
   type KeyValueStore,
   StateOpenError
 } from './database/keyValueStore.ts'
+export { EPOCH_OFFSET_MAX } from './epochs/epochs.ts'
+export { SPARK_QUERIES, sparkQueriesAt } from './epochs/sparkQueries.ts'
+export { offsetOfQueue } from './epochs/topicEpochs.ts'
 export { type GatedFeature, UpgradeRequiredError } from './featureLevel.ts'
 export {
   failureBytes,

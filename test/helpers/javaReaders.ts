@@ -4,6 +4,7 @@
  */
 import {
   decodeStoredMessages,
+  HeartbeatData,
   LanguageCode,
   PullSysFlag,
   type RemotingCommand,
@@ -44,13 +45,34 @@ export class JavaQueue {
     this.#names = names
   }
 
-  async call(code: number, fields: object = {}): Promise<RemotingCommand> {
+  async call(
+    code: number,
+    fields: object = {},
+    body: Buffer | null = null
+  ): Promise<RemotingCommand> {
     const texts = Object.entries({ ...this.#names, ...fields }).map(([key, is]) => [key, `${is}`])
-    const command = request(code, Object.fromEntries(texts))
+    const command = request(code, Object.fromEntries(texts), body)
     command.language = LanguageCode.JAVA
     const response = await this.#invoke(command)
     if (!PULLED.includes(response.code)) throw new Error(`${response.code}: ${response.remark}`)
     return response
+  }
+
+  /** Registers as a pull consumer. */
+  async heartbeat(
+    clientID = 'java',
+    messageModel: 'CLUSTERING' | 'BROADCASTING' = 'CLUSTERING'
+  ): Promise<void> {
+    const consumer = {
+      groupName: String(this.#names['consumerGroup']),
+      consumeType: 'CONSUME_ACTIVELY' as const,
+      messageModel,
+      consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET' as const,
+      unitMode: false,
+      subscriptionDataSet: []
+    }
+    const data = HeartbeatData.of({ clientID, consumerDataSet: [consumer] })
+    await this.call(RequestCode.HEART_BEAT, {}, HeartbeatData.encode(data))
   }
 
   min(): Promise<number> {
@@ -121,6 +143,40 @@ export async function readCounting(
   return bodies
 }
 
+/** A streaming query of Spark's connector on one queue, with its checkpoint. */
+export class SparkQuery {
+  /** The end of the last finished batch; null before the first start. */
+  position: number | null = null
+  /** The end of the batch that is planned. It is repeated until it succeeds. */
+  until: number | null = null
+  readonly #id: string
+  readonly #options: { readonly isStrict?: boolean; readonly limit?: number }
+
+  /** `isStrict` is `failOnDataLoss`, and `limit` is `maxOffsetsPerTrigger`. */
+  constructor(hexId: string, options: { isStrict?: boolean; limit?: number } = {}) {
+    this.#id = hexId
+    this.#options = options
+  }
+
+  group(role: 'driver-0' | 'executor'): string {
+    return `spark-rocketmq-source-2f1c7a9e-5b3d-4c8a-9e6f-0a1b2c3d4e5f-${this.#id}-${role}`
+  }
+
+  /** Runs one batch, and resolves to its bodies. */
+  async trigger(driver: JavaQueue, executor: JavaQueue): Promise<string[]> {
+    const { isStrict = false, limit = Infinity } = this.#options
+    this.position ??= await driver.min()
+    this.until ??= Math.min(await driver.max(), this.position + limit)
+    const { position, until } = this
+    if (until < position && isStrict)
+      throw new ReaderFailure(`offset was changed from ${position} to ${until}`)
+    const bodies = await readCounting(executor, position, until, isStrict)
+    this.position = until
+    this.until = null
+    return bodies
+  }
+}
+
 /** Pulls as `DefaultLitePullConsumer` does. */
 export function litePull(queue: JavaQueue, offset: number, waitMs = 0): Promise<Pulled> {
   const flags = PullSysFlag.litePull | (waitMs > 0 ? PullSysFlag.suspend : 0)
@@ -128,8 +184,12 @@ export function litePull(queue: JavaQueue, offset: number, waitMs = 0): Promise<
 }
 
 /** Checks an offset as `DefaultLitePullConsumer.seek` does, while its first pull is on the way. */
-export async function seek(queue: JavaQueue, offset: number): Promise<void> {
-  const [min] = await Promise.all([queue.min(), litePull(queue, 0)])
+export async function seek(
+  queue: JavaQueue,
+  offset: number,
+  firstPull: number | null = 0
+): Promise<void> {
+  const [min] = await Promise.all([queue.min(), firstPull !== null && litePull(queue, firstPull)])
   const max = await queue.max()
   if (offset < min || offset > max)
     throw new ReaderFailure(`Seek offset illegal: ${offset} is not within ${min} to ${max}`)

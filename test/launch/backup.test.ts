@@ -283,6 +283,12 @@ t.test('a running group is backed up, and restored as it was, to the last messag
       const { out } = await mqadmin('restore', '-d', position, '-c', file, '-f', '-o', 'dense')
       return /stay dense.*affected: Caches \(broadcasting, clients: 1\)/s.test(out)
     })
+    const saved = join(root, 'with-readers')
+    await done(t, 'backup', '-b', other.address, '-d', saved)
+    const { group } = other.store.raft.status()
+    const alone = await configFile(root, 'alone')
+    const { out } = await mqadmin('restore', '-d', saved, '-g', group, '-c', alone, '-o', 'dense')
+    t.match(out, /affected: Caches /, 'the backup names them while no broker runs')
   })
   t.test('invalid requests are rejected with the reason', async t => {
     const file = await configFile(root, 'last')

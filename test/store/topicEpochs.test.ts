@@ -28,14 +28,14 @@ t.test('records of deleted topics are bounded, and evicted names keep their prom
   for (let number = 0; number < DELETED_TOPICS_MAX; number++) remove(`T${number}`)
 
   t.ok(tables.values('topicEpochs').size < DELETED_TOPICS_MAX)
-  t.equal(epochs.firstOffset('Again'), 7)
+  t.strictSame(epochs.firstOffsets('Again'), [7])
   for (const topic of ['Old', SystemTopic.TIMER, '%LMQ%a']) {
-    t.equal(epochs.firstOffset(topic), 0)
+    t.strictSame(epochs.firstOffsets(topic), [0])
     t.notOk(epochs.isDeleted(topic, 0), `${topic} keeps its messages`)
   }
-  t.equal(epochs.firstOffset('Gone'), 50)
+  t.strictSame(epochs.firstOffsets('Gone'), [50])
   create('Gone')
-  t.equal(epochs.firstOffset('Gone'), 50)
+  t.strictSame(epochs.firstOffsets('Gone'), [50])
   t.ok(epochs.isDeleted('Gone', goneAt - 1))
   t.notOk(epochs.isDeleted('Gone', position))
 })
@@ -70,7 +70,7 @@ t.test('a member that rebuilds its queues from a snapshot finds the same epoch',
     [range(0), range(1)],
     [
       [2, 3],
-      [2, 2]
+      [1, 1]
     ]
   )
   await built.store.stop()

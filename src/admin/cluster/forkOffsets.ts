@@ -13,7 +13,7 @@ import { type Option, value } from '../cli/options.ts'
 
 export const OFFSETS_OPTION: Option<ForkOffsets> = value<ForkOffsets>(
   'o',
-  'leap (default): new messages get queue offsets that were never used, so no reader skips one. dense: offsets continue without a gap; use it if nothing was lost',
+  'leap (default): new messages get queue offsets that were never used, except in topics that Spark reads. dense: all topics continue without a gap, and readers that were ahead are moved back',
   (text, name) => {
     const choice = FORK_OFFSETS.find(each => each === text)
     if (choice === undefined) throw new UsageError(`${name} needs leap or dense, not "${text}"`)
@@ -22,19 +22,18 @@ export const OFFSETS_OPTION: Option<ForkOffsets> = value<ForkOffsets>(
   'leap'
 )
 
-/** The choice, and the connected readers that it may harm. */
+/** The choice, and the readers that it may harm. */
 export interface OffsetsChoice {
   readonly offsets: ForkOffsets
   /** null if no broker has reported its readers. */
   readonly readers: OwnOffsetsReader[] | null
 }
 
-/** Asks the brokers for their readers. Clients register with every broker that they know. */
-export async function offsetsChoice(
+/** Resolves to the readers that the brokers know; null if none of them responds. */
+export async function readersAt(
   admin: Admin,
-  offsets: ForkOffsets,
   addresses: readonly string[]
-): Promise<OffsetsChoice> {
+): Promise<OwnOffsetsReader[] | null> {
   const responses = await Promise.allSettled(
     addresses.map(async address => {
       const { body } = await admin.caller.request(address, RequestCode.SITE_STATUS, {
@@ -46,24 +45,41 @@ export async function offsetsChoice(
   const lists = responses.flatMap(each =>
     each.status === 'fulfilled' && each.value !== undefined ? [each.value] : []
   )
-  if (lists.length === 0) return { offsets, readers: null }
+  return lists.length === 0 ? null : lists.flat()
+}
+
+/** Returns the choice with the readers that it affects. Each list is null if it is unknown. */
+export function offsetsChoice(
+  offsets: ForkOffsets,
+  ...lists: readonly (readonly OwnOffsetsReader[] | null)[]
+): OffsetsChoice {
+  if (lists.every(list => list === null)) return { offsets, readers: null }
   // Broadcasting consumers follow a leap as push consumers do.
-  const affected = lists.flat().filter(({ kind }) => offsets === 'dense' || kind === 'pull')
+  const affected = lists
+    .flatMap(list => list ?? [])
+    .filter(({ kind }) => offsets === 'dense' || kind !== 'broadcasting')
   const byGroup = new Map(affected.sort((a, b) => a.clients - b.clients).map(r => [r.group, r]))
   return { offsets, readers: [...byGroup.values()].sort((a, b) => compareText(a.group, b.group)) }
 }
 
 const CONSEQUENCES: Record<ForkOffsets, string> = {
-  leap: 'Queue offsets will leap, so that no reader skips a message. Spark jobs with failOnDataLoss=true or maxOffsetsPerTrigger stop at the gap. If nothing was lost, use --offsets dense.',
+  leap: 'Queue offsets will leap, except in topics that Spark reads, so that no reader skips a message. A pull consumer that counts offsets gets OFFSET_ILLEGAL at the gap. If nothing was lost, use --offsets dense.',
   dense:
-    'Queue offsets will stay dense. Groups whose offsets this log has are moved back. If messages were lost, all other readers (newer groups, broadcasting consumers, Spark, MQTT and JMS topic subscribers) skip as many new ones.'
+    'Queue offsets will stay dense. Readers that may have read lost messages get OFFSET_ILLEGAL and are moved back to the first new one, which pauses Java consumers for up to half a minute.'
 }
+
+const SPARK_CONSEQUENCE =
+  'A Spark query that has read lost messages continues with the first new one if it has failOnDataLoss=false. Otherwise it stops, and reports the loss.'
 
 export function offsetsChoiceLines({ offsets, readers }: OffsetsChoice): string[] {
   const names = readers?.map(
-    ({ group, kind, clients }) => `${group} (${kind}, clients: ${clients})`
+    ({ group, kind, clients }) =>
+      `${group} (${kind}${kind === 'Spark' ? '' : `, clients: ${clients}`})`
   )
+  const spark = readers?.some(({ kind }) => kind === 'Spark') === true ? [SPARK_CONSEQUENCE] : []
   const listed =
-    names === undefined ? 'unknown, no broker reports them' : names.join(', ') || 'none'
-  return [CONSEQUENCES[offsets], `Connected readers that may be affected: ${listed}.`]
+    names === undefined
+      ? 'unknown, neither a broker nor a backup names them'
+      : names.join(', ') || 'none'
+  return [CONSEQUENCES[offsets], ...spark, `Readers that may be affected: ${listed}.`]
 }

@@ -19,7 +19,7 @@ import { type CommandContext, command, type Emit, emitted } from '../cli/command
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { flag, oneOf, type Values, value } from '../cli/options.ts'
 import { timeOrNull } from '../text/values.ts'
-import { OFFSETS_OPTION, offsetsChoice } from './forkOffsets.ts'
+import { OFFSETS_OPTION, offsetsChoice, readersAt } from './forkOffsets.ts'
 import { type GroupEvent, quarantinedEvent, type SiteEvent, siteEventText } from './siteEvents.ts'
 
 /** A command times out after this long without progress, ms. */
@@ -188,7 +188,7 @@ async function force(
   await assertOtherSiteIsDown(context, status)
   const [newestMs, witness] = [timeOrNull(site.newestMs), site.witness || null]
   report({ type: 'leaderless', nodeId: selfId, newestMs, witness })
-  const choice = await offsetsChoice(admin, offsets, [address])
+  const choice = offsetsChoice(offsets, await readersAt(admin, [address]))
   const dense = offsets === 'dense'
   if (dense && choice.readers === null)
     throw new CommandError(`${selfId} does not confirm that it supports dense offsets: upgrade it`)

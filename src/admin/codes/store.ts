@@ -122,7 +122,7 @@ export const storeCodes: LogCodes = {
     level: 'warn',
     summary: 'The log has forked with `--offsets dense`, so lost queue offsets are used again.',
     remedy:
-      'If messages were lost, move broadcasting consumers and stream jobs that keep their own offsets back to the time of the fork.'
+      "No action is needed for consumers. Resend any acknowledged messages that were lost with the old log's tail."
   },
   LMQ2024: {
     level: 'error',

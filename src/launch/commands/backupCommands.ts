@@ -7,11 +7,11 @@ import {
   flag,
   integer,
   OFFSETS_OPTION,
-  type OffsetsChoice,
   offsetsChoice,
   offsetsChoiceLines,
   oneOf,
   parseTime,
+  readersAt,
   required,
   type Target,
   TIME_FORMATS,
@@ -22,7 +22,7 @@ import {
 import type { LiveConfig, Settings } from '../../broker/index.ts'
 import { Admin, isRejection } from '../../client/index.ts'
 import { keepingOwner, reasonOf } from '../../platform/index.ts'
-import { type ForkOffsets, hostText, ResponseCode } from '../../protocol/index.ts'
+import { hostText, type OwnOffsetsReader, ResponseCode } from '../../protocol/index.ts'
 import type { BackupOptions, BackupSource, BackupTarget } from '../../store/index.ts'
 import { readEnvironment } from '../startup/environment.ts'
 import { assertConfirmed, loadStore, startText, stderrLogger } from './storeAccess.ts'
@@ -145,6 +145,7 @@ async function backUp(
     source,
     target: await openTarget(context, directory, group),
     ...how,
+    readers: await readersAt(context.admin, [broker]),
     progress: (done, all) => context.progress(`copying ${group}`, done, all)
   })
   if (repaired.length > 0)
@@ -210,7 +211,7 @@ export const restore = command({
     const open = (folder: string) => openTarget(context, location, folder, config)
     const sourceFolder = await folderToRestore(options.group ?? raftGroup, untilMs, open)
     const target = await open(sourceFolder)
-    const { assertNoStore, planBackupRestore, restoreBackup } = await loadStore()
+    const { assertNoStore, planBackupRestore, recordedReaders, restoreBackup } = await loadStore()
     await assertNoStore(platform.disk, directory)
     const plan = await planBackupRestore(target, untilMs)
     yield {
@@ -224,7 +225,8 @@ export const restore = command({
       hasOlderInBucket: sourceFolder.includes('/') && plan.manifest.start.index > 0,
       isBucketConfigured: isTieredSource
     }
-    yield { type: 'offsets' as const, ...(await choiceInCluster(context, settings, offsets)) }
+    const readers = [await recordedReaders(target, plan), await readersInCluster(context, settings)]
+    yield { type: 'offsets' as const, ...offsetsChoice(offsets, ...readers) }
     assertConfirmed(options)
     const { recordRestore } = await import('../../broker/index.ts')
     const isProvisional = ifNeeded && settings.part === 'member'
@@ -291,19 +293,18 @@ async function reasonToSkip(
   return other === undefined ? null : `${brokerName} is running at ${other}`
 }
 
-/** Asks all brokers at the new broker's name servers for the readers that the choice affects. */
-async function choiceInCluster(
+/** Asks all brokers at the new broker's name servers. Clients register with each that they know. */
+async function readersInCluster(
   { platform, credentials }: CommandContext,
-  { nameServers }: Settings,
-  offsets: ForkOffsets
-): Promise<OffsetsChoice> {
-  if (nameServers.length === 0) return { offsets, readers: null }
+  { nameServers }: Settings
+): Promise<OwnOffsetsReader[] | null> {
+  if (nameServers.length === 0) return null
   const admin = new Admin({ nameServers: [...nameServers], platform, ...credentials })
   const listed = await Promise.any(nameServers.map(at => admin.nameServers.clusters(at))).then(
     ({ brokers }) => [...brokers.values()].flatMap(({ addresses }) => [...addresses.values()]),
     () => []
   )
-  return await offsetsChoice(admin, offsets, listed).finally(() => admin.close())
+  return await readersAt(admin, listed).finally(() => admin.close())
 }
 
 /** Rejects if the broker's name servers list a leader of its name that responds. */

@@ -8,7 +8,8 @@
 import type { Blocks, Clock, Timer } from '../../platform/index.ts'
 import { ENTRY_HEADER_BYTES, type Proposal, type ProposalSource } from '../../raft/index.ts'
 import type { StoreCounters } from '../counters.ts'
-import { type Epoch, followsEpochs } from '../epochs/epochs.ts'
+import type { DenseQueues } from '../epochs/denseForks.ts'
+import { baseOffsetAfter } from '../epochs/epochs.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
 import type { LightTable } from '../light/lightTable.ts'
 import type { StoreEvents } from '../listeners.ts'
@@ -95,13 +96,13 @@ export class Appender implements ProposalSource {
   readonly #pending = new PendingBatches()
   readonly #writer = new MessageWriter()
   readonly #light: LightOffsets
-  readonly #topicChanges: TopicChangesHost
+  readonly topicChanges: TopicChangesHost
   /** Position in its entry's body of the message written last. */
   #lastBodyOffset = 0
   #ready = false
   #term = 0
-  /** First offset of the epoch that this leader has proposed; 0 if there is none. */
-  #proposedBaseOffset = 0
+  /** The epoch that this leader has proposed, and its exceptions; null if there is none. */
+  #proposed: DenseQueues | null = null
   #stopped = false
   #pendingSends = 0
   #pendingBytes = 0
@@ -114,7 +115,7 @@ export class Appender implements ProposalSource {
   constructor(host: AppenderHost, entryBytesMax: number) {
     this.#host = host
     this.#light = new LightOffsets(host.light, queue => this.#lightOffset(queue))
-    this.#topicChanges = {
+    this.topicChanges = {
       queues: host.queues,
       tables: host.tables,
       cursorOf: topic => this.#cursorOf(topic),
@@ -133,6 +134,10 @@ export class Appender implements ProposalSource {
     return this.#ready
   }
 
+  get hasProposedEpoch(): boolean {
+    return this.#proposed !== null
+  }
+
   get appendBytesMax(): number {
     return this.#appendBytesMax
   }
@@ -143,8 +148,7 @@ export class Appender implements ProposalSource {
 
   /** Whether messages of the topic are pending, or were until recently. */
   hasAppended(topic: string): boolean {
-    const cursor = this.#cursors.find(topic)
-    return cursor !== undefined && cursor.endOffset(this.#host.queues) > cursor.firstOffset
+    return this.#cursors.find(topic)?.hasAdvanced(this.#host.queues) === true
   }
 
   /** See `Store.isBeingDeleted`. */
@@ -259,7 +263,7 @@ export class Appender implements ProposalSource {
       const waiter = { applied: resolve, failed }
       const rejection =
         command.type === 'putTopic' || command.type === 'deleteTopic'
-          ? proposeTopicChange(this.#topicChanges, command, waiter)
+          ? proposeTopicChange(this.topicChanges, command, waiter)
           : this.addCommand(encodeCommand(command), waiter)
       if (rejection !== null) failed(rejection)
     })
@@ -334,21 +338,24 @@ export class Appender implements ProposalSource {
     this.failAll('notLeader')
     this.#host.gate.emptied()
     this.#cursors.clear()
-    this.#proposedBaseOffset = 0
+    this.#proposed = null
     if (ready) this.#host.storeClock.begin()
     this.#light.begin()
     this.#ready = ready
     this.#term = term
   }
 
-  /** Proposes the epoch unless this leader has one. Call it before the term's first message. */
-  beginEpoch(next: () => Epoch): void {
-    if (this.#proposedBaseOffset > 0) return
-    const epoch = next()
-    if (this.addCommand(encodeCommand({ type: 'beginEpoch', ...epoch }), null) !== null) return
+  /**
+   * Proposes the epoch after `before`, its other commands. Call it before the term's first message.
+   * Returns false if a command was rejected.
+   */
+  beginEpoch(dense: DenseQueues, before: readonly Command[]): boolean {
+    for (const command of [...before, { type: 'beginEpoch', ...dense.epoch } as const])
+      if (this.addCommand(encodeCommand(command), null) !== null) return false
     // Commands are applied after the messages of their entry.
     this.#closeOpen()
-    this.#proposedBaseOffset = epoch.firstOffset
+    this.#proposed = dense
+    return true
   }
 
   /** Visits all pending sends, also those that timed out. */
@@ -392,7 +399,7 @@ export class Appender implements ProposalSource {
     if (belongsToQueue(message.sysFlag)) {
       queueOffset = Math.max(
         cursor.nextOffset(this.#host.queues, message.queueId),
-        this.#epochBaseOffset(message.topic)
+        this.#epochBaseOffset(message.topic, message.queueId)
       )
       cursor.next.set(message.queueId, queueOffset + 1)
     }
@@ -408,16 +415,15 @@ export class Appender implements ProposalSource {
   }
 
   #lightOffset(queue: LightQueue): number {
-    if (this.#proposedBaseOffset === 0 && this.#host.tables.epochs.current === null)
-      return queue.maxOffset
-    return Math.max(this.#host.queues.maxOffset(queue.name, 0), this.#epochBaseOffset(queue.name))
+    if (this.#proposed === null && this.#host.tables.epochs.current === null) return queue.maxOffset
+    return Math.max(
+      this.#host.queues.maxOffset(queue.name, 0),
+      this.#epochBaseOffset(queue.name, 0)
+    )
   }
 
-  #epochBaseOffset(topic: string): number {
-    return Math.max(
-      this.#host.tables.epochs.epochBaseOffset(topic),
-      followsEpochs(topic) ? this.#proposedBaseOffset : 0
-    )
+  #epochBaseOffset(topic: string, queueId: number): number {
+    return baseOffsetAfter(this.#proposed, this.#host.tables.epochs, topic, queueId)
   }
 
   #newCursor(topic: string): TopicCursor | AppendRejection {

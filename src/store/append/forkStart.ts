@@ -1,16 +1,21 @@
 /** Decides how queue offsets continue after a fork, before the leader appends a message. */
 import type { Logger } from '../../platform/index.ts'
-import type { TopicEnds } from '../epochs/denseForks.ts'
-import { type Epoch, followsEpochs, NO_EPOCH, nextEpoch } from '../epochs/epochs.ts'
+import { DenseQueues, mayStayDense, type TopicEnds } from '../epochs/denseForks.ts'
+import { type Epoch, nextEpoch } from '../epochs/epochs.ts'
+import { gapCommand } from '../epochs/offsetGaps.ts'
+import { sparkQueriesAt } from '../epochs/sparkQueries.ts'
 import type { FeatureLevel } from '../featureLevel.ts'
 import type { ReadableQueues } from '../read/readableQueues.ts'
 import type { StoreClock } from '../storeClock.ts'
 import { encodeCommand } from '../tables/commandCodec.ts'
+import type { Command } from '../tables/commands.ts'
 import type { StoreTables } from '../tables/tables.ts'
 import type { Appender } from './appender.ts'
 
 /** The log time of a fork's entry includes up to this much of the outage before it, ms. */
 const OUTAGE_IN_LOG_TIME_MS = 120_000
+/** Maximum number of queues whose ends one fork moves. It leaves room for other commands. */
+const MOVED_ENDS_MAX = 2_000
 
 export interface ForkStartHost {
   readonly tables: StoreTables
@@ -25,8 +30,8 @@ export interface ForkStartHost {
 
 export class ForkStart {
   readonly #host: ForkStartHost
-  /** The last term that needs nothing more. */
-  #doneTerm = 0
+  /** The last term in which older members prevented the epoch. */
+  #deferredTerm = 0
 
   constructor(host: ForkStartHost) {
     this.#host = host
@@ -34,12 +39,10 @@ export class ForkStart {
 
   /** Call it whenever this member is ready to lead. It does nothing unless the log has forked. */
   lead(term: number): void {
-    const { tables, queues, uniqueQueueOffsets } = this.#host
+    const { tables, queues, appender, uniqueQueueOffsets } = this.#host
     const { due } = tables.epochs
-    if (term === this.#doneTerm) return
-    if (due?.offsets === 'dense') this.#stayDense(term)
-    else if (due !== null || (uniqueQueueOffsets && queues.highestOffset() === 0))
-      this.#beginEpoch(term)
+    if (term === this.#deferredTerm || appender.hasProposedEpoch) return
+    if (due !== null || (uniqueQueueOffsets && queues.highestOffset() === 0)) this.#beginEpoch(term)
   }
 
   /**
@@ -47,49 +50,78 @@ export class ForkStart {
    * members and might cost the quorum, so while there are any, it is deferred to a later term.
    */
   #beginEpoch(term: number): void {
-    const { featureLevel, appender, logger } = this.#host
+    const { featureLevel, tables, appender, logger } = this.#host
     const upgrade = featureLevel.outdatedMembers('epochs')
-    if (upgrade.length === 0) appender.beginEpoch(() => this.#nextEpoch())
-    else {
-      this.#doneTerm = term
+    if (upgrade.length > 0) {
+      this.#deferredTerm = term
       logger.error(
         'LMQ2022: The log may have lost acknowledged messages, but older members do not support a new epoch: consumers that were ahead may skip new messages',
         { upgrade }
       )
+      return
     }
+    const { due } = tables.epochs
+    const isForAll = due?.offsets === 'dense'
+    const dense = new DenseQueues(this.#nextEpoch(), this.#denseTopics(isForAll), isForAll)
+    if (!appender.beginEpoch(dense, tables.denseForks.commandsFor(dense))) return
+    if (isForAll)
+      logger.warn(
+        'LMQ2090: The log may have lost acknowledged messages, and queue offsets stay dense: readers that were ahead are moved back'
+      )
+    else if (due !== null)
+      logger.warn(
+        'LMQ2023: The log may have lost acknowledged messages: a new epoch begins, and queue offsets jump ahead so that no consumer skips a new message',
+        { firstOffset: dense.epoch.firstOffset, denseTopics: dense.topics.size }
+      )
   }
 
   #nextEpoch(): Epoch {
-    const { tables, queues, storeClock, logger } = this.#host
+    const { tables, queues, storeClock } = this.#host
     const { due, current } = tables.epochs
     const forkedMs = Math.max(0, (due?.timeMs ?? 0) - OUTAGE_IN_LOG_TIME_MS)
     const knownMs = Math.max(tables.stored.storeMs, current?.timeMs ?? 0) || forkedMs
-    const epoch = nextEpoch(storeClock.wallMs(), {
+    return nextEpoch(storeClock.wallMs(), {
       highest: queues.highestOffset(),
       longest: queues.longestQueue(),
       untilMs: due === null ? 0 : knownMs
     })
-    if (due !== null)
-      logger.warn(
-        'LMQ2023: The log may have lost acknowledged messages: a new epoch begins, and queue offsets jump ahead so that no consumer skips a new message',
-        { firstOffset: epoch.firstOffset }
-      )
-    return epoch
   }
 
-  /** Records the ends of all queues, to which groups that were ahead go back (R-F10). */
-  #stayDense(term: number): void {
-    const { tables, queues, appender, logger } = this.#host
-    const topics = [...new Set([...tables.topics.keys(), ...queues.topics()])].filter(followsEpochs)
-    const ends = topics.map((topic): TopicEnds => {
-      const length = Math.max(-1, ...queues.queueIds(topic)) + 1
-      return [topic, Array.from({ length }, (_, queueId) => queues.maxOffset(topic, queueId))]
+  /** Returns the ends of the topics that Spark reads, or of all (R-F10). */
+  #denseTopics(isForAll: boolean): TopicEnds[] {
+    const { tables, queues } = this.#host
+    const ofSpark = new Set(sparkQueriesAt(tables, tables.stored.storeMs).map(({ topic }) => topic))
+    let movedEnds = 0
+    const endOf = (topic: string, queueId: number): number | null => {
+      const end = queues.maxOffset(topic, queueId)
+      const base = tables.epochs.epochBaseOffset(topic, queueId)
+      if (end >= base) return end
+      // The queue has been quiet since an earlier leap, and its readers are at `base` (R-F7).
+      const isMoved =
+        ofSpark.has(topic) && movedEnds++ < MOVED_ENDS_MAX && this.#moveEnd(topic, queueId, base)
+      return isMoved ? base : null
+    }
+    return [...(isForAll ? tables.topics.keys() : ofSpark)].flatMap((topic): TopicEnds[] => {
+      const settings = tables.topics.get(topic)
+      if (settings === undefined || !mayStayDense(topic)) return []
+      if (settings.mapping !== undefined || tables.compacted.has(topic)) return [[topic, null]]
+      const used = queues.queueIds(topic).map(queueId => queueId + 1)
+      const length = Math.max(settings.readQueueNums, settings.writeQueueNums, ...used)
+      return [[topic, Array.from({ length }, (_, queueId) => endOf(topic, queueId))]]
     })
-    for (const command of [...tables.denseForks.commandsFor(ends), NO_EPOCH])
-      if (appender.addCommand(encodeCommand(command), null) !== null) return
-    this.#doneTerm = term
-    logger.warn(
-      'LMQ2090: The log may have lost acknowledged messages, and queue offsets stay dense: readers without a committed offset may skip new messages'
-    )
+  }
+
+  /** Moves a queue's end by a command that 0.2.0 applies too. Returns false if it is rejected. */
+  #moveEnd(topic: string, queueId: number, offset: number): boolean {
+    const { tables, queues, appender } = this.#host
+    const end = queues.maxOffset(topic, queueId)
+    const command: Command =
+      end === 0
+        ? { type: 'beginQueues', queues: [{ topic, queueId, offset }] }
+        : gapCommand(tables.gaps, topic, queueId, [end, offset])
+    const cursor = appender.topicChanges.cursorOf(topic)
+    if (cursor === null || appender.addCommand(encodeCommand(command), null) !== null) return false
+    cursor.next.set(queueId, offset)
+    return true
   }
 }

@@ -1,8 +1,9 @@
 /**
  * Proposes the deletion and creation of topics so that no queue offset is used twice (R-P2). The
- * deletion records the end of the old queues, and `beginQueues` starts the new ones there. Members
+ * deletion records the end of each old queue, and `beginQueues` starts the new one there. Members
  * of older versions know that command, so they stay consistent.
  */
+import { higherOffsets, offsetOfQueue } from '../epochs/topicEpochs.ts'
 import { encodeCommand } from '../tables/commandCodec.ts'
 import type { Command } from '../tables/commands.ts'
 import type { StoreTables } from '../tables/tables.ts'
@@ -42,32 +43,35 @@ export function proposeTopicChange(
     if (rejection === null) cursor.deleted = false
     return rejection
   }
-  const { endOffset = cursor.endOffset(host.queues) } = command
-  const rejection = host.addCommand(encodeCommand({ ...command, endOffset }), waiter)
+  const ends = command.endOffset === undefined ? cursor.ends(host.queues) : [command.endOffset ?? 0]
+  const { endOffset = Math.max(...ends) } = command
+  const rejection = host.addCommand(encodeCommand({ ...command, endOffset, ends }), waiter)
   if (rejection !== null) return rejection
   host.closeEntry()
-  cursor.delete(endOffset ?? 0)
+  cursor.delete(ends)
   return null
 }
 
-/** Starts those of the topic's queues that do not exist yet at the first offset of its epoch. */
+/** Starts those of the topic's queues that do not exist yet at the first offsets of its epoch. */
 function beginQueues(
   host: TopicChangesHost,
   cursor: TopicCursor,
   count: number
 ): AppendRejection | null {
   const { topic } = cursor
-  const offset = Math.max(cursor.firstOffset, host.tables.topicEpochs.firstOffset(topic))
-  if (offset === 0) return null
-  cursor.firstOffset = offset
-  const missing = [...Array(count).keys()].filter(id => cursor.nextOffset(host.queues, id) === 0)
+  cursor.firstOffsets = higherOffsets(
+    cursor.firstOffsets,
+    host.tables.topicEpochs.firstOffsets(topic)
+  )
+  const missing = [...Array(count).keys()]
+    .map(queueId => ({ topic, queueId, offset: offsetOfQueue(cursor.firstOffsets, queueId) }))
+    .filter(({ queueId, offset }) => offset > 0 && cursor.nextOffset(host.queues, queueId) === 0)
   for (let at = 0; at < missing.length; at += QUEUES_PER_COMMAND) {
-    const queueIds = missing.slice(at, at + QUEUES_PER_COMMAND)
-    const queues = queueIds.map(queueId => ({ topic, queueId, offset }))
+    const queues = missing.slice(at, at + QUEUES_PER_COMMAND)
     const rejection = host.addCommand(encodeCommand({ type: 'beginQueues', queues }), null)
     if (rejection !== null) return rejection
     host.closeEntry()
-    for (const queueId of queueIds) cursor.next.set(queueId, offset)
+    for (const { queueId, offset } of queues) cursor.next.set(queueId, offset)
   }
   return null
 }

@@ -1,6 +1,10 @@
+import { higherOffsets, offsetOfQueue, type QueueOffsets } from '../epochs/topicEpochs.ts'
 import type { ReadableQueues } from '../read/readableQueues.ts'
 
 export type QueueEnds = Pick<ReadableQueues, 'maxOffset' | 'queueIds'>
+
+/** Above this many queues, a deletion records only the largest end, to limit its size. */
+const ENDS_MAX = 128
 
 /** Write position of a topic on the leader. */
 export class TopicCursor {
@@ -8,8 +12,8 @@ export class TopicCursor {
   readonly topicBytes: Uint8Array
   /** Next queue offset to assign, by queue id. */
   readonly next = new Map<number, number>()
-  /** Offset at which the topic's new queues begin after the proposed deletions. */
-  firstOffset = 0
+  /** Offsets at which the topic's new queues begin after the proposed deletions. */
+  firstOffsets: QueueOffsets = [0]
   /**
    * Whether the topic was deleted and not recreated. Messages would end up in queues without a
    * topic.
@@ -30,18 +34,33 @@ export class TopicCursor {
     )
   }
 
-  /** Returns the largest end of the topic's queues, pending messages included. */
-  endOffset(queues: QueueEnds): number {
-    let end = this.firstOffset
-    for (const queueId of [...queues.queueIds(this.topic), ...this.next.keys()])
-      end = Math.max(end, this.nextOffset(queues, queueId))
-    return end
+  /** Returns whether a queue has passed its first offset, pending messages included. */
+  hasAdvanced(queues: QueueEnds): boolean {
+    return this.#queueIds(queues).some(
+      queueId => this.nextOffset(queues, queueId) > offsetOfQueue(this.firstOffsets, queueId)
+    )
+  }
+
+  /** Returns the ends of the topic's queues, pending messages included. */
+  ends(queues: QueueEnds): QueueOffsets {
+    const queueIds = this.#queueIds(queues)
+    const endOf = (queueId: number): number => this.nextOffset(queues, queueId)
+    const count = queueIds.reduce((max, queueId) => Math.max(max, queueId + 1), 0)
+    const ends =
+      count > ENDS_MAX
+        ? [queueIds.reduce((max, queueId) => Math.max(max, endOf(queueId)), 0)]
+        : Array.from({ length: count + 1 }, (_, queueId) => endOf(queueId))
+    return higherOffsets(ends, this.firstOffsets)
+  }
+
+  #queueIds(queues: QueueEnds): number[] {
+    return [...queues.queueIds(this.topic), ...this.next.keys()]
   }
 
   /** Records a proposed deletion. */
-  delete(endOffset: number): void {
+  delete(ends: QueueOffsets): void {
     this.next.clear()
-    this.firstOffset = Math.max(this.firstOffset, endOffset)
+    this.firstOffsets = higherOffsets(this.firstOffsets, ends)
     this.#ignoresApplied = true
     this.deleted = true
   }

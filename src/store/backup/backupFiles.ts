@@ -11,6 +11,7 @@
  * shared by all backups, and may overlap: committed bytes never change.
  */
 import { crc32 } from 'node:zlib'
+import type { OwnOffsetsReader } from '../../protocol/index.ts'
 import type { BackupTarget } from './backupTarget.ts'
 import { readIfExists } from './verify.ts'
 
@@ -43,6 +44,8 @@ export interface Catalog {
   readonly state: readonly StoredPart[]
   /** Position of the log at which the next backup continues to compare checksums. */
   readonly verifiedUntil: number
+  /** The readers that a restore affects, as the broker knew them. Version 0.2.0 wrote none. */
+  readonly readers?: readonly OwnOffsetsReader[] | null | undefined
 }
 
 type Row = [first: number, end: number, attempt: number, crc: number | null]
@@ -102,9 +105,9 @@ export async function readStateParts(
 }
 
 /** Returns a CRC-32 of four bytes, followed by JSON. */
-export function encodeCatalog({ log, state, verifiedUntil }: Catalog): Buffer {
+export function encodeCatalog({ log, state, ...rest }: Catalog): Buffer {
   const row = ({ first, end, attempt, crc }: StoredPart): Row => [first, end, attempt, crc]
-  const json = JSON.stringify({ log: log.map(row), state: state.map(row), verifiedUntil })
+  const json = JSON.stringify({ log: log.map(row), state: state.map(row), ...rest })
   const bytes = Buffer.from(`    ${json}`)
   bytes.writeUInt32BE(crc32(json), 0)
   return bytes
@@ -118,14 +121,13 @@ export async function readCatalog(
   const bytes = await readIfExists(target, catalogName(point))
   if (bytes === null || bytes.length <= 4 || crc32(bytes.subarray(4)) !== bytes.readUInt32BE(0))
     return null
-  const found = JSON.parse(bytes.toString('utf8', 4)) as {
+  const found = JSON.parse(bytes.toString('utf8', 4)) as Omit<Catalog, 'log' | 'state'> & {
     log: Row[]
     state: Row[]
-    verifiedUntil: number
   }
   return {
+    ...found,
     log: found.log.map(row => logPart(...row)),
-    state: found.state.map(row => statePart(point, ...row)),
-    verifiedUntil: found.verifiedUntil
+    state: found.state.map(row => statePart(point, ...row))
   }
 }

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import type { Logger, Platform } from '../../platform/index.ts'
-import { type ForkOffsets, getStoreTimestamp } from '../../protocol/index.ts'
+import { type ForkOffsets, getStoreTimestamp, type OwnOffsetsReader } from '../../protocol/index.ts'
 import {
   copyNewLog,
   decodeEntry,
@@ -27,7 +27,7 @@ import { percentOf } from '../repair/percent.ts'
 import { STORE_TIME_PREFIX_BYTES } from '../storedMessageView.ts'
 import { lockRealStore } from '../storeLock.ts'
 import { assertNoStore } from '../storeOwner.ts'
-import type { BackupPoint } from './backupFiles.ts'
+import { type BackupPoint, readCatalog } from './backupFiles.ts'
 import { pointsFrom, readIfIntact, readManifest, readPoints } from './backupPoints.ts'
 import type { BackupTarget } from './backupTarget.ts'
 import { StoredBytes } from './storedBytes.ts'
@@ -113,6 +113,16 @@ export async function planBackupRestore(
     points: used,
     timeMs: untilMs
   }
+}
+
+/** Resolves to the readers that the plan's backups name; null if they name none. */
+export async function recordedReaders(
+  target: BackupTarget,
+  { points }: BackupPlan
+): Promise<OwnOffsetsReader[] | null> {
+  const catalogs = await Promise.all(points.map(point => readCatalog(target, point)))
+  const lists = catalogs.flatMap(catalog => (catalog?.readers ? [catalog.readers] : []))
+  return lists.length === 0 ? null : lists.flat()
 }
 
 interface Found {

@@ -4,15 +4,12 @@
  * that no other branch of the log has used.
  */
 import { type ForkOffsets, SystemTopic } from '../../protocol/index.ts'
-import { type PutValue, TEXT_VALUES, ValueMap } from '../values/valueMap.ts'
+import type { DenseForksView, DenseQueues } from './denseForks.ts'
 
 export const EPOCHS_NAMESPACE = 'epochs'
 const DUE_KEY = 'due'
 const LIST_KEY = 'list'
 const EPOCHS_KEPT = 64
-
-/** Ends a fork without an epoch (R-F10). */
-export const NO_EPOCH: PutValue = new ValueMap(EPOCHS_NAMESPACE, TEXT_VALUES).put(DUE_KEY, null)
 
 /** 2020-01-01. Counting from here keeps offsets at 15 digits until 2051. */
 const ORIGIN_MS = 1_577_836_800_000
@@ -20,7 +17,7 @@ const ORIGIN_MS = 1_577_836_800_000
 const OFFSETS_PER_MS = 1_000
 /** Range of the offsets that epochs take from the clock. The upper half is left for growth. */
 const CLOCK_OFFSET_MIN = 1e14
-const EPOCH_OFFSET_MAX = 2 ** 52
+export const EPOCH_OFFSET_MAX = 2 ** 52
 /**
  * Distance beyond a queue's end from which an offset belongs to another branch of the log. A nearer
  * one may come from a member that has applied more than this one.
@@ -52,8 +49,8 @@ export interface EpochsView {
   readonly current: Epoch | null
   /** null unless the log has forked and no leader has begun the next epoch yet. */
   readonly due: DueFork | null
-  /** Returns the lowest offset that a new message of the topic may get. */
-  epochBaseOffset(topic: string): number
+  /** Returns the lowest offset that a new message of the queue may get. */
+  epochBaseOffset(topic: string, queueId: number): number
   /** Returns the first offset of the epoch that the offset belongs to; 0 before the first fork. */
   startOf(offset: number): number
 }
@@ -64,10 +61,12 @@ export class EpochTable implements EpochsView {
   due: DueFork | null = null
   #epochs: readonly Epoch[] = []
   readonly #put: (key: string, value: string | null) => void
+  readonly #dense: DenseForksView
 
   /** `put` stores a value in `EPOCHS_NAMESPACE`, which is passed back through `load`. */
-  constructor(put: (key: string, value: string | null) => void) {
+  constructor(put: (key: string, value: string | null) => void, dense: DenseForksView) {
     this.#put = put
+    this.#dense = dense
   }
 
   load(key: string, value: string | null): void {
@@ -90,8 +89,10 @@ export class EpochTable implements EpochsView {
     this.#put(DUE_KEY, null)
   }
 
-  epochBaseOffset(topic: string): number {
-    return this.current !== null && followsEpochs(topic) ? this.current.firstOffset : 0
+  epochBaseOffset(topic: string, queueId: number): number {
+    if (this.current === null || !followsEpochs(topic)) return 0
+    const { firstOffset } = this.current
+    return this.#dense.isDenseIn(firstOffset, topic, queueId) ? 0 : firstOffset
   }
 
   startOf(offset: number): number {
@@ -100,8 +101,21 @@ export class EpochTable implements EpochsView {
 }
 
 /** Returns false for queues whose only reader is the broker: its position is in the same log. */
-export function followsEpochs(topic: string): boolean {
+function followsEpochs(topic: string): boolean {
   return topic !== SystemTopic.SCHEDULE && topic !== SystemTopic.TIMER
+}
+
+/** Like `epochBaseOffset`, for a leader whose proposed epoch may not be applied yet. */
+export function baseOffsetAfter(
+  proposed: DenseQueues | null,
+  epochs: EpochsView,
+  topic: string,
+  queueId: number
+): number {
+  if (proposed === null || proposed.epoch.firstOffset === epochs.current?.firstOffset)
+    return epochs.epochBaseOffset(topic, queueId)
+  const leaps = followsEpochs(topic) && proposed.endOf(topic, queueId) === null
+  return leaps ? proposed.epoch.firstOffset : 0
 }
 
 /** What a log knows about its offsets when an epoch begins. */

@@ -25,11 +25,14 @@ export interface ForksView {
 
 export const epochTable = {
   create({ valueTable }): Own {
-    const epochs = new EpochTable((key, value) => valueTable.put(EPOCHS_NAMESPACE, key, value))
+    const denseForks = new DenseForks()
+    const epochs = new EpochTable(
+      (key, value) => valueTable.put(EPOCHS_NAMESPACE, key, value),
+      denseForks
+    )
     const gaps = new GapTable((key, value) => valueTable.put(GAPS_NAMESPACE, key, value))
     valueTable.watch(EPOCHS_NAMESPACE, (key, value) => epochs.load(key, value))
     valueTable.watch(GAPS_NAMESPACE, (key, value) => gaps.load(key, value))
-    const denseForks = new DenseForks()
     valueTable.watch(DENSE_FORKS_NAMESPACE, (key, value) => denseForks.load(key, value))
     return { epochs, gaps, denseForks }
   },
@@ -56,8 +59,8 @@ export const topicEpochTable = {
   }),
   view: ({ topicEpochs }): { readonly topicEpochs: TopicEpochsView } => ({ topicEpochs }),
   topicPut: ({ topicEpochs }, { topicName }) => topicEpochs.topicPut(topicName),
-  deletingTopic: (tables, topic, endOffset, { end }) =>
-    tables.topicEpochs.advance(topic, end, endOffset, tables.groupsOf(topic)),
+  deletingTopic: (tables, topic, ends, { end }) =>
+    tables.topicEpochs.advance(topic, end, ends, tables.groupsOf(topic)),
   topicDeleted: ({ topicEpochs }) => topicEpochs.evict(),
   // A topic's queues are removed with it, but its pending messages and retries are elsewhere.
   hides({ topicEpochs }, topic, _group, isPending) {

@@ -19,11 +19,29 @@ const EVICTED_AT_ONCE = 1_000
 /** Limit for the group names of one record, characters. */
 const GROUPS_LENGTH_MAX = 1_000
 
+/** Offsets by queue id, at least one. The last also applies to all further queues. */
+export type QueueOffsets = readonly number[]
+
+export function offsetOfQueue(offsets: QueueOffsets, queueId: number): number {
+  return offsets[queueId] ?? offsets.at(-1)!
+}
+
+/** Returns the higher offset for each queue. */
+export function higherOffsets(a: QueueOffsets, b: QueueOffsets): QueueOffsets {
+  const offsets = Array.from({ length: Math.max(a.length, b.length) }, (_, queueId) =>
+    Math.max(offsetOfQueue(a, queueId), offsetOfQueue(b, queueId))
+  )
+  while (offsets.length > 1 && offsets.at(-1) === offsets.at(-2)) offsets.pop()
+  return offsets
+}
+
 interface Epoch {
   /** End of the entry that deleted the predecessor. */
   readonly position: number
   /** Largest end of the predecessor's queues. */
   readonly offset: number
+  /** Their ends one by one, if they differ. Version 0.2.0 records none. */
+  readonly ends?: QueueOffsets | undefined
   /** Groups that read a predecessor; null if they are too many to list. */
   readonly groups: readonly string[] | null
 }
@@ -52,7 +70,7 @@ export function topicRecordsOf({
 export type TopicEpochsView = Readonly<
   Pick<
     TopicEpochs,
-    'isUsed' | 'startOf' | 'firstOffset' | 'isDeleted' | 'deletedTopicOf' | 'hadReader'
+    'isUsed' | 'startOf' | 'firstOffsets' | 'isDeleted' | 'deletedTopicOf' | 'hadReader'
   >
 >
 
@@ -73,9 +91,10 @@ export class TopicEpochs {
     return this.#recorded(topic)?.position ?? 0
   }
 
-  /** Returns the offset at which new queues of the topic begin. */
-  firstOffset(topic: string): number {
-    return this.#epochOf(topic).offset
+  /** Returns the offsets at which new queues of the topic begin. */
+  firstOffsets(topic: string): QueueOffsets {
+    const { offset, ends = [offset] } = this.#epochOf(topic)
+    return ends
   }
 
   /** Returns whether a message stored at this log position was sent to a since deleted topic. */
@@ -104,16 +123,19 @@ export class TopicEpochs {
   }
 
   /**
-   * Begins the topic's next epoch, unless `offset` is null or there is nothing to delete. Call it
+   * Begins the topic's next epoch, unless `ends` is null or there is nothing to delete. Call it
    * before the topic is removed. `readers`: the groups that have offsets in it.
    */
-  advance(topic: string, position: number, offset: number | null, readers: string[]): void {
+  advance(topic: string, position: number, ends: QueueOffsets | null, readers: string[]): void {
+    if (ends === null) return
     const before = this.#epochOf(topic)
-    if (offset === null || (!this.#records.hasTopic(topic) && offset <= before.offset)) return
+    const next = higherOffsets(ends, this.firstOffsets(topic))
+    if (!this.#records.hasTopic(topic) && next.join() === this.firstOffsets(topic).join()) return
     const all =
       before.groups === null ? null : [...new Set([...before.groups, ...readers])].sort(compareText)
     const groups = all !== null && all.join().length <= GROUPS_LENGTH_MAX ? all : null
-    this.#put(topic, { position, offset: Math.max(offset, before.offset), groups })
+    const offset = Math.max(...next)
+    this.#put(topic, { position, offset, ends: next.length > 1 ? next : undefined, groups })
   }
 
   /**

@@ -38,10 +38,14 @@ function putTopic(
 
 function deleteTopic(
   tables: Needs,
-  { topic, endOffset = null }: { topic: string; endOffset?: number | null },
+  {
+    topic,
+    endOffset = null,
+    ends
+  }: { topic: string; endOffset?: number | null; ends?: readonly number[] },
   entry: EntryInfo
 ): boolean {
-  tables.notify('deletingTopic', topic, endOffset, entry)
+  tables.notify('deletingTopic', topic, endOffset === null ? null : (ends ?? [endOffset]), entry)
   const hadOffsets = deleteOffsets(tables, { topic })
   const existed = tables.topicRecords.delete(topic)
   if (existed && isGroupTopic(topic)) tables.groupTopics -= 1
@@ -71,7 +75,7 @@ export const topicTable = {
     /**
      * Removes the topic's settings, queues and consumer offsets, and begins its next epoch at
      * `endOffset`, which the leader fills in. If that is null, or absent as in old logs, no new
-     * epoch begins.
+     * epoch begins. `ends` refines it for each queue (`QueueOffsets`); version 0.2.0 ignores it.
      */
     deleteTopic: command({
       number: 2,

@@ -1,4 +1,5 @@
 import { FOREIGN_DISTANCE, isEpochOffset } from '../epochs/epochs.ts'
+import { offsetOfQueue } from '../epochs/topicEpochs.ts'
 import type { GroupQueue } from '../state/types.ts'
 import type { StoreTables } from '../tables/tables.ts'
 import type { ReadableQueue } from './readableQueue.ts'
@@ -38,7 +39,8 @@ export abstract class QueuePositions {
    * deleted topic of the same name.
    */
   firstOffset(topic: string, queueId: number): number {
-    return Math.min(this.#tables.topicEpochs.firstOffset(topic), this.minOffset(topic, queueId))
+    const first = offsetOfQueue(this.#tables.topicEpochs.firstOffsets(topic), queueId)
+    return Math.min(first, this.minOffset(topic, queueId))
   }
 
   /**
@@ -69,7 +71,7 @@ export abstract class QueuePositions {
    */
   resolve(topic: string, queueId: number, offset: number): number {
     const { epochs, gaps } = this.#tables
-    const floor = epochs.epochBaseOffset(topic)
+    const floor = epochs.epochBaseOffset(topic, queueId)
     if (floor === 0 && gaps.isEmpty && !isEpochOffset(offset, false)) return offset
     if (!Number.isSafeInteger(offset) || offset < 0) return offset
     const end = this.maxOffset(topic, queueId)
@@ -98,7 +100,7 @@ export abstract class QueuePositions {
    * begun just above this log's, which only the leader can tell: it knows the queue's true end.
    */
   isOfOtherBranch(topic: string, queueId: number, offset: number, isLeader: boolean): boolean {
-    const floor = this.#tables.epochs.epochBaseOffset(topic)
+    const floor = this.#tables.epochs.epochBaseOffset(topic, queueId)
     if (isLeader && floor > 0 && offset > Math.max(floor, this.maxOffset(topic, queueId)))
       return isEpochOffset(offset, true)
     if (!this.isUnassigned(topic, queueId, offset)) return false
@@ -118,24 +120,21 @@ export abstract class QueuePositions {
     if (!isEpochOffset(offset, true)) return null
     const start = this.epochStart(topic, queueId)
     const end = this.maxOffset(topic, queueId)
-    if (!denseForks.isEmpty)
-      return Math.min(end, Math.max(start, ...denseForks.endsOf(topic, queueId)))
+    if (epochs.due !== null) return end
+    const dense = denseForks.of(topic, queueId).at(-1)
+    if (dense !== undefined) return Math.min(end, Math.max(start, dense.end))
     // A log that never forked may still have been restored elsewhere, and the reader been there.
     return epochs.current !== null || offset - end > FOREIGN_DISTANCE ? start : null
   }
 
   /**
-   * Returns bounds that include every offset from which a reader misses nothing, also those of a
-   * deleted topic or a lost tail (R-F9).
+   * Returns the lowest offset from which a reader misses nothing, which may be one of a deleted
+   * topic or a lost tail (R-F9).
    */
-  seekBounds(topic: string, queueId: number): { min: number; max: number } {
-    const { epochs, gaps } = this.#tables
+  lowestSeek(topic: string, queueId: number): number {
+    if (this.isUntrimmed(topic, queueId)) return 0
     const first = this.minOffset(topic, queueId)
-    const gap = gaps.of(topic, queueId).list.find(([, to]) => to === first)
-    return {
-      min: this.isUntrimmed(topic, queueId) ? 0 : (gap?.[0] ?? first),
-      max: Math.max(this.maxOffset(topic, queueId), epochs.epochBaseOffset(topic))
-    }
+    return this.#tables.gaps.of(topic, queueId).list.find(([, to]) => to === first)?.[0] ?? first
   }
 
   /** Returns whether the queue still has its first message, or never had any. */
@@ -152,7 +151,7 @@ export abstract class QueuePositions {
 
   /** Returns the offset of the queue's oldest message of the current epoch, or else its end. */
   epochStart(topic: string, queueId: number): number {
-    const floor = this.#tables.epochs.epochBaseOffset(topic)
+    const floor = this.#tables.epochs.epochBaseOffset(topic, queueId)
     const first = Math.max(floor, this.minOffset(topic, queueId))
     return Math.min(first, this.maxOffset(topic, queueId))
   }

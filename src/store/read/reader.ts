@@ -152,8 +152,8 @@ export class Reader {
     return emptyResult(status, queue, next)
   }
 
-  #epochBaseOffset({ topic }: PullRequest): number {
-    return this.#host.tables.epochs.epochBaseOffset(topic)
+  #epochBaseOffset({ topic, queueId }: PullRequest): number {
+    return this.#host.tables.epochs.epochBaseOffset(topic, queueId)
   }
 
   /**

@@ -95,8 +95,8 @@ export interface TableHooks {
   rejectsTopic(settings: TopicSettings): boolean
   /** Called before a topic's settings are set. */
   topicPut(settings: TopicSettings): void
-  /** Called while the topic and its offsets still exist. `endOffset`: as in `deleteTopic`. */
-  deletingTopic(topic: string, endOffset: number | null, entry: EntryInfo): void
+  /** Called while the topic and its offsets still exist. `ends`: as in `deleteTopic`. */
+  deletingTopic(topic: string, ends: readonly number[] | null, entry: EntryInfo): void
   topicDeleted(topic: string, entry: EntryInfo): void
   groupDeleted(group: string): void
   /** undefined stands for all groups, or all topics. */

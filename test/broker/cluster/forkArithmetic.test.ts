@@ -12,8 +12,9 @@ import {
   TOOLS_GROUP,
   TopicStatsTable
 } from '../../../src/protocol/index.ts'
+import { DenseQueues } from '../../../src/store/epochs/denseForks.ts'
 import { TEXT_VALUES, ValueMap } from '../../../src/store/index.ts'
-import { JavaQueue, litePull, readCounting, seek } from '../../helpers/javaReaders.ts'
+import { type JavaQueue, litePull, readCounting, seek } from '../../helpers/javaReaders.ts'
 import { TestClient, until } from '../helpers.ts'
 import { Forking, named } from './forking.ts'
 
@@ -24,13 +25,6 @@ const LOST = named('lost', 3)
 const NEW = named('new', 6)
 /** The offset of a reader that had read everything before the fork. */
 const AHEAD = OLD.length + LOST.length
-
-/** Returns the first queue of a topic, over a new connection. */
-function queueOf(t: Test, site: Forking, consumerGroup = 'G', topic = 'T'): JavaQueue {
-  const { remoting } = new TestClient(t, site.broker.address)
-  const names = { consumerGroup, topic, queueId: 0 }
-  return new JavaQueue(command => remoting.invoke(site.broker.address, command, 20_000), names)
-}
 
 /** Resolves to what a lite pull consumer reads after a seek. */
 async function seekAndRead(queue: JavaQueue, from: number): Promise<string[]> {
@@ -50,7 +44,7 @@ async function withTail(t: Test): Promise<{ site: Forking; copy: string }> {
   for (const topic of ['T', 'Quiet']) {
     await site.topic(topic)
     await site.send(topic, OLD)
-    await queueOf(t, site, 'Behind', topic).commit(2)
+    await site.queue('Behind', topic).commit(2)
   }
   const copy = await site.backUp()
   for (const topic of ['T', 'Quiet']) await site.send(topic, LOST)
@@ -97,19 +91,19 @@ for (const [event, happen] of Object.entries(EVENTS))
     await site.send('T', NEW)
     const all = [...kept, ...NEW]
     const unseen = all.filter(body => !OLD.includes(body))
-    const queue = queueOf(t, site)
+    const queue = site.queue()
     const [min, max] = [await queue.min(), await queue.max()]
     t.equal(max - min, all.length, 'the range of the queue is its number of messages')
     t.ok(max < 2 ** 32, 'sums of offsets stay exact')
     t.strictSame(await readCounting(queue, min, max, true), all, 'a new job meets no gap')
     t.strictSame(await readCounting(queue, 0, max), all, 'a job from before')
     t.strictSame(await readCounting(queue, AHEAD, max), unseen, 'a job from the lost tail')
-    const quiet = queueOf(t, site, 'G', 'Quiet')
+    const quiet = site.queue('G', 'Quiet')
     t.strictSame(await readCounting(quiet, AHEAD - 1, AHEAD), [], 'an unfinished batch')
 
-    t.strictSame(await seekAndRead(queueOf(t, site), AHEAD), unseen, 'a seek to a checkpoint')
-    t.strictSame(await seekAndRead(queueOf(t, site), 0), all, 'a seek to 0')
-    t.strictSame(await seekAndRead(queueOf(t, site, 'G', 'Quiet'), AHEAD), [], 'in a quiet queue')
+    t.strictSame(await seekAndRead(site.queue(), AHEAD), unseen, 'a seek to a checkpoint')
+    t.strictSame(await seekAndRead(site.queue(), 0), all, 'a seek to 0')
+    t.strictSame(await seekAndRead(site.queue('G', 'Quiet'), AHEAD), [], 'in a quiet queue')
 
     const backlogs: number[] = []
     const client = new TestClient(t, site.broker.address)
@@ -126,7 +120,7 @@ for (const [event, happen] of Object.entries(EVENTS))
       'MAX_OFFSET minus the offset'
     )
 
-    const tool = queueOf(t, site, TOOLS_GROUP)
+    const tool = site.queue(TOOLS_GROUP)
     const [first, end] = [await tool.search(0), await tool.search(Number.MAX_SAFE_INTEGER)]
     const pages: string[] = []
     for (let at = first; at < end && pages.length < 50; at += 4)
@@ -136,7 +130,7 @@ for (const [event, happen] of Object.entries(EVENTS))
 
 t.test('the offsets of topic stats, consume stats and queries can be subtracted', async t => {
   const site = await restored(t)
-  const queue = queueOf(t, site, 'Behind')
+  const queue = site.queue('Behind')
   const progress = async () =>
     ConsumeStats.decode((await queue.call(RequestCode.GET_CONSUME_STATS)).body).offsetTable[0]![1]
   const { body } = await queue.call(RequestCode.GET_TOPIC_STATS_INFO)
@@ -160,9 +154,9 @@ t.test('nobody gets an alias while a member would take it for a lost offset', as
   const site = await restored(t)
   const { featureLevel } = site.broker.store
   Object.defineProperty(featureLevel, 'acceptsAliases', { value: false, configurable: true })
-  t.equal(await queueOf(t, site).search(0), 0)
+  t.equal(await site.queue().search(0), 0)
   Reflect.deleteProperty(featureLevel, 'acceptsAliases')
-  t.ok((await queueOf(t, site).search(0)) > AHEAD)
+  t.ok((await site.queue().search(0)) > AHEAD)
 })
 
 t.test('aliases in the gaps of version 0.2.0, and in gaps that are too small', async t => {
@@ -186,21 +180,21 @@ t.test('aliases in the gaps of version 0.2.0, and in gaps that are too small', a
 t.test('with dense offsets', async t => {
   const site = await restored(t, 'dense')
   const all = [...OLD, ...NEW]
-  t.strictSame(await readCounting(queueOf(t, site), 0, all.length, true), all, 'there is no gap')
+  t.strictSame(await readCounting(site.queue(), 0, all.length, true), all, 'there is no gap')
   await site.restart()
   const stored = (): number => site.broker.store.tables.consumerOffset('Behind', 'T', 0)
-  const group = queueOf(t, site, 'Behind')
+  const group = site.queue('Behind')
   await t.rejects(group.commit(AHEAD), /before a restore/)
   t.equal(stored(), 2, 'a commit from the lost tail is no progress')
   t.match(await group.pull(AHEAD), { code: ResponseCode.PULL_OFFSET_MOVED, next: OLD.length })
   t.equal((await group.pull(OLD.length)).messages.length, NEW.length)
   await group.commit(AHEAD)
   await site.restart()
-  t.equal((await queueOf(t, site, 'Behind').pull(AHEAD + 1)).code, 0, 'a group is moved only once')
+  t.equal((await site.queue('Behind').pull(AHEAD + 1)).code, 0, 'a group is moved only once')
 
   await site.send('Quiet', ['one'])
-  t.strictSame(await seekAndRead(queueOf(t, site, 'Behind', 'Quiet'), AHEAD), ['one'], 'a seek')
-  const beyond = await queueOf(t, site, 'NoOffsets', 'Quiet').pull(AHEAD)
+  t.strictSame(await seekAndRead(site.queue('Behind', 'Quiet'), AHEAD), ['one'], 'a seek')
+  const beyond = await site.queue('NoOffsets', 'Quiet').pull(AHEAD)
   t.equal(beyond.next, OLD.length, 'any reader beyond the end goes back to the fork')
 })
 
@@ -213,40 +207,31 @@ t.test('a member that has not applied all of a fork yet', async t => {
   }
   await new TestClient(t, site.broker.address).heartbeat('Behind', { T: {} })
   const { store } = site.broker
-  const held = await hold(queueOf(t, site, 'Behind'), AHEAD)
-  for (const command of store.tables.denseForks.commandsFor([['T', [OLD.length]]]))
-    await store.execute(command)
+  const held = await hold(site.queue('Behind'), AHEAD)
+  const epoch = { firstOffset: 5_000_000, timeMs: Date.now() }
+  const dense = new DenseQueues(epoch, [['T', [OLD.length]]], false)
+  for (const command of store.tables.denseForks.commandsFor(dense)) await store.execute(command)
   await site.send('T', ['new'])
   const moved = { code: ResponseCode.PULL_OFFSET_MOVED, next: OLD.length }
   t.match(await held.response, moved, 'moves back a pull that it held')
 
   await site.restore(copy)
-  await new TestClient(t, site.broker.address).heartbeat('G', { T: {} })
-  const alias = site.broker.store.tables.epochs.epochBaseOffset('T') - 2
-  const aliased = await hold(queueOf(t, site), alias)
-  await site.send('T', ['new'])
-  t.strictSame(
-    (await aliased.response).messages.map(({ body }) => String(body)),
-    ['old3', 'old4', 'new'],
-    'recognizes an alias that came before the gap'
-  )
-
   // The state of a leader that is ready, and has only proposed the ends of its queues.
   const due = new ValueMap('epochs', TEXT_VALUES).put('due', '{"offsets":"dense"}')
   await site.broker.store.execute(due)
-  await t.rejects(queueOf(t, site, 'Behind', 'Quiet').commit(AHEAD), /before a restore/)
+  await t.rejects(site.queue('Behind', 'Quiet').commit(2 ** 40), /before a restore/)
 })
 
-t.test('a seek into the lost tail waits for an epoch that is not committed yet', async t => {
-  const site = await Forking.start(t)
-  await site.topic('T')
-  await site.send('T', OLD)
-  const { store, offsets } = site.broker
+t.test('a seek accepts a checkpoint from any branch of the log', async t => {
+  const { site, copy } = await withTail(t)
+  const { store } = site.broker
   // The state of a leader that is ready, and waits for its witness.
   await store.execute(new ValueMap('epochs', TEXT_VALUES).put('due', '{"offsets":"leap"}'))
-  const waits = t.capture(offsets.seekers, 'awaitDueFork', offsets.seekers.awaitDueFork)
-  const seeking = seek(queueOf(t, site), AHEAD)
-  await Promise.race([seeking, until(() => waits.calls.length > 0)])
-  await store.execute({ type: 'beginEpoch', firstOffset: 5_000_000, timeMs: Date.now() })
-  await t.resolves(seeking)
+  t.strictSame(await seekAndRead(site.queue(), AHEAD + 5), [], 'before the epoch is committed')
+  await site.restore(copy)
+  await site.send('T', NEW)
+  const ofLaterEpoch = site.broker.store.queues.maxOffset('T', 0) + 50_000_000
+  const queue = site.queue()
+  t.strictSame(await seekAndRead(queue, ofLaterEpoch), NEW, 'from the restore of an older backup')
+  t.equal(await queue.max(), site.broker.store.queues.maxOffset('T', 0), 'seekToEnd gets the end')
 })

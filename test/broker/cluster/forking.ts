@@ -5,6 +5,7 @@ import { silentLogger } from '../../../src/platform/index.ts'
 import { type ForkOffsets, RequestCode } from '../../../src/protocol/index.ts'
 import { promoteSlave } from '../../../src/store/index.ts'
 import { freePorts } from '../../helpers/freePorts.ts'
+import { JavaQueue } from '../../helpers/javaReaders.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import {
   halt,
@@ -75,19 +76,33 @@ export class Forking {
     })
   }
 
-  /** Creates a topic with one queue. */
-  async topic(topic: string, attributes = ''): Promise<void> {
-    const fields = { topic, readQueueNums: 1, writeQueueNums: 1, perm: 6, attributes }
+  /** Returns a queue as a Java client sees it, over a new connection. */
+  queue(consumerGroup = 'G', topic = 'T', queueId = 0): JavaQueue {
+    const { address } = this.broker
+    const { remoting } = new TestClient(this.#t, address)
+    const names = { consumerGroup, topic, queueId }
+    return new JavaQueue(command => remoting.invoke(address, command, 20_000), names)
+  }
+
+  /** Creates a topic, or changes its number of queues. */
+  async topic(topic: string, attributes = '', queues = 1): Promise<void> {
+    const fields = { topic, readQueueNums: queues, writeQueueNums: queues, perm: 6, attributes }
     const client = new TestClient(this.#t, this.broker.address)
     const { code, remark } = await client.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, fields)
     if (code !== 0) throw new Error(`${code} ${remark}`)
   }
 
-  /** Sends to the topic's first queue, with the body's first letter as key. */
-  async send(topic: string, bodies: string[], props: Record<string, string> = {}): Promise<void> {
+  /** Sends to one queue, with the body's first letter as key. */
+  async send(
+    topic: string,
+    bodies: string[],
+    props: Record<string, string> = {},
+    queueId = 0
+  ): Promise<void> {
     const client = new TestClient(this.#t, this.broker.address)
     for (const body of bodies) {
       const { code, remark } = await client.send(topic, body, {
+        queueId,
         props: { __SHARDINGKEY: body[0]!, KEYS: body[0]!, ...props }
       })
       if (code !== 0) throw new Error(`${code} ${remark}`)

@@ -148,14 +148,7 @@ t.test('a reader of a restored log skips nothing in the original', async t => {
 
 t.test('a group skips nothing when a later backup replaces an earlier one', async t => {
   const { site, copy } = await withTail(t)
-  const commit = (commitOffset: number) =>
-    new TestClient(t, site.broker.address).invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
-      consumerGroup: 'G',
-      topic: 'T',
-      queueId: 0,
-      commitOffset
-    })
-  await commit(OLD.length)
+  await site.queue().commit(OLD.length)
   const later = await site.backUp()
   await site.restore(copy)
   await site.send('T', ['mistake'])
@@ -163,25 +156,18 @@ t.test('a group skips nothing when a later backup replaces an earlier one', asyn
   await reader.read()
   await site.restore(later)
   await site.send('T', NEW)
-  await commit(reader.offset)
+  await site.queue().commit(reader.offset)
   t.strictSame(await reader.read(), [...LOST, ...NEW])
 })
 
 t.test("a group skips nothing if another branch's epoch began just above this one", async t => {
   const { site } = await withTail(t)
-  const commit = (commitOffset: number) =>
-    new TestClient(t, site.broker.address).invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
-      consumerGroup: 'G',
-      topic: 'T',
-      queueId: 0,
-      commitOffset
-    })
-  await commit(OLD.length)
+  await site.queue().commit(OLD.length)
   await site.restore(await site.backUp())
   await site.send('T', NEW)
   const reader = new Reader(t, site)
   reader.offset = site.broker.store.queues.maxOffset('T', 0) + 500
-  await commit(reader.offset)
+  await site.queue().commit(reader.offset)
   t.strictSame(await reader.read(), [...LOST, ...NEW])
 })
 
@@ -218,8 +204,6 @@ t.test('offsets of groups, and their lag', async t => {
   await site.restore(copy)
   const client = new TestClient(t, site.broker.address)
   const queue = { topic: 'T', queueId: 0 }
-  const commit = (consumerGroup: string, commitOffset: number) =>
-    client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, consumerGroup, commitOffset })
   const lagOf = async (consumerGroup: string): Promise<number> => {
     const { body } = await client.invoke(RequestCode.GET_CONSUME_STATS, {
       consumerGroup,
@@ -233,11 +217,11 @@ t.test('offsets of groups, and their lag', async t => {
     const { extFields } = await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, fields)
     return String((await client.read('T', 0, Number(extFields!['offset'])))[0]!.body)
   }
-  await commit('Behind', 1)
-  await commit('Before', 7)
+  await site.queue('Behind').commit(1)
+  await site.queue('Before').commit(7)
   t.strictSame([await lagOf('Behind'), await lagOf('Before')], [2, 0])
   await site.send('T', NEW)
-  await commit('After', 7)
+  await site.queue('After').commit(7)
   const groups = ['Behind', 'Before', 'After']
   t.strictSame(await Promise.all(groups.map(lagOf)), [8, 6, 6])
   t.strictSame(await Promise.all(groups.map(next)), ['old1', 'new0', 'new0'])

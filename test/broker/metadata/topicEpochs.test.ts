@@ -109,12 +109,14 @@ t.test('every offset of a deleted topic leads to the first message of the new on
   for (const offset of [0, 1, 2, 3]) t.equal(await client.bodies('T', offset), 'vwxyz')
   t.equal(broker.offsets.moved.summary(3_600_000), 'G in T', 'the operator is told')
 
-  const waiting = client.pull('T', 1, 2, { sysFlag: 2, suspendMs: 20_000 })
+  const waiting = client.pull('T', 1, 0, { sysFlag: 2, suspendMs: 20_000 })
   await client.sendAll('T', '1', 1)
   t.equal((await waiting).code, ResponseCode.SUCCESS, 'also in a queue that was still empty')
   await client.put('T', 8)
   await client.sendAll('T', '7', 7)
-  t.equal(await client.bodies('T', 2, 7), '7', 'and in one that was added later')
+  t.equal(await client.bodies('T', 0, 7), '7', 'and in one that was added later')
+
+  t.equal(broker.store.queues.minOffset('T', 7), 0, 'only queues that had messages begin later')
 
   t.equal(await client.offset('New', 'T'), '3', 'a new group starts at the beginning')
   t.equal(await client.lag('New', 'T'), 7)

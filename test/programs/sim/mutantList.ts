@@ -987,8 +987,8 @@ export const MUTANTS: readonly Mutant[] = [
     'a recreated topic starts at offset 0',
     'forks',
     'store/append/topicChanges.js',
-    'endOffset = cursor.endOffset(host.queues)',
-    'endOffset = 0',
+    'cursor.ends(host.queues)',
+    '[0]',
     { with: ['recreate'] }
   ),
   one(
@@ -1022,9 +1022,18 @@ export const MUTANTS: readonly Mutant[] = [
     'F8',
     'a group is not moved back after a fork with dense offsets',
     'forks',
-    'broker/metadata/offsets/denseGroups.js',
-    'reader.offset > first ? first : null',
+    'broker/metadata/offsets/denseReaders.js',
+    'offset > first && !this.#wasServed(reader) ? first : null',
     'null',
+    { with: ['restore'] }
+  ),
+  one(
+    'F9',
+    'a Spark query is not moved back after a fork',
+    'forks',
+    'broker/metadata/offsets/queueOffsets.js',
+    'backTo ?? store.queues.maxOffset(topic, queueId)',
+    'store.queues.maxOffset(topic, queueId)',
     { with: ['restore'] }
   )
 ]

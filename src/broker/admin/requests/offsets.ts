@@ -250,9 +250,10 @@ function oneQueue(
   requested: number,
   broker: AdminContext
 ): QueueTable<number> | RemotingCommand {
-  const offset = aliasGaps(broker.store, topic.topicName, queueId).unalias(requested)
   const min = broker.store.queues.minOffset(topic.topicName, queueId)
   const max = broker.store.queues.maxOffset(topic.topicName, queueId)
+  const gaps = aliasGaps(broker.store, topic.topicName, queueId)
+  const offset = requested === gaps.aliasOf(max) ? max : gaps.unalias(requested)
   if (queueId >= queueCount(topic))
     return systemError(`Queue ${queueId} of topic ${topic.topicName} does not exist`)
   if (broker.groups.find(group) === undefined)

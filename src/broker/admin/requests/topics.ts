@@ -138,11 +138,12 @@ async function queueRange(
   const { store } = broker
   const maxOffset = store.queues.maxOffset(topic, queueId)
   const first = store.queues.minOffset(topic, queueId)
-  const minOffset = hiddenGaps(request, store, topic, queueId).aliasOf(first)
+  const hidden = hiddenGaps(request, store, topic, queueId)
+  const minOffset = hidden.aliasOf(first)
   const lastUpdateTimestamp =
     maxOffset > 0 ? await store.lookups.storeTimeAt(topic, queueId, maxOffset - 1) : 0
   const gaps = store.tables.gaps.of(topic, queueId).list.filter(([, to]) => to >= first)
-  const range = { lastUpdateTimestamp, maxOffset, minOffset }
+  const range = { lastUpdateTimestamp, maxOffset: hidden.aliasOf(maxOffset), minOffset }
   return gaps.length === 0 || minOffset !== first
     ? range
     : { ...range, gaps: gaps.map(gap => [...gap]) }

@@ -319,7 +319,7 @@ export class Sites {
   handlers(): Handlers<ClusterContext> {
     const { store, config, logger } = this.#broker
     return {
-      SITE_STATUS: async (request, _caller, { consumers }) => {
+      SITE_STATUS: async (request, _caller, broker) => {
         const quarantined = await this.quarantinedStores()
         const body = SiteStatusBody.encode({
           logId: store.raft.status().logId,
@@ -329,7 +329,7 @@ export class Sites {
           isTakingOver: this.#isTakingOver,
           forks: this.#file.content.forks,
           setAside: quarantined,
-          readers: request.header.readers === true ? ownOffsetsReaders(consumers) : undefined
+          readers: request.header.readers === true ? ownOffsetsReaders(broker) : undefined
         })
         return responseTo(request, {}, body)
       },

@@ -1,14 +1,16 @@
-/** How pulls pass the gaps in a queue's offsets (R-F7, R-F8). */
+/** How pulls pass the gaps in a queue's offsets (R-F7, R-F8, R-F12). */
 import {
   COPYING_GROUP,
   GATEWAY_GROUP,
+  NO_GAPS,
   OWN_LANGUAGE,
   PullSysFlag,
+  type QueueGaps,
   TOOLS_GROUP
 } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { ConsumerTable } from '../../metadata/clients/index.ts'
-import { aliasGaps } from '../../metadata/offsets/index.ts'
+import { aliasGaps, gatewayGaps } from '../../metadata/offsets/index.ts'
 import type { Pull } from './pull.ts'
 
 interface Bounds {
@@ -17,8 +19,39 @@ interface Bounds {
   maxOffset: number
 }
 
+/** Returns the gaps that only this reader sees, if it is a gateway. */
+function ownGaps({ sysFlag, topic, queueId, part }: Pull, store: Store): QueueGaps {
+  const leaps = (sysFlag & PullSysFlag.leaps) !== 0 && part === null
+  return leaps ? gatewayGaps(store, topic, queueId) : NO_GAPS
+}
+
+/** Returns whether a gateway is in a gap that only it sees. It must learn the gap's end at once. */
+export function isInOwnGap(pull: Pull, store: Store): boolean {
+  return ownGaps(pull, store).resolve(pull.requestedOffset) > pull.requestedOffset
+}
+
+/** Returns how the reader numbers the messages in its response; null if it does as the queue. */
+export function numbering(pull: Pull, store: Store): ((offset: number) => number) | null {
+  const own = ownGaps(pull, store)
+  if (own !== NO_GAPS) return offset => own.offsetOf(offset)
+  if (!pull.isAliased) return null
+  const gaps = aliasGaps(store, pull.topic, pull.queueId)
+  return offset => gaps.aliasOf(offset, pull.passedGapEnd)
+}
+
+/** Returns where a reader continues whose offset is in a gap; otherwise the offset itself. */
+export function gapEndOf({ topic, queueId, offset }: Pull, store: Store): number {
+  const next = store.queues.resolve(topic, queueId, offset)
+  const end = store.queues.maxOffset(topic, queueId)
+  if (next !== end || !store.featureLevel.acceptsAliases) return next
+  return aliasGaps(store, topic, queueId).aliasOf(end)
+}
+
 /** Replaces the aliases in a pull, and records which ones its response must use. */
 export function unalias(pull: Pull, store: Store): void {
+  const own = ownGaps(pull, store)
+  if (own !== NO_GAPS) pull.offset = own.unitOf(pull.requestedOffset)
+  if ((pull.sysFlag & PullSysFlag.leaps) !== 0) return
   const gaps = aliasGaps(store, pull.topic, pull.queueId)
   const offset = gaps.unalias(pull.offset)
   pull.isAliased = offset !== pull.offset
@@ -52,11 +85,18 @@ export function countsOffsets(pull: Pull, consumers: ConsumerTable): boolean {
 
 /** Rewrites a response's offsets, so that their distances from the reader's count messages. */
 export function hideGaps(head: Bounds, pull: Pull, store: Store): void {
+  const own = ownGaps(pull, store)
+  if (own !== NO_GAPS)
+    for (const name of ['nextBeginOffset', 'minOffset', 'maxOffset'] as const)
+      head[name] = own.offsetOf(head[name])
   if (spansGaps(pull)) return
-  const gaps = store.tables.gaps.of(pull.topic, pull.queueId)
+  const gaps = aliasGaps(store, pull.topic, pull.queueId)
   const next = head.nextBeginOffset
   if (pull.isAliased) head.nextBeginOffset = gaps.aliasOf(next, pull.passedGapEnd)
   head.minOffset = gaps.aliasOf(head.minOffset, pull.passedGapEnd)
-  if (next < head.maxOffset)
-    head.maxOffset = head.nextBeginOffset + gaps.count(next, head.maxOffset)
+  head.maxOffset =
+    next < head.maxOffset
+      ? head.nextBeginOffset +
+        store.tables.gaps.of(pull.topic, pull.queueId).count(next, head.maxOffset)
+      : Math.max(head.minOffset, gaps.aliasOf(head.maxOffset, pull.passedGapEnd))
 }

@@ -53,6 +53,10 @@ export class Pull implements RequestHead {
   isAliased: boolean = false
   /** `QueueGaps.passedEnd` of the client's offset. */
   passedGapEnd = 0
+  /** The offset that the client sent. */
+  readonly requestedOffset: number
+  /** `DenseForks.lastEpoch` when its offset was checked; -1 before. */
+  checkedEpoch = -1
 
   constructor(
     header: PullHeader,
@@ -73,6 +77,7 @@ export class Pull implements RequestHead {
     this.topic = header.topic
     this.queueId = header.queueId
     this.offset = header.queueOffset
+    this.requestedOffset = header.queueOffset
     this.maxMessages = Math.max(1, header.maxMsgNums)
     this.sysFlag = header.sysFlag
     this.commitOffset = header.commitOffset

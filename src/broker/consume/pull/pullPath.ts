@@ -26,7 +26,7 @@ import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/i
 import type { Handle, Handlers } from '../../core/handler.ts'
 import { flowOf, quotaResponse } from '../../core/quotas/index.ts'
 import { hasConsumerOf } from '../../metadata/clients/index.ts'
-import { withAliases } from '../../metadata/offsets/index.ts'
+import { renumbered } from '../../metadata/offsets/index.ts'
 import {
   isLogical,
   logicalResponse,
@@ -35,7 +35,8 @@ import {
 } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullChecks } from './checks.ts'
-import { countsOffsets, hideGaps, spansGapsUntil, unalias } from './gaps.ts'
+import { forkRedirect } from './forkRedirects.ts'
+import { countsOffsets, hideGaps, numbering, spansGapsUntil, unalias } from './gaps.ts'
 import { MemberLag } from './lag.ts'
 import { Pull } from './pull.ts'
 import { QueriedSubscriptions } from './queriedSubscriptions.ts'
@@ -218,8 +219,7 @@ export class PullPath {
   #run(pull: Pull, first: boolean): void {
     const { store, quotas } = this.#broker
     // A member may apply a fork while it holds a pull that comes from a member ahead of it.
-    if (!store.tables.gaps.isEmpty && !pull.isAliased) unalias(pull, store)
-    const checksFork = (first || !store.tables.denseForks.isEmpty) && pull.group !== TOOLS_GROUP
+    if (store.tables.epochs.current !== null && !pull.isAliased) unalias(pull, store)
     if (pull.part !== null && this.#static.hasMoved(pull.topic, pull.part)) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'QUEUE_MOVED', pull.offset)
       return
@@ -245,8 +245,7 @@ export class PullPath {
     const reset = this.#broker.resets.find(pull.group, pull.topic, pull.queueId)
     if (reset !== null && this.#isReset(pull, reset)) return
     if (first && !pull.wasSlowed) this.#commit(pull)
-    if (checksFork && this.#redirectAfterFork(pull)) return
-    if (pull.connection.closed || this.#rejectInGap(pull)) return
+    if (this.#redirectAfterFork(pull, first) || pull.connection.closed) return
     if (pull.connection.bufferedBytes > UNREAD_BYTES_MAX) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)
       return
@@ -299,27 +298,16 @@ export class PullPath {
     return true
   }
 
-  /** Reports an offset that this log never assigned. Returns true if the pull was redirected. */
-  #redirectAfterFork(pull: Pull): boolean {
-    const { offsets } = this.#broker
-    const stored = offsets.fallback(pull)
-    if (stored === null) offsets.moved.check(pull, pull.connection.remoteAddress)
-    else {
-      offsets.moved.record(pull, pull.connection.remoteAddress, stored, 'fork')
-      this.#redirect(pull, ResponseCode.PULL_OFFSET_MOVED, 'OTHER_BRANCH', stored)
-    }
-    return stored !== null
-  }
-
-  /** Returns true if it rejected a counting reader, whose offset no message has (R-F8). */
-  #rejectInGap(pull: Pull): boolean {
-    const { store, consumers } = this.#broker
-    const next = store.queues.resolve(pull.topic, pull.queueId, pull.offset)
-    if (!(next > pull.offset && countsOffsets(pull, consumers))) return false
-    // Spark continues at the lowest offset of the response.
-    const first = Math.max(next, store.queues.minOffset(pull.topic, pull.queueId))
-    this.#redirect(pull, ResponseCode.PULL_OFFSET_MOVED, PullStatus.OFFSET_TOO_SMALL, first, first)
-    return true
+  /** Returns true if a fork keeps the pull from reading now. */
+  #redirectAfterFork(pull: Pull, first: boolean): boolean {
+    const redirect = forkRedirect(pull, this.#broker)
+    if (redirect instanceof Promise)
+      redirect.then(
+        () => this.#scheduler.submit(pull, first),
+        (error: unknown) => this.#failed(pull, error)
+      )
+    else if (redirect !== null) this.#redirect(pull, ...redirect)
+    return redirect !== null
   }
 
   /** Responds without messages: the client continues at `offset`. */
@@ -343,7 +331,7 @@ export class PullPath {
     this.#head.offsetDelta = null
     if (part !== null) Object.assign(this.#head, logicalResponse(this.#head, part, pull.offset))
     const { stats, platform, store } = this.#broker
-    if (!store.tables.gaps.isEmpty) hideGaps(this.#head, pull, store)
+    if (store.tables.epochs.current !== null) hideGaps(this.#head, pull, store)
     if (stats.latencies !== null) {
       const tookMs = platform.clock.monotonicMs() - pull.arrivedMs
       stats.latencies.add(pull.code, this.#head.code, tookMs, pull.deadlineMs > 0)
@@ -415,8 +403,13 @@ export class PullPath {
     this.#broker.offsets.dense.served(pull, Math.min(result.nextBeginOffset, result.maxOffset))
     this.#write(pull, result.bytes)
     if (result.bytes === 0) return
-    if (pull.isAliased) this.#writeAliased(pull, result.chunks)
-    else connection.writeChunks(result.chunks, this.#broker.platform.blocks)
+    const { store, platform } = this.#broker
+    const shown = numbering(pull, store)
+    if (shown === null) connection.writeChunks(result.chunks, platform.blocks)
+    else {
+      connection.writeChunks([renumbered(result.chunks, shown)])
+      store.reader.release(result.chunks)
+    }
     this.#broker.quotas.of(pull.account)?.read(flowOf(pull), result.bytes)
     this.#broker.stats.recordGet(pull.group, pull.topic, pull.queueId, {
       messages: result.messageCount,
@@ -438,17 +431,15 @@ export class PullPath {
       result.nextBeginOffset =
         store.queues.restartOffset(topic, queueId, offset) ?? result.nextBeginOffset
     // The reader is in the lost tail of a queue without new messages. Spark fails on "not found".
-    else if (code === ResponseCode.PULL_NOT_FOUND && countsOffsets(pull, consumers)) {
+    else if (
+      code === ResponseCode.PULL_NOT_FOUND &&
+      offset !== store.tables.epochs.epochBaseOffset(topic, queueId) &&
+      countsOffsets(pull, consumers)
+    ) {
       result.nextBeginOffset = result.maxOffset
       return ResponseCode.PULL_OFFSET_MOVED
     }
     return code
-  }
-
-  #writeAliased({ connection, topic, queueId, passedGapEnd }: Pull, chunks: Buffer[]): void {
-    const { reader, tables } = this.#broker.store
-    connection.writeChunks([withAliases(chunks, tables.gaps.of(topic, queueId), passedGapEnd)])
-    reader.release(chunks)
   }
 
   /**

@@ -183,8 +183,7 @@ function isOfLostTail(
   { store }: ConsumeContext
 ): boolean {
   const { originMsgId: id = null } = header
-  const { epochs, denseForks } = store.tables
-  if (!id || (epochs.current === null && denseForks.isEmpty)) return false
+  if (!id || store.tables.epochs.current === null) return false
   return (
     id !== found.properties.get(MessageProperty.UNIQ_KEY) &&
     parseOffsetMessageId(id)?.physicalOffset !== found.physicalOffset

@@ -46,6 +46,11 @@ export function clientsOf(connection: Connection): ConnectionClients {
   return created
 }
 
+/** Returns the consumer groups that the connection's heartbeats have named. */
+export function consumerGroupsOf(connection: Connection): ReadonlySet<string> {
+  return clientsOf(connection).consumerGroups
+}
+
 /** Throws LimitReachedError if a limit keeps the client of this connection out of the group. */
 export function checkCapacity(
   group: string,

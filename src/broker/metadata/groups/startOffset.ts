@@ -28,7 +28,11 @@ export async function recentForkOffset(
   { queues, lookups, tables }: Store,
   { topic, queueId }: Omit<PopQueueRef, 'group'>
 ): Promise<number | null> {
-  const baseOffset = tables.epochs.epochBaseOffset(topic)
-  if (baseOffset === 0 || queues.epochStart(topic, queueId) !== baseOffset) return null
+  if (tables.epochs.current === null) return null
+  const dense = tables.denseForks.of(topic, queueId).at(-1)
+  const isDense = dense?.epoch === tables.epochs.current.firstOffset
+  const baseOffset = isDense ? dense.end : tables.epochs.epochBaseOffset(topic, queueId)
+  if (baseOffset === 0 || baseOffset < queues.minOffset(topic, queueId)) return null
+  if (baseOffset >= queues.maxOffset(topic, queueId)) return null
   return (await lookups.isInDisk(topic, queueId, baseOffset)) ? null : baseOffset
 }

@@ -3,23 +3,38 @@
  * reports, so they get the messages before a gap under offsets that end where the gap ends.
  */
 import {
+  type Gap,
   getQueueOffset,
   getTotalSize,
   isLightQueue,
   NO_GAPS,
   OWN_LANGUAGE,
   putQueueOffset,
-  type QueueGaps
+  QueueGaps
 } from '../../../protocol/index.ts'
 import { type Store, StoredMessageView } from '../../../store/index.ts'
 
-/** Returns the gaps in which a client's offset may be an alias. */
-export function aliasGaps({ tables }: Store, topic: string, queueId: number): QueueGaps {
-  const gaps = tables.gaps.of(topic, queueId)
-  if (gaps === NO_GAPS) return gaps
+/**
+ * Returns the gaps in which a client's offset may be an alias, one for each epoch. They include the
+ * one that the queue's next message will leave, so that a new reader never meets it.
+ */
+export function aliasGaps({ tables, queues }: Store, topic: string, queueId: number): QueueGaps {
+  const { epochs } = tables
+  if (epochs.current === null) return NO_GAPS
   // These kinds are not numbered by the consecutive offsets of their messages.
-  const isStatic = tables.topics.get(topic)?.mapping !== undefined
-  return isStatic || isLightQueue(topic) || tables.compacted.has(topic) ? NO_GAPS : gaps
+  const settings = tables.topics.get(topic)
+  if (settings?.mapping !== undefined) return NO_GAPS
+  if (isLightQueue(topic) || tables.compacted.has(topic)) return NO_GAPS
+  const byEpoch = ([from, to]: Gap): Gap[] => {
+    const start = epochs.startOf(to - 1)
+    return start > from ? [...byEpoch([from, start]), [start, to]] : [[from, to]]
+  }
+  const next: Gap = [queues.maxOffset(topic, queueId), epochs.epochBaseOffset(topic, queueId)]
+  const all = [
+    ...tables.gaps.of(topic, queueId).list,
+    ...(settings !== undefined && next[0] < next[1] ? [next] : [])
+  ]
+  return all.length === 0 ? NO_GAPS : new QueueGaps(all.flatMap(byEpoch))
 }
 
 /**
@@ -36,11 +51,11 @@ export function hiddenGaps(
   return gaps === NO_GAPS || store.featureLevel.acceptsAliases ? gaps : NO_GAPS
 }
 
-/** Returns a copy of a queue's stored messages, with their aliases in the gap that ends there. */
-export function withAliases(chunks: readonly Buffer[], gaps: QueueGaps, gapEnd?: number): Buffer {
+/** Returns a copy of a queue's stored messages, with other offsets. */
+export function renumbered(chunks: readonly Buffer[], shown: (offset: number) => number): Buffer {
   const bytes = Buffer.concat(chunks)
   for (let at = 0; at < bytes.length; at += getTotalSize(bytes, at))
-    putQueueOffset(bytes, at, gaps.aliasOf(getQueueOffset(bytes, at), gapEnd))
+    putQueueOffset(bytes, at, shown(getQueueOffset(bytes, at)))
   return bytes
 }
 
@@ -50,9 +65,10 @@ export function shownMessage(
   store: Store,
   message: Buffer
 ): Buffer {
-  if (store.tables.gaps.isEmpty) return message
+  if (store.tables.epochs.current === null) return message
   const view = new StoredMessageView()
   view.read(message, 0, message.length)
   const topic = message.toString('utf8', view.topicStart, view.topicEnd)
-  return withAliases([message], hiddenGaps(request, store, topic, view.queueId))
+  const gaps = hiddenGaps(request, store, topic, view.queueId)
+  return renumbered([message], offset => gaps.aliasOf(offset))
 }

@@ -4,10 +4,12 @@ import { queryConsumerOffset } from './queryConsumerOffset.ts'
 import { getEarliestStoreTime, getMaxOffset, getMinOffset, searchOffset } from './queueOffsets.ts'
 import { updateConsumerOffset } from './updateConsumerOffset.ts'
 
-export { aliasGaps, hiddenGaps, shownMessage, withAliases } from './aliases.ts'
+export { aliasGaps, hiddenGaps, renumbered, shownMessage } from './aliases.ts'
 export { CommitOrder } from './commitOrder.ts'
+export { gatewayGaps } from './gatewayGaps.ts'
 export { OffsetService } from './offsetService.ts'
 export { PendingResets } from './pendingResets.ts'
+export { SPARK_PREFIX } from './sparkQueries.ts'
 
 export const offsetHandlers: Handlers<MetadataContext> = {
   ...queryConsumerOffset,

@@ -1,12 +1,17 @@
 import type { ConsumerOffset, Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
+import type { ConsumerTable } from '../clients/consumers.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
-import { DenseGroups } from './denseGroups.ts'
+import { DenseReaders, type Reader } from './denseReaders.ts'
 import { MovedReaders } from './movedReaders.ts'
+import { PassedForks } from './passedForks.ts'
 import { Seekers } from './seekers.ts'
+import { SparkQueries } from './sparkQueries.ts'
 
-type Needs = Pick<CoreContext, 'store' | 'term' | 'platform' | 'logger'>
+type Needs = Pick<CoreContext, 'store' | 'term' | 'platform' | 'logger'> & {
+  readonly consumers: ConsumerTable
+}
 
 /** Offsets that a slave buffers outside the log while its master is down. */
 export interface SlaveOffsets {
@@ -28,7 +33,8 @@ export class OffsetService {
   readonly order: CommitOrder
   readonly moved: MovedReaders
   readonly seekers: Seekers
-  readonly dense: DenseGroups
+  readonly dense: DenseReaders
+  readonly spark: SparkQueries
   readonly #broker: Needs
   readonly #store: Store
   readonly #buffered: SlaveOffsets | null
@@ -38,8 +44,10 @@ export class OffsetService {
     const { store, platform, logger } = broker
     this.#broker = broker
     this.moved = new MovedReaders(store, platform.clock, logger)
-    this.seekers = new Seekers(store, platform.clock)
-    this.dense = new DenseGroups(store)
+    this.seekers = new Seekers(platform.clock)
+    const passed = new PassedForks(broker)
+    this.dense = new DenseReaders(broker, passed)
+    this.spark = new SparkQueries(broker, passed)
     this.#store = store
     this.order = order
     this.#buffered = buffered
@@ -115,7 +123,7 @@ export class OffsetService {
    * That is its group's stored offset, because the branch may have forked earlier and lacked
    * messages of this log (R-F3), or the fork itself if offsets stayed dense (R-F10).
    */
-  fallback(reader: ConsumerOffset): number | null {
+  fallback(reader: Reader): number | null {
     const { group, topic, queueId, offset } = reader
     const { queues } = this.#store
     if (!queues.isOfOtherBranch(topic, queueId, offset, this.#broker.term.isActive))

@@ -1,28 +1,57 @@
 import { LanguageCode, responseTo } from '../../../protocol/index.ts'
-import type { Store } from '../../../store/index.ts'
+import { EPOCH_OFFSET_MAX, type QueueRef, type Store } from '../../../store/index.ts'
+import type { Caller } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
+import { consumerGroupsOf } from '../clients/clientInfo.ts'
 import type { MetadataContext } from '../context.ts'
 import { hiddenGaps } from './aliases.ts'
-
-/** How far a lost tail may reach beyond the end of a queue with dense offsets, messages. */
-const LOST_TAIL_MAX = 2 ** 40
+import { gatewayGaps } from './gatewayGaps.ts'
+import { UNKNOWN_READERS_MS } from './passedForks.ts'
 
 /**
  * GET_MAX_OFFSET (30): the queue's end; 0 for a queue that was never written. Uses the read index,
- * because clients choose their first offset by it. A seeking consumer gets a wider bound (R-F9).
+ * because clients choose their first offset by it. After a fork, a seek gets a wider bound (R-F9),
+ * and Spark may get a lower one (R-F11).
  */
 export const getMaxOffset: Handlers<MetadataContext> = {
-  async GET_MAX_OFFSET(request, caller, { store, offsets }) {
+  async GET_MAX_OFFSET(request, caller, broker) {
+    const { store, offsets } = broker
     const { topic, queueId } = request.header
+    const queue = { topic, queueId }
+    const { connection } = caller
+    const { seekers, spark } = offsets
+    const continuesSeek = seekers.endSeek(connection, queue)
+    const mayBeSpark = request.language === LanguageCode.JAVA && !caller.forwarded
+    if (mayBeSpark && consumerGroupsOf(connection).size === 0 && spark.mayMoveBack(queue))
+      await seekers.awaitGroupOf(connection)
     await offsets.awaitEndOffsets()
-    const group = offsets.seekers.groupOf(caller.connection)
-    if (group === null || !isSeekable(store, topic))
-      return responseTo(request, { offset: store.queues.maxOffset(topic, queueId) })
-    await offsets.seekers.awaitDueFork()
-    const { max } = store.queues.seekBounds(topic, queueId)
-    const mayBeAhead = offsets.dense.forkAhead({ group, topic, queueId }) !== null
-    return responseTo(request, { offset: mayBeAhead ? max + LOST_TAIL_MAX : max })
+    const group = isSeekable(store, topic) ? seekers.groupOf(connection) : null
+    const { current, due } = store.tables.epochs
+    if (group !== null && continuesSeek && (current !== null || due !== null)) {
+      // The checkpoint may be from any branch of the log. The first pull moves the consumer.
+      offsets.dense.sought(connection, { ...queue, group })
+      return responseTo(request, { offset: EPOCH_OFFSET_MAX - 1 })
+    }
+    const backTo = mayBeSpark ? await spark.endFor(connection, queue) : null
+    const end = backTo ?? store.queues.maxOffset(topic, queueId)
+    return responseTo(request, { offset: reported(request, caller, broker, end) })
   }
+}
+
+/** Returns an offset as the sender numbers it, and records that a reader may begin there. */
+function reported(
+  request: {
+    readonly language: number
+    readonly header: QueueRef & { readonly leaps?: boolean | undefined }
+  },
+  { connection }: Caller,
+  { store, offsets }: MetadataContext,
+  offset: number
+): number {
+  const { topic, queueId, leaps } = request.header
+  if (leaps === true) return gatewayGaps(store, topic, queueId).offsetOf(offset)
+  offsets.dense.reported(connection, { topic, queueId }, offset)
+  return hiddenGaps(request, store, topic, queueId).aliasOf(offset)
 }
 
 /** GET_MIN_OFFSET (31): the first offset that the queue still has, or its alias. */
@@ -35,13 +64,25 @@ export const getMinOffset: Handlers<MetadataContext> = {
     )
     if (request.language !== LanguageCode.JAVA || !isSeekable(store, topic))
       return responseTo(request, { offset: first })
-    const { min, max } = queues.seekBounds(topic, queueId)
+    const min = queues.lowestSeek(topic, queueId)
+    offsets.seekers.beginSeek(caller.connection, { topic, queueId })
     // A seek asks for the end next, so this wait serves both bounds.
-    const mayBeAhead = store.tables.epochs.due !== null || !store.tables.denseForks.isEmpty
-    const isWider = min < first || max > queues.maxOffset(topic, queueId) || mayBeAhead
+    const isWider = min < first || mayBeAhead(store, topic, queueId)
     const seeks = isWider && (await offsets.seekers.awaitGroupOf(caller.connection)) !== null
     return responseTo(request, { offset: seeks ? min : first })
   }
+}
+
+/** Returns whether a consumer may have a checkpoint from a lost tail beyond the queue's end. */
+function mayBeAhead(
+  { tables, queues, storeClock }: Store,
+  topic: string,
+  queueId: number
+): boolean {
+  const { epochs } = tables
+  if (epochs.current === null || epochs.due !== null) return epochs.due !== null
+  const isQuiet = epochs.epochBaseOffset(topic, queueId) > queues.maxOffset(topic, queueId)
+  return isQuiet || storeClock.wallMs() - epochs.current.timeMs < UNKNOWN_READERS_MS
 }
 
 /** Returns false for a static topic, whose logical offsets are calculated from these bounds. */
@@ -54,7 +95,7 @@ function isSeekable({ tables }: Store, topic: string): boolean {
  * near the end, where clients choose their first offset by it.
  */
 export const searchOffset: Handlers<MetadataContext> = {
-  async SEARCH_OFFSET_BY_TIMESTAMP(request, _caller, broker) {
+  async SEARCH_OFFSET_BY_TIMESTAMP(request, caller, broker) {
     const { topic, queueId, timestamp } = request.header
     const upper = request.header.boundaryType?.toLowerCase() === 'upper'
     await broker.offsets.awaitEndOffsets()
@@ -64,8 +105,7 @@ export const searchOffset: Handlers<MetadataContext> = {
       timestamp,
       upper ? 'upper' : 'lower'
     )
-    const gaps = hiddenGaps(request, broker.store, topic, queueId)
-    return responseTo(request, { offset: gaps.aliasOf(offset) })
+    return responseTo(request, { offset: reported(request, caller, broker, offset) })
   }
 }
 

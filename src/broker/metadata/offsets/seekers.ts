@@ -1,30 +1,27 @@
 import type { Clock } from '../../../platform/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import type { Store } from '../../../store/index.ts'
+import type { QueueRef } from '../../../store/index.ts'
 
 /**
- * How long a new connection gets to show a lite pull, ms. Java clients time out after 3 s. The
- * consumer starts pulling when it is assigned a queue, in another thread than the one that seeks.
+ * How long a new connection gets to show what it is, ms. Java clients send their first heartbeat
+ * after 1 s, and time out after 3 s. A lite pull consumer starts pulling when it is assigned a
+ * queue, in another thread than the one that seeks.
  */
 const FIRST_PULL_MS = 1_500
-/** How long the bounds of a seek wait for a fork's offsets, ms. It is also below that timeout. */
-const DUE_FORK_MS = 2_000
 
 /**
  * Recognizes the connections of Java's `DefaultLitePullConsumer` (R-F9). Its `seek` rejects an
  * offset outside GET_MIN_OFFSET and GET_MAX_OFFSET, and those requests do not name their sender.
  */
 export class Seekers {
-  readonly #store: Store
   readonly #clock: Clock
   /** The group of each connection's latest lite pull. */
   readonly #groups = new WeakMap<Connection, string>()
   readonly #waits = new WeakMap<Connection, { over: Promise<void>; end(): void }>()
-  /** The wait for each due fork. */
-  readonly #forks = new WeakMap<object, Promise<void>>()
+  /** The queue of each connection's last GET_MIN_OFFSET, until a GET_MAX_OFFSET follows. */
+  readonly #lastMin = new WeakMap<Connection, QueueRef>()
 
-  constructor(store: Store, clock: Clock) {
-    this.#store = store
+  constructor(clock: Clock) {
     this.#clock = clock
   }
 
@@ -56,29 +53,14 @@ export class Seekers {
     return this.groupOf(connection)
   }
 
-  /**
-   * Resolves when this member knows how offsets continue after a fork. A new leader serves reads
-   * before it has committed that, for instance while it waits for its witness. Each fork is awaited
-   * only once, because older members can defer its epoch indefinitely.
-   */
-  async awaitDueFork(): Promise<void> {
-    const { epochs } = this.#store.tables
-    const { due } = epochs
-    if (due === null) return
-    if (!this.#forks.has(due)) {
-      const over = new Promise<void>(resolve => {
-        const end = (): void => {
-          timer.cancel()
-          removeListener()
-          resolve()
-        }
-        const timer = this.#clock.after(DUE_FORK_MS, end)
-        const removeListener = this.#store.onApplied(() => {
-          if (epochs.due === null) end()
-        })
-      })
-      this.#forks.set(due, over)
-    }
-    await this.#forks.get(due)
+  /** Records a request for the queue's first offset, with which a seek begins. */
+  beginSeek(connection: Connection, queue: QueueRef): void {
+    this.#lastMin.set(connection, queue)
+  }
+
+  /** Returns whether a request for the queue's end continues a seek. */
+  endSeek(connection: Connection, { topic, queueId }: QueueRef): boolean {
+    const begun = this.#lastMin.get(connection)
+    return begun?.topic === topic && begun.queueId === queueId && this.#lastMin.delete(connection)
   }
 }

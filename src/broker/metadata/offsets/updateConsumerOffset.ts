@@ -32,7 +32,7 @@ export const updateConsumerOffset: Handlers<MetadataContext> = {
     const isReset = order.isReset(key, offset)
     const mayGoBack =
       isReset || (isInOrder && !broker.consumers.isReplaced(group, caller.connection))
-    if (isReset) dense.served(progress, offset)
+    if (isReset || dense.wasReported(caller.connection, progress)) dense.accept(progress, offset)
     const { heldMs } = caller
     if (isOneway(request)) {
       broker.offsets.update(progress, { heldMs, mayGoBack })

@@ -31,11 +31,11 @@ const QuarantinedStore: Bean<QuarantinedStore> = bean('SetAside', quarantinedFie
 
 const ownOffsetsFields = {
   group: text(),
-  /** `broadcasting`, or `pull` for pull and lite pull consumers. */
+  /** `broadcasting`, `Spark`, or `pull` for pull and lite pull consumers. */
   kind: text(),
   clients: integer()
 }
-/** A connected group whose clients may keep their offsets outside the broker. @internal */
+/** A connected group or a Spark query that may keep its offsets outside the broker. @internal */
 export interface OwnOffsetsReader extends BeanOf<typeof ownOffsetsFields> {}
 const OwnOffsetsReader: Bean<OwnOffsetsReader> = bean('OwnOffsetsReader', ownOffsetsFields)
 

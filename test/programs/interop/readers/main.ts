@@ -5,7 +5,8 @@
  *   [SCENARIOS=REGEX] node build/test/programs/interop/readers/main.js [flink|spark|rust ...]
  *
  * In each scenario, the job `running` keeps running, `resumed` is stopped and continues from its
- * checkpoint, and a new, strict job reads the whole topic. Each must get every message.
+ * checkpoint, and a new job reads the whole topic. `strict` resumes too, but is stopped before it
+ * reads a message that will be lost. Each must get every message.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -22,13 +23,14 @@ const PROGRAMS: Record<ProgramId, Omit<ProgramResults, 'results'>> = {
     name: 'Spark connector',
     version: 'f59289a0, Spark 2.3.0',
     faults: [
-      'A query that is older than a recreated topic, or than the first message of any queue after a restore, needs `failOnDataLoss=false`, and no `maxOffsetsPerTrigger`, [to pass the gap](../operating/backup.md#consumers-after-a-restore).'
+      'A query that has read messages which a restore then lost reports that loss and stops, unless it has `failOnDataLoss=false`. [All others continue](../operating/backup.md#spark).'
     ]
   },
   rust: { name: 'rocketmq-client-rust', version: '1.0.0', faults: [] }
 }
 const TOPIC = 'Orders'
 const BOTH = ['running', 'resumed']
+const ALL = [...BOTH, 'strict']
 
 const ids = (process.argv.length > 2 ? process.argv.slice(2) : Object.keys(PROGRAMS)) as ProgramId[]
 if (!ids.every(id => id in PROGRAMS))
@@ -63,8 +65,8 @@ async function inAll(step: (jobs: Jobs) => Promise<void>): Promise<void> {
   )
 }
 
-const start = (job: string, mode = 'lenient') =>
-  inAll(jobs => jobs.run(`start ${job} ${TOPIC} ${mode}`))
+const start = (job: string, topic = TOPIC) =>
+  inAll(jobs => jobs.run(`start ${job} ${topic} ${BOTH.includes(job) ? 'lenient' : 'strict'}`))
 const stop = (job: string) => inAll(jobs => jobs.run(`stop ${job}`))
 const expect = (names: string[], bodies: string[]) => inAll(jobs => jobs.got(names, bodies))
 
@@ -82,7 +84,7 @@ async function scenario(title: string, play: () => Promise<void>): Promise<void>
   if (running.length === 0 || !new RegExp(process.env['SCENARIOS'] ?? '').test(title)) return
   await play()
   const job = `new${newJobs++}`
-  await start(job, 'strict')
+  await start(job)
   await expect([job], stored)
   await stop(job)
   for (const { id, failure, results } of running) {
@@ -95,54 +97,64 @@ async function scenario(title: string, play: () => Promise<void>): Promise<void>
   )
 }
 
+/** Stops two of the jobs, and starts them again after `event`, which adds messages. */
+async function resumeAfter(event: () => Promise<void>): Promise<void> {
+  for (const job of ['strict', 'resumed']) await stop(job)
+  await event()
+  for (const job of ['strict', 'resumed']) await start(job)
+  await expect(ALL, stored)
+}
+
+/** Restores a backup that lacks messages which two of the jobs have read. */
+async function loseTail(name: string, ...options: string[]): Promise<void> {
+  await stop('strict')
+  const backup = await site.backUp()
+  await expect(BOTH, await send(`lost-${name}`))
+  await stop('resumed')
+  await site.restore(backup, ...options)
+  // More than were lost, while the other queue stays quiet.
+  stored.push(...(await site.send(TOPIC, 0, name, 20)))
+  for (const job of ['strict', 'resumed']) await start(job)
+  await expect(ALL, stored)
+  stored.push(...(await site.send(TOPIC, 1, name, 2)))
+  await expect(ALL, stored)
+}
+
 await site.createTopic(TOPIC)
 stored = await send('first')
-for (const job of BOTH) await start(job)
-await expect(BOTH, stored)
+for (const job of ALL) await start(job)
+await expect(ALL, stored)
 
-await scenario('the leader is killed', async () => {
-  await stop('resumed')
-  await site.killLeader(TOPIC)
-  stored.push(...(await send('failover')))
-  await expect(['running'], stored)
-  await start('resumed')
-  await expect(BOTH, stored)
+await scenario('the leader is killed', () =>
+  resumeAfter(async () => {
+    await site.killLeader(TOPIC)
+    stored.push(...(await send('failover')))
+  })
+)
+
+await scenario('a restore loses messages that were read', () => loseTail('restored'))
+
+await scenario('a job starts on a new, empty topic after that restore', async () => {
+  await site.createTopic('Fresh')
+  await start('fresh', 'Fresh')
+  await stop('fresh')
+  const bodies = await site.send('Fresh', 0, 'fresh', 3)
+  await start('fresh', 'Fresh')
+  await expect(['fresh'], bodies)
+  await stop('fresh')
 })
 
-await scenario('a restore loses messages that were read', async () => {
-  const backup = await site.backUp()
-  await expect(BOTH, await send('lost'))
-  await stop('resumed')
-  await site.restore(backup)
-  // More than were lost, while the other queue stays quiet.
-  stored.push(...(await site.send(TOPIC, 0, 'restored', 20)))
-  await expect(['running'], stored)
-  await start('resumed')
-  await expect(BOTH, stored)
-  stored.push(...(await site.send(TOPIC, 1, 'restored', 2)))
-  await expect(BOTH, stored)
-})
+await scenario('the topic is deleted and created again', () =>
+  resumeAfter(async () => {
+    await site.run('deleteTopic', '-c', 'C', '-t', TOPIC)
+    await site.createTopic(TOPIC)
+    stored = await send('recreated')
+  })
+)
 
-await scenario('the topic is deleted and created again', async () => {
-  await stop('resumed')
-  await site.run('deleteTopic', '-c', 'C', '-t', TOPIC)
-  await site.createTopic(TOPIC)
-  stored = await send('recreated')
-  await start('resumed')
-  await expect(BOTH, stored)
-})
-
-await scenario('a restore with `--offsets dense` loses nothing', async () => {
-  for (const job of BOTH) await stop(job)
-  await start('strict', 'strict')
-  await expect(['strict'], stored)
-  await stop('strict')
-  await site.restore(await site.backUp(), '--offsets', 'dense')
-  stored.push(...(await send('dense')))
-  await start('strict', 'strict')
-  await expect(['strict'], stored)
-  await stop('strict')
-})
+await scenario('a second restore, with `--offsets dense`, loses messages', () =>
+  loseTail('dense', '--offsets', 'dense')
+)
 
 if (t.passing()) process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
 t.end()

@@ -6,6 +6,7 @@ import {
   litePull,
   ReaderFailure,
   readCounting,
+  SparkQuery,
   seek
 } from '../../../helpers/javaReaders.ts'
 import type { Dice } from '../seededRandom.ts'
@@ -70,6 +71,29 @@ export function count(reader: CalculatingReader): Promise<never> {
   })
 }
 
+/** Runs a Spark query with `failOnDataLoss=false`. Batches may precede its first heartbeat. */
+export function query(reader: CalculatingReader): Promise<never> {
+  const { world, dice } = reader
+  const spark = new SparkQuery('5a', dice.chance(0.5) ? { limit: 5 } : {})
+  const inGroup = (consumerGroup: string) => ({
+    ...reader,
+    names: { ...reader.names, consumerGroup }
+  })
+  return restarting(inGroup(spark.group('driver-0')), async driver => {
+    const { queue: executor, close } = connect(inGroup(spark.group('executor')))
+    try {
+      for (;;) {
+        if (dice.chance(0.5)) await driver.heartbeat()
+        await reader.awake()
+        for (const body of await spark.trigger(driver, executor)) reader.consumed(body)
+        await world.scheduler.delay(dice.waitMs(RETRY_MS))
+      }
+    } finally {
+      await close()
+    }
+  })
+}
+
 /** Seeks to its checkpoint at each start, which is after the last message that it has read. */
 export function seekAndRead(reader: CalculatingReader): Promise<never> {
   let checkpoint = 0
@@ -77,7 +101,7 @@ export function seekAndRead(reader: CalculatingReader): Promise<never> {
     await seek(queue, checkpoint).catch(async (error: unknown) => {
       if (!(error instanceof ReaderFailure)) throw error
       // The second attempt fails if the topic is deleted, and its bounds are 0.
-      if (!reader.world.counts.has('restore of an earlier log')) await seek(queue, checkpoint)
+      await seek(queue, checkpoint)
     })
     reader.world.count('seeks')
     for (let offset = checkpoint; !(await reader.awake()); ) {

@@ -5,11 +5,12 @@ import {
   Producer,
   PushConsumer
 } from '../../../../src/client/index.ts'
+import { SPARK_QUERIES } from '../../../../src/store/index.ts'
 import { type PoppedMessage, PopReader, QueueReader } from '../../../helpers/readers.ts'
 import { patiently } from '../retry.ts'
 import type { Dice } from '../seededRandom.ts'
 import type { Checker } from './checker.ts'
-import { count, readStrictly, seekAndRead } from './checkpointReaders.ts'
+import { count, query, readStrictly, seekAndRead } from './checkpointReaders.ts'
 import type { World } from './world.ts'
 
 export const TOPIC = 'Forked'
@@ -75,20 +76,17 @@ export class Clients {
     const world = this.#world
     this.#startPulling(true)
     await this.#startPushConsumer('clustering')
-    // Dense offsets protect only groups with committed offsets (R-F10).
-    if (world.plan.offsets === 'leap') {
-      this.#startPulling(false)
-      await this.#startPushConsumer('broadcasting')
-      this.#startCalculating('counting', count)
-      this.#startCalculating('seeking', seekAndRead)
-    } else {
-      const reader = (group: string) => new QueueReader({ ...world.clientOptions, group })
-      for (const each of ['pull-group', 'push-clustering'].map(reader)) {
-        for (const queue of this.#queues)
-          await patiently(world.clients, RETRY_MS, () => each.commitOffset(queue, 0))
-        await each.close()
-      }
-    }
+    this.#startPulling(false)
+    await this.#startPushConsumer('broadcasting')
+    this.#startCalculating('seeking', seekAndRead)
+    if (world.plan.hasSpark) {
+      this.#startCalculating('spark', query)
+      await world.until('the log knows the Spark query', async () => {
+        const { tables } = world.running.get(await world.leader())!.store
+        return SPARK_QUERIES.size(tables) > 0
+      })
+      // Other readers that count offsets cannot be moved back in a dense queue.
+    } else if (world.plan.offsets === 'leap') this.#startCalculating('counting', count)
     world.background(this.#pop(this.#dice.fork('pop')))
     world.background(this.#produce(this.#dice.fork('producer')))
   }

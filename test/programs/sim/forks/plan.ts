@@ -20,6 +20,8 @@ export interface ForkPlan {
   readonly sendPauseMs: number
   /** The operator's choice at each takeover and restore. */
   readonly offsets: ForkOffsets
+  /** Whether a Spark query reads the topic, which keeps it dense with either choice. */
+  readonly hasSpark: boolean
 }
 
 const FORKS_MAX = 3
@@ -35,7 +37,7 @@ export function drawForkPlan(dice: Dice, kinds: readonly ForkKind[]): ForkPlan {
     hasFaults: dice.chance(0.5),
     latencyMs: dice.skewed(0.05, 10),
     sendPauseMs: dice.skewed(40, 400),
-    // A deletion removes the committed offsets on which dense offsets rely.
-    offsets: !forks.includes('recreate') && dice.chance(0.3) ? 'dense' : 'leap'
+    offsets: dice.chance(0.3) ? 'dense' : 'leap',
+    hasSpark: dice.chance(0.35)
   }
 }

@@ -3,6 +3,7 @@ import java.nio.charset.StandardCharsets;
 import org.apache.spark.sql.ForeachWriter;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.SparkSession;
+import org.apache.spark.sql.streaming.DataStreamReader;
 import org.apache.spark.sql.streaming.StreamingQuery;
 import org.apache.spark.sql.streaming.Trigger;
 
@@ -47,12 +48,14 @@ public class SparkJob {
         public void run() {
             for (;;) {
                 try {
-                    query = spark.readStream()
+                    DataStreamReader reader = spark.readStream();
+                    if (!words[1].equals("running")) reader.option("maxOffsetsPerTrigger", 24);
+                    if (words[3].equals("lenient")) reader.option("failOnDataLoss", false);
+                    query = reader
                             .format("org.apache.spark.sql.rocketmq.RocketMQSourceProvider")
                             .option("nameServer", args[0])
                             .option("topic", words[2])
                             .option("startingOffsets", "earliest")
-                            .option("failOnDataLoss", words[3].equals("strict"))
                             .load()
                             .select("body")
                             .writeStream()
@@ -70,6 +73,7 @@ public class SparkJob {
         }
 
         void finish() {
+            while (query == null) java.util.concurrent.locks.LockSupport.parkNanos(100_000_000L);
             // Throws if the query has failed.
             query.processAllAvailable();
             query.stop();
