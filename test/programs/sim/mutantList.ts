@@ -1014,8 +1014,8 @@ export const MUTANTS: readonly Mutant[] = [
     'a seeking reader gets the bounds that tools get',
     'forks',
     'broker/metadata/offsets/queueOffsets.js',
-    'seeks ? min : first',
-    'first',
+    'seeks ? min : first()',
+    'first()',
     { with: ['restore'] }
   ),
   one(

@@ -32,10 +32,17 @@ export const getMaxOffset: Handlers<MetadataContext> = {
       offsets.dense.sought(connection, { ...queue, group })
       return responseTo(request, { offset: EPOCH_OFFSET_MAX - 1 })
     }
+    await awaitEpoch(broker)
     const backTo = mayBeSpark ? await spark.endFor(connection, queue) : null
     const end = backTo ?? store.queues.maxOffset(topic, queueId)
     return responseTo(request, { offset: reported(request, caller, broker, end) })
   }
+}
+
+/** Resolves when the epoch that this leader has proposed is applied: it changes the aliases. */
+async function awaitEpoch({ store, term }: MetadataContext): Promise<void> {
+  if (store.tables.epochs.due === null || !term.isActive) return
+  if (store.featureLevel.outdatedMembers('epochs').length === 0) await term.barrier().catch(() => {})
 }
 
 /** Returns an offset as the sender numbers it, and records that a reader may begin there. */
@@ -56,20 +63,21 @@ function reported(
 
 /** GET_MIN_OFFSET (31): the first offset that the queue still has, or its alias. */
 export const getMinOffset: Handlers<MetadataContext> = {
-  async GET_MIN_OFFSET(request, caller, { store, offsets }) {
+  async GET_MIN_OFFSET(request, caller, broker) {
+    const { store, offsets } = broker
     const { topic, queueId } = request.header
     const { queues } = store
-    const first = hiddenGaps(request, store, topic, queueId).aliasOf(
-      queues.minOffset(topic, queueId)
-    )
+    const first = (): number =>
+      hiddenGaps(request, store, topic, queueId).aliasOf(queues.minOffset(topic, queueId))
     if (request.language !== LanguageCode.JAVA || !isSeekable(store, topic))
-      return responseTo(request, { offset: first })
+      return responseTo(request, { offset: first() })
     const min = queues.lowestSeek(topic, queueId)
     offsets.seekers.beginSeek(caller.connection, { topic, queueId })
     // A seek asks for the end next, so this wait serves both bounds.
-    const isWider = min < first || mayBeAhead(store, topic, queueId)
+    const isWider = min < first() || mayBeAhead(store, topic, queueId)
     const seeks = isWider && (await offsets.seekers.awaitGroupOf(caller.connection)) !== null
-    return responseTo(request, { offset: seeks ? min : first })
+    if (!seeks) await awaitEpoch(broker)
+    return responseTo(request, { offset: seeks ? min : first() })
   }
 }
 
