@@ -5,5 +5,6 @@ import t from 'tap'
 t.test('the index of findings/README.md lists each finding once', async t => {
   const links = readFileSync('findings/README.md', 'utf8').matchAll(/^- \[.+\]\((.+\.sh)\)/gm)
   const scripts = readdirSync('findings').filter(name => name.endsWith('.sh'))
-  t.strictSame([...links].map(([, name]) => name).sort(), scripts.sort())
+  const listed: string[] = [...links].map(([, name]) => name!)
+  t.strictSame(listed.sort(), scripts.sort())
 })
