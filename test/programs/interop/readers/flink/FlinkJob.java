@@ -29,12 +29,24 @@ public class FlinkJob {
             else {
                 JobClient job = jobs.remove(name);
                 String folder = new File(args[1], name).toURI().toString();
-                savepoints.put(name, job.triggerSavepoint(folder, SavepointFormatType.CANONICAL).get());
+                savepoints.put(name, savepoint(job, folder));
                 job.cancel().get();
             }
             System.out.println("done " + line);
         }
         System.exit(0);
+    }
+
+    /** Flink rejects a savepoint until all tasks of a new job are running. */
+    static String savepoint(JobClient job, String folder) throws Exception {
+        for (;;) {
+            try {
+                return job.triggerSavepoint(folder, SavepointFormatType.CANONICAL).get();
+            } catch (java.util.concurrent.ExecutionException error) {
+                if (job.getJobStatus().get().isTerminalState()) throw error;
+                Thread.sleep(500);
+            }
+        }
     }
 
     static JobClient start(String nameServer, String name, String topic, String savepoint) throws Exception {
