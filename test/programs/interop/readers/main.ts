@@ -23,7 +23,7 @@ const PROGRAMS: Record<ProgramId, Omit<ProgramResults, 'results'>> = {
     name: 'Spark connector',
     version: 'f59289a0, Spark 2.3.0',
     faults: [
-      'A query that has read messages which a restore then lost reports that loss and stops, unless it has `failOnDataLoss=false`. [All others continue](../operating/backup.md#spark).'
+      'A query that has read messages which a restore then lost reports that loss and stops, unless it has `failOnDataLoss=false`. [A query that is newer than the backup may stop too](../operating/backup.md#spark).'
     ]
   },
   rust: { name: 'rocketmq-client-rust', version: '1.0.0', faults: [] }
