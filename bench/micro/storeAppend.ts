@@ -43,6 +43,8 @@ const node = {
   ready: true,
   hasDiskSpace: true,
   timeMs: () => 1_700_000_000_000 + index,
+  wallMs: () => 1_700_000_000_000 + index,
+  spaceSeen: () => {},
   durableIndex: 0,
   term: 1,
   leaderId: 'n0',
