@@ -146,7 +146,7 @@ export class Machine implements QueueChanges {
 
   #applyEntry(entry: Entry): void {
     const { tables, counters } = this.#host
-    invariant(entry.index > this.appliedIndex, 'entries are applied once and in order')
+    invariant(entry.index === this.appliedIndex + 1, 'each entry is applied once and in order')
     const fresh = entry.index > this.#restored.tables
     if (fresh) tables.timeMs = entry.timeMs
     counters.appliedEntries += 1
@@ -181,10 +181,10 @@ export class Machine implements QueueChanges {
     const message = this.#message
     const bytes = entry.bytes
     const { tables } = this.#host
-    // The tables never lag behind the queues: an entry that is new to the tables is new to the
-    // queues too.
     const fresh = entry.index > this.#restored.tables
     const intoQueues = entry.index > this.#restored.queues
+    // Otherwise the tables would miss these messages, whose hooks run with the queues.
+    invariant(intoQueues || !fresh, 'the tables never lag behind the queues')
     const intoIndex = index !== null && entry.index > this.#restored.keys
     const inherited = entry.index > this.#inheritsAfter && entry.term < this.#term
     let at = ENTRY_HEADER_BYTES

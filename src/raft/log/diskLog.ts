@@ -4,6 +4,7 @@ import { LogError, LogFailedError } from './errors.ts'
 import { unitOf } from './indexFile.ts'
 import { closeFiles, LOG_DEFAULTS, type LogParts, logStatistics } from './logParts.ts'
 import { storedConfiguration } from './metadata/configurations.ts'
+import { assertKeepsVote } from './metadata/hardState.ts'
 import { WatermarkSaver } from './metadata/watermark.ts'
 import { Preallocator } from './preallocator.ts'
 import type { LogListener, RaftLog } from './raftLog.ts'
@@ -100,6 +101,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
 
   async saveHardState(patch: HardStatePatch): Promise<void> {
     this.assertWritable()
+    assertKeepsVote(this.hardState, patch)
     await this.files.hardState.update({ ...patch, commit: this.#commitOnDisk })
   }
 
@@ -320,6 +322,9 @@ export class DiskLog extends ReadableLog implements RaftLog {
   }
 
   #synced(index: number): void {
+    // Otherwise the watermark would count entries that were truncated during their sync.
+    if (index > this.writtenIndex)
+      throw new Error(`invariant violated: synced entry ${index} is written`)
     if (index > this.syncedIndex) this.syncedIndex = index
     this.#watermark.moved(this.syncedIndex, this.#commitOnDisk)
     this.#listener?.synced(this.syncedIndex)

@@ -186,6 +186,20 @@ export function isEntryValid(bytes: Buffer): boolean {
   return isHeaderValid(bytes) && entrySize(bytes) === bytes.length && isBodyValid(bytes)
 }
 
+/**
+ * Throws unless the entry's bytes still begin with its own valid header. Entries are views of
+ * pooled memory, so one that was released too early shows another entry or arbitrary bytes.
+ */
+export function assertOwnHeader({ index, term, position, bytes }: Entry): void {
+  const isOwn =
+    isHeaderValid(bytes) &&
+    entrySize(bytes) === bytes.length &&
+    entryIndex(bytes) === index &&
+    entryTerm(bytes) === term &&
+    entryPosition(bytes) === position
+  if (!isOwn) throw new Error(`invariant violated: entry ${index} in memory has its own header`)
+}
+
 export function locationOf({ index, term, position, bytes }: Entry): EntryLocation {
   return { index, term, position, sizeBytes: bytes.length, headerCrc: entryHeaderCrc(bytes) }
 }

@@ -1,4 +1,5 @@
 export {
+  assertOwnHeader,
   BLANK_HEADER_BYTES,
   decodeEntry,
   ENTRY_HEADER_BYTES,

@@ -78,7 +78,7 @@ export interface RaftLog {
 
   /**
    * Resolves once the hard state is on disk. Waiting saves are merged into one write. Rejects
-   * after a failure (R-D8).
+   * after a failure (R-D8), and if the patch lowers the term or changes the vote of a term.
    */
   saveHardState(patch: HardStatePatch): Promise<void>
   /**

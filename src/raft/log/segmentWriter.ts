@@ -1,5 +1,12 @@
 import type { Clock, DiskFile } from '../../platform/index.ts'
-import { BLANK_HEADER_BYTES, ENTRY_HEADER_BYTES, type Entry, encodeBlank } from './entry.ts'
+import {
+  assertOwnHeader,
+  BLANK_HEADER_BYTES,
+  ENTRY_HEADER_BYTES,
+  type Entry,
+  encodeBlank,
+  positionAfter
+} from './entry.ts'
 import { Latency } from './latency.ts'
 import type { Segment, Segments } from './segments.ts'
 import type { FlushMode } from './types.ts'
@@ -102,7 +109,12 @@ export class SegmentWriter {
       groups.push(opened)
       return opened
     }
-    for (const { position, bytes } of entries) {
+    for (const entry of entries) {
+      const { position, bytes } = entry
+      assertOwnHeader(entry)
+      // Anywhere else it would overwrite acknowledged entries, or leave a hole before it.
+      if (position !== positionAfter(end, bytes.length, segmentBytes))
+        throw new Error(`invariant violated: entry ${entry.index} is written at the end, ${end}`)
       if (position !== end) {
         group ??= open(end)
         group.buffers.push(encodeBlank(position - end))

@@ -1,5 +1,13 @@
 import type { Clock } from '../../platform/index.ts'
-import { DamagedEntryError, type Entry, isShortage, type RaftLog } from '../log/index.ts'
+import {
+  assertOwnHeader,
+  DamagedEntryError,
+  type Entry,
+  entryHeaderCrc,
+  entryPrevCrc,
+  isShortage,
+  type RaftLog
+} from '../log/index.ts'
 
 /** Bytes applied in one call, and read from disk in one read. */
 const BATCH_BYTES = 4 * 1024 * 1024
@@ -30,6 +38,8 @@ export class Applier {
   #targetIndex = 0
   /** End of the last applied entry; -1 if unknown, before the first one. */
   #appliedEndPosition = -1
+  /** Header CRC of the last applied entry; null before the first one. */
+  #appliedCrc: number | null = null
   /** Whether a read or a pause is pending, after which applying continues. */
   #busy = false
   #stopped = false
@@ -134,6 +144,13 @@ export class Applier {
     const last = entries.at(-1)
     if (last === undefined) return 0
     const first = entries[0]!
+    try {
+      this.#assertChained(entries)
+    } catch (error) {
+      this.stop()
+      this.#host.failed(error as Error)
+      return 0
+    }
     this.#host.apply(entries)
     if (this.#stopped) return 0
     this.#appliedIndex = last.index
@@ -142,5 +159,18 @@ export class Applier {
     const lagBytes = Math.max(0, this.#log.committedPosition - this.#appliedEndPosition)
     this.#host.applied(last.index, lagBytes)
     return this.#appliedEndPosition - first.position
+  }
+
+  /**
+   * Throws unless each entry continues the one applied before it. The log checks the chain within
+   * one append or read only, and a truncated entry is valid by itself.
+   */
+  #assertChained(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      assertOwnHeader(entry)
+      if (this.#appliedCrc !== null && entryPrevCrc(entry.bytes) !== this.#appliedCrc)
+        throw new Error(`invariant violated: entry ${entry.index} continues the applied entries`)
+      this.#appliedCrc = entryHeaderCrc(entry.bytes)
+    }
   }
 }

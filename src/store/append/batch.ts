@@ -9,9 +9,10 @@ import type { Blocks } from '../../platform/index.ts'
 import { putInt32 } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type Proposal } from '../../raft/index.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
+import { invariant } from '../state/table.ts'
 import type { CommandResult } from '../state/types.ts'
 import type { StoreClock } from '../storeClock.ts'
-import { stampCopies, stampMessage } from '../storedMessageView.ts'
+import { StoredMessageView, stampCopies, stampMessage } from '../storedMessageView.ts'
 import { FLAG_COMMANDS_TRAILER, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter, PendingVisitor } from './append.ts'
 
@@ -22,6 +23,8 @@ export const BATCH_BYTES_TARGET = 1024 * 1024
  * several.
  */
 const BLOCKS_PER_SLAB = 4
+
+const checked = new StoredMessageView()
 
 /** Receives the outcome of a command. */
 export interface CommandWaiter {
@@ -211,6 +214,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
   }
 
   seal(bodyPosition: number, timeMs: number): void {
+    this.#assertReadable()
     if (this.#isCopied) {
       const storeMs = stampCopies(this.bytes, ENTRY_HEADER_BYTES, this.count, bodyPosition)
       this.#storeClock.copied({ storeMs, logMs: timeMs })
@@ -233,6 +237,22 @@ export class MessageBatch extends PendingEntry implements Proposal {
       waiter.physicalOffset = offsets[0]!
       waiter.storeTimestamp = storeMs
     }
+  }
+
+  /**
+   * Throws unless the entry consists of `count` valid messages and its trailer. That stops this
+   * leader only. Once committed, such an entry would stop every member at every start.
+   */
+  #assertReadable(): void {
+    const { bytes } = this
+    const hasTrailer = this.#trailerBytes > 0
+    const end = bytes.length - (hasTrailer ? this.#trailerBytes + TRAILER_LENGTH_BYTES : 0)
+    let at = ENTRY_HEADER_BYTES
+    for (let i = 0; i < this.count; i++) {
+      invariant(checked.read(bytes, at, end) === null, 'a batch contains only valid messages')
+      at += checked.size
+    }
+    invariant(at === end, 'the messages of a batch fill its entry')
   }
 
   /** The log keeps the bytes from now on, at least until they are applied. */

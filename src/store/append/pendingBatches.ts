@@ -1,3 +1,4 @@
+import { invariant } from '../state/table.ts'
 import type { CommandBatch, MessageBatch } from './batch.ts'
 
 type Batch = MessageBatch | CommandBatch
@@ -35,7 +36,10 @@ export class PendingBatches {
   /** Removes and returns the batch of an applied entry; null if it is not the oldest one here. */
   applied(index: number, term: number): Batch | null {
     const head = this.#taken[this.#takenHead]
-    if (head === undefined || head.index !== index || head.term !== term) return null
+    if (head === undefined || head.term !== term) return null
+    // A skipped batch would stay the oldest, and no later send would get its response.
+    invariant(head.index >= index, 'a leader applies each of its batches')
+    if (head.index !== index) return null
     this.#takenHead += 1
     if (this.#takenHead === this.#taken.length) {
       this.#taken.length = 0

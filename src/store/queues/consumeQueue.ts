@@ -14,6 +14,7 @@
  */
 
 import { getInt32, getInt64, putInt32, putInt64 } from '../../protocol/index.ts'
+import { invariant } from '../state/table.ts'
 import type { Arrival } from './arrival.ts'
 
 /** A unit of a consume queue. */
@@ -121,6 +122,8 @@ export class ConsumeQueue implements Arrival {
     readonly syncedCrc: number
     readonly checkedFrom: number
   }): void {
+    // The units in memory would move to other offsets.
+    invariant(this.#tailUnits === 0, 'a queue begins before its first message')
     const { maxOffset } = record
     this.minOffset = record.minOffset
     this.maxOffset = maxOffset

@@ -14,8 +14,9 @@ import {
   unitTagsLow
 } from '../queues/consumeQueue.ts'
 import { QueueDamagedError } from '../queues/queueFiles.ts'
+import { invariant } from '../state/table.ts'
 import { subjectIn, Visibility } from '../state/visibility.ts'
-import { firstMismatch } from '../storedMessageView.ts'
+import { firstMismatch, isMessageAt } from '../storedMessageView.ts'
 import { limited } from './bucketWait.ts'
 import { CompactedReader } from './compactedReader.ts'
 import {
@@ -491,7 +492,11 @@ export class Reader {
     const last = chunks.length - 1
     const whole = chunks.length === selection.positions.length
     let bytes = 0
-    for (const chunk of chunks) bytes += chunk.length
+    for (let i = 0; i <= last; i++) {
+      // This fails the pull, not the member.
+      invariant(isMessageAt(chunks[i]!, 0, selection.positions[i]!), 'a unit points to a message')
+      bytes += chunks[i]!.length
+    }
     const messageCount = selection.counts[last]!
     const lastAt = whole ? selection.lastPosition - selection.positions[last]! : 0
     const counters = this.#host.counters

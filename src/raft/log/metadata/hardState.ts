@@ -3,7 +3,7 @@ import { getUint64, putUint64 } from '../entry.ts'
 import { UnusableLogError } from '../errors.ts'
 import { Latency } from '../latency.ts'
 import { isShortage, RETRY_SHORTAGE_MS } from '../shortage.ts'
-import type { BootstrapMember, HardState } from '../types.ts'
+import type { BootstrapMember, HardState, HardStatePatch } from '../types.ts'
 import { SlotFile, type SlotFormat } from './slotFile.ts'
 
 /**
@@ -135,6 +135,15 @@ function decode(payload: Buffer): StoredState {
     install,
     fileIdentity
   }
+}
+
+/** Throws if the patch lowers the term, or changes a vote within its term. */
+export function assertKeepsVote(saved: HardState, patch: HardStatePatch): void {
+  const { term = saved.term, vote = saved.vote } = patch
+  if (term > saved.term) return
+  if (term < saved.term) throw new Error(`invariant violated: term ${saved.term} never decreases`)
+  if (saved.vote !== '' && vote !== saved.vote)
+    throw new Error(`invariant violated: a member votes once in term ${term}`)
 }
 
 interface Waiter {
