@@ -81,6 +81,18 @@ const SIMULATIONS: Suite[] = [
     command: program('sim/mutants')
   },
   {
+    name: 'coverage',
+    checks: 'lists the lines of src/raft and src/store that their tests do not reach',
+    after: 'new code there',
+    command: program('coverage/main')
+  },
+  {
+    name: 'mutation',
+    checks: 'generated bugs, each of which needs a failing test or a reason: --sample 1..100',
+    after: 'src/raft/log; append, checkpoint and retention of src/store',
+    command: program('coverage/mutate')
+  },
+  {
     name: 'model',
     checks: 'all features at once against a reference model: --seeds 1..500',
     after: 'src/broker, consumers',

@@ -1,0 +1,82 @@
+/** Measures which parts of `src/raft` and `src/store` each test case reaches. */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { OWN_PROCESS, testFiles } from '../../runner/declarations.ts'
+import { compiledPath, hashOf, type Module } from './compiled.ts'
+import { runCases } from './runCases.ts'
+import type { Report } from './worker.ts'
+
+export const MEASURED = ['src/raft', 'src/store']
+
+/** Beginnings of the paths of the default test files. A folder omits its `thorough` files. */
+export const TESTS = [
+  'test/raft/',
+  'test/store/',
+  'test/tiered/',
+  'test/launch/backup',
+  'test/launch/storeTools',
+  'test/broker/admin/losses',
+  'test/broker/admin/relocation',
+  'test/broker/cluster/forks',
+  'test/broker/consume/orderByKey',
+  'test/broker/consume/lite',
+  'test/broker/consume/timeToLive.',
+  'test/broker/produce/compaction',
+  'test/programs/sim/sim.test'
+]
+
+const RESULTS = 'build/coverage'
+const CASE_LIMIT_MS = 300_000
+/** Files that share a process: loading tap and the sources takes longer than most of them. */
+const FILES_PER_WORKER = 10
+
+/**
+ * Resolves to the reports of all cases in the test files that begin with one of `prefixes`. Runs a
+ * file only if it or one of the modules has changed since its last run. Rejects if a case fails.
+ */
+export async function measure(
+  modules: readonly Module[],
+  prefixes: readonly string[],
+  workers: number
+): Promise<Report[]> {
+  const files = testFiles().filter(({ path, tier }) =>
+    prefixes.some(
+      prefix => path.startsWith(prefix) && !(tier === 'thorough' && prefix.endsWith('/'))
+    )
+  )
+  if (files.length === 0) throw new Error(`No test file begins with ${prefixes.join(' or ')}.`)
+  const version = hashOf(...modules.map(({ text }) => text))
+  const resultOf = (file: string): string =>
+    `${RESULTS}/${version}/${hashOf(file, readFileSync(compiledPath(file), 'utf8'))}.json`
+  const results = new Map(files.map(({ path }) => [path, resultOf(path)]))
+  mkdirSync(`${RESULTS}/${version}`, { recursive: true })
+  const missing = files.filter(({ path }) => !existsSync(results.get(path)!))
+  const groups = missing.flatMap(({ path, needs }) => (needs.includes(OWN_PROCESS) ? [[path]] : []))
+  const shared = missing.flatMap(({ path, needs }) => (needs.includes(OWN_PROCESS) ? [] : path))
+  while (shared.length > 0) groups.push(shared.splice(0, FILES_PER_WORKER))
+  const failed: string[] = []
+
+  async function runGroup(group: readonly string[]): Promise<void> {
+    const { outcome, reports, output } = await runCases(
+      { cases: group.map(file => ({ file })), measured: MEASURED },
+      { build: 'build', limitMs: () => CASE_LIMIT_MS }
+    )
+    const last = Math.max(0, group.indexOf(reports.at(-1)?.file ?? ''))
+    for (const file of outcome === 'passed' ? group : group.slice(0, last)) {
+      const own = reports.filter(report => report.file === file)
+      writeFileSync(results.get(file)!, JSON.stringify(own))
+      console.error(`${file}: ${own.length - 1} cases, ${own.reduce((s, r) => s + r.ms, 0)} ms`)
+    }
+    if (outcome === 'passed') return
+    failed.push(group[last]!)
+    console.error(`${group[last]}: ${outcome}\n${output.slice(-3000)}`)
+    if (last + 1 < group.length) groups.push(group.slice(last + 1))
+  }
+
+  await Promise.all(
+    Array.from({ length: workers }, async () => {
+      while (groups.length > 0) await runGroup(groups.shift()!)
+    })
+  )
+  if (failed.length > 0) throw new Error(`Tests failed in ${failed.join(', ')}.`)
+  return [...results.values()].flatMap(path => JSON.parse(readFileSync(path, 'utf8')) as Report[])
+}
