@@ -14,6 +14,7 @@ export const TESTS = [
   'test/tiered/',
   'test/launch/backup',
   'test/launch/storeTools',
+  'test/launch/exportStore',
   'test/broker/admin/losses',
   'test/broker/admin/relocation',
   'test/broker/cluster/forks',

@@ -259,8 +259,8 @@ export const MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'store/append/pendingBatches.js',
-        from: 'head.index !== index || head.term !== term',
-        to: 'head.index > index'
+        from: 'if (head === undefined || head.term !== term)',
+        to: 'if (head !== undefined && head.index <= index) [head.index, head.term] = [index, term];\n if (head === undefined)'
       }
     ]
   },
