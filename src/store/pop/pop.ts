@@ -446,6 +446,11 @@ function unackedOffsetsOf({ offsets, left }: PopCheckpointRecord): number[] {
   return offsets.filter((_, i) => (left & (1 << i)) !== 0)
 }
 
+/** The acknowledgements of steps name one checkpoint many times in a row. */
+let lastName = { startOffset: -1, popTime: -1, text: '-1 -1' }
+
 function checkpointName({ startOffset, popTime }: PopCheckpointRef): string {
-  return `${startOffset} ${popTime}`
+  if (startOffset !== lastName.startOffset || popTime !== lastName.popTime)
+    lastName = { startOffset, popTime, text: `${startOffset} ${popTime}` }
+  return lastName.text
 }

@@ -13,7 +13,7 @@
  *              → i64 invisible · i64 position · u32 bitmap of unacknowledged messages · offsets
  *                · (i64 offset · i64 position of its copy) … · (i64 -1 · i64 failures), unless 1
  */
-import { getInt64, getUint32, putInt32, putInt64 } from '../../protocol/index.ts'
+import { getInt64, getUint32, InternTable, putInt32, putInt64 } from '../../protocol/index.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
 import type {
   PopAck,
@@ -29,16 +29,35 @@ const RECORD_HEAD_BYTES = 20
 /** Marks the failures among the copies. Older versions ignore the copy of an unknown offset. */
 const FAILURES_OFFSET = -1
 
+/** A step's acknowledgement is a command of its own, so names repeat for each message. */
+const names = new InternTable(256)
+
 class PopWriter {
   bytes = Buffer.allocUnsafe(256)
   at = 0
 
   text(text: string): void {
+    if (this.#ascii(text)) return
     const length = Buffer.byteLength(text)
     this.#reserve(2 + length)
     this.bytes.writeUInt16BE(length, this.at)
     this.bytes.write(text, this.at + 2)
     this.at += 2 + length
+  }
+
+  /** Writes a name without the two native calls of UTF-8. Returns false if it is not ASCII. */
+  #ascii(text: string): boolean {
+    const { length } = text
+    this.#reserve(2 + length)
+    const { bytes, at } = this
+    for (let i = 0; i < length; i++) {
+      const code = text.charCodeAt(i)
+      if (code > 127) return false
+      bytes[at + 2 + i] = code
+    }
+    bytes.writeUInt16BE(length, at)
+    this.at += 2 + length
+    return true
   }
 
   u8(value: number): void {
@@ -102,7 +121,8 @@ class PopReader {
   text(): string {
     const start = this.at + 2
     this.at = start + this.bytes.readUInt16BE(this.at)
-    return this.bytes.toString('utf8', start, this.at)
+    if (this.at > this.bytes.length) throw new RangeError('a name ends beyond its command')
+    return names.text(this.bytes, start, this.at - start)
   }
 
   u32(): number {

@@ -25,6 +25,8 @@ export class InFlight {
   #flushing: Promise<void> | null = null
   /** Number of pending commands that end in-flight deliveries. */
   #pending = 0
+  /** Number of pending commands that move a message to a batch of its own. */
+  #changing = 0
   /** Number of pending commands that give a message a new receipt handle. */
   #releasing = 0
   /** Set while a command that has failed may still be applied. Each failure replaces it. */
@@ -123,7 +125,8 @@ export class InFlight {
    * renewal precedes that entry in the log, and moves the message to a batch of its own.
    */
   ending(ack: PopAck): PopAck[] {
-    return this.located(ack).flatMap(withOwnBatches)
+    const acks = this.located(ack)
+    return this.#changing === 0 && this.#uncertain === null ? acks : acks.flatMap(withOwnBatches)
   }
 
   /**
@@ -149,10 +152,12 @@ export class InFlight {
       gateway: to.gateway
     }
     const releases = to.popTime === popTime ? 0 : 1
+    this.#changing += 1
     this.#releasing += releases
     try {
       return (await this.track(this.#term.execute({ type: 'popChange', change }))).changed
     } finally {
+      this.#changing -= 1
       this.#releasing -= releases
     }
   }
