@@ -47,6 +47,7 @@ export class SocketConnection implements OwnedConnection {
   remoteAddress: string
   isRelayed: boolean = false
   localHost: string
+  readonly localPort: number | undefined
   closed = false
   attachment: unknown = null
   account: string | null = null
@@ -87,6 +88,7 @@ export class SocketConnection implements OwnedConnection {
     this.remoteHost = socket.remoteAddress
     this.remotePort = socket.remotePort
     this.localHost = socket.localAddress
+    this.localPort = socket.localPort
     this.remoteAddress = connectedTo ?? printAddress(this.remoteHost, this.remotePort)
     this.invocations = new Invocations(endpoint.wheel, this.remoteAddress, ms => {
       if (connectedTo !== null) this.#closeSilent(ms)

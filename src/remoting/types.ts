@@ -53,6 +53,8 @@ export interface Connection {
   /** Address as in a stored message's born host, 8 or 20 bytes. */
   readonly remoteHostBytes: Buffer
   readonly localHost: string
+  /** The port at this end; undefined if the platform does not report it. */
+  readonly localPort?: number | undefined
   /** Time of its start, monotonic ms. */
   readonly openedMs: number
   /** Output that the operating system has not taken yet, bytes. */

@@ -12,6 +12,7 @@ import {
   response,
   UserInfo
 } from '../../../src/protocol/index.ts'
+import { freePort } from '../../helpers/freePorts.ts'
 import {
   halt,
   leaderOf,
@@ -138,6 +139,29 @@ t.test('implicit creations are recorded, and offset commits of others than consu
   await shop!.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, commit)
   await operator!.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...commit, commitOffset: 0 })
   t.match(files.of('UPDATE_CONSUMER_OFFSET'), { length: 1, 0: { account: 'operator' } })
+})
+
+t.test("a tool's commits are recorded although its account has a consumer", async t => {
+  const port = await freePort()
+  const [broker, files] = await audited(t, { ...withUsers, listenPort: String(port) })
+  await serving(broker)
+  await makeTeams(broker)
+  await broker.topics.ensureDeadLetter('shop')
+  const at = (port: number): UserClient => new UserClient(t, `127.0.0.1:${port}`, 'shop')
+  const [consumer, atVipPort, tool] = [at(port), at(port - 2), at(port)]
+  await consumer.heartbeat('shop', { Orders: {} })
+  const commit = (client: UserClient, topic: string, commitOffset: number) => {
+    const queue = { consumerGroup: 'shop', topic, queueId: 0 }
+    return client.must(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset })
+  }
+  await commit(consumer, 'Orders', 1)
+  await commit(atVipPort, 'Orders', 2)
+  await commit(tool, 'Orders', 3)
+  await commit(consumer, '%DLQ%shop', 4)
+  const recorded = files
+    .of('UPDATE_CONSUMER_OFFSET')
+    .map(({ details }) => /commitOffset=(\d)/.exec(details!)![1])
+  t.strictSame(recorded, ['3', '4'])
 })
 
 t.test('a request that a rule does not exempt is recorded', async t => {

@@ -18,7 +18,7 @@ import type { Caller, Handler } from '../../core/handler.ts'
 import { isOldKey } from '../../core/members/keys.ts'
 import { directCaller, markNotLeader, unwrapForwarded } from '../../core/members/mark.ts'
 import { quotaResponse, REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
-import { hasConsumerOf } from '../../metadata/clients/index.ts'
+import { isCommitOfMember } from '../../metadata/clients/index.ts'
 import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ClusterContext } from '../context.ts'
 import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
@@ -235,7 +235,7 @@ export class Dispatcher {
   ): RemotingCommand | null | Promise<RemotingCommand | null> {
     try {
       const broker = this.#broker
-      if (!isAudited(request, broker)) return handler.handle(request, caller, broker)
+      if (!isAudited(request, caller, broker)) return handler.handle(request, caller, broker)
       return broker.audit.watch(request, caller.address, () =>
         handler.handle(request, caller, broker)
       )
@@ -316,15 +316,16 @@ export class Dispatcher {
 }
 
 /** Tools reset offsets by committing them, so only those of a group's consumers are exempt. */
-function isAudited(request: RemotingCommand, broker: ClusterContext): boolean {
+function isAudited(request: RemotingCommand, caller: Caller, broker: ClusterContext): boolean {
   const { code, extFields } = request
   if (code !== RequestCode.UPDATE_CONSUMER_OFFSET) return broker.audit.covers(code)
   if (!broker.gate.isOn) return false
   const group = fieldText(request, 'consumerGroup') ?? ''
   const user = extFields?.[AccessField.ACCESS_KEY] ?? ''
-  if (userNamedIn(request) === '' && hasConsumerOf(user, broker.consumers.find(group))) return false
-  // Idle consumers repeat their offsets.
   const [topic = '', queueId] = [fieldText(request, 'topic'), fieldText(request, 'queueId')]
+  const consumers = broker.consumers.find(group)
+  if (userNamedIn(request) === '' && isCommitOfMember(consumers, topic, user, caller)) return false
+  // Idle consumers repeat their offsets.
   const known = broker.store.tables.consumerOffset(group, topic, Number(queueId))
   return known !== Number(fieldText(request, 'commitOffset'))
 }

@@ -25,7 +25,7 @@ import type { Connection } from '../../../remoting/index.ts'
 import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/index.ts'
 import type { Handle, Handlers } from '../../core/handler.ts'
 import { flowOf, quotaResponse } from '../../core/quotas/index.ts'
-import { hasConsumerOf } from '../../metadata/clients/index.ts'
+import { isCommitOfMember } from '../../metadata/clients/index.ts'
 import { renumbered } from '../../metadata/offsets/index.ts'
 import {
   isLogical,
@@ -363,7 +363,9 @@ export class PullPath {
     const { offsets, consumers, audit } = this.#broker
     const { account, group, topic, queueId, commitOffset } = pull
     const hasMoved = offsets.commitFromPull(group, topic, queueId, commitOffset)
-    if (!hasMoved || account === '' || hasConsumerOf(account, consumers.find(group))) return
+    if (!hasMoved || account === '') return
+    const caller = { connection: pull.connection, forwarded: false }
+    if (isCommitOfMember(consumers.find(group), topic, account, caller)) return
     audit.record({
       account,
       address: pull.connection.remoteAddress,

@@ -134,13 +134,3 @@ export class ClientIndex {
 export function ownerOf({ account }: Registrant, connection: Connection): string {
   return account || hostOf(connection.remoteAddress)
 }
-
-/** Returns whether a member of the group is the user's; for '', whether the group has any. */
-export function hasConsumerOf(
-  user: string,
-  group: { readonly members: ReadonlyMap<unknown, { readonly user?: string }> } | null | undefined
-): boolean {
-  for (const member of group?.members.values() ?? [])
-    if (user === '' || member.user === user) return true
-  return false
-}

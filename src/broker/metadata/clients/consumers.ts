@@ -1,6 +1,8 @@
 import type { Clock } from '../../../platform/index.ts'
+import { DLQ_PREFIX } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
+import type { Caller } from '../../core/caller.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import {
@@ -36,6 +38,27 @@ export interface ConsumerGroup {
   readonly members: Map<number, ClientInfo>
   /** Characters of its subscriptions. */
   characters: number
+}
+
+/**
+ * Returns whether an offset commit is that of a consumer of the group, rather than of a tool with
+ * the same account. `user` has signed it.
+ */
+export function isCommitOfMember(
+  group: ConsumerGroup | undefined,
+  topic: string,
+  user: string,
+  { connection, forwarded }: Pick<Caller, 'connection' | 'forwarded'>
+): boolean {
+  if (group === undefined) return false
+  // Such a commit discards dead letters.
+  if (topic.startsWith(DLQ_PREFIX) && !group.subscriptions.has(topic)) return false
+  if (group.members.has(connection.id)) return true
+  // A consumer has another connection to a follower, and to the VIP port.
+  for (const member of group.members.values())
+    if (member.user === user && (forwarded || member.connection.localPort !== connection.localPort))
+      return true
+  return false
 }
 
 export interface ConsumerRegistration {

@@ -21,4 +21,4 @@ export const clientHandlers: Handlers<MetadataContext> = {
   ...checkClientConfig,
   ...clientOwner
 }
-export { hasConsumerOf } from './clientInfo.ts'
+export { isCommitOfMember } from './consumers.ts'
