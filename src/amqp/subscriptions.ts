@@ -1,7 +1,8 @@
+import { isRejection } from '../client/index.ts'
 import { ITSELF } from '../client/parts.ts'
 import type { Feed, GatewayStorage, Member, SubscriptionStart } from '../gateway/index.ts'
 import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
-import { GATEWAY_SPACE, type GatewayEvent } from '../protocol/index.ts'
+import { GATEWAY_SPACE, type GatewayEvent, ResponseCode } from '../protocol/index.ts'
 import { OVER_QUOTA, UNAUTHORIZED } from './access.ts'
 import { subscriptionGroup } from './addresses.ts'
 import { LinkError } from './linkError.ts'
@@ -171,12 +172,15 @@ export class Subscriptions {
     if (before !== null)
       await this.#host.deleteGroup({ group: groupOf(key, before), user }, before.topic)
     const sinceMs = this.#host.clock.wallMs()
-    await this.#store(
-      key,
-      { topic, selector, sinceMs, user, group: durableGroup },
-      'CREATE_SUBSCRIPTION'
-    )
-    return this.#host.group({ group: durableGroup, user }, topic, 'now', null)
+    const stored = { topic, selector, sinceMs, user, group: durableGroup }
+    await this.#store(key, stored, 'CREATE_SUBSCRIPTION')
+    const membership = this.#host.group({ group: durableGroup, user }, topic, 'now', null)
+    // The client gets this error, so it would never remove the subscription.
+    await membership.feed.opened.catch(async (error: unknown) => {
+      if (isRejection(error, ResponseCode.FLOW_CONTROL))
+        await this.remove(key, stored, user).catch(() => {})
+    })
+    return membership
   }
 
   /** Rejects with a LinkError if the user's subscriptions take as much space as is still free. */

@@ -17,6 +17,7 @@ import {
   ResponseCode,
   SystemTopic
 } from '../protocol/index.ts'
+import { PlannedChanges } from './plannedChanges.ts'
 
 /** Bytes of messages and changes in one request, unless a single one is larger. */
 const REQUEST_BYTES = 1024 * 1024
@@ -120,8 +121,7 @@ export class GatewayStorage {
   #closed: boolean = false
   /** Keys of values that are being removed, by namespace and key. */
   readonly #removing = new Set<string>()
-  /** Accounts that had filled their storage at their last change. */
-  readonly #overQuota = new Set<string>()
+  readonly #planned: PlannedChanges
   #isForeign: boolean = false
   /** Bytes of messages that are not stored yet. */
   #pendingBytes = 0
@@ -137,6 +137,12 @@ export class GatewayStorage {
     this.#warnings = new LogThrottle(backend.platform.clock, LOG_INTERVAL_MS)
     this.#gateway = gateway
     this.#onStored = onStored
+    this.#planned = new PlannedChanges(backend.platform.clock, (account, plannedLength) =>
+      this.change({ space: GATEWAY_SPACE, key: '', account, plannedLength }).then(
+        () => true,
+        () => false
+      )
+    )
   }
 
   /**
@@ -210,13 +216,8 @@ export class GatewayStorage {
    * Resolves to whether an account's quota allows a change of this many characters. Call it before
    * anything that a client can repeat at will, because changes are counted but never rejected.
    */
-  async admits(account: string, plannedLength: number): Promise<boolean> {
-    if (!this.#overQuota.has(account)) return true
-    const query = { space: GATEWAY_SPACE, key: '', account, plannedLength }
-    return await this.change(query).then(
-      () => true,
-      () => false
-    )
+  admits(account: string, plannedLength: number): Promise<boolean> {
+    return this.#planned.admits(account, plannedLength)
   }
 
   /** Removes a value, or only a certain version of it. Repeated calls cost nothing. */
@@ -393,9 +394,10 @@ export class GatewayStorage {
         body.length > BODY_BYTES_MAX
           ? GatewayStored.of({ refused: [{ at: 0, ...TOO_LARGE }] })
           : await this.#store(() => body, 0)
-      for (const { account } of changes) this.#overQuota.delete(account)
-      for (const account of overQuota) this.#overQuota.add(account)
       this.#changing.unshift(...part.splice(part.length - left))
+      const full = new Set(overQuota)
+      for (const { account, value = '' } of changes.slice(0, part.length))
+        this.#planned.responded(account, value.length, full.has(account))
       for (const { at } of refused) part[at]?.reject(new RangeError('it is too large for the log'))
       const byIndex = new Map(conflicts.map(({ at, value }) => [at, { value }]))
       for (const [at, { resolve }] of part.entries()) resolve(byIndex.get(at) ?? null)

@@ -44,7 +44,8 @@ export async function subscribe(
     connection.close(Reason.MALFORMED)
     return
   }
-  if (!(await gateway.sessions.maySave(session))) {
+  const length = subscriptions.reduce((sum, { topic }) => sum + topic.length, 0)
+  if (!(await gateway.sessions.maySave(session, length))) {
     connection.close(Reason.QUOTA_EXCEEDED)
     return
   }

@@ -123,7 +123,8 @@ export class SessionLog {
       if (!(error instanceof RangeError)) throw error
       // An older state would skip messages. With no stored state, the client learns that its
       // session starts over.
-      await storages.home.change({ space: SESSIONS_SPACE, key, version, account })
+      const removal = { space: SESSIONS_SPACE, key, version, account }
+      await storages.home.change({ ...removal, event: 'DELETE_SESSION' })
       this.#host.tooLarge(session)
       return { present: null }
     }

@@ -17,7 +17,7 @@ import { restore, sourcesOf } from './restore.ts'
 import { MqttSession, NEVER_SECONDS, type SessionHost, type SessionLink } from './session.ts'
 import { SessionLog, type StoredSession } from './sessionLog.ts'
 import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
-import type { Will } from './will.ts'
+import { lengthOfWill, type Will } from './will.ts'
 import { Wills } from './wills.ts'
 
 /** Time for another gateway to release a session, ms. */
@@ -164,21 +164,19 @@ export class Sessions implements SessionHost {
     will
   }: SessionRequest): Promise<boolean> {
     const present = this.#sessions.get(clientId)
-    const willLength =
-      will === null
-        ? 0
-        : JSON.stringify(will.publication.properties).length + will.publication.payload.length
-    const length = present === undefined ? SESSION_LENGTH : this.#log.quota.lengthOf(present)
-    if (!(await this.#host.storages.home.admits(account.name, length + willLength))) return false
+    const length =
+      present === undefined ? SESSION_LENGTH + clientId.length : this.#log.quota.lengthOf(present)
+    const { home } = this.#host.storages
+    if (!(await home.admits(account.name, length + lengthOfWill(will)))) return false
     if (this.#log.quota.admits(account.name || address)) return true
     if (will !== null) return false
     if (expirySeconds === 0 || this.#sessions.get(clientId)?.isDurable === true) return true
     return ((await this.#log.read(clientId))?.record.expirySeconds ?? 0) > 0
   }
 
-  /** Resolves to whether the quota of its user allows a change of the session. */
-  async maySave(session: MqttSession): Promise<boolean> {
-    const length = this.#log.quota.lengthOf(session)
+  /** Resolves to whether its user's quota allows a change that adds this many characters. */
+  async maySave(session: MqttSession, addedLength = 0): Promise<boolean> {
+    const length = this.#log.quota.lengthOf(session) + addedLength
     return !session.isDurable || (await this.#host.storages.home.admits(session.user, length))
   }
 
@@ -475,8 +473,10 @@ export class Sessions implements SessionHost {
       const goneSeconds = (nowMs - session.leftMs) / 1_000
       // The limit may have been lowered to free up space.
       const expirySeconds = Math.min(session.expirySeconds, this.#host.expiryMaxSeconds)
-      if (expirySeconds !== NEVER_SECONDS && goneSeconds >= expirySeconds) this.#end(session)
-      else if (session.will !== null && goneSeconds >= session.will.delaySeconds) {
+      if (expirySeconds !== NEVER_SECONDS && goneSeconds >= expirySeconds) {
+        session.event = 'EXPIRE_SESSION'
+        this.#end(session)
+      } else if (session.will !== null && goneSeconds >= session.will.delaySeconds) {
         this.#wills.publishIfDue(session, true, false)
         session.isChanged = true
       }

@@ -25,3 +25,10 @@ export function willOf({ will }: IConnectPacket, claimant: ClientCredentials | n
       claimant === null ? undefined : { accessKey: claimant.accessKey, address: claimant.address }
   }
 }
+
+/** Returns the approximate characters that a will adds to its stored session. */
+export function lengthOfWill(will: Will | null): number {
+  if (will === null) return 0
+  const { topic, properties, payload } = will.publication
+  return topic.length + JSON.stringify(properties).length + payload.length
+}

@@ -43,6 +43,7 @@ export const GATEWAY_EVENTS = {
   CREATE_SESSION: 'Session',
   TAKE_OVER_SESSION: 'Session',
   DELETE_SESSION: 'Session',
+  EXPIRE_SESSION: 'Session',
   CREATE_SUBSCRIPTION: 'Subscription',
   TAKE_OVER_SUBSCRIPTION: 'Subscription',
   DELETE_SUBSCRIPTION: 'Subscription'
