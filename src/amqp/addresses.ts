@@ -1,9 +1,9 @@
 import { hash as digest } from 'node:crypto'
-import { javaHash, topicProblem, topicProblemText } from '../protocol/index.ts'
+import { GatewayTopic, javaHash, topicProblem, topicProblemText } from '../protocol/index.ts'
 import { type Terminus, types } from './library.ts'
 
 /** RocketMQ topic with the messages of temporary destinations; each has a tag of its own. */
-export const TEMPORARY_TOPIC = 'JMS_TEMPORARY'
+export const TEMPORARY_TOPIC = GatewayTopic.JMS
 const TEMPORARY = /^temporary-(queue|topic):([\w-]{1,64})$/
 /** Other brokers treat these as wildcards; here, such a destination would stay empty. */
 const WILDCARDS = /[*#>]/

@@ -105,11 +105,11 @@ export class Broker implements AdminContext {
     this.quotas = new Quotas(this)
     this.topics = new TopicService(this, {
       owners: () => this.quotas.storage,
-      created: topic => this.audit.autoCreated('topics', topic),
+      audited: (topic, create) => this.audit.autoCreate('topics', topic, create),
       register: topic => this.registration.topicsChanged([topic])
     })
     this.groups = new GroupService(this, {
-      created: group => this.audit.autoCreated('groups', group),
+      audited: (group, create) => this.audit.autoCreate('groups', group, create),
       hasClients: group =>
         this.consumers.find(group) !== undefined || this.#features.isPopping(group)
     })

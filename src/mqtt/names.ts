@@ -1,5 +1,6 @@
 import { BoundedMap } from '../platform/index.ts'
 import {
+  GatewayTopic,
   isForbiddenForSending,
   isSystemTopic,
   MessageProperty,
@@ -11,7 +12,7 @@ import {
  * RocketMQ topic for MQTT topics whose first level cannot be a RocketMQ topic, and for messages
  * between gateways. Its broker group keeps the sessions.
  */
-export const GATEWAY_TOPIC = 'MQTT_GATEWAY'
+export const GATEWAY_TOPIC: string = GatewayTopic.MQTT
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: MQTT 1.5.4 lets servers reject them
 const CONTROL = /[\u0000-\u001f\u007f-\u009f]/

@@ -107,6 +107,13 @@ export const BUILT_IN_GROUPS: readonly string[] = [
 export const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_'
 /** The group shared by all gateways for other protocols, whose pulls serve many clients. */
 export const GATEWAY_GROUP = `${SYSTEM_GROUP_PREFIX}GATEWAY`
+/** The topic of each kind of gateway. Its broker group stores their sessions. */
+export const GatewayTopic = { MQTT: 'MQTT_GATEWAY', JMS: 'JMS_TEMPORARY' } as const
+
+export function isGatewayTopic(topic: string): boolean {
+  return topic === GatewayTopic.MQTT || topic === GatewayTopic.JMS
+}
+
 /** Groups of RocketMQ's tools and services. No setting excludes them. */
 const systemGroups: ReadonlySet<string> = new Set([
   ...BUILT_IN_GROUPS,

@@ -124,13 +124,7 @@ export class AuditTrail {
       else this.#end(extended(event, outcomeOf(request.code, response, event.details)), stream)
       return response
     }
-    const failed = (error: unknown): never => {
-      // After a timeout of the store, the entry may still be committed.
-      const isUncertain = error instanceof Error && error.name === 'StoreError'
-      const reason = shortened(reasonOf(error), REASON_MAX)
-      this.#end({ ...event, outcome: isUncertain ? 'unknown' : 'failed', reason }, stream)
-      throw error
-    }
+    const failed = (error: unknown): never => this.#failed(event, stream, error)
     let result: HandlerResult
     try {
       result = handle()
@@ -138,6 +132,19 @@ export class AuditTrail {
       return failed(error)
     }
     return result instanceof Promise ? result.then(responded, failed) : responded(result)
+  }
+
+  /**
+   * Makes a change that has no request of its own, and records it. Its event is replicated first,
+   * so that no failover keeps the change without it. Settles like `change`.
+   */
+  async recordChange<T>(attempt: Attempt, change: () => Promise<T>): Promise<T> {
+    const event = this.#eventOf(attempt, 'unknown')
+    const stream = this.#charge(event)
+    this.#o.copies?.begun(event, stream)
+    const result = await change().catch((error: unknown) => this.#failed(event, stream, error))
+    this.#end({ ...event, outcome: 'done' }, stream)
+    return result
   }
 
   /** Records something that has been done without a request of its own. */
@@ -181,6 +188,15 @@ export class AuditTrail {
   /** Writes the denials that were only counted so far. */
   stop(): void {
     this.#denials.flush()
+  }
+
+  /** Records the error as the outcome, and throws it. */
+  #failed(event: AuditEvent, stream: AuditStream, error: unknown): never {
+    // After a timeout of the store, the entry may still be committed.
+    const isUncertain = error instanceof Error && error.name === 'StoreError'
+    const reason = shortened(reasonOf(error), REASON_MAX)
+    this.#end({ ...event, outcome: isUncertain ? 'unknown' : 'failed', reason }, stream)
+    throw error
   }
 
   #end(event: AuditEvent, stream: AuditStream): void {

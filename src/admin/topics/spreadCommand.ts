@@ -2,6 +2,7 @@ import { isRejection } from '../../client/index.ts'
 import {
   ConsumerOffsetSerializeWrapper,
   featureProblem,
+  GatewayTopic,
   RequestCode,
   ResponseCode,
   type TopicConfig,
@@ -17,7 +18,7 @@ import { leadingSegments } from './staticTopics.ts'
 import { type SpreadChange, topicChangeText } from './topicChanges.ts'
 
 /** Gateways store their sessions on the single broker group that hosts their topic. */
-const GATEWAY_TOPICS = ['MQTT_GATEWAY', 'JMS_TEMPORARY']
+const GATEWAY_TOPICS = Object.values(GatewayTopic)
 
 export const spreadTopics = command({
   name: 'spreadTopics',

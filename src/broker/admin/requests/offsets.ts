@@ -15,6 +15,7 @@ import { endingBatches, type Reset } from '../../consume/delivery/index.ts'
 import { notifyMembers } from '../../consume/pull/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
+import { quotaResponse } from '../../core/quotas/index.ts'
 import { withRecordedMove } from '../../metadata/groups/index.ts'
 import { aliasGaps } from '../../metadata/offsets/index.ts'
 import { isStatic, type StaticTopic } from '../../metadata/staticTopics/index.ts'
@@ -89,6 +90,9 @@ export const offsetAdminHandlers: Handlers<AdminContext> = {
   async CLONE_GROUP_OFFSET(request, caller, broker) {
     const { srcGroup: from, destGroup: group, topic = '' } = request.header
     const offline = request.header.offline === true
+    const usage = broker.groups.find(group) === undefined ? broker.quotas.of(caller.account) : null
+    const overQuota = usage && broker.quotas.claim(usage, 'groups', group)
+    if (overQuota !== null) return quotaResponse(overQuota)
     if (broker.groups.findOrDefault(group) === undefined)
       return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
     const { store, term } = broker

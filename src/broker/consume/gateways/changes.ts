@@ -1,3 +1,4 @@
+import type { Attempt } from '../../../access/index.ts'
 import {
   GATEWAY_EVENTS,
   type GatewayChange,
@@ -49,7 +50,7 @@ export async function applyChanges(
   changes: readonly GatewayChange[],
   gateway: Gateway
 ): Promise<RemotingCommand> {
-  const { store, quotas } = broker
+  const { store, quotas, audit } = broker
   const result = GatewayStored.of()
   const executing: Promise<unknown>[] = []
   let conflictsLength = 0
@@ -78,8 +79,9 @@ export async function applyChanges(
         if (!(error instanceof StoreError && error.reason === 'tooLarge')) throw error
         result.refused.push(rejectionEntry(at, TOO_LARGE))
       }
-      const applied = (): void => record(requested, gateway, broker)
-      executing.push(term.execute(commandOf(requested)).then(applied, failed))
+      const attempt = attemptOf(requested, gateway)
+      const execute = (): Promise<unknown> => term.execute(commandOf(requested))
+      executing.push((attempt ? audit.recordChange(attempt, execute) : execute()).catch(failed))
       charge(requested, broker)
       changed.set(changeKey, requested.value)
     } else {
@@ -112,9 +114,9 @@ export function charge(
   chargeCommand(account, space.length + key.length + value.length, broker)
 }
 
-function record(change: GatewayChange, gateway: Gateway, { audit }: ConsumeContext): void {
-  const { event = '', account, key } = change
-  if (account === '' || !Object.hasOwn(GATEWAY_EVENTS, event)) return
+/** Describes a change for the audit trail. Returns null if it is not recorded. */
+function attemptOf({ event = '', account, key }: GatewayChange, gateway: Gateway): Attempt | null {
+  if (account === '' || !Object.hasOwn(GATEWAY_EVENTS, event)) return null
   const resource = `${GATEWAY_EVENTS[event as GatewayEvent]}:${key.slice(0, KEY_LENGTH_MAX)}`
-  audit.record({ ...gateway, onBehalfOf: account, action: event, resource })
+  return { ...gateway, onBehalfOf: account, action: event, resource }
 }

@@ -9,5 +9,6 @@ export {
   quotaResponse,
   untilReadable
 } from './metering.ts'
+export type { OwnedKind } from './owners.ts'
 export { Quotas } from './quotas.ts'
 export type { AccountStorage } from './storage.ts'

@@ -4,13 +4,15 @@
  * owner is charged for what brokers store on its behalf, such as retries, and for the shared limits
  * that they use.
  */
-import type { Clock } from '../../../platform/index.ts'
+import { BoundedMap, type Clock } from '../../../platform/index.ts'
 import { DLQ_PREFIX, isGroupTopic, RETRY_PREFIX } from '../../../protocol/index.ts'
 import { QuotaUsage, type Store, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 
 /** How long a name is reserved for an account while it does not exist, ms. */
 const RESERVED_MS = 5_000
+/** Maximum number of missing names whose use by a super user is remembered. */
+const REQUESTED_MAX = 1_000
 const NO_NAMES: ReadonlySet<string> = new Set()
 
 export type OwnedKind = 'topics' | 'groups'
@@ -28,6 +30,8 @@ export class Owners {
   readonly #names = new Map<string, Set<string>>()
   /** Names whose owners are not in the log yet, with the monotonic end of the reservation, ms. */
   readonly #reserved = new Map<string, number>()
+  /** Missing names, with the super user that has used each last. */
+  readonly #requested = new BoundedMap<string, string>(REQUESTED_MAX)
   #mayBeStale: boolean = true
 
   constructor(kind: OwnedKind, store: Store, term: LeaderTerm, clock: Clock) {
@@ -55,6 +59,18 @@ export class Owners {
 
   exists(name: string): boolean {
     return this.#store.tables[this.#kind].has(name)
+  }
+
+  /** Records that a super user, which owns nothing, uses a name. */
+  useWithoutOwning(name: string, account: string): void {
+    if (!this.exists(name)) this.#requested.set(name, account)
+  }
+
+  /** Returns the account whose use creates a missing name. Call it once, at the creation. */
+  creatorOf(name: string): string | undefined {
+    const superUser = this.#requested.get(name)
+    this.#requested.delete(name)
+    return this.of(name) ?? superUser
   }
 
   /** Makes the account the owner. A name that does not exist is only reserved for a while. */

@@ -2,6 +2,7 @@ import type { AccessGate } from '../../../access/index.ts'
 import { type Logger, LogThrottle, Mutex, type Timer } from '../../../platform/index.ts'
 import {
   GATEWAY_GROUP,
+  isGatewayTopic,
   isGroupTopic,
   isLightQueue,
   isSystemGroup,
@@ -208,8 +209,12 @@ export class Quotas {
     if (owners === undefined) return null
     const owner = owners.of(name)
     if (owner !== undefined && (owner === usage.name || this.of(owner) !== null)) return null
+    if (this.#isShared(kind, name)) return null
     const max = usage.limits[kind]
-    if ((usage.isSuper && !Number.isFinite(max)) || this.#isShared(kind, name)) return null
+    if (usage.isSuper && !Number.isFinite(max)) {
+      owners.useWithoutOwning(name, usage.name)
+      return null
+    }
     const { groups } = this.#broker
     const exists = owners.exists(name)
     // Read-only requests also auto-create a group, including those of proxies.
@@ -236,6 +241,7 @@ export class Quotas {
     return (
       isGroupTopic(name) ||
       isLightQueue(name) ||
+      isGatewayTopic(name) ||
       (isSystemTopic(name) && topics.has(name)) ||
       name === replyTopic(settings.clusterName) ||
       name === values.msgTraceTopicName

@@ -26,7 +26,7 @@ export class GroupService {
   readonly #broker: Needs
   readonly #store: Store
   readonly #unused: UnusedGroups
-  readonly #created: (group: string) => void
+  readonly #audited: (group: string, create: () => Promise<unknown>) => Promise<unknown>
   /** Removal of unused groups in progress. */
   #clearing: Promise<void> | null = null
   /** Monotonic time of the next search for unused groups, ms. */
@@ -46,14 +46,14 @@ export class GroupService {
     broker: Needs,
     o: {
       hasClients: (group: string) => boolean
-      /** Called for each group that `ensure` has created. */
-      created: (group: string) => void
+      /** Runs each creation by `ensure`, and records it. */
+      audited: (group: string, create: () => Promise<unknown>) => Promise<unknown>
     }
   ) {
     this.preSubscriber = new PreSubscriber(broker.store, broker.limits)
     this.#broker = broker
     this.#store = broker.store
-    this.#created = o.created
+    this.#audited = o.audited
     this.#unused = new UnusedGroups(broker.store, o.hasClients)
   }
 
@@ -197,9 +197,9 @@ export class GroupService {
     const { term } = this.#broker
     try {
       const group = newGroup(name)
-      await this.withCapacity(name, () => term.execute({ type: 'putGroup', group, ifAbsent: true }))
+      const put = () => term.execute({ type: 'putGroup', group, ifAbsent: true })
+      await this.withCapacity(name, () => this.#audited(name, put))
       this.#limitReached.reset()
-      this.#created(name)
       this.#broker.logger.info('Subscription group created', { group: name })
       return this.find(name) ?? newGroup(name)
     } finally {

@@ -81,7 +81,7 @@ export class TopicService {
   readonly #store: Store
   readonly #register: (topic: string) => Promise<void>
   readonly #owners: () => TopicOwners | null
-  readonly #created: (topic: string) => void
+  readonly #audited: (topic: string, create: () => Promise<unknown>) => Promise<unknown>
   /** Creations in progress, so that a thousand senders to a new topic share one command. */
   readonly #creating = new Map<string, Promise<TopicSettings>>()
   readonly #creators: TopicCreators
@@ -92,8 +92,8 @@ export class TopicService {
     o: {
       /** Returns null without access control. */
       owners: () => TopicOwners | null
-      /** Called for each topic that `ensure` has created. */
-      created: (topic: string) => void
+      /** Runs each creation by `ensure`, and records it. */
+      audited: (topic: string, create: () => Promise<unknown>) => Promise<unknown>
       /** Resolves when the name servers know the topic or cannot be reached. */
       register: (topic: string) => Promise<void>
     }
@@ -102,7 +102,7 @@ export class TopicService {
     this.#store = broker.store
     this.#register = o.register
     this.#owners = o.owners
-    this.#created = o.created
+    this.#audited = o.audited
     this.#creators = new TopicCreators(broker.store)
     this.#limit = broker.limits.add({
       name: 'maxTopics',
@@ -235,12 +235,14 @@ export class TopicService {
   async #create(settings: TopicSettings): Promise<TopicSettings> {
     const name = settings.topicName
     try {
-      await this.#broker.term.execute({ type: 'putTopic', topic: settings, ifAbsent: true })
+      const { term } = this.#broker
+      await this.#audited(name, () =>
+        term.execute({ type: 'putTopic', topic: settings, ifAbsent: true })
+      )
       const created = this.find(name)
       // The topic was deleted again in the same tick: the caller gets the requested settings, and
       // the next send recreates it.
       if (created === undefined) return settings
-      this.#created(name)
       await this.#register(name)
       this.#broker.logger.info('Topic created', {
         topic: name,

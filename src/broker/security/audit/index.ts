@@ -12,6 +12,7 @@ import type { Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Handlers } from '../../core/handler.ts'
+import type { OwnedKind } from '../../core/quotas/index.ts'
 import { AuditCopier } from './auditCopier.ts'
 import { eventAt, headOf, RING_EVENTS } from './auditLog.ts'
 import { AuditReplication } from './auditReplication.ts'
@@ -45,12 +46,12 @@ export class BrokerAudit extends AuditTrail {
     }
   }
 
-  /** Records a topic or group that an account has created by using it. */
-  autoCreated(kind: 'topics' | 'groups', name: string): void {
-    const account = this.#broker.quotas.storage?.[kind].of(name)
-    if (!account) return
+  /** Creates a topic or group, and records it if an account's use causes that. */
+  autoCreate(kind: OwnedKind, name: string, create: () => Promise<unknown>): Promise<unknown> {
+    const account = this.#broker.quotas.storage?.[kind].creatorOf(name)
+    if (!account) return create()
     const resource = `${kind === 'topics' ? 'Topic' : 'Group'}:${name}`
-    this.record({ account, address: '', action: 'AUTO_CREATE', resource })
+    return this.recordChange({ account, address: '', action: 'AUTO_CREATE', resource }, create)
   }
 }
 
