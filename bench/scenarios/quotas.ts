@@ -7,10 +7,18 @@
  *   npm run build -- --all && node build/bench/scenarios/quotas.js [--rounds 11] [--seconds 3]
  *     [--rate 2000] [--quota 500] [--times 10] [--cost-rounds 100] [--members 3] [--checkout DIR]
  *
+ * A busy machine cannot resolve 3 % that way. `--profile 15` instead samples the leader's main
+ * thread for that many seconds of load, and exits with 1 unless the code of quotas has less than
+ * 3 % of its busy time. That includes what accounts without quotas also pay.
+ *
  * `--rounds 0` or `--cost-rounds 0` omits that part. `--checkout` runs the brokers of another built
  * checkout. Needs Linux.
  */
 
+import { type ChildProcess, spawn } from 'node:child_process'
+import { readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { basename, join, resolve } from 'node:path'
 import process from 'node:process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
@@ -21,12 +29,16 @@ import { NEIGHBOUR, OPERATOR, USER } from '../harness/security.ts'
 import { runLoad, until } from '../harness/system.ts'
 import type { Report } from '../loads/window.ts'
 import { median, medianRange } from '../report/figures.ts'
+import { shareOf } from '../report/profileShare.ts'
 
 const P99_RATIO_MAX = 1.5
 const COST_RATIO_MAX = 1.03
 /** Duration of one measurement of the cost, ms. */
 const SLICE_MS = 200
 const WARM_UP_SECONDS = 5
+/** The code that counts and limits. `metering.js` is left out, because it calls the handlers. */
+const QUOTA_CODE = /\/core\/quotas\/(?!metering)|\/time\/(rate|fairRate)\.js|\/congestion\.js/
+const PROFILE = join(tmpdir(), `ledgermq-quotas-${process.pid}.cpuprofile`)
 const UNREACHED = {
   sendBytesPerSecond: 2 ** 40,
   sendMessagesPerSecond: 2 ** 30,
@@ -42,6 +54,7 @@ const { values } = parseArgs({
     times: { type: 'string', default: '10' },
     'cost-rounds': { type: 'string', default: '100' },
     members: { type: 'string', default: '3' },
+    profile: { type: 'string' },
     checkout: { type: 'string' }
   }
 })
@@ -54,7 +67,9 @@ const brokers = await Brokers.start({
   name: 'quotas',
   members: values.members === '1' ? 1 : 3,
   checkout: values.checkout,
+  ...(values.profile === undefined ? {} : { startFirst: startProfiled }),
   settings: {
+    ...(values.profile === undefined || values.members === '1' ? {} : { preferredLeaderId: 'n0' }),
     authenticationEnabled: 'true',
     authorizationEnabled: 'true',
     initAuthenticationUser: JSON.stringify({
@@ -68,17 +83,35 @@ let address = ''
 let leaderPid = ''
 try {
   await createTeams()
-  console.log('| | median | 90 % confidence interval |\n|---|---|---|')
-  const isIsolated = values.rounds === '0' || (await measureLatency(Number(values.rounds)))
-  const costRounds = Number(values['cost-rounds'])
-  const isCheap = costRounds === 0 || (await measureCost(costRounds))
-  process.exitCode = isIsolated && isCheap ? 0 : 1
+  const isMet = values.profile ? await measureShare(Number(values.profile)) : await measurePairs()
+  process.exitCode = isMet ? 0 : 1
 } finally {
   await admin.close()
   await brokers.end()
 }
 
+/** Resolves to whether the goals are met. */
+async function measurePairs(): Promise<boolean> {
+  console.log('| | median | 90 % confidence interval |\n|---|---|---|')
+  const isIsolated = values.rounds === '0' || (await measureLatency(Number(values.rounds)))
+  const costRounds = Number(values['cost-rounds'])
+  return (costRounds === 0 || (await measureCost(costRounds))) && isIsolated
+}
+
+/** Starts a broker as bin/runserver.sh does, but without the supervisor. */
+function startProfiled(args: string[], env: NodeJS.ProcessEnv): ChildProcess {
+  const program = resolve(values.checkout ?? '.', 'build/launch/mqbroker.js')
+  const profiling = ['--cpu-prof', '--cpu-prof-interval=500', `--cpu-prof-dir=${tmpdir()}`]
+  const options = [...profiling, `--cpu-prof-name=${basename(PROFILE)}`, '--max-semi-space-size=32']
+  return spawn(process.execPath, [...options, program, ...args], {
+    env: { UV_THREADPOOL_SIZE: '8', MALLOC_ARENA_MAX: '2', ...env },
+    stdio: ['ignore', 'ignore', 'inherit']
+  })
+}
+
 async function createTeams(): Promise<void> {
+  if (values.profile)
+    await until(120_000, async () => ((await brokers.leader()) === 0 ? true : null))
   const leader = await brokers.leader()
   address = brokers.addresses[leader]!
   leaderPid = brokers.pid(leader)
@@ -183,6 +216,27 @@ async function measureCost(rounds: number): Promise<boolean> {
   print("leader's CPU per message without quotas, µs", cpu.without)
   print('with quotas that are not reached, µs', cpu.with)
   return print(`ratio of ${cpu.with.length} pairs`, ratios(cpu.with, cpu.without)) <= COST_RATIO_MAX
+}
+
+/** Profiles the leader under the same load, with quotas. Resolves to whether the goal is met. */
+async function measureShare(seconds: number): Promise<boolean> {
+  await admin.quotas.set(address, USER.accessKey, UNREACHED)
+  const sinceMicros = Number(process.hrtime.bigint() / 1_000n) + WARM_UP_SECONDS * 1e6
+  const report = await load({ topic: 'A', size: 128, warmup: WARM_UP_SECONDS, seconds })
+  await brokers.endMember(0, 'SIGTERM')
+  const profile = JSON.parse(readFileSync(PROFILE, 'utf8'))
+  rmSync(PROFILE)
+  const { busy, byFunction } = shareOf(profile, QUOTA_CODE, sinceMicros)
+  const percent = (share: number): string => `${(100 * share).toFixed(2)} %`
+  console.log(`${report.messagesPerSecond} messages a second, ${busy} samples`)
+  console.log('| function, with its callees | share of the busy time |\n|---|---|')
+  for (const [name, count] of [...byFunction].sort(([, a], [, b]) => b - a))
+    console.log(`| ${name || '(anonymous)'} | ${percent(count / busy)} |`)
+  const share = [...byFunction.values()].reduce((sum, count) => sum + count, 0) / busy
+  const margin = 1.96 * Math.sqrt((share * (1 - share)) / busy)
+  console.log(`| all, with the 95 % confidence interval | ${percent(share)} ± ${percent(margin)} |`)
+  // Without a sample, the pattern has missed the code.
+  return share > 0 && 1 / (1 - share - margin) <= COST_RATIO_MAX
 }
 
 function cpuPercent({ cpuMicrosPerMessage, messagesPerSecond }: Report, name: string): number {
