@@ -1,8 +1,16 @@
 import rhea from 'rhea'
 import type { Test } from 'tap'
+import { addressOf } from '../../src/amqp/addresses.ts'
 import { AmqpGateway, parseAmqpSettings } from '../../src/amqp/index.ts'
 import { Descriptor, type Typed, types } from '../../src/amqp/library.ts'
 import { silentLogger } from '../../src/platform/index.ts'
+import {
+  followsChecklist,
+  gatewayAccount,
+  gatewaysOfTeam,
+  provideTopic,
+  TEAM
+} from '../helpers/checklist.ts'
 import { platform } from '../helpers/platform.ts'
 
 /** A gateway in this process; stopped with the test. `more`: of its file. */
@@ -11,11 +19,14 @@ export async function startGateway(
   nameServers: string,
   more: Record<string, string | number> = {}
 ): Promise<AmqpGateway> {
-  const text = Object.entries({ amqpPort: 0, ...more }).map(([key, value]) => `${key}=${value}`)
+  const text = Object.entries({ amqpPort: 0, ...gatewayAccount, ...more }).map(
+    ([key, value]) => `${key}=${value}`
+  )
   const { settings } = parseAmqpSettings(text.join('\n'))
   const gateway = new AmqpGateway({ nameServers, settings, platform, logger: silentLogger })
   t.teardown(() => gateway.stop())
   await gateway.start()
+  if (followsChecklist && !('accessKey' in more)) gatewaysOfTeam.set(gateway.port, nameServers)
   return gateway
 }
 
@@ -46,6 +57,12 @@ export async function connect(
 ): Promise<rhea.Connection> {
   const container = rhea.create_container()
   const options = { host: '127.0.0.1', port, reconnect: false, username: 'anonymous', ...more }
+  if (gatewaysOfTeam.has(port))
+    Object.assign(options, TEAM, {
+      transport: 'tls',
+      servername: 'localhost',
+      rejectUnauthorized: false
+    })
   const connection = container.connect(options as rhea.ConnectionOptions)
   for (const name of ['disconnected', 'connection_error']) connection.on(name, () => {})
   t.teardown(() => connection.close())
@@ -66,8 +83,20 @@ export function openUnsubscribing(connection: rhea.Connection, name: string): rh
   return receiver
 }
 
+/** Under the checklist, has the operator create the topic to which a message goes. */
+async function provideDestination(sender: rhea.Sender, { to }: rhea.Message): Promise<void> {
+  const { target } = sender.options as { target?: string | { address?: string } }
+  const address = addressOf(
+    (typeof target === 'string' ? target : target?.address) ?? to ?? '',
+    null
+  )
+  const { port } = sender.connection.options as { port: number }
+  if (typeof address !== 'string') await provideTopic(port, address.rocketTopic)
+}
+
 /** Resolves to what became of a message. */
 export async function send(sender: rhea.Sender, message: rhea.Message): Promise<string> {
+  if (followsChecklist) await provideDestination(sender, message)
   if (!sender.sendable()) await next(sender, 'sendable')
   sender.send(message)
   const { name, delivery } = await next(sender, 'accepted', 'rejected', 'released')

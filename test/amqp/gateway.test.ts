@@ -1,11 +1,20 @@
 // tier: default
+
 import { connect as connectTcp, type Socket } from 'node:net'
 import rhea from 'rhea'
 import t from 'tap'
 import { subscriptionGroup, subscriptionKey } from '../../src/amqp/addresses.ts'
 import { Descriptor, OtherOutcome } from '../../src/amqp/library.ts'
 import { Admin } from '../../src/client/index.ts'
-import { type Cluster, consume, producerOf, startCluster, until } from '../client/cluster.ts'
+import {
+  type Cluster,
+  consume,
+  producerOf,
+  provide,
+  startCluster,
+  until
+} from '../client/cluster.ts'
+import { clientOptions } from '../helpers/checklist.ts'
 import { sized } from '../helpers/needs.ts'
 import {
   connect,
@@ -24,6 +33,7 @@ let port: number
 t.before(async () => {
   cluster = await startCluster(t, 1)
   await cluster.settled()
+  await provide(cluster, 'Credit', 'Slow', 'GivenUp')
   port = (await startGateway(t, cluster.nameServer, { messageBytesMax: 100_000 })).port
 })
 
@@ -517,8 +527,7 @@ t.test('a subscription that was removed begins anew', async t => {
     await next(receiver, 'receiver_open')
     return receiver
   }
-  const admin = new Admin({ nameServers: cluster.nameServer })
-  t.teardown(() => admin.close())
+  const { admin } = cluster
   const { address } = cluster.leader()
   const isReleased = async (): Promise<boolean> =>
     [...(await admin.topics.all(address)).keys()].some(name => /^%RETRY%.*Anew$/.test(name))
@@ -647,7 +656,7 @@ t.test('clients may what their users may', async t => {
   for (const topic of ['Open', 'Closed', 'com%2Eopen', 'com%2Eclosed'])
     await guarded.topic(topic, 1)
   const own = { accessKey: boss.username, secretKey: boss.password }
-  const admin = new Admin({ nameServers: guarded.nameServer, ...own })
+  const admin = new Admin({ nameServers: guarded.nameServer, ...clientOptions, ...own })
   t.teardown(() => admin.close())
   const { address } = guarded.leader()
   await admin.auth.createUser(address, { username: 'worker', password: 'worker-secret' })

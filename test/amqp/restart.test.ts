@@ -1,9 +1,11 @@
 // tier: default
 /** A gateway shutdown changes neither the order of messages nor their outcome. */
+
 import { connect as connectTcp } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import t from 'tap'
-import { type Cluster, Collector, startCluster } from '../client/cluster.ts'
+import { type Cluster, Collector, provide, startCluster } from '../client/cluster.ts'
+import { followsChecklist } from '../helpers/checklist.ts'
 import { connect, next, send, startGateway } from './amqpClient.ts'
 
 let cluster: Cluster
@@ -44,8 +46,10 @@ t.test('a client learns what it cannot have', async t => {
   const { port } = await startGateway(t, cluster.nameServer)
   const socket = connectTcp(port, '127.0.0.1')
   socket.write('AMQP\x00\x00\x09\x01')
-  t.equal(String(await buffer(socket)), 'AMQP\x00\x01\x00\x00', 'AMQP 0-9-1')
+  const protocolId = followsChecklist ? '\x03' : '\x00'
+  t.equal(String(await buffer(socket)), `AMQP${protocolId}\x01\x00\x00`, 'AMQP 0-9-1')
 
+  await provide(cluster, 'Late')
   const sender = (await connect(t, port)).open_sender('Late')
   await next(sender, 'sendable')
   const inAWeek = Date.now() + 7 * 86_400_000

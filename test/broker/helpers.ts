@@ -12,14 +12,16 @@ import {
   RequestCode,
   request,
   type StoredMessage,
-  SubscriptionData
+  SubscriptionData,
+  signed
 } from '../../src/protocol/index.ts'
 import { openRaft } from '../../src/raft/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
 import { AdvanceableClock, logClockOf } from '../../src/testing/movedClock.ts'
 import { brokerTieredStore } from '../../src/tiered/index.ts'
+import { brokerSettings, followsChecklist, SERVERS } from '../helpers/checklist.ts'
 import { freePorts } from '../helpers/freePorts.ts'
-import { platform, TIMEOUT_MS } from '../helpers/platform.ts'
+import { enforcing, platform, TIMEOUT_MS } from '../helpers/platform.ts'
 import { type SendFields, sendExtFields } from '../helpers/sendFields.ts'
 import { Mortal } from '../raft/node/killablePlatform.ts'
 
@@ -27,6 +29,9 @@ import { Mortal } from '../raft/node/killablePlatform.ts'
 export const ofBroker = { CLUSTER: 'C', MSG_REGION: 'DefaultRegion', TRACE_ON: 'true' }
 
 export { platform, TIMEOUT_MS }
+
+/** A topic that each leader creates. TBW102 exists only if topics are created automatically. */
+export const OWN_TOPIC = followsChecklist ? 'SELF_TEST_TOPIC' : 'TBW102'
 
 export type Settings = Partial<Record<string, string>>
 
@@ -85,9 +90,15 @@ export async function startBroker(
   const options: StartOptions = 'info' in given ? { logger: given } : given
   const { logger = silentLogger, platform: machine = on, isMortal, configPath, ...rest } = options
   const mortal = isMortal === true ? new Mortal(machine, 'boot') : null
-  const host = mortal ?? machine
+  const host = mortal ?? (followsChecklist ? { ...machine, ...enforcing } : machine)
   const directory = settings['storePathRootDir'] ?? newDirectory()
-  const entries = Object.entries({ ...small, storePathRootDir: directory, ...settings })
+  const checklist = brokerSettings(() => `${newDirectory()}.key`)
+  const entries = Object.entries({
+    ...small,
+    ...checklist,
+    storePathRootDir: directory,
+    ...settings
+  })
   const file = configPath === undefined ? {} : { brokerConfigPath: configPath }
   const config = new LiveConfig(entries, file, host)
   const broker = await openBroker(config, host, logger, {
@@ -160,7 +171,7 @@ export async function halt(broker: Broker): Promise<void> {
 
 /** Resolves when the broker takes writes and has its own topics. */
 export function serving(broker: Broker): Promise<void> {
-  return until(() => broker.term.isActive && broker.topics.find('TBW102') !== undefined)
+  return until(() => broker.term.isActive && broker.topics.find(OWN_TOPIC) !== undefined)
 }
 
 /** Polls every 5 ms, or every 20 ms in a long wait. Use it when there is no event to wait for. */
@@ -228,7 +239,7 @@ export class TestClient {
     const command = request(code, ext, body)
     command.version = this.version
     command.serializeType = this.serializeType
-    return command
+    return followsChecklist ? signed(command, SERVERS) : command
   }
 
   invoke(

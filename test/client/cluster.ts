@@ -9,10 +9,12 @@ import {
 } from '../../src/client/index.ts'
 import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'
 import { silentLogger } from '../../src/platform/index.ts'
+import { isSystemTopic } from '../../src/protocol/index.ts'
 import {
   halt,
   memberSettings,
   newDirectory,
+  OWN_TOPIC,
   platform,
   type Settings,
   type StartOptions,
@@ -20,13 +22,26 @@ import {
   TIMEOUT_MS,
   until
 } from '../broker/helpers.ts'
+import { clientOptions, followsChecklist, operators, SERVERS, TEAM } from '../helpers/checklist.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 
 export { TIMEOUT_MS, until }
 
-/** With TEST_CHECKLIST=1, brokers create no groups, as docs/operating/security.md advises. */
-const followsChecklist = process.env['TEST_CHECKLIST'] === '1'
-const CHECKLIST: Settings = followsChecklist ? { autoCreateSubscriptionGroup: 'false' } : {}
+/** Under the checklist, creates the gateways' user and the default quotas at a leader. */
+export async function createTeam({ auth, quotas }: Broker): Promise<void> {
+  if (!followsChecklist) return
+  await until(() => auth.user(SERVERS.accessKey) !== undefined)
+  const subject = `User:${TEAM.username}`
+  // Tests choose any names, so no prefix covers them.
+  const entry = { resource: 'Topic:*', actions: ['Pub', 'Sub'], sourceIps: [], decision: 'Allow' }
+  await auth.putUser(TEAM.username, () => TEAM)
+  await auth.putAcl(subject, { subject, policies: [{ policyType: 'Custom', entries: [entry] }] })
+  await quotas.change('', () => ({
+    storedBytes: 2 ** 32,
+    sendBytesPerSecond: 2 ** 28,
+    groups: 500
+  }))
+}
 
 /** A name server and one broker, or three in one Raft group, in this process. */
 export interface Cluster {
@@ -50,15 +65,20 @@ export async function startCluster(
   options: StartOptions = {}
 ): Promise<Cluster> {
   const directory = newDirectory()
+  const { initAuthenticationUser } = given
   const ownNameServer = async (): Promise<string> => {
-    const { server } = await startNameServer(t, { directory: `${directory}/ns` })
+    const { server } = await startNameServer(t, {
+      directory: `${directory}/ns`,
+      auditFiles: options.auditFiles,
+      settings: followsChecklist && initAuthenticationUser ? { initAuthenticationUser } : {}
+    })
     return `127.0.0.1:${server.port}`
   }
   const nameServer = given['namesrvAddr'] ?? (await ownNameServer())
-  const common = { namesrvAddr: nameServer, ...CHECKLIST, ...given }
+  const common = { namesrvAddr: nameServer, ...given }
   const settings = members === 1 ? [common] : await memberSettings(members, common)
   const brokers = await Promise.all(settings.map(each => startBroker(t, each, options)))
-  const admin = new Admin({ nameServers: nameServer, callTimeoutMs: TIMEOUT_MS })
+  const admin = new Admin({ nameServers: nameServer, callTimeoutMs: TIMEOUT_MS, ...clientOptions })
   t.teardown(() => admin.close())
   const leader = (): Broker => {
     const found = brokers.find(broker => broker.term.isActive)
@@ -68,7 +88,7 @@ export async function startCluster(
   const settled = async (): Promise<Broker> => {
     await until(() => brokers.some(broker => broker.term.isActive))
     for (;;) {
-      const route = await admin.route('TBW102').catch(() => null)
+      const route = await admin.route(OWN_TOPIC).catch(() => null)
       const published = new Set(route?.brokers.map(({ addresses }) => addresses.get(0)))
       const found = brokers.find(broker => broker.term.isActive && published.has(broker.address))
       if (found !== undefined) return found
@@ -96,7 +116,21 @@ export async function startCluster(
       await new Promise(resolve => setTimeout(resolve, 5))
     }
   }
+  if (followsChecklist) {
+    await createTeam(await settled())
+    const provide = async (name: string): Promise<void> => {
+      if (leader().topics.find(name) === undefined && !isSystemTopic(name)) await topic(name, 4)
+    }
+    // During a failover, tests send only to topics that exist.
+    if (given['namesrvAddr'] === undefined)
+      operators.set(nameServer, name => provide(name).catch(() => {}))
+  }
   return { nameServer, brokers, admin, leader, kill, settled, topic }
+}
+
+/** Under the checklist, creates topics that a test's first messages would create otherwise. */
+export async function provide({ nameServer }: Cluster, ...topics: string[]): Promise<void> {
+  for (const topic of topics) await operators.get(nameServer)?.(topic)
 }
 
 /** A gateway's client that sees new routes soon. Its clock is a minute ahead. */
@@ -107,7 +141,8 @@ export function backendOf(t: Test, { nameServer }: Cluster): ClientInstance {
       nameServers: nameServer,
       platform: { ...platform, clock },
       logger: silentLogger,
-      routePollIntervalMs: 100
+      routePollIntervalMs: 100,
+      ...clientOptions
     }),
     { producerGroups: [], consumer: null }
   )
@@ -151,7 +186,12 @@ export async function producerOf(
   cluster: Cluster,
   given: Partial<ConstructorParameters<typeof Producer>[0]> = {}
 ): Promise<Producer> {
-  const producer = new Producer({ group: 'PG', nameServers: cluster.nameServer, ...given })
+  const producer = new Producer({
+    group: 'PG',
+    nameServers: cluster.nameServer,
+    ...clientOptions,
+    ...given
+  })
   test.teardown(() => producer.close())
   await producer.start()
   return producer
@@ -172,6 +212,7 @@ export async function consume(
     listener: messages => {
       for (const message of messages) got.add(message)
     },
+    ...clientOptions,
     ...given
   })
   test.teardown(() => consumer.close())

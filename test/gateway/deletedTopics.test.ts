@@ -2,7 +2,7 @@
 import t from 'tap'
 import { connect, next, startGateway as startJms } from '../amqp/amqpClient.ts'
 import { TestClient, until } from '../broker/helpers.ts'
-import { startCluster } from '../client/cluster.ts'
+import { provide, startCluster } from '../client/cluster.ts'
 import { MqttClient, startGateway as startMqtt } from '../mqtt/mqttClient.ts'
 import { RpcClient, startProxy } from '../proxy/rpcClient.ts'
 
@@ -11,6 +11,7 @@ t.test('MQTT, JMS and gRPC clients get all messages of a recreated topic', async
   await cluster.settled()
   const { address, config } = cluster.leader()
   const producer = new TestClient(t, address)
+  await provide(cluster, 'T')
   await producer.send('T', 'first')
   const [mqtt, jms, proxy] = await Promise.all([
     startMqtt(t, cluster.nameServer),
@@ -63,6 +64,7 @@ t.test('MQTT, JMS and gRPC clients get all messages of a recreated topic', async
 
   await allGet(['old0', 'old1'])
   await cluster.admin.topics.delete(address, 'T')
+  await provide(cluster, 'T')
   const fresh = ['new0', 'new1', 'new2', 'new3', 'other']
   await allGet(fresh)
 

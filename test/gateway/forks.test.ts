@@ -1,9 +1,11 @@
 // tier: default
 /** Clients of gateways and of the proxy that live through a fork of the log skip no message. */
+
 import t from 'tap'
 import { connect, next, startGateway as startJms } from '../amqp/amqpClient.ts'
 import { Forking, named } from '../broker/cluster/forking.ts'
 import { newDirectory, until } from '../broker/helpers.ts'
+import { createTeam } from '../client/cluster.ts'
 import { MqttClient, startGateway as startMqtt } from '../mqtt/mqttClient.ts'
 import { startNameServer } from '../namesrv/helpers.ts'
 import { RpcClient, startProxy } from '../proxy/rpcClient.ts'
@@ -16,6 +18,8 @@ t.before(async () => {
   const { server } = await startNameServer(t, { directory: newDirectory() })
   nameServer = `127.0.0.1:${server.port}`
   site = await Forking.start(t, { namesrvAddr: nameServer })
+  await createTeam(site.broker)
+  await site.broker.groups.ensure('G')
 })
 
 t.test('MQTT, JMS and gRPC clients get all new messages', async t => {

@@ -43,6 +43,7 @@ t.test('quotas apply to the clients of gateways and proxies', thorough, async t 
     const name = `team${++teams}`
     await grant(broker, name, [`Topic:${name}`, `Group:${name}`])
     await broker.topics.ensure(newTopic(name, 1))
+    await broker.groups.ensure(name)
     await broker.quotas.change(name, () => limits)
     return name
   }

@@ -1,7 +1,15 @@
 /** Kept apart from `broker/helpers.ts`, which starts tap, so that test programs can import it. */
-import { createRealPlatform } from '../../src/platform/index.ts'
+import { createRealPlatform, TLS_DEFAULTS } from '../../src/platform/index.ts'
+import { followsChecklist } from './checklist.ts'
 
-export const platform = createRealPlatform()
+const withTls = { ...TLS_DEFAULTS, connects: true }
+
+export const platform = createRealPlatform(followsChecklist ? withTls : undefined)
+
+/** The network of brokers and name servers under the checklist, which accepts only TLS. */
+export const enforcing = followsChecklist
+  ? { network: createRealPlatform({ ...withTls, mode: 'enforcing' }).network }
+  : {}
 
 /** Slow machines elect and deliver late; nothing waits for so long when all is well. */
 export const TIMEOUT_MS = 30_000

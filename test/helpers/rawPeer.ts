@@ -1,10 +1,18 @@
 import net from 'node:net'
+import tls from 'node:tls'
 import {
   decodeCommand,
   encodeCommand,
   FrameReader,
   type RemotingCommand
 } from '../../src/protocol/index.ts'
+import { followsChecklist } from './checklist.ts'
+
+/** Opens a connection to this machine, with TLS under the checklist. */
+export function connectTo(port: number): net.Socket {
+  const to = { port, host: '127.0.0.1' }
+  return followsChecklist ? tls.connect({ ...to, rejectUnauthorized: false }) : net.connect(to)
+}
 
 /** A bare TCP client, so that a test decides every byte and when anything is read. */
 export class RawPeer {
@@ -35,7 +43,7 @@ export class RawPeer {
 
   static connect(port: number): Promise<RawPeer> {
     return new Promise((resolve, reject) => {
-      const socket = net.connect({ port, host: '127.0.0.1', noDelay: true })
+      const socket = connectTo(port).setNoDelay(true)
       socket.once('error', reject)
       socket.once('connect', () => {
         socket.off('error', reject)

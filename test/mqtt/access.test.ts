@@ -1,9 +1,11 @@
 // tier: default
+
 import { createHmac } from 'node:crypto'
 import type { IConnectPacket } from 'mqtt-packet'
 import t from 'tap'
 import { Admin } from '../../src/client/index.ts'
 import { startCluster } from '../client/cluster.ts'
+import { clientOptions } from '../helpers/checklist.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
 const CLIENT_ID_INVALID = 0x85
@@ -20,7 +22,7 @@ t.test('devices may what their users may', async t => {
   await cluster.settled()
   for (const topic of ['Open', 'Closed']) await cluster.topic(topic, 1)
   const own = { accessKey: boss.username, secretKey: boss.password }
-  const admin = new Admin({ nameServers: cluster.nameServer, ...own })
+  const admin = new Admin({ nameServers: cluster.nameServer, ...clientOptions, ...own })
   t.teardown(() => admin.close())
   const { address } = cluster.leader()
   await admin.auth.createUser(address, { username: 'worker', password: 'worker-secret' })

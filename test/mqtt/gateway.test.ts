@@ -178,8 +178,8 @@ t.test('a will is published when the device is lost, and not after DISCONNECT', 
 t.test('a bridge gets no message that it brings, and retained ones as such', async t => {
   const bridge = new MqttClient(t, port, 4)
   // As mosquitto connects: the protocol level has its highest bit set.
-  bridge.write(Buffer.from('101200044d5154548402003c0006627269646765', 'hex'))
-  t.equal((await bridge.next('connack')).returnCode, 0)
+  const request = { clientId: 'bridge', bridgeMode: true }
+  t.equal((await bridge.connect(request)).returnCode, 0)
   await bridge.subscribe('Bridged/#')
   await bridge.publish('Bridged/a', 'from there')
   const device = new MqttClient(t, port)

@@ -5,10 +5,10 @@ import { ReadTopics } from '../../src/mqtt/delivery/readTopics.ts'
 import { groupOfShare, SharedSubscriptions } from '../../src/mqtt/delivery/sharedSubscriptions.ts'
 import { MqttSession } from '../../src/mqtt/sessions/session.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
+import { TestClient } from '../broker/helpers.ts'
 import { backendOf, producerOf, startCluster, until } from '../client/cluster.ts'
 import { thorough } from '../helpers/needs.ts'
-import { RawPeer } from '../helpers/rawPeer.ts'
-import { invoke, registration } from '../namesrv/helpers.ts'
+import { registration } from '../namesrv/helpers.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
 const SHARED = { share: 'crew', qos: 1, noLocal: false, retainAsPublished: false } as const
@@ -82,11 +82,10 @@ t.test("gateways leave RocketMQ's own brokers alone, and stay where their state 
   await Promise.all([b.settled(), c.settled()])
   await Promise.all([b.topic('Mixed', 1), c.topic('Mixed', 1)])
   // A name server responds to gateway requests as RocketMQ's brokers do: the code is unknown to it.
-  const peer = await RawPeer.connect(Number(b.nameServer.split(':')[1]))
-  t.teardown(() => peer.destroy())
+  const peer = new TestClient(t, b.nameServer)
   const topics = { Mixed: {}, SELF_TEST_TOPIC: {} }
   const { fields, body } = registration({ id: 0, addr: b.nameServer, name: 'a', topics })
-  t.equal((await invoke(peer, RequestCode.REGISTER_BROKER, fields, body)).code, 0)
+  t.equal((await peer.invoke(RequestCode.REGISTER_BROKER, fields, body)).code, 0)
 
   await b.admin.nameServers.putKv('LEDGERMQ_GATEWAYS', 'MQTT_GATEWAY', 'c')
   const { port } = await startGateway(t, b.nameServer)

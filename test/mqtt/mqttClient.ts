@@ -1,4 +1,3 @@
-import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import {
   generate,
@@ -11,8 +10,17 @@ import {
 } from 'mqtt-packet'
 import type { Test } from 'tap'
 import { MqttGateway, parseMqttSettings } from '../../src/mqtt/index.ts'
+import { rocketTopicOf } from '../../src/mqtt/names.ts'
 import { createRealPlatform, silentLogger, TLS_DEFAULTS } from '../../src/platform/index.ts'
+import {
+  followsChecklist,
+  gatewayAccount,
+  gatewaysOfTeam,
+  provideTopic,
+  TEAM
+} from '../helpers/checklist.ts'
 import { platform as real, TIMEOUT_MS } from '../helpers/platform.ts'
+import { connectTo } from '../helpers/rawPeer.ts'
 
 /** A gateway in this process; stopped with the test. `more`: of its file. */
 export async function startGateway(
@@ -21,7 +29,7 @@ export async function startGateway(
   more: Record<string, string | number> = {},
   platform = real
 ): Promise<MqttGateway> {
-  const given = { mqttPort: 0, mqttTlsPort: 0, mqttWebSocketPort: 0, ...more }
+  const given = { mqttPort: 0, mqttTlsPort: 0, mqttWebSocketPort: 0, ...gatewayAccount, ...more }
   const text = Object.entries(given).map(([key, value]) => `${key}=${value}`)
   const gateway = new MqttGateway({
     nameServers,
@@ -33,6 +41,7 @@ export async function startGateway(
   })
   t.teardown(() => gateway.stop())
   await gateway.start()
+  if (followsChecklist && !('accessKey' in more)) gatewaysOfTeam.set(gateway.port, nameServers)
   return gateway
 }
 
@@ -41,6 +50,8 @@ export class MqttClient {
   readonly packets: Packet[] = []
   readonly #socket: Duplex
   readonly #version: 4 | 5
+  /** 0 for an open connection. */
+  readonly #port: number
   #waiting: (() => void)[] = []
   #id = 0
   closed: boolean = false
@@ -48,7 +59,8 @@ export class MqttClient {
   /** `way`: port on this machine, or an open connection. */
   constructor(t: Pick<Test, 'teardown'>, way: number | Duplex, version: 4 | 5 = 5) {
     this.#version = version
-    this.#socket = typeof way === 'number' ? connect(way, '127.0.0.1') : way
+    this.#port = typeof way === 'number' ? way : 0
+    this.#socket = typeof way === 'number' ? connectTo(way) : way
     t.teardown(() => this.#socket.destroy())
     const reader = parser({ protocolVersion: version })
     reader.on('packet', packet => {
@@ -105,7 +117,10 @@ export class MqttClient {
     while (!this.closed) await new Promise<void>(resolve => this.#waiting.push(resolve))
   }
 
-  connect(more: Partial<IConnectPacket> = {}): Promise<IConnackPacket> {
+  async connect(given: Partial<IConnectPacket> = {}): Promise<IConnackPacket> {
+    const isTeam = followsChecklist && (this.#port === 0 || gatewaysOfTeam.has(this.#port))
+    const more = isTeam ? { ...TEAM, password: Buffer.from(TEAM.password), ...given } : given
+    if (isTeam && more.will) await provideTopic(this.#port, rocketTopicOf(more.will.topic))
     const { clientId = 'device' } = more
     const protocolVersion = this.#version
     this.send({ cmd: 'connect', clientId, protocolVersion, clean: true, keepalive: 60, ...more })
@@ -137,6 +152,7 @@ export class MqttClient {
     more: Partial<IPublishPacket> = {}
   ): Promise<Packet> {
     const messageId = ++this.#id
+    if (followsChecklist) await provideTopic(this.#port, rocketTopicOf(topic))
     const { qos = 1 } = more
     this.send({
       cmd: 'publish',

@@ -1,7 +1,9 @@
 // tier: default
 /** Messages of one publisher keep their order, whatever their topics. */
+
 import t from 'tap'
-import { type Cluster, startCluster } from '../client/cluster.ts'
+import { rocketTopicOf } from '../../src/mqtt/names.ts'
+import { type Cluster, provide, startCluster } from '../client/cluster.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
 let cluster: Cluster
@@ -26,6 +28,7 @@ for (const [title, firstLevels, filters, count, receiveMaximum] of [
     await host.subscribe(...filters)
     const node = new MqttClient(t, ports[1]!)
     await node.connect({ clientId: 'node' })
+    await provide(cluster, ...firstLevels.map(rocketTopicOf))
     const expected: string[] = []
     for (let n = 0; n < count; n++) {
       const first = firstLevels[n % firstLevels.length]

@@ -1,5 +1,6 @@
 // tier: default
 /** A session that moves to another gateway loses no message, and gets none twice. */
+
 import t, { type Test } from 'tap'
 import { GatewayStorages } from '../../src/gateway/index.ts'
 import { Source } from '../../src/mqtt/delivery/source.ts'
@@ -7,6 +8,7 @@ import type { SessionRecord } from '../../src/mqtt/sessions/sessionRecord.ts'
 import type { Clock } from '../../src/platform/index.ts'
 import { GATEWAY_SPACE } from '../../src/protocol/index.ts'
 import { backendOf, type Cluster, producerOf, startCluster } from '../client/cluster.ts'
+import { CLIENT_USER } from '../helpers/checklist.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
 const SESSIONS = `${GATEWAY_SPACE}sessions`
@@ -27,7 +29,7 @@ async function moved(
 ) {
   const record: SessionRecord = {
     owner: '',
-    user: '',
+    user: CLIENT_USER,
     expirySeconds: 1_000,
     leftMs: null,
     will: null,

@@ -1,4 +1,5 @@
 // tier: default
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { Gateways } from '../../src/broker/consume/delivery/gateways.ts'
@@ -7,11 +8,12 @@ import type { SessionRecord } from '../../src/mqtt/sessions/sessionRecord.ts'
 import { GATEWAY_SPACE } from '../../src/protocol/index.ts'
 import { movedPlatform } from '../broker/helpers.ts'
 import { backendOf, type Cluster, startCluster } from '../client/cluster.ts'
+import { CLIENT_USER } from '../helpers/checklist.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
 const record: SessionRecord = {
   owner: 'dead 1',
-  user: '',
+  user: CLIENT_USER,
   expirySeconds: 1_000,
   leftMs: null,
   will: null,

@@ -1,10 +1,12 @@
 // tier: default
 /** Subscribers get their messages, whether they or the topic were there first. */
+
 import t from 'tap'
 import { groupOfShare } from '../../src/mqtt/delivery/sharedSubscriptions.ts'
-import { createRealPlatform, type Network } from '../../src/platform/index.ts'
+import type { Network } from '../../src/platform/index.ts'
 import { SHARED_SUBSCRIPTIONS_NAMESPACE } from '../../src/protocol/index.ts'
 import { type Cluster, producerOf, startCluster } from '../client/cluster.ts'
+import { platform as real } from '../helpers/platform.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
 let cluster: Cluster
@@ -48,7 +50,6 @@ t.test('a shared subscription ends with its consumer group', async t => {
 })
 
 t.test('a gateway waits for a name server that is not there yet', async t => {
-  const real = createRealPlatform()
   let rejections = 2
   const network: Network = Object.create(real.network)
   network.connect = to => real.network.connect(rejections-- > 0 ? { ...to, port: 1 } : to)

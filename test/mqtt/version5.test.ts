@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import { createWebSocketStream, WebSocket } from 'ws'
 import type { MqttGateway } from '../../src/mqtt/index.ts'
 import { platform } from '../broker/helpers.ts'
-import { type Cluster, startCluster } from '../client/cluster.ts'
+import { type Cluster, provide, startCluster } from '../client/cluster.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
 let cluster: Cluster
@@ -13,6 +13,7 @@ let gateway: MqttGateway
 t.before(async () => {
   cluster = await startCluster(t, 1)
   await cluster.settled()
+  await provide(cluster, 'Ways', 'Greed')
   gateway = await startGateway(t, cluster.nameServer, {
     receiveMaximum: 3,
     packetBytesMax: 2_048,

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import type { Test } from 'tap'
+import type { AuditFiles } from '../../src/access/index.ts'
 import { NameServer, NamesrvConfig } from '../../src/namesrv/index.ts'
 import {
   createRealPlatform,
@@ -17,7 +18,9 @@ import {
   TopicConfigSerializeWrapper,
   TopicRouteData
 } from '../../src/protocol/index.ts'
+import { serverAccounts } from '../helpers/checklist.ts'
 import type { FakeClock } from '../helpers/fakeClock.ts'
+import { enforcing } from '../helpers/platform.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
 
 /** Shared by all name servers: each platform that listens spends 0.3 s on a key for TLS. */
@@ -39,6 +42,7 @@ export async function startNameServer(
     disk?: Disk
     logger?: Logger
     directory?: string
+    auditFiles?: AuditFiles | undefined
   } = {}
 ): Promise<Running> {
   const directory = options.directory ?? t.testdir()
@@ -47,6 +51,7 @@ export async function startNameServer(
       listenPort: '0',
       bindAddress: '127.0.0.1',
       kvConfigPath: `${directory}/kv/kvConfig.json`,
+      ...serverAccounts,
       ...options.settings
     })
   )
@@ -55,10 +60,15 @@ export async function startNameServer(
     rocketmqHome: '/opt/rmq',
     configFile: `${directory}/namesrv.conf`
   })
-  const platform = { ...machine }
+  const platform = { ...machine, ...enforcing }
   if (options.clock !== undefined) platform.clock = options.clock
   if (options.disk !== undefined) platform.disk = options.disk
-  const server = new NameServer(config, platform, options.logger ?? silentLogger)
+  const server = new NameServer(
+    config,
+    platform,
+    options.logger ?? silentLogger,
+    options.auditFiles
+  )
   await server.start()
   const { port } = server
   const peers: RawPeer[] = []

@@ -14,6 +14,7 @@ import { type Clock, silentLogger, TLS_DEFAULTS } from '../../src/platform/index
 import type { UnaryCalls } from '../../src/proxy/handlers.ts'
 import { ProxyServer, parseProxySettings } from '../../src/proxy/index.ts'
 import type * as wire from '../../src/proxy/wire/index.ts'
+import { followsChecklist, SERVERS } from '../helpers/checklist.ts'
 import { platform } from '../helpers/platform.ts'
 import { serviceDefinition } from './serviceDefinition.ts'
 
@@ -29,10 +30,13 @@ export async function startProxy(
   more: Record<string, unknown> = {},
   clock: Clock = platform.clock
 ): Promise<ProxyServer> {
+  const account = followsChecklist
+    ? { innerClientAuthenticationCredentials: JSON.stringify(SERVERS) }
+    : {}
   const proxy = new ProxyServer({
     nameServers,
     settings: parseProxySettings(
-      JSON.stringify({ grpcServerPort: 0, remotingListenPort: 0, ...more })
+      JSON.stringify({ grpcServerPort: 0, remotingListenPort: 0, ...account, ...more })
     ).settings,
     platform: { ...platform, clock },
     logger: silentLogger,
@@ -73,6 +77,7 @@ export class RpcClient {
     this.#client = new Constructor(address, credentials.createInsecure(), {
       'grpc.use_local_subchannel_pool': Number(isAlone)
     }) as never
+    if (followsChecklist) this.sign(SERVERS.accessKey, SERVERS.secretKey)
   }
 
   /** From now on as a client in this language, such as `PYTHON`. */

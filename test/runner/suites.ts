@@ -51,6 +51,13 @@ const tiers = (): Suite[] => [
       need => need !== OWN_PROCESS && need !== DISK
     ),
     results: 'folder'
+  },
+  {
+    name: 'checklist',
+    checks: "the gateways' tests with the settings of the security checklist",
+    after: 'src/gateway, src/mqtt, src/amqp, that checklist',
+    command: 'env TEST_CHECKLIST=1 scripts/test.sh test/gateway/ test/mqtt/ test/amqp/',
+    results: 'folder'
   }
 ]
 
