@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
-import { connect } from '../../../src/client/index.ts'
+import { connect, Producer } from '../../../src/client/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
 import { BrokerGroup, CLUSTER, TOPIC } from '../../launch/brokerGroup.ts'
 import { root } from '../../launch/programs.ts'
@@ -85,6 +85,22 @@ async function upgrade(
   for (const id of order.slice(0, downgraded)) await exchange(id, releaseFolder())
 }
 
+/**
+ * Creates a topic, sends to one of its queues, and deletes it again, which members of all versions
+ * must apply alike. Resolves to the message's offset.
+ */
+async function sendToRecreatedTopic(group: BrokerGroup, queueId: number): Promise<number> {
+  const topic = 'Recreated'
+  await group.admin.createTopic(CLUSTER, topic, { queues: 3 })
+  const producer = new Producer({ nameServers: group.nameServer, group: 'R' })
+  await producer.start()
+  const { queueOffset } = await producer
+    .send({ topic, body: 'x' }, { selectQueue: queues => queues[queueId]! })
+    .finally(() => producer.close())
+  await group.admin.deleteTopic(CLUSTER, topic)
+  return queueOffset
+}
+
 const skip = hasRelease() ? false : 'git fetch --unshallow brings the release'
 
 t.test(
@@ -93,6 +109,7 @@ t.test(
   async t => {
     const group = await BrokerGroup.start(t, [SEGMENT], undefined, releaseFolder())
     const sent: string[] = []
+    const offsets: number[] = []
     let isOver = false
     const first = await group.producer.send({ topic: TOPIC, body: 'first' })
     const senders = Array.from({ length: SENDERS }, async (_, sender) => {
@@ -105,7 +122,16 @@ t.test(
     await upgrade(t, group, group.ids.length, async () => {
       const before = sent.length
       await group.until('more sends', async () => sent.length > before)
+      offsets.push(await sendToRecreatedTopic(group, offsets.length % 2))
     })
+    for (const queueId of [0, 1]) {
+      const own = offsets.filter((_, at) => at % 2 === queueId)
+      t.strictSame(
+        own,
+        [...new Set(own)].sort((a, b) => a - b),
+        'no offset is used twice'
+      )
+    }
     isOver = true
     await Promise.all(senders)
 
