@@ -73,9 +73,11 @@ export class ConfigurationFile {
   static async open(disk: Disk, directory: string): Promise<ConfigurationFile> {
     const file = await SlotFile.open(disk, directory, SLOTS)
     if (file.payload !== null) return new ConfigurationFile(file, 'items')
+    // The damage stays until a save replaces it, because this start may fail before that.
+    if (file.damagedSlots > 0) return new ConfigurationFile(file, 'damage')
     await file.clear()
     await disk.syncDirectory(directory)
-    return new ConfigurationFile(file, file.damagedSlots === 0 ? 'nothing' : 'damage')
+    return new ConfigurationFile(file, 'nothing')
   }
 
   /** Adds a new entry and drops those from its index on. */

@@ -51,7 +51,7 @@ export class SlotFile {
     this.damagedSlots = damagedSlots
   }
 
-  /** Opens or creates the files. If no slot is valid, call `clear` before the first `save`. */
+  /** Opens or creates the files. If all slots are empty, call `clear` before the first `save`. */
   static async open(disk: Disk, directory: string, format: SlotFormat): Promise<SlotFile> {
     const files: DiskFile[] = []
     const slots: Buffer[] = []
