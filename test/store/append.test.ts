@@ -434,26 +434,23 @@ t.test('messages and marks of one entry are applied together, or not at all', as
   await store.stop()
 })
 
-t.test(
-  'a trailer that does not fit after the messages moves the entry, not its content',
-  async t => {
-    const { store, node } = await openFake(t.testdir())
-    node.lead()
-    const value = 'v'.repeat(3 * 1024 * 1024)
-    const waiter = new Waiter()
-    const big = message('T', 0, 'x'.repeat(3_000_000))
-    t.equal(
-      store.appendAtomic([big], [{ type: 'putValue', room: 'r', key: 'k', value }], waiter),
-      null
-    )
-    t.equal(store.append(message('T', 0, 'next'), new Waiter()), null)
-    node.commit()
-    t.equal(store.tables.values('r').get('k'), value)
-    t.equal(store.queues.maxOffset('T', 0), 2)
-    t.strictSame(bodies(await pull(store, { offset: 1 })), ['next'])
-    await store.stop()
-  }
-)
+t.test('a message and a trailer that together exceed a slab form one entry', async t => {
+  const { store, node } = await openFake(t.testdir())
+  node.lead()
+  const value = 'v'.repeat(3 * 1024 * 1024)
+  const waiter = new Waiter()
+  const big = message('T', 0, 'x'.repeat(3_000_000))
+  t.equal(
+    store.appendAtomic([big], [{ type: 'putValue', room: 'r', key: 'k', value }], waiter),
+    null
+  )
+  t.equal(store.append(message('T', 0, 'next'), new Waiter()), null)
+  node.commit()
+  t.equal(store.tables.values('r').get('k'), value)
+  t.equal(store.queues.maxOffset('T', 0), 2)
+  t.strictSame(bodies(await pull(store, { offset: 1 })), ['next'])
+  await store.stop()
+})
 
 t.test('half and rolled back messages are in the log and in no queue', async t => {
   const { store, node } = await openLeader(t.testdir())

@@ -103,7 +103,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
   /** Light message queues of its messages, in their order. */
   readonly lightQueues: LightQueue[] = []
   readonly #blocks: Blocks
-  #slab: Buffer
+  readonly #slab: Buffer
   readonly #start: number
   #end: number
   #waiters: AppendWaiter[] = []
@@ -123,6 +123,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
   #closed: Buffer | null = null
   /** The messages come from another log, with their store times. */
   #isCopied = false
+  #isOverdue = false
 
   readonly #storeClock: StoreClock
 
@@ -139,7 +140,6 @@ export class MessageBatch extends PendingEntry implements Proposal {
 
   /** Whether `bytes` more fit. If not, close this batch and open another. */
   hasCapacity(slab: Slab, bytes: number): boolean {
-    if (slab.bytes !== this.#slab) return false
     const trailer = this.#trailerBytes === 0 ? 0 : this.#trailerBytes + TRAILER_LENGTH_BYTES
     const size = this.#end - this.#start + trailer + bytes
     return size <= slab.batchBytesMax && this.#end + trailer + bytes <= this.#slab.length
@@ -187,23 +187,19 @@ export class MessageBatch extends PendingEntry implements Proposal {
     return this.#end - this.#start >= slab.batchBytesMax
   }
 
-  /** Writes the trailer. Nothing can be added afterwards. */
+  /** Writes the trailer, for which `hasCapacity` has left space. Nothing may follow. */
   close(slab: Slab): void {
     if (this.#closed !== null) return
     if (this.#trailer.length > 0) {
-      const bytes = this.#trailerBytes + TRAILER_LENGTH_BYTES
-      if (this.#slab !== slab.bytes || this.#end + bytes > this.#slab.length) this.#move(bytes)
       for (const command of this.#trailer) {
         this.#slab.set(command, this.#end)
         this.#end += command.length
       }
       putInt32(this.#slab, this.#end, this.#trailerBytes)
       this.#end += TRAILER_LENGTH_BYTES
-      if (this.#slab === slab.bytes) slab.free = this.#end
+      slab.free = this.#end
       this.flags |= FLAG_COMMANDS_TRAILER
       this.#trailer = []
-      this.#closed = this.#slab.subarray(this.#moved ? 0 : this.#start, this.#end)
-      return
     }
     this.#closed = this.#slab.subarray(this.#start, this.#end)
   }
@@ -299,7 +295,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
   }
 
   #visited<W extends AppendWaiter>(waiters: W[], visitor: PendingVisitor, late: boolean): W[] {
-    const bodyAt = (this.#moved ? 0 : this.#start) + ENTRY_HEADER_BYTES
+    const bodyAt = this.#start + ENTRY_HEADER_BYTES
     const kept: W[] = []
     for (const waiter of waiters) {
       const at = bodyAt + waiter.physicalOffset - this.#bodyPosition
@@ -313,20 +309,6 @@ export class MessageBatch extends PendingEntry implements Proposal {
     this.#notified = 0
     this.#batchesNotified = 0
     this.waiting = 0
-  }
-
-  #isOverdue = false
-  #moved = false
-
-  /** Copies the entry to its own buffer, because the trailer does not fit after the messages. */
-  #move(moreBytes: number): void {
-    const length = this.#end - this.#start
-    const moved = Buffer.allocUnsafeSlow(length + moreBytes)
-    this.#slab.copy(moved, 0, this.#start, this.#end)
-    this.#blocks.release(this.#slab)
-    this.#slab = moved
-    this.#end = length
-    this.#moved = true
   }
 
   #clearWaiters(): void {

@@ -13,10 +13,6 @@ export class PendingBatches {
   #taken: Batch[] = []
   #takenHead = 0
 
-  get isEmpty(): boolean {
-    return this.#closed.length === 0 && this.#takenHead === this.#taken.length
-  }
-
   get hasClosed(): boolean {
     return this.#closed.length > 0
   }

@@ -33,13 +33,6 @@ export class RecordRange {
     if (time < this.beginTime) this.beginTime = time
     if (time > this.endTime) this.endTime = time
   }
-
-  merge(other: RecordRange): void {
-    this.firstPosition = Math.min(this.firstPosition, other.firstPosition)
-    this.lastPosition = Math.max(this.lastPosition, other.lastPosition)
-    this.beginTime = Math.min(this.beginTime, other.beginTime)
-    this.endTime = Math.max(this.endTime, other.endTime)
-  }
 }
 
 /** A full chunk. Its records never change again. */

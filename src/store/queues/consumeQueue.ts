@@ -195,10 +195,6 @@ export class ConsumeQueue implements Arrival {
     this.#tailUnits = units
   }
 
-  get tailBytes(): number {
-    return this.#tail.length
-  }
-
   arrivedMatches(tagHashes: ReadonlySet<number>): boolean {
     return this.arrivedFrom < 0 || this.mayMatch(this.arrivedFrom, tagHashes)
   }

@@ -210,15 +210,6 @@ export class QueueFiles {
     this.#blocks.delete(blockKey(queue, first))
   }
 
-  /** Returns the size of each existing file, by its first unit. */
-  async sizes(queue: ConsumeQueue): Promise<Map<number, number>> {
-    const sizes = new Map<number, number>()
-    for (const info of await this.#disk.list(this.#queueDirectory(queue.topic, queue.queueId))) {
-      if (QUEUE_FILE_NAME.test(info.name)) sizes.set(Number(info.name) / UNIT_BYTES, info.bytes)
-    }
-    return sizes
-  }
-
   /** Deletes files that are entirely below the unit. */
   async trim(queue: ConsumeQueue, minUnit: number): Promise<void> {
     const directory = this.#queueDirectory(queue.topic, queue.queueId)

@@ -30,18 +30,6 @@ export class QueueTable {
     return this.#byName.get(topic)?.queues.get(queueId)
   }
 
-  /** Returns 0 for a queue that was never written. */
-  minOffset(topic: string, queueId: number): number {
-    return this.find(topic, queueId)?.minOffset ?? 0
-  }
-
-  /**
-   * Returns the end of the queue, one past its last message; 0 for a queue that was never written.
-   */
-  maxOffset(topic: string, queueId: number): number {
-    return this.find(topic, queueId)?.maxOffset ?? 0
-  }
-
   /** Returns the ids of the topic's queues, ascending. */
   queueIds(topic: string): number[] {
     const queues = this.#byName.get(topic)?.queues

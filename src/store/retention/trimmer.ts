@@ -75,11 +75,6 @@ export class Trimmer {
     await this.#running
   }
 
-  /** Resolves when the current trim is done. */
-  async idle(): Promise<void> {
-    await this.#running
-  }
-
   #isDue(): boolean {
     const { tables, node, machine } = this.#host
     const { position } = tables.trim
