@@ -5,7 +5,16 @@ import t from 'tap'
 import { createRealPlatform, type Platform } from '../../src/platform/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
-import { bodies, fingerprint, message, type Opened, openFake, pull, Waiter } from './helpers.ts'
+import {
+  bodies,
+  fingerprint,
+  MemoryState,
+  message,
+  type Opened,
+  openFake,
+  pull,
+  Waiter
+} from './helpers.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -401,4 +410,17 @@ t.test('segments go only when the state that knows of it is on the disk', async 
   t.equal(atTrim, store.tables.trim.position, 'the checkpoint comes first')
   t.ok(state.syncs > syncs, 'synced')
   await store.stop()
+})
+
+t.test('after a trim and a kill, the first message that is left is found by its key', async t => {
+  const directory = t.testdir()
+  const opened = await filled(join(directory, 'killed'))
+  await opened.store.cleanExpired()
+  await trimmed(opened)
+  const state = new MemoryState()
+  state.pairs = new Map(opened.state.pairs)
+  const { store } = await openFake(join(directory, 'next'), { log: opened.log, state })
+  const query = { topic: 'T', key: 'u5', maxMessages: 1, beginTimestamp: 0, endTimestamp: 1e15 }
+  t.equal((await store.lookups.query(query)).messages.length, 1)
+  await Promise.all([store.stop(), opened.store.stop()])
 })

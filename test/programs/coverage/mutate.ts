@@ -21,7 +21,7 @@ const MUTATED = /^src\/(?:raft\/log\/|store\/(?:append\/|checkpoint\/|retention\
 const COPY = `build-mutant-${process.pid}`
 const REASONS = readFileSync('docs/internals/coverage.md', 'utf8')
 /** A case has hung if it takes this long, plus a multiple of its usual time, ms. */
-const HUNG_MS = 8000
+const HUNG_MS = 30_000
 const HUNG_FACTOR = 3
 
 type Verdict = 'killed' | 'timeout' | 'survived' | 'not reached'

@@ -26,6 +26,10 @@ export class Script {
   #requestId = 0
   readonly #rejections = new Set<string>()
 
+  get cluster(): Cluster {
+    return this.#cluster
+  }
+
   run(text: string): string {
     this.#lines.length = 0
     for (const line of text.split('\n')) {

@@ -380,3 +380,17 @@ for (const power of [false, true]) {
     }
   )
 }
+
+t.test('a state file that differs from the offer is fetched again', async t => {
+  const from = await source(60, 55)
+  const disk = new MemoryDisk()
+  const first = await openCopy(disk.mount(), from.manifest)
+  await fetch(from, first)
+  await first.close()
+  disk.corrupt(`${first.directory}/${STATE_NAME}`, 10)
+  const copy = await openCopy(disk.mount(), from.manifest)
+  await t.rejects(copy.nextMissing(1000), CopyDamagedError)
+  t.match(await copy.nextMissing(1000), { file: STATE_NAME, offset: 0 })
+  t.ok(await fetch(from, copy))
+  await copy.close()
+})

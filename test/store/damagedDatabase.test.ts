@@ -1,0 +1,182 @@
+// tier: fast
+/** Damage in the files of the state database, and in the state file of a snapshot. */
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
+import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
+import type { KeyValueStore } from '../../src/store/database/keyValueStore.ts'
+import { checkLevel } from '../../src/store/database/levelCheck.ts'
+import { unsnappy } from '../../src/store/database/levelFormat.ts'
+import { openLevelStore } from '../../src/store/database/levelStore.ts'
+import { MemoryState, openFake, openLeader } from './helpers.ts'
+
+const platform = createRealPlatform()
+const open = (directory: string): Promise<KeyValueStore> =>
+  openLevelStore(directory, platform, silentLogger)
+const keyOf = (n: number): Buffer => Buffer.from(`key ${String(n).padStart(5, '0')}`)
+const keysOf = (count: number): Buffer[] => Array.from({ length: count }, (_, n) => keyOf(n))
+
+function fileIn(directory: string, name: RegExp): string {
+  return join(directory, readdirSync(directory).findLast(each => name.test(each))!)
+}
+
+function change(path: string, how: (bytes: Buffer) => Buffer): void {
+  writeFileSync(path, how(readFileSync(path)))
+}
+
+const flipped = (at: number) => (bytes: Buffer) => {
+  bytes[at < 0 ? bytes.length + at : at]! ^= 0x40
+  return bytes
+}
+
+t.test("after damage in LevelDB's log, the state is one that once existed", async t => {
+  const directory = t.testdir()
+  const intact = join(directory, 'intact')
+  const state = await open(intact)
+  // The log has blocks of 32 KiB. LevelDB would skip a damaged one, and apply those after it.
+  const keys = keysOf(10)
+  for (const key of keys) await state.write([{ key, value: Buffer.alloc(10_000) }], { sync: false })
+  await state.close()
+  const DAMAGE: [string, (bytes: Buffer) => Buffer, number][] = [
+    ['none', bytes => bytes, 10],
+    ['a flipped bit', flipped(25_000), 2],
+    ['a block of zeros', bytes => bytes.fill(0, 32_768, 65_536), 3],
+    ['a flipped bit in the last write', flipped(-10), 9],
+    ['a torn write', bytes => bytes.subarray(0, 45_000), 4]
+  ]
+  for (const [what, how, kept] of DAMAGE) {
+    const copy = join(directory, what)
+    cpSync(intact, copy, { recursive: true })
+    change(fileIn(copy, /\.log$/), how)
+    const reopened = await open(copy)
+    const found = (await reopened.getMany(keys)).map(value => value !== undefined)
+    await reopened.close()
+    t.strictSame(
+      found,
+      keys.map((_, at) => at < kept),
+      what
+    )
+  }
+})
+
+t.test('a damaged table or manifest is reported, and a compacted database is not', async t => {
+  const directory = t.testdir()
+  const intact = join(directory, 'intact')
+  const state = await open(intact)
+  for (const fill of [1, 2]) {
+    const changes = keysOf(500).map(key => ({ key, value: Buffer.alloc(2000, fill) }))
+    await state.write(changes, { sync: false })
+    await state.compact(keyOf(0), keyOf(500))
+  }
+  await state.close()
+  t.strictSame((await checkLevel(platform.disk, intact)).faults, [])
+  const DAMAGE: [RegExp, ((bytes: Buffer) => Buffer) | null, RegExp][] = [
+    [/\.ldb$/, null, /\.ldb is missing/],
+    [/\.ldb$/, bytes => bytes.subarray(1), /\.ldb has \d+ bytes, not/],
+    [/\.ldb$/, flipped(10), /\.ldb is damaged at byte 0$/],
+    [/\.ldb$/, flipped(-60), /\.ldb is damaged at byte [1-9]/],
+    [/\.ldb$/, flipped(-1), /\.ldb is damaged at byte [1-9]/],
+    [/\.ldb$/, bytes => bytes.fill(0xff, bytes.length - 48, bytes.length - 8), /\.ldb is damaged$/],
+    [/^MANIFEST/, flipped(10), /MANIFEST-\d+ is damaged at byte 0/],
+    [/^MANIFEST/, () => Buffer.alloc(0), /MANIFEST-\d+ is empty/],
+    [/^CURRENT/, flipped(0), /CURRENT does not name a manifest/]
+  ]
+  for (const [at, [name, how, message]] of DAMAGE.entries()) {
+    const copy = join(directory, String(at))
+    cpSync(intact, copy, { recursive: true })
+    if (how === null) rmSync(fileIn(copy, name))
+    else change(fileIn(copy, name), how)
+    await t.rejects(open(copy), { name: 'StateDamagedError', message })
+  }
+})
+
+t.test('a database that is open elsewhere is not reported as damaged', async t => {
+  const directory = join(t.testdir(), 'state')
+  const state = await open(directory)
+  await t.rejects(open(directory), { name: 'StateOpenError', message: /held by another process/ })
+  await state.close()
+})
+
+t.test("Snappy's long literals and far copies are decoded, and overruns rejected", async t => {
+  const literal = Buffer.from('0123456789'.repeat(7))
+  const start = [75, 60 << 2, 69, ...literal]
+  for (const copy of [
+    [(4 << 2) | 2, 70, 0],
+    [(4 << 2) | 3, 70, 0, 0, 0]
+  ])
+    t.equal(unsnappy(Buffer.from([...start, ...copy])).toString(), `${literal}01234`)
+  t.throws(() => unsnappy(Buffer.from(start)), /end early/)
+  t.throws(() => unsnappy(Buffer.from(start.slice(0, -1))), /a literal runs past/)
+  t.throws(() => unsnappy(Buffer.from([...start, (4 << 2) | 2, 71, 0])), /a copy runs past/)
+})
+
+async function stateWith(meta: object | null, keys = 0): Promise<MemoryState> {
+  const state = new MemoryState()
+  const changes = keysOf(keys).map(key => ({ key, value: Buffer.alloc(100, key) }))
+  if (meta !== null)
+    changes.push({ key: Buffer.from('M'), value: Buffer.from(JSON.stringify(meta)) })
+  await state.write(changes, { sync: false })
+  return state
+}
+
+t.test("a snapshot's state file is loaded as a whole, or leaves no valid state", async t => {
+  const statePath = join(t.testdir(), 'state')
+  const source = await stateWith({ version: 4, appliedIndex: 7 }, 12_000)
+  const { bytes } = await dumpState(platform.disk, source, statePath)
+  const intact = readFileSync(statePath)
+  t.equal(bytes, intact.length)
+  let target = new MemoryState()
+  const load = (index = 7): Promise<void> => {
+    target = new MemoryState()
+    const install = { snapshotId: 's', index, firstIndex: 1, firstPosition: 0, statePath }
+    return loadState(platform.disk, target, install, 'boot')
+  }
+  await load()
+  const values = async (state: MemoryState) => (await state.getMany(keysOf(12_000))).join()
+  t.ok((await values(target)) === (await values(source)))
+  await t.rejects(load(8), /is not the state of snapshot s/)
+  for (const [how, error] of [
+    [flipped(0), /is not a snapshot state file/],
+    [flipped(8), /record 0 is damaged/],
+    [flipped(-1), /has 12001 records, not/],
+    [(all: Buffer) => all.subarray(0, -1), /ends too early/]
+  ] as const) {
+    writeFileSync(statePath, how(Buffer.from(intact)))
+    await t.rejects(load(), error)
+    t.strictSame(await target.getMany([Buffer.from('M')]), [undefined])
+  }
+})
+
+t.test('no snapshot is made of a state that is unwritten or being rebuilt', async t => {
+  const path = join(t.testdir(), 'state')
+  await t.rejects(dumpState(platform.disk, await stateWith(null), path), /not been written yet/)
+  const rebuilding = await stateWith({ version: 1, appliedIndex: 7, queuesIndex: 3 })
+  await t.rejects(dumpState(platform.disk, rebuilding, path), /being rebuilt/)
+})
+
+t.test('the state of a newer version stops the start', async t => {
+  const state = await stateWith({ version: 99 })
+  await t.rejects(openFake(t.testdir(), { state }), /written by a newer version/)
+})
+
+t.test(
+  "each layout of the state has a snapshot version, which older members don't load",
+  async t => {
+    const path = join(t.testdir(), 'state')
+    const versions: number[] = []
+    for (const version of [1, 2, 3, 4]) {
+      await dumpState(platform.disk, await stateWith({ version, appliedIndex: 7 }), path)
+      versions.push(readFileSync(path).readUInt32BE(4))
+    }
+    t.strictSame(versions, [1, 3, 4, 5])
+  }
+)
+
+t.test('a state with an epoch has layout 4 before any queue has a gap', async t => {
+  const { store, state } = await openLeader(t.testdir())
+  await store.execute({ type: 'beginEpoch', firstOffset: 1_000_000, timeMs: 1 })
+  await store.stop()
+  const [meta] = await state.getMany([Buffer.from('M')])
+  t.equal(JSON.parse(String(meta)).version, 4)
+})
