@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../platform/index.ts'
-import type { Entry } from './entry.ts'
+import { type Entry, EntryKind } from './entry.ts'
 import type { AcknowledgedMark } from './metadata/acknowledgedMark.ts'
 import type { SegmentWriter } from './segmentWriter.ts'
 import { isShortage, RETRY_SHORTAGE_MS } from './shortage.ts'
@@ -56,6 +56,14 @@ export interface QueueEvents {
   beforeWrite(): Promise<void> | null
   /** Updates watermark and index units before entries are overwritten with zeros (R-L5). */
   beforeTruncate(operation: TruncateOperation): Promise<void>
+}
+
+/**
+ * R-D12: whether the write has a term's first entry, which commits the older ones before it. If a
+ * majority lost only that entry, a log without those could win an election.
+ */
+function beginsTerm({ entries }: WriteOperation): boolean {
+  return entries.some(({ kind }) => kind === EntryKind.noop)
 }
 
 /**
@@ -155,10 +163,20 @@ export class StorageQueue {
     if (claim !== null) {
       const { acknowledged } = this.#o
       await this.#retryOnShortage(async () => acknowledged.raise(claim.lastIndex))
+      if (this.#o.flushMode === 'async' && this.#current.some(beginsTerm))
+        await this.#syncWrite().catch(error => this.#fail('sync', error as Error))
       if (!this.#isStopped) this.#onWriteCompleted(claim)
     }
     this.#running = null
     this.#current = []
+  }
+
+  /** Syncs the current write before it counts. The periodic sync reports it afterwards. */
+  async #syncWrite(): Promise<void> {
+    while (this.#syncDone !== null) await this.#syncDone
+    // No other sync may begin meanwhile (R-D4).
+    this.#unsynced = null
+    if (!this.#isStopped) await this.#o.writer.sync()
   }
 
   /** Returns null if a later truncation removed every entry of this write. */

@@ -68,6 +68,12 @@ export class Reported {
   readonly damaged: Fault[] = []
 }
 
+interface EntryOptions {
+  readonly term?: number
+  readonly fill?: number
+  readonly kind?: EntryKind
+}
+
 /** One process with its log; time moves while something is waited for. */
 export class Process {
   readonly log: RaftLog
@@ -107,13 +113,13 @@ export class Process {
   }
 
   /** An entry that continues the log, not appended. */
-  make(bodyBytes: number, { term = 0, fill = 0 } = {}): Entry {
+  make(bodyBytes: number, { term = 0, fill = 0, kind }: EntryOptions = {}): Entry {
     const segmentBytes = this.#segmentBytes
     const { log } = this
-    return makeEntry(log, bodyBytes, term || Math.max(1, log.lastTerm), fill, segmentBytes)
+    return makeEntry(log, bodyBytes, term || Math.max(1, log.lastTerm), fill, segmentBytes, kind)
   }
 
-  append(bodyBytes: number, options: { term?: number; fill?: number } = {}): Entry {
+  append(bodyBytes: number, options: EntryOptions = {}): Entry {
     const entry = this.make(bodyBytes, options)
     this.#writeSeq += 1
     this.log.append([entry], this.#writeSeq)
@@ -169,14 +175,15 @@ export function makeEntry(
   bodyBytes: number,
   term: number,
   fill = 0,
-  segmentBytes = SEGMENT_BYTES
+  segmentBytes = SEGMENT_BYTES,
+  kind: EntryKind = EntryKind.messages
 ): Entry {
   const bytes = Buffer.alloc(ENTRY_HEADER_BYTES + bodyBytes, fill || (log.lastIndex % 250) + 1)
   return sealEntry(bytes, {
     index: log.lastIndex + 1,
     term,
     position: positionAfter(log.endPosition, bytes.length, segmentBytes),
-    kind: EntryKind.messages,
+    kind,
     flags: 0,
     count: 1,
     timeMs: 1000 + log.lastIndex,

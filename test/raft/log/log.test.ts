@@ -5,6 +5,7 @@ import {
   DamagedEntryError,
   decodeEntry,
   type Entry,
+  EntryKind,
   entryBytesMax,
   type FlushMode,
   isEntryValid,
@@ -126,6 +127,31 @@ t.test('async mode acknowledges from the page cache and syncs by the clock', asy
   await a.until('synced', () => a.told.synced === 1)
   t.ok(a.clock.monotonicMs() >= 50)
   await a.until('watermark', () => a.log.hardState.watermark === 1)
+  await a.stop()
+})
+
+t.test('async mode syncs the first entry of a term before it counts (R-D12)', async t => {
+  const disk = new MemoryDisk()
+  const a = await Process.start(disk, { flushMode: 'async', flushIntervalMs: 60_000 })
+  a.append(100)
+  a.append(0, { term: 2, kind: EntryKind.noop })
+  await a.written()
+  a.append(100, { term: 2 })
+  await a.written()
+  disk.powerLoss('drop')
+  const b = await Process.start(disk, { bootId: 'boot-2' })
+  t.equal(b.log.lastIndex, 2, 'only the entry after it is lost')
+  await b.stop()
+})
+
+t.test('the first entry of a term does not count if its sync fails', async t => {
+  const disk = new MemoryDisk()
+  const a = await Process.start(disk, { flushMode: 'async', flushIntervalMs: 60_000 })
+  await a.rest()
+  disk.failNext('sync', 'EIO', { path: '/data/0' })
+  a.append(0, { kind: EntryKind.noop })
+  await a.until('failed', () => a.told.failures.length > 0)
+  t.strictSame([a.told.failures, a.log.writtenIndex], [['sync'], 0])
   await a.stop()
 })
 
