@@ -1,6 +1,6 @@
 import { becomeFollower } from './roles.ts'
 import type { RaftState, VoterReport } from './state.ts'
-import type { Configuration, Member, NodeId, Uid, VoteReplyMessage } from './types.ts'
+import type { Configuration, Member, MemberRole, NodeId, Uid, VoteReplyMessage } from './types.ts'
 
 /**
  * Elections after a power loss on a majority (R-D6w). Once every voter has responded, none has an
@@ -12,7 +12,7 @@ import type { Configuration, Member, NodeId, Uid, VoteReplyMessage } from './typ
  * Number of election timeouts during which all voters respond and none has an active leader.
  * Applies to a node that is recovering but not damaged.
  */
-const LEADERLESS_TIMEOUTS = 5
+export const LEADERLESS_TIMEOUTS = 5
 /** More terms than a lost voter can have been ahead. */
 const FORCED_TERMS = 1_000_000
 
@@ -106,12 +106,19 @@ function reportWaitForLearner(s: RaftState): void {
     const { intactIndex, intactTerm } = s.voterReports.get(uid) as VoterReport
     return isAtLeastAsUpToDate({ index: intactIndex, term: intactTerm }, greatest)
   })
-  if (holders.some(({ id, uid }) => s.isVoterWith(id, uid))) return
+  // A holder may have its demotion, although this node has lost that entry.
+  const mayCampaign = ({ id, uid }: Member): boolean =>
+    s.isVoterWith(id, uid) && !s.lostConfigurations.some(lost => roleOf(uid, lost) === 'learner')
+  if (holders.some(mayCampaign)) return
   const ids = holders.map(({ id }) => id).join(',')
   s.report(
     'error',
     `LMQ1059: no leader yet: only ${ids} has the greatest log (last ${greatest.index} of term ${greatest.term}), which may hold acknowledged messages, and is not a voter. If this lasts, stop it, keep its directory, and run mqadmin raftForceRecover -i ${ids} on the recovering members`
   )
+}
+
+function roleOf(uid: Uid, { members }: Configuration): MemberRole | undefined {
+  return members.find(member => member.uid === uid)?.role
 }
 
 /** Whether all voters responded recently and none has an active leader. */
@@ -139,7 +146,7 @@ export function intactTermAt({ log }: RaftState, index: number): number {
  * campaigns.
  */
 function holdsOwnDemotion(s: RaftState, uid: Uid, report: VoterReport): boolean {
-  const roleIn = ({ members }: Configuration) => members.find(member => member.uid === uid)?.role
+  const roleIn = (configuration: Configuration) => roleOf(uid, configuration)
   if (s.lostConfigurations.some(lost => roleIn(lost) === 'voter')) return false
   const known = s.log.configurations
   const demotion = known[known.findLastIndex(at => roleIn(at.configuration) === 'voter') + 1]
