@@ -68,11 +68,12 @@ export class Raft implements RaftCore {
   readonly #s: RaftState
   readonly #self: RaftCoreOptions['peers'][number]
 
-  constructor(options: RaftCoreOptions) {
+  /** `state` is for the exhaustive check, which compares states. */
+  constructor(options: RaftCoreOptions, state: RaftState = new RaftState(options)) {
     const self = options.peers.find(peer => peer.id === options.selfId)
     if (self === undefined) panic(`${options.selfId} is not among its own peers`)
     this.#self = self
-    this.#s = new RaftState(options)
+    this.#s = state
   }
 
   step(event: Event): readonly Effect[] {

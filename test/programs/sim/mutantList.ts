@@ -2,7 +2,7 @@
  * Deliberately planted bugs (docs/internals/durability.md). Each changes one or two locations in a
  * copy of the compiled program, and must be detected. `with` lists faults that every run includes,
  * where the usual mix would rarely produce them; for the fork simulation, it lists the kinds of
- * forks.
+ * forks, and for the exhaustive check its scenarios.
  */
 export interface Edit {
   /** Below build/src. */
@@ -16,7 +16,7 @@ export interface Mutant {
   readonly id: string
   readonly bug: string
   readonly edits: readonly Edit[]
-  readonly by: 'core' | 'cluster' | 'forks' | 'golden' | 'test'
+  readonly by: 'core' | 'cluster' | 'forks' | 'golden' | 'test' | 'exhaustive'
   /** File of `test` below build/test. */
   readonly test?: string
   readonly with?: readonly string[]
@@ -46,6 +46,12 @@ function one(
 /** Returns a bug for the order checker. */
 function keyOrder(id: string, bug: string, file: string, from: string, to: string): Mutant {
   return one(id, bug, 'test', file, from, to, { test: 'programs/sim/keyOrder.test.js' })
+}
+
+/** Returns a bug of the core for a scenario of the exhaustive check. */
+function exhaustive(id: string, bug: string, scenario: string, edit: Edit): Mutant {
+  const edits = [{ ...edit, file: `${CORE}/${edit.file}` }]
+  return { id, bug, by: 'exhaustive', edits, with: [scenario] }
 }
 
 const NO_TERM_BEFORE: Edit = {
@@ -583,6 +589,41 @@ export const MUTANTS: readonly Mutant[] = [
     'losesEntries : s.configuration === null),',
     'losesEntries : false),'
   ),
+  exhaustive('R-D6wa', 'a recovering member polls only one voter', 'majority', {
+    file: 'powerLossRecovery.js',
+    from: 'return [...others.values()]',
+    to: 'return [...others.values()].slice(0, 1)'
+  }),
+  exhaustive(
+    'R-D6wb',
+    'a recovering member votes for any log once all have responded',
+    'majority',
+    {
+      file: 'votes.js',
+      from: 'isAtLeastAsUpToDate(candidate, greatest) &&',
+      to: ''
+    }
+  ),
+  exhaustive('R-D6wc', 'a leader elected by a recovering member records no fork', 'majority', {
+    file: 'roles.js',
+    from: '!s.intact || s.role.isRecovery',
+    to: '!s.intact'
+  }),
+  exhaustive('R-D6wd', 'the voters of a lost configuration are not polled', 'promotion', {
+    file: 'powerLossRecovery.js',
+    from: ', ...s.lostConfigurations.map(({ members }) => members)]',
+    to: ']'
+  }),
+  exhaustive('R-D6xa', 'the voters wait for the log of a slave', 'slave', {
+    file: 'powerLossRecovery.js',
+    from: 'if (holdsOwnDemotion(s, uid, report))',
+    to: 'if (false)'
+  }),
+  exhaustive('R-D6xb', 'voters that lost a demotion wait without logging it', 'demotion', {
+    file: 'powerLossRecovery.js',
+    from: "roleOf(uid, lost) === 'learner'",
+    to: 'false'
+  }),
   one(
     'R-L2',
     'what the leader has is written over a damaged entry of which nothing is known',

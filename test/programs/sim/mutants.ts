@@ -12,10 +12,11 @@
  * Ends with a Markdown table: bug, found by, seeds needed, what was broken.
  */
 import { spawn } from 'node:child_process'
-import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { HARMLESS, MUTANTS, type Mutant } from './mutantList.ts'
+import { plant } from './plant.ts'
 import { campaignVerdict, testVerdict, type Verdict } from './verdict.ts'
 
 const COPY = `build-mutant-${process.pid}`
@@ -32,24 +33,6 @@ const { values } = parseArgs({
     workers: { type: 'string', default: '2' }
   }
 })
-
-/** Returns why the bug cannot be planted, or null. */
-function plant({ edits }: Mutant): string | null {
-  rmSync(COPY, { recursive: true, force: true })
-  for (const folder of ['src', 'test'])
-    cpSync(`build/${folder}`, `${COPY}/${folder}`, { recursive: true })
-  for (const { file, from, to } of edits) {
-    const path = `${COPY}/src/${file}`
-    const text = readFileSync(path, 'utf8')
-    const matches = text.split(from).length - 1
-    if (matches !== 1) return `${file} has ${matches} times: ${from}`
-    writeFileSync(
-      path,
-      text.replace(from, () => to)
-    )
-  }
-  return null
-}
 
 /** Resolves to the output. */
 function play(command: readonly string[]): Promise<string> {
@@ -73,6 +56,8 @@ function testOf({ by, test }: Mutant): string | undefined {
 async function hunt(build: string, mutant: Mutant, seeds: string): Promise<Verdict> {
   const test = testOf(mutant)
   if (test !== undefined) return testVerdict(await play([`${build}/test/${test}`]))
+  if (mutant.by === 'exhaustive')
+    return testVerdict(await play([`${build}/test/programs/exhaustive/main.js`, ...mutant.with!]))
   if (mutant.by === 'forks') {
     const main = `${build}/test/programs/sim/forks/main.js`
     return campaignVerdict(await play([main, seeds, mutant.with!.join(), '--first']))
@@ -94,7 +79,7 @@ async function hunt(build: string, mutant: Mutant, seeds: string): Promise<Verdi
 const passing = new Set<string>()
 
 async function evaluate(mutant: Mutant, seeds: string): Promise<Verdict> {
-  const stale = plant(mutant)
+  const stale = plant(mutant, COPY)
   if (stale !== null) return { kind: 'broken', report: stale, seed: null }
   const verdict = await hunt(COPY, mutant, seeds)
   const test = testOf(mutant)

@@ -223,6 +223,10 @@ export class Cluster implements World {
     return any
   }
 
+  crcOf(): number {
+    return this.invariants.nextCrc()
+  }
+
   transmit(from: NodeId, to: NodeId, message: Message, entries: readonly TestEntry[]): void {
     const packet: Packet = { from, to, message, entries }
     const isReply = replyTypes.has(message.type)

@@ -1,6 +1,7 @@
 import {
   type Configuration,
   type Effect,
+  EntryKind,
   EntryLocations,
   type EntrySummary,
   type Event,
@@ -19,8 +20,10 @@ import {
   TermMap,
   type Truncation
 } from '../../../src/raft/core/index.ts'
+import { RaftState } from '../../../src/raft/core/state.ts'
 import type { Invariants, TestEntry } from './invariants.ts'
 
+export type AppendOwn = Extract<Effect, { kind: 'appendOwn' }>
 type SaveHardState = Extract<Effect, { kind: 'saveHardState' }>
 
 type Write =
@@ -63,9 +66,11 @@ export const defaultSettings: NodeSettings = {
 
 /** Services that the environment provides to a node. */
 export interface World {
-  readonly invariants: Invariants
+  readonly invariants: Pick<Invariants, 'fail' | 'leads' | 'voted' | 'stored' | 'commits'>
   /** Everything that was ever offered, by its id. */
   readonly snapshots: Map<string, TestSnapshot>
+  /** Returns the header CRC of a leader's new entry, which identifies it. */
+  crcOf(entry: AppendOwn, prevCrc: number): number
   transmit(from: NodeId, to: NodeId, message: Message, entries: readonly TestEntry[]): void
   /** Effects that are neither storage nor messages. */
   note(node: TestNode, effect: Effect): void
@@ -84,6 +89,8 @@ export class TestNode {
   settings: NodeSettings
   peers: readonly NodeId[]
   core: Raft | null = null
+  /** State of the last core that was started. */
+  state: RaftState | null = null
   /** The core's; this disk completes its own entries in it, as the log does. */
   #index: LogIndex | null = null
   /** Why it ended by itself. */
@@ -229,7 +236,8 @@ export class TestNode {
       limits: this.settings.limits
     }
     this.ended = ''
-    this.core = new Raft(options)
+    this.state = new RaftState(options)
+    this.core = new Raft(options, this.state)
     this.committed = this.core.commitIndex
     this.applied = this.stateLost ? 0 : Math.min(this.savedCommit, this.committed)
     this.step({ kind: 'start' })
@@ -252,15 +260,16 @@ export class TestNode {
         this.saves.push(effect)
         return
       case 'appendOwn': {
+        const prevCrc = this.log[effect.index - 2]?.headerCrc ?? 0
         const entry: TestEntry = {
           index: effect.index,
           term: effect.term,
           positionBytes: effect.positionBytes,
           sizeBytes: effect.sizeBytes,
-          headerCrc: this.world.invariants.nextCrc(),
+          headerCrc: this.world.crcOf(effect, prevCrc),
           kind: effect.entryKind,
           configuration: effect.configuration,
-          prevCrc: this.log[effect.index - 2]?.headerCrc ?? 0
+          prevCrc
         }
         const { index, term, positionBytes, sizeBytes, headerCrc } = entry
         this.#index?.complete(index, term, positionBytes, sizeBytes, headerCrc)
@@ -520,8 +529,9 @@ export class TestNode {
     this.#take(write)
     apply(this.written, write)
     if (write.kind === 'rewrite') this.bad.delete(write.entry.index)
-    // A truncation is always synced before anything is written after it (R-L5).
-    if (this.settings.flush === 'sync' || write.kind !== 'append') this.synced = [...this.written]
+    // A truncation (R-L5) and the first entry of a term (R-D12) are always synced.
+    const isSynced = write.kind !== 'append' || write.entries.some(e => e.kind === EntryKind.noop)
+    if (this.settings.flush === 'sync' || isSynced) this.synced = [...this.written]
     if (write.kind === 'rewrite') this.step({ kind: 'repaired', index: write.entry.index })
     else this.step({ kind: 'storageDone', writeSeq: write.seq })
     return true
