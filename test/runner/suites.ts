@@ -82,6 +82,20 @@ const SIMULATIONS: Suite[] = [
     command: program('sim/forks/main')
   },
   {
+    name: 'exhaustive',
+    checks: 'all executions of recovery after a power loss within small bounds; --quick as in CI',
+    after: 'src/raft/core',
+    command: program('exhaustive/main'),
+    results: 'output'
+  },
+  {
+    name: 'search',
+    checks: 'fresh seeds of all simulations, the model and the differential test: --minutes 10',
+    after: 'src/raft, src/store, src/broker; runs each night',
+    command: `env TZ=UTC ${program('search/main')}`,
+    results: 'output'
+  },
+  {
     name: 'mutants',
     checks: 'planted bugs, each of which must be found',
     after: 'the simulation',

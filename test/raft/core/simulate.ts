@@ -75,6 +75,8 @@ export interface Schedule {
 export const USUAL_STEPS = 2500
 /** From this seed on, voters also become slaves. Lower seeds keep their meaning. */
 export const FIRST_DEMOTING_SEED = 1_000_000
+/** From this seed on, only odd seeds do that, so that a search of fresh seeds has both kinds. */
+const FIRST_MIXED_SEED = 10_000_000
 /** Virtual time in which the healed group must not change its leader, in ticks of 50 ms. */
 const CALM_TICKS = 400
 const CALM_SHARE = 0.08
@@ -166,7 +168,8 @@ export class Simulation {
   }
 
   get #demotes(): boolean {
-    return this.#schedule.seed >= FIRST_DEMOTING_SEED
+    const { seed } = this.#schedule
+    return seed >= FIRST_MIXED_SEED ? seed % 2 === 1 : seed >= FIRST_DEMOTING_SEED
   }
 
   /** Swarm: each schedule draws which faults it has, and how many. */

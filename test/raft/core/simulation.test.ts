@@ -11,19 +11,6 @@ const runs = Number(process.env['RAFT_CORE_RUNS'] ?? sized(30, 100))
 const steps = Number(process.env['RAFT_CORE_STEPS'] ?? USUAL_STEPS)
 const replay = process.env['RAFT_CORE_SEED']
 
-/**
- * Seeds that once failed. In the first two, a slave had the greatest log after a power loss (R-D6x).
- * In the third, the schedule wiped one of the two voters of a configuration that was still in flight.
- * In the fourth, a leader with a wrong MTU won every election against a slower majority (R-T3).
- * In the next three, a transfer to a target that had been slow blocked all sends for too long.
- * In 54639, the only member that could win an election delayed its campaign for 24 s.
- * In 78770, a follower whose disk hung kept a leader with a wrong MTU in its term (R-T4).
- */
-const REGRESSION_SEEDS = [
-  1_101_917, 1_126_666, 1_267_679, 167, 33_706, 36_060, 54_949, 54_639, 78_770, 93_626, 101_454,
-  114_358
-]
-
 /** Seconds of CPU time, which take much longer on a busy machine. */
 t.setTimeout(600_000)
 
@@ -33,7 +20,7 @@ t.test('no schedule of faults breaks an invariant, and health brings progress ba
     Array.from({ length }, (_, at) => first + at)
   const seeds =
     replay === undefined
-      ? [...from(1, runs), ...from(FIRST_DEMOTING_SEED, Math.ceil(runs / 10)), ...REGRESSION_SEEDS]
+      ? [...from(1, runs), ...from(FIRST_DEMOTING_SEED, Math.ceil(runs / 10))]
       : [Number(replay)]
   for (const seed of seeds) {
     const simulation = new Simulation({ seed, steps, traced: replay !== undefined }, coverage)

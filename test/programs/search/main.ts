@@ -1,0 +1,120 @@
+/**
+ * Searches fresh seeds of all simulations, the model and the differential test for a given time, or
+ * makes a failing seed a test. See docs/internals/testing.md, "Search fresh seeds".
+ */
+import { spawnSync } from 'node:child_process'
+import { randomInt } from 'node:crypto'
+import { appendFileSync } from 'node:fs'
+import process from 'node:process'
+import { Command, InvalidArgumentError } from 'commander'
+import { addRegression, LIST, readRegressions } from './regressions.ts'
+import { type Searched, search } from './search.ts'
+import { TARGETS, type Target, targetOf } from './targets.ts'
+
+/** From here on, seeds use every feature of their simulation. The end leaves room in 31 bits. */
+const FRESH_SEEDS = [10_000_000, 2_000_000_000] as const
+const VIOLATION_MAX = 600
+const TITLE_MAX = 100
+
+interface Options {
+  minutes: number
+  only?: string
+  workers: number
+  firstSeed?: number
+  out: string
+  keep?: string
+  title?: string
+}
+
+const command = new Command('search')
+  .option('--minutes <number>', 'for all targets together', positive, 10)
+  .option('--only <targets>', `some of ${TARGETS.map(({ name }) => name).join(',')}`)
+  .option('--workers <number>', 'processes that run seeds', value => Math.ceil(positive(value)), 1)
+  .option('--first-seed <number>', 'instead of a random one', value => Math.ceil(positive(value)))
+  .option('--out <file>', 'to which the results are appended', 'seed-search.jsonl')
+  .option('--keep <target:seed>', 'search nothing, but add this seed to the regression test')
+  .option('--title <text>', 'with --keep: the expected behaviour')
+  .parse()
+const options = command.opts<Options>()
+
+function positive(text: string): number {
+  if (!(Number(text) > 0)) throw new InvalidArgumentError('Use a positive number.')
+  return Number(text)
+}
+
+function git(...argv: string[]): string | null {
+  const { status, stdout } = spawnSync('git', argv, { encoding: 'utf8' })
+  return status === 0 ? stdout.trim() : null
+}
+
+async function keep(text: string): Promise<boolean> {
+  const [, name, digits] = /^(.+):(\d+)$/.exec(text) ?? command.error('Use --keep TARGET:SEED.')
+  const [target, seed] = [targetOf(name!), Number(digits)]
+  if (readRegressions().some(known => known.target === name && known.seed === seed))
+    command.error(`${LIST} already has ${text}.`)
+  const { violation } = await target.run(seed)
+  if (violation === null && options.title === undefined)
+    command.error(`${text} passes on this commit. To add it anyway, give it a --title.`)
+  const title = options.title ?? `no longer: ${violation!.split('\n')[0]!.slice(0, TITLE_MAX)}`
+  addRegression({ target: target.name, seed, title })
+  console.log(`Added ${text} to ${LIST}. It ${violation === null ? 'passes' : 'fails'} now:`)
+  console.log(
+    `  TAP_GREP='${name} ${seed}' scripts/test-one.sh ${LIST.replace(/jsonl$/, 'test.ts')}`
+  )
+  return true
+}
+
+async function searchAll(targets: readonly Target[]): Promise<boolean> {
+  const build = {
+    commit: git('rev-parse', 'HEAD'),
+    isModified: git('status', '--porcelain') !== '',
+    node: process.version
+  }
+  // Each line is written at once, so a search that is killed keeps its failures.
+  const record = (fields: object): void =>
+    appendFileSync(options.out, `${JSON.stringify({ time: new Date(), ...build, ...fields })}\n`)
+  const stop = new AbortController()
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stop.abort())
+  const endMs = performance.now() + options.minutes * 60_000
+  let hasPassed = true
+  let count = 0
+  for (const target of targets) {
+    if (stop.signal.aborted) break
+    const { name } = target
+    // The time that a target leaves unused goes to the later ones.
+    const shares = targets.slice(count++).reduce((sum, { share }) => sum + share, 0)
+    const startMs = performance.now()
+    const firstSeed = options.firstSeed ?? randomInt(...FRESH_SEEDS)
+    let error: string | undefined
+    const result = await search(target, {
+      firstSeed,
+      durationMs: Math.max(1000, ((endMs - startMs) * target.share) / shares),
+      workers: options.workers,
+      signal: stop.signal,
+      onFailure(seed, text) {
+        const violation = text.slice(0, VIOLATION_MAX)
+        record({ target: name, seed, violation, replay: target.command(seed) })
+        console.log(`# ${name} seed ${seed} FAILED: ${violation.split('\n')[0]}`)
+        console.log(`#   replay: ${target.command(seed)}`)
+        console.log(`#   make it a test: scripts/suite.sh search --keep ${name}:${seed}`)
+      }
+    }).catch((thrown: Error): Searched => {
+      error = thrown.message
+      return { seeds: 0, lastSeed: null, failed: [] }
+    })
+    const seconds = Math.round((performance.now() - startMs) / 1000)
+    record({ target: name, firstSeed, ...result, seconds, error })
+    const { seeds, failed, skipped } = result
+    const isOk = failed.length === 0 && error === undefined
+    const text =
+      error ?? `${seeds} seeds from ${firstSeed} in ${seconds} s, ${failed.length} failed`
+    const outcome = skipped === undefined ? `: ${text}` : ` # SKIP ${skipped}`
+    console.log(`${isOk ? 'ok' : 'not ok'} ${count} - ${name}${outcome}`)
+    hasPassed &&= isOk
+  }
+  console.log(`1..${count}\n# The results are in ${options.out}.`)
+  return hasPassed
+}
+
+const chosen = options.only?.split(',').map(targetOf) ?? TARGETS
+process.exit((await (options.keep === undefined ? searchAll(chosen) : keep(options.keep))) ? 0 : 1)

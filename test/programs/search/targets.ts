@@ -1,0 +1,106 @@
+/** The programs that a seed decides. Each is loaded when it first runs. */
+import { runDifferential } from './differential.ts'
+
+/** What a regression seed leaves out of a cluster's run, as `npm run sim -- --minimize` prints it. */
+export interface Cut {
+  readonly untilMs?: number
+  readonly senders?: readonly string[]
+}
+
+export interface Outcome {
+  /** null if all checks passed. */
+  readonly violation: string | null
+  /** Names of the faults and cases that occurred, if the target counts them. */
+  readonly reached?: readonly string[]
+}
+
+export interface Target {
+  readonly name: string
+  /** Its part of the time of a search, relative to the others. */
+  readonly share: number
+  /** The RocketMQ release to compare with. Such a target needs Java, and is not deterministic. */
+  readonly release?: string
+  /** Returns the command that runs a seed with its log. */
+  readonly command: (seed: number) => string
+  readonly run: (seed: number, cut?: Cut) => Promise<Outcome>
+}
+
+function cluster(name: string, share: number, faults: readonly 'bucket'[]): Target {
+  return {
+    name,
+    share,
+    command: seed => `npm run sim -- --seed ${seed}${faults.map(f => ` --with ${f}`).join('')}`,
+    async run(seed, { untilMs = null, senders } = {}) {
+      const { runSeed } = await import('../sim/run.ts')
+      const cut = { untilMs, faults: null, senders: senders ? new Set(senders) : null }
+      const result = await runSeed(seed, undefined, cut, { faults, flush: null })
+      const reached = Object.keys(result.faults).filter(fault => result.faults[fault]! > 0)
+      return { violation: result.violations[0] ?? null, reached }
+    }
+  }
+}
+
+function differential(release: string): Target {
+  return {
+    name: `differential-${release}`,
+    share: 1,
+    release,
+    command: seed => `npm run test:differential -- --release ${release} --seeds ${seed}`,
+    async run(seed) {
+      let violation: string | null = null
+      const skipped = await runDifferential(release, ['--seeds', `${seed}`], (_, found) => {
+        violation = found
+      })
+      if (skipped !== null) throw new Error(`RocketMQ ${release} cannot run: ${skipped}`)
+      return { violation }
+    }
+  }
+}
+
+export const TARGETS: readonly Target[] = [
+  {
+    name: 'core',
+    share: 4,
+    command: seed => `npm run sim -- --depth core --seed ${seed}`,
+    async run(seed) {
+      const { playCore, usualCore } = await import('../sim/coreRun.ts')
+      const { Coverage } = await import('../../raft/core/simulate.ts')
+      return { violation: playCore(seed, new Coverage(), usualCore) }
+    }
+  },
+  cluster('cluster', 4, []),
+  cluster('bucket', 1, ['bucket']),
+  {
+    name: 'forks',
+    share: 1,
+    command: seed => `scripts/suite.sh sim-forks ${seed}`,
+    run: async seed => (await import('../sim/forks/run.ts')).playForks(seed)
+  },
+  {
+    name: 'keys',
+    share: 1,
+    command: seed => `scripts/suite.sh sim-keys ${seed}`,
+    async run(seed) {
+      const { playSeeds } = await import('../sim/keyOrder/run.ts')
+      return { violation: (await playSeeds(seed, seed)).failure }
+    }
+  },
+  {
+    name: 'model',
+    share: 2,
+    command: seed => `npm run test:model -- --seed ${seed}`,
+    async run(seed) {
+      const { run, scenarioOf } = await import('../model/run.ts')
+      return run(scenarioOf(seed))
+    }
+  },
+  differential('5.5.0'),
+  differential('4.9.7')
+]
+
+/** Throws if there is no such target. */
+export function targetOf(name: string): Target {
+  const target = TARGETS.find(each => each.name === name)
+  if (target !== undefined) return target
+  throw new Error(`There is no target ${name}, only ${TARGETS.map(t => t.name).join(', ')}.`)
+}
