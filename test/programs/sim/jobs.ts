@@ -11,7 +11,7 @@ export const JOB_SEEDS_FROM = 10_000_000
 
 const JOBS = 'SimJobs'
 const TICKS = 'SimTicks'
-const VALUES = 'SimValues'
+export const VALUES = 'SimValues'
 const PRIORITIES = 3
 const VALUE_KEYS = 5
 const RETRY_MS = 50

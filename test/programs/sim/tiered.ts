@@ -11,6 +11,7 @@ import { attemptAt, partName, sumsName } from '../../../src/tiered/layout.ts'
 import { type Archived, archived } from './archive.ts'
 import type { SimBucket } from './bucket.ts'
 import type { SimCluster } from './cluster.ts'
+import { VALUES } from './jobs.ts'
 
 const CHECK_MS = 250
 /** Messages of each queue that are also looked up by id, key and time. */
@@ -96,6 +97,8 @@ export class TieredChecker {
   async #reads(store: Store): Promise<string | null> {
     const queues = new Map<string, Archived[]>()
     for (const message of this.#cluster.archive!.messages) {
+      // A compacted topic has holes, and is not read from the bucket. The job client checks it.
+      if (message.topic === VALUES) continue
       const key = `${message.topic}/${message.queueId}`
       if (!store.queues.queueIds(message.topic).includes(message.queueId)) continue
       if (queues.has(key)) queues.get(key)!.push(message)
