@@ -88,7 +88,7 @@ async function searchAll(targets: readonly Target[]): Promise<boolean> {
     let error: string | undefined
     const result = await search(target, {
       firstSeed,
-      durationMs: Math.max(1000, ((endMs - startMs) * target.share) / shares),
+      durationMs: ((endMs - startMs) * target.share) / shares,
       workers: options.workers,
       signal: stop.signal,
       onFailure(seed, text) {

@@ -1,4 +1,4 @@
-/** Runs consecutive seeds of one target until its time is over. */
+/** Runs consecutive seeds of one target until its time is over, and at least one. */
 import { type ChildProcess, fork } from 'node:child_process'
 import process from 'node:process'
 import { runDifferential } from './differential.ts'
@@ -42,18 +42,22 @@ export async function search(target: Target, options: SearchOptions): Promise<Se
     result.failed.push(seed)
     options.onFailure(seed, violation)
   }
-  if (target.release !== undefined) {
-    const argv = [
-      ...['--seeds', `${firstSeed}..${firstSeed + DIFFERENTIAL_SEEDS}`],
-      ...['--seconds', `${durationMs / 1000}`, '--sessions', `${DIFFERENTIAL_SESSIONS}`]
-    ]
-    const skipped = await runDifferential(target.release, argv, onSeed, signal)
-    return skipped === null ? result : { ...result, skipped }
-  }
   const endMs = performance.now() + durationMs
-  let nextSeed = firstSeed
   const isOver = (): boolean =>
     signal.aborted || performance.now() >= endMs || result.failed.length >= FAILURES_MAX
+  if (target.release !== undefined) {
+    const seeds = `${firstSeed}..${firstSeed + DIFFERENTIAL_SEEDS}`
+    const argv = ['--seeds', seeds, '--sessions', `${DIFFERENTIAL_SESSIONS}`]
+    const stop = new AbortController()
+    signal.addEventListener('abort', () => stop.abort())
+    const onEnded: typeof onSeed = (seed, violation) => {
+      onSeed(seed, violation)
+      if (isOver()) stop.abort()
+    }
+    const skipped = await runDifferential(target.release, argv, onEnded, stop.signal)
+    return skipped === null ? result : { ...result, skipped }
+  }
+  let nextSeed = firstSeed
   const work = async (): Promise<void> => {
     const program = options.worker ?? new URL('./worker.js', import.meta.url)
     let worker: ChildProcess | null = null
