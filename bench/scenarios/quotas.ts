@@ -98,9 +98,9 @@ async function measurePairs(): Promise<boolean> {
   return (costRounds === 0 || (await measureCost(costRounds))) && isIsolated
 }
 
-/** Starts a broker as bin/runserver.sh does, but without the supervisor. */
+/** Starts a broker without its supervisor. It is not bundled, so that samples name their files. */
 function startProfiled(args: string[], env: NodeJS.ProcessEnv): ChildProcess {
-  const program = resolve(values.checkout ?? '.', 'build/launch/mqbroker.js')
+  const program = resolve(values.checkout ?? '.', 'build/src/launch/mqbroker.js')
   const profiling = ['--cpu-prof', '--cpu-prof-interval=500', `--cpu-prof-dir=${tmpdir()}`]
   const options = [...profiling, `--cpu-prof-name=${basename(PROFILE)}`, '--max-semi-space-size=32']
   return spawn(process.execPath, [...options, program, ...args], {
