@@ -5,6 +5,7 @@ import t, { type Test } from 'tap'
 import { Descriptor, type Typed, types } from '../../src/amqp/library.ts'
 import { gatewayValues } from '../../src/broker/consume/gateways/quotas.ts'
 import { Congestion } from '../../src/broker/produce/send/congestion.ts'
+import { GatewayStorage } from '../../src/gateway/index.ts'
 import {
   type AuditEvent,
   encodeGatewayStore,
@@ -56,8 +57,19 @@ t.test('concurrent MQTT clients cannot all rely on the same rest of a quota', as
     return { client, ...(await client.connect({ username, password, clientId, ...more })) }
   }
   const large = 'x'.repeat(60_000)
-  const forty = <T>(act: (id: string) => Promise<T>) =>
-    Promise.all(Array.from({ length: 40 }, (_, i) => act(String(i))))
+  const { prototype } = GatewayStorage
+  const { change } = prototype
+  const asked = t.capture(prototype, 'admits', prototype.admits)
+  let askedMin = 0
+  // The brokers learn of no change until all clients have asked.
+  t.capture(prototype, 'change', async function (this: GatewayStorage, given) {
+    if (given.account !== '') await until(() => asked.calls.length >= askedMin)
+    return await change.call(this, given)
+  })
+  const forty = <T>(act: (at: number) => Promise<T>): Promise<T[]> => {
+    askedMin += 40
+    return Promise.all(Array.from({ length: 40 }, (_, at) => act(at)))
+  }
   for (const name of ['wills', 'filters']) await team(name, { storedBytes: 100_000 })
 
   const will = { topic: 'wills/gone', payload: large }
@@ -67,7 +79,8 @@ t.test('concurrent MQTT clients cannot all rely on the same rest of a quota', as
 
   const durable = { properties: { sessionExpiryInterval: 60 } }
   const clients = await forty(id => login('filters', `filter${id}`, durable))
-  await Promise.allSettled(clients.map(({ client }) => client.subscribe(`filters/${large}`)))
+  const filters = Array.from({ length: 15 }, (_, at) => `filters/${at}/${large.slice(0, 4_000)}`)
+  await forty(at => clients[at]!.client.subscribe(...filters).catch(() => null))
   t.ok(ledger.of('filters') < 600_000, `${ledger.of('filters')} bytes of 2.4 MB`)
 })
 

@@ -14,7 +14,7 @@ import {
   startCluster,
   until
 } from '../client/cluster.ts'
-import { clientOptions } from '../helpers/checklist.ts'
+import { CLIENT_USER, clientOptions } from '../helpers/checklist.ts'
 import { sized } from '../helpers/needs.ts'
 import {
   connect,
@@ -33,7 +33,7 @@ let port: number
 t.before(async () => {
   cluster = await startCluster(t, 1)
   await cluster.settled()
-  await provide(cluster, 'Credit', 'Slow', 'GivenUp')
+  await provide(cluster, 'Credit', 'Slow')
   port = (await startGateway(t, cluster.nameServer, { messageBytesMax: 100_000 })).port
 })
 
@@ -342,7 +342,8 @@ t.test('links settle as the client asked', async t => {
 
 t.test('a message that was aborted during its transfer is not delivered', async t => {
   const connection = await connect(t, port)
-  await next(connection.open_sender('GivenUp'), 'sendable')
+  // With a quota, a producer has credit for one message until the gateway knows its size.
+  await send(connection.open_sender('GivenUp'), { body: 'first' })
   const transfer = (id: number, more: boolean, aborted: boolean, payload: string): void => {
     const flag = (is: boolean): string => (is ? '41' : '42')
     // Handle, delivery, tag, format, settled, more, two without a value, resumed, aborted.
@@ -351,17 +352,17 @@ t.test('a message that was aborted during its transfer is not delivered', async 
     frame.writeUInt32BE(frame.length)
     ;(connection as unknown as { socket: Socket }).socket.write(frame)
   }
-  transfer(0, true, false, '005377a10161')
-  transfer(0, false, true, '')
+  transfer(1, true, false, '005377a10161')
   transfer(1, false, true, '')
+  transfer(2, false, true, '')
   // A message without any section.
-  transfer(2, false, false, '')
-  transfer(3, false, false, '005377a10162')
+  transfer(3, false, false, '')
+  transfer(4, false, false, '005377a10162')
   const receiver = (await connect(t, port)).open_receiver('GivenUp')
   const bodies: unknown[] = []
   receiver.on('message', ({ message }) => bodies.push(message?.body))
-  await until(() => bodies.length === 2)
-  t.strictSame(bodies, [undefined, 'b'])
+  await until(() => bodies.length === 3)
+  t.strictSame(bodies, ['first', undefined, 'b'])
 })
 
 t.test('a drain gets a response, whatever credit is left', async t => {
@@ -590,7 +591,8 @@ t.test('a shared subscription that is not durable ends with its consumers', asyn
   const sender = connections[0]!.open_sender('Shifts')
   await send(sender, { body: 'before' })
   const capabilities = ['topic', 'shared', 'global']
-  const durable = subscriptionGroup(subscriptionKey('workers', '', capabilities), 'Shifts', '')
+  const key = subscriptionKey('workers', '', capabilities)
+  const durable = subscriptionGroup(key, 'Shifts', '', CLIENT_USER)
   const group = `${durable}-shared`
   const hasPosition = (): boolean =>
     cluster.leader().store.tables.consumerOffset(group, 'Shifts', 0) >= 0
