@@ -19,6 +19,8 @@ export const TESTS = [
   'test/launch/exportStore',
   'test/broker/admin/losses',
   'test/broker/admin/relocation',
+  'test/broker/admin/tagQuery',
+  'test/broker/cluster/forkArithmetic',
   'test/broker/cluster/forks',
   'test/broker/cluster/siteFailover',
   'test/broker/cluster/syncMaster',

@@ -67,14 +67,17 @@ async function evaluate({ source, text }: Module, mutation: Mutation): Promise<[
   while (cases.length > 0) {
     writeFileSync(compiledPath(source, COPY), mutated(text, mutation))
     const failure = await firstFailure(cases)
+    // A case may also fail because of an earlier one in its process, so it must fail alone too.
+    const confirmed =
+      failure === null || failure[0] === cases[0] ? failure : await firstFailure([failure[0]])
     writeFileSync(compiledPath(source, COPY), text)
     if (failure === null) break
-    const [killer, verdict] = failure
-    if (killers.has(killer) || (await firstFailure([killer])) === null) {
+    const [killer] = failure
+    if (confirmed !== null && (killers.has(killer) || (await firstFailure([killer])) === null)) {
       killers.add(killer)
-      return [verdict, `${killer.file}: ${killer.title}`]
+      return [confirmed[1], `${killer.file}: ${killer.title}`]
     }
-    // It depends on an earlier case of its file.
+    // Its result does not depend on the mutation.
     reports.splice(reports.indexOf(killer), 1)
     cases.splice(0, cases.indexOf(killer) + 1)
   }
