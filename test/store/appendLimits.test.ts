@@ -168,3 +168,11 @@ t.test('at most 50 000 commits of offsets wait for their response', async t => {
   node.follow()
   t.strictSame(await Promise.all(results.slice(-2)), ['NotLeaderError', 'StoreError'])
 })
+
+t.test("a batch replaces its waiter's lists, which may be shared", async t => {
+  const { store } = await leader(t)
+  const shared: number[] = []
+  const waiter = Object.assign(new Waiter(), { physicalOffsets: shared, queueOffsets: shared })
+  store.appendAtomic([message('T', 0, 'a'), message('T', 0, 'b')], [], waiter)
+  t.strictSame([shared, waiter.queueOffsets], [[], [0, 1]])
+})

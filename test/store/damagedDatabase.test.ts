@@ -180,3 +180,24 @@ t.test('a state with an epoch has layout 4 before any queue has a gap', async t 
   const [meta] = await state.getMany([Buffer.from('M')])
   t.equal(JSON.parse(String(meta)).version, 4)
 })
+
+t.test('a restart that replays nothing continues at the log time of its checkpoint', async t => {
+  const directory = t.testdir()
+  const { store, state, log } = await openLeader(directory)
+  await store.stop()
+  const restarted = await openFake(directory, { state, log })
+  t.strictSame(
+    [restarted.store.counters.appliedEntries, restarted.store.tables.timeMs],
+    [0, log.timeMs]
+  )
+  await restarted.store.stop()
+})
+
+t.test('a stop abandons a checkpoint whose entries never become durable', async t => {
+  const { store, node, state } = await openLeader(t.testdir())
+  node.durableLimit = 0
+  const rejected = t.rejects(store.checkpoint(), /could not be written yet/)
+  await store.stop()
+  await rejected
+  t.strictSame(await state.getMany([Buffer.from('M')]), [undefined])
+})

@@ -12,7 +12,9 @@ import {
   message,
   type Opened,
   openFake,
+  openLeader,
   pull,
+  send,
   Waiter
 } from './helpers.ts'
 
@@ -423,4 +425,58 @@ t.test('after a trim and a kill, the first message that is left is found by its 
   const query = { topic: 'T', key: 'u5', maxMessages: 1, beginTimestamp: 0, endTimestamp: 1e15 }
   t.equal((await store.lookups.query(query)).messages.length, 1)
   await Promise.all([store.stop(), opened.store.stop()])
+})
+
+t.test("the log's capacity follows the smaller of the own disk and the majority's", async t => {
+  const directory = t.testdir()
+  const opened = await filled(directory, young, smallDisk(directory).platform)
+  const { store, node } = opened
+  node.peerMatchIndexes = [100, 100]
+  const capacities: number[] = []
+  for (const diskBytes of [10_000, 20_000, 8_000]) {
+    node.peerFacts = [{ diskBytes }, { diskBytes }]
+    await passes(opened)
+    capacities.push(store.diskUsage.logCapacityBytes)
+  }
+  t.strictSame(
+    capacities.map(bytes => capacities[0]! - bytes),
+    [0, 0, 1_700]
+  )
+  await store.stop()
+})
+
+t.test('expired segments go at any hour only above diskMaxUsedPercent', async t => {
+  const directory = t.testdir()
+  const { use, platform } = smallDisk(directory)
+  const opened = await filled(directory, percents, platform)
+  const { position } = opened.store.tables.trim
+  use.own = 6_500
+  await passes(opened)
+  t.strictSame(
+    [opened.store.diskUsage.usedPercent, opened.store.tables.trim.position],
+    [75, position]
+  )
+  use.own = 6_600
+  while (opened.node.trims.length === 0) await passes(opened)
+  await opened.store.stop()
+})
+
+t.test('the key index drops its runs of trimmed messages, except for the last', async t => {
+  const directory = t.testdir()
+  const { store: first, log, state } = await filled(directory)
+  await first.stop()
+  const logger = new RecordingLogger()
+  const options = { log, state, logger, consumeQueueFileBytes: 40, fileReservedMs: HOUR_MS }
+  const second = await openLeader(directory, options)
+  await send(second.store, message('T', 0, 'in the second run', { UNIQ_KEY: 'u' }))
+  await second.store.stop()
+  const { store, node } = await openFake(directory, options)
+  t.equal(store.runtime().indexRuns, 2)
+  for (let i = 0; i < 3; i++) node.lead()
+  node.automatic = true
+  log.timeMs += 2 * HOUR_MS
+  await store.cleanExpired()
+  while (!logger.messages('info').includes('Log trimmed')) await turn()
+  t.equal(store.runtime().indexRuns, 1)
+  await store.stop()
 })

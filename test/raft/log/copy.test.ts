@@ -16,6 +16,7 @@ import {
   STATE_NAME,
   switchToCopy
 } from '../../../src/raft/log/index.ts'
+import { removeStaleCopy } from '../../../src/raft/log/snapshots/switchLog.ts'
 import { encodeConfiguration } from '../../../src/raft/wire/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { generator } from '../../helpers/generator.ts'
@@ -393,4 +394,15 @@ t.test('a state file that differs from the offer is fetched again', async t => {
   t.match(await copy.nextMissing(1000), { file: STATE_NAME, offset: 0 })
   t.ok(await fetch(from, copy))
   await copy.close()
+})
+
+t.test('a start removes an unfinished copy once its last entry is committed here', async t => {
+  const from = await source(60, 55)
+  for (const commit of [54, 55]) {
+    const disk = new MemoryDisk()
+    const copy = await openCopy(disk.mount(), from.manifest)
+    await copy.close()
+    await removeStaleCopy(disk.mount(), DIRECTORY, commit)
+    t.equal(disk.exists(copy.directory), commit < 55)
+  }
 })

@@ -238,8 +238,10 @@ t.test('a log that ends before its saved commit index is recovering', async t =>
   await a.stop()
   for (const path of disk.paths()) if (path.startsWith(INDEX)) disk.delete(path)
   disk.delete(location(made[39]!.position).path)
-  const { log } = await Process.start(disk)
+  const logger = new RecordingLogger()
+  const { log } = await Process.start(disk, { logger })
   t.equal(log.recovery.recovering, 'the log ends at entry 28, and 40 was committed')
+  t.match(logger.messages('warn').join(), /LMQ1032: Recovering.*40 was committed/)
   t.equal(log.hardState.commit, 28)
 })
 

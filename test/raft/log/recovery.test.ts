@@ -712,3 +712,13 @@ t.test('a full disk does not prevent a start, even if the index is lost', async 
   t.same(c.log.recovery.faults, [])
   await c.stop()
 })
+
+t.test("a lost write of a term's first entry keeps that term", async t => {
+  const { disk, made } = await dead(NO_WATERMARK)
+  const old = Buffer.from(made[30]!.bytes)
+  sealEntry(old, { ...made[30]!, term: 2, prevCrc: entryHeaderCrc(made[29]!.bytes) })
+  const { path, at } = location(made[30]!.position)
+  disk.overwrite(path, at, old)
+  const { log } = await Process.start(disk)
+  t.strictSame([[...log.faults.keys()], log.termAt(30), log.termAt(31)], [[31], 2, 3])
+})
