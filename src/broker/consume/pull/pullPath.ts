@@ -306,7 +306,10 @@ export class PullPath {
         () => this.#scheduler.submit(pull, first),
         (error: unknown) => this.#failed(pull, error)
       )
-    else if (redirect !== null) this.#redirect(pull, ...redirect)
+    else if (redirect !== null) {
+      const [code, remark, offset, minOffset] = redirect
+      this.#redirect(pull, code, remark, offset, minOffset)
+    }
     return redirect !== null
   }
 
