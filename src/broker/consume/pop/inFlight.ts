@@ -42,7 +42,8 @@ export class InFlight {
   async awaitApplied(): Promise<void> {
     const uncertain = this.#uncertain
     if (this.#pending === 0 && uncertain === null) return
-    await this.#flushing
+    // `#flush` proposes the waiting acknowledgements meanwhile, so the barrier shares their entry.
+    await Promise.resolve()
     await this.#term.barrier()
     if (this.#uncertain === uncertain) this.#uncertain = null
   }
