@@ -120,7 +120,8 @@ function moveGroup(world: World, group: Group, timeMs: number): void {
     const isCopyInTopic = isResent && group.topic.kind === 'lite'
     if (message.fromMs >= timeMs) {
       const isKept = !message.mayBeGone || isLatestValue(group.topic, message)
-      group.expect(message, isKept ? 'required' : 'optional', mayWait || message.mayBeTwice)
+      const hasCopy = mayWait || isCopyInTopic || message.mayBeTwice
+      group.expect(message, isKept ? 'required' : 'optional', hasCopy)
     } else if (isResent && !isCopyInTopic) continue
     else if (mayWait || isCopyInTopic) group.expect(message, 'optional', true)
     else if (delivery !== 'forbidden') group.forbid(message, 'skipped')
