@@ -25,9 +25,11 @@ async function startGroup(t: Test) {
   const brokers = await Promise.all(
     settings.map((each, at) => startBroker(t, each, { platform: machines[at]! }))
   )
-  const leader = await leaderOf(brokers)
-  t.equal((await new TestClient(t, leader.address).send('T', 'before')).code, 0)
+  const first = await leaderOf(brokers)
+  t.equal((await new TestClient(t, first.address).send('T', 'before')).code, 0)
   await until(() => brokers.every(({ store }) => store.queues.maxOffset('T', 0) === 1))
+  // On a busy machine, the first leader may be replaced at once.
+  const leader = await leaderOf(brokers)
   const others = brokers.filter(broker => broker !== leader)
   return { leader, others, machineOf: (broker: Broker) => machines[brokers.indexOf(broker)]! }
 }
@@ -38,7 +40,7 @@ t.test('a former leader whose disk hangs redirects pulls until it has caught up'
   const { leader, others, machineOf } = await startGroup(t)
   const consumer = new TestClient(t, leader.address)
   const held = consumer.pull('T', 1, 0, LONG_POLL)
-  await until(() => leader.holds.size === 1)
+  t.equal(await Promise.race([held, until(() => leader.holds.size === 1)]), undefined, 'it is held')
   let resume = (): void => {}
   const resumed = new Promise<null>(resolve => {
     resume = () => resolve(null)

@@ -318,10 +318,10 @@ t.test('the faults that CI names are there', async t => {
   const names = new Set(FAULTS.map(({ name }) => name))
   let found = 0
   for (const [, share = ''] of readFileSync('.ci/run', 'utf8').matchAll(
-    /^ +"\d ([a-z0-9,-]+)[" ]/gm
+    /^chaos \d+ ([a-z0-9,-]+)/gm
   )) {
     for (const name of share.split(',')) t.ok(names.has(name), name)
     found += 1
   }
-  t.equal(found, 3)
+  t.equal(found, 4)
 })
