@@ -26,6 +26,7 @@ import type { JobOptions } from './clientOptions.ts'
 import type { DeclaredTopics } from './declaredTopics.ts'
 import { priorityProperty } from './jobs.ts'
 import { checkKnown, type Names } from './knownNames.ts'
+import { StepBatcher } from './stepBatcher.ts'
 import { type AnyTopic, encodeFor, type InputOf, nameOf, withCompactionKey } from './topic.ts'
 
 /** A message that `Delivery.complete` sends. */
@@ -76,12 +77,14 @@ export class Completer {
   readonly #parts: ProducerParts
   readonly #topics: DeclaredTopics
   readonly #group: string | null
+  readonly #batcher: StepBatcher
 
   /** `group` is the plain name; null for a broadcasting consumer. */
   constructor(parts: ProducerParts, topics: DeclaredTopics, group: string | null) {
     this.#parts = parts
     this.#topics = topics
     this.#group = group
+    this.#batcher = new StepBatcher(parts)
   }
 
   /**
@@ -164,6 +167,7 @@ export class Completer {
     const body = encodeBatch(
       prepared.map(each => extended(each, { properties: Buffer.from(each.propertiesText) }))
     )
+    let mayBatch = Boolean(lease)
     const response = await withFailoverRetries(instance, topic, options.retryWithinMs, async () => {
       const queueIds: number[] = []
       for (const each of messages) queueIds.push(await this.#queueOf(each, brokerName))
@@ -182,6 +186,10 @@ export class Completer {
       const address = await instance.leader(topic, brokerName)
       const call = { body, timeoutMs: options.sendTimeoutMs }
       lease?.completing()
+      if (mayBatch) {
+        mayBatch = false
+        if (await this.#batcher.complete(address, fields, prepared.length, body)) return null
+      }
       try {
         return await instance.caller.request(address, RequestCode.COMPLETE_MESSAGE, fields, call)
       } catch (error) {
@@ -189,6 +197,10 @@ export class Completer {
         return explainUnsupported(error)
       }
     })
+    if (response === null) {
+      lease!.completed(true)
+      return { messageIds: prepared.map(({ uniqueKey }) => uniqueKey), isDuplicate: false }
+    }
     const { attemptId: firstId, messageIds = '', acknowledged } = response.header
     lease?.completed(acknowledged === true)
     return { messageIds: messageIds.match(/\S+/g) ?? [], isDuplicate: firstId !== attemptId }

@@ -42,15 +42,27 @@ export class KeyedMutex<Key = string> {
   /** As `Mutex.run`, among the tasks of `key`. */
   async run<T>(key: Key, task: () => T | Promise<T>): Promise<T> {
     const known = this.#waiting.get(key)
-    const waiting = known ?? []
-    if (known === undefined) this.#waiting.set(key, waiting)
+    if (known === undefined) this.#waiting.set(key, [])
     await (known && new Promise<void>(resolve => known.push(resolve)))
     try {
       return await task()
     } finally {
-      if (waiting.length === 0) this.#waiting.delete(key)
-      else waiting.shift()!()
+      this.unlock(key)
     }
+  }
+
+  /** Holds a key until `unlock`. Returns false if it has a task or is held already. */
+  tryLock(key: Key): boolean {
+    if (this.#waiting.has(key)) return false
+    this.#waiting.set(key, [])
+    return true
+  }
+
+  /** Starts the next task of a key that `tryLock` has granted. */
+  unlock(key: Key): void {
+    const next = this.#waiting.get(key)!.shift()
+    if (next === undefined) this.#waiting.delete(key)
+    else next()
   }
 
   /** Resolves when all tasks have ended that run or wait now. */

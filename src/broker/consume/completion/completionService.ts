@@ -1,6 +1,6 @@
 import { KeyedMutex, pause } from '../../../platform/index.ts'
 import {
-  decodePopHandle,
+  COMPLETION_STEPS_MAX,
   decodeStoredMessage,
   featureProblem,
   MessageProperty,
@@ -14,7 +14,7 @@ import {
   retryTopic,
   type StoredMessage
 } from '../../../protocol/index.ts'
-import type { PopAck } from '../../../store/index.ts'
+import type { Command, MessageInput, PopAck } from '../../../store/index.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
@@ -26,6 +26,7 @@ import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { CompletedMarks } from './completedMarks.ts'
 import { NextMessages } from './nextMessages.ts'
+import { leaseOf, listedSteps, type Source, type Step, type StepFields } from './step.ts'
 import { stepName } from './stepName.ts'
 
 const MS_PER_HOUR = 3_600_000
@@ -40,6 +41,8 @@ const HAS_DIGEST = 1
  *   the next messages
  *   its acknowledgement if it is leased. Otherwise a mark by log position, which hides this copy
  *                       from the group until the consumer acknowledges or commits it.
+ *
+ * COMPLETE_MESSAGES puts the usual steps of a busy worker into one entry, and skips the others.
  */
 export class CompletionService implements Feature<ConsumeContext> {
   readonly #broker: ConsumeContext
@@ -60,33 +63,115 @@ export class CompletionService implements Feature<ConsumeContext> {
 
   handlers(): Handlers<ConsumeContext> {
     return {
-      COMPLETE_MESSAGE: (request, caller) => this.#handle(request, caller)
+      COMPLETE_MESSAGE: (request, caller) => this.#handle(request, caller),
+      COMPLETE_MESSAGES: (request, caller) => this.#handleBatch(request, caller)
     }
   }
 
   async #handle(request: RequestOf<'COMPLETE_MESSAGE'>, caller: Caller): Promise<RemotingCommand> {
+    const { header } = request
+    const rejection = this.#rejection(header)
+    if (rejection !== null) return rejection
+    const bytes = this.#read(header.offset)
+    const step = this.#stepOf(header, header, bytes instanceof Promise ? await bytes : bytes)
+    if (typeof step === 'string') return illegal(step)
+    return await this.#mutex.run(step.key, () => this.#complete(step, request, caller))
+  }
+
+  /** Stores the usual steps of a batch: those that end a lease, and have no marker yet. */
+  async #handleBatch(
+    request: RequestOf<'COMPLETE_MESSAGES'>,
+    caller: Caller
+  ): Promise<RemotingCommand> {
+    const broker = this.#broker
+    const { term } = broker
+    const { responses } = this.#path
+    const { header } = request
+    const rejection = this.#rejection(header)
+    if (rejection !== null) return rejection
+    const listed = listedSteps(header.steps)
+    if (listed === null) return illegal(`steps must list up to ${COMPLETION_STEPS_MAX} steps`)
+    const steps: (Step | string)[] = []
+    for (const each of listed) {
+      const bytes = this.#read(each.offset)
+      steps.push(this.#stepOf(header, each, bytes instanceof Promise ? await bytes : bytes))
+    }
+    const next = new NextMessages(this.#path, broker, request, caller)
+    const inputs = await next.inputs()
+    if ('remark' in inputs) return responses.rejection(inputs, request.version)
+    if (listed.reduce((sum, { count }) => sum + count, 0) !== inputs.length)
+      return illegal('steps and the body must list the same messages')
+    term.throwIfEnded()
+    const leases = broker.modes.leasesIn(term)
+    const taken: Step[] = []
+    const [records, sent, acks]: [MessageInput[], MessageInput[], PopAck[]] = [[], [], []]
+    let completed = ''
+    try {
+      for (let at = 0, first = 0; at < listed.length; first += listed[at++]!.count) {
+        const [step, { extraInfo, count }] = [steps[at]!, listed[at]!]
+        const isNew = typeof step !== 'string' && !leases.isReleasing && !this.#mayHaveMarker(step)
+        const lease = isNew ? leaseOf(step, extraInfo) : null
+        const ending = lease === null ? [] : leases.ending(lease)
+        const isTaken = isNew && ending.length > 0 && this.#take(step, caller)
+        completed += isTaken ? '1' : '0'
+        if (!isTaken) continue
+        const own = inputs.slice(first, first + count)
+        taken.push(step)
+        records.push(this.#markerRecord(step, next.ids.slice(first, first + count)), ...own)
+        sent.push(...own)
+        acks.push(...ending)
+      }
+      if (taken.length > 0) {
+        const stored = this.#store(taken[0]!, records, { type: 'popAcks', acks }, request, term)
+        if (!(stored instanceof Promise)) return stored
+        const delayMs = next.sent(sent)
+        if (!(await leases.track(stored))) return responses.failed('notStarted')
+        for (const { group, message } of taken) broker.stats.acknowledged(group, message.topic, 1)
+        if (delayMs > 0) await pause(broker.platform.clock, delayMs)
+      }
+    } finally {
+      for (const { key } of taken) this.#mutex.unlock(key)
+    }
+    return responseTo(request, { completed })
+  }
+
+  /** Locks and meters a step of a batch. Returns false if it would have to wait, or be rejected. */
+  #take({ key, name, attemptId }: Step, { account }: Caller): boolean {
+    if (this.#mutex.pending(key) > 0) return false
+    const overQuota = meterCommand(account, name.length + attemptId.length, this.#broker)
+    return overQuota === null && this.#mutex.tryLock(key)
+  }
+
+  #rejection({ consumerGroup: group, topic }: Source): RemotingCommand | null {
     const { topics, groups } = this.#broker
-    const { consumerGroup: group, topic, attemptId, digest = '' } = request.header
-    if (!/^[\w-]{0,64}$/.test(digest)) return illegal('digest must have up to 64 letters or digits')
-    if (!/^\w{8,64}$/.test(attemptId))
-      return illegal('attemptId must have 8 to 64 letters or digits')
     const problem = featureProblem(topics.find(topic) ?? { topicName: topic }, 'completion')
     if (problem !== null) return illegal(problem)
-    if (groups.find(group) === undefined)
-      return response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
-    const { offset, messageId } = request.header
+    return groups.find(group) === undefined
+      ? response(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`)
+      : null
+  }
+
+  /** Returns the message at a log position, without a promise if it is in memory. */
+  #read(offset: number): Buffer | Promise<Buffer | null> {
     const { lookups } = this.#broker.store
     const recent = lookups.peekMessage(offset)
-    const bytes = recent === null ? await lookups.messageAtOrThrow(offset) : Buffer.from(recent)
+    return recent === null ? lookups.messageAtOrThrow(offset) : Buffer.from(recent)
+  }
+
+  /** Returns the step that completes a stored message, or why the request is invalid. */
+  #stepOf(source: Source, fields: StepFields, bytes: Buffer | null): Step | string {
+    const { consumerGroup: group, topic } = source
+    const { messageId, attemptId, digest = '' } = fields
+    if (!/^[\w-]{0,64}$/.test(digest)) return 'digest must have up to 64 letters or digits'
+    if (!/^\w{8,64}$/.test(attemptId)) return 'attemptId must have 8 to 64 letters or digits'
     const message = bytes === null ? null : this.#deliverable(bytes, topic, group)
     const ownId = message?.properties.get(MessageProperty.UNIQ_KEY)
     if (message === null || (ownId ?? offsetIdOf(message)) !== messageId)
-      return illegal(`the message ${messageId} of ${topic} is no longer stored`)
+      return `the message ${messageId} of ${topic} is no longer stored`
     const { properties } = message
     const id = ownId ?? properties.get(MessageProperty.ORIGIN_MESSAGE_ID) ?? messageId
     const name = stepName(topic, group, id, properties)
-    const step = { name, digest, topic, group, attemptId, message }
-    return await this.#mutex.run(name + digest, () => this.#complete(step, request, caller))
+    return { name, digest, key: name + digest, topic, group, attemptId, message }
   }
 
   /** Returns null unless the group can have received this as a message of the topic. */
@@ -101,7 +186,7 @@ export class CompletionService implements Feature<ConsumeContext> {
     request: RequestOf<'COMPLETE_MESSAGE'>,
     caller: Caller
   ): Promise<RemotingCommand> {
-    const { name, digest, topic, group, attemptId, message } = step
+    const { name, topic, group, attemptId, message } = step
     const broker = this.#broker
     const { term } = broker
     const { responses } = this.#path
@@ -121,23 +206,43 @@ export class CompletionService implements Feature<ConsumeContext> {
         ? ({ type: 'popAcks', acks } as const)
         : this.#marks.markOf(message, topic, group)
     if (mark === null) return responses.rejected('busy', request.version)
-    const result = [attemptId, ...next.ids].join(' ')
-    const marker = markerRecord(digest === '' ? name : `${name} ${name}${digest}`, broker.storeHost)
-    marker.body = Buffer.from(result)
-    if (digest !== '') marker.flag = HAS_DIGEST
-    const stored = storeOnce(broker, term, [marker, ...inputs], {
-      commands: [mark],
-      isSet: async () => (await this.#markerOf(step).catch(() => null)) !== null
-    })
-    if (stored === 'notLeader') throw term.notLeader()
-    if (stored === 'tooLarge') return illegal('the messages are too large for one log entry')
-    if (typeof stored === 'string') return responses.rejected(stored, request.version)
+    const records = [this.#markerRecord(step, next.ids), ...inputs]
+    const stored = this.#store(step, records, mark, request, term)
+    if (!(stored instanceof Promise)) return stored
     const delayMs = next.sent(inputs)
     if (!(await leases.track(stored))) return responses.failed('notStarted')
     if (acks.length > 0) broker.stats.acknowledged(group, message.topic, 1)
     if (delayMs > 0) await pause(broker.platform.clock, delayMs)
     const fields = { attemptId, messageIds: next.ids.join(' '), acknowledged: acks.length > 0 }
     return responseTo(request, fields)
+  }
+
+  /** `ids` are those of the messages that the step sends. */
+  #markerRecord({ name, digest, key, attemptId }: Step, ids: readonly string[]): MessageInput {
+    const marker = markerRecord(digest === '' ? name : `${name} ${key}`, this.#broker.storeHost)
+    marker.body = Buffer.from([attemptId, ...ids].join(' '))
+    if (digest !== '') marker.flag = HAS_DIGEST
+    return marker
+  }
+
+  /**
+   * Appends one entry, which contains the marker of `step`. Returns the outcome of `storeOnce`, or
+   * the response if the log rejects it. Throws NotLeaderError.
+   */
+  #store(
+    step: Step,
+    records: readonly MessageInput[],
+    mark: Command,
+    { version }: RemotingCommand,
+    term: LeaderTerm
+  ): Promise<boolean> | RemotingCommand {
+    const stored = storeOnce(this.#broker, term, records, {
+      commands: [mark],
+      isSet: async () => (await this.#markerOf(step).catch(() => null)) !== null
+    })
+    if (stored === 'notLeader') throw term.notLeader()
+    if (stored === 'tooLarge') return illegal('the messages are too large for one log entry')
+    return typeof stored === 'string' ? this.#path.responses.rejected(stored, version) : stored
   }
 
   /** Returns false if memory shows that the step has no marker, as usual. */
@@ -171,25 +276,6 @@ export class CompletionService implements Feature<ConsumeContext> {
     if (newest.flag !== HAS_DIGEST && sentMs <= newest.storeTimestamp) return newest
     return await find(name + digest)
   }
-}
-
-interface Step {
-  /** Name of its marker, which the steps of all messages with its id share. */
-  readonly name: string
-  /** Empty if the client has sent none. */
-  readonly digest: string
-  readonly topic: string
-  readonly group: string
-  readonly attemptId: string
-  readonly message: StoredMessage
-}
-
-/** Returns the lease of the step's own message. The handle only selects among its deliveries. */
-function leaseOf({ group, message }: Step, handle: string | undefined): PopAck | null {
-  if (!handle) return null
-  const { startOffset, popTime } = decodePopHandle(handle)
-  const { topic, queueId, queueOffset } = message
-  return { group, topic, queueId, startOffset, popTime, offsets: [queueOffset] }
 }
 
 /** `result` is the body of a marker: the attempt's id, then those of its messages. */

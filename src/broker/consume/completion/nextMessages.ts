@@ -27,6 +27,8 @@ import {
 } from '../../produce/validation/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
+type Completion = RequestOf<'COMPLETE_MESSAGE'> | RequestOf<'COMPLETE_MESSAGES'>
+
 const EMPTY = Buffer.alloc(0)
 const MISMATCH = illegal('topics, queueIds and the body must list the same messages')
 
@@ -35,18 +37,13 @@ export class NextMessages {
   ids: string[] = []
   readonly #path: SendPath
   readonly #broker: ConsumeContext
-  readonly #request: RequestOf<'COMPLETE_MESSAGE'>
+  readonly #request: Completion
   readonly #caller: Caller
   readonly #usage: AccountUsage | null
   readonly #topics: readonly string[]
   readonly #queueIds: readonly number[]
 
-  constructor(
-    path: SendPath,
-    broker: ConsumeContext,
-    request: RequestOf<'COMPLETE_MESSAGE'>,
-    caller: Caller
-  ) {
+  constructor(path: SendPath, broker: ConsumeContext, request: Completion, caller: Caller) {
     this.#path = path
     this.#broker = broker
     this.#request = request
@@ -65,7 +62,8 @@ export class NextMessages {
     const { validator } = this.#path
     if (this.#topics.length > COMPLETION_SENDS_MAX)
       return illegal(`a completion can send up to ${COMPLETION_SENDS_MAX} messages`)
-    const { newTopicQueues: queues = 0 } = this.#request.header
+    const { header } = this.#request
+    const queues = ('newTopicQueues' in header && header.newTopicQueues) || 0
     const requested = { template: SystemTopic.AUTO_CREATE, queues, sysFlag: 0 }
     for (const name of new Set(this.#topics)) {
       if (queues === 0 && this.#broker.topics.find(name) === undefined) return noTopic(name)

@@ -2,8 +2,10 @@
 import { type Bean, type BeanOf, bean } from '../../json/bean.ts'
 import { boolean, enumeration, integer, list, text } from '../../json/schema.ts'
 
-/** Maximum number of messages in a COMPLETE_MESSAGE. */
+/** Maximum number of messages in a COMPLETE_MESSAGE or COMPLETE_MESSAGES. */
 export const COMPLETION_SENDS_MAX = 1_000
+/** Maximum number of steps in a COMPLETE_MESSAGES. */
+export const COMPLETION_STEPS_MAX = 256
 
 /** Which ticks a recurring job catches up on after an outage. */
 export const MISSED_TICKS = ['all', 'once', 'skip'] as const

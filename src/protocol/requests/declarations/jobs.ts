@@ -24,6 +24,13 @@ const changed = { changed: flag }
 const job = { ...shortSend, priority: optInt, deduplicationKey: optText, withinMs: optLong }
 const owner = { actions: ['Pub', 'Update'], topic: 'topic' } as const
 const ofGroup = { actions: ['Sub', 'Update'], topic: 'topic', group: 'group' } as const
+const completing = {
+  ...consuming,
+  text: '`Pub` on the topics in `topics`',
+  more: ({ topics }: { readonly topics?: string | undefined }) => [
+    { topics: [...new Set(namesIn(topics, ';'))], actions: PUB }
+  ]
+}
 const ofRetries = `${OTHER_ACCOUNTS}; \`Sub\` or \`Update\` on each group whose retry is`
 
 export const jobRequests = {
@@ -71,11 +78,19 @@ export const jobRequests = {
       ...{ extraInfo: optText }
     },
     response: { attemptId: optText, messageIds: optText, acknowledged: flag },
-    permission: {
-      ...consuming,
-      text: '`Pub` on the topics in `topics`',
-      more: ({ topics }) => [{ topics: [...new Set(namesIn(topics, ';'))], actions: PUB }]
-    }
+    permission: completing
+  }),
+  /**
+   * Completes up to 256 leased messages in one entry. `steps` has one item for each, separated by
+   * `;`: `offset,messageId,attemptId,digest,extraInfo,count`, as in COMPLETE_MESSAGE. Each step
+   * sends the next `count` messages of the body. `completed` has a `1` for each step that was
+   * stored and acknowledged. The client repeats the others, or all after an error, with
+   * COMPLETE_MESSAGE.
+   */
+  COMPLETE_MESSAGES: define(710_123, ['leader', 'writes', 'repeatable'], {
+    fields: { consumerGroup: text, topic: text, steps: text, topics: optText, queueIds: optText },
+    response: { completed: text },
+    permission: completing
   }),
   /** Describes a topic. With a `kind` (a TopicKind), it creates the topic if that is missing. */
   DECLARE_TOPIC: define(710_098, ['leader', 'writes', 'repeatable'], {
