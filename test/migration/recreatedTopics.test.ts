@@ -4,7 +4,7 @@ import type { Broker } from '../../src/broker/index.ts'
 import { ServedQueues } from '../../src/migration/files/servedQueues.ts'
 import { storeOffsets } from '../../src/migration/verify/side.ts'
 import { RequestCode, response } from '../../src/protocol/index.ts'
-import { halt, newDirectory, TestClient } from '../broker/helpers.ts'
+import { halt, newDirectory, platform, TestClient } from '../broker/helpers.ts'
 import { thorough } from '../helpers/needs.ts'
 import { caughtUp, copyOf, mqadmin } from './copies.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
@@ -182,7 +182,11 @@ t.test('such a queue is also copied as it is served if its topic is write-only',
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   master.log.deleteQueues(TOPIC, 0)
   master.minOffset = master.log.end
+  // All have one store time, so only their contents tell them apart.
+  const nowMs = platform.clock.wallMs()
+  const frozen = t.capture(platform.clock, 'wallMs', () => nowMs)
   adder(master)(...Array<number>(60).fill(0))
+  frozen.restore()
   master.log.dispatchAsReplica(TOPIC, 0)
   master.rejects = ({ code, extFields }) =>
     code === RequestCode.PULL_MESSAGE && extFields?.['topic'] === TOPIC ? 'forbidden' : null

@@ -1,9 +1,10 @@
 import type { Clock, Logger } from '../../platform/index.ts'
-import { getStoreTimestamp } from '../../protocol/index.ts'
+import { getBodyCrc, getStoreTimestamp, storedPropertyOf } from '../../protocol/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { StoredMessageView } from '../../store/parts.ts'
 import type { QueueRange } from '../queueRanges.ts'
 import { storeReader } from '../verify/side.ts'
+import { UNIQUE_KEY_NAME } from './copiedTimers.ts'
 import { BrokerRejection, type RemoteBroker } from './remoteBroker.ts'
 
 /**
@@ -102,7 +103,7 @@ export class StaleQueues {
     return (next !== null && next < position) || this.#differsAt(topic, queueId, first)
   }
 
-  /** Whether the two sides have messages of different times at this offset. */
+  /** Whether the two sides have different messages at this offset. */
   async #differsAt(topic: string, queueId: number, offset: number): Promise<boolean> {
     const own = await storeReader(this.#store)(topic, queueId, offset, 1)
     const served = await this.#master.pull(topic, queueId, offset, 1).then(
@@ -114,6 +115,12 @@ export class StaleQueues {
       }
     )
     if (!own?.length || !served?.length) return false
-    return getStoreTimestamp(own, 0) !== getStoreTimestamp(served, 0)
+    return identityOf(own) !== identityOf(served)
   }
+}
+
+/** Returns what a copy keeps of a message. Many messages may be stored in one millisecond. */
+function identityOf(message: Buffer): string {
+  const id = storedPropertyOf(message, UNIQUE_KEY_NAME)
+  return `${getStoreTimestamp(message, 0)} ${getBodyCrc(message, 0)} ${id}`
 }
