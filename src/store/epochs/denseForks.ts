@@ -44,7 +44,7 @@ interface Epoch {
   readonly timeMs: number
 }
 
-/** What one epoch does not apply to. */
+/** The queues that stay dense in one epoch. */
 export class DenseQueues {
   readonly epoch: Epoch
   readonly topics: Map<string, TopicEnds[1]>

@@ -18,7 +18,7 @@ export interface WayClient {
   attempt?(action: string): Promise<unknown>
 }
 
-/** What a cell has to itself. The user has a topic and a group of its name. */
+/** The fixtures of one cell. The user has a topic and a group of its name. */
 export interface Scene<Client> {
   readonly t: Test
   readonly cluster: Cluster

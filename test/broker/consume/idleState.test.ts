@@ -1,5 +1,5 @@
 // tier: fast
-/** What a leader keeps for consumers ends when they have been gone for long. */
+/** A leader evicts its state for consumers that have been gone for long. */
 import t from 'tap'
 import { KEYED_LIMITS } from '../../../src/broker/consume/keyed/host.ts'
 import { KeyRegistry } from '../../../src/broker/consume/keyed/keyRegistry.ts'

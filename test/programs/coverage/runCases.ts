@@ -29,7 +29,7 @@ export interface RunOptions {
 export interface Run {
   /** `failed` includes a crash. The run ends with its first failure. */
   readonly outcome: 'passed' | 'failed' | 'timeout'
-  /** Of the cases that passed. */
+  /** Reports of the cases that passed. */
   readonly reports: readonly Report[]
   /** The end of the worker's output. */
   readonly output: string

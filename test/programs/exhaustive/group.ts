@@ -10,7 +10,7 @@ export const WIDTH = IDS.length + 3
 /** Bits for the used part of each budget. */
 const BUDGET_BITS = 3
 
-/** What happens to the response to a request. */
+/** The outcome of a request's response. */
 export type Response = 'delivered' | 'lost' | 'delayed'
 
 /** The current state of a group, which the search loads, changes by one action, and stores. */

@@ -1,4 +1,4 @@
-/** What the group has decided so far, and the safety rules that each step must keep. */
+/** The group's decisions so far, and the safety rules that each step must keep. */
 import type { NodeId } from '../../../src/raft/core/index.ts'
 import type { TestEntry } from '../../raft/core/invariants.ts'
 import type { MemberState, Step } from './members.ts'

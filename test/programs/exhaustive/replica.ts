@@ -10,7 +10,7 @@ import {
   normalized
 } from './abstraction.ts'
 
-/** What one action does to one member. */
+/** The input that one action gives one member. */
 export type Input =
   | Exclude<Event, { kind: 'tick' }>
   | { readonly kind: 'heartbeat' | 'write' | 'checkpoint' }

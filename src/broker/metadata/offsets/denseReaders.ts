@@ -23,7 +23,7 @@ export interface Reader extends ConsumerOffset {
   readonly isLite?: boolean
 }
 
-/** What one connection has read of one queue. */
+/** The position of one connection in one queue. */
 interface Read {
   /** The offset that it was given last; -1 after a seek. */
   next: number
