@@ -7,6 +7,7 @@ import {
   topic
 } from '../../../src/client/index.ts'
 import { digestOf } from '../../../src/client/mq/completing.ts'
+import { RequestCode } from '../../../src/protocol/index.ts'
 import { eventually, TestClient } from '../../broker/helpers.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { mqadmin } from '../../launch/programs.ts'
@@ -137,6 +138,26 @@ t.test('messages with one id have a step each, unless their contents are equal t
     duplicates.add((await complete({ send: [{ topic: 'SameIdNext', value }] })).isDuplicate)
   )
   t.strictSame(await duplicates.reach(4), [false, false, false, true])
+})
+
+t.test('workers of this version and of 0.2.0, which sends no digest, share a step', async t => {
+  await create('Mixed')
+  const raw = new TestClient(t, (await admin.leaders('TestCluster'))[0]!)
+  await mq.send('Mixed', 1)
+  const received = new Collector<Delivery>()
+  await mq.consume('Mixed', { group: 'mixed' }, (_, delivery) => received.add(delivery))
+  const { message } = (await received.reach(1))[0]!
+  const { messageId, commitLogOffset: offset } = message
+  const step = { consumerGroup: 'mixed', topic: 'Mixed', messageId, offset }
+  const responses = await Promise.all(
+    [{ attemptId: 'previous' }, { attemptId: 'thisVersion', digest: digestOf(message) }].map(own =>
+      raw.invoke(RequestCode.COMPLETE_MESSAGE, { ...step, ...own })
+    )
+  )
+  t.strictSame(
+    responses.map(({ extFields }) => extFields?.['attemptId']),
+    ['previous', 'previous']
+  )
 })
 
 t.test('a retry and its original share their step', async t => {

@@ -1,6 +1,8 @@
 /** A steady load of the job queue's features, through clients of several versions. */
+import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client, connect } from '../../../src/client/index.ts'
+import { QueueReader } from '../../helpers/readers.ts'
 
 const KINDS = ['plain', 'retried', 'delayed', 'step', 'long', 'unique'] as const
 const INTERVAL_MS = 20
@@ -16,22 +18,22 @@ interface Job {
 export class JobLoad {
   /** Number of acknowledged sends. */
   sent = 0
+  readonly #nameServers: string
   readonly #clients: readonly Client[]
   readonly #open = new Map<number, Job>()
   readonly #failedOnce = new Set<number>()
-  /** Ids of the messages that each step has sent. */
-  readonly #results = new Map<number, Set<string>>()
   #sending: Promise<void> = Promise.resolve()
   #isSending = true
 
-  private constructor(clients: readonly Client[]) {
+  private constructor(nameServers: string, clients: readonly Client[]) {
+    this.#nameServers = nameServers
     this.#clients = clients
   }
 
   /** Starts one client with each `connect`. All of them send, and work in the same groups. */
   static async start(nameServers: string, versions: readonly (typeof connect)[]): Promise<JobLoad> {
     const options = { nameServers, retryWithinMs: RETRY_WITHIN_MS, onError: () => {} }
-    const load = new JobLoad(await Promise.all(versions.map(each => each(options))))
+    const load = new JobLoad(nameServers, await Promise.all(versions.map(each => each(options))))
     for (const mq of load.#clients) await load.#consume(mq)
     load.#sending = load.#send()
     return load
@@ -49,12 +51,7 @@ export class JobLoad {
       if (kind === 'step') await complete({ send: [{ topic: 'Results', value: id }] })
       else this.#open.delete(id)
     })
-    await mq.consume('Results', { group: 'readers' }, async (value, { message }) => {
-      const id = value as number
-      this.#open.delete(id)
-      const ids = this.#results.get(id) ?? new Set()
-      this.#results.set(id, ids.add(message.offsetMessageId))
-    })
+    await mq.consume('Results', { group: 'readers' }, id => void this.#open.delete(id as number))
   }
 
   async #send(): Promise<void> {
@@ -84,9 +81,23 @@ export class JobLoad {
     return [...this.#open.values()]
   }
 
-  /** Returns the ids of the steps whose message was stored more than once. */
-  doubledSteps(): number[] {
-    return [...this.#results].filter(([, ids]) => ids.size > 1).map(([id]) => id)
+  /**
+   * Resolves to the ids of the steps whose message was stored more than once. It reads the topic
+   * itself: a consumer may also receive a message again, from its retry topic.
+   */
+  async doubledSteps(): Promise<number[]> {
+    const reader = new QueueReader({ nameServers: this.#nameServers, group: 'auditors' })
+    await reader.start()
+    const ids: number[] = []
+    for (const queue of await reader.queues('Results'))
+      for (let offset = 0, end = await reader.maxOffset(queue); offset < end; ) {
+        const { messages, nextOffset } = await reader.fetch(queue, offset)
+        ids.push(...messages.map(({ body }) => Number(body.toString())))
+        offset = nextOffset
+      }
+    await reader.close()
+    assert.ok(ids.length >= Math.floor(this.sent / KINDS.length), 'each step has stored a message')
+    return ids.filter((id, at) => ids.indexOf(id) !== at)
   }
 
   async close(): Promise<void> {

@@ -166,7 +166,7 @@ t.test('jobs of all kinds complete, with workers of both versions', { skip }, as
   await jobs.stopSending()
   await group.until('all jobs', async () => jobs.missing().length === 0).catch(() => {})
   t.strictSame(jobs.missing(), [], `${jobs.sent} jobs`)
-  t.strictSame(jobs.doubledSteps(), [], 'no step is stored twice')
+  t.strictSame(await jobs.doubledSteps(), [], 'no step is stored twice')
 })
 
 t.test(

@@ -48,7 +48,10 @@ export class CompletionService implements Feature<ConsumeContext> {
   readonly #broker: ConsumeContext
   readonly #path: SendPath
   readonly #marks: CompletedMarks
-  /** By marker name. It is held until the outcome of the entry is known. */
+  /**
+   * By marker name, without the digest, which clients of 0.2.0 do not send. It is held until the
+   * outcome of the entry is known.
+   */
   readonly #mutex = new KeyedMutex()
 
   constructor(broker: ConsumeContext, path: SendPath) {
@@ -75,7 +78,7 @@ export class CompletionService implements Feature<ConsumeContext> {
     const bytes = this.#read(header.offset)
     const step = this.#stepOf(header, header, bytes instanceof Promise ? await bytes : bytes)
     if (typeof step === 'string') return illegal(step)
-    return await this.#mutex.run(step.key, () => this.#complete(step, request, caller))
+    return await this.#mutex.run(step.name, () => this.#complete(step, request, caller))
   }
 
   /** Stores the usual steps of a batch: those that end a lease, and have no marker yet. */
@@ -130,16 +133,16 @@ export class CompletionService implements Feature<ConsumeContext> {
         if (delayMs > 0) await pause(broker.platform.clock, delayMs)
       }
     } finally {
-      for (const { key } of taken) this.#mutex.unlock(key)
+      for (const { name } of taken) this.#mutex.unlock(name)
     }
     return responseTo(request, { completed })
   }
 
   /** Locks and meters a step of a batch. Returns false if it would have to wait, or be rejected. */
-  #take({ key, name, attemptId }: Step, { account }: Caller): boolean {
-    if (this.#mutex.pending(key) > 0) return false
+  #take({ name, attemptId }: Step, { account }: Caller): boolean {
+    if (this.#mutex.pending(name) > 0) return false
     const overQuota = meterCommand(account, name.length + attemptId.length, this.#broker)
-    return overQuota === null && this.#mutex.tryLock(key)
+    return overQuota === null && this.#mutex.tryLock(name)
   }
 
   #rejection({ consumerGroup: group, topic }: Source): RemotingCommand | null {
@@ -171,7 +174,7 @@ export class CompletionService implements Feature<ConsumeContext> {
     const { properties } = message
     const id = ownId ?? properties.get(MessageProperty.ORIGIN_MESSAGE_ID) ?? messageId
     const name = stepName(topic, group, id, properties)
-    return { name, digest, key: name + digest, topic, group, attemptId, message }
+    return { name, digest, topic, group, attemptId, message }
   }
 
   /** Returns null unless the group can have received this as a message of the topic. */
@@ -218,8 +221,9 @@ export class CompletionService implements Feature<ConsumeContext> {
   }
 
   /** `ids` are those of the messages that the step sends. */
-  #markerRecord({ name, digest, key, attemptId }: Step, ids: readonly string[]): MessageInput {
-    const marker = markerRecord(digest === '' ? name : `${name} ${key}`, this.#broker.storeHost)
+  #markerRecord({ name, digest, attemptId }: Step, ids: readonly string[]): MessageInput {
+    const names = digest === '' ? name : `${name} ${name}${digest}`
+    const marker = markerRecord(names, this.#broker.storeHost)
     marker.body = Buffer.from([attemptId, ...ids].join(' '))
     if (digest !== '') marker.flag = HAS_DIGEST
     return marker

@@ -30,8 +30,6 @@ export interface Step {
   readonly name: string
   /** Empty if the client has sent none. */
   readonly digest: string
-  /** Name and digest, which identify the message. */
-  readonly key: string
   readonly topic: string
   readonly group: string
   readonly attemptId: string
