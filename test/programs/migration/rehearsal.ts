@@ -193,7 +193,12 @@ export class Rehearsal {
       await runbook.start(n)
       log(`n${n} was killed`)
     } else if (choice === 1 && this.#source.machines.length > 1 && !this.#hasJava) {
+      // A deposed master of 5.5.0 delivers messages that it then truncates. Its consumer would
+      // skip those that the new master has stored at their offsets.
+      const isExposed = this.#source.kind === 'controller'
+      if (isExposed) await this.#traffic.stopConsumer()
       await this.#elect()
+      if (isExposed) await this.#traffic.startConsumer()
       await this.#history.run(STEPS / 2)
       await this.#traffic.flows()
     }
