@@ -6,7 +6,7 @@ import { readdirSync, rmSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import process from 'node:process'
 import { text } from 'node:stream/consumers'
-import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8'
+import { getHeapCodeStatistics, getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
 export interface Usage {
@@ -14,7 +14,7 @@ export interface Usage {
   readonly heap: number
   /** MB. */
   readonly buffers: number
-  /** MB. */
+  /** MB, without V8's young generation, which V8 resizes between 1 and 64 MB with the load. */
   readonly rss: number
   readonly descriptors: number
   /** CPU time since the start, without that of these measurements, ms. */
@@ -38,10 +38,11 @@ export function ownUsage(): Usage {
   const { rss, arrayBuffers, heapUsed } = process.memoryUsage()
   const code = getHeapCodeStatistics()
   const heap = heapUsed - code.code_and_metadata_size - code.bytecode_and_metadata_size
+  const young = getHeapSpaceStatistics().find(space => space.space_name === 'new_space')!
   const usage = {
     heap: heap / 1e6,
     buffers: arrayBuffers / 1e6,
-    rss: rss / 1e6,
+    rss: (rss - young.physical_space_size) / 1e6,
     descriptors: readdirSync('/dev/fd').length,
     cpuMs: beforeMs - measuringMs
   }

@@ -10,7 +10,7 @@ import type { Counts } from './ledger.ts'
 export const MEASURES = {
   heap: { title: 'Heap after garbage collection, MB', ratio: 0.04, slack: 0.5 },
   buffers: { title: 'Buffers outside the heap, MB', ratio: 0.2, slack: 4 },
-  rss: { title: 'Resident memory, MB', ratio: 0.15, slack: 8 },
+  rss: { title: 'Resident memory without the young generation, MB', ratio: 0.15, slack: 8 },
   descriptors: { title: 'Open descriptors', ratio: 0.1, slack: 5 },
   state: { title: 'State, KB', ratio: 0.1, slack: 4 },
   disk: { title: 'Store on disk, MB', ratio: 0.2, slack: 4 },
