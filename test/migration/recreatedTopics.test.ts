@@ -177,6 +177,20 @@ for (const [count, isExpired, isCopiedBefore] of [
     }
   )
 
+// Found by seed 19 of the rehearsal, in controller mode.
+for (const count of [0, 2])
+  t.test(`such a queue may be deleted later, with its gap: ${count} messages since`, async t => {
+    const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+    master.log.deleteQueues(TOPIC)
+    master.minOffset = master.log.end
+    adder(master)(0, 0, 0)
+    master.log.dispatchAsReplica(TOPIC, 0)
+    adder(master)(0)
+    master.log.deleteQueues(TOPIC)
+    const expected = adder(master)(...Array<number>(count).fill(0))
+    t.strictSame(await cutOver(t, await copyOf(t, master.address)), expected)
+  })
+
 // Found by seed 16 of the rehearsal, with a DLedger group of 5.5.0.
 t.test('such a queue is also copied as it is served if its topic is write-only', async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')

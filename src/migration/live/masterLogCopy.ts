@@ -286,7 +286,7 @@ export class MasterLogCopy {
       await this.#restart(topic, physicalOffset, queueId)
     } else if (queueOffset > before && before > 0) {
       await this.#flush()
-      if (await this.#restarts.hasEarlier(topic, queueId, physicalOffset))
+      if (await this.#restarts.hasOtherStart(topic, queueId))
         await this.#restart(topic, physicalOffset, null)
     }
     if (this.#restarts.isObsolete(topic, queueId, physicalOffset)) return

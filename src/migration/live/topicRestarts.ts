@@ -89,6 +89,15 @@ export class TopicRestarts {
     return first < position && first !== this.#restarts.get(topic)?.since[queueId]
   }
 
+  /** Returns whether the master's queue is empty, or begins where no restart has looked yet. */
+  async hasOtherStart(topic: string, queueId: number): Promise<boolean> {
+    const range = await this.#master.range(topic, queueId)
+    if (range === null) return false
+    if (range.first >= range.end) return true
+    const first = await this.#master.positionAt(topic, queueId, range.first)
+    return first !== null && first !== this.#restarts.get(topic)?.since[queueId]
+  }
+
   /**
    * Empties a topic. `position` is where the copy has got to, and `queueId` a queue whose earlier
    * messages are obsolete. `more` are queues that the master may have beyond the topic's number.
