@@ -35,6 +35,8 @@ interface Timer {
 export class History {
   /** How often each kind of step was taken. */
   readonly counts = new Map<string, number>()
+  /** The time at which the new group has last deleted each topic, ms since 1970. */
+  readonly deletedMs = new Map<string, number>()
   readonly #wire: Wire
   readonly #dice: Dice
   readonly #source: Source
@@ -171,6 +173,7 @@ export class History {
     })
     await this.#wire.call(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
     this.#topics.delete(topic)
+    if (!this.#source.machineOf(this.#wire.address)) this.deletedMs.set(topic, Date.now())
   }
 
   async #putGroup(groupName: string): Promise<void> {

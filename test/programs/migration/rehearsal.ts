@@ -20,6 +20,7 @@ import { TRAFFIC, Traffic } from './traffic.ts'
 import { assertUser, createApplication, createUser } from './users.ts'
 import {
   copyDifferences,
+  dropDeletedRetries,
   readQueue,
   readView,
   rollbackDifferences,
@@ -239,6 +240,7 @@ export class Rehearsal {
     const repeated = traffic.repeated.length
     // Another leader may serve older messages differently: it has the queues of deleted topics.
     const before = isRestarted ? since(cutover, await readView(wire)) : await readView(wire)
+    dropDeletedRetries(before, this.#history.deletedMs)
     log(await traffic.busy(() => runbook.run('migrate rollback')))
     this.#history.rolledBack()
     assert.match(await runbook.run('migrate status'), /is rolled back/)

@@ -23,6 +23,8 @@ export interface Seen {
   readonly details: string
   readonly id: string
   readonly wasDelayed: boolean
+  readonly bornMs: number
+  readonly retryTopic: string | undefined
 }
 
 export interface View {
@@ -108,6 +110,8 @@ function seen(message: StoredMessage): Seen {
     offset: message.queueOffset,
     content: [id, ...chosen, ...numbers, bornTimestamp].join(' '),
     details: `${message.storeTimestamp} ${JSON.stringify([...properties])}`,
+    bornMs: bornTimestamp,
+    retryTopic: properties.get('RETRY_TOPIC'),
     wasDelayed: id.startsWith('D') || message.topic.startsWith('%RETRY%')
   }
 }
@@ -193,6 +197,14 @@ export function rollbackDifferences(cutover: View, before: View, after: View): s
     if (again !== undefined) found.push(`${key} at ${now} gets ${again.content} again`)
   }
   return found
+}
+
+/** Removes the retries of deleted topics, which LedgerMQ shows to tools but to no consumer. */
+export function dropDeletedRetries(view: View, deletedMs: ReadonlyMap<string, number>): void {
+  const isKept = ({ retryTopic = '', bornMs }: Seen) => bornMs > (deletedMs.get(retryTopic) ?? 0)
+  for (const [name, { messages, end }] of view.queues)
+    if (name.startsWith('%RETRY%'))
+      view.queues.set(name, { messages: messages.filter(isKept), end })
 }
 
 /** Returns a view without the messages of an earlier one, and without the offsets among them. */
