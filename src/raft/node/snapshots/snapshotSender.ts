@@ -190,7 +190,14 @@ export class SnapshotSender {
     this.#leftoversRemoved ??= this.#disk.remove(this.#directory).catch(() => {})
     await this.#leftoversRemoved
     await this.#disk.makeDirectory(this.#directory)
-    const manifest = await this.describe(snapshotId, await this.#host.saveState(statePath))
+    let manifest: Manifest
+    try {
+      manifest = await this.describe(snapshotId, await this.#host.saveState(statePath))
+    } catch (error) {
+      // Attempts repeat every few seconds, each with a file of its own.
+      await this.#disk.remove(statePath).catch(() => {})
+      throw error
+    }
     const createdMs = this.#clock.monotonicMs()
     const bytes = encodeManifest(manifest)
     return {
