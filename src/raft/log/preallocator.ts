@@ -161,8 +161,11 @@ export class Preallocator {
       }
       await disk.rename(path, joinPath(directory, RECYCLED_NAME))
     } catch (error) {
+      // Failing the trim would keep this file and the later ones, perhaps on a full disk.
+      this.#logFailure(error as Error)
       this.#recycled = null
-      throw error
+      this.#remover.remove(path)
+      return
     }
     this.#recycled = 'there'
     this.wake()
@@ -343,11 +346,15 @@ export class Preallocator {
    * show it.
    */
   async #failed(error: Error): Promise<void> {
-    this.#logger.warn('LMQ1033: Could not preallocate log space', { error: error.message })
+    this.#logFailure(error)
     const path = await this.#abandonSpare().catch(() => null)
     if (path !== null) await this.#segments.disk.remove(path).catch(() => {})
     if (isShortage(error)) await this.#pause(PAUSE_AFTER_SHORTAGE_MS)
     else this.#stopped = true
+  }
+
+  #logFailure(error: Error): void {
+    this.#logger.warn('LMQ1033: Could not preallocate log space', { error: error.message })
   }
 
   async stop(): Promise<void> {

@@ -3,7 +3,8 @@ import t from 'tap'
 import type { Entry } from '../../../src/raft/log/index.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
 import { NO_ITEMS } from '../../helpers/patterns.ts'
-import { DATA, isClearBehind, location, notReported, Process } from './harness.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
+import { DATA, isClearBehind, location, notReported, Process, readAll } from './harness.ts'
 
 /** Space for many old entries after the new ones. */
 const ROUND_BYTES = 65_536
@@ -106,6 +107,60 @@ t.test('a segment that is trimmed while the one before becomes the spare is dele
   t.same(a.told.failures, [])
   t.equal((await a.wait(a.log.verify(third!.firstIndex, 10_000_000))).damagedEntries, 0)
   await a.stop()
+})
+
+t.test('a trim frees all its segments although one cannot become the spare', async t => {
+  for (const kind of ['write', 'directory'] as const) {
+    const disk = new MemoryDisk()
+    const logger = new RecordingLogger()
+    const a = await Process.start(disk, { logger })
+    for (let i = 0; i < 4; i++) a.append(5_000)
+    await a.written()
+    await a.rest(50)
+    a.log.commitTo(4)
+    a.log.release(4)
+    const { firstIndex, firstPosition } = a.log.segments().at(-1)!
+    const trim = a.log.trimPrefix(firstIndex, firstPosition)
+    disk.failNext(kind, 'ENOSPC', { path: location(0).path })
+    await a.wait(trim)
+    await a.until('the files are deleted', () => !a.log.isFreeing)
+    t.strictSame(
+      disk.paths().filter(path => path.startsWith(`${DATA}/0`)),
+      [location(firstPosition).path]
+    )
+    t.match(logger.messages('warn').join(), /^LMQ1033/, kind)
+    await a.stop()
+  }
+})
+
+t.test('a failed preallocation fails no write, and is retried only after a shortage', async t => {
+  for (const code of ['ENOSPC', 'EIO']) {
+    const disk = new MemoryDisk()
+    const logger = new RecordingLogger()
+    const spares = (): string[] => disk.paths().filter(path => path.includes('spare'))
+    disk.failNext('write', code, { path: 'spare.unfinished' })
+    const a = await Process.start(disk, { logger })
+    const made = [a.append(5_000)]
+    await a.until('the failure is logged', () => logger.messages('warn').length > 0)
+    await a.rest(20)
+    t.match(logger.messages('warn').join(), /^LMQ1033[^,]*$/)
+    t.strictSame(spares(), [], 'the unfinished spare is removed')
+    a.clock.advance(5_000)
+    await a.rest(20)
+    made.push(a.append(5_000))
+    await a.written()
+    await a.rest(600)
+    t.equal(spares().length, code === 'ENOSPC' ? 1 : 0, code)
+    t.strictSame([a.told.failures, a.told.full], [[], []])
+    await a.stop()
+    const b = await Process.start(disk)
+    t.ok(
+      Buffer.concat((await readAll(b)).map(e => e.bytes)).equals(
+        Buffer.concat(made.map(e => e.bytes))
+      )
+    )
+    await b.stop()
+  }
 })
 
 t.test('a warm log under load goes round in the segments that were trimmed', async t => {
