@@ -37,7 +37,7 @@ export function linesOf(text: string, runs: readonly Ranges[]): Line[] {
     for (let i = 0; i < ranges.length; i += 2)
       reached.fill(1, ranges[i]!, Math.min(ranges[i + 1]!, text.length))
   return [...codeOf(text).matchAll(/[\w"].*/g)].flatMap(({ 0: line, index: offset }) => {
-    if (/^(?:import|export \{|export \*|else \{?$|finally \{$)/.test(line)) return []
+    if (/^(?:import|export \{|export \*|else(?: \{)?$|finally \{$)/.test(line)) return []
     const words = [...line.matchAll(/\w+|"/g)].map(word => reached[offset + word.index] === 1)
     return { offset, reached: !words[0] ? 'no' : words.includes(false) ? 'partly' : 'yes' }
   })

@@ -69,6 +69,8 @@ const declared = new Map<string, Declaration[]>()
 /** Teardowns outside of cases. */
 const teardowns: (() => unknown)[] = []
 t.teardown = t.after = teardown => void teardowns.push(teardown)
+// A file's timeout would also expire in the later files. `runCases` limits each case.
+t.setTimeout = () => {}
 
 for (const { file, title } of job.cases) {
   if (!declared.has(file)) {
