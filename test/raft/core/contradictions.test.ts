@@ -1,7 +1,13 @@
 // tier: fast
 /** Messages that no correct member sends. The simulation never produces them. */
 import t from 'tap'
-import type { AppendMessage, Effect, EntrySummary, Message } from '../../../src/raft/core/index.ts'
+import {
+  type AppendMessage,
+  type Effect,
+  type EntrySummary,
+  type Message,
+  RepairResult
+} from '../../../src/raft/core/index.ts'
 import { Script } from './script.ts'
 
 /** Returns a group that has committed entry 2, and the append of entry 3 on its way to n1. */
@@ -66,3 +72,51 @@ t.test(
     t.match(receive('n0', 'n1', reply), /committed/)
   }
 )
+
+t.test('only the leader of the current term starts an election or a copy', async t => {
+  const offer = {
+    type: 'snapshotOffer',
+    snapshotId: 's',
+    index: 9,
+    indexTerm: 1,
+    headerCrc: 9
+  } as const
+  const transfer = { type: 'timeoutNow', lastIndex: 2, degraded: false, congested: false } as const
+  for (const message of [offer, transfer]) {
+    const { receive } = group()
+    t.equal(receive('n1', 'n2', { ...message, term: 1, leaderId: 'n0' }), '', message.type)
+    t.equal(receive('n1', 'n0', { ...message, term: 0, leaderId: 'n0' }), '')
+    t.not(receive('n1', 'n0', { ...message, term: 1, leaderId: 'n0' }), '')
+  }
+})
+
+t.test('a vote is neither requested nor granted in the name of another member', async t => {
+  const { script, receive } = group()
+  script.run('run\ntransfer n0 n1\ndeliver n0 n1\nsave n1')
+  const { cluster } = script
+  const request = cluster.connection('n1', 'n2').requests.at(-1)!.message
+  t.equal(receive('n2', 'n0', request), '')
+  script.run('deliver n1 n2\nsave n2')
+  const reply = cluster.connection('n1', 'n2').replies.at(-1)!.message
+  t.equal(receive('n1', 'n0', reply), '')
+  t.equal(cluster.node('n1').core!.role, 'candidate')
+  receive('n1', 'n2', reply)
+  t.equal(cluster.node('n1').core!.role, 'leader')
+})
+
+t.test('a damaged entry is repaired only with the same entry', async t => {
+  const { script, receive, entry } = group()
+  script.run('run\ndamage n1 3')
+  const reply = {
+    type: 'repairReply',
+    index: 3,
+    answer: RepairResult.have,
+    term: 1,
+    prevTerm: 1
+  } as const
+  t.equal(receive('n1', 'n2', reply), '')
+  for (const change of [{ index: 2 }, { headerCrc: 1 }, { positionBytes: 1 }])
+    t.equal(receive('n1', 'n2', reply, [{ ...entry, ...change }]), '')
+  t.equal(receive('n1', 'n0', { ...reply, answer: RepairResult.leaders, prevTerm: 0 }, [entry]), '')
+  t.match(receive('n1', 'n2', reply, [entry]), /rewrite/)
+})

@@ -21,6 +21,7 @@ export class Script {
   readonly #heldWrites = new Set<NodeId>()
   readonly #heldSaves = new Set<NodeId>()
   readonly #heldCopies = new Set<NodeId>()
+  readonly #failedSnapshots = new Set<NodeId>()
   readonly #silentLinks = new Set<string>()
   #token = 0
   #requestId = 0
@@ -64,6 +65,7 @@ export class Script {
     'hold-writes': words => void this.#heldWrites.add(words[0] ?? ''),
     'hold-saves': words => void this.#heldSaves.add(words[0] ?? ''),
     'hold-copies': words => void this.#heldCopies.add(words[0] ?? ''),
+    'fail-snapshots': words => void this.#failedSnapshots.add(words[0] ?? ''),
     copied: words => this.#each(words[0], node => void node.finishCopy()),
     offer: words =>
       this.#each(words[0], node => {
@@ -87,6 +89,7 @@ export class Script {
       }),
     release: words => {
       this.#heldCopies.delete(words[0] ?? '')
+      this.#failedSnapshots.delete(words[0] ?? '')
       this.#heldWrites.delete(words[0] ?? '')
       this.#heldSaves.delete(words[0] ?? '')
     },
@@ -299,6 +302,9 @@ export class Script {
         while (node.finishApply()) moved = true
         while (node.finishRead()) moved = true
         if (this.#heldCopies.has(node.id)) continue
+        if (this.#failedSnapshots.has(node.id))
+          for (const peer of node.snapshotRequests.splice(0))
+            node.step({ kind: 'snapshotFailed', peer, reason: 'the disk is full' })
         while (node.finishSnapshot()) moved = true
         while (node.finishCopy()) moved = true
         if (this.#cluster.switchLog(node)) moved = true

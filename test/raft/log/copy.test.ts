@@ -21,7 +21,7 @@ import { encodeConfiguration } from '../../../src/raft/wire/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { generator } from '../../helpers/generator.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
-import { sized } from '../../helpers/needs.ts'
+import { sized, thorough } from '../../helpers/needs.ts'
 import { DIRECTORY, logOptions, Process, readAll, SEGMENT_BYTES } from './harness.ts'
 
 const UNITS = 64
@@ -211,6 +211,24 @@ t.test('a copy goes on where it stopped, also under a newer manifest', async t =
   await newer.close()
   await change(disk.mount(), from.manifest, null)
   t.equal(await checkInstalled(disk, from, 56), null)
+})
+
+t.test('a segment of thousands of entries gets the index of its source', thorough, async t => {
+  const [segmentBytes, count] = [1024 * 1024, 4_200]
+  const [sourceDisk, disk] = [new MemoryDisk(), new MemoryDisk()]
+  const process = await Process.start(sourceDisk, { segmentBytes })
+  const entries = Array.from({ length: count }, () => process.append(1))
+  await process.written()
+  process.log.commitTo(count)
+  const manifest = { ...(await manifestOf(process, count, 's1')), segmentBytes }
+  const copy = await openCopy(disk.mount(), manifest)
+  await fetch({ process, entries, manifest }, copy)
+  await copy.close()
+  await process.stop()
+  const unitsOn = (of: MemoryDisk): Buffer =>
+    Buffer.concat(of.paths().flatMap(path => (path.includes('/index/') ? of.contents(path) : [])))
+  t.ok(unitsOn(disk).length > count)
+  t.ok(unitsOn(disk).equals(unitsOn(sourceDisk)))
 })
 
 t.test('an older manifest cuts a longer copy', async t => {

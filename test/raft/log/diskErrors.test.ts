@@ -172,6 +172,21 @@ t.test('without an index, nothing after a break in the chain is trusted', async 
   }
 })
 
+t.test('a log with more than 65 536 damaged entries is not started, nor truncated', async t => {
+  for (const lost of [65_537, 10_000_000]) {
+    const { disk, made } = await killed()
+    const last = made.at(-1)!
+    // A valid entry proves that all before it existed.
+    const position = last.position + last.bytes.length
+    const later = resealed(last, { index: 41 + lost, position })
+    const { path, at } = location(position)
+    disk.overwrite(path, at, later.bytes)
+    const before = Buffer.from(disk.contents(path))
+    await t.rejects(Process.start(disk), /more than 65536 entries .* beginning with entry 41:/)
+    t.ok(disk.contents(path).equals(before))
+  }
+})
+
 t.test('a repair rejects a valid entry that is not the damaged one', async t => {
   const { disk, made } = await killed({ indexDelayMs: 1e9, watermarkIntervalMs: 1e9 })
   for (const at of [9, 10]) flip(disk, made[at]!, 6)

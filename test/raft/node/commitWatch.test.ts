@@ -18,3 +18,14 @@ t.test('commit times count each own entry once', async t => {
   watch.committed(8)
   t.strictSame([watch.commits, watch.sumMs, watch.maxMs], [4, 40 + 30 + 20 + 10, 40])
 })
+
+t.test('commit times stay exact while some entry is always uncommitted', async t => {
+  const clock = new HandClock()
+  const watch = new CommitLatencyTracker(clock)
+  for (let index = 1; index <= 3_000; index += 1) {
+    watch.appended(index)
+    watch.committed(index - 1)
+    clock.nowMs += 10
+  }
+  t.strictSame([watch.commits, watch.sumMs, watch.maxMs], [2_999, 29_990, 10])
+})

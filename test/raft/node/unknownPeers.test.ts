@@ -2,6 +2,7 @@
 import { open, readdir } from 'node:fs/promises'
 import net from 'node:net'
 import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import {
   collectedBlocks,
@@ -10,7 +11,8 @@ import {
   silentLogger
 } from '../../../src/platform/index.ts'
 import { DEFAULT_TIMINGS } from '../../../src/raft/core/index.ts'
-import { PeerStream } from '../../../src/raft/node/transport/peerStream.ts'
+import { Inbound } from '../../../src/raft/node/transport/inbound.ts'
+import { PeerStream, type PeerStreamEvents } from '../../../src/raft/node/transport/peerStream.ts'
 import {
   encodeFrameHead,
   encodeMessage,
@@ -23,6 +25,7 @@ import {
   WireRejectCode
 } from '../../../src/raft/wire/index.ts'
 import { freePort } from '../../helpers/freePorts.ts'
+import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { Cluster, type TestNode, until } from './cluster.ts'
 
 const HELLO: Hello = {
@@ -93,6 +96,10 @@ class Outsider {
 
   async end(): Promise<void> {
     await until(() => this.closed, 'the connection to be closed')
+  }
+
+  pause(): void {
+    this.#socket.pause()
   }
 
   destroy(): void {
@@ -265,38 +272,39 @@ t.test('a member that sends nonsense loses its connection and nothing else', asy
   await cluster.agreeOn(['a', 'b'])
 })
 
-t.test("an impostor at a member's address is retried like an unreachable member", async t => {
-  let connections = 0
+/** Starts a stream to a server that accepts its Hello, and then calls `accepted`. */
+async function streamTo(
+  t: Test,
+  accepted: (socket: net.Socket) => void,
+  events: Partial<PeerStreamEvents> = {}
+): Promise<{ stream: PeerStream; logger: RecordingLogger }> {
   const server = net.createServer(socket => {
-    connections += 1
+    t.teardown(() => socket.destroy())
     socket.on('error', () => {})
-    socket.on('data', () => {
+    socket.once('data', () => {
       const reply = helloReplyCodec.encode({ ...HELLO, refuseCode: 0, remark: '' })
       socket.write(encodeFrameHead(FrameType.helloReply, reply, 0))
+      accepted(socket)
     })
   })
   await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
   const { port } = server.address() as net.AddressInfo
-  const lines: string[] = []
-  let evaluated = 0
-  const log = (message: string): void => void lines.push(message)
+  const logger = new RecordingLogger()
   const stream = new PeerStream(
     createRealPlatform(),
-    { ...silentLogger, info: log, warn: log },
+    logger,
     { id: 'n1', addresses: [{ host: '127.0.0.1', port }] },
     { ...DEFAULT_TIMINGS, reconnectMinMs: 20, reconnectMaxMs: 200, connectTimeoutMs: 60_000 },
     {
       hello: () => HELLO,
-      peerTimeoutMs: () => 3000,
-      streamUp: () => {
-        evaluated += 1
-        return { code: WireRejectCode.group, remark: 'another uid' }
-      },
+      peerTimeoutMs: () => 60_000,
+      streamUp: () => null,
       streamDown: () => {},
       peerGone: () => {},
       frame: () => {},
       chunkDone: () => {},
-      rejectedBy: () => {}
+      rejectedBy: () => {},
+      ...events
     },
     null
   )
@@ -304,12 +312,88 @@ t.test("an impostor at a member's address is retried like an unreachable member"
     stream.stop()
     server.close()
   })
-  const fromMs = performance.now()
   stream.start()
+  return { stream, logger }
+}
+
+const lossesOf = ({ lines }: RecordingLogger): unknown[] =>
+  lines.filter(({ message }) => message.startsWith('LMQ1047')).map(({ fields }) => fields['cause'])
+
+t.test("an impostor at a member's address is retried like an unreachable member", async t => {
+  let evaluated = 0
+  const streamUp = () => {
+    evaluated += 1
+    return { code: WireRejectCode.group, remark: 'another uid' }
+  }
+  const fromMs = performance.now()
+  const { logger } = await streamTo(t, () => {}, { streamUp })
   await until(() => evaluated >= 4, 'several attempts')
   const passedMs = performance.now() - fromMs
-  t.ok(passedMs >= 3 * 200, `${connections} connections in ${passedMs} ms`)
-  t.strictSame(lines, ['LMQ1048: A node other than n1 responded at its address: another uid'])
+  t.ok(passedMs >= 3 * 200, `${evaluated} connections in ${passedMs} ms`)
+  t.strictSame(
+    logger.lines.map(({ message }) => message),
+    ['LMQ1048: A node other than n1 responded at its address: another uid']
+  )
+})
+
+t.test('a malformed reply ends its connection, and the next one works', async t => {
+  const reply = (text: string): Buffer => encodeFrameHead(200, Buffer.from(text), 0)
+  const replies = [
+    Buffer.concat([reply('before'), Buffer.from('7fffffff00000300', 'hex'), reply('after')]),
+    reply('next')
+  ]
+  const received: string[] = []
+  const { logger } = await streamTo(t, socket => socket.write(replies.shift()!), {
+    frame: (_, { header }) => received.push(Buffer.from(header).toString())
+  })
+  await until(() => received.includes('next'), 'a reply on the next connection')
+  t.strictSame(received, ['before', 'next'])
+  t.equal(lossesOf(logger).length, 1)
+})
+
+const MEBIBYTE = { bytes: Buffer.alloc(1024 * 1024) }
+
+t.test('a member that does not read its requests loses its connection', async t => {
+  const { stream, logger } = await streamTo(t, socket => socket.pause())
+  await until(() => stream.up, 'the connection')
+  for (let i = 0; i < 100; i++) {
+    stream.send(encodeFrameHead(200, new Uint8Array(0), MEBIBYTE.bytes.length), [MEBIBYTE])
+    stream.flush()
+  }
+  await until(() => lossesOf(logger).length > 0, 'the loss of the connection')
+  t.match(lossesOf(logger)[0], /the peer does not read/)
+  await until(() => stream.up, 'the next connection')
+})
+
+t.test('a member that does not read its replies loses its connection', async t => {
+  const lost: string[] = []
+  const inbound = new Inbound(createRealPlatform(), silentLogger, null, {
+    hello: () => HELLO,
+    peerTimeoutMs: () => 600_000,
+    checkHello: () => null,
+    inboundDown: peerId => lost.push(peerId),
+    frame: () => {},
+    chunkDone: () => {}
+  })
+  const port = await freePort()
+  await inbound.listen(port)
+  const member = new Outsider(port)
+  t.teardown(() => Promise.all([member.destroy(), inbound.close()]))
+  member.hello({})
+  await member.reply()
+  member.pause()
+  const respond = (mebibytes: number): void => {
+    for (let i = 0; i < mebibytes; i++) {
+      inbound.send('n1', encodeFrameHead(200, new Uint8Array(0), MEBIBYTE.bytes.length), [MEBIBYTE])
+      inbound.flush()
+    }
+  }
+  respond(60)
+  await setImmediate()
+  t.not(inbound.connectionOf('n1'), null, 'a few entries of the largest size may wait')
+  respond(60)
+  await until(() => lost.length > 0, 'the loss of the connection')
+  t.strictSame([lost, inbound.connectionOf('n1')], [['n1'], null])
 })
 
 t.test('a node with the data of another cluster is rejected', async t => {
