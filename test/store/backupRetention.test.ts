@@ -1,6 +1,11 @@
 // tier: fast
 import t from 'tap'
-import { encodeManifest, type Manifest } from '../../src/raft/log/snapshots/manifest.ts'
+import {
+  decodeManifest,
+  encodeManifest,
+  type Manifest
+} from '../../src/raft/log/snapshots/manifest.ts'
+import { logPart } from '../../src/store/backup/backupFiles.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import {
   type BackupSource,
@@ -79,9 +84,9 @@ class Position implements BackupTarget {
     return takeBackup({ source, target: this, keepMs: null, keepCount, progress: () => {} })
   }
 
-  /** Reads the log of the newest point, as a restore does. Resolves to the point's time. */
-  async restore(): Promise<number> {
-    const { manifest, points, timeMs } = await planBackupRestore(this, null)
+  /** Reads the log of a point, as a restore does. Resolves to the point's time. */
+  async restore(untilMs: number | null = null): Promise<number> {
+    const { manifest, points, timeMs } = await planBackupRestore(this, untilMs)
     const log = await StoredBytes.ofLog(this, manifest, points)
     for (const { firstPosition, bytes } of manifest.segments)
       if (!(await log.readAll(firstPosition, bytes)).equals(Buffer.alloc(bytes)))
@@ -197,4 +202,85 @@ t.test('a lost newest point fails the restore; half of an unfinished one does no
   t.equal((await planBackupRestore(position, 10)).timeMs, 10)
   await position.backUp(member(0, 0, 40), 2)
   t.equal(await position.restore(), 40)
+})
+
+t.test('a restore of an earlier point finds the copy that has replaced a damaged part', async t => {
+  for (const isListed of [true, false]) {
+    const position = new Position()
+    await position.backUp(member(0, 1, 10), null)
+    position.files.set(`log/${(await position.list('log'))[0]}`, DAMAGES['changed']!)
+    await t.rejects(position.restore(), /lacks the byte 0: log.* is damaged/)
+    await position.backUp(member(0, 1, 20), null)
+    // Either the listing or the newest catalog names the copy.
+    if (isListed) position.files.delete(`catalogs/${(await position.list('catalogs'))[1]}`)
+    else position.hidden = /^log/
+    t.equal(await position.restore(10), 10)
+  }
+})
+
+t.test('a restore finds the parts of a point whose catalog is damaged', async t => {
+  const position = new Position()
+  for (const timeMs of [10, 20]) await position.backUp(member(0, 1, timeMs), null)
+  for (const name of await position.list('catalogs'))
+    position.files.get(`catalogs/${name}`)!.fill(1)
+  t.equal(await position.restore(), 20)
+  position.files.delete(`state/${(await position.list('state'))[1]}`)
+  await t.rejects(position.restore(), /lacks the byte 0/, 'the state of another point is not used')
+})
+
+t.test(
+  'a restore finds a sealed segment that has replaced its chunks, without a listing',
+  async t => {
+    const position = new Position()
+    await position.backUp(member(0, 0, 10), null)
+    position.files.delete(`log/${(await position.list('log'))[0]}`)
+    position.hidden = /^log/
+    await t.rejects(position.restore(), /lacks the byte 0: log.* is missing/)
+    position.files.set(logPart(0, SEGMENT_BYTES, 0, null).name, Buffer.alloc(SEGMENT_BYTES))
+    t.equal(await position.restore(), 10)
+  }
+)
+
+t.test('a backup of another log, or of a member that is behind, changes nothing', async t => {
+  const position = new Position()
+  await position.backUp(member(0, 1, 10), null)
+  const before = new Map(position.files)
+  const changed = (change: (manifest: Manifest) => object): BackupSource => {
+    const source = member(0, 1, 20)
+    const make: BackupSource['make'] = async () => {
+      const manifest = decodeManifest((await source.make()).manifest)!
+      return { manifest: encodeManifest({ ...manifest, ...change(manifest) }), timeMs: 20 }
+    }
+    return { ...source, make }
+  }
+  const forked = changed(({ segments }) => ({
+    headerCrc: 1,
+    segments: segments.map(segment => ({ ...segment, lastHeaderCrc: 1 }))
+  }))
+  for (const [source, error] of [
+    [member(0, 0, 20), /entries up to 1, the last backup has 2/],
+    [forked, /has another entry 2 than the last backup/],
+    [changed(() => ({ version: 2 })), /does not understand the snapshot/],
+    [{ ...member(0, 2, 20), read: async () => Buffer.alloc(0) }, /ends at byte 0/]
+  ] as const) {
+    await t.rejects(position.backUp(source, 1), error)
+    t.strictSame(position.files, before)
+  }
+})
+
+t.test('a restore rejects a time that the backups do not cover', async t => {
+  const position = new Position()
+  for (const timeMs of [10, 20]) await position.backUp(member(2, 2, timeMs), null)
+  await t.rejects(position.restore(5), /the first backup is from .*\(10\)/)
+  const [first, second] = await position.list('points')
+  position.files.get(`points/${first}`)!.fill(1)
+  await t.rejects(position.restore(5), /the first backup is from .*\(20\)/)
+  position.files.get(`points/${second}`)!.fill(1)
+  await t.rejects(position.restore(5), /the manifests of all backups are missing or damaged/)
+})
+
+t.test('a restore to a time between two backups rejects a log without valid entries', async t => {
+  const position = new Position()
+  for (const last of [0, 1]) await position.backUp(member(0, last, 10 + 10 * last), null)
+  await t.rejects(position.restore(15), /the backup is damaged: no entry 2 at 1000/)
 })

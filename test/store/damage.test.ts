@@ -1,12 +1,14 @@
 // tier: default
 /** Files that were made from the log and are damaged: what a reader sees, and that they are built again. */
-import { cp } from 'node:fs/promises'
+import { cp, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
 import { createRealPlatform, type Logger, silentLogger } from '../../src/platform/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind } from '../../src/raft/index.ts'
 import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
 import { queueKey } from '../../src/store/database/tablesCodec.ts'
+import type { StoreOptions } from '../../src/store/index.ts'
 import { UNIT_BYTES } from '../../src/store/queues/consumeQueue.ts'
 import type { ScrubStatus } from '../../src/store/repair/scrubber.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
@@ -343,6 +345,103 @@ t.test('a pull that waits gets the messages of a damaged queue', async t => {
   t.equal(bodies(await longTimeout)[0], 'body 0')
   await again.store.stop()
 })
+
+/** Returns a leader whose only block of T, with ten units, is being rebuilt. Its read waits. */
+async function rebuilding(directory: string, more: Partial<StoreOptions> = {}) {
+  const first = await openLeader(directory, OPTIONS)
+  await fill(first, 10)
+  await first.store.stop()
+  await DAMAGE['a flipped bit in a tag']!(directory)
+  const { log, state } = first
+  const logger = new RecordingLogger()
+  const opened = await openLeader(directory, { log, state, logger, ...OPTIONS, ...more })
+  const readEntries = log.readEntries.bind(log)
+  const paused = new Promise<() => void>(resolvePaused => {
+    log.readEntries = (...range) => {
+      log.readEntries = readEntries
+      return new Promise(resolve => resolvePaused(() => resolve(log.readEntries(...range))))
+    }
+  })
+  await pull(opened.store, {}).catch(() => {})
+  /** Returns the error of the first pass that has failed. */
+  const failure = (): string =>
+    String(logger.lines.find(line => line.message.startsWith('LMQ2027'))?.fields['error'] ?? 'none')
+  return { ...opened, resume: await paused, failure }
+}
+
+t.test('a topic that is deleted during a rebuild does not get its files back', async t => {
+  const directory = t.testdir()
+  const { store, resume } = await rebuilding(directory)
+  await store.execute({ type: 'deleteTopic', topic: 'T' })
+  await store.checkpoint()
+  resume()
+  await until('it has ended', () => store.runtime().damage.queueBlocks === 0)
+  t.equal(store.runtime().damage.rebuiltBlocks, 0)
+  await store.stop()
+  t.notOk(await disk.exists(fileOf(directory, 'T/0', 0)))
+})
+
+t.test('a rebuild that cannot read the log for long is reported, and tried again', async t => {
+  const clock = new FakeClock()
+  const platform = { ...createRealPlatform(), clock }
+  const { store, log, resume, failure } = await rebuilding(t.testdir(), { platform })
+  log.damagedFrom = 0
+  resume()
+  while (failure() === 'none') {
+    clock.advance(100)
+    await setImmediate()
+  }
+  t.equal(store.runtime().damage.queueBlocks, 1)
+  log.damagedFrom = Number.MAX_SAFE_INTEGER
+  clock.advance(60_000)
+  await until('it is whole', () => store.runtime().damage.queueBlocks === 0)
+  t.equal(bodies(await pull(store, {})).length, 10)
+  await store.stop()
+})
+
+t.test('with tiered storage, a missing message is taken for lost only in a gap', async t => {
+  const { store, log, resume, failure } = await rebuilding(t.testdir())
+  const change = { kind: 'begin', folder: 'a', after: null, logId: 'c', segmentBytes: 1e9 } as const
+  await store.execute({ type: 'tiered', change })
+  log.readEntries = async () => []
+  resume()
+  await until('the pass has failed', () => failure() !== 'none')
+  t.match(failure(), /the log lacks the message of unit/)
+  await store.stop()
+})
+
+/** Where the new units are when the rebuild ends, how the file changes, and the pass's error. */
+const GROWTH: [string, ((bytes: Buffer) => Buffer) | null, RegExp | null][] = [
+  ['in memory', null, null],
+  ['in the file', bytes => bytes, null],
+  ['damaged too', bytes => bytes.fill(1, 12 * UNIT_BYTES, 13 * UNIT_BYTES), /grew concurrently/],
+  ['truncated', bytes => bytes.subarray(0, 12 * UNIT_BYTES), /from 10 on are unreadable/]
+]
+for (const [where, edit, error] of GROWTH)
+  t.test(`a block that grows during its rebuild keeps new units that are ${where}`, async t => {
+    const directory = t.testdir()
+    const again = await rebuilding(directory)
+    const { store, log, state } = again
+    await fill(again, 80, 10)
+    await store.checkpoint()
+    if (edit !== null) {
+      // A queue that is idle for a checkpoint keeps only its last units in memory.
+      await send(store, message('U', 1, 'other'))
+      await store.checkpoint()
+      const path = fileOf(directory, 'T/0', 0)
+      await writeFile(path, edit(await readFile(path)))
+    }
+    again.resume()
+    await until('it is whole', () => store.runtime().damage.queueBlocks === 0)
+    t.match(again.failure(), error ?? /^none$/)
+    await store.stop()
+    const third = await open({ directory, log, state })
+    t.strictSame(
+      bodies(await pull(third.store, { maxMessages: 20 })),
+      Array.from({ length: 20 }, (_, i) => `body ${i}`)
+    )
+    await third.store.stop()
+  })
 
 t.test('data that cannot be rebuilt does not block the rest', async t => {
   const directory = t.testdir()

@@ -243,6 +243,87 @@ t.test('a merge of a rotten run waits until it is put back', async t => {
   await index.close()
 })
 
+/** Returns an index whose three runs have the keys from 0 on, in order. */
+async function withThreeRuns(directory: string, state = new MemoryState()): Promise<KeyIndex> {
+  const index = await openIndex(directory, state)
+  for (let i = 0; i <= CHUNK * 12; i++) index.add(i, i, i, i + 1)
+  await settle(index, state, 1e9)
+  return index
+}
+
+t.test('a run that is trimmed during a search or a check is not taken for damaged', async t => {
+  const directory = join(t.testdir(), 'index')
+  const state = new MemoryState()
+  await (await withThreeRuns(directory, state)).close()
+  const index = await openIndex(directory, state)
+  const damaged: RunRecord[] = []
+  index.onDamage = run => damaged.push(run)
+  const [first] = index.runs
+  // The search begins with the newest run, and reaches the first after its file is deleted.
+  const open = disk.open.bind(disk)
+  const restore = t.capture(disk, 'open', async (...file: Parameters<typeof open>) => {
+    restore()
+    await index.trim(CHUNK * 4)
+    return await open(...file)
+  }).restore
+  t.strictSame(await index.search(3, 0, 1e9, 9, 1e9), [])
+  t.ok(await index.verify(first!, async () => {}))
+  t.strictSame(await index.search(CHUNK * 4, 0, 1e9, 9, 1e9), [CHUNK * 4])
+  t.strictSame(damaged, [])
+  await index.close()
+})
+
+t.test('a rebuild that fails, or whose run is trimmed meanwhile, leaves no file', async t => {
+  const directory = join(t.testdir(), 'index')
+  const state = new MemoryState()
+  const index = await withThreeRuns(directory, state)
+  const [first, ...others] = index.runs as [RunRecord, ...RunRecord[]]
+  const rebuild = (meanwhile: () => Promise<void>): Promise<void> =>
+    index.replace(first, async (sink, capacity) => {
+      for (let i = 0; i <= CHUNK * 4; i++) sink.add(i, i >> 1, i, i + 1)
+      await capacity()
+      t.equal((await disk.list(directory)).length, 4, 'a new run is written')
+      await meanwhile()
+    })
+  await t.rejects(
+    rebuild(() => Promise.reject(new Error('the log is unreadable'))),
+    /unreadable/
+  )
+  t.equal((await disk.list(directory)).length, 3)
+  await rebuild(() => index.trim(CHUNK * 4))
+  await rebuild(() => Promise.reject(new Error('a trimmed run is not rebuilt')))
+  t.strictSame(index.runs, others)
+  t.strictSame([(await disk.list(directory)).length, state.pairs.size], [2, 2])
+  await index.close()
+})
+
+t.test('a run that is missing at a merge is reported as damaged', async t => {
+  const directory = join(t.testdir(), 'index')
+  const state = new MemoryState()
+  const index = await withThreeRuns(directory, state)
+  const damaged: number[] = []
+  index.onDamage = run => damaged.push(run.sequence)
+  await disk.remove(join(directory, (await disk.list(directory))[1]!.name))
+  for (let i = CHUNK * 12 + 1; i <= CHUNK * 16; i++) index.add(i, i, i, i + 1)
+  await settle(index, state, 1e9)
+  t.strictSame([damaged, index.runCount], [[2], 4])
+  await index.close()
+})
+
+t.test('keys that could not be saved do not count as saved, before a trim or a stop', async t => {
+  const state = new MemoryState()
+  const index = await openIndex(join(t.testdir(), 'index'), state)
+  for (let i = 0; i < 10; i++) index.add(i, i, i, i + 1)
+  await t.rejects(
+    index.saveBefore(6, 5, async () => 9),
+    /entry 10 is not durable yet/
+  )
+  state.failing = true
+  t.equal(await index.tryFlush(), false)
+  t.strictSame([index.completeIndex(10), state.pairs.size], [0, 0])
+  await index.close()
+})
+
 const spread = (i: number): number => Math.imul(i, 2_654_435_761) >>> 0
 
 /** Returns how many of the keys `from` to `to` would need a search. */

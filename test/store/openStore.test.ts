@@ -1,11 +1,18 @@
 // tier: fast
 /** The store on the real log (a group of one), LevelDB and files. */
-import { renameSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import t from 'tap'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { openLevelStore } from '../../src/store/database/levelStore.ts'
-import { openStore, StateOpenError, type WritableStore } from '../../src/store/index.ts'
+import {
+  openStore,
+  planRestore,
+  rebuildStore,
+  StateOpenError,
+  type WritableStore
+} from '../../src/store/index.ts'
 import { bodies, fingerprint, message, pull, raftOptions, send, Waiter } from './helpers.ts'
 
 async function open(directory: string, more = {}): Promise<WritableStore> {
@@ -193,4 +200,23 @@ t.test('a log keeps the segment size that it was created with', async t => {
   await fill(again, 3)
   await again.stop()
   t.match(lines.join('\n'), `mappedFileSizeCommitLog=${segmentBytes * 2} is ignored`)
+})
+
+t.test('no group is created from a store that lacks the effects of trimmed entries', async t => {
+  const directory = join(t.testdir(), 'store')
+  const options = { platform: createRealPlatform(), logger: silentLogger, directory }
+  const store = await open(directory, { raft: { ...raftOptions(0), segmentBytes: 65_536 } })
+  for (let i = 0; i < 3; i++) await send(store, message('T', 0, `message ${i}`.padEnd(40_000)))
+  const firstPosition = 65_536
+  const firstIndex = await store.raft.log.indexAt(firstPosition)
+  await store.execute({ type: 'trimPrefix', index: firstIndex, position: firstPosition })
+  while (store.runtime().logStartPosition === 0) await setTimeout(5)
+  await store.stop()
+  t.match(await planRestore(options), { firstIndex, cutFrom: null })
+  await t.rejects(rebuildStore({ ...options, everything: true }), /only in the state database/)
+  const path = join(directory, 'raft/data', String(firstPosition).padStart(20, '0'))
+  writeFileSync(path, readFileSync(path).fill(1, 1_000, 1_010))
+  await t.rejects(planRestore(options), /are lost, but the state database includes entries/)
+  writeFileSync(join(directory, 'state/CURRENT'), 'damaged')
+  await t.rejects(planRestore(options), /state database with the effects .* is damaged/)
 })

@@ -2,7 +2,12 @@
 import { join } from 'node:path'
 import t from 'tap'
 import type { PopAck, TopicSettings, WritableStore } from '../../src/store/index.ts'
-import { decodeCheckpointRecord, encodeCheckpointRecord } from '../../src/store/pop/popCodec.ts'
+import {
+  decodeAcks,
+  decodeCheckpointRecord,
+  encodeAcks,
+  encodeCheckpointRecord
+} from '../../src/store/pop/popCodec.ts'
 import type { PoppedBatch } from '../../src/store/pop/popTypes.ts'
 import { message, openFake, openLeader, send } from './helpers.ts'
 
@@ -370,4 +375,18 @@ t.test('an ordered batch is remembered however long its group is silent', async 
   await again.store.execute({ type: 'setOffsets', offsets: [{ ...queue, offset: 0 }] })
   t.equal(again.store.tables.popOrder(queue), undefined, 'it goes with the offset')
   await again.store.stop()
+})
+
+t.test('names that are not ASCII survive the encoding of a command', async t => {
+  const ack = {
+    group: 'Gruppe-ä',
+    topic: '主题'.repeat(100),
+    queueId: 1,
+    popTime: 5,
+    startOffset: 7,
+    offsets: [7]
+  }
+  const bytes = encodeAcks([ack])
+  t.match(decodeAcks(bytes), [ack])
+  t.throws(() => decodeAcks(bytes.subarray(0, 100)), /a name ends beyond its command/)
 })

@@ -7,6 +7,7 @@ import { openLevelStore } from '../../src/store/database/levelStore.ts'
 import type { TimerRef, WritableStore } from '../../src/store/index.ts'
 import { readTimers, TimerTable } from '../../src/store/timers/timers.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
+import { thorough } from '../helpers/needs.ts'
 import { MemoryState, message, openFake, openLeader, send, Waiter } from './helpers.ts'
 
 const topic = 'rmq_sys_wheel_timer'
@@ -230,6 +231,32 @@ t.test('the log keeps what waits, even when the disk is full', async t => {
   await store.execute({ type: 'timersDone', timers: [waiting!] })
   t.equal(await store.cleanExpired(), true, 'and goes when nothing waits')
   t.ok(store.tables.trim.position > before)
+  await store.stop()
+})
+
+t.test('a checkpoint during a read hides no timer', async t => {
+  const { store, state } = await openLeader(t.testdir())
+  await waits(store, 1_000)
+  await store.checkpoint()
+  await waits(store, 2_000)
+  const entries = state.entries.bind(state)
+  state.entries = async function* (...range) {
+    state.entries = entries
+    yield* entries(...range)
+    // Moves the second timer from memory to the database, which has been read.
+    await store.checkpoint()
+  }
+  t.strictSame(await times(store), [1_000, 2_000])
+  await store.stop()
+})
+
+t.test('a timer that pins the log is found after thousands of earlier ones', thorough, async t => {
+  const { store } = await openLeader(t.testdir())
+  const { physicalOffset } = await waits(store, 9_000)
+  await Promise.all(Array.from({ length: 4_100 }, () => waits(store, 1_000)))
+  t.strictSame(await store.lookups.timersBefore(physicalOffset + 1, 9), [
+    { dueMs: 9_000, position: physicalOffset }
+  ])
   await store.stop()
 })
 
