@@ -2,7 +2,6 @@
 /** Files that were made from the log and are damaged: what a reader sees, and that they are built again. */
 import { cp, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
 import { createRealPlatform, type Logger, silentLogger } from '../../src/platform/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind } from '../../src/raft/index.ts'
@@ -212,31 +211,33 @@ t.test('a queue that was deleted and made again is built from its second life', 
   await again.store.stop()
 })
 
-t.test('a damaged queue of a trimmed log is built from what is left', async t => {
-  const directory = t.testdir()
-  const first = await openLeader(directory, OPTIONS)
-  first.log.segmentEntries = 2
-  await fill(first, 1300)
-  const { log } = first
-  const half = Math.floor(log.entries.length / 2)
-  const index = half - (half % 2) + 1
-  const { position } = log.entries[index - 1]!
-  await first.store.execute({ type: 'trimPrefix', index, position })
-  await until('the log is trimmed', () => log.startPosition === position)
-  await until('the trim is done', () => first.store.queues.minOffset('T', 0) > 0)
-  const min = first.store.queues.minOffset('T', 0)
-  t.ok(min > 0 && min < 1024, `trimmed up to unit ${min}`)
-  await first.store.stop()
-  await DAMAGE['a missing queue']!(directory)
-  const again = await open({ ...first, directory })
-  t.equal((await pullAgain(again, min)).texts[0], `body ${min}`)
-  t.equal((await pullAgain(again, 1299)).texts[0], 'body 1299')
-  await again.store.stop()
-  const once = await open({ ...first, directory })
-  const got = await pullAgain(once, min)
-  t.equal(got.refused, 0, 'the zeros in front have a checksum too')
-  await once.store.stop()
-})
+// Only the longer queue fills its first block.
+for (const count of [400, 1300])
+  t.test(`a damaged queue of ${count} units of a trimmed log is built from the rest`, async t => {
+    const directory = t.testdir()
+    const first = await openLeader(directory, OPTIONS)
+    first.log.segmentEntries = 2
+    await fill(first, count)
+    const { log } = first
+    const half = Math.floor(log.entries.length / 2)
+    const index = half - (half % 2) + 1
+    const { position } = log.entries[index - 1]!
+    await first.store.execute({ type: 'trimPrefix', index, position })
+    await until('the log is trimmed', () => log.startPosition === position)
+    await until('the trim is done', () => first.store.queues.minOffset('T', 0) > 0)
+    const min = first.store.queues.minOffset('T', 0)
+    t.ok(min > 0 && min < 1024, `trimmed up to unit ${min}`)
+    await first.store.stop()
+    await DAMAGE['a missing queue']!(directory)
+    const again = await open({ ...first, directory })
+    t.equal((await pullAgain(again, min)).texts[0], `body ${min}`)
+    t.equal((await pullAgain(again, count - 1)).texts[0], `body ${count - 1}`)
+    await again.store.stop()
+    const once = await open({ ...first, directory })
+    const got = await pullAgain(once, min)
+    t.equal(got.refused, 0, 'the zeros in front have a checksum too')
+    await once.store.stop()
+  })
 
 /** As a snapshot leaves it: a log without its beginning, and queues that begin in the middle of their first block. */
 async function installed(directory: string, count: number): Promise<Stopped> {
@@ -389,7 +390,7 @@ t.test('a rebuild that cannot read the log for long is reported, and tried again
   resume()
   while (failure() === 'none') {
     clock.advance(100)
-    await setImmediate()
+    await new Promise(resolve => setImmediate(resolve))
   }
   t.equal(store.runtime().damage.queueBlocks, 1)
   log.damagedFrom = Number.MAX_SAFE_INTEGER

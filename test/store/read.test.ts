@@ -387,3 +387,15 @@ t.test('delayed messages have their due time in the unit', async t => {
   t.equal(await store.lookups.unit('SCHEDULE_TOPIC_XXXX', 2, -1), null)
   await store.stop()
 })
+
+t.test('a query by key finds a match after many newer messages that do not count', async t => {
+  const { store } = await openLeader(t.testdir())
+  const inputs = Array.from({ length: 200 }, (_, i) => message('T', 0, `<${i}>`, { KEYS: 'k' }))
+  await Promise.all(inputs.map(input => send(store, input)))
+  const visits: boolean[] = []
+  const visit = (stored: Buffer): boolean => visits[visits.push(stored.includes('<3>')) - 1]!
+  const range = { beginTimestamp: 0, endTimestamp: 1e15 }
+  await store.lookups.query({ topic: 'T', key: 'k', maxMessages: 1, visit, ...range })
+  t.strictSame([visits.length, visits.at(-1)], [197, true])
+  await store.stop()
+})

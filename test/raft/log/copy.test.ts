@@ -231,6 +231,22 @@ t.test('a segment of thousands of entries gets the index of its source', thoroug
   t.ok(unitsOn(disk).equals(unitsOn(sourceDisk)))
 })
 
+t.test('valid entries of another log than the offered one are rejected', async t => {
+  const from = await source(60, 55)
+  const { start, segments } = from.manifest
+  const CHANGES: [Partial<Manifest>, RegExp][] = [
+    [{ start: { ...start, headerCrc: 1 } }, /does not continue the log/],
+    [
+      { segments: segments.with(0, { ...segments[0]!, lastHeaderCrc: 1 }) },
+      /differs from the offered/
+    ]
+  ]
+  for (const [other, error] of CHANGES) {
+    const copy = await openCopy(new MemoryDisk().mount(), { ...from.manifest, ...other })
+    await t.rejects(fetch(from, copy), error)
+  }
+})
+
 t.test('an older manifest cuts a longer copy', async t => {
   const from = await source(60, 58)
   const disk = new MemoryDisk({ seed: 5 })

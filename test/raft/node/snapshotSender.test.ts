@@ -137,3 +137,14 @@ t.test("a backup's state is never older than the start of its log", async t => {
   await t.rejects(source.wait(sender.forBackup()), /trimmed concurrently/)
   t.strictSame(await states(), [])
 })
+
+t.test('a backup has a snapshot of its own, which the next backup replaces', async t => {
+  const { source, sender, request, states } = await sending()
+  const read = (snapshotId: string): Promise<Buffer | null> =>
+    source.wait(sender.readForBackup({ snapshotId, name: STATE_NAME, offset: 0, length: 9 }))
+  await source.wait(sender.forBackup())
+  t.strictSame(await request('n1'), ['s-2'])
+  await source.wait(sender.forBackup())
+  t.strictSame([await read('s-1'), await read('s-3')], [null, STATE])
+  t.strictSame(await states(), ['s-2', 's-3'])
+})
