@@ -3,10 +3,11 @@ import t, { type Test } from 'tap'
 import type { Broker } from '../../src/broker/index.ts'
 import { ServedQueues } from '../../src/migration/files/servedQueues.ts'
 import { storeOffsets } from '../../src/migration/verify/side.ts'
-import { RequestCode, response } from '../../src/protocol/index.ts'
-import { halt, newDirectory, platform, TestClient } from '../broker/helpers.ts'
+import { silentLogger } from '../../src/platform/index.ts'
+import { RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
+import { halt, newDirectory, platform, startBroker, TestClient } from '../broker/helpers.ts'
 import { thorough } from '../helpers/needs.ts'
-import { caughtUp, copyOf, mqadmin } from './copies.ts'
+import { caughtUp, copyOf, copySettings, mqadmin } from './copies.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
 
 const TOPIC = 'Fill1'
@@ -190,6 +191,20 @@ for (const count of [0, 2])
     const expected = adder(master)(...Array<number>(count).fill(0))
     t.strictSame(await cutOver(t, await copyOf(t, master.address)), expected)
   })
+
+t.test('a topic that the master has just deleted does not rewind the copy', async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  const lines: string[] = []
+  const logger = { ...silentLogger, info: (line: string) => void lines.push(line) }
+  const broker = await startBroker(t, copySettings(master.address), logger)
+  await mqadmin('migrate', 'copy', '-b', broker.address)
+  master.handle(RequestCode.GET_TOPIC_STATS_INFO, () => response(ResponseCode.TOPIC_NOT_EXIST))
+  master.add(TOPIC, 0, Buffer.from('after a gap'), '', { queueOffset: 1_000 })
+  master.log.deleteQueues(TOPIC)
+  await caughtUp(broker)
+  t.equal(broker.store.queues.maxOffset(TOPIC, 0), 0)
+  t.equal(lines.filter(line => line === 'Copying a RocketMQ master').length, 1)
+})
 
 // Found by seed 16 of the rehearsal, with a DLedger group of 5.5.0.
 t.test('such a queue is also copied as it is served if its topic is write-only', async t => {

@@ -120,8 +120,9 @@ export class TopicRestarts {
     const ranges = await this.#master.ranges(settings, ids)
     let first = position
     await forEachConcurrently(new Set([...ranges.keys(), ...ids]), async id => {
-      const range = ranges.get(id)
-      const isEmpty = range !== undefined && range.first >= range.end
+      // A deleted topic has no statistics. An unknown start would rewind to the log's first byte.
+      const range = ranges.get(id) ?? (await this.#master.range(topic, id))
+      const isEmpty = range !== null && range.first >= range.end
       const found = isEmpty ? dispatched : await this.#master.queueStart(topic, id)
       since[id] = Math.max(found ?? since[id] ?? 0, id === queueId ? position : 0)
       if (id !== queueId) first = Math.min(first, found ?? 0)
