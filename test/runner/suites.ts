@@ -194,7 +194,7 @@ const COMPATIBILITY: Suite[] = [
     checks: 'the runbook docs/start/migration.md on a real RocketMQ, there and back: --seeds 1..5',
     after: 'src/migration, that page',
     command: program('migration/main'),
-    needs: ['root', ...JAVA]
+    needs: ['root', 'ip', 'pgrep', ...JAVA]
   },
   interop('remoting', '', {
     checks: "RocketMQ's Java client; --client all adds 5.3.3 and Go, --group selects scenarios",
