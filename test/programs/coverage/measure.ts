@@ -10,6 +10,7 @@ export const MEASURED = ['src/raft', 'src/store']
 /** Beginnings of the paths of the default test files. A folder omits its `thorough` files. */
 export const TESTS = [
   'test/raft/',
+  'test/raft/log/faults',
   'test/store/',
   'test/tiered/',
   'test/tiered/points',

@@ -126,11 +126,12 @@ export class Scanner {
           position === positionAfter(this.end, sizeBytes, segmentBytes) &&
           term >= this.#prevTerm
         if (!fits) return
-        // The next unit confirms position and size, an unchanged term is confirmed by the previous
-        // one. Otherwise check the CRC.
+        // The next unit confirms position and size. A term needs both neighbours, because damage
+        // may turn a new term into the previous one. Otherwise check the CRC.
         const proved =
           i + 1 < count &&
           term === this.#prevTerm &&
+          term === getUint64(raw, at + UNIT_BYTES + 8) &&
           first + i < this.#o.keepFrom &&
           follows(raw, at + UNIT_BYTES, position + sizeBytes, segmentBytes)
         if (!proved && getUnit(raw, at, first + i) === null) return
