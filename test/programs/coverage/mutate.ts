@@ -23,6 +23,8 @@ const REASONS = readFileSync('docs/internals/coverage.md', 'utf8')
 /** A case has hung if it takes this long, plus a multiple of its usual time, ms. */
 const HUNG_MS = 30_000
 const HUNG_FACTOR = 3
+/** More characters than any module has. */
+const FAR = 1_000_000
 
 type Verdict = 'killed' | 'timeout' | 'survived' | 'not reached'
 
@@ -37,7 +39,14 @@ const { values } = parseArgs({
 const modules = modulesIn(MEASURED)
 const reports = (await measure(modules, TESTS, 2)).sort((a, b) => a.ms - b.ms)
 /** Cases that have killed a mutation, and passed without it. They run first. */
-const killers = new Set<Report>()
+const killers = new Map<Report, { source: string; offset: number }[]>()
+
+/** Returns a rank, lowest for the case that has killed the nearest mutation of the same source. */
+function rankOf(report: Report, source: string, offset: number): number {
+  const kills = killers.get(report)
+  if (kills === undefined) return 2 * FAR
+  return Math.min(...kills.map(at => (at.source === source ? Math.abs(at.offset - offset) : FAR)))
+}
 
 /** Resolves to the case that did not pass, and why; null if all did. */
 async function firstFailure(cases: readonly Report[]): Promise<[Report, Verdict] | null> {
@@ -62,8 +71,8 @@ async function evaluate({ source, text }: Module, mutation: Mutation): Promise<[
     return at === 0 || leftMs >= 0
   })
   const count = `${cases.length} of ${reaching.length} cases`
-  // Each further file takes time to load, so a known killer is the better guess.
-  cases.sort((a, b) => Number(killers.has(b)) - Number(killers.has(a)))
+  // Each further file takes time to load, and a failure of the first case needs no second process.
+  cases.sort((a, b) => rankOf(a, source, mutation.offset) - rankOf(b, source, mutation.offset))
   while (cases.length > 0) {
     writeFileSync(compiledPath(source, COPY), mutated(text, mutation))
     const failure = await firstFailure(cases)
@@ -74,7 +83,7 @@ async function evaluate({ source, text }: Module, mutation: Mutation): Promise<[
     if (failure === null) break
     const [killer] = failure
     if (confirmed !== null && (killers.has(killer) || (await firstFailure([killer])) === null)) {
-      killers.add(killer)
+      killers.set(killer, [...(killers.get(killer) ?? []), { source, offset: mutation.offset }])
       return [confirmed[1], `${killer.file}: ${killer.title}`]
     }
     // Its result does not depend on the mutation.
