@@ -18,11 +18,12 @@ import {
 } from '../../../src/raft/log/index.ts'
 import { removeStaleCopy } from '../../../src/raft/log/snapshots/switchLog.ts'
 import { encodeConfiguration } from '../../../src/raft/wire/index.ts'
+import { DiskTrace } from '../../helpers/diskTrace.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { generator } from '../../helpers/generator.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
 import { sized, thorough } from '../../helpers/needs.ts'
-import { DIRECTORY, logOptions, Process, readAll, SEGMENT_BYTES } from './harness.ts'
+import { DIRECTORY, location, logOptions, Process, readAll, SEGMENT_BYTES } from './harness.ts'
 
 const UNITS = 64
 const SEEDS = Number(process.env['CRASH_SEEDS'] ?? sized(3, 10))
@@ -281,7 +282,12 @@ t.test(
 t.test('a manifest that contradicts itself, or is damaged, is none', async t => {
   const { manifest } = await source(60, 55)
   const bytes = encodeManifest(manifest)
-  t.strictSame(decodeManifest(bytes), manifest)
+  const withFirst = (change: object): Manifest => ({
+    ...manifest,
+    segments: manifest.segments.with(0, { ...manifest.segments[0]!, ...change })
+  })
+  for (const valid of [manifest, withFirst({ bytes: 64 }), withFirst({ bytes: SEGMENT_BYTES })])
+    t.strictSame(decodeManifest(encodeManifest(valid)), valid)
   for (const wrong of [
     { ...manifest, endPosition: manifest.endPosition + 1 },
     { ...manifest, index: 54 },
@@ -289,7 +295,15 @@ t.test('a manifest that contradicts itself, or is damaged, is none', async t => 
     { ...manifest, segments: manifest.segments.slice(1) },
     { ...manifest, segments: [] },
     { ...manifest, stateBytes: -1 },
-    { ...manifest, version: 2 }
+    { ...manifest, version: 2 },
+    { ...manifest, snapshotId: 1 },
+    { ...manifest, headerCrc: manifest.headerCrc + 1 },
+    { ...manifest, configuration: {} },
+    withFirst({ firstPosition: 0 }),
+    withFirst({ firstIndex: 1 }),
+    withFirst({ lastHeaderCrc: 0.5 }),
+    withFirst({ bytes: 63 }),
+    withFirst({ bytes: SEGMENT_BYTES + 1 })
   ])
     t.equal(decodeManifest(encodeManifest(wrong as Manifest)), null)
   bytes[20] = bytes[20]! ^ 1
@@ -439,4 +453,48 @@ t.test('a start removes an unfinished copy once its last entry is committed here
     await removeStaleCopy(disk.mount(), DIRECTORY, commit)
     t.equal(disk.exists(copy.directory), commit < 55)
   }
+})
+
+t.test('a copy is synced before it counts, in the recorded order (see order.test.ts)', async t => {
+  const from = await source(45, 28)
+  const memory = new MemoryDisk()
+  await follower(memory, from, 40)
+  const trace = new DiskTrace(DIRECTORY)
+  const disk = trace.wrap(memory.mount())
+  for (const [title, manifest, pieces] of [
+    ['copy a part', await manifestOf(from.process, 31, 's0'), 11],
+    ['continue with an older snapshot', from.manifest, 3],
+    ['continue with the same one', from.manifest, 100]
+  ] as const) {
+    trace.step(title)
+    const copy = await openCopy(disk, manifest)
+    trace.note(`= ${copy.doneBytes} of ${copy.totalBytes} bytes`)
+    trace.note(`= complete: ${await fetch(from, copy, pieces)}, ${copy.doneBytes} bytes`)
+    await copy.close()
+  }
+  trace.step('switch, and keep the entries up to 40')
+  const { position, bytes } = from.entries[39]!
+  await change(disk, from.manifest, { lastIndex: 40, endPosition: position + bytes.length })
+  t.ok(await pendingInstall(disk, new FakeClock(), DIRECTORY))
+  trace.step('start')
+  const process = await Process.start(memory, { disk, prepare: { aheadBytes: 0 } })
+  t.strictSame(await readAll(process), from.entries.slice(from.manifest.start.index, 40))
+  const body = Buffer.from(encodeConfiguration(CONFIGURATION))
+  t.strictSame(process.log.known.inLog, [{ index: 1, term: 0, body }])
+  t.match(process.log.hardState, { commit: 28, watermark: 40, recovering: false })
+  await process.stop()
+  trace.check(t, 'test/raft/log/testdata/copy.txt')
+})
+
+t.test('a manifest leaves out a segment whose first entry is still being written', async t => {
+  const disk = new MemoryDisk()
+  const process = await Process.start(disk, { prepare: { aheadBytes: 0 } })
+  process.append(5000)
+  await process.written()
+  const before = await manifestOf(process, 1, 's')
+  const { path } = location(process.append(5000).position)
+  disk.failNext('write', 'ENOSPC', { path })
+  await process.until('the write waits', () => process.told.full.length > 0)
+  t.equal(process.log.segments().length, 2)
+  t.strictSame(await manifestOf(process, 1, 's'), before)
 })
