@@ -99,3 +99,24 @@ t.test('commands that the senders wait for are not held again', async t => {
   clock.advance(1)
   t.equal(completed(), 2)
 })
+
+t.test('8 senders hold a batch for 1 ms, and 32 that were in time commands for 10', async t => {
+  for (const [senders, returnMs, waiting, expectedMs] of [
+    [7, 0, 1, 0],
+    [8, 0, 7, 1],
+    [8, 0, 8, 0],
+    [31, 0, 0, 1],
+    [32, 9, 0, 10],
+    [32, 10, 0, 1],
+    [32, 0, 1, 1]
+  ] as const) {
+    const { clock, gathering, completed } = opened()
+    gathering.responding(senders)
+    clock.advance(returnMs)
+    gathering.joined(1)
+    gathering.responding(senders)
+    let heldMs = 0
+    for (; gathering.holds(waiting); heldMs++) clock.advance(1)
+    t.strictSame([heldMs, completed(), clock.timers], [expectedMs, Math.sign(expectedMs), 0])
+  }
+})

@@ -363,6 +363,11 @@ t.test('queues and keys that are built again go on where a stop left them', asyn
     }
   }
   await send(whole.store, message('once', 0, 'x'))
+  // A message and the deletion of its topic share an entry.
+  await Promise.all([
+    send(whole.store, message('gone', 0, 'x')),
+    whole.store.execute({ type: 'deleteTopic', topic: 'gone' })
+  ])
   await whole.store.stop()
   const statePath = join(directory, 'dump')
   const { index } = await dumpState(disk, whole.state, statePath)
@@ -405,12 +410,13 @@ t.test('queues and keys that are built again go on where a stop left them', asyn
     log: whole.log,
     state: whole.state
   })
-  for (const topic of ['T', 'once']) {
+  for (const topic of ['T', 'once', 'gone']) {
     t.strictSame(built.store.queues.queueIds(topic), again.store.queues.queueIds(topic))
     for (const queueId of again.store.queues.queueIds(topic)) {
       const max = again.store.queues.maxOffset(topic, queueId)
       t.equal(built.store.queues.maxOffset(topic, queueId), max)
       const min = built.store.queues.minOffset(topic, queueId)
+      t.equal(min, again.store.queues.minOffset(topic, queueId))
       const units = await built.store.lookups.units(topic, queueId, min, 1000)
       t.equal(units.length, max - min)
       t.strictSame(units, await again.store.lookups.units(topic, queueId, min, 1000))

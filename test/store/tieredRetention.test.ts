@@ -2,6 +2,7 @@
 /** The decisions of retention with tiered storage. `test/tiered` checks them on whole groups. */
 import t from 'tap'
 import type { SegmentInfo } from '../../src/raft/index.ts'
+import { holdCommand } from '../../src/store/retention/holds.ts'
 import {
   TieredRetention,
   type TieredRetentionHost,
@@ -9,6 +10,7 @@ import {
   type TrimVerdict
 } from '../../src/store/retention/tieredRetention.ts'
 import type { Command } from '../../src/store/tables/commands.ts'
+import { createTables } from '../../src/store/tables/tables.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 
 /** The log could begin with one of these, which are uploaded. It begins at 0. */
@@ -68,4 +70,84 @@ t.test('the end of tiered storage is logged once, when it takes effect', async t
     t.equal(await retention.expire(true), hasChanged)
     t.equal(logger.messages('warn').length, 1)
   }
+})
+
+interface Bucket {
+  /** Times beyond `tieredReservedMs`. The segment that ends at n × 100 ends at n × 10 ms. */
+  timeMs: number
+  wallMs: number
+  byWallClock: boolean
+  logStart: number
+  pointStart: number
+  indexedPosition: number
+  pinned: number
+  held: number
+  /** First positions of the segments in the bucket. */
+  starts: number[]
+  tieredEnds: boolean
+}
+
+/** Resolves to the position up to which segments expire; negative if it waits for a relocation. */
+async function expiredUntil(more: Partial<Bucket>): Promise<number> {
+  const bucket: Bucket = {
+    ...{ timeMs: 99, wallMs: 0, byWallClock: false, logStart: 400, pointStart: 400, held: 400 },
+    ...{ indexedPosition: 0, pinned: NONE, starts: [0, 100, 200, 300], tieredEnds: false, ...more }
+  }
+  const values = createTables('boot')
+  values.apply(holdCommand({ untilMs: 9999, position: bucket.held }, 'add'), 0, 0, 0)
+  const tiered = {
+    head: { point: { start: bucket.pointStart } },
+    segments: bucket.starts.map(at => ({
+      firstPosition: at,
+      lastTimeMs: at / 10 + 10,
+      lastStoreMs: at / 10 + 10
+    })),
+    endOf: ({ firstPosition }: SegmentInfo) => firstPosition + 100
+  }
+  let until = 0
+  const host = {
+    logger: new RecordingLogger(),
+    tables: {
+      tiered,
+      trim: { position: bucket.logStart },
+      keptFrom: () => 0,
+      values: (room: string) => values.values(room),
+      collect: (hook: string) => (hook === 'oldestReadable' ? [bucket.pinned] : []),
+      offsets: new Map(),
+      light: { all: () => [] }
+    },
+    readable: { topics: () => [] },
+    whole: bucket,
+    node: () => ({ timeMs: () => 1000 + bucket.timeMs, wallMs: () => 1000 + bucket.wallMs }),
+    pinned: (position: number) => (until = -position),
+    losses: {
+      execute: async ({ change }: { change: { position: number } }) => (until = change.position)
+    }
+  }
+  const settings = { tieredReservedMs: 1000, tieredEnds: bucket.tieredEnds } as TieredSettings
+  await new TieredRetention(host as unknown as TieredRetentionHost, settings).expire(
+    bucket.byWallClock
+  )
+  return until
+}
+
+t.test('segments in the bucket expire exactly as far as every rule allows', async t => {
+  const cases: [Partial<Bucket>, number][] = [
+    [{}, 400],
+    [{ timeMs: 20 }, 100],
+    [{ timeMs: 21, wallMs: 99 }, 200],
+    [{ timeMs: 0, wallMs: 20, byWallClock: true }, 100],
+    [{ timeMs: 0, wallMs: 21, byWallClock: true }, 200],
+    [{ logStart: 200 }, 200],
+    [{ pointStart: 200 }, 200],
+    [{ held: 200 }, 200],
+    [{ held: 199 }, 100],
+    [{ starts: [0, 200] }, 100],
+    [{ indexedPosition: 400, pinned: 400 }, 400],
+    [{ indexedPosition: 401 }, 0],
+    [{ pinned: 399 }, -400],
+    [{ tieredEnds: true, timeMs: 0, pointStart: 0, held: 0, indexedPosition: 401 }, 400]
+  ]
+  for (const [facts, until] of cases)
+    t.equal(await expiredUntil(facts), until, JSON.stringify(facts))
 })

@@ -1,0 +1,157 @@
+// tier: fast
+/** The arithmetic of a member's disk, on one of 10 000 bytes with limits at 85 % and 90 %. */
+import t from 'tap'
+import { DiskUsage, type DiskUsageHost } from '../../src/store/retention/diskUsage.ts'
+import { FakeClock } from '../helpers/fakeClock.ts'
+import { RecordingLogger } from '../helpers/recordingLogger.ts'
+
+const LOG_START = 100_000
+
+class Member {
+  readonly clock = new FakeClock()
+  readonly logger = new RecordingLogger()
+  readonly settings = { diskForcePercent: 85, diskFullPercent: 90, cleanFileForcibly: true }
+  readonly tables = { tiered: { isOn: false }, trim: { position: LOG_START } }
+  readonly peers: { voter: boolean; diskBytes: number }[] = []
+  readonly usage: DiskUsage
+  totalBytes = 10_000
+  isFreeing = false
+  /** Content of the file with the baseline. */
+  saved: string | null = null
+  canSave = true
+  /** Measurements of the store's files, each of which takes 100 ms. */
+  measurements = 0
+  reportedTrimTo = -1
+  #logBytes = 0
+  #otherBytes = 0
+
+  constructor() {
+    const disk = {
+      space: async () => ({
+        totalBytes: this.totalBytes,
+        freeBytes: this.totalBytes - this.#logBytes - this.#otherBytes
+      }),
+      list: async (path: string) => {
+        if (path !== '/store') return [{ name: 'log', bytes: 1e9, takenBytes: this.#logBytes }]
+        this.measurements += 1
+        this.clock.advance(100)
+        return ['raft', 'foreign'].map(name => ({ name, isDirectory: true, bytes: 0 }))
+      },
+      exists: async () => this.saved !== null,
+      readFile: async () => this.saved,
+      writeFileAtomic: async (_path: string, bytes: Buffer) => {
+        if (!this.canSave) throw new Error('no space')
+        this.saved = String(bytes)
+      }
+    }
+    const node = () => ({
+      isFreeing: this.isFreeing,
+      log: { startPosition: LOG_START, committedPosition: LOG_START + this.#logBytes },
+      status: () => ({ peers: this.peers, membership: 'voter' }),
+      spaceSeen: (_space: unknown, trimTo: number) => (this.reportedTrimTo = trimTo)
+    })
+    const { clock, logger, tables } = this
+    const host = { clock, logger, tables, disk, node, directory: '/store' }
+    this.usage = new DiskUsage(host as unknown as DiskUsageHost, this.settings)
+  }
+
+  /** Resolves to the bytes that the log must lose, the foreign bytes, and whether it is full. */
+  async check(logBytes: number, otherBytes: number, afterMs = 600_000) {
+    this.#logBytes = logBytes
+    this.#otherBytes = otherBytes
+    this.clock.advance(afterMs)
+    await this.usage.check(true)
+    return [
+      Math.max(0, this.reportedTrimTo - LOG_START),
+      this.usage.foreignBytes,
+      this.usage.isFull
+    ]
+  }
+}
+
+t.test('the log loses what exceeds the limit, not counting files that came later', async t => {
+  const member = new Member()
+  for (const [logBytes, otherBytes, ...expected] of [
+    [1000, 1000, 0, 0, false],
+    [7500, 1000, 0, 0, false],
+    [7501, 1000, 1, 0, false],
+    [8000, 1000, 500, 0, false],
+    [8001, 1000, 501, 0, true],
+    [7501, 1000, 1, 0, true],
+    [7500, 1000, 0, 0, false],
+    // Up to 0.2 % of the disk is not reported as foreign.
+    [7500, 1020, 0, 0, false],
+    [7500, 1021, 0, 21, false],
+    [7600, 2000, 100, 1000, true],
+    [7600, 1200, 100, 200, true],
+    // No deletion will reach the lower limit, so sends resume below the upper one.
+    [7000, 2000, 0, 1000, true],
+    [6900, 2000, 0, 1000, false],
+    [1000, 2000, 0, 0, false]
+  ] as const)
+    t.strictSame(await member.check(logBytes, otherBytes), expected, `${logBytes}+${otherBytes}`)
+  const levels = member.logger.lines.map(({ level }) => level)
+  t.strictSame(levels, ['error', 'info', 'error', 'info'], 'each change is logged once')
+  t.strictSame([member.usage.capacityBytes, member.usage.logCapacityBytes], [8000, 7500])
+})
+
+t.test('nothing is deleted if that cannot help, or is not allowed', async t => {
+  t.strictSame(await new Member().check(300, 8500), [300, 0, false])
+  t.strictSame(await new Member().check(300, 8501), [0, 8501, false])
+  const member = new Member()
+  member.settings.cleanFileForcibly = false
+  t.strictSame(await member.check(8600, 0), [0, 0, false])
+  member.tables.tiered.isOn = true
+  t.strictSame(await member.check(8600, 0), [100, 0, false], 'uploaded segments may be')
+})
+
+t.test('the lowest usage of other files is saved, as soon as there is space for it', async t => {
+  const member = new Member()
+  for (const [otherBytes, canSave, saved, capacityBytes] of [
+    [1000, false, null, 8000],
+    [2000, true, '1000\n', 8000],
+    [980, true, '1000\n', 8020],
+    [979, true, '979\n', 8021]
+  ] as const) {
+    member.canSave = canSave
+    await member.check(100, otherBytes)
+    t.strictSame([member.saved, member.usage.capacityBytes], [saved, capacityBytes])
+  }
+})
+
+t.test('files are measured every ten minutes, sooner on a full disk, never in a trim', async t => {
+  const member = new Member()
+  const measures = async (logBytes: number, afterMs: number): Promise<boolean> => {
+    const before = member.measurements
+    await member.check(logBytes, 0, afterMs)
+    return member.measurements > before
+  }
+  t.ok(await measures(100, 0))
+  t.strictSame([await measures(100, 599_999), await measures(100, 1)], [false, true])
+  t.strictSame([await measures(8600, 399), await measures(8600, 1)], [false, true])
+  member.isFreeing = true
+  t.notOk(await measures(8600, 1000))
+  member.isFreeing = false
+  member.tables.trim.position += 1
+  t.notOk(await measures(8600, 1000))
+})
+
+t.test(
+  'a disk below 80 % of the majority is reported once; an unknown size is no limit',
+  async t => {
+    const member = new Member()
+    for (const [diskBytes, isSmaller, warnings] of [
+      [12_500, false, 0],
+      [12_501, true, 1],
+      [20_000, true, 1]
+    ] as const) {
+      member.peers.splice(0, 3, ...[true, true, false].map(voter => ({ voter, diskBytes })))
+      await member.check(0, 0)
+      t.equal(member.usage.smaller !== null, isSmaller)
+      t.equal(member.logger.messages('warn').length, warnings)
+    }
+    member.totalBytes = 0
+    t.strictSame(await member.check(0, 0), [0, 0, false])
+    t.strictSame([member.usage.capacityBytes, member.measurements], [Number.POSITIVE_INFINITY, 3])
+  }
+)
