@@ -37,6 +37,8 @@ export interface TrimmerHost {
 
 export class Trimmer {
   readonly #host: TrimmerHost
+  /** Queues whose min offset has moved, until their files are trimmed. A retry needs them too. */
+  readonly #moved = new Set<ConsumeQueue>()
   #running: Promise<void> | null = null
   #stopped = false
   /**
@@ -96,14 +98,14 @@ export class Trimmer {
     const start = tables.keptFrom(0)
     // Below the new min offsets, pulls find last messages of keys in the state database only.
     if (tables.compacted.unwritten > 0) await checkpoints.sync()
-    const moved: ConsumeQueue[] = []
+    const moved = this.#moved
     for (const queue of [...queues.all()]) {
       if (this.#stopped) return
       // A compacted topic does not use tiered storage: its readers need the last values, which are
       // relocated.
       const isCompacted = tables.compacted.has(queue.topic)
       if (!isCompacted && start === this.#tieredStart) continue
-      if (await this.#moveMin(queue, isCompacted ? position : start)) moved.push(queue)
+      if (await this.#moveMin(queue, isCompacted ? position : start)) moved.add(queue)
     }
     if (start !== this.#tieredStart) await this.#advanceLightQueues()
     const durable = (): Promise<number> => checkpoints.sync().then(() => node().durableIndex)
@@ -111,13 +113,15 @@ export class Trimmer {
     else await checkpoints.sync()
     if (this.#stopped) return
     if (isDue) await node().trimPrefix(firstIndex, position)
+    const count = moved.size
     for (const queue of moved) {
       if (this.#stopped) return
       if (!queue.removed) await files.trim(queue, queue.minOffset)
+      moved.delete(queue)
     }
     await index?.trim(start)
     this.#tieredStart = isTiered ? start : null
-    if (isDue) logger.info('Log trimmed', { firstIndex, position, queues: moved.length })
+    if (isDue) logger.info('Log trimmed', { firstIndex, position, queues: count })
   }
 
   /**
