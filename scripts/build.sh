@@ -2,6 +2,7 @@
 # Installs the runtime dependencies and compiles the sources. Each step runs only if its inputs changed.
 # "--all" also installs the test tools and compiles the tests. "--quick" does the same, but after
 # the first run it only transpiles changed files, without type checks or declaration files.
+# "--code" and then "--types" are the two halves of a first "--all". Tests can run during the second.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -11,6 +12,8 @@ say() { echo "$@" >&2; }
 . bin/need-node.sh
 # An installed package is already compiled and includes its dependencies.
 if [ ! -d src ]; then exit 0; fi
+# A test runs scripts/fast-try.sh, which must not build while "--types" does.
+if [ "${LEDGERMQ_BUILT:-}" = "$(pwd -P)" ] && [ "${1:-}" != --types ]; then exit 0; fi
 if ! command -v npm >/dev/null 2>&1; then
   say "npm is needed, and is not on the PATH; it comes with Node.js, see https://nodejs.org/."
   exit 1
@@ -40,7 +43,7 @@ install() {
   npm install --prefer-offline "$@" >/dev/null 2>&1 || npm install "$@" >&2
   touch "$installed"
 }
-if [ "${1:-}" = --all ] || [ "${1:-}" = --quick ]; then
+if case "${1:-}" in --all | --quick | --code | --types) true ;; *) false ;; esac; then
   if lacks esbuild || lacks tap; then
     say "Installing dependencies and test tools …"
     install
@@ -88,9 +91,10 @@ translate() {
 EOF
   node_modules/.bin/tsc -p build/.tsconfig-changed.json >&2
 }
+# bundle [--code]
 bundle() {
   # The bundles that applications import.
-  node scripts/bundle/packages.js >&2 &
+  node scripts/bundle/packages.js "$@" >&2 &
   # The programs in bin/ start twice as fast from a few bundles as from hundreds of modules.
   rm -rf build/launch.new
   node_modules/.bin/esbuild build/src/launch/*.js --outdir=build/launch.new --bundle --splitting \
@@ -104,6 +108,26 @@ bundle() {
   mv build/launch.new build/launch
   wait $!
 }
+
+# The compiler frees little, so GOGC lets it collect less often.
+unchecked=build/.stamp-unchecked
+if [ "${1:-}" = --code ]; then
+  say "Building …"
+  mkdir -p build
+  rm -f "$stamp" build/.stamp "$translated" "$bundled" build/.tsbuildinfo
+  touch "$unchecked"
+  GOGC=400 node_modules/.bin/tsc --noCheck --noResolve --declaration false --types '' --lib es5 >&2
+  bundle --code
+  exit 0
+elif [ "${1:-}" = --types ]; then
+  node_modules/.bin/tsc -p src/dashboard/browser >&2
+  # Each further checker would repeat much of the work, on a core that the tests need.
+  GOGC=400 node_modules/.bin/tsc --checkers 1 --emitDeclarationOnly --incremental \
+    --tsBuildInfoFile build/.tsbuildinfo >&2
+  node scripts/bundle/packages.js --types >&2
+  touch -r "$unchecked" "$stamp" "$bundled" build/.stamp
+  exit 0
+fi
 
 # The stamps and the compiler's incremental state do not notice that the output was removed.
 if [ ! -d build/src ] || [ ! -d "$output" ]; then rm -f "$stamp" "$translated" "$bundled" build/.tsbuildinfo; fi

@@ -8,7 +8,11 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-scripts/build.sh --all
+# The first type check is long, so it runs beside the tests. Those of --all read its declarations.
+if [ -e build/.stamp-all ] || [ "${1:-}" = --all ]; then build=--all; else build=--code; fi
+scripts/build.sh "$build"
+LEDGERMQ_BUILT="$(pwd -P)"
+export LEDGERMQ_BUILT
 
 reports="${TAP_REPORTS:-}"
 if [ -z "$reports" ]; then
@@ -21,6 +25,8 @@ status=0
 if [ "${1:-}" = --all ]; then
   if node_modules/.bin/biome check . >&2; then verdict=ok; else verdict="not ok"; fi
   echo "$verdict 1 - format and lint" >"$reports/lint.tap"
+elif [ "$build" = --code ] && ! scripts/build.sh --types; then
+  echo "not ok 1 - the type check passes" >"$reports/types.tap"
 fi &
 node build/test/runner/runTests.js "$reports" "$@" || status=1
 wait

@@ -1,3 +1,4 @@
+// Bundles the packages that applications import, or one half of them: packages.js [--code | --types]
 import {
   copyFileSync,
   existsSync,
@@ -72,7 +73,10 @@ const COMMON = {
 /** Plugins import the client from the server's package here, and from its own one when published. */
 const CLIENT_NAME = { ledgermq: 'ledgermq-client' }
 
-/** The client's files, and the modules in `src/client/package` that list their names. */
+const FRAMEWORKS = ['nestjs', 'fastify']
+
+const CLIENT_SOURCE = 'src/client/package'
+/** The client's files, and the modules in that folder that list their names. */
 const CLIENT_FILES = { index: 'main', rocketmq: 'rocketmq', admin: 'admin' }
 /** Classes that 0.2.0 exported from the main entry point, and the subpaths that they moved to. */
 const MOVED = {
@@ -83,13 +87,12 @@ const MOVED = {
 }
 
 /**
- * Joins the compiled module `entry` and what it imports into `<path>.js`, and its types into
- * `<path>.d.ts`. It is CommonJS, which every version and tool can load.
+ * Joins the compiled module `entry` and what it imports into `<path>.js`. It is CommonJS, which
+ * every version and tool can load.
  */
 async function joinModule(path, entry, options) {
   const from = { entryPoints: [`build/${entry}.js`], outfile: `${path}.js` }
   await build({ ...COMMON, ...from, format: 'cjs', plugins: PLUGINS, ...options })
-  writeFileSync(`${path}.d.ts`, joinTypes(`build/${entry}.d.ts`))
 }
 
 /** Hands a CommonJS file to `import`, so that an application that uses both loads it once. */
@@ -98,14 +101,25 @@ function writeImport(folder, file) {
     writeFileSync(`${folder}/${file}.${ending}`, `export * from './${file}.js'\n`)
 }
 
-/** Writes an entry point that re-exports `names` from the bundle, and `moved` as deprecated. */
-function writeEntryPoint(folder, file, names, moved) {
-  const values = [...names].flatMap(([name, isType]) => (isType ? [] : name))
+/** Returns the names that a compiled module exports. */
+async function valuesOf(path) {
+  const options = { bundle: true, external: ['*'], format: 'esm', metafile: true, write: false }
+  const { metafile } = await build({ entryPoints: [path], ...options })
+  return Object.values(metafile.outputs)[0].exports
+}
+
+/** Writes an entry point that re-exports `values` from the bundle. */
+function writeEntryPoint(folder, file, values) {
   // Node.js finds the names for `import` only in assignments of this form.
-  const code = [...values, ...Object.keys(moved)].map(name => `exports.${name} = bundle.${name}\n`)
+  const code = values.map(name => `exports.${name} = bundle.${name}\n`)
   const head = "Object.defineProperty(exports, '__esModule', { value: true })\n"
   const load = "const bundle = require('./bundle.js')\n"
   writeFileSync(`${folder}/${file}.js`, `'use strict'\n${head}${load}${code.join('')}`)
+  writeImport(folder, file)
+}
+
+/** Returns the types of an entry point: `names` from the bundle, and `moved` as deprecated. */
+function entryPointTypes(names, moved) {
   const types = [
     ...[...names].map(([name, isType]) => `${isType ? 'type ' : ''}${name}`),
     ...Object.entries(moved).map(
@@ -113,21 +127,16 @@ function writeEntryPoint(folder, file, names, moved) {
         `/** @deprecated Import it from \`ledgermq-client/${subpath}\`. */ ${name}`
     )
   ]
-  writeFileSync(
-    `${folder}/${file}.d.ts`,
-    `export {\n  ${types.join(',\n  ')}\n} from './bundle.js'\n`
-  )
-  writeImport(folder, file)
+  return `export {\n  ${types.join(',\n  ')}\n} from './bundle.js'\n`
 }
 
 function joinClient() {
-  const source = 'src/client/package'
   return inFolder('client', ownManifest('client', ['admin', 'rocketmq']), async folder => {
     const options = { logOverride: { 'empty-import-meta': 'silent' } }
-    await joinModule(`${folder}/bundle`, `${source}/bundle`, options)
+    await joinModule(`${folder}/bundle`, `${CLIENT_SOURCE}/bundle`, options)
     for (const [file, module] of Object.entries(CLIENT_FILES)) {
-      const names = exportsOf(`build/${source}/${module}.d.ts`)
-      writeEntryPoint(folder, file, names, file === 'index' ? MOVED : {})
+      const values = await valuesOf(`build/${CLIENT_SOURCE}/${module}.js`)
+      writeEntryPoint(folder, file, [...values, ...Object.keys(file === 'index' ? MOVED : {})])
     }
   })
 }
@@ -144,7 +153,6 @@ function joinTesting() {
 function joinPlugin(name) {
   const entry = `build/packages/${name}/index`
   return inFolder(name, ownManifest(name, [], { 'ledgermq-client': version }), async folder => {
-    const types = joinTypes(`${entry}.d.ts`, CLIENT_NAME)
     for (const [format, ending] of [
       ['cjs', 'js'],
       ['esm', 'mjs']
@@ -152,9 +160,25 @@ function joinPlugin(name) {
       const outfile = `${folder}/index.${ending}`
       const options = { format, packages: 'external', alias: CLIENT_NAME }
       await build({ ...COMMON, entryPoints: [`${entry}.js`], outfile, ...options })
-      writeFileSync(`${folder}/index.d.${ending.replace('js', 'ts')}`, types)
     }
   })
+}
+
+/** Adds the types to the folders of all packages. */
+function writeTypes() {
+  writeFileSync('build/client/bundle.d.ts', joinTypes(`build/${CLIENT_SOURCE}/bundle.d.ts`))
+  for (const [file, module] of Object.entries(CLIENT_FILES)) {
+    const names = exportsOf(`build/${CLIENT_SOURCE}/${module}.d.ts`)
+    writeFileSync(
+      `build/client/${file}.d.ts`,
+      entryPointTypes(names, file === 'index' ? MOVED : {})
+    )
+  }
+  writeFileSync('build/testing/index.d.ts', joinTypes('build/src/testing/index.d.ts'))
+  for (const name of FRAMEWORKS) {
+    const types = joinTypes(`build/packages/${name}/index.d.ts`, CLIENT_NAME)
+    for (const ending of ['ts', 'mts']) writeFileSync(`build/${name}/index.d.${ending}`, types)
+  }
 }
 
 /** Makes the folder `build/<name>` anew. It is replaced when all files are there. */
@@ -195,4 +219,7 @@ function ownManifest(name, subpaths, dependencies) {
   }
 }
 
-await Promise.all([joinClient(), joinTesting(), joinPlugin('nestjs'), joinPlugin('fastify')])
+const only = process.argv[2]
+if (only !== '--types')
+  await Promise.all([joinClient(), joinTesting(), ...FRAMEWORKS.map(joinPlugin)])
+if (only !== '--code') writeTypes()
