@@ -14,6 +14,7 @@ import { join, resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { DISK, OWN_PROCESS, testFiles } from './declarations.ts'
+import { FileQueue } from './fileQueue.ts'
 import type { Task } from './severalFiles.ts'
 
 /**
@@ -40,23 +41,6 @@ const V8_OPTIONS = [
 ]
 /** Parent of tap's test directories. */
 const FIXTURES = '.tap/fixtures'
-/** Files that take longest, in the order of their start: a late one would leave cores idle. */
-const LONG = [
-  'launch/disks',
-  'launch/fastTry',
-  'launch/',
-  'packages/packages',
-  'amqp/gateway',
-  'programs/robustness/',
-  'client/',
-  'mqtt/',
-  'amqp/',
-  'broker/',
-  'migration/',
-  'proxy/',
-  'raft/node/',
-  'dashboard/'
-]
 /** Processes for each core: tests wait more than half of their time. */
 const JOBS_PER_CORE = 4
 const JOBS_MAX = 12
@@ -91,13 +75,12 @@ const ENVIRONMENT = {
 const files = testFiles()
   .filter(({ tier }) => isAll || tier === 'fast' || (tier === 'default' && !isFast))
   .filter(({ path }) => paths.length === 0 || paths.some(start => path.startsWith(start)))
-  .map(({ path, needs }) => ({ file: path.replace(/^test\/(.*)ts$/, '$1js'), needs }))
-  .sort((a, b) => rank(a.file) - rank(b.file))
+  .map(({ path, ...rest }) => ({ file: path.replace(/^test\/(.*)ts$/, '$1js'), ...rest }))
 const needing = (need: string): string[] =>
   files.flatMap(({ file, needs }) => (needs.includes(need) ? file : []))
 const alone = needing(OWN_PROCESS)
 const onDisk = needing(DISK)
-const shared = files.flatMap(({ file }) => (alone.includes(file) ? [] : file))
+const shared = new FileQueue(files.filter(({ file }) => !alone.includes(file)))
 const memory = createMemoryFolder(process.env['TEST_MEMORY'])
 const troubles: string[] = []
 
@@ -116,18 +99,13 @@ function createMemoryFolder(parent: string | undefined): string | null {
   return folder
 }
 
-function rank(file: string): number {
-  const at = LONG.findIndex(prefix => file.startsWith(prefix))
-  return at < 0 ? LONG.length : at
-}
-
 async function runSerially(index: number): Promise<void> {
   for (let file = alone.shift(); file !== undefined; file = alone.shift()) {
     const startedMs = performance.now()
     await start(file, file.replace('.test.js', '').replaceAll('/', '-')).ended
     reportTime(file, startedMs)
   }
-  for (let round = 1; shared.length > 0; round += 1) await runShared(index, round)
+  for (let round = 1; !shared.isEmpty; round += 1) await runShared(index, round)
 }
 
 /** Runs files in one process, until none is left or the process ends. */
@@ -138,8 +116,7 @@ async function runShared(index: number, round: number): Promise<void> {
   let file: string | undefined
   let startedMs = 0
   const next = (): void => {
-    // The last files compute, and keep a core busy while all others wait for timers.
-    file = index === jobs - 1 ? shared.pop() : shared.shift()
+    file = shared.take(index)
     startedMs = performance.now()
     if (file === undefined) child.disconnect()
     else {
