@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 /** Quotas and the audit trail at gateways, where clients race, fail over or reach a limit. */
 import type rhea from 'rhea'
 import t, { type Test } from 'tap'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (runs every command)
 import t from 'tap'
 import { command, emitted } from '../../src/admin/cli/command.ts'
 import { COMMANDS, runMqadmin } from '../../src/admin/index.ts'

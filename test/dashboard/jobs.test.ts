@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a cluster for each case)
 import t from 'tap'
 import { DeadLetter, RetryLater, topic } from '../../src/client/index.ts'
 import type { Attention } from '../../src/dashboard/cluster/attention.ts'

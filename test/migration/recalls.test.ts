@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a migration for each case)
 import t, { type Test } from 'tap'
 import { recallHandle } from '../../src/broker/index.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a migration for each case)
 import t, { type Test } from 'tap'
 import { recordRollback } from '../../src/migration/live/state.ts'
 import { RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a migration for each case)
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'

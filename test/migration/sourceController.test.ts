@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a migration for each case)
 import t from 'tap'
 import { RequestCode } from '../../src/protocol/index.ts'
 import { TestClient, until } from '../broker/helpers.ts'

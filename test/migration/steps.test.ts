@@ -87,43 +87,56 @@ t.test('a step that is sent to RocketMQ says where it belongs', async t => {
   t.match(copy, { status: 1, text: /pass a member of the new group/ })
 })
 
-t.test('open transactions of any size are moved once, also after a failed cutover', async t => {
-  const { master, broker, migrate } = await copied(t, { mappedFileSizeCommitLog: '1048576' })
-  const { store } = broker
-  const [recorded, added] = [1, 40]
-  for (let n = 0; n < added; n++) {
-    const own = { UNIQ_KEY: `HALF${n}`, REAL_TOPIC: 'Fill1', REAL_QID: '0', PGROUP: 'PG' }
-    master.add(SystemTopic.TRANS_HALF, 0, Buffer.alloc(60_000), propertiesText(Object.entries(own)))
+t.test(
+  'open transactions of any size are moved once, also after a failed cutover',
+  thorough,
+  async t => {
+    const { master, broker, migrate } = await copied(t, { mappedFileSizeCommitLog: '1048576' })
+    const { store } = broker
+    const [recorded, added] = [1, 40]
+    for (let n = 0; n < added; n++) {
+      const own = { UNIQ_KEY: `HALF${n}`, REAL_TOPIC: 'Fill1', REAL_QID: '0', PGROUP: 'PG' }
+      master.add(
+        SystemTopic.TRANS_HALF,
+        0,
+        Buffer.alloc(60_000),
+        propertiesText(Object.entries(own))
+      )
+    }
+    const append = store.appendCopies.bind(store)
+    let entries = 0
+    store.appendCopies = (copies, ...rest) =>
+      Buffer.from(copies.bytes).includes('HALF') && ++entries === 2
+        ? 'diskFull'
+        : append(copies, ...rest)
+    t.match(await migrate('cutover'), { status: 1, text: /the disk is full/ })
+    t.match(await migrate('cutover'), { status: 0, text: /open transactions +41/ })
+    t.equal(store.tables.transactions.size, recorded + added)
   }
-  const append = store.appendCopies.bind(store)
-  let entries = 0
-  store.appendCopies = (copies, ...rest) =>
-    Buffer.from(copies.bytes).includes('HALF') && ++entries === 2
-      ? 'diskFull'
-      : append(copies, ...rest)
-  t.match(await migrate('cutover'), { status: 1, text: /the disk is full/ })
-  t.match(await migrate('cutover'), { status: 0, text: /open transactions +41/ })
-  t.equal(store.tables.transactions.size, recorded + added)
-})
+)
 
-t.test('a message that differs fails the verification, and prevents the cutover', async t => {
-  const { master, broker, events, migrate } = await copied(t)
-  t.match(await migrate('verify', '-a'), { status: 0, text: /No differences/ })
-  const { at } = master.log.records.findLast(({ topic }) => topic === 'Fill1')!
-  master.log.bytes[at + 90]! ^= 1
-  const text = /DIFFERENCE: message Fill1\/\d: offset \d+ has another message/
-  t.match(await migrate('verify'), { status: 1, text })
-  t.match(await migrate('cutover'), { status: 1, text })
-  t.match(await attempt('raftPromote', '-b', broker.address), { status: 1, text: /copy differs/ })
-  t.notOk(master.asked.includes(RequestCode.UPDATE_BROKER_CONFIG), 'the master is unchanged')
-  t.equal(broker.migration?.isCopying, true)
-  t.match(
-    events.find(({ action }) => action === 'MIGRATION_CUTOVER'),
-    { outcome: 'failed' }
-  )
-})
+t.test(
+  'a message that differs fails the verification, and prevents the cutover',
+  thorough,
+  async t => {
+    const { master, broker, events, migrate } = await copied(t)
+    t.match(await migrate('verify', '-a'), { status: 0, text: /No differences/ })
+    const { at } = master.log.records.findLast(({ topic }) => topic === 'Fill1')!
+    master.log.bytes[at + 90]! ^= 1
+    const text = /DIFFERENCE: message Fill1\/\d: offset \d+ has another message/
+    t.match(await migrate('verify'), { status: 1, text })
+    t.match(await migrate('cutover'), { status: 1, text })
+    t.match(await attempt('raftPromote', '-b', broker.address), { status: 1, text: /copy differs/ })
+    t.notOk(master.asked.includes(RequestCode.UPDATE_BROKER_CONFIG), 'the master is unchanged')
+    t.equal(broker.migration?.isCopying, true)
+    t.match(
+      events.find(({ action }) => action === 'MIGRATION_CUTOVER'),
+      { outcome: 'failed' }
+    )
+  }
+)
 
-t.test('messages that the master withholds do not count as expired', async t => {
+t.test('messages that the master withholds do not count as expired', thorough, async t => {
   const { master, migrate } = await copied(t)
   // As a slave does without slaveReadEnable.
   master.handle(RequestCode.PULL_MESSAGE, () => response(ResponseCode.PULL_RETRY_IMMEDIATELY))
@@ -159,12 +172,16 @@ t.test('the recovery from an earlier cutover does not undo the next one', thorou
   t.equal(master.settings.get('brokerName'), 'broker-a-replaced')
 })
 
-t.test('a queue that the master has and its log does not show prevents the cutover', async t => {
-  const { master, migrate } = await copied(t)
-  const last = master.log.records.findLast(({ topic }) => topic === 'Fill1')!
-  master.log.records.push({ ...last, queueOffset: last.queueOffset + 1 })
-  t.match(await migrate('cutover'), { status: 1, text: /DIFFERENCE: queue Fill1\/\d: ends at/ })
-})
+t.test(
+  'a queue that the master has and its log does not show prevents the cutover',
+  thorough,
+  async t => {
+    const { master, migrate } = await copied(t)
+    const last = master.log.records.findLast(({ topic }) => topic === 'Fill1')!
+    master.log.records.push({ ...last, queueOffset: last.queueOffset + 1 })
+    t.match(await migrate('cutover'), { status: 1, text: /DIFFERENCE: queue Fill1\/\d: ends at/ })
+  }
+)
 
 t.test(
   'a cutover that succeeds has no failure in the audit trail, and can be repeated',

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a long series of cases)
 /** Spark's topics stay dense at a fork, and no reader of a dense queue skips (R-F10, R-F11). */
 import t, { type Test } from 'tap'
 import { PullSysFlag, ResponseCode } from '../../../src/protocol/index.ts'

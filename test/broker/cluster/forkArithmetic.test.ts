@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a long series of cases)
 /** Programs that calculate with offsets work after a fork or a recreated topic (R-F7 to R-F10). */
 import t, { type Test } from 'tap'
 import {

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a cluster for each case)
 /** `reserve.time`, as set by `mqadmin` and seen by clients. timeToLive.test.ts has its rules. */
 import t, { type Test } from 'tap'
 import { connect } from '../../../src/client/index.ts'

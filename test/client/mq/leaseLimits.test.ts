@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a cluster for each case)
 /** Where leases end or do not apply, a worker neither loses nor doubles a message. */
 import t, { type Test } from 'tap'
 import { connect, DeadLetter } from '../../../src/client/index.ts'

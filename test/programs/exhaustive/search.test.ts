@@ -1,5 +1,6 @@
 // tier: default
 import t from 'tap'
+import { thorough } from '../../helpers/needs.ts'
 import { SCENARIOS } from './scenarios.ts'
 import { Search } from './search.ts'
 import { RowSet } from './tables.ts'
@@ -8,13 +9,17 @@ t.setTimeout(600_000)
 
 const majority = SCENARIOS.find(({ name }) => name === 'majority')!
 
-t.test('no execution with a power loss of the leader and one election breaks a rule', async t => {
-  const search = new Search({ ...majority, powerLosses: ['n0'] })
-  const { violation, trace, states } = search.run()
-  t.equal(violation, null, trace.join('\n'))
-  t.ok(states > 1000, `${states} states`)
-  t.doesNotThrow(() => search.verifyKeys(), 'states with one key behave alike')
-})
+t.test(
+  'no execution with a power loss of the leader and one election breaks a rule',
+  thorough,
+  async t => {
+    const search = new Search({ ...majority, powerLosses: ['n0'] })
+    const { violation, trace, states } = search.run()
+    t.equal(violation, null, trace.join('\n'))
+    t.ok(states > 1000, `${states} states`)
+    t.doesNotThrow(() => search.verifyKeys(), 'states with one key behave alike')
+  }
+)
 
 t.test('a search fails if it is cut short, or if its prefix is impossible', async t => {
   t.throws(() => new Search(majority).run(10), /More than 10 states/)

@@ -1,4 +1,4 @@
-// tier: default; needs: own-process
+// tier: thorough (a cluster for each case); needs: own-process
 /** Jobs that are cancelled or replaced after they have moved, on simulated time. */
 import t from 'tap'
 import { check } from './command.ts'

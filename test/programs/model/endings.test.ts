@@ -1,4 +1,4 @@
-// tier: default; needs: own-process
+// tier: thorough (a cluster for each case); needs: own-process
 /** A job that fails, loses its worker or is aborted ends once, on simulated time. */
 import { DeadLetter } from '../../../src/client/index.ts'
 import { CLUSTER, SEGMENT_BYTES } from './cluster.ts'
