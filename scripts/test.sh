@@ -3,7 +3,7 @@
 #   --all   also format and lint, and tests with other programs, such as Chromium, where installed
 #   --fast  only the files whose first line is "// tier: fast"
 # Further arguments select files by the start of their paths: scripts/test.sh --all test/raft
-# TEST_MEMORY=/dev/shm puts the test directories there.
+# TEST_MEMORY=FOLDER puts the test directories there: by default /dev/shm, except with --all.
 # If TAP_REPORTS is set, the reports are kept in that folder.
 set -eu
 cd "$(dirname "$0")/.."

@@ -7,6 +7,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statfsSync,
   writeFileSync
 } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -41,6 +42,10 @@ const V8_OPTIONS = [
 ]
 /** Parent of tap's test directories. */
 const FIXTURES = '.tap/fixtures'
+/** Linux's file system in memory, where a sync costs nothing. */
+const SHARED_MEMORY = '/dev/shm'
+/** Free space that it must have, bytes. That of a container is smaller. */
+const SHARED_MEMORY_BYTES_MIN = 2 * 1024 ** 3
 /** Processes for each core: tests wait more than half of their time. */
 const JOBS_PER_CORE = 4
 const JOBS_MAX = 12
@@ -81,7 +86,7 @@ const needing = (need: string): string[] =>
 const alone = needing(OWN_PROCESS)
 const onDisk = needing(DISK)
 const shared = new FileQueue(files.filter(({ file }) => !alone.includes(file)))
-const memory = createMemoryFolder(process.env['TEST_MEMORY'])
+const memory = createMemoryFolder(process.env['TEST_MEMORY'] ?? usualMemory())
 const troubles: string[] = []
 
 const jobs = Number(
@@ -90,9 +95,17 @@ const jobs = Number(
 await Promise.all(Array.from({ length: jobs }, (_, index) => runSerially(index)))
 writeFileSync(join(reports, 'processes.tap'), troubles.map(text => `not ok - ${text}\n`).join(''))
 
+/** Returns the shared memory if it has room, except for `--all`, which runs on the disk. */
+function usualMemory(): string {
+  if (isAll || !existsSync(SHARED_MEMORY)) return ''
+  const { bavail, blocks, bsize } = statfsSync(SHARED_MEMORY)
+  // Brokers also react to the share of a file system that is in use.
+  return bavail * bsize >= SHARED_MEMORY_BYTES_MIN && bavail > blocks / 2 ? SHARED_MEMORY : ''
+}
+
 /** Creates a folder for test directories in a file system in memory; null if none is named. */
-function createMemoryFolder(parent: string | undefined): string | null {
-  if (parent === undefined) return null
+function createMemoryFolder(parent: string): string | null {
+  if (parent === '') return null
   const folder = mkdtempSync(join(parent, 'ledgermq-tests-'))
   process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(130))
