@@ -1,4 +1,4 @@
-import { type Browser, chromium, type Page } from 'playwright-core'
+import type { Browser, Page } from 'playwright-core'
 import type { Test } from 'tap'
 import { findProgram, needs } from '../helpers/needs.ts'
 
@@ -7,7 +7,9 @@ const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
 /** Options for a test in a browser. */
 export const inBrowser = needs(...NAMES)
 
-export function launch(): Promise<Browser> {
+export async function launch(): Promise<Browser> {
+  // Loading it takes a second, and the usual run skips these tests.
+  const { chromium } = await import('playwright-core')
   return chromium.launch({ executablePath: findProgram(...NAMES)! })
 }
 
