@@ -28,7 +28,7 @@ import { RemoteBroker } from '../../src/migration/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { SYSTEM_GROUP_PREFIX } from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
-import { type Kind, Scene } from '../../test/deploy/fixture.ts'
+import { Fixture, type Kind } from '../../test/deploy/fixture.ts'
 import { missingForNamespaces, runInNamespaces } from '../../test/deploy/namespaces.ts'
 import {
   buildDefaultClients,
@@ -135,24 +135,24 @@ async function whole(brokers: Brokers): Promise<void> {
 }
 
 async function behindAddress(kind: Kind): Promise<number> {
-  const scene = await Scene.open(mkdtempSync(join(tmpdir(), 'ledgermq-')), kind)
+  const fixture = await Fixture.open(mkdtempSync(join(tmpdir(), 'ledgermq-')), kind)
   try {
-    await scene.leader()
-    await createTopics(scene.nameServer, LEDGER_CLUSTER)
-    const clients = await startClients(scene.nameServer)
+    await fixture.leader()
+    await createTopics(fixture.nameServer, LEDGER_CLUSTER)
+    const clients = await startClients(fixture.nameServer)
     for (let death = 1; death <= Number(options.kills); death++) {
-      const leader = await scene.leader()
+      const leader = await fixture.leader()
       for (const each of clients) each.mark()
-      await scene[options.cut ? 'cut' : 'kill'](leader)
+      await fixture[options.cut ? 'cut' : 'kill'](leader)
       await pause(Number(options.pause) * 1_000)
-      if (options.cut) await scene.heal(leader)
-      else scene.start(leader)
+      if (options.cut) await fixture.heal(leader)
+      else fixture.start(leader)
       process.stderr.write(`death ${death}: ${leader}\n`)
     }
     const what = options.cut ? 'network cut' : 'processes killed'
     return await report(`${kind}, ${what} ${options.kills} times`, clients)
   } finally {
-    await scene.close()
+    await fixture.close()
   }
 }
 

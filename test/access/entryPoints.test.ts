@@ -23,7 +23,7 @@ import { ALL_FAMILIES, actionsOf } from './entryPoints/actions.ts'
 import { dashboard, NOT_RUN, RUN } from './entryPoints/console.ts'
 import { amqp, grpc, mqtt } from './entryPoints/protocols.ts'
 import { direct, recurring, relay, steps } from './entryPoints/remoting.ts'
-import { type Scene, SERVER, VICTIM, type Way, type WayClient } from './entryPoints/way.ts'
+import { type Fixture, SERVER, VICTIM, type Way, type WayClient } from './entryPoints/way.ts'
 
 const WAYS: Readonly<Record<string, Way>> = {
   ...{ remoting: direct, relay, grpc, mqtt, amqp },
@@ -62,7 +62,7 @@ t.test('the table has each audited action, and each action of the console', asyn
   t.strictSame(new Set([...RUN, ...NOT_RUN]), new Set(ACTIONS.map(({ name }) => name)))
 })
 
-interface Cell extends Scene<WayClient> {
+interface Cell extends Fixture<WayClient> {
   readonly way: Way
   /** Resolves when the audit trail has such an event under the user's name. */
   recorded(matches: (event: AuditEvent) => boolean): Promise<void>

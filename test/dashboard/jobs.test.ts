@@ -13,7 +13,7 @@ import type { Found } from '../../src/dashboard/messages/find.ts'
 import type { Message } from '../../src/dashboard/messages/message.ts'
 import { silentLogger } from '../../src/platform/index.ts'
 import { eventually, newDirectory, platform } from '../broker/helpers.ts'
-import { HOUR_MS, newGate, startStage } from '../client/mq/stage.ts'
+import { HOUR_MS, newGate, startFixture } from '../client/mq/fixture.ts'
 import { openConsole, withoutSamples } from './console.ts'
 
 t.test('a group is jammed while it has a lag and reads nothing', async t => {
@@ -27,7 +27,7 @@ t.test('a group is jammed while it has a lag and reads nothing', async t => {
 })
 
 t.test('a jammed group needs attention after its lag has stopped growing', async t => {
-  const { cluster, mq } = await startStage(t)
+  const { cluster, mq } = await startFixture(t)
   const [began, gate] = [newGate(), newGate()]
   await mq.consume('Orders', { group: 'billing', concurrency: 1 }, () => {
     began.open()
@@ -73,7 +73,7 @@ t.test('the limit that is reached is the one that holds the waiting jobs', async
 
 t.test("the console shows a group's jobs by state, with the figures of mq.counts", async t => {
   const gate = newGate()
-  const { cluster, mq } = await startStage(t)
+  const { cluster, mq } = await startFixture(t)
   t.teardown(gate.open)
   const console = await openConsole(t, cluster.address)
   const jobs = (state: string, after = '') =>

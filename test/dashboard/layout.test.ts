@@ -2,7 +2,7 @@
 import t from 'tap'
 import { DeadLetter } from '../../src/client/index.ts'
 import { eventually } from '../broker/helpers.ts'
-import { HOUR_MS, startStage } from '../client/mq/stage.ts'
+import { HOUR_MS, startFixture } from '../client/mq/fixture.ts'
 import { thorough } from '../helpers/needs.ts'
 import { inBrowser, openPage } from './browser.ts'
 import { openConsole } from './console.ts'
@@ -10,7 +10,7 @@ import { openConsole } from './console.ts'
 const options = { skip: thorough.skip || inBrowser.skip }
 
 t.test('tables with long keys and reasons are readable', options, async t => {
-  const { cluster, mq } = await startStage(t)
+  const { cluster, mq } = await startFixture(t)
   const { url } = await openConsole(t, cluster.address)
   const [topic, group] = ['PaymentRequests', 'billing']
   const keys = 'order-3f2b8c1e-7a4d-4e9b-b1c6-5d8e2f7a9c03'

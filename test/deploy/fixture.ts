@@ -25,7 +25,7 @@ export type Kind = 'haproxy' | 'keepalived'
  * with its file of deploy/ha. The clients are where the name server is. Runs inside the namespaces of
  * `inside.ts`.
  */
-export class Scene {
+export class Fixture {
   readonly nameServer = `${HARNESS_ADDRESS}:9876`
   readonly #links = new Links()
   readonly #children: ChildProcess[] = []
@@ -37,16 +37,17 @@ export class Scene {
     this.#kind = kind
   }
 
-  static async open(directory: string, kind: Kind): Promise<Scene> {
-    const scene = new Scene(directory, kind)
+  static async open(directory: string, kind: Kind): Promise<Fixture> {
+    const fixture = new Fixture(directory, kind)
     await exec('ip', ['link', 'set', 'lo', 'up'])
-    await scene.#links.open()
-    for (const member of MEMBERS) await scene.#links.addNode(member)
-    scene.#run('namesrv', ['bin/mqnamesrv'])
-    for (const member of MEMBERS) scene.start(member)
-    if (kind === 'haproxy') scene.#run(kind, ['haproxy', '-db', '-f', scene.#sample('haproxy.cfg')])
+    await fixture.#links.open()
+    for (const member of MEMBERS) await fixture.#links.addNode(member)
+    fixture.#run('namesrv', ['bin/mqnamesrv'])
+    for (const member of MEMBERS) fixture.start(member)
+    if (kind === 'haproxy')
+      fixture.#run(kind, ['haproxy', '-db', '-f', fixture.#sample('haproxy.cfg')])
     else {
-      const file = scene.#sample('keepalived.conf')
+      const file = fixture.#sample('keepalived.conf')
       for (const member of MEMBERS) {
         const pids = [
           '-p',
@@ -55,10 +56,10 @@ export class Scene {
           join(directory, `${member}.vrrp`)
         ]
         const argv = ['keepalived', '--dont-fork', '--log-console', '-f', file, ...pids]
-        scene.#run(`keepalived-${member}`, ['ip', 'netns', 'exec', member, ...argv])
+        fixture.#run(`keepalived-${member}`, ['ip', 'netns', 'exec', member, ...argv])
       }
     }
-    return scene
+    return fixture
   }
 
   get leaderAddress(): string {

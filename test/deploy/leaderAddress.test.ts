@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import t from 'tap'
 import { Producer, PushConsumer } from '../../src/client/index.ts'
-import { type Kind, Scene } from './fixture.ts'
+import { Fixture, type Kind } from './fixture.ts'
 import { missingForNamespaces, runInNamespaces } from './namespaces.ts'
 
 /** Time limit for clients to recover, ms. On their own, they look up the new leader after 30 s. */
@@ -26,10 +26,10 @@ else {
 /** Kills the leader's processes, then cuts the next leader off. */
 async function survives(t: import('tap').Test, kind: Kind): Promise<void> {
   t.setTimeout(TIMEOUT_MS)
-  const scene = await Scene.open(mkdtempSync(join(tmpdir(), 'ledgermq-')), kind)
-  t.teardown(() => scene.close())
-  await scene.leader()
-  const { nameServer: nameServers } = scene
+  const fixture = await Fixture.open(mkdtempSync(join(tmpdir(), 'ledgermq-')), kind)
+  t.teardown(() => fixture.close())
+  await fixture.leader()
+  const { nameServer: nameServers } = fixture
   const producer = new Producer({ group: 'P', nameServers })
   t.teardown(() => producer.close())
   await producer.start()
@@ -64,13 +64,13 @@ async function survives(t: import('tap').Test, kind: Kind): Promise<void> {
   await send()
   await consumer.start()
   for (const strike of ['kill', 'cut'] as const) {
-    const leader = await scene.leader()
+    const leader = await fixture.leader()
     await send()
-    await scene[strike](leader)
+    await fixture[strike](leader)
     const tookMs = Math.round(await send())
     t.ok(tookMs < AGAIN_MS, `${strike}: sends succeed again after ${tookMs} ms`)
-    if (strike === 'kill') scene.start(leader)
-    else await scene.heal(leader)
+    if (strike === 'kill') fixture.start(leader)
+    else await fixture.heal(leader)
   }
   while (!acknowledged.every(body => received.has(body))) await pause()
   t.pass(`all ${acknowledged.length} acknowledged messages are received`)

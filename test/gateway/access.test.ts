@@ -10,7 +10,7 @@ const claimant = { accessKey: 'shop', address: '10.0.0.1', signature: 's', signe
 const SEND = { kind: 'send', topic: 'Orders' } as const
 
 /** A pass with one permission, and its broker. `news` is null for a 0.1.0 broker. */
-async function scene(updates: AccessUpdates | null, demands = {}) {
+async function fixture(updates: AccessUpdates | null, demands = {}) {
   const clock = new FakeClock()
   const broker = { changes: updates, refusal: null as string | null, answers: true }
   const invoke = async () => {
@@ -40,7 +40,7 @@ const UPDATES = { epoch: 'a', count: 0, users: [] }
 t.test(
   'a change of its user ends a pass within a second, that of another user does not',
   async t => {
-    const { broker, lost, pass } = await scene(UPDATES)
+    const { broker, lost, pass } = await fixture(UPDATES)
     Object.assign(broker, {
       refusal: 'denied',
       changes: { epoch: 'a', count: 1, users: ['other'] }
@@ -56,7 +56,7 @@ t.test(
 t.test(
   'decisions stay valid while no broker responds, and another broker reevaluates them',
   async t => {
-    const { broker, lost, pass } = await scene(UPDATES)
+    const { broker, lost, pass } = await fixture(UPDATES)
     broker.answers = false
     await pass(2_000)
     t.strictSame(lost, [])
@@ -67,10 +67,10 @@ t.test(
 )
 
 t.test('a broker of 0.1.0 is asked again after 20 s, and fulfils no demands', async t => {
-  const { broker, lost, first, pass } = await scene(null)
+  const { broker, lost, first, pass } = await fixture(null)
   t.equal(first, null)
   broker.refusal = 'denied'
   await pass(20_500)
   t.strictSame(lost, ['denied'])
-  t.match((await scene(null, { [Enforcement.AUTHENTICATION]: '' })).first, /upgrade/)
+  t.match((await fixture(null, { [Enforcement.AUTHENTICATION]: '' })).first, /upgrade/)
 })

@@ -47,7 +47,7 @@ class Reader {
     return this.instance.close()
   }
 
-  protected patiently<T>(topic: string, run: () => Promise<T>): Promise<T> {
+  protected withRetries<T>(topic: string, run: () => Promise<T>): Promise<T> {
     return withFailoverRetries(this.instance, topic, this.#retryWithinMs, run)
   }
 
@@ -84,25 +84,27 @@ export class QueueReader extends Reader {
       maxMessages,
       suspendMs: waitMs
     }
-    return this.patiently(queue.topic, () => pull(this.instance, request))
+    return this.withRetries(queue.topic, () => pull(this.instance, request))
   }
 
   commitOffset(queue: MessageQueue, offset: number): Promise<void> {
-    return this.patiently(queue.topic, () => commitOffset(this.instance, this.group, queue, offset))
+    return this.withRetries(queue.topic, () =>
+      commitOffset(this.instance, this.group, queue, offset)
+    )
   }
 
   committed(queue: MessageQueue): Promise<number | null> {
-    return this.patiently(queue.topic, () => queryOffset(this.instance, this.group, queue))
+    return this.withRetries(queue.topic, () => queryOffset(this.instance, this.group, queue))
   }
 
   minOffset(queue: MessageQueue): Promise<number> {
-    return this.patiently(queue.topic, () =>
+    return this.withRetries(queue.topic, () =>
       queryBoundaryOffset(this.instance, RequestCode.GET_MIN_OFFSET, queue)
     )
   }
 
   maxOffset(queue: MessageQueue): Promise<number> {
-    return this.patiently(queue.topic, () =>
+    return this.withRetries(queue.topic, () =>
       queryBoundaryOffset(this.instance, RequestCode.GET_MAX_OFFSET, queue)
     )
   }
@@ -149,7 +151,7 @@ export class PopReader extends Reader {
       waitMs,
       attemptId: ''
     }
-    return this.patiently(topic, async () => {
+    return this.withRetries(topic, async () => {
       const route = await this.instance.routes.get(topic)
       const [brokerName] = route === null ? [] : subscribeGroups(route)
       if (brokerName !== undefined)
@@ -165,7 +167,7 @@ export class PopReader extends Reader {
     const { brokerName } = messages[0]!.queue
     const handled = messages.map(({ handle }) => ({ topic, handle }))
     const body = batchAckBody(this.group, brokerName, handled)
-    await this.patiently(topic, async () => {
+    await this.withRetries(topic, async () => {
       const address = await this.instance.leader(topic, brokerName)
       await this.instance.caller.request(address, RequestCode.BATCH_ACK_MESSAGE, {}, { body })
     })
@@ -174,7 +176,7 @@ export class PopReader extends Reader {
   /** Resolves to the message with its new handle. */
   async changeInvisible(message: PoppedMessage, invisibleMs: number): Promise<PoppedMessage> {
     const { topic } = this.#options
-    const handle = await this.patiently(topic, () =>
+    const handle = await this.withRetries(topic, () =>
       changeInvisibleTime(this.instance, this.group, { topic, handle: message.handle }, invisibleMs)
     )
     return { ...message, handle }

@@ -53,7 +53,7 @@ t.test('all metrics of the alert rules and of the board exist', async t => {
 })
 
 t.test(
-  'each alert has a case in which it fires, a scene on a real cluster and a remedy',
+  'each alert has a case in which it fires, a scenario on a real cluster and a remedy',
   async t => {
     const cases = readFileSync('deploy/prometheus/ledgermq.test.yml', 'utf8')
     const scenes = readFileSync('test/programs/alerts/scenarios.ts', 'utf8')

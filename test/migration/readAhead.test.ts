@@ -6,7 +6,7 @@ import type { LedgerMember } from '../../src/migration/live/links/ledgerMember.t
 import type { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
 import { platform } from '../broker/helpers.ts'
 import { RecordedLog } from '../broker/recordedLog.ts'
-import { Dice } from '../programs/differential/seededRandom.ts'
+import { SeededRandom } from '../programs/differential/seededRandom.ts'
 
 const HEADER_BYTES = 48
 const MESSAGES = 3_000
@@ -21,17 +21,17 @@ class Leader {
   committed: number | null = null
   isDeposed = false
   entryRequests = 0
-  readonly #dice: Dice
+  readonly #random: SeededRandom
 
   constructor(seed: number) {
-    this.#dice = new Dice(seed)
+    this.#random = new SeededRandom(seed)
   }
 
   add(count: number, topics: readonly string[]): void {
     for (let n = 0; n < count; n++) {
-      const [topic, queueId] = [this.#dice.pick(topics), this.#dice.int(0, 1)]
+      const [topic, queueId] = [this.#random.pick(topics), this.#random.int(0, 1)]
       const queue = this.queues.get(`${topic}/${queueId}`) ?? []
-      const body = Buffer.alloc(this.#dice.int(1, 600), String(n))
+      const body = Buffer.alloc(this.#random.int(1, 600), String(n))
       this.log.add(topic, queueId, body, '', { queueOffset: queue.length })
       queue.push(this.log.records.at(-1)!)
       this.queues.set(`${topic}/${queueId}`, queue)
@@ -65,9 +65,9 @@ class Leader {
 
   /** Responds in random order, and sometimes with fewer messages. */
   async #pull(topic: string, queueId: number, offset: number, count: number) {
-    for (let turns = this.#dice.int(1, 4); turns > 0; turns--) await new Promise(setImmediate)
+    for (let turns = this.#random.int(1, 4); turns > 0; turns--) await new Promise(setImmediate)
     if (topic === 'Forbidden') throw new Error('no permission')
-    const found = this.#queue(topic, queueId).slice(offset, offset + this.#dice.pick([count, 8]))
+    const found = this.#queue(topic, queueId).slice(offset, offset + this.#random.pick([count, 8]))
     const bytes = found.map(({ at, size }) => this.log.bytes.subarray(at, at + size))
     return { bytes: Buffer.concat(bytes), next: offset + found.length }
   }

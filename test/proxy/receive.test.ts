@@ -26,14 +26,14 @@ const textsOf = (parts: readonly Part[]): string[] =>
 const handleOf = (parts: readonly Part[], i = 0): string =>
   messagesOf(parts)[i]?.systemProperties?.receiptHandle ?? ''
 
-interface Stage {
+interface Fixture {
   readonly cluster: Cluster
   readonly producer: Producer
   readonly client: RpcClient
   another(id: string): RpcClient
 }
 
-async function startStage(t: Test, members: 1 | 3 = 1): Promise<Stage> {
+async function startFixture(t: Test, members: 1 | 3 = 1): Promise<Fixture> {
   const cluster = await startCluster(t, members)
   await cluster.settled()
   const proxy = await startProxy(t, cluster.nameServer)
@@ -72,7 +72,7 @@ async function untilHeld({ admin, leader }: Cluster, topic: string): Promise<voi
 }
 
 t.test('consumers behind the proxy', async t => {
-  const { cluster, producer, client, another } = await startStage(t)
+  const { cluster, producer, client, another } = await startFixture(t)
   const { leader, topic, admin } = cluster
   /** Batches of the topic, and of its retries, that somebody has to acknowledge. */
   const inFlight = (name: string): number =>
@@ -371,7 +371,7 @@ t.test('consumers behind the proxy', async t => {
 })
 
 t.test('a new leader repeats a response that was lost with the old one', async t => {
-  const { cluster, producer, client } = await startStage(t, 3)
+  const { cluster, producer, client } = await startFixture(t, 3)
   await cluster.topic('Lost', 1)
   await producer.send({ topic: 'Lost', body: 'x' })
   const invoke = (): ReturnType<typeof client.receive> =>
@@ -383,7 +383,7 @@ t.test('a new leader repeats a response that was lost with the old one', async t
 })
 
 t.test('a new leader goes on with the polls of the old one', async t => {
-  const { cluster, producer, client } = await startStage(t, 3)
+  const { cluster, producer, client } = await startFixture(t, 3)
   await cluster.topic('Moved', 2)
   const longPollingTimeout = { seconds: 20, nanos: 0 }
   const waiting = client.receive(asking('Moved', { longPollingTimeout }))

@@ -6,7 +6,7 @@ import { lastCopies } from '../../src/broker/admin/relocation/lastValues.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
 import type { MessageInput, TopicSettings, WritableStore } from '../../src/store/index.ts'
 import { sized } from '../helpers/needs.ts'
-import { Dice } from '../programs/sim/seededRandom.ts'
+import { SeededRandom } from '../programs/sim/seededRandom.ts'
 import {
   bodies,
   HOST,
@@ -124,7 +124,7 @@ class Cache {
 }
 
 async function run(t: Test, directory: string, seed: number): Promise<void> {
-  const dice = new Dice(seed)
+  const random = new SeededRandom(seed)
   let leader = await openLeader(join(directory, 'leader'), OPTIONS)
   const replica = await openFake(join(directory, 'replica'), { ...OPTIONS, log: leader.log.fork() })
   const model = new Map<string, string>()
@@ -138,10 +138,10 @@ async function run(t: Test, directory: string, seed: number): Promise<void> {
     await slow.commit(leader.store)
   }
   const write = async (): Promise<void> => {
-    for (let left = dice.below(6); left > 0; left--) {
-      const queueId = dice.below(QUEUES)
-      const key = `k${dice.below(12)}`.padStart(dice.chance(0.2) ? 100 : 0, '-')
-      const value = dice.chance(0.25) ? '' : `v${sent++}`
+    for (let left = random.below(6); left > 0; left--) {
+      const queueId = random.below(QUEUES)
+      const key = `k${random.below(12)}`.padStart(random.chance(0.2) ? 100 : 0, '-')
+      const value = random.chance(0.25) ? '' : `v${sent++}`
       await put(leader.store, key, value, queueId)
       if (value === '') model.delete(`${queueId}/${key}`)
       else model.set(`${queueId}/${key}`, value)
@@ -178,7 +178,7 @@ async function run(t: Test, directory: string, seed: number): Promise<void> {
     [3, restart],
     [8, follow],
     [2, () => replica.store.checkpoint()],
-    [8, () => slow.read(leader.store, dice.below(QUEUES), 1 + dice.below(4))],
+    [8, () => slow.read(leader.store, random.below(QUEUES), 1 + random.below(4))],
     [4, () => slow.commit(leader.store)],
     [2, async () => mustHold('a slow consumer', await slow.readAll(leader.store))],
     [4, async () => mustHold('a new consumer', await new Cache().readAll(leader.store))],
@@ -193,8 +193,8 @@ async function run(t: Test, directory: string, seed: number): Promise<void> {
   try {
     await create()
     for (let i = 0; i < STEPS; i++) {
-      leader.log.inMemory = dice.chance(0.5)
-      let left = dice.between(
+      leader.log.inMemory = random.chance(0.5)
+      let left = random.between(
         0,
         steps.reduce((sum, [weight]) => sum + weight, 0)
       )

@@ -6,7 +6,7 @@ import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../../src/store/database/keyValueStore.ts'
 import { openLevelStore } from '../../src/store/database/levelStore.ts'
 import { PackedChanges } from '../../src/store/database/packedChanges.ts'
-import { Dice } from '../programs/sim/seededRandom.ts'
+import { SeededRandom } from '../programs/sim/seededRandom.ts'
 
 const MAPS = '/proc/self/maps'
 
@@ -18,10 +18,10 @@ async function opened(t: Test): Promise<{ state: KeyValueStore; directory: strin
 t.test(
   'packed changes are sorted by key over several event loop ticks, and keep their order within one',
   async t => {
-    const dice = new Dice(1)
+    const random = new SeededRandom(1)
     const changes = Array.from({ length: 5_000 }, (_, i) => ({
-      key: Buffer.from(Array.from({ length: dice.below(5) }, () => 85 * dice.below(4))),
-      value: i % 7 === 0 ? null : Buffer.alloc(dice.below(255), String(i))
+      key: Buffer.from(Array.from({ length: random.below(5) }, () => 85 * random.below(4))),
+      value: i % 7 === 0 ? null : Buffer.alloc(random.below(255), String(i))
     }))
     const packed = new PackedChanges()
     for (const { key, value } of changes) packed.push(key, value)

@@ -52,11 +52,11 @@ t.test('both branches go on in one bucket, and each reads its own messages', asy
 })
 
 t.test('a full disk costs no segment that the folder before has', t =>
-  onCluster(t, {}, async scene => {
-    const { cluster, bucket, store } = scene
-    scene.leader.config.update([['tieredStoreDiskFullPolicy', 'DELETE_ANY']])
-    await scene.send('T', MANY)
-    await scene.until('stored', () => store.tables.tiered.head!.stored >= 3 * SEGMENT_BYTES)
+  onCluster(t, {}, async fixture => {
+    const { cluster, bucket, store } = fixture
+    fixture.leader.config.update([['tieredStoreDiskFullPolicy', 'DELETE_ANY']])
+    await fixture.send('T', MANY)
+    await fixture.until('stored', () => store.tables.tiered.head!.stored >= 3 * SEGMENT_BYTES)
     bucket.faults.add('away')
     const { folder: after, logId, segmentBytes } = store.tables.tiered.head!
     const change = { kind: 'begin', folder: 'g/heir', after, logId, segmentBytes } as const
@@ -65,15 +65,15 @@ t.test('a full disk costs no segment that the folder before has', t =>
     const sizes = cluster.brokers.map(({ disk }) => disk.shownBytes)
     for (const { disk } of cluster.brokers)
       disk.shownBytes = Math.ceil((disk.usedBytes() - 0.5 * SEGMENT_BYTES) / 0.85)
-    await scene.until('room is made', () => store.tables.trim.position > 0)
+    await fixture.until('room is made', () => store.tables.trim.position > 0)
     for (const [at, { disk }] of cluster.brokers.entries()) disk.shownBytes = sizes[at]!
     t.equal(store.losses.of('gap'), null)
     bucket.faults.clear()
-    await scene.until('a point', () => store.tables.tiered.head!.point !== null)
+    await fixture.until('a point', () => store.tables.tiered.head!.point !== null)
     // Members check their disks once a second.
     await cluster.scheduler.delay(3_000)
-    await scene.send('T', MANY)
-    await scene.offload()
+    await fixture.send('T', MANY)
+    await fixture.offload()
     t.strictSame(await readAll(store, 'T'), names('T', 0, 2 * MANY))
     const { segments } = store.tables.tiered
     t.strictSame([segments[0]!.folder, segments.at(-1)!.folder], [after, 'g/heir'])
@@ -82,11 +82,11 @@ t.test('a full disk costs no segment that the folder before has', t =>
 )
 
 t.test('the log of a backup starts at the position in its state', t =>
-  onCluster(t, {}, async scene => {
-    const { store, cluster } = scene
-    await scene.until('a point', () => store.tables.tiered.head!.point !== null)
-    await scene.send('T', MANY)
-    await scene.until('stored', () => store.tables.tiered.head!.stored >= 3 * SEGMENT_BYTES)
+  onCluster(t, {}, async fixture => {
+    const { store, cluster } = fixture
+    await fixture.until('a point', () => store.tables.tiered.head!.point !== null)
+    await fixture.send('T', MANY)
+    await fixture.until('stored', () => store.tables.tiered.head!.stored >= 3 * SEGMENT_BYTES)
     const { saveState } = OpenedStore.prototype
     let known = -1
     OpenedStore.prototype.saveState = async function (path) {
@@ -104,9 +104,9 @@ t.test('the log of a backup starts at the position in its state', t =>
 )
 
 t.test('a restore takes the newest copy, also while its group goes on', t =>
-  onCluster(t, {}, async scene => {
-    const { store, bucket } = scene
-    await scene.until('a point', () => store.tables.tiered.head!.point !== null)
+  onCluster(t, {}, async fixture => {
+    const { store, bucket } = fixture
+    await fixture.until('a point', () => store.tables.tiered.head!.point !== null)
     const { folder } = store.tables.tiered.head!
     const target = targetOf(bucket, folder)
     const [point] = await readPoints(target)
@@ -124,26 +124,26 @@ t.test('a restore takes the newest copy, also while its group goes on', t =>
     const log = await StoredBytes.ofLog(target, manifest, [point!])
     const [piece] = bucket.names(`${folder}/log`)
     const bytes = await target.read(`log/${piece}`)
-    await scene.send('T', MANY)
-    await scene.until('it is replaced', () => !bucket.objects.has(`${folder}/log/${piece}`))
+    await fixture.send('T', MANY)
+    await fixture.until('it is replaced', () => !bucket.objects.has(`${folder}/log/${piece}`))
     t.strictSame(await log.readAll(0, bytes.length), bytes)
   })
 )
 
 t.test('a search that cannot read the bucket reports that it is incomplete', t =>
-  onCluster(t, {}, async scene => {
-    await scene.send('T', 1)
-    await scene.recreate('T')
-    await scene.send('T', MANY)
-    await scene.offload()
+  onCluster(t, {}, async fixture => {
+    await fixture.send('T', 1)
+    await fixture.recreate('T')
+    await fixture.send('T', MANY)
+    await fixture.offload()
     const search = async (key: string): Promise<[number, boolean]> => {
-      const reader = new CopyReader({ store: scene.store, platform })
+      const reader = new CopyReader({ store: fixture.store, platform })
       return [(await reader.withKey('T', key, 9)).length, reader.isComplete]
     }
-    scene.bucket.faults.add('away')
+    fixture.bucket.faults.add('away')
     t.strictSame(await search('T1'), [0, false])
     t.strictSame(await search('T0'), [0, true], 'its topic was deleted')
-    scene.bucket.faults.clear()
+    fixture.bucket.faults.clear()
     t.strictSame(await search('T1'), [1, true])
   })
 )

@@ -9,7 +9,7 @@ import type { SimBucket } from '../programs/sim/bucket.ts'
 import { describe, SimCluster } from '../programs/sim/cluster.ts'
 import type { Machine } from '../programs/sim/machine.ts'
 import { drawPlan, type Plan, type TieredPlan } from '../programs/sim/plan.ts'
-import { Dice } from '../programs/sim/seededRandom.ts'
+import { SeededRandom } from '../programs/sim/seededRandom.ts'
 import { message, messagesOf, pull, send } from '../store/helpers.ts'
 
 export const SEGMENT_BYTES = 65_536
@@ -18,7 +18,7 @@ const BODY_BYTES = 4_000
 export const A_SEGMENT = 16
 const TIMEOUT_MS = 120_000
 
-export class Scene {
+export class Fixture {
   readonly cluster: SimCluster
   readonly bucket: SimBucket
   readonly #sent = new Map<string, number>()
@@ -148,13 +148,13 @@ export function names(name: string, from: number, to: number): string[] {
 export async function onCluster(
   t: Test,
   history: Partial<TieredPlan>,
-  play: (scene: Scene) => Promise<void>,
+  play: (fixture: Fixture) => Promise<void>,
   raftTimings: Plan['raftTimings'] = null
 ): Promise<void> {
-  const dice = new Dice(1)
+  const random = new SeededRandom(1)
   const cluster = new SimCluster(
     {
-      ...drawPlan(1, dice.fork('plan')),
+      ...drawPlan(1, random.fork('plan')),
       faults: new Map(),
       syncFlush: true,
       segmentBytes: SEGMENT_BYTES,
@@ -168,17 +168,17 @@ export async function onCluster(
       raftTimings,
       history: { reservedMs: null, pointMs: 3_600_000, ...history }
     },
-    dice.fork('cluster')
+    random.fork('cluster')
   )
-  const scene = new Scene(cluster)
+  const fixture = new Fixture(cluster)
   const story = async (): Promise<void> => {
     cluster.startAll()
-    await scene.until(
+    await fixture.until(
       'the history begins',
       () =>
-        cluster.running.size === 3 && cluster.leader() !== null && scene.store.tables.tiered.isOn
+        cluster.running.size === 3 && cluster.leader() !== null && fixture.store.tables.tiered.isOn
     )
-    await play(scene)
+    await play(fixture)
   }
   cluster.scheduler.after(0, null, 'sim', () => {
     story().then(

@@ -16,8 +16,8 @@ t.test('an hour of 503 with killed leaders fails no send and loses no message', 
   onCluster(
     t,
     {},
-    async scene => {
-      const { cluster, bucket } = scene
+    async fixture => {
+      const { cluster, bucket } = fixture
       const { scheduler, nameServerAddresses: nameServers } = cluster
       const options = { nameServers, platform: cluster.spawnClient(0).platform }
       const admin = new Admin(options)
@@ -36,11 +36,11 @@ t.test('an hour of 503 with killed leaders fails no send and loses no message', 
           await scheduler.delay(PAUSE_MS)
         }
       }
-      while (scene.store.runtime().logEndPosition < 1.5 * SEGMENT_BYTES) await send()
-      await scene.offload()
+      while (fixture.store.runtime().logEndPosition < 1.5 * SEGMENT_BYTES) await send()
+      await fixture.offload()
 
       bucket.faults.add('busy')
-      const start = scene.store.runtime().logStartPosition
+      const start = fixture.store.runtime().logStartPosition
       const requests = bucket.requests.length
       for (let kill = 0; kill < KILLS; kill++) {
         const leader = cluster.leader()!
@@ -49,20 +49,20 @@ t.test('an hour of 503 with killed leaders fails no send and loses no message', 
         await sendFor(DOWN_MS)
         cluster.start(leader)
         await sendFor(HOUR_MS / KILLS - DOWN_MS)
-        t.equal(await scene.store.cleanExpired(), false, 'segments wait for the bucket')
+        t.equal(await fixture.store.cleanExpired(), false, 'segments wait for the bucket')
       }
-      t.equal(scene.store.runtime().logStartPosition, start)
-      t.match(await scene.conditions(), { tieredUploadLag: /503/ })
+      t.equal(fixture.store.runtime().logStartPosition, start)
+      t.match(await fixture.conditions(), { tieredUploadLag: /503/ })
       t.ok(bucket.requests.length - requests < HOUR_MS / 1000, 'less than a request a second')
       await producer.close()
 
       bucket.faults.clear()
-      await scene.offload()
-      t.ok(scene.store.runtime().logStartPosition > start + 10 * SEGMENT_BYTES)
-      t.equal(scene.store.losses.of('gap'), null)
+      await fixture.offload()
+      t.ok(fixture.store.runtime().logStartPosition > start + 10 * SEGMENT_BYTES)
+      t.equal(fixture.store.losses.of('gap'), null)
       for (const machine of cluster.brokers) {
         // A send that is repeated after a kill may be stored twice.
-        const read = new Set(await readAll(scene.storeOf(machine), 'T'))
+        const read = new Set(await readAll(fixture.storeOf(machine), 'T'))
         t.strictSame([...read], names('T', 0, sent))
       }
       t.comment(`${sent} sends, ${bucket.requests.length - requests} requests`)

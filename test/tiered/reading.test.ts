@@ -6,35 +6,35 @@ import { A_SEGMENT, byKey, names, onCluster, readAll } from './onCluster.ts'
 const MANY = 3 * A_SEGMENT
 
 t.test('every member serves tiered messages, also after a snapshot and a power loss', t =>
-  onCluster(t, {}, async scene => {
-    const { cluster, bucket } = scene
-    await scene.send('Idle', 2)
-    await scene.send('Gone', 5, 'old')
-    await scene.send('T', MANY)
-    await scene.offload()
-    const joined = await scene.replace(async () => {
-      await scene.recreate('Gone')
-      await scene.send('Gone', 2, 'new')
-      await scene.send('T', MANY)
-      await scene.offload()
-      await scene.send('T', 3)
+  onCluster(t, {}, async fixture => {
+    const { cluster, bucket } = fixture
+    await fixture.send('Idle', 2)
+    await fixture.send('Gone', 5, 'old')
+    await fixture.send('T', MANY)
+    await fixture.offload()
+    const joined = await fixture.replace(async () => {
+      await fixture.recreate('Gone')
+      await fixture.send('Gone', 2, 'new')
+      await fixture.send('T', MANY)
+      await fixture.offload()
+      await fixture.send('T', 3)
       bucket.faults.add('away')
     })
-    const late = scene.storeOf(joined)
+    const late = fixture.storeOf(joined)
     t.equal(late.queues.minOffset('T', 0), 0, 'the start is known before the bucket was read')
     await t.rejects(pull(late, {}), /still indexing/, 'a consumer is not moved on')
     await t.rejects(late.lookups.offsetByTime('T', 0, 0), /still indexing/)
     t.match(await byKey(late, 'T', 'T0'), { incomplete: /still indexing/ })
-    t.ok('tieredIndexing' in (await scene.conditions(cluster.running.get(joined)!)))
+    t.ok('tieredIndexing' in (await fixture.conditions(cluster.running.get(joined)!)))
     bucket.faults.clear()
-    await scene.indexed(joined)
+    await fixture.indexed(joined)
     for (const machine of cluster.brokers) cluster.powerLoss(machine)
     cluster.startAll()
-    await scene.until('all run', () => cluster.running.size === 3 && cluster.leader() !== null)
-    const { appliedIndex } = scene.store.runtime()
+    await fixture.until('all run', () => cluster.running.size === 3 && cluster.leader() !== null)
+    const { appliedIndex } = fixture.store.runtime()
     for (const machine of cluster.brokers) {
-      const store = await scene.indexed(machine)
-      await scene.until('applied', () => store.runtime().appliedIndex >= appliedIndex)
+      const store = await fixture.indexed(machine)
+      await fixture.until('applied', () => store.runtime().appliedIndex >= appliedIndex)
       t.strictSame(await readAll(store, 'T'), names('T', 0, 2 * MANY + 3))
       t.strictSame(await readAll(store, 'Idle'), names('Idle', 0, 2))
       t.equal((await byKey(store, 'T', 'all')).messages.length, 2 * MANY + 3)
@@ -47,63 +47,63 @@ t.test('every member serves tiered messages, also after a snapshot and a power l
       t.equal(await store.lookups.messageAt(one!.physicalOffset + 1), null)
       t.match(store.runtime().damage, { queueBlocks: 0, rebuiltBlocks: 0, rebuiltRuns: 0 })
     }
-    t.equal(scene.store.losses.of('noGroup'), null, 'no message counts as lost')
+    t.equal(fixture.store.losses.of('noGroup'), null, 'no message counts as lost')
   })
 )
 
 t.test('a leader that lacks indexes hands over to a member that has them (R-H8)', t =>
-  onCluster(t, {}, async scene => {
-    const { cluster, bucket } = scene
-    const joined = await scene.replace(async () => {
-      await scene.send('T', MANY)
-      await scene.offload()
+  onCluster(t, {}, async fixture => {
+    const { cluster, bucket } = fixture
+    const joined = await fixture.replace(async () => {
+      await fixture.send('T', MANY)
+      await fixture.offload()
       bucket.faults.add('away')
     })
-    const { selfId } = scene.storeOf(joined).raft.status()
-    await scene.until('it leads', () => scene.store.raft.transferLeadership(selfId))
-    await scene.until('it is ready', () => cluster.leader() === joined)
-    await scene.send('T', 1)
-    await scene.until('it hands over', () => ![null, joined].includes(cluster.leader()))
-    t.ok(scene.storeOf(joined).tiered.unindexedBytes > 0)
+    const { selfId } = fixture.storeOf(joined).raft.status()
+    await fixture.until('it leads', () => fixture.store.raft.transferLeadership(selfId))
+    await fixture.until('it is ready', () => cluster.leader() === joined)
+    await fixture.send('T', 1)
+    await fixture.until('it hands over', () => ![null, joined].includes(cluster.leader()))
+    t.ok(fixture.storeOf(joined).tiered.unindexedBytes > 0)
     bucket.faults.clear()
-    await scene.indexed(joined)
-    t.ok(await scene.store.raft.transferLeadership(selfId))
+    await fixture.indexed(joined)
+    t.ok(await fixture.store.raft.transferLeadership(selfId))
     await cluster.scheduler.delay(10_000)
     t.equal(cluster.leader(), joined, 'with its indexes it stays')
   })
 )
 
 t.test('the small limits for old messages on the disk do not hold for the bucket', t =>
-  onCluster(t, {}, async scene => {
-    const { cluster, store, leader } = scene
+  onCluster(t, {}, async fixture => {
+    const { cluster, store, leader } = fixture
     t.capture(cluster.leader()!.process!.platform.host, 'memoryBytes', () => 100)
     leader.config.update([['accessMessageInMemoryMaxRatio', '1']])
-    scene.bucket.faults.add('away')
-    await scene.send('T', A_SEGMENT + 4)
+    fixture.bucket.faults.add('away')
+    await fixture.send('T', A_SEGMENT + 4)
     t.equal((await pull(store, { maxMessages: 12 })).messageCount, 8)
-    scene.bucket.faults.clear()
-    await scene.offload()
+    fixture.bucket.faults.clear()
+    await fixture.offload()
     t.equal((await pull(store, { maxMessages: 12 })).messageCount, 12)
   })
 )
 
 t.test('a damaged object is never delivered or skipped, and statistics do without it', t =>
-  onCluster(t, {}, async scene => {
-    await scene.send('Gone', 1)
-    const [gone] = messagesOf(await pull(scene.store, { topic: 'Gone' }))
-    await scene.send('T', MANY)
-    await scene.store.execute({ type: 'deleteTopic', topic: 'Gone' })
-    await scene.offload()
-    const { store, bucket } = scene
+  onCluster(t, {}, async fixture => {
+    await fixture.send('Gone', 1)
+    const [gone] = messagesOf(await pull(fixture.store, { topic: 'Gone' }))
+    await fixture.send('T', MANY)
+    await fixture.store.execute({ type: 'deleteTopic', topic: 'Gone' })
+    await fixture.offload()
+    const { store, bucket } = fixture
     const { folder } = store.tables.tiered.head!
     const name = bucket.names(`${folder}/log`).find(each => each.endsWith('65536'))
     const object = bucket.objects.get(`${folder}/log/${name}`)!
     object[30_000]! ^= 1
     await t.rejects(pull(store, {}), /is damaged/)
     t.match(await byKey(store, 'T', 'T0'), { incomplete: /is damaged/ })
-    t.match(await scene.conditions(), { objectStoreUnavailable: /is damaged/ })
+    t.match(await fixture.conditions(), { objectStoreUnavailable: /is damaged/ })
     t.ok((await store.lookups.storeTimeAt('T', 0, 0)) > 0)
-    t.ok((await scene.leader.metrics()).some(({ name }) => name === 'ledgermq_tiered_bytes'))
+    t.ok((await fixture.leader.metrics()).some(({ name }) => name === 'ledgermq_tiered_bytes'))
     object[30_000]! ^= 1
     t.strictSame(await readAll(store, 'T'), names('T', 0, MANY))
     t.equal(await store.lookups.messageAt(gone!.physicalOffset), null, 'its topic is deleted')

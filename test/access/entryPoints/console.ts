@@ -10,7 +10,7 @@ import { eventually } from '../../broker/helpers.ts'
 import { UserClient } from '../../broker/security/teams.ts'
 import { type Console, openConsole } from '../../dashboard/console.ts'
 import { because } from './actions.ts'
-import { expect, type Scene, SERVER, type Way, type WayClient } from './way.ts'
+import { expect, type Fixture, SERVER, type Way, type WayClient } from './way.ts'
 
 interface Viewer extends WayClient {
   readonly console: Console
@@ -21,8 +21,8 @@ interface Viewer extends WayClient {
   post(action: string, fields: object): Promise<Response>
 }
 
-type Cause = (scene: Scene<Viewer>) => Promise<unknown>
-type Fields = object | ((scene: Scene<Viewer>) => object | Promise<object>)
+type Cause = (fixture: Fixture<Viewer>) => Promise<unknown>
+type Fields = object | ((fixture: Fixture<Viewer>) => object | Promise<object>)
 
 /** The console's actions that cells run. */
 export const RUN = new Set(['sendMessage'])
@@ -37,33 +37,36 @@ export const NOT_RUN = [
 /** Runs an action on the user's own topic and group, or on the user `shop`. */
 function runs(action: string, more: Fields = {}, how: 'act' | 'post' = 'act'): Cause {
   RUN.add(action)
-  return async scene => {
-    const fields = typeof more === 'function' ? await more(scene) : more
-    const { user } = scene
+  return async fixture => {
+    const fields = typeof more === 'function' ? await more(fixture) : more
+    const { user } = fixture
     const { shape } = ACTIONS.find(({ name }) => name === action)!.fields
     const all = Object.entries({ place: 'C', topic: user, group: user, ...fields })
-    await (await scene.open())[how](action, Object.fromEntries(all.filter(([key]) => key in shape)))
+    await (await fixture.open())[how](
+      action,
+      Object.fromEntries(all.filter(([key]) => key in shape))
+    )
   }
 }
 
 const inTurn =
   (...causes: Cause[]): Cause =>
-  async scene => {
-    for (const cause of causes) await cause(scene)
+  async fixture => {
+    for (const cause of causes) await cause(fixture)
   }
 
-const operatorOf = ({ t, cluster, user }: Scene<Viewer>) =>
+const operatorOf = ({ t, cluster, user }: Fixture<Viewer>) =>
   new UserClient(t, cluster.leader().address, 'operator', `consumer of ${user}`)
 
-async function delayed(scene: Scene<Viewer>): Promise<object> {
+async function delayed(fixture: Fixture<Viewer>): Promise<object> {
   const properties = { UNIQ_KEY: 'LATER', TIMER_DELAY_SEC: '3600' }
-  const operator = await consuming(scene)
-  return { id: (await operator.put(scene.user, 'm', properties)).msgId }
+  const operator = await consuming(fixture)
+  return { id: (await operator.put(fixture.user, 'm', properties)).msgId }
 }
 
-async function consuming(scene: Scene<Viewer>): Promise<UserClient> {
-  const { user } = scene
-  const operator = operatorOf(scene)
+async function consuming(fixture: Fixture<Viewer>): Promise<UserClient> {
+  const { user } = fixture
+  const operator = operatorOf(fixture)
   await operator.heartbeat(user, { [user]: {} })
   const queue = { consumerGroup: user, topic: user, queueId: 0 }
   await operator.must(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset: 0 })
@@ -71,9 +74,9 @@ async function consuming(scene: Scene<Viewer>): Promise<UserClient> {
 }
 
 /** Stores a message, and sends it back: for a retry with a level above 0, else as a dead letter. */
-const failed = (delayLevel: number) => async (scene: Scene<Viewer>) => {
-  const { user } = scene
-  const operator = await consuming(scene)
+const failed = (delayLevel: number) => async (fixture: Fixture<Viewer>) => {
+  const { user } = fixture
+  const operator = await consuming(fixture)
   const { offset, msgId } = await operator.put(user, 'm', { UNIQ_KEY: `FAILED${delayLevel + 1}` })
   await operator.must(RequestCode.CONSUMER_SEND_MSG_BACK, { offset, group: user, delayLevel })
   const queue = { consumerGroup: user, topic: user, queueId: 0 }
@@ -81,9 +84,9 @@ const failed = (delayLevel: number) => async (scene: Scene<Viewer>) => {
   return { id: msgId }
 }
 
-const ofUser = ({ user }: Scene<Viewer>) => ({ user: `${user}-2`, password: 'secret' })
-const policy = (scene: Scene<Viewer>) => ({
-  ...ofUser(scene),
+const ofUser = ({ user }: Fixture<Viewer>) => ({ user: `${user}-2`, password: 'secret' })
+const policy = (fixture: Fixture<Viewer>) => ({
+  ...ofUser(fixture),
   resource: 'Topic:T',
   permissions: ['Pub']
 })
@@ -103,7 +106,7 @@ const logsIn: Cause = async ({ open, user }) => {
   const cookie = headers.get('set-cookie')!.split(';')[0]!
   await console.fetch('/logout', { method: 'POST', headers: { cookie } })
 }
-const memberOf = ({ cluster }: Scene<Viewer>): string =>
+const memberOf = ({ cluster }: Fixture<Viewer>): string =>
   cluster.brokers.find(({ term }) => !term.isActive)!.store.raft.status().selfId
 
 export const dashboard: Way<Viewer> = {
@@ -141,21 +144,21 @@ export const dashboard: Way<Viewer> = {
     CHANGE_RETRY: runs('retryMessage', failed(18)),
     RESEND_MESSAGE: runs('resendMessage', failed(-1)),
     UPDATE_CONSUMER_OFFSET: runs('resendDeadLetters', failed(-1)),
-    DISCARD_DEAD_LETTERS: runs('discardDeadLetters', async scene => {
-      await failed(-1)(scene)
-      const { body } = await operatorOf(scene).pull(dlqTopic(scene.user), 0, 0, {
-        group: scene.user
+    DISCARD_DEAD_LETTERS: runs('discardDeadLetters', async fixture => {
+      await failed(-1)(fixture)
+      const { body } = await operatorOf(fixture).pull(dlqTopic(fixture.user), 0, 0, {
+        group: fixture.user
       })
       return { ids: decodeStoredMessages(body!).map(offsetIdOf) }
     }),
     CONSUME_MESSAGE_DIRECTLY: runs(
       'consumeMessage',
-      async scene => ({ id: (await (await consuming(scene)).put(scene.user, 'm')).msgId }),
+      async fixture => ({ id: (await (await consuming(fixture)).put(fixture.user, 'm')).msgId }),
       'post'
     ),
-    REMOVE_REPEATING_JOB: runs('removeRepeatingJob', async scene => {
-      const job = { topic: scene.user, key: 'k', cron: '0 0 1 1 *', timeZone: 'UTC' }
-      await operatorOf(scene).must(RequestCode.PUT_REPEATING_JOB, job, Buffer.from('m'))
+    REMOVE_REPEATING_JOB: runs('removeRepeatingJob', async fixture => {
+      const job = { topic: fixture.user, key: 'k', cron: '0 0 1 1 *', timeZone: 'UTC' }
+      await operatorOf(fixture).must(RequestCode.PUT_REPEATING_JOB, job, Buffer.from('m'))
       return { name: 'k' }
     }),
     AUTH_CREATE_USER: createsUser,
@@ -173,9 +176,9 @@ export const dashboard: Way<Viewer> = {
       value: '9999'
     })),
     RAFT_CHANGE_MEMBER: runs('addMember', { broker: 'b', node: 'no such node' }, 'post'),
-    RAFT_TRANSFER_LEADER: runs('transferLeadership', scene => ({
+    RAFT_TRANSFER_LEADER: runs('transferLeadership', fixture => ({
       broker: 'b',
-      node: memberOf(scene)
+      node: memberOf(fixture)
     })),
     LOGIN: logsIn,
     LOGOUT: logsIn,

@@ -13,8 +13,8 @@ import {
   createsGroup,
   createsTopic,
   expect,
+  type Fixture,
   PROXY,
-  type Scene,
   SERVER,
   type Way,
   type WayClient
@@ -133,9 +133,9 @@ interface JmsClient extends WayClient {
   unsubscribe(topic: string): Promise<unknown>
 }
 
-const subscribes = async ({ open, user }: Scene<JmsClient>) => (await open()).subscribe(user)
+const subscribes = async ({ open, user }: Fixture<JmsClient>) => (await open()).subscribe(user)
 
-async function unsubscribes({ open, user }: Scene<JmsClient>): Promise<void> {
+async function unsubscribes({ open, user }: Fixture<JmsClient>): Promise<void> {
   const client = await open()
   const receiver = await client.subscribe(user)
   receiver.close()
@@ -153,13 +153,13 @@ export const amqp: Way<JmsClient> = {
     UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: createsGroup,
     UPDATE_CONSUMER_OFFSET: subscribes,
     CREATE_SUBSCRIPTION: subscribes,
-    async TAKE_OVER_SUBSCRIPTION(scene) {
+    async TAKE_OVER_SUBSCRIPTION(fixture) {
       // It was created before access control was enabled.
-      const { user, cluster } = scene
+      const { user, cluster } = fixture
       const value = `1 ${JSON.stringify({ topic: user, selector: '' })}`
       const subscriptions = gatewayValues(`${GATEWAY_SPACE}jms-subscriptions`)
       await cluster.leader().term.execute(subscriptions.put(subscriptionKey(user, user, []), value))
-      await subscribes(scene)
+      await subscribes(fixture)
     },
     DELETE_SUBSCRIPTION: unsubscribes,
     DELETE_SUBSCRIPTIONGROUP: unsubscribes,

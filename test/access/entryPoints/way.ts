@@ -19,7 +19,7 @@ export interface WayClient {
 }
 
 /** The fixtures of one cell. The user has a topic and a group of its name. */
-export interface Scene<Client> {
+export interface Fixture<Client> {
   readonly t: Test
   readonly cluster: Cluster
   readonly user: string
@@ -48,7 +48,9 @@ export interface Way<Client extends WayClient = WayClient> {
   /** Quotas that it cannot use up, with the reason. */
   readonly without: Partial<Record<QuotaKind, string>>
   /** How a user causes each audited action. */
-  readonly causes: Readonly<Record<string, { run(scene: Scene<Client>): Promise<unknown> }['run']>>
+  readonly causes: Readonly<
+    Record<string, { run(fixture: Fixture<Client>): Promise<unknown> }['run']>
+  >
   /** Why it cannot cause the other actions of a family. */
   readonly cannot: Partial<Record<Family, string>>
   start(start: Start): Promise<(t: Test, user: string) => Promise<Client>>
@@ -65,8 +67,8 @@ export function expect(actual: unknown, expected: unknown): void {
   if (actual !== expected) throw new Error(`rejected with ${actual}`)
 }
 
-export const createsTopic = async ({ open, user }: Scene<WayClient>) =>
+export const createsTopic = async ({ open, user }: Fixture<WayClient>) =>
   (await open()).send(`${user}-new`)
 
-export const createsGroup = async ({ open, user, fill }: Scene<WayClient>) =>
+export const createsGroup = async ({ open, user, fill }: Fixture<WayClient>) =>
   (await open()).receive!(user, `${user}-new`, fill)

@@ -19,7 +19,7 @@ import { Group } from '../threeMembers.ts'
 const COMMIT = MessageSysFlag.transactionCommit
 const ROLLBACK = MessageSysFlag.transactionRollback
 
-interface Scene {
+interface Fixture {
   group: Group
   leader: Broker
   /** Connected to the leader itself. */
@@ -28,7 +28,7 @@ interface Scene {
   far: TestClient
 }
 
-async function scene(t: Test, more: Record<string, string> = {}): Promise<Scene> {
+async function fixture(t: Test, more: Record<string, string> = {}): Promise<Fixture> {
   const group = await Group.start(t, { transactionTimeOut: '3600000', ...more })
   const { leader, followers } = await group.settled()
   const near = new TestClient(t, leader.address, 'near')
@@ -42,7 +42,7 @@ async function scene(t: Test, more: Record<string, string> = {}): Promise<Scene>
 }
 
 /** Kills the leader; resolves to the next one when it serves. */
-async function next({ group, leader }: Scene): Promise<Broker> {
+async function next({ group, leader }: Fixture): Promise<Broker> {
   await group.kill(leader)
   await until(() => group.brokers.some(broker => broker.term.isActive))
   return group.brokers.find(broker => broker.term.isActive)!
@@ -61,7 +61,7 @@ const bodies = (messages: readonly StoredMessage[]): string[] =>
   messages.map(({ body }) => body.toString())
 
 t.test('sends under way when the leader is killed', async t => {
-  const a = await scene(t)
+  const a = await fixture(t)
   const count = 400
   let responded = 0
   const acknowledged = new Set<string>()
@@ -99,7 +99,7 @@ t.test('sends under way when the leader is killed', async t => {
 })
 
 t.test('transactions in the middle of which the leader is killed', async t => {
-  const a = await scene(t)
+  const a = await fixture(t)
   const half = async (key: string) => {
     const props = { TRAN_MSG: 'true', PGROUP: 'PG', UNIQ_KEY: key }
     const response = await a.near.send('T', key, { queueId: 0, props })
@@ -146,7 +146,7 @@ t.test('transactions in the middle of which the leader is killed', async t => {
 
 t.test('a transaction that was asked about is not asked the same again', async t => {
   const queries: string[] = []
-  const a = await scene(t, {
+  const a = await fixture(t, {
     transactionTimeOut: '300',
     transactionCheckInterval: '3600000',
     transactionCheckMax: '3'
@@ -180,7 +180,7 @@ t.test('a transaction that was asked about is not asked the same again', async t
 })
 
 t.test('pending work when the leader is killed', async t => {
-  const a = await scene(t)
+  const a = await fixture(t)
   const { near, far } = a
   const delayed = 150
   const queue = { consumerGroup: 'G', topic: 'T', queueId: 3 }
@@ -276,7 +276,7 @@ t.test('pending work when the leader is killed', async t => {
 })
 
 t.test('a commit from before the failover that arrives after it lowers no offset', async t => {
-  const start = await scene(t)
+  const start = await fixture(t)
   const update = { consumerGroup: 'G', topic: 'T', queueId: 0 }
   const code = RequestCode.UPDATE_CONSUMER_OFFSET
   const olds = start.group.brokers
@@ -297,7 +297,7 @@ t.test('a commit from before the failover that arrives after it lowers no offset
 })
 
 t.test("a bit flip on the leader's disk does not affect consumers", async t => {
-  const { leader, near } = await scene(t, { flushDiskType: 'SYNC_FLUSH' })
+  const { leader, near } = await fixture(t, { flushDiskType: 'SYNC_FLUSH' })
   const marker = 'the message whose bit flips'
   const sent = await near.send('T', marker, { queueId: 1 })
   t.equal(sent.code, 0)

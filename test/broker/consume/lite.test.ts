@@ -328,7 +328,7 @@ t.test('lite topics expire when nobody needs them', async t => {
 
   const clock = new FakeClock(platform.clock.wallMs())
   const { store } = broker
-  const stage = {
+  const fixture = {
     ...{ platform: { clock }, logger: silentLogger },
     store: {
       tables: store.tables,
@@ -341,8 +341,8 @@ t.test('lite topics expire when nobody needs them', async t => {
     }
   }
   const subscriptions = { find: () => ({ seenMs: clock.monotonicMs() }), removeIdle: () => {} }
-  const expiry = new LiteExpiry(stage as never, {} as never, () => subscriptions as never)
-  const term = nextTerm(stage)
+  const expiry = new LiteExpiry(fixture as never, {} as never, () => subscriptions as never)
+  const term = nextTerm(fixture)
   expiry.lead(term)
   const left = async (minutes: number): Promise<string> => {
     clock.advance(minutes * 60_000)
@@ -365,7 +365,7 @@ t.test('lite topics expire when nobody needs them', async t => {
   await all.drain()
   await one.sendLite('unread', '1')
   t.match(await left(16), /^(read unread|unread read)$/)
-  stage.store.lookups.offloadedMs = clock.wallMs()
+  fixture.store.lookups.offloadedMs = clock.wallMs()
   t.equal(await left(2), 'unread', 'tiered storage does not keep those that were read')
   term.end()
 })

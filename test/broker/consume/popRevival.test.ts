@@ -61,7 +61,7 @@ interface Append {
 }
 
 /** The broker as a leader service sees it. The test decides when appends and commands complete. */
-class Stage {
+class Fixture {
   readonly clock = new FakeClock()
   readonly pops = new PopTable()
   readonly appends: Append[] = []
@@ -213,209 +213,209 @@ async function settled(): Promise<void> {
 t.test(
   'unacknowledged messages are redelivered on time, with their marker in the same entry',
   async t => {
-    const stage = new Stage()
-    stage.take([0, 1, 2], 1_000)
-    await stage.start()
-    const { popTime } = [...stage.pops.all()][0]!
-    const acked = stage.ack(1, 0, popTime)
+    const fixture = new Fixture()
+    fixture.take([0, 1, 2], 1_000)
+    await fixture.start()
+    const { popTime } = [...fixture.pops.all()][0]!
+    const acked = fixture.ack(1, 0, popTime)
     await settled()
-    await stage.applyCommands()
+    await fixture.applyCommands()
     await acked
-    stage.take([7], 5_000)
-    await stage.pass(999)
-    t.equal(stage.appends.length, 0)
-    await stage.pass(1)
-    t.equal(stage.appends.length, 1)
-    t.strictSame(stage.appends[0]?.bodies, ['m0', 'm2'])
-    t.strictSame(new Set(stage.appends[0]?.topics), new Set(['%RETRY%G_T']))
-    t.match(stage.appends[0]?.commands, [
+    fixture.take([7], 5_000)
+    await fixture.pass(999)
+    t.equal(fixture.appends.length, 0)
+    await fixture.pass(1)
+    t.equal(fixture.appends.length, 1)
+    t.strictSame(fixture.appends[0]?.bodies, ['m0', 'm2'])
+    t.strictSame(new Set(fixture.appends[0]?.topics), new Set(['%RETRY%G_T']))
+    t.match(fixture.appends[0]?.commands, [
       { type: 'commitOffsets', offsets: [{ topic: '%RETRY%G_T', offset: 0 }, { offset: 0 }] },
       { type: 'popAcks' }
     ])
-    await stage.commit()
-    t.equal(stage.pops.count, 1)
-    t.equal(stage.counted.length, 2)
-    await stage.pass(4_000)
-    t.strictSame(stage.appends[1]?.bodies, ['m7'])
-    await stage.commit()
-    stage.term.end()
-    t.equal(stage.clock.timers, 0)
+    await fixture.commit()
+    t.equal(fixture.pops.count, 1)
+    t.equal(fixture.counted.length, 2)
+    await fixture.pass(4_000)
+    t.strictSame(fixture.appends[1]?.bodies, ['m7'])
+    await fixture.commit()
+    fixture.term.end()
+    t.equal(fixture.clock.timers, 0)
   }
 )
 
 t.test('an acknowledgement counts before the invisible time expires, but not after', async t => {
-  const stage = new Stage()
-  stage.take([0, 1, 2], 1_000)
-  await stage.start()
-  const { popTime } = [...stage.pops.all()][0]!
-  stage.clock.advance(999)
+  const fixture = new Fixture()
+  fixture.take([0, 1, 2], 1_000)
+  await fixture.start()
+  const { popTime } = [...fixture.pops.all()][0]!
+  fixture.clock.advance(999)
   // In the tick in which its invisible time expires, and not yet in the log.
-  const early = stage.ack(0, 0, popTime)
-  stage.clock.advance(1)
-  const late = stage.ack(1, 0, popTime)
+  const early = fixture.ack(0, 0, popTime)
+  fixture.clock.advance(1)
+  const late = fixture.ack(1, 0, popTime)
   await settled()
-  t.equal(stage.appends.length, 0, 'it waits for what came before')
+  t.equal(fixture.appends.length, 0, 'it waits for what came before')
   await late
   t.strictSame(
-    stage.commands.map(({ command }) => command.type),
+    fixture.commands.map(({ command }) => command.type),
     ['popAcks', 'commitOffsets']
   )
-  await stage.applyCommands()
+  await fixture.applyCommands()
   await early
-  t.strictSame(stage.appends[0]?.bodies, ['m1', 'm2'])
-  await stage.commit()
-  t.equal(stage.pops.count, 0)
-  stage.term.end()
+  t.strictSame(fixture.appends[0]?.bodies, ['m1', 'm2'])
+  await fixture.commit()
+  t.equal(fixture.pops.count, 0)
+  fixture.term.end()
 })
 
 t.test('messages that are requeued unseen do not count as failed', async t => {
-  const stage = new Stage()
-  stage.deliveries = 2
-  stage.take([0, 1, 2], 60_000)
-  await stage.start()
-  const { popTime } = [...stage.pops.all()][0]!
+  const fixture = new Fixture()
+  fixture.deliveries = 2
+  fixture.take([0, 1, 2], 60_000)
+  await fixture.start()
+  const { popTime } = [...fixture.pops.all()][0]!
   for (const [offset, failures] of [0, 1].entries())
-    stage.pops.change({
+    fixture.pops.change({
       ...queue,
       ...{ startOffset: 0, popTime, offset, failures },
       ...{ newPopTime: popTime + 1, newInvisibleMs: 0 }
     })
-  stage.added(stage.pops.takeAdded())
-  await stage.pass(1)
+  fixture.added(fixture.pops.takeAdded())
+  await fixture.pass(1)
   // The group allows two retries.
-  t.strictSame(stage.appends[0]?.topics, ['%RETRY%G_T', '%DLQ%G'])
-  t.strictSame(stage.appends[0]?.reconsumeTimes, [2, 3])
-  await stage.commit()
-  stage.term.end()
+  t.strictSame(fixture.appends[0]?.topics, ['%RETRY%G_T', '%DLQ%G'])
+  t.strictSame(fixture.appends[0]?.reconsumeTimes, [2, 3])
+  await fixture.commit()
+  fixture.term.end()
 })
 
 t.test('an entry with an unknown outcome is not resent', async t => {
-  const stage = new Stage()
-  stage.take([0], 1_000)
-  await stage.start()
-  await stage.pass(1_000)
-  stage.appends[0]!.waiter.failed('timeout')
-  for (let i = 0; i < 50; i++) await stage.pass(100)
-  t.equal(stage.appends.length, 1)
-  stage.apply(stage.appends[0]!.commands)
-  await stage.pass(100)
-  t.equal(stage.counted.length, 1)
-  stage.take([1], 10)
-  await stage.pass(10)
-  stage.appends[1]!.waiter.failed('notStarted')
+  const fixture = new Fixture()
+  fixture.take([0], 1_000)
+  await fixture.start()
+  await fixture.pass(1_000)
+  fixture.appends[0]!.waiter.failed('timeout')
+  for (let i = 0; i < 50; i++) await fixture.pass(100)
+  t.equal(fixture.appends.length, 1)
+  fixture.apply(fixture.appends[0]!.commands)
+  await fixture.pass(100)
+  t.equal(fixture.counted.length, 1)
+  fixture.take([1], 10)
+  await fixture.pass(10)
+  fixture.appends[1]!.waiter.failed('notStarted')
   await settled()
-  for (let i = 0; i < 20; i++) await stage.pass(100)
-  t.equal(stage.appends.length, 3, 'what never reached the log is sent again')
-  stage.term.end()
+  for (let i = 0; i < 20; i++) await fixture.pass(100)
+  t.equal(fixture.appends.length, 3, 'what never reached the log is sent again')
+  fixture.term.end()
 })
 
 t.test('a message that cannot be redelivered now does not block the others', async t => {
-  const stage = new Stage()
-  stage.unreadable = 0
-  stage.gone = 1
-  stage.take([0], 1_000)
-  stage.take([1, 2], 1_000)
-  await stage.start()
-  await stage.pass(1_000)
-  t.strictSame(stage.appends[0]?.bodies, ['m2'])
-  await stage.commit()
-  t.equal(stage.pops.count, 1, 'the gone one is done with, the other waits')
-  stage.unreadable = null
-  stage.refusal = 'busy'
-  await stage.pass(1_000)
-  t.equal(stage.appends.length, 1)
-  stage.refusal = null
-  stage.noTopics = true
-  await stage.pass(1_000)
-  t.equal(stage.appends.length, 1)
-  stage.noTopics = false
-  await stage.pass(1_000)
-  t.strictSame(stage.appends[1]?.bodies, ['m0'])
-  stage.term.end()
+  const fixture = new Fixture()
+  fixture.unreadable = 0
+  fixture.gone = 1
+  fixture.take([0], 1_000)
+  fixture.take([1, 2], 1_000)
+  await fixture.start()
+  await fixture.pass(1_000)
+  t.strictSame(fixture.appends[0]?.bodies, ['m2'])
+  await fixture.commit()
+  t.equal(fixture.pops.count, 1, 'the gone one is done with, the other waits')
+  fixture.unreadable = null
+  fixture.refusal = 'busy'
+  await fixture.pass(1_000)
+  t.equal(fixture.appends.length, 1)
+  fixture.refusal = null
+  fixture.noTopics = true
+  await fixture.pass(1_000)
+  t.equal(fixture.appends.length, 1)
+  fixture.noTopics = false
+  await fixture.pass(1_000)
+  t.strictSame(fixture.appends[1]?.bodies, ['m0'])
+  fixture.term.end()
 })
 
 t.test(
   'a batch that the log rejects is retried message by message, and permanent failures are dropped',
   async t => {
-    const stage = new Stage()
-    stage.take([0, 1], 1_000)
-    await stage.start()
-    stage.refusal = 'tooLarge'
-    await stage.pass(1_000)
-    await stage.applyCommands()
-    await stage.applyCommands()
-    t.equal(stage.pops.count, 0)
-    t.equal(stage.appends.length, 0)
-    stage.term.end()
+    const fixture = new Fixture()
+    fixture.take([0, 1], 1_000)
+    await fixture.start()
+    fixture.refusal = 'tooLarge'
+    await fixture.pass(1_000)
+    await fixture.applyCommands()
+    await fixture.applyCommands()
+    t.equal(fixture.pops.count, 0)
+    t.equal(fixture.appends.length, 0)
+    fixture.term.end()
   }
 )
 
 t.test('the last delivery ends in the dead letters', async t => {
-  const stage = new Stage()
-  stage.deliveries = 2
-  stage.take([0], 1_000)
-  await stage.start()
-  await stage.pass(1_000)
-  t.strictSame(stage.appends[0]?.topics, ['%DLQ%G'])
-  await stage.commit()
-  t.strictSame(stage.counted, ['%DLQ%G'])
-  stage.term.end()
+  const fixture = new Fixture()
+  fixture.deliveries = 2
+  fixture.take([0], 1_000)
+  await fixture.start()
+  await fixture.pass(1_000)
+  t.strictSame(fixture.appends[0]?.topics, ['%DLQ%G'])
+  await fixture.commit()
+  t.strictSame(fixture.counted, ['%DLQ%G'])
+  fixture.term.end()
 })
 
 t.test('a new leader takes over messages in flight, and the old one leaves them', async t => {
-  const stage = new Stage()
-  stage.take([0], 1_000)
-  stage.take([1], 2_000)
-  await stage.pass(1_500)
-  t.equal(stage.appends.length, 0, 'a follower does nothing')
-  await stage.start()
-  t.strictSame(stage.appends[0]?.bodies, ['m0'], 'what was due before it led')
-  stage.term.end()
-  stage.appends[0]!.waiter.failed('notLeader')
-  await stage.pass(5_000)
-  t.equal(stage.appends.length, 1)
-  t.equal(stage.pops.count, 2)
+  const fixture = new Fixture()
+  fixture.take([0], 1_000)
+  fixture.take([1], 2_000)
+  await fixture.pass(1_500)
+  t.equal(fixture.appends.length, 0, 'a follower does nothing')
+  await fixture.start()
+  t.strictSame(fixture.appends[0]?.bodies, ['m0'], 'what was due before it led')
+  fixture.term.end()
+  fixture.appends[0]!.waiter.failed('notLeader')
+  await fixture.pass(5_000)
+  t.equal(fixture.appends.length, 1)
+  t.equal(fixture.pops.count, 2)
 })
 
 t.test('messages popped by a dead gateway are redelivered immediately', async t => {
-  const stage = new Stage()
+  const fixture = new Fixture()
   const connection = { closed: false } as Connection
-  stage.take([0], 60_000)
+  fixture.take([0], 60_000)
   for (const [i, name] of ['alive', 'killed', 'cut off'].entries())
-    stage.take([i + 1], 60_000, name)
-  await stage.start()
-  stage.gateways.lead(
-    stage.term,
+    fixture.take([i + 1], 60_000, name)
+  await fixture.start()
+  fixture.gateways.lead(
+    fixture.term,
     ['alive', 'killed', 'cut off'].map(name => crc32(name))
   )
-  stage.gateways.recordHeartbeat(crc32('killed'), { closed: true } as Connection)
+  fixture.gateways.recordHeartbeat(crc32('killed'), { closed: true } as Connection)
   const pass = async (seconds: number): Promise<void> => {
     for (let i = 0; i < seconds; i++) {
-      stage.gateways.recordHeartbeat(crc32('alive'), connection)
-      await stage.pass(1_000)
+      fixture.gateways.recordHeartbeat(crc32('alive'), connection)
+      await fixture.pass(1_000)
     }
   }
   const topic = { topicName: 'T', readQueueNums: 1 } as Parameters<Gateways['holdsBack']>[1]
   // One more failure would make a dead letter.
-  stage.deliveries = 2
+  fixture.deliveries = 2
   await pass(2)
-  t.equal(stage.appends.length, 0, 'it may come back')
+  t.equal(fixture.appends.length, 0, 'it may come back')
   t.strictSame(
-    ['G', 'other'].map(group => stage.gateways.holdsBack(group, topic)),
+    ['G', 'other'].map(group => fixture.gateways.holdsBack(group, topic)),
     [true, false]
   )
   await pass(1)
-  t.strictSame(stage.appends.at(-1)?.bodies, ['m2'])
-  t.match(stage.appends.at(-1), { topics: ['%RETRY%G_T'], reconsumeTimes: [2] })
-  await stage.commit()
+  t.strictSame(fixture.appends.at(-1)?.bodies, ['m2'])
+  t.match(fixture.appends.at(-1), { topics: ['%RETRY%G_T'], reconsumeTimes: [2] })
+  await fixture.commit()
   await pass(6)
-  t.equal(stage.appends.length, 1)
-  stage.clock.stall(30_000)
+  t.equal(fixture.appends.length, 1)
+  fixture.clock.stall(30_000)
   await pass(1)
-  t.strictSame(stage.appends.at(-1)?.bodies, ['m3'])
-  await stage.commit()
-  t.equal(stage.gateways.holdsBack('G', topic), false)
-  t.equal(stage.appends.length, 2, 'a leader that stood still has heard of nobody')
-  stage.term.end()
-  t.equal(stage.clock.timers, 0)
+  t.strictSame(fixture.appends.at(-1)?.bodies, ['m3'])
+  await fixture.commit()
+  t.equal(fixture.gateways.holdsBack('G', topic), false)
+  t.equal(fixture.appends.length, 2, 'a leader that stood still has heard of nobody')
+  fixture.term.end()
+  t.equal(fixture.clock.timers, 0)
 })

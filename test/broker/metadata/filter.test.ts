@@ -26,7 +26,7 @@ import { parseDouble, parseInteger, parseLong } from '../../../src/broker/metada
 import { encodeProperties } from '../../../src/protocol/index.ts'
 import { sized } from '../../helpers/needs.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
-import { Dice } from '../../programs/robustness/seededRandom.ts'
+import { SeededRandom } from '../../programs/robustness/seededRandom.ts'
 
 /** Rounds of the tests with random input. */
 const ROUNDS = sized(3_000, 20_000)
@@ -449,11 +449,11 @@ t.test('numbers are read as Java reads them', async t => {
 })
 
 t.test('the search finds what Java finds, and takes linear time', async t => {
-  const dice = new Dice(7)
-  const word = (length: number) => Array.from({ length }, () => dice.pick(['a', 'b'])).join('')
+  const random = new SeededRandom(7)
+  const word = (length: number) => Array.from({ length }, () => random.pick(['a', 'b'])).join('')
   for (let i = 0; i < 2_000; i++) {
-    const expected = word(1 + dice.below(5))
-    const text = word(dice.below(20))
+    const expected = word(1 + random.below(5))
+    const text = word(random.below(20))
     const found = new Searcher(Buffer.from(expected)).isIn(Buffer.from(text), 0, text.length)
     if (found !== text.includes(expected)) t.fail(`${expected} in ${text}`)
   }
@@ -466,7 +466,7 @@ t.test('the search finds what Java finds, and takes linear time', async t => {
 const operators: readonly OrderOperator[] = ['<', '<=', '>', '>=']
 
 t.test('the fast paths agree with the general path', async t => {
-  const dice = new Dice(92)
+  const random = new SeededRandom(92)
   const texts = [
     '5',
     '5.0',
@@ -482,24 +482,28 @@ t.test('the fast paths agree with the general path', async t => {
     '-0'
   ]
   const number = (): Node =>
-    dice.pick<Node>([
-      { kind: 'int', value: dice.pick([5, -3, 0, 7]), minuses: 0, depth: 1 },
+    random.pick<Node>([
+      { kind: 'int', value: random.pick([5, -3, 0, 7]), minuses: 0, depth: 1 },
       {
         kind: 'long',
-        value: dice.pick([99_999_999_999, 9_223_372_036_854_775_807n]),
+        value: random.pick([99_999_999_999, 9_223_372_036_854_775_807n]),
         minuses: 0,
         depth: 1
       },
-      { kind: 'double', value: dice.pick([5, 1000, -3.5]), minuses: 0, depth: 1 }
+      { kind: 'double', value: random.pick([5, 1000, -3.5]), minuses: 0, depth: 1 }
     ])
-  const property = (): Node => ({ kind: 'property', name: dice.pick(['a', 'b', 'none']), depth: 1 })
+  const property = (): Node => ({
+    kind: 'property',
+    name: random.pick(['a', 'b', 'none']),
+    depth: 1
+  })
   const anything = (): Node =>
-    dice.pick<() => Node>([
+    random.pick<() => Node>([
       number,
       property,
       property,
-      () => ({ kind: 'string', value: dice.pick(texts), depth: 1 }),
-      () => ({ kind: 'boolean', value: dice.chance(1, 2), depth: 1 }),
+      () => ({ kind: 'string', value: random.pick(texts), depth: 1 }),
+      () => ({ kind: 'boolean', value: random.chance(1, 2), depth: 1 }),
       () => ({ kind: 'nothing', operand: property(), depth: 2 })
     ])()
   const seen = new Set<number>()
@@ -507,11 +511,14 @@ t.test('the fast paths agree with the general path', async t => {
     const scan = new PropertyLookup()
     const within = compileContext(scan)
     const equalNodes = [anything(), anything()] as const
-    const orderNodes = [dice.pick([number, property])(), dice.pick([number, property])()] as const
-    const operator = dice.pick(operators)
+    const orderNodes = [
+      random.pick([number, property])(),
+      random.pick([number, property])()
+    ] as const
+    const operator = random.pick(operators)
     const pairs: [string, string][] = [
-      ['a', dice.pick(texts)],
-      ['b', dice.pick(texts)]
+      ['a', random.pick(texts)],
+      ['b', random.pick(texts)]
     ]
     const bytes = encodeProperties(pairs)
     const tests = [
@@ -540,9 +547,9 @@ t.test('the fast paths agree with the general path', async t => {
 })
 
 /** Random text of the grammar, and beside it. */
-function randomExpression(dice: Dice, depth: number): string {
+function randomExpression(random: SeededRandom, depth: number): string {
   const leaf = () =>
-    dice.pick([
+    random.pick([
       'a',
       'b',
       'c',
@@ -557,17 +564,17 @@ function randomExpression(dice: Dice, depth: number): string {
       '+a'
     ])
   if (depth <= 0) return leaf()
-  const part = () => randomExpression(dice, depth - 1 - dice.below(2))
-  return dice.pick([
-    () => `${part()} ${dice.pick(['=', '<>', '<', '<=', '>', '>='])} ${part()}`,
-    () => `${part()} ${dice.pick(['AND', 'OR', 'and', 'oR'])} ${part()}`,
+  const part = () => randomExpression(random, depth - 1 - random.below(2))
+  return random.pick([
+    () => `${part()} ${random.pick(['=', '<>', '<', '<=', '>', '>='])} ${part()}`,
+    () => `${part()} ${random.pick(['AND', 'OR', 'and', 'oR'])} ${part()}`,
     () => `(${part()})`,
     () => `NOT ${part()}`,
-    () => `${leaf()} ${dice.pick(['', 'NOT '])}BETWEEN ${leaf()} AND ${leaf()}`,
-    () => `${leaf()} ${dice.pick(['', 'NOT '])}IN ('x', '5')`,
+    () => `${leaf()} ${random.pick(['', 'NOT '])}BETWEEN ${leaf()} AND ${leaf()}`,
+    () => `${leaf()} ${random.pick(['', 'NOT '])}IN ('x', '5')`,
     () =>
-      `${leaf()} ${dice.pick(['', 'NOT '])}${dice.pick(['CONTAINS', 'STARTSWITH', 'ENDSWITH'])} 'x'`,
-    () => `${part()} IS ${dice.pick(['', 'NOT '])}NULL`,
+      `${leaf()} ${random.pick(['', 'NOT '])}${random.pick(['CONTAINS', 'STARTSWITH', 'ENDSWITH'])} 'x'`,
+    () => `${part()} IS ${random.pick(['', 'NOT '])}NULL`,
     () => `${leaf()} ${part()}`,
     leaf
   ])()
@@ -576,7 +583,7 @@ function randomExpression(dice: Dice, depth: number): string {
 t.test(
   'random expressions compile or are rejected, and never throw or hang when evaluated',
   async t => {
-    const dice = new Dice(1_992)
+    const random = new SeededRandom(1_992)
     const soup = [
       '(',
       ')',
@@ -607,9 +614,9 @@ t.test(
     let compiled = 0
     let matched = 0
     for (let i = 0; i < ROUNDS; i++) {
-      const expression = dice.chance(1, 4)
-        ? Array.from({ length: dice.below(40) }, () => dice.pick(soup)).join('')
-        : randomExpression(dice, dice.below(6))
+      const expression = random.chance(1, 4)
+        ? Array.from({ length: random.below(40) }, () => random.pick(soup)).join('')
+        : randomExpression(random, random.below(6))
       let filter: SqlFilter
       try {
         filter = new SqlFilter(expression)
@@ -619,14 +626,14 @@ t.test(
       }
       compiled += 1
       for (let round = 0; round < 3; round++) {
-        const bytes = dice.chance(1, 3)
-          ? dice.bytes(dice.below(60))
+        const bytes = random.chance(1, 3)
+          ? random.bytes(random.below(60))
           : encodeProperties(
               ['a', 'b', 'c']
-                .filter(() => dice.chance(3, 4))
+                .filter(() => random.chance(3, 4))
                 .map((name): [string, string] => [
                   name,
-                  dice.pick(['5', '-3', 'x', 'xyx', '1.5', 'true'])
+                  random.pick(['5', '-3', 'x', 'xyx', '1.5', 'true'])
                 ])
             )
         if (filter.matchesProperties(bytes, 0, bytes.length)) matched += 1
@@ -638,14 +645,14 @@ t.test(
 )
 
 t.test('NOT of a condition never matches together with it', async t => {
-  const dice = new Dice(3)
+  const random = new SeededRandom(3)
   let compared = 0
   for (let i = 0; i < 5_000; i++) {
-    const expression = randomExpression(dice, 3)
+    const expression = randomExpression(random, 3)
     // Text after a complete expression is ignored, and would be invalid within parentheses.
     if (rejection(`(${expression})`) !== 'compiles') continue
     compared += 1
-    const properties = { a: dice.pick(['5', 'x', '1.5']), b: dice.pick(['5', '-3', 'true']) }
+    const properties = { a: random.pick(['5', 'x', '1.5']), b: random.pick(['5', '-3', 'true']) }
     if (matches(`(${expression})`, properties) && matches(`NOT (${expression})`, properties))
       t.fail(expression)
   }

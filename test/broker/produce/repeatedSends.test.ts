@@ -22,14 +22,18 @@ import {
 } from '../helpers.ts'
 import { Group } from '../threeMembers.ts'
 
-interface Stage {
+interface Fixture {
   broker: Broker
   node: FakeNode
   client(): TestClient
 }
 
 /** A broker on a log whose commits the test controls. */
-async function stage(t: Test, more: Record<string, string> = {}, host = platform): Promise<Stage> {
+async function fixture(
+  t: Test,
+  more: Record<string, string> = {},
+  host = platform
+): Promise<Fixture> {
   let node!: FakeNode
   const broker = await startBroker(t, more, {
     platform: host,
@@ -56,14 +60,14 @@ const keyed = (key: string, more: Record<string, string> = {}) => ({
 })
 
 /** Proposes what the senders sent, without a commit. */
-async function inLog({ broker, node }: Stage, sends: number): Promise<void> {
+async function inLog({ broker, node }: Fixture, sends: number): Promise<void> {
   await until(() => broker.store.runtime().pendingSends >= sends)
   node.propose()
 }
 
-async function cut(stage: Pick<Stage, 'broker'>, client: TestClient): Promise<void> {
+async function cut(fixture: Pick<Fixture, 'broker'>, client: TestClient): Promise<void> {
   let closed = false
-  stage.broker.server.onClose(() => {
+  fixture.broker.server.onClose(() => {
     closed = true
   })
   await client.remoting.close()
@@ -76,7 +80,7 @@ const position = (response: RemotingCommand): unknown => {
 }
 
 t.test('a second send of the same message is stored', async t => {
-  const a = await stage(t)
+  const a = await fixture(t)
   const client = a.client()
   t.test('after the response to the first', async t => {
     a.node.automatic = true
@@ -100,7 +104,7 @@ t.test('a second send of the same message is stored', async t => {
 })
 
 t.test('a send whose connection closed before its response is retried', async t => {
-  const a = await stage(t)
+  const a = await fixture(t)
   t.test('and waits for the first, which is still on its way', async t => {
     const first = a.client()
     const before = a.broker.store.queues.maxOffset('T', 0)
@@ -216,7 +220,7 @@ t.test('a send whose connection closed before its response is retried', async t 
 })
 
 t.test('a send that took too long is repeated', async t => {
-  const a = await stage(t)
+  const a = await fixture(t)
   const client = a.client()
   const before = a.broker.store.queues.maxOffset('T', 0)
   const late = client.send('T', 'late', keyed('K1'))
@@ -232,7 +236,7 @@ t.test('a send that took too long is repeated', async t => {
 })
 
 t.test('a former leader responds to the retry of a send that it committed too late', async t => {
-  const a = await stage(t)
+  const a = await fixture(t)
   const client = a.client()
   const offset = a.broker.store.queues.maxOffset('T', 0)
   const late = client.send('T', 'late', keyed('K1'))
@@ -246,7 +250,7 @@ t.test('a former leader responds to the retry of a send that it committed too la
 })
 
 t.test('a new leader knows which sends its predecessor may not have acknowledged', async t => {
-  const a = await stage(t)
+  const a = await fixture(t)
   const client = a.client()
   a.node.automatic = true
   const responded = await client.send('T', 'answered', keyed('K0'))
@@ -281,7 +285,7 @@ t.test('a new leader knows which sends its predecessor may not have acknowledged
 })
 
 t.test('a second failover keeps all sends that are still pending', async t => {
-  const a = await stage(t)
+  const a = await fixture(t)
   const client = a.client()
   const leftBehind = async (key: string): Promise<number> => {
     const before = a.broker.store.queues.maxOffset('T', 0)
@@ -325,7 +329,7 @@ t.test('a second failover keeps all sends that are still pending', async t => {
 
 t.test('the deduplication state is bounded, and can be disabled', async t => {
   t.test('by time', async t => {
-    const a = await stage(t, { sendRetryWindowMillis: '300' })
+    const a = await fixture(t, { sendRetryWindowMillis: '300' })
     const first = a.client()
     const before = a.broker.store.queues.maxOffset('T', 0)
     first.send('T', 'x', keyed('K1')).catch(() => {})
@@ -339,7 +343,7 @@ t.test('the deduplication state is bounded, and can be disabled', async t => {
     t.equal(a.broker.store.queues.maxOffset('T', 0), before + 2)
   })
   t.test('with 0 nothing is', async t => {
-    const a = await stage(t, { sendRetryWindowMillis: '0' })
+    const a = await fixture(t, { sendRetryWindowMillis: '0' })
     const first = a.client()
     const before = a.broker.store.queues.maxOffset('T', 0)
     first.send('T', 'x', keyed('K1')).catch(() => {})
@@ -354,7 +358,7 @@ t.test('the deduplication state is bounded, and can be disabled', async t => {
 
 t.test('after a stall, attempts and closed connections are read in any order', async t => {
   const moved = movedPlatform()
-  const a = await stage(t, {}, moved)
+  const a = await fixture(t, {}, moved)
   const stored = (): number => a.broker.store.queues.maxOffset('T', 0)
   /** Sends just after a stall, so that a slow machine does not outlast the backlog. */
   const send = (client: TestClient, key: string): Promise<RemotingCommand> => {

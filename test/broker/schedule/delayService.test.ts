@@ -10,7 +10,7 @@ import { HOST, waitingMessage } from '../delayedMessage.ts'
 import { nextTerm } from '../fakeTerm.ts'
 
 /** A leader with one level; messages lie at 1000, 1001, … */
-class Stage {
+class Fixture {
   readonly clock = new FakeClock()
   readonly damaged = new Set<number>()
   readonly delivered: string[] = []
@@ -98,55 +98,59 @@ class Stage {
 }
 
 t.test('a delayed message that cannot be read holds up its level for a second only', async t => {
-  const stage = new Stage()
-  stage.count = 3
-  stage.damaged.add(1_000)
-  const first = stage.lead()
-  await stage.pass(800)
-  t.strictSame(stage.delivered, [], 'it may be repaired at once')
-  await stage.pass(1_000)
-  t.strictSame(stage.delivered, ['m1', 'm2'])
+  const fixture = new Fixture()
+  fixture.count = 3
+  fixture.damaged.add(1_000)
+  const first = fixture.lead()
+  await fixture.pass(800)
+  t.strictSame(fixture.delivered, [], 'it may be repaired at once')
+  await fixture.pass(1_000)
+  t.strictSame(fixture.delivered, ['m1', 'm2'])
   first.term.end()
 
-  const next = stage.lead()
-  await stage.pass(3_000)
-  t.strictSame(stage.delivered, ['m1', 'm2'])
-  stage.damaged.clear()
-  await stage.pass(3_000)
-  t.strictSame(stage.delivered, ['m1', 'm2', 'm0'], 'the next leader delivers it when it can, once')
-  t.equal(stage.postponed.size, 0)
+  const next = fixture.lead()
+  await fixture.pass(3_000)
+  t.strictSame(fixture.delivered, ['m1', 'm2'])
+  fixture.damaged.clear()
+  await fixture.pass(3_000)
+  t.strictSame(
+    fixture.delivered,
+    ['m1', 'm2', 'm0'],
+    'the next leader delivers it when it can, once'
+  )
+  t.equal(fixture.postponed.size, 0)
   next.term.end()
 })
 
 t.test('and is delivered once, although its level rewinds to it', async t => {
-  const stage = new Stage()
-  stage.count = 2
-  stage.damaged.add(1_000)
-  const { term } = stage.lead()
-  stage.failing = true
-  await stage.pass(2_000)
-  t.equal(stage.postponed.size, 1)
-  stage.damaged.clear()
-  await stage.pass(2_000)
-  stage.failing = false
-  await stage.pass(4_000)
-  t.strictSame(stage.delivered, ['m1', 'm0'])
+  const fixture = new Fixture()
+  fixture.count = 2
+  fixture.damaged.add(1_000)
+  const { term } = fixture.lead()
+  fixture.failing = true
+  await fixture.pass(2_000)
+  t.equal(fixture.postponed.size, 1)
+  fixture.damaged.clear()
+  await fixture.pass(2_000)
+  fixture.failing = false
+  await fixture.pass(4_000)
+  t.strictSame(fixture.delivered, ['m1', 'm0'])
   term.end()
 })
 
 t.test('on a full disk due messages leave old segments, too', async t => {
-  const stage = new Stage()
-  stage.count = 2
-  stage.diskFull = true
-  const { service, term } = stage.lead()
-  await stage.pass(500)
-  t.strictSame(stage.delivered, [])
+  const fixture = new Fixture()
+  fixture.count = 2
+  fixture.diskFull = true
+  const { service, term } = fixture.lead()
+  await fixture.pass(500)
+  t.strictSame(fixture.delivered, [])
   service.relocate(1_001)
-  await stage.pass(500)
+  await fixture.pass(500)
   const timer = 'rmq_sys_wheel_timer'
-  t.strictSame(stage.topics, [timer, timer], 'they are delivered from there when there is room')
-  stage.diskFull = false
-  await stage.pass(500)
-  t.strictSame(stage.delivered, ['m0', 'm1'])
+  t.strictSame(fixture.topics, [timer, timer], 'they are delivered from there when there is room')
+  fixture.diskFull = false
+  await fixture.pass(500)
+  t.strictSame(fixture.delivered, ['m0', 'm1'])
   term.end()
 })

@@ -32,7 +32,7 @@ interface Append {
 }
 
 /** The broker as a leader service sees it. The test decides when appends complete. */
-class Stage {
+class Fixture {
   readonly clock = new FakeClock()
   waiting: TimerRef[] = []
   readonly appends: Append[] = []
@@ -159,229 +159,233 @@ async function settled(): Promise<void> {
   for (let i = 0; i < 10; i++) await new Promise(resolve => setImmediate(resolve))
 }
 
-async function leading(): Promise<Stage> {
-  const stage = new Stage()
-  stage.lead()
+async function leading(): Promise<Fixture> {
+  const fixture = new Fixture()
+  fixture.lead()
   await settled()
-  return stage
+  return fixture
 }
 
 t.test('a message is delivered when it is due, not before', async t => {
-  const stage = await leading()
-  stage.add(20_000)
-  stage.add(500)
-  await stage.pass(499)
-  t.equal(stage.appends.length, 0)
-  await stage.pass(1)
+  const fixture = await leading()
+  fixture.add(20_000)
+  fixture.add(500)
+  await fixture.pass(499)
+  t.equal(fixture.appends.length, 0)
+  await fixture.pass(1)
   t.strictSame(
-    stage.appends.map(({ bodies }) => bodies),
+    fixture.appends.map(({ bodies }) => bodies),
     [['m1001']]
   )
-  await stage.commit()
-  for (let i = 0; i < 6; i++) await stage.pass(4_000)
-  t.strictSame(stage.appends[1]?.bodies, ['m1000'], 'also behind several looks at the clock')
-  await stage.commit()
-  t.equal(stage.appends.length, 2)
+  await fixture.commit()
+  for (let i = 0; i < 6; i++) await fixture.pass(4_000)
+  t.strictSame(fixture.appends[1]?.bodies, ['m1000'], 'also behind several looks at the clock')
+  await fixture.commit()
+  t.equal(fixture.appends.length, 2)
 })
 
 t.test('one scan serves many scheduled messages, and new arrivals are not missed', async t => {
-  const stage = await leading()
-  for (let ms = 1; ms <= 600; ms++) stage.add(ms)
-  const checks = stage.looks
-  const sent = (): string[] => stage.appends.flatMap(({ bodies }) => bodies)
+  const fixture = await leading()
+  for (let ms = 1; ms <= 600; ms++) fixture.add(ms)
+  const checks = fixture.looks
+  const sent = (): string[] => fixture.appends.flatMap(({ bodies }) => bodies)
   const step = async (): Promise<void> => {
-    await stage.pass(1)
-    if (stage.appends.length > 0) await stage.commit()
+    await fixture.pass(1)
+    if (fixture.appends.length > 0) await fixture.commit()
   }
   for (let ms = 1; ms <= 300; ms++) await step()
   t.equal(sent().length, 300)
-  t.ok(stage.looks - checks < 10, `${stage.looks - checks} looks`)
+  t.ok(fixture.looks - checks < 10, `${fixture.looks - checks} looks`)
   // Between two that were read ahead, before all of them, and after them.
-  for (const ms of [150, 0, 900]) stage.add(ms)
+  for (const ms of [150, 0, 900]) fixture.add(ms)
   for (let ms = 301; ms <= 600; ms++) await step()
   t.equal(sent().length, 602)
   t.equal(sent().indexOf('m1601'), 300, 'what is due goes at once')
-  t.equal(stage.waiting.length, 1)
+  t.equal(fixture.waiting.length, 1)
   for (let ms = 601; ms <= 1_200; ms++) await step()
   t.equal(new Set(sent()).size, 603)
   t.equal(sent().length, 603, 'each once')
 })
 
 t.test('a delivery is not resent while its outcome is unknown', async t => {
-  const stage = await leading()
-  const timer = stage.add(10)
-  await stage.pass(10)
-  stage.appends[0]!.waiter.failed('timeout')
+  const fixture = await leading()
+  const timer = fixture.add(10)
+  await fixture.pass(10)
+  fixture.appends[0]!.waiter.failed('timeout')
   await settled()
-  stage.add(1)
-  for (let i = 0; i < 20; i++) await stage.pass(200)
-  t.equal(stage.appends.length, 1, 'nor is what is behind it')
-  stage.apply([timer])
-  await stage.pass(200)
-  t.strictSame(stage.appends[1]?.bodies, ['m1001'])
+  fixture.add(1)
+  for (let i = 0; i < 20; i++) await fixture.pass(200)
+  t.equal(fixture.appends.length, 1, 'nor is what is behind it')
+  fixture.apply([timer])
+  await fixture.pass(200)
+  t.strictSame(fixture.appends[1]?.bodies, ['m1001'])
 })
 
 t.test('the next goes out before the one before is committed, each once', async t => {
-  const stage = await leading()
-  for (const ms of [10, 20, 30]) stage.add(ms)
-  for (let i = 0; i < 3; i++) await stage.pass(10)
+  const fixture = await leading()
+  for (const ms of [10, 20, 30]) fixture.add(ms)
+  for (let i = 0; i < 3; i++) await fixture.pass(10)
   t.strictSame(
-    stage.appends.map(({ bodies }) => bodies),
+    fixture.appends.map(({ bodies }) => bodies),
     [['m1000'], ['m1001'], ['m1002']]
   )
   // A late arrival with an early due time rewinds the cursor to before those in flight.
-  const early = { dueMs: stage.waiting[0]!.dueMs, position: 2_000 }
-  stage.waiting.push(early)
-  stage.waiting.sort((a, b) => a.dueMs - b.dueMs || a.position - b.position)
-  stage.arrived(early.dueMs)
-  await stage.pass(1)
-  t.strictSame(stage.appends[3]?.bodies, ['m2000'])
-  t.equal(stage.appends.length, 4)
-  const [first, second, third, fourth] = stage.appends
-  stage.apply(first!.timers)
+  const early = { dueMs: fixture.waiting[0]!.dueMs, position: 2_000 }
+  fixture.waiting.push(early)
+  fixture.waiting.sort((a, b) => a.dueMs - b.dueMs || a.position - b.position)
+  fixture.arrived(early.dueMs)
+  await fixture.pass(1)
+  t.strictSame(fixture.appends[3]?.bodies, ['m2000'])
+  t.equal(fixture.appends.length, 4)
+  const [first, second, third, fourth] = fixture.appends
+  fixture.apply(first!.timers)
   first!.waiter.stored()
   for (const append of [second, third, fourth]) append!.waiter.failed('notStarted')
   await settled()
-  await stage.pass(100)
-  t.strictSame(stage.appends[4]?.bodies, ['m2000', 'm1001', 'm1002'], 'in the order of their times')
-  await stage.commit()
-  t.equal(stage.waiting.length, 0)
+  await fixture.pass(100)
+  t.strictSame(
+    fixture.appends[4]?.bodies,
+    ['m2000', 'm1001', 'm1002'],
+    'in the order of their times'
+  )
+  await fixture.commit()
+  t.equal(fixture.waiting.length, 0)
 })
 
 t.test('no more than some entries are on their way', async t => {
-  const stage = await leading()
-  for (let ms = 1; ms <= 20; ms++) stage.add(ms)
-  for (let ms = 1; ms <= 20; ms++) await stage.pass(1)
-  t.equal(stage.appends.length, 8)
-  stage.apply(stage.appends[0]!.timers)
-  stage.appends[0]!.waiter.stored()
+  const fixture = await leading()
+  for (let ms = 1; ms <= 20; ms++) fixture.add(ms)
+  for (let ms = 1; ms <= 20; ms++) await fixture.pass(1)
+  t.equal(fixture.appends.length, 8)
+  fixture.apply(fixture.appends[0]!.timers)
+  fixture.appends[0]!.waiter.stored()
   await settled()
-  t.equal(stage.appends.length, 9)
-  t.equal(stage.appends[8]?.bodies.length, 12, 'what fell due meanwhile goes together')
+  t.equal(fixture.appends.length, 9)
+  t.equal(fixture.appends[8]?.bodies.length, 12, 'what fell due meanwhile goes together')
 })
 
 t.test('one that never began is sent again', async t => {
-  const stage = await leading()
-  stage.add(10)
-  await stage.pass(10)
-  stage.appends[0]!.waiter.failed('notStarted')
+  const fixture = await leading()
+  fixture.add(10)
+  await fixture.pass(10)
+  fixture.appends[0]!.waiter.failed('notStarted')
   await settled()
-  t.equal(stage.appends.length, 1, 'after a pause')
-  await stage.pass(100)
-  t.strictSame(stage.appends[1]?.bodies, ['m1000'])
-  await stage.commit()
-  stage.refusal = 'busy'
-  stage.add(0)
-  await stage.pass(50)
-  stage.refusal = null
-  await stage.pass(150)
-  t.equal(stage.appends.length, 3)
+  t.equal(fixture.appends.length, 1, 'after a pause')
+  await fixture.pass(100)
+  t.strictSame(fixture.appends[1]?.bodies, ['m1000'])
+  await fixture.commit()
+  fixture.refusal = 'busy'
+  fixture.add(0)
+  await fixture.pass(50)
+  fixture.refusal = null
+  await fixture.pass(150)
+  t.equal(fixture.appends.length, 3)
 })
 
 t.test('a leadership that ends takes no step more, and the next begins anew', async t => {
-  const stage = await leading()
-  stage.add(10)
-  await stage.pass(10)
-  stage.term.end()
-  stage.appends[0]!.waiter.failed('notLeader')
-  for (let i = 0; i < 5; i++) await stage.pass(1_000)
-  t.equal(stage.appends.length, 1)
-  stage.lead()
+  const fixture = await leading()
+  fixture.add(10)
+  await fixture.pass(10)
+  fixture.term.end()
+  fixture.appends[0]!.waiter.failed('notLeader')
+  for (let i = 0; i < 5; i++) await fixture.pass(1_000)
+  t.equal(fixture.appends.length, 1)
+  fixture.lead()
   await settled()
-  t.strictSame(stage.appends[1]?.bodies, ['m1000'])
-  await stage.commit()
-  t.equal(stage.waiting.length, 0)
+  t.strictSame(fixture.appends[1]?.bodies, ['m1000'])
+  await fixture.commit()
+  t.equal(fixture.waiting.length, 0)
 })
 
 t.test('a recall waits only for the delivery of its own message', async t => {
-  const stage = await leading()
-  const going = stage.add(10)
-  const later = stage.add(5_000)
-  await stage.pass(10)
-  const late = stage.service.recall([going])
-  const early = stage.service.recall([later])
+  const fixture = await leading()
+  const going = fixture.add(10)
+  const later = fixture.add(5_000)
+  await fixture.pass(10)
+  const late = fixture.service.recall([going])
+  const early = fixture.service.recall([later])
   await settled()
-  t.strictSame(stage.marked, [later])
-  await stage.commit()
+  t.strictSame(fixture.marked, [later])
+  await fixture.commit()
   t.equal(await late, false, 'its time came first')
   t.equal(await early, true)
-  t.strictSame(stage.marked, [later])
-  t.equal(await stage.service.recall([later]), true, 'again')
-  t.strictSame(stage.marked, [later])
-  for (let i = 0; i < 5; i++) await stage.pass(2_000)
-  t.equal(stage.appends.length, 1)
-  stage.add(10)
-  await stage.pass(10)
-  const lost = stage.service.recall(stage.waiting)
-  stage.term.end()
+  t.strictSame(fixture.marked, [later])
+  t.equal(await fixture.service.recall([later]), true, 'again')
+  t.strictSame(fixture.marked, [later])
+  for (let i = 0; i < 5; i++) await fixture.pass(2_000)
+  t.equal(fixture.appends.length, 1)
+  fixture.add(10)
+  await fixture.pass(10)
+  const lost = fixture.service.recall(fixture.waiting)
+  fixture.term.end()
   await t.rejects(lost, { name: 'NotLeaderError' })
-  await t.rejects(stage.service.recall([later]), { name: 'NotLeaderError' })
+  await t.rejects(fixture.service.recall([later]), { name: 'NotLeaderError' })
 })
 
 t.test('a claimed message is neither delivered nor overtaken, nor ended twice', async t => {
   for (const ends of [true, false]) {
-    const stage = await leading()
-    const [, claimed] = [stage.add(10), stage.add(20), stage.add(30)]
-    await stage.pass(1)
+    const fixture = await leading()
+    const [, claimed] = [fixture.add(10), fixture.add(20), fixture.add(30)]
+    await fixture.pass(1)
     let finish = (): void => {}
-    const { service } = stage
+    const { service } = fixture
     void service.claim([claimed!], service.moves, () => new Promise<void>(done => (finish = done)))
     const second = ends ? service.claim([claimed!], service.moves, async pending => pending) : []
-    await stage.pass(50)
-    await stage.commit()
-    await stage.pass(50)
-    const sent = (): string[] => stage.appends.flatMap(({ bodies }) => bodies)
+    await fixture.pass(50)
+    await fixture.commit()
+    await fixture.pass(50)
+    const sent = (): string[] => fixture.appends.flatMap(({ bodies }) => bodies)
     t.strictSame(sent(), ['m1000'])
-    if (ends) stage.apply([claimed!])
+    if (ends) fixture.apply([claimed!])
     finish()
     t.strictSame(await second, [])
     await settled()
-    await stage.pass(1)
+    await fixture.pass(1)
     t.strictSame(sent(), ends ? ['m1000', 'm1002'] : ['m1000', 'm1001', 'm1002'])
   }
 })
 
 t.test('messages are relocated between deliveries, and a recall finds them', async t => {
-  const stage = await leading()
-  const going = stage.add(10)
-  const later = stage.add(5_000)
-  await stage.pass(10)
-  const relocated = stage.service.relocate([going, later])
-  const { moves } = stage.service
+  const fixture = await leading()
+  const going = fixture.add(10)
+  const later = fixture.add(5_000)
+  await fixture.pass(10)
+  const relocated = fixture.service.relocate([going, later])
+  const { moves } = fixture.service
   await settled()
-  t.equal(stage.appends.length, 1, 'not while a delivery is on its way')
-  await stage.commit()
-  t.strictSame(stage.appends[1]?.bodies, ['m1001'], 'what was delivered stays where it is')
-  t.strictSame(stage.appends[1]?.timers, [later])
+  t.equal(fixture.appends.length, 1, 'not while a delivery is on its way')
+  await fixture.commit()
+  t.strictSame(fixture.appends[1]?.bodies, ['m1001'], 'what was delivered stays where it is')
+  t.strictSame(fixture.appends[1]?.timers, [later])
   const moved = { ...later, position: 2_000 }
-  stage.waiting.push(moved)
-  const during = stage.service.recall([later], stage.service.moves)
-  await stage.commit()
+  fixture.waiting.push(moved)
+  const during = fixture.service.recall([later], fixture.service.moves)
+  await fixture.commit()
   t.equal(await relocated, 2)
   t.equal(await during, null, 'a search during the move is repeated too')
-  t.equal(await stage.service.recall([later], moves), null, 'it does not say that there is none')
-  await stage.pass(4_989)
-  t.equal(stage.appends.length, 2)
-  await stage.pass(1)
-  t.strictSame(stage.appends[2]?.timers, [moved])
+  t.equal(await fixture.service.recall([later], moves), null, 'it does not say that there is none')
+  await fixture.pass(4_989)
+  t.equal(fixture.appends.length, 2)
+  await fixture.pass(1)
+  t.strictSame(fixture.appends[2]?.timers, [moved])
 })
 
 t.test('a delivered message cannot be recalled after the clocks were set back', async t => {
-  const stage = await leading()
-  const delivered = stage.add(10)
-  const pending = stage.add(20)
-  await stage.pass(10)
-  await stage.commit()
-  stage.setBackMs = 200
-  await stage.pass(10)
-  t.equal(await stage.service.recall([delivered]), false)
-  t.equal(await stage.service.recall([pending]), true, 'a pending one can')
-  t.strictSame(stage.marked, [pending])
+  const fixture = await leading()
+  const delivered = fixture.add(10)
+  const pending = fixture.add(20)
+  await fixture.pass(10)
+  await fixture.commit()
+  fixture.setBackMs = 200
+  await fixture.pass(10)
+  t.equal(await fixture.service.recall([delivered]), false)
+  t.equal(await fixture.service.recall([pending]), true, 'a pending one can')
+  t.strictSame(fixture.marked, [pending])
 })
 
 /** A broker whose key index has no message, and a recall of one that is due in a second. */
 function withoutMessage() {
-  const { service, clock } = new Stage()
+  const { service, clock } = new Fixture()
   const state = { unreadable: 0, storeAheadMs: 0, isDeposed: false }
   const broker = {
     platform: { clock },
@@ -446,50 +450,50 @@ t.test('a deposed leader does not confirm the recall of a message that it lacks'
 t.test(
   'temporarily unreadable messages are read later, permanently lost ones are skipped',
   async t => {
-    const stage = await leading()
-    stage.unreadable = true
-    stage.add(10)
-    await stage.pass(10)
-    await stage.pass(1_000)
-    t.equal(stage.appends.length + stage.marked.length, 0)
-    stage.unreadable = false
-    await stage.pass(1_000)
-    t.strictSame(stage.appends[0]?.bodies, ['m1000'])
-    await stage.commit()
-    const gone = stage.add(10)
-    stage.logStartPosition = 5_000
-    await stage.pass(10)
-    t.strictSame(stage.marked, [gone])
-    t.equal(stage.appends.length, 1)
+    const fixture = await leading()
+    fixture.unreadable = true
+    fixture.add(10)
+    await fixture.pass(10)
+    await fixture.pass(1_000)
+    t.equal(fixture.appends.length + fixture.marked.length, 0)
+    fixture.unreadable = false
+    await fixture.pass(1_000)
+    t.strictSame(fixture.appends[0]?.bodies, ['m1000'])
+    await fixture.commit()
+    const gone = fixture.add(10)
+    fixture.logStartPosition = 5_000
+    await fixture.pass(10)
+    t.strictSame(fixture.marked, [gone])
+    t.equal(fixture.appends.length, 1)
   }
 )
 
 t.test('one that cannot be read holds up nobody', async t => {
-  const stage = await leading()
-  stage.damaged.add(stage.add(10).position)
-  stage.add(10)
-  await stage.pass(10)
-  t.strictSame(stage.appends[0]?.bodies, ['m1001'])
-  await stage.commit()
-  stage.add(10)
-  await stage.pass(10)
-  t.strictSame(stage.appends[1]?.bodies, ['m1002'])
-  await stage.commit()
-  stage.damaged.clear()
-  await stage.pass(1_000)
-  t.strictSame(stage.appends[2]?.bodies, ['m1000'], 'and follows when it was repaired')
-  await stage.commit()
-  t.equal(stage.waiting.length, 0)
+  const fixture = await leading()
+  fixture.damaged.add(fixture.add(10).position)
+  fixture.add(10)
+  await fixture.pass(10)
+  t.strictSame(fixture.appends[0]?.bodies, ['m1001'])
+  await fixture.commit()
+  fixture.add(10)
+  await fixture.pass(10)
+  t.strictSame(fixture.appends[1]?.bodies, ['m1002'])
+  await fixture.commit()
+  fixture.damaged.clear()
+  await fixture.pass(1_000)
+  t.strictSame(fixture.appends[2]?.bodies, ['m1000'], 'and follows when it was repaired')
+  await fixture.commit()
+  t.equal(fixture.waiting.length, 0)
 })
 
 t.test('one that the log does not take again holds up nobody', async t => {
-  const stage = await leading()
-  const large = stage.add(10)
-  stage.refusal = 'tooLarge'
-  await stage.pass(10)
-  t.strictSame(stage.marked, [large])
-  stage.refusal = null
-  stage.add(10)
-  await stage.pass(10)
-  t.equal(stage.appends.length, 1)
+  const fixture = await leading()
+  const large = fixture.add(10)
+  fixture.refusal = 'tooLarge'
+  await fixture.pass(10)
+  t.strictSame(fixture.marked, [large])
+  fixture.refusal = null
+  fixture.add(10)
+  await fixture.pass(10)
+  t.equal(fixture.appends.length, 1)
 })

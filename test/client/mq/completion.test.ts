@@ -12,9 +12,9 @@ import { eventually, TestClient } from '../../broker/helpers.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { mqadmin } from '../../launch/programs.ts'
 import { Collector } from '../cluster.ts'
-import { HOUR_MS, newGate, startStage } from './stage.ts'
+import { HOUR_MS, newGate, startFixture } from './fixture.ts'
 
-const { cluster, mq, admin, client } = await startStage(t)
+const { cluster, mq, admin, client } = await startFixture(t)
 const create = (name: string, attributes = {}) =>
   admin.createTopic('TestCluster', name, { queues: 1, attributes })
 const waitingIn = async (name: string): Promise<number> => (await mq.counts(name, 'nobody')).waiting

@@ -10,9 +10,9 @@ import {
 import { DebouncedCalls } from '../../../src/client/mq/debouncedCalls.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { Collector } from '../cluster.ts'
-import { HOUR_MS, newGate, startStage } from './stage.ts'
+import { HOUR_MS, newGate, startFixture } from './fixture.ts'
 
-const { cluster, mq, admin, client } = await startStage(t)
+const { cluster, mq, admin, client } = await startFixture(t)
 const create = (name: string, queues: number) => admin.createTopic('TestCluster', name, { queues })
 const later = { deduplicationKey: 'k', debounceMs: HOUR_MS }
 

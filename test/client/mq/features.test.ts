@@ -5,9 +5,9 @@ import { retryPolicyOf } from '../../../src/client/mq/backoff.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { Collector } from '../cluster.ts'
-import { HOUR_MS, newGate, startStage } from './stage.ts'
+import { HOUR_MS, newGate, startFixture } from './fixture.ts'
 
-const { cluster, mq, admin, problems, client } = await startStage(t)
+const { cluster, mq, admin, problems, client } = await startFixture(t)
 const KINDS = {
   plain: { queues: 1 },
   ranked: { priorities: 3 },

@@ -5,7 +5,7 @@ import { SENT_BY } from '../../../src/protocol/index.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { grant, makeTeams, secretOf, withUsers } from '../../broker/security/teams.ts'
 import { Collector, startCluster } from '../cluster.ts'
-import { HOUR_MS, newGate } from './stage.ts'
+import { HOUR_MS, newGate } from './fixture.ts'
 
 const cluster = await startCluster(t, 1, { ...withUsers, autoCreateTopicEnable: 'true' })
 const broker = await cluster.settled()

@@ -6,7 +6,7 @@ import { COMPLETED } from '../../../src/store/index.ts'
 import { kill } from '../../broker/helpers.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { Collector, startCluster, until } from '../cluster.ts'
-import { newGate } from './stage.ts'
+import { newGate } from './fixture.ts'
 
 const patient = { onError() {}, retryWithinMs: 30_000 }
 

@@ -6,7 +6,7 @@ import { retryTopic } from '../../../src/protocol/index.ts'
 import { smallSegments, TableClient } from '../../broker/compacted.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { Collector, startCluster, TIMEOUT_MS } from '../cluster.ts'
-import { newGate } from './stage.ts'
+import { newGate } from './fixture.ts'
 
 const cluster = await startCluster(t, 1, { ...smallSegments, brokerName: 'a' })
 const broker = await cluster.settled()

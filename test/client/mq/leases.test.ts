@@ -5,14 +5,14 @@ import { silentLogger } from '../../../src/platform/index.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { mqadmin } from '../../launch/programs.ts'
 import { Collector } from '../cluster.ts'
-import { HOUR_MS, newGate, startStage } from './stage.ts'
+import { HOUR_MS, newGate, startFixture } from './fixture.ts'
 
 const never = (): Promise<never> => new Promise(() => {})
 const range = (length: number): number[] => Array.from({ length }, (_, n) => n)
 const sorted = (values: readonly unknown[]) => values.map(Number).sort((a, b) => a - b)
 
 t.test('leased jobs', async t => {
-  const { cluster, admin, mq, client } = await startStage(t)
+  const { cluster, admin, mq, client } = await startFixture(t)
   const fill = (name: string, values: readonly unknown[], options = {}) =>
     Promise.all(values.map(value => mq.send(topic(name, { queues: 1 }), value, options)))
   const counted = (name: string, expected: object) =>

@@ -4,10 +4,10 @@ import t from 'tap'
 import { eventually } from '../../broker/helpers.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { Collector } from '../cluster.ts'
-import { startStage } from './stage.ts'
+import { startFixture } from './fixture.ts'
 
 t.test('retries in place', async t => {
-  const { admin, mq } = await startStage(t)
+  const { admin, mq } = await startFixture(t)
 
   for (const [topic, attributes, sending, consuming] of [
     ['Queued', {}, {}, { orderly: true }],

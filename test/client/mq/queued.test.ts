@@ -15,7 +15,7 @@ import { RequestCode } from '../../../src/protocol/index.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { PopClient } from '../../broker/popClient.ts'
 import { Collector } from '../cluster.ts'
-import { newGate, startStage } from './stage.ts'
+import { newGate, startFixture } from './fixture.ts'
 
 const valuesOf = (list: readonly QueuedValue<unknown>[]): unknown[] => list.map(each => each.value)
 
@@ -30,7 +30,7 @@ async function paged(mq: Client, of: AnyTopic, group: string): Promise<unknown[]
 }
 
 t.test('waiting and running jobs are listed, and a running one is aborted', async t => {
-  const { cluster, admin, mq } = await startStage(t)
+  const { cluster, admin, mq } = await startFixture(t)
   await admin.createTopic('TestCluster', 'Lite', { attributes: { 'message.type': 'LITE' } })
   const [broker] = await admin.leaders('TestCluster')
   const attributes = new Map([['+lite.bind.topic', 'Lite']])

@@ -4,7 +4,7 @@ import { connect, type Delivery } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { Collector, startCluster, TIMEOUT_MS } from '../cluster.ts'
-import { newGate } from './stage.ts'
+import { newGate } from './fixture.ts'
 
 t.test('jobs of two broker groups are listed and aborted after a failover', async t => {
   const first = await startCluster(t, 3, { brokerName: 'a' })

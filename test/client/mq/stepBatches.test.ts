@@ -5,10 +5,10 @@ import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { RemotingClient } from '../../../src/remoting/index.ts'
 import { eventually, TestClient } from '../../broker/helpers.ts'
 import { Collector } from '../cluster.ts'
-import { newGate, startStage } from './stage.ts'
+import { newGate, startFixture } from './fixture.ts'
 
 const JOBS = 20
-const { mq, admin } = await startStage(t)
+const { mq, admin } = await startFixture(t)
 const waitingIn = async (name: string): Promise<number> => (await mq.counts(name, 'nobody')).waiting
 
 /** Records the requests for steps. With `losesBatches`, the response to a batch is lost. */

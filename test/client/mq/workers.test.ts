@@ -40,7 +40,7 @@ t.test('workers of the test cluster', async t => {
     })
 
   /** Makes a topic and a group of one name. The first word of a line is its key or lite topic. */
-  const scene = async (name: string, mode: Mode, queues = 1) => {
+  const fixture = async (name: string, mode: Mode, queues = 1) => {
     const attributes = { keyed: { 'order.by': 'KEY' }, lite: { 'message.type': 'LITE' } }
     await admin.createTopic('TestCluster', name, {
       queues,
@@ -75,7 +75,7 @@ t.test('workers of the test cluster', async t => {
 
   for (const mode of MODES)
     t.test(`ratePerSecond counts for all ${mode} members, and costs no attempt`, async t => {
-      const { fill, work } = await scene(`Rate-${mode}`, mode, 2)
+      const { fill, work } = await fixture(`Rate-${mode}`, mode, 2)
       const { got, early, handler } = calls()
       await using first = await work({ ratePerSecond: RATE }, handler)
       await using _second = await work({ ratePerSecond: RATE }, handler)
@@ -91,7 +91,7 @@ t.test('workers of the test cluster', async t => {
     })
 
   t.test('a retry needs a permit too, and a member that leaves takes none along', async t => {
-    const { fill, work } = await scene('Retried', 'concurrent')
+    const { fill, work } = await fixture('Retried', 'concurrent')
     const { got, early, handler } = calls()
     const first = await work({ ratePerSecond: RATE }, (line, delivery) => {
       handler(line, delivery)
@@ -107,7 +107,7 @@ t.test('workers of the test cluster', async t => {
 
   for (const mode of ['concurrent', 'keyed', 'lite'] as const)
     t.test(`rateByKey holds up the hot key of a ${mode} consumer alone`, async t => {
-      const { fill, work } = await scene(`Hot-${mode}`, mode)
+      const { fill, work } = await fixture(`Hot-${mode}`, mode)
       await fill(['a 0', 'a 1', 'a 2', 'b 0'])
       const { got, early, handler } = calls()
       const cold = new Collector<string>()
@@ -131,7 +131,7 @@ t.test('workers of the test cluster', async t => {
     })
 
   t.test('a message that waits for its key is not a duplicate of itself', async t => {
-    const { work } = await scene('Once', 'concurrent')
+    const { work } = await fixture('Once', 'concurrent')
     const { got, handler } = calls()
     await using _ = await work({ rateByKey: RATE }, handler)
     for (const line of ['a 0', 'a 1'])
@@ -140,7 +140,7 @@ t.test('workers of the test cluster', async t => {
   })
 
   t.test('rateByKey: true keeps the order of a queue', async t => {
-    const { fill, work } = await scene('Hot-orderly', 'orderly')
+    const { fill, work } = await fixture('Hot-orderly', 'orderly')
     const { got, early, handler } = calls()
     await using _ = await work({ ratePerSecond: RATE, rateByKey: true }, handler)
     await fill(['a 0', 'a 1'])
@@ -165,7 +165,7 @@ t.test('workers of the test cluster', async t => {
   })
 
   t.test('advanceUntil jumps to the next permit', async t => {
-    const { fill, work } = await scene('Daily', 'concurrent')
+    const { fill, work } = await fixture('Daily', 'concurrent')
     const { got, handler } = calls()
     await using _ = await work({ ratePerSecond: 1 / 86_400 }, handler)
     await fill(['a 0', 'a 1'])
@@ -186,7 +186,7 @@ t.test('workers of the test cluster', async t => {
   })
 
   t.test('progress is seen by id from another client, until the handler is done', async t => {
-    const { send, work } = await scene('Export', 'concurrent')
+    const { send, work } = await fixture('Export', 'concurrent')
     const released = new Collector<null>()
     await using _ = await work({}, async (_, { progress }) => {
       t.throws(() => progress('x'.repeat(1_000)), { code: 'BAD_ARGUMENT' })
@@ -209,7 +209,7 @@ t.test('workers of the test cluster', async t => {
   })
 
   t.test('an requester hears the progress of its request', async t => {
-    await scene('Asked', 'concurrent')
+    await fixture('Asked', 'concurrent')
     const received = new Collector<unknown>()
     await using _ = await mq.respond('Asked', { group: 'Asked' }, async (_, { progress }) => {
       progress('half')
@@ -232,7 +232,7 @@ t.test('workers of the test cluster', async t => {
     eventually(async () => (await mq.deadLetters(group).next()).value || null)
 
   t.test('a retry has the last reason, and a letter that is sent again has none', async t => {
-    const { send, work } = await scene('Pay', 'concurrent')
+    const { send, work } = await fixture('Pay', 'concurrent')
     const got = new Collector<ReadonlyMap<string, string>>()
     await using _ = await work({ retries: 2 }, (_, { attempt, message }) => {
       got.add(message.properties)
@@ -252,7 +252,7 @@ t.test('workers of the test cluster', async t => {
   })
 
   t.test('a message whose properties leave no space for the reason is still retried', async t => {
-    const { work } = await scene('Full', 'concurrent')
+    const { work } = await fixture('Full', 'concurrent')
     const got = new Collector<number>()
     await using _ = await work({}, (_, { attempt }) => {
       got.add(attempt)
@@ -265,7 +265,7 @@ t.test('workers of the test cluster', async t => {
   for (const mode of ['orderly', 'keyed', 'lite'] as const)
     t.test(`a ${mode} message tells why it waits, and so does its dead letter`, async t => {
       const name = `Fail-${mode}`
-      const { send, work } = await scene(name, mode)
+      const { send, work } = await fixture(name, mode)
       let isHopeless = false
       await using _ = await work({}, () => {
         const cause = chargeCard()
@@ -288,7 +288,7 @@ t.test('workers of the test cluster', async t => {
   ] as const)
     t.test(`a key that ${how} gave up keeps its reason for skipKey`, async t => {
       const name = `Held-${retries}`
-      const { send, work } = await scene(name, 'keyed')
+      const { send, work } = await fixture(name, 'keyed')
       await putGroup(name, { '+key.on.exhausted': 'HOLD' }, 0)
       await using _ = await work({ retries }, () => Promise.reject(chargeCard()))
       await send('a 0')

@@ -5,7 +5,7 @@
 import process from 'node:process'
 import { conditions } from '../../../src/broker/admin/conditions/index.ts'
 import { Cluster, IDS, until } from './cluster.ts'
-import { type Alert, type Stage, scenes } from './scenarios.ts'
+import { type Alert, type Fixture, scenes } from './scenarios.ts'
 
 const expected = process.argv.slice(2)
 const cluster = new Cluster()
@@ -39,10 +39,10 @@ async function reported(alert: Alert): Promise<void> {
   console.log(`    check: ${check}`)
 }
 
-async function play(scene: (stage: Stage) => Promise<void>): Promise<void> {
+async function play(fixture: (fixture: Fixture) => Promise<void>): Promise<void> {
   const [leader, follower] = await cluster.whole()
   const fired: Alert[] = []
-  await scene({
+  await fixture({
     cluster,
     leader,
     follower,
@@ -76,10 +76,10 @@ async function play(scene: (stage: Stage) => Promise<void>): Promise<void> {
 let isOk = false
 try {
   await cluster.start()
-  for (const [title, scene] of Object.entries(scenes)) {
+  for (const [title, fixture] of Object.entries(scenes)) {
     if (expected.length > 0 && !expected.some(part => title.includes(part))) continue
     console.log(title)
-    await play(scene)
+    await play(fixture)
   }
   isOk = true
 } finally {

@@ -14,14 +14,14 @@ const HOUR_MS = 3_600_000
 /** An alert without `LedgerMQ`, and labels that it must have. */
 export type Alert = readonly [name: string, labels?: Labels]
 
-export interface Stage {
+export interface Fixture {
   readonly cluster: Cluster
-  /** Members at the start of the scene. */
+  /** Members at the start of the fixture. */
   readonly leader: string
   readonly follower: string
   /**
    * Runs `harm` when none of the alerts fires, and resolves when all do. `repeated` runs meanwhile.
-   * They must end after the scene.
+   * They must end after the fixture.
    */
   fire(alerts: Alert[], harm: () => unknown, repeated?: () => Promise<unknown>): Promise<void>
   /** Returns the alert of a member's condition, which must also be in its log and in the check. */
@@ -47,7 +47,7 @@ function tightMib(cluster: Cluster, id: string): number {
 
 /** Installs a certificate that expires soon on a member, then an expired one, then the original. */
 async function certificateEnds(
-  { cluster, fire, condition }: Stage,
+  { cluster, fire, condition }: Fixture,
   id: string,
   [file, soon, ended]: readonly [string, string, string]
 ): Promise<void> {
@@ -63,7 +63,7 @@ async function certificateEnds(
   cluster.writeCertificate(file, own)
 }
 
-export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
+export const scenes: Record<string, (fixture: Fixture) => Promise<void>> = {
   async 'a member dies'({ cluster, follower, fire }) {
     const alerts: Alert[] = [
       ['MemberDown', { member: follower }],
@@ -94,15 +94,15 @@ export const scenes: Record<string, (stage: Stage) => Promise<void>> = {
     cluster.run('ns1')
   },
 
-  "a member's certificate ends": stage =>
-    certificateEnds(stage, stage.follower, [
-      stage.follower,
+  "a member's certificate ends": fixture =>
+    certificateEnds(fixture, fixture.follower, [
+      fixture.follower,
       'certificateExpires',
       'certificateExpired'
     ]),
 
-  'a certificate for clients ends': stage =>
-    certificateEnds(stage, 'n0', [
+  'a certificate for clients ends': fixture =>
+    certificateEnds(fixture, 'n0', [
       'n0-clients',
       'clientCertificateExpires',
       'clientCertificateExpired'

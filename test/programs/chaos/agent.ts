@@ -6,7 +6,7 @@ import { randomInt } from 'node:crypto'
 import process from 'node:process'
 import { BucketRelay, type Misbehaviour, ObjectStore } from '../../helpers/objectStores.ts'
 import { Bus, Recorder, Subject } from './bus.ts'
-import type { Harm } from './damage.ts'
+import type { Damage } from './damage.ts'
 import type { InjectOrder } from './inject.ts'
 import { Nodes } from './nodes.ts'
 import { BUCKET_PORT, openSystem } from './systems.ts'
@@ -15,7 +15,7 @@ import { HAS_BUCKET } from './topics.ts'
 export type AgentRequest =
   | { op: 'open'; episode: number; smallDisks: boolean; encrypted: boolean }
   | { op: 'start' | 'kill' | 'crash' | 'stop' | 'pause' | 'resume'; nodes: readonly string[] }
-  | { op: 'harm'; node: string; harm: Harm; seed: number }
+  | { op: 'harm'; node: string; harm: Damage; seed: number }
   | { op: 'fill' | 'free' | 'reboot' | 'backup' | 'putBack'; node: string }
   | { op: 'cut'; pairs: readonly (readonly [from: string, to: string])[] }
   | { op: 'slow'; node: string }

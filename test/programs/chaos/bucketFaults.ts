@@ -2,7 +2,7 @@
 import type { Misbehaviour } from '../../helpers/objectStores.ts'
 import { sharedNowMs } from './events.ts'
 import type { Fault } from './fault.ts'
-import type { Scene } from './scenario.ts'
+import type { Fixture } from './scenario.ts'
 import { seconds } from './summary.ts'
 import { OUTAGE_MS, pause } from './topics.ts'
 
@@ -17,15 +17,15 @@ const oneKind: readonly Fault[] = KINDS.flatMap(kind =>
     name: `bucket-${kind}${calm ? '' : '-kill-leader'}`,
     ownOnly: true,
     calm,
-    async run(scene, began) {
-      const leader = await scene.leader()
+    async run(fixture, began) {
+      const leader = await fixture.leader()
       began(leader)
-      await scene.agent({ op: 'bucket', state: kind })
+      await fixture.agent({ op: 'bucket', state: kind })
       await pause(OUTAGE_MS / 2)
-      if (!calm) await killLeader(scene)
+      if (!calm) await killLeader(fixture)
       await pause(OUTAGE_MS / 2)
-      await scene.agent({ op: 'bucket', state: null })
-      return `${await scene.offloaded()} bytes went to the bucket afterwards`
+      await fixture.agent({ op: 'bucket', state: null })
+      return `${await fixture.offloaded()} bytes went to the bucket afterwards`
     }
   }))
 )
@@ -34,25 +34,25 @@ const oneKind: readonly Fault[] = KINDS.flatMap(kind =>
 const allKinds: Fault = {
   name: 'bucket-all-kill-leaders',
   ownOnly: true,
-  async run(scene, began) {
+  async run(fixture, began) {
     const killsPerKind = Math.ceil(OUTAGE_MS / KINDS.length / KILL_EVERY_MS)
     const kills = killsPerKind * KINDS.length
-    const before = await scene.counts()
-    began(await scene.leader())
+    const before = await fixture.counts()
+    began(await fixture.leader())
     const startMs = sharedNowMs()
     const untilRound = (round: number): Promise<void> =>
       pause(Math.max(0, startMs + (OUTAGE_MS * round) / kills - sharedNowMs()))
     for (let round = 0; round < kills; round += 1) {
-      await scene.agent({ op: 'bucket', state: KINDS[Math.floor(round / killsPerKind)]! })
+      await fixture.agent({ op: 'bucket', state: KINDS[Math.floor(round / killsPerKind)]! })
       await untilRound(round + 0.5)
-      await killLeader(scene)
-      await scene.whole()
+      await killLeader(fixture)
+      await fixture.whole()
       await untilRound(round + 1)
     }
-    await scene.agent({ op: 'bucket', state: null })
+    await fixture.agent({ op: 'bucket', state: null })
     const wellMs = sharedNowMs()
-    const bytes = await scene.offloaded()
-    const failed = (await scene.counts()).failed - before.failed
+    const bytes = await fixture.offloaded()
+    const failed = (await fixture.counts()).failed - before.failed
     const note =
       `${kills} leaders killed in ${seconds(wellMs - startMs)}, ${failed} sends failed, ` +
       `${bytes} bytes went to the bucket in ${seconds(sharedNowMs() - wellMs)} afterwards`
@@ -63,9 +63,9 @@ const allKinds: Fault = {
 
 export const bucketFaults: readonly Fault[] = [...oneKind, allKinds]
 
-async function killLeader(scene: Scene): Promise<void> {
-  const nodes = [await scene.leader()]
-  await scene.agent({ op: 'kill', nodes })
-  await scene.furtherSends(20)
-  await scene.agent({ op: 'start', nodes })
+async function killLeader(fixture: Fixture): Promise<void> {
+  const nodes = [await fixture.leader()]
+  await fixture.agent({ op: 'kill', nodes })
+  await fixture.furtherSends(20)
+  await fixture.agent({ op: 'start', nodes })
 }

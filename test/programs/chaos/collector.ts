@@ -13,7 +13,7 @@ export type CollectorRequest =
   /** Source → number of its batches; rejects when one is missing. */
   | { op: 'judge'; batches: Record<string, number> }
 
-export interface Judgement {
+export interface CheckResult {
   findings: Findings
   outages: Outage[]
   /** Acknowledged sends of each `BUCKET_MS` from the first send on. */
@@ -68,7 +68,7 @@ async function complete(batches: Record<string, number>): Promise<void> {
   }
 }
 
-function evaluate(history: string): Judgement {
+function evaluate(history: string): CheckResult {
   const events = readHistory(history)
   const acknowledged = events.filter(event => event.op === 'send' && event.kind === 'ok')
   const firstMs = events.find(event => event.op === 'send')?.at ?? 0

@@ -126,7 +126,7 @@ export class Consumers {
     const end = await this.#reader.maxOffset(queue)
     let offset = this.#read.get(queue)!
     while (offset < end) {
-      const page = await this.#patiently(() =>
+      const page = await this.#withRetries(() =>
         this.#reader.fetch(queue, offset, { maxMessages: PAGE_MESSAGES })
       )
       for (const { queueOffset, body } of page.messages) {
@@ -144,7 +144,7 @@ export class Consumers {
   }
 
   /** Repeats a read: damaged data is fetched or rebuilt meanwhile. */
-  async #patiently<T>(run: () => Promise<T>): Promise<T> {
+  async #withRetries<T>(run: () => Promise<T>): Promise<T> {
     const deadlineMs = sharedNowMs() + READ_TIMEOUT_MS
     for (;;) {
       try {

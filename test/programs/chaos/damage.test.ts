@@ -2,9 +2,9 @@
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { harmStore } from './damage.ts'
+import { damageStore } from './damage.ts'
 import { FAULTS } from './faults.ts'
-import { Seeded } from './seededRandom.ts'
+import { SeededRandom } from './seededRandom.ts'
 
 const WRITTEN_BYTES = 20_000
 const SEGMENT_BYTES = 65_536
@@ -32,7 +32,7 @@ function zeroBits(file: string): number {
 t.test('a flipped bit lies in what was written', async t => {
   for (let seed = 1; seed <= 10; seed += 1) {
     const store = storeIn(t.testdir())
-    await harmStore('flip-log', store, ['raft/data'], new Seeded(seed))
+    await damageStore('flip-log', store, ['raft/data'], new SeededRandom(seed))
     const flipped =
       zeroBits(join(store, 'raft/data/0')) +
       zeroBits(join(store, 'raft/data/1')) -
@@ -43,7 +43,7 @@ t.test('a flipped bit lies in what was written', async t => {
 
 t.test('a zeroed block is an aligned one that was written to', async t => {
   const store = storeIn(t.testdir())
-  const done = await harmStore('zero-log', store, ['raft/data'], new Seeded(3))
+  const done = await damageStore('zero-log', store, ['raft/data'], new SeededRandom(3))
   const [, start = '', file = ''] = /from (\d+) on are zero in (.*)$/.exec(done) ?? []
   t.equal(Number(start) % 4096, 0)
   t.ok(
@@ -55,7 +55,7 @@ t.test('a zeroed block is an aligned one that was written to', async t => {
 
 t.test('a shortened log lacks some of what was written last', async t => {
   const store = storeIn(t.testdir())
-  await harmStore('shorten-log', store, ['raft/data'], new Seeded(5))
+  await damageStore('shorten-log', store, ['raft/data'], new SeededRandom(5))
   const { size } = statSync(join(store, 'raft/data/1'))
   t.ok(size < WRITTEN_BYTES, String(size))
   t.equal(statSync(join(store, 'raft/data/0')).size, SEGMENT_BYTES)
@@ -63,13 +63,13 @@ t.test('a shortened log lacks some of what was written last', async t => {
 
 t.test('a wiped disk is empty, and still there', async t => {
   const store = storeIn(t.testdir())
-  await harmStore('wipe', store, [], new Seeded(1))
+  await damageStore('wipe', store, [], new SeededRandom(1))
   t.strictSame(readdirSync(store), [])
 })
 
 t.test('the same seed does the same harm, another seed another', async t => {
   const done = async (seed: number): Promise<string> =>
-    harmStore('flip-log', storeIn(t.testdir()), ['raft/data'], new Seeded(seed))
+    damageStore('flip-log', storeIn(t.testdir()), ['raft/data'], new SeededRandom(seed))
   t.equal(await done(1), await done(1))
   t.not(await done(1), await done(2))
 })
@@ -77,10 +77,10 @@ t.test('the same seed does the same harm, another seed another', async t => {
 t.test('an empty store is left alone', async t => {
   const store = t.testdir()
   t.equal(
-    await harmStore('flip-log', store, ['raft/data'], new Seeded(1)),
+    await damageStore('flip-log', store, ['raft/data'], new SeededRandom(1)),
     'nothing was written yet'
   )
-  t.equal(await harmStore('queues', store, [], new Seeded(1)), 'there is no such file yet')
+  t.equal(await damageStore('queues', store, [], new SeededRandom(1)), 'there is no such file yet')
 })
 
 t.test('faults have names of their own', async t => {

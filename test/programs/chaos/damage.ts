@@ -1,6 +1,6 @@
 import { open, readdir, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Seeded } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 /** Damages to the files of a node that is down. */
 export const HARMS = [
@@ -14,7 +14,7 @@ export const HARMS = [
   'state',
   'wipe'
 ] as const
-export type Harm = (typeof HARMS)[number]
+export type Damage = (typeof HARMS)[number]
 
 /** A sector that the disk returns empty. */
 const BLOCK_BYTES = 4096
@@ -30,11 +30,11 @@ const SLOT_USED_BYTES = 96
 const SHORTEN_BYTES_MAX = 65_536
 
 /** Harms the store; resolves to what was done, for the log of the run. */
-export async function harmStore(
-  harm: Harm,
+export async function damageStore(
+  harm: Damage,
   store: string,
   logFolders: readonly string[],
-  random: Seeded
+  random: SeededRandom
 ): Promise<string> {
   switch (harm) {
     case 'flip-log':
@@ -66,7 +66,7 @@ export async function harmStore(
 async function harmLog(
   harm: 'flip-log' | 'zero-log' | 'shorten-log',
   files: readonly string[],
-  random: Seeded
+  random: SeededRandom
 ): Promise<string> {
   const written: { file: string; bytes: number }[] = []
   for (const file of files) {
@@ -93,7 +93,7 @@ async function harmLog(
   return `${BLOCK_BYTES} bytes from ${start} on are zero in ${file}`
 }
 
-async function harmDerived(files: readonly string[], random: Seeded): Promise<string> {
+async function harmDerived(files: readonly string[], random: SeededRandom): Promise<string> {
   const filled: { file: string; bytes: number }[] = []
   for (const file of files) {
     const bytes = (await stat(file)).size
@@ -115,7 +115,7 @@ async function harmDerived(files: readonly string[], random: Seeded): Promise<st
   }
 }
 
-async function flip(file: string, at: number, random: Seeded): Promise<string> {
+async function flip(file: string, at: number, random: SeededRandom): Promise<string> {
   const bit = random.below(8)
   const handle = await open(file, 'r+')
   const byte = Buffer.alloc(1)

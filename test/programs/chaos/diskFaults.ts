@@ -1,7 +1,7 @@
 import { ResponseCode } from '../../../src/protocol/index.ts'
 import { type Fault, hold, nodeOf, roles, SLEPT_SENDS } from './fault.ts'
 import type { DiskFault } from './inject.ts'
-import type { Scene } from './scenario.ts'
+import type { Fixture } from './scenario.ts'
 import { BROKERS } from './systems.ts'
 import { pause } from './topics.ts'
 
@@ -14,91 +14,95 @@ const LOG = 'raft/data'
 const PARTS = [LOG, 'raft/index', 'raft/membership', 'consumequeue', '/store/index/'] as const
 const BROKEN = ['write', 'sync'] as const
 
-async function fault(scene: Scene, node: string, disk: DiskFault | null): Promise<void> {
-  await scene.agent({ op: 'inject', node, order: { disk } })
+async function fault(fixture: Fixture, node: string, disk: DiskFault | null): Promise<void> {
+  await fixture.agent({ op: 'inject', node, order: { disk } })
 }
 
-async function fill(scene: Scene, op: 'fill' | 'free', nodes: readonly string[]): Promise<void> {
-  for (const node of nodes) await scene.agent({ op, node })
+async function fill(
+  fixture: Fixture,
+  op: 'fill' | 'free',
+  nodes: readonly string[]
+): Promise<void> {
+  for (const node of nodes) await fixture.agent({ op, node })
 }
 
 const full: Fault[] = [
   {
     name: 'disk-full-leader',
     ownOnly: true,
-    async run(scene, began) {
-      const node = await scene.leader()
+    async run(fixture, began) {
+      const node = await fixture.leader()
       began(node)
-      await fill(scene, 'fill', [node])
+      await fill(fixture, 'fill', [node])
       // Another node has space, so sends continue before space is freed here.
-      await scene.until(
+      await fixture.until(
         'another leader',
-        async () => (await scene.leader()) !== node && (await scene.acknowledging())
+        async () => (await fixture.leader()) !== node && (await fixture.acknowledging())
       )
-      await hold(scene)
-      await fill(scene, 'free', [node])
+      await hold(fixture)
+      await fill(fixture, 'free', [node])
       return 'led by another one meanwhile'
     }
   },
   {
     name: 'disk-full-follower',
     ownOnly: true,
-    async run(scene, began) {
-      const node = await nodeOf(scene, 'follower')
+    async run(fixture, began) {
+      const node = await nodeOf(fixture, 'follower')
       began(node)
-      await fill(scene, 'fill', [node])
-      await hold(scene)
-      await scene.furtherSends(SLEPT_SENDS)
-      await fill(scene, 'free', [node])
+      await fill(fixture, 'fill', [node])
+      await hold(fixture)
+      await fixture.furtherSends(SLEPT_SENDS)
+      await fill(fixture, 'free', [node])
       return 'the others went on'
     }
   },
   {
     name: 'disk-full-all',
     ownOnly: true,
-    async run(scene, began) {
+    async run(fixture, began) {
       began(...BROKERS)
-      await fill(scene, 'fill', BROKERS)
+      await fill(fixture, 'fill', BROKERS)
       let code: number | null = null
-      await scene.until('a rejected send', async () => {
-        code = await scene.rejection()
+      await fixture.until('a rejected send', async () => {
+        code = await fixture.rejection()
         return code !== null
       })
       if (code !== ResponseCode.SERVICE_NOT_AVAILABLE)
         throw new Error(`a full cluster rejects sends with ${code}`)
-      await hold(scene)
-      const again = await scene.rejection()
+      await hold(fixture)
+      const again = await fixture.rejection()
       if (again !== ResponseCode.SERVICE_NOT_AVAILABLE)
         throw new Error(`a cluster that is still full answers a send with ${again}`)
-      await fill(scene, 'free', BROKERS)
+      await fill(fixture, 'free', BROKERS)
       return `sends were rejected with ${code}`
     }
   },
   {
     name: 'disk-full-kill',
     ownOnly: true,
-    async run(scene, began) {
-      const node = scene.random.pick(BROKERS)
+    async run(fixture, began) {
+      const node = fixture.random.pick(BROKERS)
       began(node)
-      await fill(scene, 'fill', [node])
-      await hold(scene)
+      await fill(fixture, 'fill', [node])
+      await hold(fixture)
       // Whatever half of a write it left anywhere: the next start has to make out what counts.
-      await scene.agent({ op: 'kill', nodes: [node] })
-      await fill(scene, 'free', [node])
-      await scene.agent({ op: 'start', nodes: [node] })
+      await fixture.agent({ op: 'kill', nodes: [node] })
+      await fill(fixture, 'free', [node])
+      await fixture.agent({ op: 'start', nodes: [node] })
       return 'kill -9 while it was full'
     }
   },
   {
     name: 'no-room',
     ownOnly: true,
-    async run(scene, began) {
-      const node = scene.random.pick(BROKERS)
-      const path = scene.random.pick(PARTS)
+    async run(fixture, began) {
+      const node = fixture.random.pick(BROKERS)
+      const path = fixture.random.pick(PARTS)
       began(node)
-      await fault(scene, node, { operations: ['write'], path, code: 'ENOSPC', delayMs: 0 })
-      await hold(scene)
-      await fault(scene, node, null)
+      await fault(fixture, node, { operations: ['write'], path, code: 'ENOSPC', delayMs: 0 })
+      await hold(fixture)
+      await fault(fixture, node, null)
       return `ENOSPC of ${path}`
     }
   }
@@ -107,13 +111,13 @@ const full: Fault[] = [
 const broken: Fault[] = [
   ...roles(
     'slow-disk',
-    role => async (scene, began) => {
-      const node = await nodeOf(scene, role)
+    role => async (fixture, began) => {
+      const node = await nodeOf(fixture, role)
       began(node)
       const disk = { operations: BROKEN, path: LOG, code: null, delayMs: SLOW_MS }
-      await fault(scene, node, disk)
-      await hold(scene)
-      await fault(scene, node, null)
+      await fault(fixture, node, disk)
+      await hold(fixture)
+      await fault(fixture, node, null)
       return `each write takes ${SLOW_MS} ms`
     },
     { ownOnly: true }
@@ -121,15 +125,15 @@ const broken: Fault[] = [
   ...(['write', 'sync', 'hardstate'] as const).flatMap(which =>
     roles(
       `fail-${which}`,
-      role => async (scene, began) => {
-        const node = await nodeOf(scene, role)
+      role => async (fixture, began) => {
+        const node = await nodeOf(fixture, role)
         const path = which === 'hardstate' ? 'raft/hardstate' : LOG
         const operations = which === 'write' ? (['write'] as const) : (['sync'] as const)
         began(node)
-        await fault(scene, node, { operations, path, code: 'EIO', delayMs: 0 })
+        await fault(fixture, node, { operations, path, code: 'EIO', delayMs: 0 })
         // R-D8: it does not go on with a file that failed.
-        await scene.endsByItself(node)
-        await scene.agent({ op: 'start', nodes: [node] })
+        await fixture.endsByItself(node)
+        await fixture.agent({ op: 'start', nodes: [node] })
         return `EIO of ${path}, then a start on a good disk`
       },
       { ownOnly: true }
@@ -138,24 +142,24 @@ const broken: Fault[] = [
   {
     name: 'fail-read',
     ownOnly: true,
-    async run(scene, began) {
-      const node = scene.random.pick(BROKERS)
+    async run(fixture, began) {
+      const node = fixture.random.pick(BROKERS)
       began(node)
-      await fault(scene, node, { operations: ['read'], path: LOG, code: 'EIO', delayMs: 0 })
+      await fault(fixture, node, { operations: ['read'], path: LOG, code: 'EIO', delayMs: 0 })
       // Somebody has to read it from the beginning.
       const other = BROKERS.find(id => id !== node)!
-      await scene.agent({ op: 'kill', nodes: [other] })
-      const seed = scene.random.below(2 ** 31)
-      await scene.agent({ op: 'harm', node: other, harm: 'wipe', seed })
-      await scene.agent({ op: 'start', nodes: [other] })
-      await hold(scene)
+      await fixture.agent({ op: 'kill', nodes: [other] })
+      const seed = fixture.random.below(2 ** 31)
+      await fixture.agent({ op: 'harm', node: other, harm: 'wipe', seed })
+      await fixture.agent({ op: 'start', nodes: [other] })
+      await hold(fixture)
       const what = `EIO of reads, while ${other} comes back with an empty disk`
       try {
-        await fault(scene, node, null)
+        await fault(fixture, node, null)
         return what
       } catch {
         // A write that shares a block with older bytes reads them first, and its node ends.
-        await scene.agent({ op: 'start', nodes: [node] })
+        await fixture.agent({ op: 'start', nodes: [node] })
         return `${what}; ${node} ended by it`
       }
     }
@@ -164,81 +168,81 @@ const broken: Fault[] = [
 
 /** [slept through acknowledged sends, has a disk that may be older, has everything]. */
 async function hardCase(
-  scene: Scene,
+  fixture: Fixture,
   began: (...nodes: string[]) => void,
   before: (harmed: string) => Promise<void>,
   harm: (harmed: string) => Promise<void>
 ): Promise<string> {
-  const [sleeper, harmed, complete] = scene.random.shuffled(BROKERS) as [string, string, string]
+  const [sleeper, harmed, complete] = fixture.random.shuffled(BROKERS) as [string, string, string]
   await before(harmed)
   began(sleeper, harmed)
-  await scene.agent({ op: 'kill', nodes: [sleeper] })
-  await scene.furtherSends(SLEPT_SENDS)
-  await scene.agent({ op: 'kill', nodes: [harmed, complete] })
+  await fixture.agent({ op: 'kill', nodes: [sleeper] })
+  await fixture.furtherSends(SLEPT_SENDS)
+  await fixture.agent({ op: 'kill', nodes: [harmed, complete] })
   await harm(harmed)
-  const { acknowledged } = await scene.counts()
-  await scene.agent({ op: 'start', nodes: [sleeper, harmed] })
-  await pause(scene.watchMs)
-  const served = (await scene.counts()).acknowledged > acknowledged
-  await scene.agent({ op: 'start', nodes: [complete] })
+  const { acknowledged } = await fixture.counts()
+  await fixture.agent({ op: 'start', nodes: [sleeper, harmed] })
+  await pause(fixture.watchMs)
+  const served = (await fixture.counts()).acknowledged > acknowledged
+  await fixture.agent({ op: 'start', nodes: [complete] })
   return `${sleeper} slept; the two ${served ? 'served' : 'waited'}`
 }
 
-async function takeBackup(scene: Scene, node: string): Promise<void> {
-  await scene.agent({ op: 'kill', nodes: [node] })
-  await scene.agent({ op: 'backup', node })
-  await scene.agent({ op: 'start', nodes: [node] })
-  await scene.whole()
+async function takeBackup(fixture: Fixture, node: string): Promise<void> {
+  await fixture.agent({ op: 'kill', nodes: [node] })
+  await fixture.agent({ op: 'backup', node })
+  await fixture.agent({ op: 'start', nodes: [node] })
+  await fixture.whole()
 }
 
 const others: Fault[] = [
   {
     name: 'reboot',
     ownOnly: true,
-    async run(scene, began) {
-      const node = scene.random.pick(BROKERS)
+    async run(fixture, began) {
+      const node = fixture.random.pick(BROKERS)
       began(node)
-      await scene.agent({ op: 'kill', nodes: [node] })
-      await scene.furtherSends(SLEPT_SENDS)
-      await scene.agent({ op: 'reboot', node })
-      await scene.agent({ op: 'start', nodes: [node] })
+      await fixture.agent({ op: 'kill', nodes: [node] })
+      await fixture.furtherSends(SLEPT_SENDS)
+      await fixture.agent({ op: 'reboot', node })
+      await fixture.agent({ op: 'start', nodes: [node] })
       return 'kill -9, and another boot id'
     }
   },
   {
     name: 'hard-reboot',
     ownOnly: true,
-    run: (scene, began) =>
+    run: (fixture, began) =>
       hardCase(
-        scene,
+        fixture,
         began,
         async () => {},
-        async harmed => void (await scene.agent({ op: 'reboot', node: harmed }))
+        async harmed => void (await fixture.agent({ op: 'reboot', node: harmed }))
       )
   },
   {
     name: 'backup',
     ownOnly: true,
-    async run(scene, began) {
-      const node = scene.random.pick(BROKERS)
+    async run(fixture, began) {
+      const node = fixture.random.pick(BROKERS)
       began(node)
-      await takeBackup(scene, node)
-      await scene.furtherSends(SLEPT_SENDS)
-      await scene.agent({ op: 'kill', nodes: [node] })
-      await scene.agent({ op: 'putBack', node })
-      await scene.agent({ op: 'start', nodes: [node] })
+      await takeBackup(fixture, node)
+      await fixture.furtherSends(SLEPT_SENDS)
+      await fixture.agent({ op: 'kill', nodes: [node] })
+      await fixture.agent({ op: 'putBack', node })
+      await fixture.agent({ op: 'start', nodes: [node] })
       return 'an older copy of its disk'
     }
   },
   {
     name: 'hard-backup',
     ownOnly: true,
-    run: (scene, began) =>
+    run: (fixture, began) =>
       hardCase(
-        scene,
+        fixture,
         began,
-        harmed => takeBackup(scene, harmed),
-        async harmed => void (await scene.agent({ op: 'putBack', node: harmed }))
+        harmed => takeBackup(fixture, harmed),
+        async harmed => void (await fixture.agent({ op: 'putBack', node: harmed }))
       )
   }
 ]

@@ -1,9 +1,9 @@
 import { type Bus, Recorder, Subject } from './bus.ts'
-import type { CollectorRequest, Judgement } from './collector.ts'
+import type { CheckResult, CollectorRequest } from './collector.ts'
 import { sharedNowMs } from './events.ts'
 import type { Fault } from './fault.ts'
-import { Scene } from './scenario.ts'
-import type { Seeded } from './seededRandom.ts'
+import { Fixture } from './scenario.ts'
+import type { SeededRandom } from './seededRandom.ts'
 import { OUTAGE_MS, pause } from './topics.ts'
 
 /** Undisturbed time before each fault. */
@@ -17,7 +17,7 @@ export interface Rate {
 
 export interface Episode {
   number: number
-  judgement: Judgement
+  judgement: CheckResult
   /**
    * Problems other than message errors, such as a node that did not recover or an unexpected
    * election.
@@ -28,7 +28,7 @@ export interface Episode {
 
 export interface EpisodePlan {
   number: number
-  random: Seeded
+  random: SeededRandom
   rate: Rate
   watchMs: number
   smallDisks: boolean
@@ -38,7 +38,7 @@ export interface EpisodePlan {
   next(): Fault | null
   /** Called on each event, for the status line. */
   tell(what: string): void
-  watch(scene: Scene): void
+  watch(fixture: Fixture): void
 }
 
 /** A cluster of its own with empty disks: faults one after the other under load, then everything is read and judged. */
@@ -49,8 +49,8 @@ export async function runEpisode(bus: Bus, plan: EpisodePlan): Promise<Episode> 
   const recorder = new Recorder(bus, 'conductor')
   plan.tell('a new cluster starts')
   const { number: episode, ...options } = plan
-  const scene = await Scene.open(bus, recorder, plan.random, { episode, ...options })
-  plan.watch(scene)
+  const fixture = await Fixture.open(bus, recorder, plan.random, { episode, ...options })
+  plan.watch(fixture)
   const complaints: string[] = []
   const calm = new Set<string>()
   for (let number = 1; complaints.length === 0; number += 1) {
@@ -58,16 +58,16 @@ export async function runEpisode(bus: Bus, plan: EpisodePlan): Promise<Episode> 
     if (fault === null) break
     if (fault.calm === true) calm.add(fault.name)
     await pause(CALM_MS)
-    const complaint = await disturb(scene, fault, plan.number * 1000 + number, plan)
+    const complaint = await disturb(fixture, fault, plan.number * 1000 + number, plan)
     if (complaint !== null) complaints.push(complaint)
   }
   plan.tell('everything is read and checked')
   try {
-    await scene.load({ op: 'drain' })
-    const load = await scene.load<number>({ op: 'finish' })
-    const agent = await scene.close()
+    await fixture.load({ op: 'drain' })
+    const load = await fixture.load<number>({ op: 'finish' })
+    const agent = await fixture.close()
     const batches = { load, agent, conductor: await recorder.end() }
-    const judgement = await collector<Judgement>({ op: 'judge', batches })
+    const judgement = await collector<CheckResult>({ op: 'judge', batches })
     for (const { fault, elections } of judgement.outages) {
       if (calm.has(fault) && elections > 0) complaints.push(`${fault}: ${elections} elections`)
     }
@@ -80,7 +80,7 @@ export async function runEpisode(bus: Bus, plan: EpisodePlan): Promise<Episode> 
 
 /** Null when the cluster was whole again afterwards. */
 async function disturb(
-  scene: Scene,
+  fixture: Fixture,
   fault: Fault,
   number: number,
   plan: EpisodePlan
@@ -88,21 +88,21 @@ async function disturb(
   let nodes: readonly string[] = []
   const startMs = sharedNowMs()
   try {
-    const note = await fault.run(scene, (...names) => {
+    const note = await fault.run(fixture, (...names) => {
       nodes = names
       plan.tell(`${fault.name} ${names.join(' ')}`)
-      scene.fault('start', fault.name, number, nodes)
+      fixture.fault('start', fault.name, number, nodes)
     })
-    scene.fault('healed', fault.name, number, nodes, note)
-    await scene.whole()
-    scene.fault('end', fault.name, number, nodes)
+    fixture.fault('healed', fault.name, number, nodes, note)
+    await fixture.whole()
+    fixture.fault('end', fault.name, number, nodes)
     const seconds = ((sharedNowMs() - startMs) / 1000).toFixed(1)
     plan.tell(`${fault.name} ${nodes.join(' ')} is over after ${seconds} s: ${note}`)
     return null
   } catch (error) {
     const text = `${fault.name} of ${nodes.join(' ')}: ${(error as Error).message}`
     plan.tell(text)
-    await scene.restore()
+    await fixture.restore()
     return text
   }
 }

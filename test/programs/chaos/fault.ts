@@ -1,4 +1,4 @@
-import type { Scene } from './scenario.ts'
+import type { Fixture } from './scenario.ts'
 import { pause } from './topics.ts'
 
 /**
@@ -8,7 +8,7 @@ import { pause } from './topics.ts'
 export interface Fault {
   name: string
   /** Resolves to a note on what was done. `began` is called with the nodes concerned when the first harm is done. */
-  run(scene: Scene, began: (...nodes: string[]) => void): Promise<string>
+  run(fixture: Fixture, began: (...nodes: string[]) => void): Promise<string>
   /** It takes what only our own broker has. */
   ownOnly?: boolean
   /** A node may be elected meanwhile; where not, one is a complaint. */
@@ -22,12 +22,12 @@ export const HOLD_MS_MAX = 6000
 
 export type Role = 'leader' | 'follower'
 
-export async function nodeOf(scene: Scene, role: Role): Promise<string> {
-  return role === 'leader' ? scene.leader() : (await scene.followers())[0]!
+export async function nodeOf(fixture: Fixture, role: Role): Promise<string> {
+  return role === 'leader' ? fixture.leader() : (await fixture.followers())[0]!
 }
 
-export function hold(scene: Scene): Promise<void> {
-  return pause(scene.random.between(HOLD_MS_MIN, HOLD_MS_MAX))
+export function hold(fixture: Fixture): Promise<void> {
+  return pause(fixture.random.between(HOLD_MS_MIN, HOLD_MS_MAX))
 }
 
 /** One of the leader, and one of a follower. */

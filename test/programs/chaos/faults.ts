@@ -1,9 +1,9 @@
 import { bucketFaults } from './bucketFaults.ts'
-import { HARMS, type Harm } from './damage.ts'
+import { type Damage, HARMS } from './damage.ts'
 import { diskFaults } from './diskFaults.ts'
 import { type Fault, HOLD_MS_MAX, HOLD_MS_MIN, hold, nodeOf, roles, SLEPT_SENDS } from './fault.ts'
 import { HARNESS } from './links.ts'
-import type { Scene } from './scenario.ts'
+import type { Fixture } from './scenario.ts'
 import { BROKERS, NAME_SERVERS } from './systems.ts'
 import { pause } from './topics.ts'
 
@@ -23,10 +23,10 @@ function both(some: readonly string[], others: readonly string[]): [string, stri
 }
 
 /** Blocks these directions for a while. */
-async function cutOff(scene: Scene, ways: [string, string][]): Promise<void> {
-  await scene.agent({ op: 'cut', pairs: ways })
-  await hold(scene)
-  await scene.agent({ op: 'heal' })
+async function cutOff(fixture: Fixture, ways: [string, string][]): Promise<void> {
+  await fixture.agent({ op: 'cut', pairs: ways })
+  await hold(fixture)
+  await fixture.agent({ op: 'heal' })
 }
 
 /** Cuts ways between the leader and the other brokers. */
@@ -37,91 +37,91 @@ function leaderCut(
 ): Fault {
   return {
     name,
-    async run(scene, began) {
-      const leader = await scene.leader()
+    async run(fixture, began) {
+      const leader = await fixture.leader()
       began(leader)
       const peers = BROKERS.filter(other => other !== leader)
-      await cutOff(scene, ways([leader], peers))
+      await cutOff(fixture, ways([leader], peers))
       return output
     }
   }
 }
 
 const kills: Fault[] = [
-  ...roles('kill', role => async (scene, began) => {
-    const node = await nodeOf(scene, role)
+  ...roles('kill', role => async (fixture, began) => {
+    const node = await nodeOf(fixture, role)
     began(node)
-    await scene.agent({ op: 'kill', nodes: [node] })
-    await scene.furtherSends(20)
-    await scene.agent({ op: 'start', nodes: [node] })
+    await fixture.agent({ op: 'kill', nodes: [node] })
+    await fixture.furtherSends(20)
+    await fixture.agent({ op: 'start', nodes: [node] })
     return 'kill -9'
   }),
   ...roles(
     'crash',
-    role => async (scene, began) => {
-      const node = await nodeOf(scene, role)
+    role => async (fixture, began) => {
+      const node = await nodeOf(fixture, role)
       began(node)
-      await scene.agent({ op: 'crash', nodes: [node] })
-      await scene.furtherSends(20)
+      await fixture.agent({ op: 'crash', nodes: [node] })
+      await fixture.furtherSends(20)
       return 'kill -9 of the broker, whose supervisor starts it again'
     },
     { ownOnly: true }
   ),
   {
     name: 'kill-two',
-    async run(scene, began) {
-      const nodes = [await scene.leader(), (await scene.followers())[0]!]
+    async run(fixture, began) {
+      const nodes = [await fixture.leader(), (await fixture.followers())[0]!]
       began(...nodes)
-      await scene.agent({ op: 'kill', nodes })
-      await pause(scene.random.between(0, HOLD_MS_MIN))
-      await scene.agent({ op: 'start', nodes })
+      await fixture.agent({ op: 'kill', nodes })
+      await pause(fixture.random.between(0, HOLD_MS_MIN))
+      await fixture.agent({ op: 'start', nodes })
       return 'kill -9'
     }
   },
   {
     name: 'kill-all',
-    async run(scene, began) {
+    async run(fixture, began) {
       began(...BROKERS)
-      await scene.agent({ op: 'kill', nodes: BROKERS })
-      await scene.agent({ op: 'start', nodes: BROKERS })
+      await fixture.agent({ op: 'kill', nodes: BROKERS })
+      await fixture.agent({ op: 'start', nodes: BROKERS })
       return 'kill -9'
     }
   },
-  ...roles('pause', role => async (scene, began) => {
-    const node = await nodeOf(scene, role)
+  ...roles('pause', role => async (fixture, began) => {
+    const node = await nodeOf(fixture, role)
     began(node)
-    await scene.agent({ op: 'pause', nodes: [node] })
-    await pause(scene.random.between(300, 2 * HOLD_MS_MAX))
-    await scene.agent({ op: 'resume', nodes: [node] })
+    await fixture.agent({ op: 'pause', nodes: [node] })
+    await pause(fixture.random.between(300, 2 * HOLD_MS_MAX))
+    await fixture.agent({ op: 'resume', nodes: [node] })
     return 'SIGSTOP'
   }),
-  ...roles('restart', role => async (scene, began) => {
-    const node = await nodeOf(scene, role)
+  ...roles('restart', role => async (fixture, began) => {
+    const node = await nodeOf(fixture, role)
     began(node)
-    await scene.agent({ op: 'stop', nodes: [node] })
-    await scene.agent({ op: 'start', nodes: [node] })
+    await fixture.agent({ op: 'stop', nodes: [node] })
+    await fixture.agent({ op: 'start', nodes: [node] })
     return 'SIGTERM'
   })
 ]
 
 const nameServers: Fault[] = [1, NAME_SERVERS.length].map(count => ({
   name: count === 1 ? 'name-server' : 'name-servers',
-  async run(scene, began) {
-    const nodes = scene.random.shuffled(NAME_SERVERS).slice(0, count)
+  async run(fixture, began) {
+    const nodes = fixture.random.shuffled(NAME_SERVERS).slice(0, count)
     began(...nodes)
-    await scene.agent({ op: 'kill', nodes })
-    await hold(scene)
-    await scene.agent({ op: 'start', nodes })
+    await fixture.agent({ op: 'kill', nodes })
+    await hold(fixture)
+    await fixture.agent({ op: 'start', nodes })
     return 'kill -9'
   }
 }))
 
 const links: Fault[] = [
-  ...roles('partition', role => async (scene, began) => {
-    const node = await nodeOf(scene, role)
+  ...roles('partition', role => async (fixture, began) => {
+    const node = await nodeOf(fixture, role)
     const rest = [...BROKERS, ...NAME_SERVERS, HARNESS].filter(other => other !== node)
     began(node)
-    await cutOff(scene, both([node], rest))
+    await cutOff(fixture, both([node], rest))
     return 'cut off from everything'
   }),
   leaderCut('partition-peers', 'the leader loses its peers and keeps its clients', both),
@@ -131,30 +131,30 @@ const links: Fault[] = [
   ),
   {
     name: 'one-link',
-    async run(scene, began) {
-      const [follower = ''] = await scene.followers()
-      const leader = await scene.leader()
+    async run(fixture, began) {
+      const [follower = ''] = await fixture.followers()
+      const leader = await fixture.leader()
       began(leader, follower)
-      await cutOff(scene, both([leader], [follower]))
+      await cutOff(fixture, both([leader], [follower]))
       return 'leader and one follower do not reach each other'
     }
   },
-  ...roles('slow-link', role => async (scene, began) => {
-    const node = await nodeOf(scene, role)
+  ...roles('slow-link', role => async (fixture, began) => {
+    const node = await nodeOf(fixture, role)
     began(node)
-    await scene.agent({ op: 'slow', node })
-    await hold(scene)
-    await scene.agent({ op: 'heal' })
+    await fixture.agent({ op: 'slow', node })
+    await hold(fixture)
+    await fixture.agent({ op: 'heal' })
     return '400 kbit/s'
   }),
   ...roles(
     'strangers',
-    role => async (scene, began) => {
-      const node = await nodeOf(scene, role)
+    role => async (fixture, began) => {
+      const node = await nodeOf(fixture, role)
       began(node)
-      const seed = scene.random.below(2 ** 31)
-      const holdMs = scene.random.between(HOLD_MS_MIN, HOLD_MS_MAX)
-      const count = await scene.agent<number>({ op: 'strangers', node, seed, holdMs })
+      const seed = fixture.random.below(2 ** 31)
+      const holdMs = fixture.random.between(HOLD_MS_MIN, HOLD_MS_MAX)
+      const count = await fixture.agent<number>({ op: 'strangers', node, seed, holdMs })
       return `${count} connections that sent noise, a quarter of them within TLS`
     },
     { ownOnly: true, calm: true }
@@ -164,11 +164,11 @@ const links: Fault[] = [
 const insides: Fault[] = [
   ...roles(
     'stall',
-    role => async (scene, began) => {
-      const node = await nodeOf(scene, role)
+    role => async (fixture, began) => {
+      const node = await nodeOf(fixture, role)
       began(node)
       for (let i = 0; i < STALLS; i += 1) {
-        await scene.agent({ op: 'inject', node, order: { stallMs: STALL_MS } })
+        await fixture.agent({ op: 'inject', node, order: { stallMs: STALL_MS } })
         await pause(STALL_EVERY_MS)
       }
       return `${STALLS} times ${STALL_MS} ms`
@@ -177,13 +177,13 @@ const insides: Fault[] = [
   ),
   ...roles(
     'clock',
-    role => async (scene, began) => {
-      const node = await nodeOf(scene, role)
-      const clockOffsetMs = Math.round(scene.random.between(-HOUR_MS, HOUR_MS))
+    role => async (fixture, began) => {
+      const node = await nodeOf(fixture, role)
+      const clockOffsetMs = Math.round(fixture.random.between(-HOUR_MS, HOUR_MS))
       began(node)
-      await scene.agent({ op: 'inject', node, order: { clockOffsetMs } })
-      await hold(scene)
-      await scene.agent({ op: 'inject', node, order: { clockOffsetMs: 0 } })
+      await fixture.agent({ op: 'inject', node, order: { clockOffsetMs } })
+      await hold(fixture)
+      await fixture.agent({ op: 'inject', node, order: { clockOffsetMs: 0 } })
       return `wall clock off by ${Math.round(clockOffsetMs / 1000)} s`
     },
     { ownOnly: true, calm: true }
@@ -191,19 +191,19 @@ const insides: Fault[] = [
 ]
 
 /** Files that only our broker has. */
-const OWN_FILES: readonly Harm[] = ['index', 'hardstate', 'acknowledged', 'queues', 'state']
+const OWN_FILES: readonly Damage[] = ['index', 'hardstate', 'acknowledged', 'queues', 'state']
 
 const harms: Fault[] = HARMS.map(harm => ({
   name: harm,
   ownOnly: OWN_FILES.includes(harm),
-  async run(scene, began) {
-    const node = scene.random.pick(BROKERS)
+  async run(fixture, began) {
+    const node = fixture.random.pick(BROKERS)
     began(node)
-    await scene.agent({ op: 'kill', nodes: [node] })
-    await scene.furtherSends(SLEPT_SENDS)
-    const seed = scene.random.below(2 ** 31)
-    const done = await scene.agent<string>({ op: 'harm', node, harm, seed })
-    await scene.agent({ op: 'start', nodes: [node] })
+    await fixture.agent({ op: 'kill', nodes: [node] })
+    await fixture.furtherSends(SLEPT_SENDS)
+    const seed = fixture.random.below(2 ** 31)
+    const done = await fixture.agent<string>({ op: 'harm', node, harm, seed })
+    await fixture.agent({ op: 'start', nodes: [node] })
     return done
   }
 }))
@@ -215,22 +215,22 @@ const harms: Fault[] = HARMS.map(harm => ({
 const hardCases: Fault[] = ([...HARMS, 'kill'] as const).map(harm => ({
   name: `hard-${harm}`,
   ownOnly: harm !== 'kill' && OWN_FILES.includes(harm),
-  async run(scene, began) {
-    const [sleeper, harmed, complete] = scene.random.shuffled(BROKERS) as [string, string, string]
+  async run(fixture, began) {
+    const [sleeper, harmed, complete] = fixture.random.shuffled(BROKERS) as [string, string, string]
     began(sleeper, harmed)
-    await scene.agent({ op: 'kill', nodes: [sleeper] })
-    await scene.furtherSends(SLEPT_SENDS)
-    await scene.agent({ op: 'kill', nodes: [harmed, complete] })
-    const seed = scene.random.below(2 ** 31)
+    await fixture.agent({ op: 'kill', nodes: [sleeper] })
+    await fixture.furtherSends(SLEPT_SENDS)
+    await fixture.agent({ op: 'kill', nodes: [harmed, complete] })
+    const seed = fixture.random.below(2 ** 31)
     const done =
       harm === 'kill'
         ? 'not harmed'
-        : await scene.agent<string>({ op: 'harm', node: harmed, harm, seed })
-    const before = (await scene.counts()).acknowledged
-    await scene.agent({ op: 'start', nodes: [sleeper, harmed] })
-    await pause(scene.watchMs)
-    const served = (await scene.counts()).acknowledged > before
-    await scene.agent({ op: 'start', nodes: [complete] })
+        : await fixture.agent<string>({ op: 'harm', node: harmed, harm, seed })
+    const before = (await fixture.counts()).acknowledged
+    await fixture.agent({ op: 'start', nodes: [sleeper, harmed] })
+    await pause(fixture.watchMs)
+    const served = (await fixture.counts()).acknowledged > before
+    await fixture.agent({ op: 'start', nodes: [complete] })
     return `${sleeper} slept; ${harmed}: ${done}; the two ${served ? 'served' : 'waited'}`
   }
 }))

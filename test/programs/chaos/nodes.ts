@@ -9,12 +9,12 @@ import { brokerOf } from '../../../src/launch/processList.ts'
 import { writeMemberCertificates } from '../../../src/platform/index.ts'
 import { type Findings, NoiseAttacker } from '../robustness/attackers.ts'
 import { FrameMaker } from '../robustness/frames.ts'
-import { Dice } from '../robustness/seededRandom.ts'
-import { type Harm, harmStore } from './damage.ts'
+import { SeededRandom as FuzzRandom } from '../robustness/seededRandom.ts'
+import { type Damage, damageStore } from './damage.ts'
 import { sharedNowMs } from './events.ts'
 import type { InjectOrder } from './inject.ts'
 import { Links } from './links.ts'
-import { Seeded } from './seededRandom.ts'
+import { SeededRandom } from './seededRandom.ts'
 import {
   BROKERS,
   GROUP,
@@ -195,12 +195,12 @@ export class Nodes {
     return Object.fromEntries(gone.map(node => [node.name, node.lastLines.join('\n')]))
   }
 
-  async harm(name: string, harm: Harm, seed: number): Promise<string> {
-    const done = await harmStore(
+  async harm(name: string, harm: Damage, seed: number): Promise<string> {
+    const done = await damageStore(
       harm,
       this.#position(name).store,
       this.#system.logFolders(name),
-      new Seeded(seed)
+      new SeededRandom(seed)
     )
     return done.replace(`${this.#position(name).store}/`, '')
   }
@@ -215,9 +215,9 @@ export class Nodes {
       complaints: []
     }
     const attackers = Array.from({ length: OUTSIDERS }, (_, n) => {
-      const dice = new Dice(seed + n)
-      const maker = new FrameMaker(dice, [GROUP])
-      return new NoiseAttacker([RAFT_PORT], dice, maker, findings, this.#position(name).address)
+      const random = new FuzzRandom(seed + n)
+      const maker = new FrameMaker(random, [GROUP])
+      return new NoiseAttacker([RAFT_PORT], random, maker, findings, this.#position(name).address)
     })
     const working = attackers.map(attacker => attacker.run())
     await pause(holdMs)

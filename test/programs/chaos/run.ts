@@ -7,7 +7,7 @@ import { type Episode, runEpisode } from './episode.ts'
 import { sharedNowMs } from './events.ts'
 import type { Fault } from './fault.ts'
 import { writeReport } from './report.ts'
-import { Seeded } from './seededRandom.ts'
+import { SeededRandom } from './seededRandom.ts'
 import { StatusLine } from './statusLine.ts'
 import { summaryLines } from './summary.ts'
 import { writeTap } from './tap.ts'
@@ -73,7 +73,7 @@ export async function runChaos(options: ChaosOptions): Promise<number> {
   const bus = await Bus.open(url)
   const status = new StatusLine()
   const endMs = options.limited ? sharedNowMs() + minutes * MINUTE_MS : Number.POSITIVE_INFINITY
-  const bag = new Bag(options.faults, new Seeded(seed), options.once)
+  const bag = new Bag(options.faults, new SeededRandom(seed), options.once)
   const episodes: Episode[] = []
   console.log(`${system}, ${flush}, seed ${seed}, ${minutes} minutes; kept in ${directory}`)
   let ended: string | null = null
@@ -82,7 +82,7 @@ export async function runChaos(options: ChaosOptions): Promise<number> {
       let faults = 0
       const running = runEpisode(bus, {
         number,
-        random: new Seeded(seed * 1000 + number),
+        random: new SeededRandom(seed * 1000 + number),
         rate: RATE,
         watchMs: WATCH_MS[system],
         smallDisks: options.faults.some(fault => fault.name.startsWith('disk-full')),
@@ -93,7 +93,7 @@ export async function runChaos(options: ChaosOptions): Promise<number> {
           return faults > options.episodeFaults || sharedNowMs() > endMs ? null : bag.take()
         },
         tell: what => status.tell(`episode ${number}: ${what}`),
-        watch: scene => status.watch(() => scene.counts())
+        watch: fixture => status.watch(() => fixture.counts())
       })
       const episode = await Promise.race([running, broken])
       status.watch(null)
@@ -125,11 +125,11 @@ function wrongIn({ judgement, complaints }: Episode): string[] {
 /** Every fault once in an order of the seed's, then, unless that is all, again in another. */
 class Bag {
   readonly #all: readonly Fault[]
-  readonly #random: Seeded
+  readonly #random: SeededRandom
   readonly #once: boolean
   #left: Fault[]
 
-  constructor(all: readonly Fault[], random: Seeded, once: boolean) {
+  constructor(all: readonly Fault[], random: SeededRandom, once: boolean) {
     this.#all = all
     this.#random = random
     this.#once = once

@@ -3,7 +3,7 @@ import type { AgentRequest, NodesState, OpenResponse } from './agent.ts'
 import { type Bus, type Recorder, Subject } from './bus.ts'
 import { sharedNowMs } from './events.ts'
 import type { LoadCounts, LoadRequest } from './load.ts'
-import type { Seeded } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 import { BROKERS, CLUSTER, NAME_SERVERS } from './systems.ts'
 import {
   APPLICATION,
@@ -45,8 +45,8 @@ export interface SceneOptions {
 }
 
 /** A cluster under load, as the faults see it. */
-export class Scene {
-  readonly random: Seeded
+export class Fixture {
+  readonly random: SeededRandom
   readonly watchMs: number
   readonly #hasMembership: boolean
   readonly #bus: Bus
@@ -55,7 +55,7 @@ export class Scene {
   #nodeOf: ReadonlyMap<string, string> = new Map()
   #nameServers = ''
 
-  private constructor(bus: Bus, recorder: Recorder, random: Seeded, options: SceneOptions) {
+  private constructor(bus: Bus, recorder: Recorder, random: SeededRandom, options: SceneOptions) {
     this.watchMs = options.watchMs
     this.#hasMembership = options.membership
     this.#bus = bus
@@ -68,11 +68,11 @@ export class Scene {
   static async open(
     bus: Bus,
     recorder: Recorder,
-    random: Seeded,
+    random: SeededRandom,
     options: SceneOptions
-  ): Promise<Scene> {
+  ): Promise<Fixture> {
     const { episode, rate, smallDisks } = options
-    const scene = new Scene(bus, recorder, random, options)
+    const fixture = new Fixture(bus, recorder, random, options)
     const opened = await bus.invoke<OpenResponse>(
       Subject.agent,
       {
@@ -84,17 +84,18 @@ export class Scene {
       ASK_TIMEOUT_MS
     )
     const { nameServers } = opened
-    scene.#nameServers = nameServers
-    scene.#nodeOf = new Map(Object.entries(opened.brokers))
-    await scene.#admin.close()
-    scene.#admin = new Admin({ nameServers, ...asOperator, callTimeoutMs: CALL_TIMEOUT_MS })
-    await scene.leader()
-    if (IS_SECURE) await scene.#makeUser()
+    fixture.#nameServers = nameServers
+    fixture.#nodeOf = new Map(Object.entries(opened.brokers))
+    await fixture.#admin.close()
+    fixture.#admin = new Admin({ nameServers, ...asOperator, callTimeoutMs: CALL_TIMEOUT_MS })
+    await fixture.leader()
+    if (IS_SECURE) await fixture.#makeUser()
     const javaTopics = JAVA_CLIENTS.map(({ topic }) => topic)
-    for (const topic of [ORDERED, LOOSE, ...javaTopics, PROBE]) await scene.makeTopic(topic, QUEUES)
-    await scene.load({ op: 'open', nameServers, ...rate })
-    await scene.until('the first acknowledgements', () => scene.acknowledging())
-    return scene
+    for (const topic of [ORDERED, LOOSE, ...javaTopics, PROBE])
+      await fixture.makeTopic(topic, QUEUES)
+    await fixture.load({ op: 'open', nameServers, ...rate })
+    await fixture.until('the first acknowledgements', () => fixture.acknowledging())
+    return fixture
   }
 
   /** Creates the user of the load, with its topics and groups by name. */

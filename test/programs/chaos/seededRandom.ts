@@ -1,5 +1,5 @@
 /** A stream of chances that a seed decides: the same seed, the same faults. */
-export class Seeded {
+export class SeededRandom {
   #state: number
 
   constructor(seed: number) {

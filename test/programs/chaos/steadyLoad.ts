@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers'
 import type { Report as BenchReport } from '../../../bench/loads/window.ts'
 import { sharedNowMs } from './events.ts'
 import type { Fault } from './fault.ts'
-import type { Scene } from './scenario.ts'
+import type { Fixture } from './scenario.ts'
 import { BROKERS } from './systems.ts'
 import { pause } from './topics.ts'
 
@@ -33,17 +33,17 @@ function healthy(minutes: number): Fault {
     name: 'healthy',
     ownOnly: true,
     calm: true,
-    async run(scene, began) {
-      await scene.makeTopic(TOPIC, QUEUES)
+    async run(fixture, began) {
+      await fixture.makeTopic(TOPIC, QUEUES)
       const seconds = Math.round(minutes * 60)
-      const leader = await scene.leader()
+      const leader = await fixture.leader()
       began(...BROKERS)
-      const load = fullLoad(scene.address(leader), seconds)
+      const load = fullLoad(fixture.address(leader), seconds)
       const endMs = sharedNowMs() + seconds * 1000
       let stalls = 0
       while (sharedNowMs() < endMs) {
         await pause(STALL_EVERY_MS)
-        await stall(scene)
+        await stall(fixture)
         stalls += 1
       }
       const { messagesPerSecond, refused, lastRejection } = await load
@@ -55,9 +55,9 @@ function healthy(minutes: number): Fault {
   }
 }
 
-async function stall(scene: Scene): Promise<void> {
-  const node = scene.random.pick(BROKERS)
-  await scene.agent({ op: 'inject', node, order: { stallMs: STALL_MS } })
+async function stall(fixture: Fixture): Promise<void> {
+  const node = fixture.random.pick(BROKERS)
+  await fixture.agent({ op: 'inject', node, order: { stallMs: STALL_MS } })
 }
 
 async function fullLoad(address: string, seconds: number): Promise<BenchReport> {

@@ -8,13 +8,13 @@ export const STATES = ['stopped', 'idle', 'busy', 'paused'] as const
 export type State = (typeof STATES)[number]
 
 export const WAYS = ['client', 'orderly client', 'gRPC', 'gRPC FIFO'] as const
-export type Way = (typeof WAYS)[number]
+export type ConsumerKind = (typeof WAYS)[number]
 
 export const CLUSTER = 'TestCluster'
 export const FIRST_GROUP = 'test'
 
 /** What the cells of one command share. */
-export interface Stage {
+export interface Fixture {
   readonly address: string
   readonly mq: Client
   readonly admin: Admin
@@ -27,7 +27,7 @@ export interface Kind {
   readonly attributes?: string
   readonly prefix?: string
   /** At least one through our client, and one through the gRPC proxy. */
-  readonly ways: readonly Way[]
+  readonly ways: readonly ConsumerKind[]
   /** Returns the options of a message with this key. */
   options(key: string, writeQueues: number): JobOptions
 }
@@ -71,9 +71,9 @@ export const BACKLOG = ['a-backlog', 'b-backlog']
 export const DEAD = 'a-dead'
 
 export class Cell {
-  stage: Stage
+  fixture: Fixture
   readonly kind: TopicKind
-  readonly way: Way
+  readonly way: ConsumerKind
   readonly state: State
   readonly topic: string
   readonly group: string
@@ -90,8 +90,8 @@ export class Cell {
   #onDelivery = (): void => {}
   readonly #seen = new Set<string>()
 
-  constructor(stage: Stage, kind: TopicKind, way: Way, state: State) {
-    this.stage = stage
+  constructor(fixture: Fixture, kind: TopicKind, way: ConsumerKind, state: State) {
+    this.fixture = fixture
     this.kind = kind
     this.way = way
     this.state = state
@@ -109,7 +109,7 @@ export class Cell {
   }
 
   tool(...argv: string[]): Promise<string> {
-    return this.stage.mqadmin(...argv)
+    return this.fixture.mqadmin(...argv)
   }
 
   async create(): Promise<void> {
@@ -126,7 +126,7 @@ export class Cell {
     this.#writeQueues = write
   }
 
-  async putGroup(admin: Admin = this.stage.admin): Promise<void> {
+  async putGroup(admin: Admin = this.fixture.admin): Promise<void> {
     const attributes = new Map(this.kind === 'lite' ? [['+lite.bind.topic', this.topic]] : [])
     const settings = { groupName: this.group, consumeMessageOrderly: this.isOrdered, attributes }
     for (const leader of await admin.leaders(CLUSTER)) await admin.topics.putGroup(leader, settings)
@@ -135,7 +135,7 @@ export class Cell {
   async send(values: readonly string[]): Promise<void> {
     for (const value of values) {
       const options = { keys: value, ...KINDS[this.kind].options(value[0]!, this.#writeQueues) }
-      const { messageId } = await this.stage.mq.send(this.topic, value, options)
+      const { messageId } = await this.fixture.mq.send(this.topic, value, options)
       this.ids.set(value, messageId)
     }
   }
@@ -157,14 +157,14 @@ export class Cell {
     await this.send(this.backlog)
   }
 
-  async start(stage: Stage = this.stage): Promise<void> {
+  async start(fixture: Fixture = this.fixture): Promise<void> {
     const { topic, group, isOrdered } = this
     const subscription = { topic, group, isOrdered, isLite: this.kind === 'lite' }
     const brokers = async () =>
-      (await stage.admin.route(topic)).brokers.map(each => each.brokerName)
+      (await fixture.admin.route(topic)).brokers.map(each => each.brokerName)
     this.#reader = this.way.startsWith('gRPC')
-      ? await new GrpcReader(stage.proxyPort, subscription, this.#handle, brokers).start()
-      : await clientReader(stage.mq, subscription, this.#handle)
+      ? await new GrpcReader(fixture.proxyPort, subscription, this.#handle, brokers).start()
+      : await clientReader(fixture.mq, subscription, this.#handle)
   }
 
   /** Ends the consumer's state. */

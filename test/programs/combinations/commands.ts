@@ -3,7 +3,7 @@ import type { TopicKind } from '../../../src/protocol/topicKinds.ts'
 import type { TestCluster } from '../../../src/testing/index.ts'
 import { eventually } from '../../broker/helpers.ts'
 import { BACKLOG, type Cell, CLUSTER, DEAD, HELD, OLD } from './cell.ts'
-import { type Cleanups, stageAt, startTestCluster } from './fixture.ts'
+import { type Cleanups, fixtureAt, startTestCluster } from './fixture.ts'
 
 /** What a consumer receives after the command, besides the messages that are sent later. */
 export interface Outcome {
@@ -17,7 +17,7 @@ export interface Outcome {
   readonly rejection?: RegExp
 }
 
-export interface Scene {
+export interface Fixture {
   readonly cleanups: Cleanups
   readonly cluster: Pick<TestCluster, 'address' | 'advance'>
   readonly cells: readonly Cell[]
@@ -30,7 +30,7 @@ export interface Command {
   /** What the consumer handles before it reaches its state. Default: OLD. */
   readonly first?: readonly string[]
   /** Runs once when all cells are prepared. Returns the part that each cell runs. */
-  begin(scene: Scene): Promise<(cell: Cell) => Promise<unknown>>
+  begin(fixture: Fixture): Promise<(cell: Cell) => Promise<unknown>>
   readonly outcomes: Readonly<Record<TopicKind, (cell: Cell) => Outcome>>
 }
 
@@ -76,19 +76,19 @@ function cancelled(cell: Cell): Outcome {
 }
 
 async function reset(cell: Cell, ...argv: string[]): Promise<void> {
-  const { topic, group, stage } = cell
+  const { topic, group, fixture } = cell
   await cell.tool(...argv, '-t', topic, '-g', group)
   // The broker notifies pulling consumers without a response. This request follows on the same
   // connection.
   if (!pulls(cell) || cell.state === 'stopped') return
-  const [leader] = await stage.admin.leaders(CLUSTER)
-  await stage.admin.offsets.consumerStatus(leader!, topic, group)
+  const [leader] = await fixture.admin.leaders(CLUSTER)
+  await fixture.admin.offsets.consumerStatus(leader!, topic, group)
 }
 
-function deadLettered({ stage, group }: Cell): Promise<boolean> {
+function deadLettered({ fixture, group }: Cell): Promise<boolean> {
   return eventually(async () => {
-    const route = await stage.admin.route(`%DLQ%${group}`).catch(() => null)
-    if (route !== null) for await (const _ of stage.mq.deadLetters(group)) return true
+    const route = await fixture.admin.route(`%DLQ%${group}`).catch(() => null)
+    if (route !== null) for await (const _ of fixture.mq.deadLetters(group)) return true
     return false
   })
 }
@@ -184,16 +184,16 @@ export const COMMANDS = {
   copy: {
     covers: ['copyMessages'],
     async begin({ cleanups }) {
-      const target = await stageAt(cleanups, (await startTestCluster(cleanups)).address)
+      const target = await fixtureAt(cleanups, (await startTestCluster(cleanups)).address)
       return async cell => {
-        const source = cell.stage
-        cell.stage = target
+        const source = cell.fixture
+        cell.fixture = target
         await Promise.all([cell.create(), cell.putGroup()])
-        cell.stage = source
+        cell.fixture = source
         await cell.tool('copyMessages', '-t', cell.topic, '-d', target.address)
         await cell.close()
         cell.delivered = []
-        cell.stage = target
+        cell.fixture = target
       }
     },
     outcomes: {
@@ -269,7 +269,7 @@ export const COMMANDS = {
       maxMessageSize: '262144'
     },
     async begin({ cluster, cells }) {
-      const { admin, mq } = cells[0]!.stage
+      const { admin, mq } = cells[0]!.fixture
       await admin.createTopic(CLUSTER, 'Filler', { queues: 1 })
       const { queue } = await mq.send('Filler', 'first')
       for (let i = 0; i < 12; i++) await mq.send('Filler', 'x'.repeat(200_000))

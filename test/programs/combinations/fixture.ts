@@ -8,7 +8,7 @@ import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { newDirectory, TIMEOUT_MS } from '../../broker/helpers.ts'
 import { startCluster as startMembers } from '../../client/cluster.ts'
 import { startProxy } from '../../proxy/rpcClient.ts'
-import { CLUSTER, FIRST_GROUP, type Stage } from './cell.ts'
+import { CLUSTER, FIRST_GROUP, type Fixture } from './cell.ts'
 
 const SETTINGS = { recallMessageEnable: 'true' }
 
@@ -52,7 +52,7 @@ export async function startGroup(cleanups: Cleanups) {
 }
 
 /** Starts the clients and the proxy of a cluster. */
-export async function stageAt(cleanups: Cleanups, address: string): Promise<Stage> {
+export async function fixtureAt(cleanups: Cleanups, address: string): Promise<Fixture> {
   const proxy = await startProxy(cleanups as unknown as Test, address)
   const admin = new Admin({ nameServers: address, callTimeoutMs: TIMEOUT_MS })
   const mq = await connect(address, {

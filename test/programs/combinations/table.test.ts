@@ -10,7 +10,7 @@ import { TOPIC_KINDS, type TopicKind } from '../../../src/protocol/topicKinds.ts
 import { sized, thorough } from '../../helpers/needs.ts'
 import { Cell, KINDS, OLD, STATES } from './cell.ts'
 import { COMMANDS, type Command, type Outcome } from './commands.ts'
-import { Cleanups, stageAt, startGroup, startTestCluster } from './fixture.ts'
+import { Cleanups, fixtureAt, startGroup, startTestCluster } from './fixture.ts'
 import { KEYS } from './readers.ts'
 
 /** Selects cells by kind, consumer and state, as in CELLS="lite gRPC". `.ci/run` selects all. */
@@ -66,8 +66,8 @@ async function faultsOf(
 ) {
   const group = failsOver ? await startGroup(cleanups) : null
   const cluster = group ?? (await startTestCluster(cleanups, command.settings))
-  const stage = await stageAt(cleanups, cluster.address)
-  const cells = rows.map(row => new Cell(stage, ...row))
+  const fixture = await fixtureAt(cleanups, cluster.address)
+  const cells = rows.map(row => new Cell(fixture, ...row))
   const faults = new Map<Cell, string>()
   const step = (run: (cell: Cell) => Promise<void>) =>
     Promise.all(

@@ -32,7 +32,7 @@ export function note(text: string): void {
 }
 
 /** The results of a run. Seeds and failures are printed as they occur. */
-export class Tally {
+export class Counts {
   /** Compared requests by name, and by encoding. */
   readonly requests = new Map<string, number>()
   readonly encodings = new Map<string, number>()

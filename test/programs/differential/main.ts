@@ -5,7 +5,7 @@
 import { parseArgs } from 'node:util'
 import { resolveClassPath } from '../../../bench/peers/rocketmq.ts'
 import { RELEASES, type Release } from './comparison.ts'
-import { note, Tally } from './counts.ts'
+import { Counts, note } from './counts.ts'
 import { DIFFERENCES } from './differences/index.ts'
 import { runSeed } from './scenarios.ts'
 import { startLedgerMq, startRocketMq } from './servers.ts'
@@ -36,9 +36,9 @@ function parseSeeds(text: string): number[] {
   })
 }
 
-async function compareWith(release: Release): Promise<Tally> {
+async function compareWith(release: Release): Promise<Counts> {
   const waiting = parseSeeds(options.seeds)
-  const tally = new Tally(DIFFERENCES)
+  const tally = new Counts(DIFFERENCES)
   const changes = Object.fromEntries(options.set.map(setting => setting.split('=')))
   const hasGrpc = release !== '4.9.7' && !options['no-grpc']
   const [theirs, ours] = await Promise.all([
@@ -79,7 +79,7 @@ function counts(of: ReadonlyMap<string, number>): string {
   return sorted.map(([name, count]) => `${name} ${count}`).join(', ')
 }
 
-function report(tally: Tally): void {
+function report(tally: Counts): void {
   const lines = [
     `${tally.requests.size} kinds of requests: ${counts(tally.requests)}`,
     `encodings: ${counts(tally.encodings)}`,

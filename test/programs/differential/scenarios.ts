@@ -1,4 +1,6 @@
 /** A seed selects a kind of scenario, and all of its requests. */
+
+import { Environment, type Steps } from './environment.ts'
 import { Diverged, type Run, Session } from './session.ts'
 import { administrationSteps } from './steps/administration.ts'
 import { clientSteps } from './steps/clients.ts'
@@ -9,12 +11,11 @@ import { PopWorld, popSteps } from './steps/pops.ts'
 import { pullSteps } from './steps/pulls.ts'
 import { retrySteps } from './steps/retries.ts'
 import { sendOne, sendSteps } from './steps/sends.ts'
-import { type Steps, World } from './world.ts'
 
-class PullWorld extends World {
+class PullWorld extends Environment {
   async open(): Promise<void> {
     for (let count = 0; count < 2; count++) {
-      this.topics.push(await this.newTopic(this.dice.int(1, 4)))
+      this.topics.push(await this.newTopic(this.random.int(1, 4)))
       this.groups.push(await this.newGroup())
     }
     await sendOne(this)
@@ -31,17 +32,21 @@ const CLASSIC_STEPS = [
   ...administrationSteps
 ]
 
-async function play<W extends World>(world: W, weighted: Steps<W>, count: number): Promise<void> {
-  const steps: Steps<W> = world.session.run.favorsRare
+async function play<W extends Environment>(
+  environment: W,
+  weighted: Steps<W>,
+  count: number
+): Promise<void> {
+  const steps: Steps<W> = environment.session.run.favorsRare
     ? weighted.map(([weight, step]) => [Math.cbrt(weight), step])
     : weighted
   try {
-    await world.open()
-    for (let done = 0; done < count && !world.session.run.isOver(); done++)
-      await world.dice.weighted(steps)(world)
-    if (!world.session.run.isOver()) await world.deleteAll()
+    await environment.open()
+    for (let done = 0; done < count && !environment.session.run.isOver(); done++)
+      await environment.random.weighted(steps)(environment)
+    if (!environment.session.run.isOver()) await environment.deleteAll()
   } finally {
-    world.close()
+    environment.close()
   }
 }
 
@@ -50,7 +55,7 @@ export async function runSeed(run: Run, seed: number, steps: number): Promise<vo
   const session = new Session(run, seed)
   const kind = session.is5 ? seed % 10 : 0
   try {
-    if (kind < 5) await play<World>(new PullWorld(session), CLASSIC_STEPS, steps)
+    if (kind < 5) await play<Environment>(new PullWorld(session), CLASSIC_STEPS, steps)
     else if (kind < 8 || !run.hasGrpc) await play(new PopWorld(session), popSteps, steps)
     else await play(new GrpcWorld(session), grpcSteps, steps / 3)
   } catch (error) {

@@ -1,7 +1,7 @@
 import { generator } from '../../helpers/generator.ts'
 
 /** The choices of one seed. */
-export class Dice {
+export class SeededRandom {
   readonly #next: () => number
 
   constructor(seed: number) {

@@ -18,8 +18,8 @@ import {
   type Side,
   type View
 } from './comparison.ts'
-import { describe, note, type Tally } from './counts.ts'
-import { Dice } from './seededRandom.ts'
+import { type Counts, describe, note } from './counts.ts'
+import { SeededRandom } from './seededRandom.ts'
 import { type Addresses, newClient } from './servers.ts'
 import { Equivalents, viewOf, viewOfRequest } from './views.ts'
 
@@ -30,7 +30,7 @@ type PerSide<T> = T | ((side: Side) => T)
 export interface Run {
   readonly release: Release
   readonly addresses: Both<Addresses>
-  readonly tally: Tally
+  readonly tally: Counts
   /** Each exchange is printed. */
   readonly traces: boolean
   /** Steps that are rare because they are slow get more weight. */
@@ -61,7 +61,7 @@ const BINARY_CODE_MAX = 32_767
 
 /** One seed's connections to both systems. Many sessions run at once, each with its own names. */
 export class Session {
-  readonly dice: Dice
+  readonly random: SeededRandom
   readonly run: Run
   /** Whether RocketMQ is 5.x. Requests carry the version of its client. */
   readonly is5: boolean
@@ -76,7 +76,7 @@ export class Session {
 
   constructor(run: Run, seed: number) {
     this.run = run
-    this.dice = new Dice(seed)
+    this.random = new SeededRandom(seed)
     this.is5 = run.release !== '4.9.7'
     this.seed = seed
     this.#equivalents = new Equivalents(run.addresses)
@@ -185,7 +185,7 @@ export class Session {
     pausesMs: readonly number[]
   ): Promise<Both<View>> {
     const fields = both(side => (typeof given === 'function' ? given(side) : given))
-    const isBinary = this.dice.chance(0.5) && RequestCode[name] <= BINARY_CODE_MAX
+    const isBinary = this.random.chance(0.5) && RequestCode[name] <= BINARY_CODE_MAX
     const type = isBinary ? SerializeType.ROCKETMQ : SerializeType.JSON
     const invoke = (side: Side): Promise<View> =>
       this.invoke(side, name, fields[side], options, type)

@@ -1,6 +1,11 @@
 import type { Effect, Event, Member, Message, NodeId } from '../../../src/raft/core/index.ts'
 import type { TestEntry } from '../../raft/core/invariants.ts'
-import { type AppendOwn, defaultSettings, TestNode, type World } from '../../raft/core/testNode.ts'
+import {
+  type AppendOwn,
+  defaultSettings,
+  type Environment,
+  TestNode
+} from '../../raft/core/testNode.ts'
 import {
   endRound,
   expireHeartbeat,
@@ -47,7 +52,7 @@ const SETTINGS = {
 } as const
 
 /** TestNode checks what one node can know. The rules of the whole group are in history.ts. */
-const LOCAL_INVARIANTS: World['invariants'] = {
+const LOCAL_INVARIANTS: Environment['invariants'] = {
   fail(text) {
     throw new Error(text)
   },
@@ -63,7 +68,7 @@ export function emptyDisk(founders: readonly Member[] | null): Disk {
 }
 
 /** One process of a member: the real core on the disk model of the core simulation. */
-export class Replica implements World {
+export class Replica implements Environment {
   readonly invariants = LOCAL_INVARIANTS
   readonly snapshots = new Map()
   readonly node: TestNode

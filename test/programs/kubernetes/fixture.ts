@@ -22,7 +22,7 @@ interface Authority {
 }
 
 /** A cluster, and what a platform team does with it. */
-export class Stage {
+export class Fixture {
   readonly plane: ControlPlane
   readonly kubelets: Kubelets
   readonly services: Services
@@ -36,7 +36,7 @@ export class Stage {
     directory: string,
     definitions: readonly string[],
     programs: Readonly<Record<string, string>>
-  ): Promise<Stage> {
+  ): Promise<Fixture> {
     await exec('ip', ['link', 'set', 'lo', 'up'])
     const links = new Links()
     await links.open()
@@ -51,10 +51,14 @@ export class Stage {
     const plane = new ControlPlane(directory)
     await plane.start()
     await exec('kubectl', ['create', ...definitions.flatMap(file => ['-f', file])])
-    const stage = new Stage(plane, new Kubelets(plane, links, images), await Services.open(plane))
-    await stage.kubelets.register()
-    await stage.volumes.register()
-    return stage
+    const fixture = new Fixture(
+      plane,
+      new Kubelets(plane, links, images),
+      await Services.open(plane)
+    )
+    await fixture.kubelets.register()
+    await fixture.volumes.register()
+    return fixture
   }
 
   private constructor(plane: ControlPlane, kubelets: Kubelets, services: Services) {

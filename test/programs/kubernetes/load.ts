@@ -7,11 +7,11 @@ const RECEIVE_MS = 90_000
 /** Leaves the CPU to the members: this is not a performance test. */
 const SEND_PAUSE_MS = 50
 
-/** Name of the scene that is being played. Scenes run side by side. */
-export const scene = new AsyncLocalStorage<string>()
+/** Name of the current scenario. Scenarios run side by side. */
+export const scenario = new AsyncLocalStorage<string>()
 
 export function print(...what: unknown[]): void {
-  console.log(`${scene.getStore()}:`, ...what)
+  console.log(`${scenario.getStore()}:`, ...what)
 }
 
 /** Producers with default settings, each of which sends one message after the other; a consumer. */

@@ -19,9 +19,9 @@ import { ownVersion } from '../../../src/platform/index.ts'
 import { findProgram } from '../../helpers/needs.ts'
 import { isInside, runInside } from '../chaos/isolation.ts'
 import { exec } from './controlPlane.ts'
-import { Stage } from './fixture.ts'
-import { print, scene } from './load.ts'
-import { SCENES } from './scenarios.ts'
+import { Fixture } from './fixture.ts'
+import { print, scenario } from './load.ts'
+import { SCENARIOS } from './scenarios.ts'
 
 const PROGRAMS = 'etcd kube-apiserver kube-controller-manager kube-scheduler kubectl helm weed'
 /** Go modules, each with the files of the definitions that the chart uses. */
@@ -58,12 +58,12 @@ async function run(definitions: string[]): Promise<void> {
   console.log(`Logs: ${directory}/logs`)
   const earlier = values.earlier === undefined ? {} : { earlier: resolve(values.earlier) }
   const programs = { [ownVersion()]: process.cwd(), next: process.cwd(), ...earlier }
-  const stage = await Stage.open(directory, definitions, programs)
+  const fixture = await Fixture.open(directory, definitions, programs)
   const usual = positionals.length === 0 && values.earlier === undefined
   const names = usual ? ['kind', 'company', 'cloud', 'secured', 'outage'] : positionals
   const play = async (name: string): Promise<boolean> => {
     try {
-      await SCENES[name as keyof typeof SCENES](stage, values.earlier ?? '')
+      await SCENARIOS[name as keyof typeof SCENARIOS](fixture, values.earlier ?? '')
       return true
     } catch (error) {
       print(error)
@@ -71,9 +71,9 @@ async function run(definitions: string[]): Promise<void> {
     }
   }
   const all = [...names, ...Object.keys(earlier)].filter(name => name !== 'outage')
-  const results = await Promise.all(all.map(name => scene.run(name, play, name)))
-  if (names.includes('outage')) results.push(await scene.run('outage', play, 'outage'))
-  const { crashes } = stage.kubelets
+  const results = await Promise.all(all.map(name => scenario.run(name, play, name)))
+  if (names.includes('outage')) results.push(await scenario.run('outage', play, 'outage'))
+  const { crashes } = fixture.kubelets
   for (const crash of crashes) console.log(crash)
   if (results.includes(false) || crashes.length > 0) process.exit(1)
   rmSync(directory, { recursive: true })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { Admin, type ClientOptions } from '../../../src/client/index.ts'
 import { shows, visitAmqp, visitConsole, visitMqtt } from './clients.ts'
 import { exec, type Manifest, pathOf, pause, until } from './controlPlane.ts'
-import { CHART, S3_KEYS, type Stage } from './fixture.ts'
+import { CHART, type Fixture, S3_KEYS } from './fixture.ts'
 import { zoneOf } from './kubelet.ts'
 import { Load } from './load.ts'
 import { volumeOf } from './volumes.ts'
@@ -16,34 +16,34 @@ const OUTAGE_MS = 30_000
 const example = (name: string): string[] => [CHART, '-f', `deploy/kubernetes/examples/${name}.yaml`]
 const set = (...values: string[]): string[] => values.flatMap(value => ['--set', value])
 
-function leaderOf({ kubelets }: Stage, namespace: string): Promise<Manifest> {
+function leaderOf({ kubelets }: Fixture, namespace: string): Promise<Manifest> {
   return until('a leader', () => kubelets.pods(namespace, 'ledgermq/leader-of', 'ledgermq')[0])
 }
 
-function brokerIds({ kubelets }: Stage, namespace: string): string[] {
+function brokerIds({ kubelets }: Fixture, namespace: string): string[] {
   const pods = kubelets.pods(namespace, 'app.kubernetes.io/component', 'broker')
   return pods.map(({ metadata }) => metadata.uid).sort((a, b) => a.localeCompare(b))
 }
 
 /** Deletes a pod, and waits until its successor is ready. */
-async function restart(stage: Stage, namespace: string, name: string): Promise<void> {
+async function restart(fixture: Fixture, namespace: string, name: string): Promise<void> {
   const path = pathOf('pods', { metadata: { namespace, name } })
-  const { metadata } = await stage.plane.call('DELETE', path)
+  const { metadata } = await fixture.plane.call('DELETE', path)
   await until(name, async () => {
-    const pod = await stage.plane.call('GET', path)
+    const pod = await fixture.plane.call('GET', path)
     const { type, status } = pod['status'].conditions[0]
     return pod['metadata'].uid !== metadata.uid && type === 'Ready' && status === 'True'
   })
 }
 
 /** Writes to the name servers' table, and reads it after a restart. */
-async function keepsTable(stage: Stage, namespace: string): Promise<void> {
+async function keepsTable(fixture: Fixture, namespace: string): Promise<void> {
   const mqadmin = (line: string): Promise<string> =>
-    stage.kubelets.exec(namespace, 'ledgermq-0', 'mqadmin', ...line.split(' '))
+    fixture.kubelets.exec(namespace, 'ledgermq-0', 'mqadmin', ...line.split(' '))
   await mqadmin('updateKvConfig -s space -k key -v value')
   await mqadmin('updateTopic -c DefaultCluster -t Ordered -o true')
   await mqadmin('updateOrderConf -t Ordered -m put -v ledgermq:4')
-  await restart(stage, namespace, 'ledgermq-namesrv-0')
+  await restart(fixture, namespace, 'ledgermq-namesrv-0')
   const first = 'ledgermq-namesrv-0.ledgermq-namesrv-pods:9876'
   const text = await until('the table', () =>
     mqadmin(`updateOrderConf -t Ordered -m get -n ${first}`)
@@ -56,70 +56,73 @@ async function withAdmin<T>(way: ClientOptions, use: (admin: Admin) => Promise<T
   return use(admin).finally(() => admin.close())
 }
 
-async function kind(stage: Stage): Promise<void> {
+async function kind(fixture: Fixture): Promise<void> {
   const at = 'kind'
-  await stage.namespace(at)
-  await stage.step('install', null, () => stage.helm('install', at, ...example(at), '--wait'))
-  await stage.step('helm test', null, () => stage.helm('test', at))
-  await stage.step('MQTT, console, KV table', null, async () => {
-    await stage.rolledOut(at)
+  await fixture.namespace(at)
+  await fixture.step('install', null, () => fixture.helm('install', at, ...example(at), '--wait'))
+  await fixture.step('helm test', null, () => fixture.helm('test', at))
+  await fixture.step('MQTT, console, KV table', null, async () => {
+    await fixture.rolledOut(at)
     await visitMqtt('ledgermq-mqtt.kind.svc', 'Orders/1')
-    const secretKey = stage.secret(at, 'ledgermq-credentials')['admin-password']!
+    const secretKey = fixture.secret(at, 'ledgermq-credentials')['admin-password']!
     await visitConsole('ledgermq-console.kind.svc', 'Orders', { accessKey: 'admin', secretKey })
-    await keepsTable(stage, at)
+    await keepsTable(fixture, at)
   })
-  await stage.step('a misspelt value is rejected', null, () =>
-    assert.rejects(stage.helm('upgrade', at, CHART, ...set('brokers.stroage.size=1Ti')), /stroage/)
+  await fixture.step('a misspelt value is rejected', null, () =>
+    assert.rejects(
+      fixture.helm('upgrade', at, CHART, ...set('brokers.stroage.size=1Ti')),
+      /stroage/
+    )
   )
   const load = await new Load('Orders', [{ nameServers: 'ledgermq-namesrv.kind.svc:9876' }]).start()
-  await stage.step('one member to three', load, () =>
-    stage.helm('upgrade', at, ...example(at), ...set('brokers.replicas=3'))
+  await fixture.step('one member to three', load, () =>
+    fixture.helm('upgrade', at, ...example(at), ...set('brokers.replicas=3'))
   )
-  await stage.step("the leader's volume is lost", load, async () => {
-    const { name } = (await leaderOf(stage, at))['metadata']
+  await fixture.step("the leader's volume is lost", load, async () => {
+    const { name } = (await leaderOf(fixture, at))['metadata']
     // The pod has ended, and its successor has not started.
-    stage.kubelets.afterStop.set(`${at}/${name}`, () =>
+    fixture.kubelets.afterStop.set(`${at}/${name}`, () =>
       exec('find', [volumeOf(`${at}/store-${name}`), '-mindepth', '1', '-delete'])
     )
-    await restart(stage, at, name)
-    await stage.helm('test', at)
+    await restart(fixture, at, name)
+    await fixture.helm('test', at)
   })
-  await stage.verify(load)
-  await stage.helm('uninstall', at)
+  await fixture.verify(load)
+  await fixture.helm('uninstall', at)
 }
 
-async function company(stage: Stage): Promise<void> {
+async function company(fixture: Fixture): Promise<void> {
   const at = 'company'
-  await stage.namespace(at)
-  await stage.putSecret(at, 'shop', { password: `${ODD_PASSWORD}\n` })
-  await stage.putSecret(at, 's3', S3_KEYS)
+  await fixture.namespace(at)
+  await fixture.putSecret(at, 'shop', { password: `${ODD_PASSWORD}\n` })
+  await fixture.putSecret(at, 's3', S3_KEYS)
   const values = [...example(at), ...set('backup.suspend=true')]
   const upgrade = (...more: string[]): Promise<string> => {
     values.push(...set(...more))
-    return stage.helm('upgrade', at, ...values)
+    return fixture.helm('upgrade', at, ...values)
   }
-  await stage.step('install', null, async () => {
-    assert.match(await stage.helm('install', at, ...values), /ledgermq-namesrv.company.svc:9876/)
+  await fixture.step('install', null, async () => {
+    assert.match(await fixture.helm('install', at, ...values), /ledgermq-namesrv.company.svc:9876/)
   })
-  await stage.step('helm test', null, () => stage.helm('test', at))
-  const passwords = stage.secret(at, 'ledgermq-credentials')
+  await fixture.step('helm test', null, () => fixture.helm('test', at))
+  const passwords = fixture.secret(at, 'ledgermq-credentials')
   const admin = { accessKey: 'admin', secretKey: passwords['admin-password']! }
   const shop = { accessKey: 'shop', secretKey: ODD_PASSWORD }
-  const tls = { trustCertPath: await stage.trust('company') }
+  const tls = { trustCertPath: await fixture.trust('company') }
   const nameServers = 'ledgermq-namesrv.company.svc:9876'
-  await stage.step('gateways, console, metrics, rejections', null, async () => {
-    await stage.rolledOut(at)
+  await fixture.step('gateways, console, metrics, rejections', null, async () => {
+    await fixture.rolledOut(at)
     await visitMqtt('ledgermq-mqtt.company.svc', 'Orders/1', shop)
     await visitAmqp('ledgermq-amqp.company.svc', 'Orders', shop)
     await visitConsole('ledgermq-console.company.svc', 'Orders', admin)
-    const targets = stage.services.endpoints('company/ledgermq-members', 'metrics')
+    const targets = fixture.services.endpoints('company/ledgermq-members', 'metrics')
     assert.equal(targets.length, 3)
     for (const { host, port } of targets)
       assert.match(
         await (await fetch(`http://${host}:${port}/metrics`)).text(),
         /ledgermq_raft_term/
       )
-    assert.match(await stage.kubelets.exec(at, 'ledgermq-0', 'mqadmin', 'check'), /^OK/)
+    assert.match(await fixture.kubelets.exec(at, 'ledgermq-0', 'mqadmin', 'check'), /^OK/)
     const status = (each: Admin) => each.brokers.raftStatus('ledgermq.company.svc:10911')
     await assert.rejects(withAdmin({ nameServers, ...admin }, status), 'a client without TLS')
     await assert.rejects(withAdmin({ nameServers, tls }, status), 'a client without an account')
@@ -129,21 +132,21 @@ async function company(stage: Stage): Promise<void> {
     'Orders',
     ways.map(nameServers => ({ nameServers, tls, ...shop }))
   ).start()
-  const pods = brokerIds(stage, at)
-  await stage.step('larger disks', load, async () => {
+  const pods = brokerIds(fixture, at)
+  await fixture.step('larger disks', load, async () => {
     await upgrade('brokers.storage.size=150Gi')
-    assert.ok(!stage.volumes.hurried.has(at))
+    assert.ok(!fixture.volumes.hurried.has(at))
     for (const pod of ['ledgermq-0', 'ledgermq-1', 'ledgermq-2'])
-      assert.match(await stage.kubelets.exec(at, pod, 'df', '-h', '/home/rocketmq/store'), /150G/)
+      assert.match(await fixture.kubelets.exec(at, pod, 'df', '-h', '/home/rocketmq/store'), /150G/)
   })
-  await stage.step('smaller disks are rejected', load, async () => {
-    await assert.rejects(stage.helm('upgrade', at, ...values, ...set('brokers.storage.size=1Gi')))
-    assert.match(await stage.output(at, 'ledgermq-prepare'), /cannot shrink to 1Gi/)
+  await fixture.step('smaller disks are rejected', load, async () => {
+    await assert.rejects(fixture.helm('upgrade', at, ...values, ...set('brokers.storage.size=1Gi')))
+    assert.match(await fixture.output(at, 'ledgermq-prepare'), /cannot shrink to 1Gi/)
   })
-  await stage.step('rollback to the first size', load, () => stage.helm('rollback', at, '1'))
-  await stage.step('renewed certificates', load, async () => {
-    await stage.issue(at, 'ledgermq-members-tls', 'ledgermq-members')
-    const renewed = await stage.issue(at, 'ledgermq-tls', 'company')
+  await fixture.step('rollback to the first size', load, () => fixture.helm('rollback', at, '1'))
+  await fixture.step('renewed certificates', load, async () => {
+    await fixture.issue(at, 'ledgermq-members-tls', 'ledgermq-members')
+    const renewed = await fixture.issue(at, 'ledgermq-tls', 'company')
     const ports = {
       members: 'broker',
       namesrv: 'namesrv',
@@ -152,69 +155,71 @@ async function company(stage: Stage): Promise<void> {
       amqp: 'amqp'
     }
     for (const [service, port] of Object.entries(ports))
-      for (const server of stage.services.endpoints(`${at}/ledgermq-${service}`, port))
+      for (const server of fixture.services.endpoints(`${at}/ledgermq-${service}`, port))
         await until(`the certificate of ${service}`, () => shows(server, renewed))
-    const members = stage.secret(at, 'ledgermq-members-tls')['tls.crt']!
-    for (const server of stage.services.endpoints(`${at}/ledgermq-members`, 'raft'))
+    const members = fixture.secret(at, 'ledgermq-members-tls')['tls.crt']!
+    for (const server of fixture.services.endpoints(`${at}/ledgermq-members`, 'raft'))
       await until('the certificate of a member', () => shows(server, members))
   })
-  assert.deepEqual(brokerIds(stage, at), pods, 'no broker was restarted so far')
-  await stage.step('three members to five', load, () => upgrade('brokers.replicas=5'))
-  await stage.step('five members to three', load, () => upgrade('brokers.replicas=3'))
-  await stage.step('another version', load, async () => {
+  assert.deepEqual(brokerIds(fixture, at), pods, 'no broker was restarted so far')
+  await fixture.step('three members to five', load, () => upgrade('brokers.replicas=5'))
+  await fixture.step('five members to three', load, () => upgrade('brokers.replicas=3'))
+  await fixture.step('another version', load, async () => {
     await upgrade('image.tag=next')
-    await stage.rolledOut(at)
-    assert.ok(brokerIds(stage, at).every(uid => !pods.includes(uid)))
+    await fixture.rolledOut(at)
+    assert.ok(brokerIds(fixture, at).every(uid => !pods.includes(uid)))
   })
-  assert.deepEqual(stage.secret(at, 'ledgermq-credentials'), passwords)
-  await stage.startStore()
+  assert.deepEqual(fixture.secret(at, 'ledgermq-credentials'), passwords)
+  await fixture.startStore()
   const stored = load.acknowledged.length
-  await stage.step('backup', load, () => stage.backUp(at, 'first'))
-  await stage.verify(load)
-  await stage.helm('uninstall', at)
-  await stage.step('restore in another namespace', null, () => restore(stage, passwords, stored))
+  await fixture.step('backup', load, () => fixture.backUp(at, 'first'))
+  await fixture.verify(load)
+  await fixture.helm('uninstall', at)
+  await fixture.step('restore in another namespace', null, () =>
+    restore(fixture, passwords, stored)
+  )
 }
 
-async function restore(stage: Stage, passwords: Manifest, stored: number): Promise<void> {
+async function restore(fixture: Fixture, passwords: Manifest, stored: number): Promise<void> {
   const at = 'restored'
-  await stage.namespace(at)
-  await stage.putSecret(at, 'passwords', passwords)
-  await stage.putSecret(at, 's3', S3_KEYS)
+  await fixture.namespace(at)
+  await fixture.putSecret(at, 'passwords', passwords)
+  await fixture.putSecret(at, 's3', S3_KEYS)
   const values = set(
     'auth.enabled=true,auth.existingSecret=passwords,proxies.replicas=0,nameServers.replicas=1',
     'restore.enabled=true,restore.source=s3://backups/ledgermq,restore.group=ledgermq',
     'restore.s3.existingSecret=s3,restore.s3.endpoint=http://s3.example.com:8333'
   )
-  await stage.helm('install', `${at}/ledgermq-2`, CHART, ...values)
-  await stage.helm('test', `${at}/ledgermq-2`)
+  await fixture.helm('install', `${at}/ledgermq-2`, CHART, ...values)
+  await fixture.helm('test', `${at}/ledgermq-2`)
   const nameServers = 'ledgermq-2-namesrv.restored.svc:9876'
   const way = { nameServers, accessKey: 'admin', secretKey: passwords['admin-password'] }
   const { offsetTable } = await withAdmin(way, admin =>
     admin.topics.stats('ledgermq-2.restored.svc:10911', 'Orders')
   )
   assert.ok(offsetTable.reduce((sum, [, { maxOffset }]) => sum + maxOffset, 0) >= stored)
-  await stage.helm('uninstall', `${at}/ledgermq-2`)
+  await fixture.helm('uninstall', `${at}/ledgermq-2`)
 }
 
-async function cloud(stage: Stage): Promise<void> {
+async function cloud(fixture: Fixture): Promise<void> {
   const at = 'cloud'
-  await stage.namespace(at)
+  await fixture.namespace(at)
   await exec('kubectl', ['create', 'priorityclass', 'messaging', '--value=1000'])
-  await stage.putSecret(at, 'ledgermq-passwords', {
+  await fixture.putSecret(at, 'ledgermq-passwords', {
     'admin-password': `${ODD_PASSWORD}\n`,
     'inner-password': `inner ${ODD_PASSWORD}`,
     'raft-secret': `raft ${ODD_PASSWORD}`
   })
-  await stage.issue(at, 'ledgermq-certificate', 'company')
-  await stage.issue(at, 'ledgermq-members', 'members')
+  await fixture.issue(at, 'ledgermq-certificate', 'company')
+  await fixture.issue(at, 'ledgermq-members', 'members')
   const values = [...example(at), ...set('backup.suspend=true')]
-  await stage.step('install', null, () => stage.helm('install', at, ...values))
-  await stage.step('helm test', null, () => stage.helm('test', at))
-  const brokers = stage.kubelets.pods(at, 'app.kubernetes.io/component', 'broker')
+  await fixture.step('install', null, () => fixture.helm('install', at, ...values))
+  await fixture.step('helm test', null, () => fixture.helm('test', at))
+  const brokers = fixture.kubelets.pods(at, 'app.kubernetes.io/component', 'broker')
   assert.deepEqual(new Set(brokers.map(({ spec }) => spec.nodeName)), new Set(['a3', 'b3', 'c3']))
   const outside = {
     nameServers: 'ledgermq-namesrv.mq.example.com:9876',
-    tls: { trustCertPath: await stage.trust('company') },
+    tls: { trustCertPath: await fixture.trust('company') },
     accessKey: 'admin',
     secretKey: ODD_PASSWORD
   }
@@ -222,124 +227,124 @@ async function cloud(stage: Stage): Promise<void> {
   for (const address of (await route()).brokers[0]!.addresses.values())
     assert.match(address, /^ledgermq(-\d)?\.mq\.example\.com:10911$/)
   const load = await new Load('Orders', [outside]).start()
-  await stage.step("the leader's zone is lost", load, async () => {
-    const zone = zoneOf(await leaderOf(stage, at))
-    await stage.kubelets.lose(at, pod => zoneOf(pod) === zone, UNNOTICED_MS)
+  await fixture.step("the leader's zone is lost", load, async () => {
+    const zone = zoneOf(await leaderOf(fixture, at))
+    await fixture.kubelets.lose(at, pod => zoneOf(pod) === zone, UNNOTICED_MS)
   })
-  await stage.step('an upgrade is rejected meanwhile', load, async () => {
+  await fixture.step('an upgrade is rejected meanwhile', load, async () => {
     const change = set('image.tag=next', 'hooks.healthySeconds=3')
-    await assert.rejects(stage.helm('upgrade', at, ...values, ...change))
-    assert.match(await stage.output(at, 'ledgermq-prepare'), /not ready: .*Nothing was changed/)
+    await assert.rejects(fixture.helm('upgrade', at, ...values, ...change))
+    assert.match(await fixture.output(at, 'ledgermq-prepare'), /not ready: .*Nothing was changed/)
   })
-  await stage.step('the zone is back', load, async () => {
-    stage.kubelets.restoreLost()
-    await stage.helm('upgrade', at, ...values)
+  await fixture.step('the zone is back', load, async () => {
+    fixture.kubelets.restoreLost()
+    await fixture.helm('upgrade', at, ...values)
   })
-  await stage.step('a second group takes half of the queues', load, async () => {
-    await stage.helm('upgrade', at, ...values, '--set-json', 'extraGroups={"b":{}}')
+  await fixture.step('a second group takes half of the queues', load, async () => {
+    await fixture.helm('upgrade', at, ...values, '--set-json', 'extraGroups={"b":{}}')
     const { groups } = (await route()).logical!
     assert.equal(groups.filter(name => name === 'ledgermq-b').length, 8)
   })
-  await stage.step('another release shares the name servers', load, async () => {
+  await fixture.step('another release shares the name servers', load, async () => {
     const pods = [0, 1, 2].map(n => `ledgermq-namesrv-${n}.ledgermq-namesrv-pods.cloud.svc:9876`)
     const other = set(
       `nameServers.external={${pods.join()}},brokers.replicas=1,proxies.replicas=0`,
       'auth.enabled=true,auth.existingSecret=ledgermq-passwords,externalAccess.enabled=true',
       'tls.enabled=true,tls.existingSecret=ledgermq-certificate'
     )
-    await stage.helm('install', `${at}/other`, CHART, ...other)
-    await stage.helm('test', `${at}/other`)
+    await fixture.helm('install', `${at}/other`, CHART, ...other)
+    await fixture.helm('test', `${at}/other`)
     const { logical, brokers } = await route()
     assert.equal(logical!.groups.filter(name => name === 'other-ledgermq').length, 5)
     const { addresses } = brokers.find(({ brokerName }) => brokerName === 'other-ledgermq')!
     assert.match(addresses.get(0)!, /^10\.97\./, 'the address of its load balancer')
   })
-  await stage.verify(load)
-  await stage.helm('uninstall', `${at}/other`)
-  await stage.helm('uninstall', at)
+  await fixture.verify(load)
+  await fixture.helm('uninstall', `${at}/other`)
+  await fixture.helm('uninstall', at)
 }
 
 /** Follows the README to add TLS, then accounts, then new passwords to a running release. */
-async function secured(stage: Stage): Promise<void> {
+async function secured(fixture: Fixture): Promise<void> {
   const at = 'secured'
-  await stage.namespace(at)
-  await stage.issue(at, 'clients', 'company')
+  await fixture.namespace(at)
+  await fixture.issue(at, 'clients', 'company')
   const values = set('proxies.replicas=0,topics[0].name=T,nameServers.minReadySeconds=10')
   const upgrade = (...more: string[]) =>
-    stage.helm('upgrade', at, CHART, ...values, ...set(...more))
-  await stage.step('install', null, () => stage.helm('install', at, CHART, ...values))
+    fixture.helm('upgrade', at, CHART, ...values, ...set(...more))
+  await fixture.step('install', null, () => fixture.helm('install', at, CHART, ...values))
   const nameServers = 'ledgermq-namesrv.secured.svc:9876'
   const plain = await new Load('T', [{ nameServers }]).start()
   values.push(...set('tls.enabled=true,tls.existingSecret=clients,memberTls.certManager=true'))
-  await stage.step('TLS is offered', plain, () =>
+  await fixture.step('TLS is offered', plain, () =>
     upgrade('tls.enforce=false,tls.internal=false,memberTls.enforce=false')
   )
-  await stage.step('servers use it', plain, () => upgrade('tls.enforce=false'))
-  await stage.verify(plain)
-  const tls = { trustCertPath: await stage.trust('company') }
+  await fixture.step('servers use it', plain, () => upgrade('tls.enforce=false'))
+  await fixture.verify(plain)
+  const tls = { trustCertPath: await fixture.trust('company') }
   const encrypted = await new Load('T', [{ nameServers, tls }]).start()
-  await stage.step('TLS is enforced', encrypted, () => upgrade())
-  await stage.verify(encrypted)
-  await stage.step('accounts', null, () =>
+  await fixture.step('TLS is enforced', encrypted, () => upgrade())
+  await fixture.verify(encrypted)
+  await fixture.step('accounts', null, () =>
     upgrade('auth.enabled=true,auth.requireRaftSecret=false')
   )
-  await stage.step('new passwords', null, async () => {
+  await fixture.step('new passwords', null, async () => {
     for (const user of ['inner', 'admin']) {
       const change = `mqadmin updateUser -c DefaultCluster -u ${user} -p new-of-${user}`
-      await stage.kubelets.exec(at, 'ledgermq-0', ...change.split(' '))
+      await fixture.kubelets.exec(at, 'ledgermq-0', ...change.split(' '))
     }
     const passwords = { 'inner-password': 'new-of-inner', 'admin-password': 'new-of-admin' }
-    await stage.putSecret(at, 'ledgermq-credentials', passwords)
+    await fixture.putSecret(at, 'ledgermq-credentials', passwords)
     await upgrade('auth.enabled=true,podAnnotations.passwords=second')
-    await stage.helm('test', at)
+    await fixture.helm('test', at)
   })
-  await stage.helm('uninstall', at)
+  await fixture.helm('uninstall', at)
 }
 
-/** Makes an operator's mistakes, then stops the API server. No other scene can run meanwhile. */
-async function outage(stage: Stage): Promise<void> {
+/** Makes an operator's mistakes, then stops the API server. No other scenario can run meanwhile. */
+async function outage(fixture: Fixture): Promise<void> {
   const at = 'outage'
-  await stage.namespace(at)
+  await fixture.namespace(at)
   const values = set('proxies.replicas=1,topics[0].name=T,brokers.storage.className=fixed')
   const upgrade = (...more: string[]) =>
-    stage.helm('upgrade', at, CHART, ...values, ...set(...more))
+    fixture.helm('upgrade', at, CHART, ...values, ...set(...more))
   const kubectl = (line: string) => exec('kubectl', ['-n', at, ...line.split(' ')])
-  await stage.step('install', null, () => stage.helm('install', at, CHART, ...values))
+  await fixture.step('install', null, () => fixture.helm('install', at, CHART, ...values))
   const load = await new Load('T', [{ nameServers: 'ledgermq-namesrv.outage.svc:9876' }]).start()
-  await stage.step('a mistake in the settings changes nothing', load, async () => {
+  await fixture.step('a mistake in the settings changes nothing', load, async () => {
     await assert.rejects(upgrade('brokers.config=flushDiskType=SYNC'))
-    assert.match(await stage.output(at, 'ledgermq-prepare'), /brokers.config: flushDiskType/)
-    assert.doesNotMatch(stage.secret(at, 'ledgermq')['broker.conf']!, /flushDiskType/)
+    assert.match(await fixture.output(at, 'ledgermq-prepare'), /brokers.config: flushDiskType/)
+    assert.doesNotMatch(fixture.secret(at, 'ledgermq')['broker.conf']!, /flushDiskType/)
   })
-  await stage.step('an upgrade after kubectl scale', load, async () => {
+  await fixture.step('an upgrade after kubectl scale', load, async () => {
     await kubectl('scale statefulset ledgermq --replicas 4')
     await kubectl('scale deployment ledgermq-proxy --replicas 0')
     await kubectl('rollout status statefulset ledgermq')
     await upgrade()
-    assert.equal(brokerIds(stage, at).length, 3)
+    assert.equal(brokerIds(fixture, at).length, 3)
   })
   values.push(...set('brokers.storage.size=150Gi'))
-  await stage.step('larger disks of a class that cannot expand', load, async () => {
+  await fixture.step('larger disks of a class that cannot expand', load, async () => {
     await upgrade()
     for (const pod of ['ledgermq-0', 'ledgermq-1', 'ledgermq-2'])
-      assert.match(await stage.kubelets.exec(at, pod, 'df', '-h', '/home/rocketmq/store'), /150G/)
+      assert.match(await fixture.kubelets.exec(at, pod, 'df', '-h', '/home/rocketmq/store'), /150G/)
   })
-  await stage.step('the API server is down, and the leader is lost', load, async () => {
-    const { uid } = (await leaderOf(stage, at))['metadata']
-    stage.plane.signal('kube-apiserver', 'SIGSTOP')
-    const lost = stage.kubelets.lose(at, pod => pod['metadata'].uid === uid, 0)
+  await fixture.step('the API server is down, and the leader is lost', load, async () => {
+    const { uid } = (await leaderOf(fixture, at))['metadata']
+    fixture.plane.signal('kube-apiserver', 'SIGSTOP')
+    const lost = fixture.kubelets.lose(at, pod => pod['metadata'].uid === uid, 0)
     try {
       await pause(OUTAGE_MS / 2)
       const before = load.acknowledged.length
       await pause(OUTAGE_MS / 2)
       assert.ok(load.acknowledged.length > before, 'sends succeed without the API server')
     } finally {
-      stage.plane.signal('kube-apiserver', 'SIGCONT')
+      fixture.plane.signal('kube-apiserver', 'SIGCONT')
     }
     await lost
   })
-  await stage.step('the API server is back', load, async () => {
-    stage.kubelets.restoreLost()
+  await fixture.step('the API server is back', load, async () => {
+    fixture.kubelets.restoreLost()
     await upgrade()
     await until('the Service in the route', async () => {
       const way = { nameServers: 'ledgermq-namesrv.outage.svc:9876' }
@@ -347,31 +352,31 @@ async function outage(stage: Stage): Promise<void> {
       return brokers[0]!.addresses.get(0) === 'ledgermq.outage.svc:10911'
     })
   })
-  await stage.verify(load)
-  await stage.helm('uninstall', at)
+  await fixture.verify(load)
+  await fixture.helm('uninstall', at)
 }
 
 /** Upgrades a release of the chart and programs in an earlier clone. */
-async function earlier(stage: Stage, clone: string): Promise<void> {
+async function earlier(fixture: Fixture, clone: string): Promise<void> {
   const at = 'earlier'
-  await stage.namespace(at)
+  await fixture.namespace(at)
   const values = set('proxies.replicas=1,proxies.serviceType=NodePort')
   const old = [`${clone}/${CHART}`, ...values, ...set('image.tag=earlier'), '--wait']
-  await stage.step('install the earlier chart', null, () => stage.helm('install', at, ...old))
+  await fixture.step('install the earlier chart', null, () => fixture.helm('install', at, ...old))
   const way = { nameServers: 'ledgermq-namesrv.earlier.svc:9876' }
   await until('the topic', () =>
     withAdmin(way, admin => admin.createTopic('DefaultCluster', 'T')).then(() => true)
   )
   const load = await new Load('T', [way]).start()
-  await stage.step('upgrade, with larger disks', load, () =>
-    stage.helm('upgrade', at, CHART, ...values, ...set('brokers.storage.size=120Gi'), '--wait')
+  await fixture.step('upgrade, with larger disks', load, () =>
+    fixture.helm('upgrade', at, CHART, ...values, ...set('brokers.storage.size=120Gi'), '--wait')
   )
-  await stage.step('KV table, helm test', load, async () => {
-    await keepsTable(stage, at)
-    await stage.helm('test', at)
+  await fixture.step('KV table, helm test', load, async () => {
+    await keepsTable(fixture, at)
+    await fixture.helm('test', at)
   })
-  await stage.verify(load)
-  await stage.helm('uninstall', at)
+  await fixture.verify(load)
+  await fixture.helm('uninstall', at)
 }
 
-export const SCENES = { kind, company, cloud, secured, outage, earlier }
+export const SCENARIOS = { kind, company, cloud, secured, outage, earlier }

@@ -14,7 +14,7 @@ import {
   topicsOf
 } from '../interop/defaultClients.ts'
 import type { Cluster } from './cluster.ts'
-import type { LastingFault, Moment, Row } from './row.ts'
+import type { FaultContext, LastingFault, Row } from './row.ts'
 
 const GRPC_BUILD = interopFolder('grpc/java')
 const GRPC_TOPIC = 'Grpc'
@@ -50,7 +50,7 @@ export function withOfficialClients(row: Row): Row[] {
 
 type Start = (cluster: Cluster) => Promise<LastingFault>
 
-async function untilEnd({ lasts }: Moment): Promise<void> {
+async function untilEnd({ lasts }: FaultContext): Promise<void> {
   while (lasts()) await pause(100)
 }
 

@@ -1,6 +1,6 @@
 import type { Cluster } from './cluster.ts'
 
-export interface Moment {
+export interface FaultContext {
   /** The roles when the fault begins. */
   readonly members: readonly [leader: string, follower: string, ...others: string[]]
   /** Whether the fault should go on. */
@@ -11,7 +11,7 @@ export interface Moment {
 
 /** Begins a fault, or keeps it up while it lasts. May resolve to a note for the table. */
 // biome-ignore lint/suspicious/noConfusingVoidType: most faults have nothing to report
-export type LastingFault = (moment: Moment) => Promise<string | void>
+export type LastingFault = (moment: FaultContext) => Promise<string | void>
 
 /** One lasting fault, and the goals for it besides those of all rows. */
 export interface Row {

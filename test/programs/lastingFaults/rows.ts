@@ -8,7 +8,7 @@ import { BROKERS } from '../chaos/systems.ts'
 import { pause } from '../chaos/topics.ts'
 import type { Cluster } from './cluster.ts'
 import { withOfficialClients } from './officialClients.ts'
-import type { Moment, Row } from './row.ts'
+import type { FaultContext, Row } from './row.ts'
 
 const BULK = 'Bulk'
 /** Just below the default `maxMessageSize`. */
@@ -35,7 +35,7 @@ async function bulkProducer({ nameServers }: Cluster): Promise<Producer> {
 /** Sends a message of `bytes` after each pause while the fault lasts. Resolves to a note. */
 async function sendBulk(
   cluster: Cluster,
-  { lasts }: Moment,
+  { lasts }: FaultContext,
   bytes = LARGE_BYTES,
   pauseMs = LARGE_PAUSE_MS
 ): Promise<string> {
@@ -54,7 +54,7 @@ async function sendBulk(
   return `${stored} of ${sent} large messages acknowledged`
 }
 
-/** Which members are slow, as a range of `Moment.members`. */
+/** Which members are slow, as a range of `FaultContext.members`. */
 const SLOW_MEMBERS = [
   ['follower', 'a follower', 1, 2],
   ['leader', 'the leader', 0, 1],
@@ -184,7 +184,11 @@ const links: Row[] = [
 ]
 
 /** Stops the processes of the nodes for 2 s of every 5 s. */
-async function stall(cluster: Cluster, nodes: readonly string[], { lasts }: Moment): Promise<void> {
+async function stall(
+  cluster: Cluster,
+  nodes: readonly string[],
+  { lasts }: FaultContext
+): Promise<void> {
   while (lasts()) {
     for (const node of nodes) cluster.nodes.signal(node, 'SIGSTOP')
     await pause(2000)

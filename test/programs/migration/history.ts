@@ -7,7 +7,7 @@ import {
   RequestCode,
   SystemTopic
 } from '../../../src/protocol/index.ts'
-import type { Dice } from '../differential/seededRandom.ts'
+import type { SeededRandom } from '../differential/seededRandom.ts'
 import { until } from '../operating/machines.ts'
 import { LEVELS_SECONDS, SEGMENT_BYTES, type Source } from './source.ts'
 import { readQueue, readView } from './views.ts'
@@ -38,7 +38,7 @@ export class History {
   /** The time at which the new group has last deleted each topic, ms since 1970. */
   readonly deletedMs = new Map<string, number>()
   readonly #wire: Wire
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #source: Source
   /** Numbers of queues by topic. */
   readonly #topics = new Map<string, number>()
@@ -56,9 +56,9 @@ export class History {
   #sent = 0
   #hasHalves = false
 
-  constructor(wire: Wire, dice: Dice, source: Source) {
+  constructor(wire: Wire, random: SeededRandom, source: Source) {
     this.#wire = wire
-    this.#dice = dice
+    this.#random = random
     this.#source = source
     wire.client.onRequest(RequestCode.CHECK_TRANSACTION_STATE, check => this.#check(check))
     // RocketMQ disconnects a producer that has sent no heartbeat for two minutes.
@@ -87,31 +87,31 @@ export class History {
 
   /** Takes random steps. Without `mayPend`, it leaves no message for later delivery. */
   async run(steps: number, mayPend = true): Promise<void> {
-    const dice = this.#dice
+    const random = this.#random
     const later = mayPend ? 1 : 0
     this.#stage += 1
     for (const timer of this.#toRecall.splice(0)) await this.#recall(timer)
     for (let step = 0; step < steps; step++) {
-      const topic = dice.pick(TOPICS)
+      const topic = random.pick(TOPICS)
       const queues = this.#topics.get(topic)
-      const queueId = dice.int(0, (queues ?? 1) - 1)
+      const queueId = random.int(0, (queues ?? 1) - 1)
       const send = (body: Buffer, sysFlag = 0) => this.#send('M', topic, queueId, body, {}, sysFlag)
       const choices: [number, [string, () => Promise<unknown>]][] = [
-        [10, ['sends', () => this.#repeat(dice.int(1, 12), () => send(this.#body(300)))]],
+        [10, ['sends', () => this.#repeat(random.int(1, 12), () => send(this.#body(300)))]],
         [1, ['large', () => send(this.#body(900_000))]],
         [1, ['compressed', () => send(deflateSync(this.#body(20_000)), COMPRESSED)]],
-        [2, ['resized', () => this.createTopic(topic, dice.int(1, 6))]],
+        [2, ['resized', () => this.createTopic(topic, random.int(1, 6))]],
         [2, ['deleted', () => this.#deleteTopic(topic)]],
         [4, ['consumed', () => this.#consume(topic, queueId)]],
-        [1, ['group', () => this.#putGroup(dice.pick(GROUPS))]],
+        [1, ['group', () => this.#putGroup(random.pick(GROUPS))]],
         [1, ['dead letter', () => this.#sendBack(topic, queueId, -1)]],
         [2 * later, ['retry', () => this.#sendBack(topic, queueId, 0)]],
         [2 * later, ['delayed', () => this.#delay()]],
         [this.#source.is4 ? 0 : 2 * later, ['timer', () => this.#timer()]],
         [3 * later, ['transaction', () => this.#transaction()]]
       ]
-      const create = () => this.createTopic(topic, dice.int(1, 6))
-      const [name, act] = queues === undefined ? ['created', create] : dice.weighted(choices)
+      const create = () => this.createTopic(topic, random.int(1, 6))
+      const [name, act] = queues === undefined ? ['created', create] : random.weighted(choices)
       this.#count(name)
       await act()
     }
@@ -177,7 +177,7 @@ export class History {
   }
 
   async #putGroup(groupName: string): Promise<void> {
-    const group = { groupName, retryMaxTimes: this.#dice.int(3, 20), consumeEnable: true }
+    const group = { groupName, retryMaxTimes: this.#random.int(3, 20), consumeEnable: true }
     const body = Buffer.from(JSON.stringify(group))
     await this.#wire.call(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
   }
@@ -187,7 +187,7 @@ export class History {
   }
 
   #body(bytesMax: number): Buffer {
-    return Buffer.alloc(this.#dice.int(1, bytesMax), `${this.#sent} `)
+    return Buffer.alloc(this.#random.int(1, bytesMax), `${this.#sent} `)
   }
 
   /** The id begins with `letter`. */
@@ -200,7 +200,7 @@ export class History {
     sysFlag = 0
   ): Promise<{ id: string; fields: Readonly<Record<string, string>> }> {
     const id = letter + String(++this.#sent).padStart(31, '0')
-    const own = { UNIQ_KEY: id, TAGS: this.#dice.pick(['a', 'b']), KEYS: `k${this.#sent}` }
+    const own = { UNIQ_KEY: id, TAGS: this.#random.pick(['a', 'b']), KEYS: `k${this.#sent}` }
     const properties = propertiesText(Object.entries({ ...own, own: 'é 值', ...more }))
     const header = { a: PRODUCERS, b: topic, c: 'TBW102', d: 4, e: queueId, f: sysFlag }
     const fields = { ...header, g: Date.now(), h: this.#sent, i: properties, j: 0 }
@@ -210,14 +210,14 @@ export class History {
 
   async #consume(topic: string, queueId: number): Promise<void> {
     const { messages, end } = await readQueue(this.#wire, topic, queueId)
-    const commitOffset = this.#dice.pick([end, ...messages.map(({ queueOffset }) => queueOffset)])
-    const fields = { consumerGroup: this.#dice.pick(GROUPS), topic, queueId, commitOffset }
+    const commitOffset = this.#random.pick([end, ...messages.map(({ queueOffset }) => queueOffset)])
+    const fields = { consumerGroup: this.#random.pick(GROUPS), topic, queueId, commitOffset }
     await this.#wire.call(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
   }
 
   /** Reports that the last message of a queue has failed. Level -1 makes it a dead letter. */
   async #sendBack(topic: string, queueId: number, delayLevel: number): Promise<void> {
-    const group = this.#dice.pick(GROUPS)
+    const group = this.#random.pick(GROUPS)
     const last = (await readQueue(this.#wire, topic, queueId)).messages.at(-1)
     if (last === undefined) return
     await this.#wire.call(RequestCode.CONSUMER_SEND_MSG_BACK, {
@@ -227,23 +227,23 @@ export class History {
   }
 
   #sendPending(letter: string, more: Record<string, string>, sysFlag = 0) {
-    return this.#send(letter, PENDING, this.#dice.int(0, 1), this.#body(300), more, sysFlag)
+    return this.#send(letter, PENDING, this.#random.int(0, 1), this.#body(300), more, sysFlag)
   }
 
   async #delay(): Promise<void> {
-    const DELAY = String(this.#dice.int(1, LEVELS_SECONDS.length))
+    const DELAY = String(this.#random.int(1, LEVELS_SECONDS.length))
     this.#promised.add((await this.#sendPending('D', { DELAY })).id)
   }
 
   async #timer(): Promise<void> {
-    const isRecalled = this.#dice.chance(0.5)
-    const seconds = isRecalled ? RECALLED_SECONDS : this.#dice.pick(LEVELS_SECONDS)
+    const isRecalled = this.#random.chance(0.5)
+    const seconds = isRecalled ? RECALLED_SECONDS : this.#random.pick(LEVELS_SECONDS)
     const dueMs = Date.now() + seconds * 1000
     const { id, fields } = await this.#sendPending('D', { TIMER_DELAY_SEC: String(seconds) })
     this.#promised.add(id)
     if (!isRecalled) return
     const timer = { id, dueMs, recallHandle: fields['recallHandle']!, address: this.#wire.address }
-    if (this.#dice.chance(0.4)) await this.#recall(timer)
+    if (this.#random.chance(0.4)) await this.#recall(timer)
     else this.#toRecall.push(timer)
   }
 
@@ -265,8 +265,8 @@ export class History {
   }
 
   async #transaction(): Promise<void> {
-    const outcome = this.#dice.pick([COMMIT, ROLLBACK, null, null])
-    const stage = this.#stage + this.#dice.int(0, 2)
+    const outcome = this.#random.pick([COMMIT, ROLLBACK, null, null])
+    const stage = this.#stage + this.#random.int(0, 2)
     this.#hasHalves = true
     const half = { TRAN_MSG: 'true', PGROUP: PRODUCERS }
     const { id, fields } = await this.#sendPending('T', half, PREPARED)

@@ -1,6 +1,6 @@
 /** A POP consumer of RocketMQ 5 that leaves messages in flight when the broker is replaced. */
 import { decodeStoredMessages, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
-import type { Dice } from '../differential/seededRandom.ts'
+import type { SeededRandom } from '../differential/seededRandom.ts'
 import { until } from '../operating/machines.ts'
 import { BROKER_NAME } from './source.ts'
 import type { Wire } from './wire.ts'
@@ -12,30 +12,30 @@ const [SHORT_MS, LONG_MS] = [5_000, 3_600_000]
 
 export class Pops {
   readonly #wire: Wire
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   /** Bodies that were sent, and not acknowledged yet. */
   readonly #owed = new Set<string>()
   #sent = 0
 
-  constructor(wire: Wire, dice: Dice) {
+  constructor(wire: Wire, random: SeededRandom) {
     this.#wire = wire
-    this.#dice = dice
+    this.#random = random
   }
 
   /** Sends messages, pops most of them, and acknowledges some. */
   async run(): Promise<void> {
-    const dice = this.#dice
+    const random = this.#random
     const group = Buffer.from(JSON.stringify({ groupName: GROUP }))
     await this.#wire.call(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
     for (let n = 0; n < 20; n++) {
       const body = String(++this.#sent)
-      const header = { a: 'Writers', b: POPPED, c: 'TBW102', d: 4, e: dice.int(0, 1), f: 0 }
+      const header = { a: 'Writers', b: POPPED, c: 'TBW102', d: 4, e: random.int(0, 1), f: 0 }
       const fields = { ...header, g: Date.now(), h: 0, i: `UNIQ_KEY\u0001P${body}\u0002`, j: 0 }
       await this.#wire.call(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from(body))
       this.#owed.add(body)
     }
     for (let n = 0; n < 5; n++)
-      await this.#pop(dice.int(1, 4), dice.pick([SHORT_MS, LONG_MS]), () => dice.chance(0.6))
+      await this.#pop(random.int(1, 4), random.pick([SHORT_MS, LONG_MS]), () => random.chance(0.6))
   }
 
   /** Pops and acknowledges everything. Rejects if a message is skipped. */

@@ -1,7 +1,7 @@
 /** One seed of `main.ts`. */
 import assert from 'node:assert/strict'
 import { KVTable, RequestCode, request } from '../../../src/protocol/index.ts'
-import { Dice } from '../differential/seededRandom.ts'
+import { SeededRandom } from '../differential/seededRandom.ts'
 import { DefaultClients, topicsOf } from '../interop/defaultClients.ts'
 import { until } from '../operating/machines.ts'
 import { History } from './history.ts'
@@ -42,7 +42,7 @@ const SAMPLE_ADMIN = { accessKey: 'rocketmq2', secretKey: '12345678' }
 export class Rehearsal {
   readonly #runbook: Runbook
   readonly #source: Source
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #hasJava: boolean
   readonly #wire = new Wire()
   readonly #history: History
@@ -53,10 +53,10 @@ export class Rehearsal {
   constructor(runbook: Runbook, source: Source, seed: number, hasJava: boolean) {
     this.#runbook = runbook
     this.#source = source
-    this.#dice = new Dice(seed)
+    this.#random = new SeededRandom(seed)
     this.#hasJava = hasJava
-    this.#history = new History(this.#wire, this.#dice, source)
-    this.#pops = source.is4 ? null : new Pops(this.#wire, this.#dice)
+    this.#history = new History(this.#wire, this.#random, source)
+    this.#pops = source.is4 ? null : new Pops(this.#wire, this.#random)
     runbook.settings = SMALL + (hasJava ? '' : SHORT_CUTOVER)
   }
 
@@ -93,7 +93,7 @@ export class Rehearsal {
       await history.createTopic(POPPED, 2)
     }
     await history.run(STEPS, false)
-    if (this.#dice.chance(0.5)) {
+    if (this.#random.chance(0.5)) {
       await history.fillSegment()
       await history.run(STEPS / 4, false)
       const end = await this.#runtime('commitLogMaxOffset')
@@ -106,7 +106,7 @@ export class Rehearsal {
       log('segments have expired')
     }
     await history.run(STEPS)
-    if (source.machines.length > 1 && this.#dice.chance(0.5)) await this.#elect()
+    if (source.machines.length > 1 && this.#random.chance(0.5)) await this.#elect()
     await history.run(STEPS / 2)
     if (this.#hasJava)
       for (const topic of topicsOf(JAVA_CLIENT)) await history.createTopic(topic, 4)
@@ -186,9 +186,9 @@ export class Rehearsal {
   /** Kills a member of the new group, or makes the old one elect another leader. */
   async #disturbCopy(): Promise<void> {
     const runbook = this.#runbook
-    const choice = this.#dice.int(0, 3)
+    const choice = this.#random.int(0, 3)
     if (choice === 0) {
-      const n = this.#dice.int(0, 2)
+      const n = this.#random.int(0, 2)
       await runbook.members[n]!.kill()
       await this.#history.run(STEPS / 2)
       await runbook.start(n)
@@ -231,7 +231,7 @@ export class Rehearsal {
 
   async #rollBack(cutover: View): Promise<void> {
     const [runbook, wire, traffic] = [this.#runbook, this.#wire, this.#traffic]
-    const isRestarted = this.#source.kind === 'dledger' && this.#dice.chance(0.5)
+    const isRestarted = this.#source.kind === 'dledger' && this.#random.chance(0.5)
     if (isRestarted) await this.#restartRocketMq()
     const user = { accessKey: `user${++this.#users}`, secretKey: 'secret-of-user' }
     if (!this.#source.is4) await createUser(wire, user)

@@ -6,7 +6,7 @@ import type { Client, Completion, Delivery } from '../../../src/client/index.ts'
 import { MessageProperty } from '../../../src/protocol/index.ts'
 import { CLUSTER, SENDS_PER_SECOND } from './cluster.ts'
 import { check } from './command.ts'
-import type { World } from './world.ts'
+import type { Environment } from './environment.ts'
 
 /** The topic of each step, which is also its group, and its attributes. */
 export const STEP_TOPICS = [
@@ -25,7 +25,7 @@ const SINK = 'step-sink'
 type Step = [chain: string, habit: (typeof HABITS)[number]]
 
 export class Chains {
-  readonly #world: World
+  readonly #environment: Environment
   readonly #fail: (error: unknown) => void
   /** Chains whose last step has not arrived. */
   readonly #open = new Set<string>()
@@ -38,8 +38,8 @@ export class Chains {
   #isUsed = false
   #isReplayed = false
 
-  constructor(world: World, fail: (error: unknown) => void) {
-    this.#world = world
+  constructor(environment: Environment, fail: (error: unknown) => void) {
+    this.#environment = environment
     this.#fail = fail
   }
 
@@ -60,37 +60,46 @@ export class Chains {
   /** Creates the topics and starts their consumers, at first use. */
   async prepare(): Promise<void> {
     if (this.#isUsed) return
-    const world = this.#world
-    await world.settle()
-    for (const [name, attribute] of STEP_TOPICS) await world.updateTopic(name, 2, '-a', attribute)
-    if (world.cluster.layout.hasQuota) await world.updateTopic(SINK, 1)
+    const environment = this.#environment
+    await environment.settle()
+    for (const [name, attribute] of STEP_TOPICS)
+      await environment.updateTopic(name, 2, '-a', attribute)
+    if (environment.cluster.layout.hasQuota) await environment.updateTopic(SINK, 1)
     const bound = '+lite.bind.topic=step-lite,+lite.sub.wildcard=true'
-    await world.mqadmin('updateSubGroup', '-c', CLUSTER, '-g', 'step-lite', '--attributes', bound)
+    await environment.mqadmin(
+      'updateSubGroup',
+      '-c',
+      CLUSTER,
+      '-g',
+      'step-lite',
+      '--attributes',
+      bound
+    )
     this.#isUsed = true
     await this.#consume(this.#workers!)
   }
 
   async begin(habit: Step[1]): Promise<void> {
-    const world = this.#world
-    const chain = world.nextName()
+    const environment = this.#environment
+    const chain = environment.nextName()
     this.#open.add(chain)
-    await world.mq
+    await environment.mq
       .send(STEP_TOPICS[0][0], [chain, habit], {
         deduplicationKey: chain,
         deduplicationWindowMs: 1
       })
       .catch(error => {
-        if (!world.isUnrouted(error)) throw error
+        if (!environment.isUnrouted(error)) throw error
         this.#open.delete(chain)
       })
-    world.count('deduplication keys')
+    environment.count('deduplication keys')
   }
 
   /** Delivers all messages of a step again. */
   async replay(at: number): Promise<void> {
     const [name] = STEP_TOPICS[at]!
     this.#isReplayed = true
-    await this.#world.mqadmin('resetOffsetByTime', '-g', name, '-t', name, '-s', 1)
+    await this.#environment.mqadmin('resetOffsetByTime', '-g', name, '-t', name, '-s', 1)
   }
 
   async #consume(workers: Client): Promise<void> {
@@ -106,7 +115,7 @@ export class Chains {
   }
 
   async #handle(at: number, [chain, habit]: Step, delivery: Delivery): Promise<void> {
-    const world = this.#world
+    const environment = this.#environment
     try {
       this.#receive(`step ${at} of ${chain}`, delivery)
     } catch (error) {
@@ -116,7 +125,7 @@ export class Chains {
     if (topic === undefined) return void this.#open.delete(chain)
     if (habit === 'failsBefore' && delivery.attempt === 1) throw new Error('before its completion')
     const { isDuplicate } = await this.#complete(delivery, topic, [chain, habit], at)
-    world.count(isDuplicate ? 'steps completed again' : 'steps completed')
+    environment.count(isDuplicate ? 'steps completed again' : 'steps completed')
     if (!isDuplicate) this.#completed.add(delivery.message.offsetMessageId)
     if (habit === 'lingers') await this.#linger()
     if (habit === 'failsAfter') throw new Error('after its completion')
@@ -130,7 +139,7 @@ export class Chains {
     at: number
   ): Promise<Completion> {
     // These make the account's next steps wait for its quota.
-    const count = at === 0 && this.#world.cluster.layout.hasQuota ? 2 * SENDS_PER_SECOND : 0
+    const count = at === 0 && this.#environment.cluster.layout.hasQuota ? 2 * SENDS_PER_SECOND : 0
     const extra = Array.from({ length: count }, () => ({ topic: SINK, value: 0 }))
     for (let suffix = 0; ; suffix++) {
       const name = `${value[0]}-${suffix}`
@@ -147,13 +156,16 @@ export class Chains {
   /** Never resolves if the handler's process dies meanwhile. */
   async #linger(): Promise<void> {
     const workers = this.#workers
-    await this.#world.pause(LINGER_MS)
+    await this.#environment.pause(LINGER_MS)
     if (workers === null || workers !== this.#workers) await new Promise(() => {})
   }
 
   #receive(step: string, { message }: Delivery): void {
     const { messageId, queue, queueOffset, commitLogOffset } = message
-    this.#world.cluster.log.add('RECEIVED', message.topic, step, { messageId, commitLogOffset })
+    this.#environment.cluster.log.add('RECEIVED', message.topic, step, {
+      messageId,
+      commitLogOffset
+    })
     const isRedelivered = this.#completed.has(message.offsetMessageId) && !this.#isReplayed
     check(!isRedelivered, `${step} was delivered after its completion`)
     const isSame = (known: Map<string, string>, value: string): boolean =>

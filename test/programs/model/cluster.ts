@@ -5,7 +5,7 @@ import { openRaft } from '../../../src/raft/index.ts'
 import { Machine, type SimProcess } from '../sim/machine.ts'
 import { SimNetwork } from '../sim/network.ts'
 import { Scheduler } from '../sim/scheduler.ts'
-import type { Dice } from '../sim/seededRandom.ts'
+import type { SeededRandom } from '../sim/seededRandom.ts'
 import { LogRecorder } from '../sim/simLogger.ts'
 
 export const CLUSTER = 'C'
@@ -49,19 +49,19 @@ export class ModelCluster {
   readonly addMachine: (name: string, host: number) => Machine
   #skippedMs = 0
 
-  constructor(layout: Layout, dice: Dice, fail: (text: string) => void) {
+  constructor(layout: Layout, random: SeededRandom, fail: (text: string) => void) {
     const { members, hasTwoGroups, hasQuota } = layout
     this.layout = layout
     this.credentials = hasQuota ? ACCOUNT : {}
     this.#fail = fail
-    this.#network = new SimNetwork(this.scheduler, dice.fork('network'), {
-      latencyMs: dice.skewed(0.1, 3),
+    this.#network = new SimNetwork(this.scheduler, random.fork('network'), {
+      latencyMs: random.skewed(0.1, 3),
       windowBytes: 262_144,
       violation: fail
     })
-    const settings = { clockRate: 1, diskMs: 0.1, syncMs: dice.skewed(0.2, 5) }
+    const settings = { clockRate: 1, diskMs: 0.1, syncMs: random.skewed(0.2, 5) }
     const machine = (name: string, host: number): Machine => {
-      const made = new Machine(name, `10.0.0.${host}`, this.scheduler, dice.fork(name), settings)
+      const made = new Machine(name, `10.0.0.${host}`, this.scheduler, random.fork(name), settings)
       this.#network.add(made)
       this.#machines.push(made)
       return made

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
+import type { Environment } from './environment.ts'
 import type { Group, Topic } from './model.ts'
-import type { World } from './world.ts'
 
 /** A kind of step. Its arguments are plain data, so that a failing run can be printed and replayed. */
 export interface Command<Args> {
@@ -8,13 +8,13 @@ export interface Command<Args> {
   readonly weight: number
   readonly args: fc.Arbitrary<Args>
   /** Changes the cluster and the model alike. Rejects if a result contradicts the model. */
-  run(world: World, args: Args): Promise<void>
+  run(environment: Environment, args: Args): Promise<void>
 }
 
 export function command<Args>(
   weight: number,
   args: { [Name in keyof Args]: fc.Arbitrary<Args[Name]> },
-  run: (world: World, args: Args) => Promise<void>
+  run: (environment: Environment, args: Args) => Promise<void>
 ): Command<Args> {
   return { weight, args: fc.record(args, { noNullPrototype: true }) as fc.Arbitrary<Args>, run }
 }
@@ -26,12 +26,12 @@ export function pick<T>(list: readonly T[], at: number): T {
   return list[at % list.length]!
 }
 
-export function topicAt(world: World, at: number): Topic {
-  return pick(world.topics, at)
+export function topicAt(environment: Environment, at: number): Topic {
+  return pick(environment.topics, at)
 }
 
-export function groupAt(world: World, at: number): Group {
-  return pick(world.groups, at)
+export function groupAt(environment: Environment, at: number): Group {
+  return pick(environment.groups, at)
 }
 
 export function check(holds: boolean, violation: string): void {

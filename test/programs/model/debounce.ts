@@ -4,7 +4,7 @@
  */
 import { type Client, type PushConsumer, RetryLater } from '../../../src/client/index.ts'
 import { check } from './command.ts'
-import type { World } from './world.ts'
+import type { Environment } from './environment.ts'
 
 /** The attribute of each topic, whose name is also its group. */
 export const DRAFT_TOPICS = {
@@ -25,7 +25,7 @@ interface Key {
 }
 
 export class Drafts {
-  readonly #world: World
+  readonly #environment: Environment
   readonly #fail: (error: unknown) => void
   readonly #queues = new Map<DraftTopic, number>()
   readonly #consumers = new Map<DraftTopic, PushConsumer>()
@@ -35,8 +35,8 @@ export class Drafts {
   /** Whether a crash may make a consumer repeat older values before the last one. */
   #mayRepeat: boolean = false
 
-  constructor(world: World, fail: (error: unknown) => void) {
-    this.#world = world
+  constructor(environment: Environment, fail: (error: unknown) => void) {
+    this.#environment = environment
     this.#fail = fail
   }
 
@@ -68,9 +68,9 @@ export class Drafts {
     const queues = (this.#queues.get(topic) ?? 1) + 1
     const attribute = this.#queues.has(topic) ? [] : ['-a', DRAFT_TOPICS[topic]]
     this.#queues.set(topic, queues)
-    await this.#world.updateTopic(topic, queues, ...attribute)
+    await this.#environment.updateTopic(topic, queues, ...attribute)
     // It refreshes the producer's route.
-    await this.#world.mq.cancel(topic, { key: 'none' })
+    await this.#environment.mq.cancel(topic, { key: 'none' })
   }
 
   async suspend(topic: DraftTopic): Promise<void> {
@@ -97,32 +97,32 @@ export class Drafts {
     fails: boolean,
     debounceMs = DEBOUNCE_MS
   ): void {
-    const world = this.#world
+    const environment = this.#environment
     const name = `${deduplicationKey} of ${topic}`
     const key = this.#keys.get(name) ?? { called: 0, sent: 0, ran: 0 }
     const number = ++this.#keys.set(name, key).get(name)!.called
     const sharding = topic === 'drafts-ordinary' ? {} : { shardingKey: deduplicationKey }
-    world.count('debounced calls')
-    world.count('deduplication keys')
+    environment.count('debounced calls')
+    environment.count('deduplication keys')
     this.#openCalls += 1
-    void world.mq
+    void environment.mq
       .send(topic, [name, number, fails], {
         deduplicationKey,
         debounceMs,
         ...sharding
       })
       .then(() => (key.sent = Math.max(key.sent, number)))
-      .catch(error => world.isUnrouted(error) || this.#fail(error))
+      .catch(error => environment.isUnrouted(error) || this.#fail(error))
       .then(() => (this.#openCalls -= 1))
   }
 
   #run(name: string, number: number): void {
-    const world = this.#world
+    const environment = this.#environment
     const key = this.#keys.get(name)!
-    world.cluster.log.add('RECEIVED', name, String(number))
-    world.count('debounced runs')
+    environment.cluster.log.add('RECEIVED', name, String(number))
+    environment.count('debounced runs')
     try {
-      const mayRepeat = this.#mayRepeat || world.hasRestarted
+      const mayRepeat = this.#mayRepeat || environment.hasRestarted
       check(number >= key.ran || mayRepeat, `${name} ran ${number} after ${key.ran}`)
     } catch (error) {
       this.#fail(error)

@@ -6,8 +6,8 @@ import { type Client, connect, type Delivery } from '../../../src/client/index.t
 import type { Machine } from '../sim/machine.ts'
 import { NAME_SERVER } from './cluster.ts'
 import { check } from './command.ts'
+import type { Environment } from './environment.ts'
 import { RETRIES } from './model.ts'
-import type { World } from './world.ts'
 
 /** The topics, which are also the groups, and their attributes. */
 export const JOB_TOPICS = {
@@ -17,7 +17,7 @@ export const JOB_TOPICS = {
 } as const
 export type JobTopic = keyof typeof JOB_TOPICS
 export const TROUBLES = ['none', 'long', 'hangs', 'crashes', 'isAborted'] as const
-export type Trouble = (typeof TROUBLES)[number]
+export type HandlerFault = (typeof TROUBLES)[number]
 
 /** A long job outlasts a lease that is not renewed, ms. */
 const LONG_MS = 37_000
@@ -30,7 +30,7 @@ const POLL_MS = 500
 
 interface Job {
   readonly name: string
-  readonly trouble: Trouble
+  readonly trouble: HandlerFault
   /** The attempt of each call. */
   readonly attempts: number[]
   isRunning: boolean
@@ -42,7 +42,7 @@ interface Job {
 }
 
 export class Handlers {
-  readonly #world: World
+  readonly #environment: Environment
   readonly #fail: (error: unknown) => void
   readonly #created = new Set<JobTopic>()
   #machine: Machine | null = null
@@ -54,15 +54,15 @@ export class Handlers {
   /** What the current jobs wait for; null if there are none. */
   busy: string | null = null
 
-  constructor(world: World, fail: (error: unknown) => void) {
-    this.#world = world
+  constructor(environment: Environment, fail: (error: unknown) => void) {
+    this.#environment = environment
     this.#fail = fail
   }
 
-  /** Starts jobs, which run while the following commands do. The world must be settled. */
-  async begin(topic: JobTopic, troubles: readonly Trouble[]): Promise<void> {
-    const world = this.#world
-    if (!this.#created.has(topic)) await world.updateTopic(topic, 2, '-a', JOB_TOPICS[topic])
+  /** Starts jobs, which run while the following commands do. The environment must be settled. */
+  async begin(topic: JobTopic, troubles: readonly HandlerFault[]): Promise<void> {
+    const environment = this.#environment
+    if (!this.#created.has(topic)) await environment.updateTopic(topic, 2, '-a', JOB_TOPICS[topic])
     this.#created.add(topic)
     this.#jobs = new Map()
     this.#isDisturbed = this.#hasSeenRestart = false
@@ -70,18 +70,18 @@ export class Handlers {
     // Keys share their worker's fate, so a crash there gets no company.
     const isAlone = topic === 'jobs-byKey' && troubles.includes('crashes')
     for (const trouble of isAlone ? (['crashes'] as const) : troubles) {
-      const name = world.nextName()
+      const name = environment.nextName()
       const flags = { isRunning: false, isDone: false, hasTimedOut: false, isAborted: false }
       this.#jobs.set(name, { name, trouble, attempts: [], messageId: null, ...flags })
-      await world.mq.send(topic, name, { shardingKey: name })
-      world.count(`jobs with trouble: ${trouble}`)
+      await environment.mq.send(topic, name, { shardingKey: name })
+      environment.count(`jobs with trouble: ${trouble}`)
     }
     this.busy = `the jobs of ${topic} do not end`
     this.#watch(topic).catch(this.#fail)
   }
 
   async #startWorker(topic: JobTopic): Promise<void> {
-    const { cluster } = this.#world
+    const { cluster } = this.#environment
     this.#machine ??= cluster.addMachine('jobs', 32)
     const worker = await connect(NAME_SERVER, {
       ...cluster.credentials,
@@ -96,9 +96,12 @@ export class Handlers {
   }
 
   async #handle(topic: JobTopic, worker: Client, job: Job | undefined, delivery: Delivery) {
-    const world = this.#world
+    const environment = this.#environment
     const { attempt, signal } = delivery
-    world.cluster.log.add('RECEIVED', topic, job?.name ?? '?', { attempt, trouble: job?.trouble })
+    environment.cluster.log.add('RECEIVED', topic, job?.name ?? '?', {
+      attempt,
+      trouble: job?.trouble
+    })
     this.#noteRestart()
     if (job === undefined) return this.#expect(false, 'a job of an earlier step ran again')
     const { name, trouble, attempts } = job
@@ -118,7 +121,9 @@ export class Handlers {
       })
       return await new Promise<void>(() => {})
     }
-    await world.pause(trouble === 'long' ? LONG_MS : trouble === 'crashes' ? CRASH_MS : SHORT_MS)
+    await environment.pause(
+      trouble === 'long' ? LONG_MS : trouble === 'crashes' ? CRASH_MS : SHORT_MS
+    )
     if (worker === this.#worker && trouble === 'crashes') this.#crash(topic)
     if (worker !== this.#worker) await new Promise<void>(() => {})
     job.isRunning = false
@@ -130,24 +135,24 @@ export class Handlers {
     this.#worker = null
     this.#isDisturbed = true
     for (const job of this.#jobs.values()) job.isRunning = false
-    this.#world.count('crashed workers')
-    this.#world
+    this.#environment.count('crashed workers')
+    this.#environment
       .pause(RESTART_MS)
-      .then(() => this.#world.untilUndisturbed())
+      .then(() => this.#environment.untilUndisturbed())
       .then(() => this.#startWorker(topic))
       .catch(this.#fail)
   }
 
   /** Waits until the brokers count no open job, then compares the outcomes. */
   async #watch(topic: JobTopic): Promise<void> {
-    const world = this.#world
+    const environment = this.#environment
     const jobs = [...this.#jobs.values()]
     for (let isOpen = true; isOpen; ) {
-      await world.pause(POLL_MS)
+      await environment.pause(POLL_MS)
       for (const job of jobs) await this.#abort(topic, job)
       if (this.#noteRestart()) continue
       const before = jobs.filter(job => job.isRunning)
-      const counts = await world.mq.counts(topic, topic).catch(() => null)
+      const counts = await environment.mq.counts(topic, topic).catch(() => null)
       if (counts === null || this.#noteRestart()) continue
       const running = before.filter(job => job.isRunning).length
       if (!this.#isDisturbed)
@@ -156,7 +161,7 @@ export class Handlers {
       isOpen = !isIdle || counts.waiting + counts.running + counts.retrying > 0
     }
     const dead: string[] = []
-    for await (const letter of world.mq.deadLetters(topic, topic)) {
+    for await (const letter of environment.mq.deadLetters(topic, topic)) {
       dead.push(String(letter.value))
       await letter.discard()
     }
@@ -176,7 +181,7 @@ export class Handlers {
 
   async #abort(topic: JobTopic, job: Job): Promise<void> {
     if (job.trouble !== 'isAborted' || !job.isRunning) return
-    const { mq } = this.#world
+    const { mq } = this.#environment
     const isAborted = await mq.abort(topic, topic, job.messageId!).catch(() => false)
     this.#noteRestart()
     check(isAborted || this.#isDisturbed, `${job.name} runs, but was not aborted`)
@@ -184,7 +189,7 @@ export class Handlers {
   }
 
   #noteRestart(): boolean {
-    const { isDisturbed } = this.#world
+    const { isDisturbed } = this.#environment
     this.#hasSeenRestart ||= isDisturbed
     this.#isDisturbed ||= isDisturbed
     return isDisturbed

@@ -28,13 +28,13 @@ for (const topic of ['drafts-orderly', 'drafts-byKey'] as const)
   ] as const)
     t.test(`${topic}: a failed value ${where} is not retried after its key has moved`, async t => {
       const layout = { timing: 1, members: 1, hasTwoGroups: true }
-      const { violation } = await run({ ...layout, kinds: [], steps: [] }, async world => {
-        const { drafts } = world
+      const { violation } = await run({ ...layout, kinds: [], steps: [] }, async environment => {
+        const { drafts } = environment
         await drafts.prepare(topic)
-        await world.pause(2_000)
+        await environment.pause(2_000)
         for (const [at, gapMs] of gapsMs.entries()) {
           drafts.call(topic, 'k2', at === 0, gapMs === 0 ? 2_000 : undefined)
-          await world.pause(gapMs)
+          await environment.pause(gapMs)
         }
         // With three queues in each broker group, k2 selects the other group.
         await drafts.addQueue(topic)

@@ -3,9 +3,9 @@ import fc from 'fast-check'
 import { Admin, type SendResult } from '../../../src/client/index.ts'
 import { CLUSTER, NAME_SERVER, SEGMENT_BYTES } from './cluster.ts'
 import { check, command, groupAt, index, pick, topicAt } from './command.ts'
+import type { Environment } from './environment.ts'
 import { JOB_TOPICS, type JobTopic, TROUBLES } from './handlers.ts'
 import { allowRepeats, type Group, type Message, precedes, type Topic } from './model.ts'
-import type { World } from './world.ts'
 
 const FILLER = 'filler'
 /** Deduplication keys retain the log for two minutes, ms. */
@@ -14,28 +14,36 @@ const TRIM_MS_MAX = 30_000
 /** Running consumers learn of a reset within this time, ms. */
 const RESET_MS = 200
 
-export const wait = command(3, { ms: fc.constantFrom(5, 50, 1_000, 4_000) }, (world, { ms }) =>
-  world.pause(ms)
+export const wait = command(
+  3,
+  { ms: fc.constantFrom(5, 50, 1_000, 4_000) },
+  (environment, { ms }) => environment.pause(ms)
 )
 
-export const settle = command(1, {}, world => world.settle())
+export const settle = command(1, {}, environment => environment.settle())
 
-export const toggleConsumer = command(4, { group: index }, (world, args) => {
-  const group = groupAt(world, args.group)
-  return group.startedMs === null ? world.startConsumer(group) : world.stopConsumer(group)
+export const toggleConsumer = command(4, { group: index }, (environment, args) => {
+  const group = groupAt(environment, args.group)
+  return group.startedMs === null
+    ? environment.startConsumer(group)
+    : environment.stopConsumer(group)
 })
 
 /** Restarts the leader while the following commands run. */
 export const restart = command(
   1,
   { how: fc.constantFrom('kill', 'stop'), afterMs: fc.nat(30) },
-  (world, { how, afterMs }) => world.beginRestart(how, afterMs)
+  (environment, { how, afterMs }) => environment.beginRestart(how, afterMs)
 )
 
-export const killConsumers = command(1, { afterMs: fc.nat(10) }, async (world, { afterMs }) => {
-  await world.pause(afterMs)
-  await world.killConsumers()
-})
+export const killConsumers = command(
+  1,
+  { afterMs: fc.nat(10) },
+  async (environment, { afterMs }) => {
+    await environment.pause(afterMs)
+    await environment.killConsumers()
+  }
+)
 
 /** Starts jobs whose handlers take long, hang or crash, while the following commands run. */
 export const troubledJobs = command(
@@ -44,22 +52,22 @@ export const troubledJobs = command(
     topic: fc.constantFrom(...(Object.keys(JOB_TOPICS) as JobTopic[])),
     troubles: fc.array(fc.constantFrom(...TROUBLES), { minLength: 1, maxLength: 3 })
   },
-  async (world, { topic, troubles }) => {
-    await world.settle()
-    await world.handlers.begin(topic, troubles)
+  async (environment, { topic, troubles }) => {
+    await environment.settle()
+    await environment.handlers.begin(topic, troubles)
   }
 )
 
 /** Compares a group's dead letters with the model, and resends them. */
-export const resend = command(2, { group: index }, async (world, args) => {
-  await world.settle()
-  await resendDeadLetters(world, groupAt(world, args.group))
+export const resend = command(2, { group: index }, async (environment, args) => {
+  await environment.settle()
+  await resendDeadLetters(environment, groupAt(environment, args.group))
 })
 
-export async function resendDeadLetters(world: World, group: Group): Promise<void> {
+export async function resendDeadLetters(environment: Environment, group: Group): Promise<void> {
   const { topic } = group
   const found = []
-  for await (const deadLetter of world.mq.deadLetters(topic.name, group.name))
+  for await (const deadLetter of environment.mq.deadLetters(topic.name, group.name))
     found.push(deadLetter)
   const names = found.map(({ value }) => String(value))
   for (const name of new Set([...names, ...group.deadLetters.keys()])) {
@@ -78,18 +86,18 @@ export async function resendDeadLetters(world: World, group: Group): Promise<voi
       continue
     }
     group.expect(message, 'required', false).isResent = true
-    world.count('resent dead letters')
+    environment.count('resent dead letters')
     await deadLetter.resend()
   }
 }
 
 /** Resets a group to a time at which the cluster was settled. */
-export const reset = command(2, { group: index, time: index }, async (world, args) => {
-  await world.settle()
-  const { name, topic } = groupAt(world, args.group)
-  const timeMs = pick(world.settledMs, args.time)
-  moveGroup(world, groupAt(world, args.group), timeMs)
-  const output = await world.mqadmin(
+export const reset = command(2, { group: index, time: index }, async (environment, args) => {
+  await environment.settle()
+  const { name, topic } = groupAt(environment, args.group)
+  const timeMs = pick(environment.settledMs, args.time)
+  moveGroup(environment, groupAt(environment, args.group), timeMs)
+  const output = await environment.mqadmin(
     'resetOffsetByTime',
     '-g',
     name,
@@ -98,20 +106,20 @@ export const reset = command(2, { group: index, time: index }, async (world, arg
     '-s',
     timeMs
   )
-  world.cluster.log.add('RESULT', 'reset', output.replaceAll(/\s+/g, ' '))
-  await world.pause(RESET_MS)
+  environment.cluster.log.add('RESULT', 'reset', output.replaceAll(/\s+/g, ' '))
+  await environment.pause(RESET_MS)
 })
 
-export const skip = command(1, { group: index }, async (world, args) => {
-  await world.settle()
-  const group = groupAt(world, args.group)
-  moveGroup(world, group, world.nowMs)
-  await world.mqadmin('skipAccumulatedMessage', '-g', group.name, '-t', group.topic.name)
-  await world.pause(RESET_MS)
+export const skip = command(1, { group: index }, async (environment, args) => {
+  await environment.settle()
+  const group = groupAt(environment, args.group)
+  moveGroup(environment, group, environment.nowMs)
+  await environment.mqadmin('skipAccumulatedMessage', '-g', group.name, '-t', group.topic.name)
+  await environment.pause(RESET_MS)
 })
 
-function moveGroup(world: World, group: Group, timeMs: number): void {
-  for (const message of group.topic.queued(world.nowMs)) {
+function moveGroup(environment: Environment, group: Group, timeMs: number): void {
+  for (const message of group.topic.queued(environment.nowMs)) {
     const { delivery, attempt, isResent, mayRepeat, mayBeReturned } = group.expected.get(message)!
     // Retries and resent messages may wait outside the topic, where a reset does not affect them.
     const mayWait =
@@ -136,39 +144,41 @@ function isLatestValue(topic: Topic, message: Message): boolean {
     .every(other => precedes(other, message))
 }
 
-export const recreateTopic = command(1, { topic: index }, async (world, args) => {
-  await world.settle()
-  const topic = topicAt(world, args.topic)
-  await world.mqadmin('deleteTopic', '-c', CLUSTER, '-t', topic.name)
+export const recreateTopic = command(1, { topic: index }, async (environment, args) => {
+  await environment.settle()
+  const topic = topicAt(environment, args.topic)
+  await environment.mqadmin('deleteTopic', '-c', CLUSTER, '-t', topic.name)
   for (const message of topic.messages.values()) topic.remove(message, 'deleted with its topic')
   // An orderly consumer retries in place, so it may still hold a message that it has just failed.
   for (const group of topic.groups.filter(({ isOrderly }) => isOrderly))
     for (const expectation of group.expected.values())
-      if (world.nowMs - expectation.lastDeliveryMs < 1_500) allowRepeats(expectation)
+      if (environment.nowMs - expectation.lastDeliveryMs < 1_500) allowRepeats(expectation)
   topic.jobs.clear()
   topic.deduplicated.clear()
-  await world.createTopic(topic)
+  await environment.createTopic(topic)
 })
 
-export const addQueue = command(1, { topic: index }, async (world, args) => {
-  const topic = topicAt(world, args.topic)
+export const addQueue = command(1, { topic: index }, async (environment, args) => {
+  const topic = topicAt(environment, args.topic)
   if (topic.kind === 'compacted') return
-  await world.settle()
+  await environment.settle()
   topic.queues += 1
-  topic.haveKeysMoved ||= world.cluster.layout.hasTwoGroups === true
-  await world.updateTopic(topic.name, topic.queues)
+  topic.haveKeysMoved ||= environment.cluster.layout.hasTwoGroups === true
+  await environment.updateTopic(topic.name, topic.queues)
 })
 
 /** Lets retention delete everything that has been written so far. */
-export const trim = command(1, {}, async world => {
-  await (world.counts.has('deduplication keys') ? world.skipTime(HOLD_MS) : world.settle())
-  await world.updateTopic(FILLER, 1)
-  const { platform, credentials, layout } = world.cluster
+export const trim = command(1, {}, async environment => {
+  await (environment.counts.has('deduplication keys')
+    ? environment.skipTime(HOLD_MS)
+    : environment.settle())
+  await environment.updateTopic(FILLER, 1)
+  const { platform, credentials, layout } = environment.cluster
   const admin = new Admin({ nameServers: NAME_SERVER, platform, ...credentials })
   const firsts: SendResult[] = []
   for (const brokerName of layout.hasTwoGroups ? ['b', 'c'] : ['b']) {
     const queue = { topic: FILLER, brokerName, queueId: 0 }
-    const fill = () => world.mq.send(FILLER, 'x'.repeat(SEGMENT_BYTES / 3), { queue })
+    const fill = () => environment.mq.send(FILLER, 'x'.repeat(SEGMENT_BYTES / 3), { queue })
     firsts.push(await fill())
     for (let count = 0; count < 3; count++) await fill()
   }
@@ -177,21 +187,21 @@ export const trim = command(1, {}, async world => {
       if ((await admin.messages.minOffset(queue)) <= queueOffset) return true
     return false
   }
-  const deadlineMs = world.nowMs + TRIM_MS_MAX
+  const deadlineMs = environment.nowMs + TRIM_MS_MAX
   for (let ms = 200; await isKept(); ms *= 1.5) {
-    check(world.nowMs < deadlineMs, 'retention does not delete the log')
-    await world.settle()
-    await world.mqadmin('deleteExpiredCommitLog', '-c', CLUSTER)
-    await world.pause(Math.min(ms, 10_000))
+    check(environment.nowMs < deadlineMs, 'retention does not delete the log')
+    await environment.settle()
+    await environment.mqadmin('deleteExpiredCommitLog', '-c', CLUSTER)
+    await environment.pause(Math.min(ms, 10_000))
   }
   await admin.close()
   // A relocation may still be followed by another deletion.
-  await world.settle()
-  for (const topic of world.topics) expire(world, topic)
+  await environment.settle()
+  for (const topic of environment.topics) expire(environment, topic)
 })
 
-function expire(world: World, topic: Topic): void {
-  for (const message of topic.queued(world.nowMs)) {
+function expire(environment: Environment, topic: Topic): void {
+  for (const message of topic.queued(environment.nowMs)) {
     message.mayBeGone = true
     for (const group of topic.groups) {
       const { attempt, isResent } = group.expected.get(message)!

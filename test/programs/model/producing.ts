@@ -5,8 +5,8 @@ import { HABITS, STEP_TOPICS } from './chains.ts'
 import { SENDS_PER_SECOND } from './cluster.ts'
 import { check, command, index, pick, topicAt } from './command.ts'
 import { DRAFT_TOPICS, type DraftTopic } from './debounce.ts'
+import { type Environment, KEYS } from './environment.ts'
 import { allowRepeats, type Message, RETRIES, TICK_PERIOD_MS, type Topic } from './model.ts'
-import { KEYS, type World } from './world.ts'
 
 /** Longer than the rest of a run, so that retention meets waiting messages. */
 export const LONG_DELAY_MS = 3_600_000
@@ -33,8 +33,8 @@ function markTwice(topic: Topic, message: Message): void {
 }
 
 /** Rethrows the error of a send, unless the only broker is down and has taken the route along. */
-function unrouted(world: World, topic: Topic, message: Message, error: unknown): null {
-  if (!world.isUnrouted(error)) throw error
+function unrouted(environment: Environment, topic: Topic, message: Message, error: unknown): null {
+  if (!environment.isUnrouted(error)) throw error
   topic.remove(message, 'not sent')
   return null
 }
@@ -50,20 +50,20 @@ export const send = command(
     deduplication: fc.constantFrom(null, null, null, 'd0', 'd0', 'd1'),
     withinMs: fc.constantFrom(60_000, 3_000)
   },
-  async (world, { key, failures, delay, deduplication, withinMs, ...args }) => {
-    const topic = topicAt(world, args.topic)
-    const startMs = world.nowMs
+  async (environment, { key, failures, delay, deduplication, withinMs, ...args }) => {
+    const topic = topicAt(environment, args.topic)
+    const startMs = environment.nowMs
     const step = delay === 'long' ? LONG_DELAY_MS : DUE_STEP_MS
     const isTimer = delay === 'timer' || delay === 'long'
     const timerMs = isTimer ? (Math.floor(startMs / step) + 2) * step : null
     const fromMs = timerMs ?? startMs + (delay === 'level' ? DELAY_LEVEL_2_MS : 0)
     const priority = topic.kind === 'priority' ? args.priority : 0
-    const name = world.nextName()
+    const name = environment.nextName()
     const message = topic.add({ name, key, priority, failures, timerMs, fromMs })
     // A deduplication key makes the send idempotent.
-    if (world.isDisturbed && deduplication === null) markTwice(topic, message)
-    if (deduplication !== null) world.count('deduplication keys')
-    const sending = world.mq.send(topic.name, name, {
+    if (environment.isDisturbed && deduplication === null) markTwice(topic, message)
+    if (deduplication !== null) environment.count('deduplication keys')
+    const sending = environment.mq.send(topic.name, name, {
       ...routing(topic, key),
       ...(topic.kind === 'priority' ? { priority } : {}),
       ...(timerMs === null ? {} : { deliverAtMs: timerMs }),
@@ -72,12 +72,12 @@ export const send = command(
         ? {}
         : { deduplicationKey: deduplication, deduplicationWindowMs: withinMs })
     })
-    const result = await sending.catch(error => unrouted(world, topic, message, error))
+    const result = await sending.catch(error => unrouted(environment, topic, message, error))
     if (result === null) return
-    const endMs = world.nowMs
+    const endMs = environment.nowMs
     const first = topic.deduplicated.get(deduplication ?? '')
     if (result.isDuplicate === true) {
-      world.count('duplicates')
+      environment.count('duplicates')
       // Each broker group knows only its own newest holder. A longer window than that of the
       // newest send may cover an older one in another group, which is an original just as well.
       const original = topic.holdersByGroup.get(deduplication!)?.get(result.queue.brokerName)
@@ -110,12 +110,12 @@ export const send = command(
 export const burst = command(
   1,
   { topic: index, count: fc.constantFrom(3, 3, 2.5 * SENDS_PER_SECOND), failures },
-  async (world, { topic, count, failures }) => {
+  async (environment, { topic, count, failures }) => {
     const plain = { topic, delay: 'none', deduplication: null, withinMs: 60_000 } as const
-    const length = world.cluster.layout.hasQuota ? count : 3
+    const length = environment.cluster.layout.hasQuota ? count : 3
     await Promise.all(
       Array.from({ length }, (_, at) =>
-        send.run(world, {
+        send.run(environment, {
           ...plain,
           key: pick(KEYS, at),
           priority: at % 3,
@@ -142,16 +142,17 @@ export const debounce = command(
     hasBacklog: fc.boolean(),
     fault: fc.constantFrom('none', 'none', 'addQueue', 'addQueue', 'kill', 'stop')
   },
-  async (world, { topic, key, calls, hasBacklog, fault }) => {
-    const { drafts } = world
-    await world.settle()
+  async (environment, { topic, key, calls, hasBacklog, fault }) => {
+    const { drafts } = environment
+    await environment.settle()
     await drafts.prepare(topic)
     if (hasBacklog) await drafts.suspend(topic)
     for (const [at, { gapMs, fails }] of calls.entries()) {
       if (at === 1 && fault === 'addQueue') await drafts.addQueue(topic)
-      if (at === 1 && (fault === 'kill' || fault === 'stop')) await world.beginRestart(fault, 2)
+      if (at === 1 && (fault === 'kill' || fault === 'stop'))
+        await environment.beginRestart(fault, 2)
       drafts.call(topic, key, fails)
-      await world.pause(gapMs)
+      await environment.pause(gapMs)
     }
     await drafts.resume(topic)
   }
@@ -160,41 +161,41 @@ export const debounce = command(
 export const transaction = command(
   3,
   { topic: index, key, failures, end: fc.constantFrom('commit', 'checkCommits', 'checkRollsBack') },
-  async (world, { key, failures, end, ...args }) => {
-    const topic = topicAt(world, args.topic)
-    const name = world.nextName()
-    const message = topic.add({ name, key, failures, fromMs: world.nowMs, state: 'open' })
+  async (environment, { key, failures, end, ...args }) => {
+    const topic = topicAt(environment, args.topic)
+    const name = environment.nextName()
+    const message = topic.add({ name, key, failures, fromMs: environment.nowMs, state: 'open' })
     if (end === 'checkRollsBack') rolledBack.add(message)
-    if (world.isDisturbed) markTwice(topic, message)
+    if (environment.isDisturbed) markTwice(topic, message)
     const failure = new Error('the local transaction has failed')
     const work = ({ messageId }: { messageId: string }): void => {
       message.id = messageId
       if (end !== 'commit') throw failure
       message.state = 'stored'
-      message.fromMs = world.nowMs
+      message.fromMs = environment.nowMs
     }
-    await senderOf(world, topic)(name, work, routing(topic, key)).catch((error: unknown) => {
-      if (error !== failure) unrouted(world, topic, message, error)
+    await senderOf(environment, topic)(name, work, routing(topic, key)).catch((error: unknown) => {
+      if (error !== failure) unrouted(environment, topic, message, error)
     })
   }
 )
 
-function senderOf(world: World, topic: Topic): TransactionalSend<string> {
+function senderOf(environment: Environment, topic: Topic): TransactionalSend<string> {
   const isCommitted = (name: unknown): boolean => {
     const message = topic.messages.get(String(name))!
-    world.count('transaction checks')
+    environment.count('transaction checks')
     if (message.state === 'open') {
       message.state = 'stored'
-      message.fromMs = world.nowMs
+      message.fromMs = environment.nowMs
       if (rolledBack.has(message)) topic.remove(message, 'rolled back')
-      else if (world.isDisturbed) markTwice(topic, message)
+      else if (environment.isDisturbed) markTwice(topic, message)
     }
     return !rolledBack.has(message)
   }
   if (!senders.has(topic))
     senders.set(
       topic,
-      world.mq.transactional(topic.name, isCommitted, { group: `p-${topic.name}` })
+      environment.mq.transactional(topic.name, isCommitted, { group: `p-${topic.name}` })
     )
   return senders.get(topic)!
 }
@@ -202,12 +203,12 @@ function senderOf(world: World, topic: Topic): TransactionalSend<string> {
 export const cancel = command(
   4,
   { topic: index, age: fc.nat(4), by: fc.constantFrom('messageId', 'key', 'deduplicationKey') },
-  async (world, { age, by, ...args }) => {
-    const topic = topicAt(world, args.topic)
+  async (environment, { age, by, ...args }) => {
+    const topic = topicAt(environment, args.topic)
     const sent = [...topic.messages.values()].filter(({ id }) => id !== null).reverse()
     if (sent.length === 0) return
     let target = pick(sent, age)
-    let selector: Parameters<World['mq']['cancel']>[1] = { messageId: target.id! }
+    let selector: Parameters<Environment['mq']['cancel']>[1] = { messageId: target.id! }
     // Ticks have keys too, but no ids that the model knows.
     if (by === 'key' && ![...topic.messages.keys()].some(name => name.includes('@')))
       selector = topic.jobs.size === 0 ? { key: target.key } : selector
@@ -216,12 +217,12 @@ export const cancel = command(
       target = message
       selector = { deduplicationKey }
     }
-    const { messages } = await world.mq.cancel(topic.name, selector).catch(async error => {
-      if (!world.isUnrouted(error)) throw error
-      await world.settle()
-      return await world.mq.cancel(topic.name, selector)
+    const { messages } = await environment.mq.cancel(topic.name, selector).catch(async error => {
+      if (!environment.isUnrouted(error)) throw error
+      await environment.settle()
+      return await environment.mq.cancel(topic.name, selector)
     })
-    world.cluster.log.add('RESULT', 'cancel', target.name, { selector, messages })
+    environment.cluster.log.add('RESULT', 'cancel', target.name, { selector, messages })
     for (const message of sent) {
       const results = messages.filter(({ messageId }) => messageId === message.id)
       const isSelected = message === target || ('key' in selector && message.key === target.key)
@@ -231,12 +232,12 @@ export const cancel = command(
         isSelected &&
         message.state === 'stored' &&
         !message.mayBeGone &&
-        message.fromMs > world.nowMs
+        message.fromMs > environment.nowMs
       )
         check(outcome === 'cancelled', `${message.name} is not due, but its cancel is ${outcome}`)
       if (!isSelected && !('deduplicationKey' in selector))
         check(results.length === 0, `${message.name} was not selected, but cancelled`)
-      for (const result of results) applyCancel(world, topic, message, result)
+      for (const result of results) applyCancel(environment, topic, message, result)
       // If all known groups have failed it, it is also cancelled for one that has no offsets yet.
       if (results.length > 0 && outcome === undefined)
         for (const group of topic.groups) group.excuse(message)
@@ -245,12 +246,12 @@ export const cancel = command(
 )
 
 function applyCancel(
-  world: World,
+  environment: Environment,
   topic: Topic,
   message: Message,
   { group: name, outcome }: { group: string | null; outcome: string }
 ): void {
-  world.count(`cancels of ${name === null ? 'messages' : 'retries'}: ${outcome}`)
+  environment.count(`cancels of ${name === null ? 'messages' : 'retries'}: ${outcome}`)
   if (outcome === 'tooLate' || message.state === 'void') return
   if (name === null && outcome === 'cancelled' && !message.mayBeTwice) {
     check(message.deliveries === 0, `${message.name} was delivered, but cancelled in time`)
@@ -274,20 +275,23 @@ function applyCancel(
 export const recurringJob = command(
   1,
   { topic: index, key, removes: fc.boolean() },
-  async (world, { key, removes, ...args }) => {
-    const topic = topicAt(world, args.topic)
+  async (environment, { key, removes, ...args }) => {
+    const topic = topicAt(environment, args.topic)
     if (topic.kind === 'lite') return
-    await world.settle()
+    await environment.settle()
     if (removes && topic.jobs.size > 0) {
       const [first] = topic.jobs.keys()
-      check(await world.mq.removeRepeatingJob(topic.name, first!), `the job ${first} is unknown`)
+      check(
+        await environment.mq.removeRepeatingJob(topic.name, first!),
+        `the job ${first} is unknown`
+      )
       topic.jobs.delete(first!)
       return
     }
-    const name = world.nextName()
+    const name = environment.nextName()
     const cron = `*/${TICK_PERIOD_MS / 1000} * * * * *`
     const options = { name: key, ...routing(topic, key) }
-    const { nextAtMs } = await world.mq.every(cron, topic.name, name, options)
+    const { nextAtMs } = await environment.mq.every(cron, topic.name, name, options)
     topic.jobs.set(key, { name, key, nextMs: nextAtMs })
   }
 )
@@ -308,14 +312,15 @@ export const chain = command(
     ),
     afterMs: fc.nat(60)
   },
-  async (world, { habits, fault, afterMs }) => {
-    const { chains } = world
+  async (environment, { habits, fault, afterMs }) => {
+    const { chains } = environment
     await chains.prepare()
     await Promise.all(habits.map(habit => chains.begin(habit)))
-    if (fault === 'kill' || fault === 'stop') await world.beginRestart(fault, afterMs)
-    if (fault === 'killConsumers') await world.pause(afterMs).then(() => world.killConsumers())
+    if (fault === 'kill' || fault === 'stop') await environment.beginRestart(fault, afterMs)
+    if (fault === 'killConsumers')
+      await environment.pause(afterMs).then(() => environment.killConsumers())
     if (fault !== 'replay') return
-    await world.settle()
+    await environment.settle()
     await chains.replay(afterMs % STEP_TOPICS.length)
   }
 )

@@ -2,13 +2,13 @@ import process from 'node:process'
 import fc from 'fast-check'
 import { describe } from '../sim/cluster.ts'
 import { guardGlobals } from '../sim/guard.ts'
-import { Dice } from '../sim/seededRandom.ts'
+import { SeededRandom } from '../sim/seededRandom.ts'
 import { type Layout, ModelCluster } from './cluster.ts'
 import type { Command } from './command.ts'
+import { Environment } from './environment.ts'
 import type { Kind } from './model.ts'
 import * as operating from './operating.ts'
 import * as producing from './producing.ts'
-import { World } from './world.ts'
 
 const { resendDeadLetters, ...OPERATIONS } = operating
 const { LONG_DELAY_MS, ...SENDS } = producing
@@ -70,26 +70,26 @@ export async function shrink(seed: number): Promise<Scenario> {
 /** Runs a scenario against the cluster and the model. `script` runs after its steps. */
 export async function run(
   scenario: Scenario,
-  script?: (world: World) => Promise<void>
+  script?: (environment: Environment) => Promise<void>
 ): Promise<Outcome> {
   let violation: string | null = null
-  let world: World | undefined
+  let environment: Environment | undefined
   const fail = (error: unknown): void => {
     violation ??= error instanceof Error ? error.message : String(error)
     cluster.log.add('VIOLATION', 'model', describe(error))
     cluster.scheduler.stop()
   }
-  const cluster = new ModelCluster(scenario, new Dice(scenario.timing), fail)
+  const cluster = new ModelCluster(scenario, new SeededRandom(scenario.timing), fail)
   const { scheduler, log } = cluster
   const play = async (): Promise<void> => {
-    world = await World.start(cluster, scenario.kinds, fail)
+    environment = await Environment.start(cluster, scenario.kinds, fail)
     for (const [name, args] of scenario.steps) {
       log.add('STEP', name, JSON.stringify(args))
-      await (COMMANDS[name] as Command<unknown>).run(world, args)
+      await (COMMANDS[name] as Command<unknown>).run(environment, args)
     }
-    await script?.(world)
+    await script?.(environment)
     log.add('STEP', 'end', '')
-    await drain(world)
+    await drain(environment)
     scheduler.stop()
   }
   scheduler.onThrow = fail
@@ -102,15 +102,15 @@ export async function run(
     process.off('unhandledRejection', fail)
     release()
   }
-  return { violation, counts: world?.counts ?? new Map(), lines: log.lines }
+  return { violation, counts: environment?.counts ?? new Map(), lines: log.lines }
 }
 
 /** Makes everything due, and checks that each group receives exactly what it must. */
-async function drain(world: World): Promise<void> {
-  await world.settle()
-  for (const group of world.groups) await world.startConsumer(group)
-  await world.skipTime(2 * LONG_DELAY_MS)
-  for (const group of world.groups) await resendDeadLetters(world, group)
-  await world.pause(LAST_WAIT_MS)
-  await world.settle()
+async function drain(environment: Environment): Promise<void> {
+  await environment.settle()
+  for (const group of environment.groups) await environment.startConsumer(group)
+  await environment.skipTime(2 * LONG_DELAY_MS)
+  for (const group of environment.groups) await resendDeadLetters(environment, group)
+  await environment.pause(LAST_WAIT_MS)
+  await environment.settle()
 }

@@ -4,8 +4,8 @@ import { type Client, connect } from '../../../src/client/index.ts'
 import type { Machine } from '../sim/machine.ts'
 import { type Layout, NAME_SERVER } from './cluster.ts'
 import { check } from './command.ts'
+import type { Environment } from './environment.ts'
 import { run } from './run.ts'
-import type { World } from './world.ts'
 
 export const EMPTY = {
   timing: 1,
@@ -18,21 +18,21 @@ export const EMPTY = {
 
 /** Resolves to the first failed check of a script, or to null. */
 export async function violationOf(
-  script: (world: World) => Promise<void>,
+  script: (environment: Environment) => Promise<void>,
   layout: Partial<Layout> = {}
 ): Promise<string | null> {
   return (await run({ ...EMPTY, ...layout }, script)).violation
 }
 
 /** Resolves to a client on a machine of its own. */
-export async function workerOf({ cluster }: World, host = 33): Promise<[Client, Machine]> {
+export async function workerOf({ cluster }: Environment, host = 33): Promise<[Client, Machine]> {
   const machine = cluster.addMachine(`worker${host}`, host)
   const logger = cluster.log.of('worker', () => false)
   return [await connect(NAME_SERVER, { platform: cluster.respawn(machine), logger }), machine]
 }
 
 /** Resolves to the value and the reason of each dead letter. */
-export async function deadLettersOf({ mq }: World, group: string): Promise<string[]> {
+export async function deadLettersOf({ mq }: Environment, group: string): Promise<string[]> {
   const found: string[] = []
   for await (const { message, reason } of mq.deadLetters(group))
     found.push(`${message.json()}: ${reason}`)
@@ -40,7 +40,7 @@ export async function deadLettersOf({ mq }: World, group: string): Promise<strin
 }
 
 /** Adds a test that passes if all checks of the script hold. */
-export function scripted(title: string, script: (world: World) => Promise<void>): void {
+export function scripted(title: string, script: (environment: Environment) => Promise<void>): void {
   t.test(title, async t => t.equal(await violationOf(script), null))
 }
 

@@ -3,9 +3,9 @@
 import t from 'tap'
 import { DeadLetter } from '../../../src/client/index.ts'
 import { check } from './command.ts'
+import type { Environment } from './environment.ts'
 import { run, type Step } from './run.ts'
 import { EMPTY, violationOf, workerOf } from './scripted.ts'
-import type { World } from './world.ts'
 
 t.test('a job that kills its worker is given up, and those beside it end', async t => {
   const steps: Step[] = [
@@ -22,41 +22,41 @@ t.test('a long job keeps its lease, and one that hangs is retried', async t => {
 
 for (const orderly of [false, true])
   t.test(`waiting jobs are cancelled after their worker died, orderly: ${orderly}`, async t => {
-    const script = async (world: World): Promise<void> => {
-      const { mq } = world
-      await world.updateTopic('Mails', 1)
+    const script = async (environment: Environment): Promise<void> => {
+      const { mq } = environment
+      await environment.updateTopic('Mails', 1)
       const ids: string[] = []
       for (let n = 0; n < 4; n++) ids.push((await mq.send('Mails', n)).messageId)
       const options = { group: 'mailer', concurrency: 1, orderly }
-      const [worker, machine] = await workerOf(world)
+      const [worker, machine] = await workerOf(environment)
       void worker.consume('Mails', options, () => new Promise(() => {}))
-      await world.pause(500)
+      await environment.pause(500)
       machine.kill()
-      await world.pause(100)
+      await environment.pause(100)
       for (const messageId of ids.slice(1)) {
         const outcome = (await mq.cancel('Mails', { messageId })).messages[0]!.outcome
         check(outcome === (orderly ? 'uncertain' : 'cancelled'), `the cancel is ${outcome}`)
       }
       const ran: unknown[] = []
-      world.cluster.jump(64_000)
+      environment.cluster.jump(64_000)
       await mq.consume('Mails', options, job => void ran.push(job))
-      await world.pause(6_000)
+      await environment.pause(6_000)
       check(ran.join() === '0', `${ran} ran`)
     }
     t.equal(await violationOf(script), null)
   })
 
 t.test('no request waits for a worker that does not respond', async t => {
-  const script = async (world: World): Promise<void> => {
-    const { mq } = world
-    await world.updateTopic('Jobs', 1)
+  const script = async (environment: Environment): Promise<void> => {
+    const { mq } = environment
+    await environment.updateTopic('Jobs', 1)
     const { messageId } = await mq.send('Jobs', 'long')
-    const [worker, machine] = await workerOf(world)
+    const [worker, machine] = await workerOf(environment)
     await worker.consume('Jobs', { group: 'jobs', concurrency: 1 }, () => new Promise(() => {}))
-    await world.pause(500)
+    await environment.pause(500)
     // Its connections stay open.
     machine.powerLoss()
-    const startMs = world.nowMs
+    const startMs = environment.nowMs
     const unique = { deduplicationKey: 'shop', uniqueWhileWaiting: true }
     const sent = await Promise.all([1, 2, 3].map(n => mq.send('Jobs', n, unique)))
     check(sent.filter(each => each.isDuplicate).length === 2, 'one of the sends is stored')
@@ -64,7 +64,10 @@ t.test('no request waits for a worker that does not respond', async t => {
     check(waiting === 1 && running === 1, `${waiting} wait, and ${running} run`)
     check((await mq.state('Jobs', messageId))?.state === 'running', 'the job runs')
     check((await mq.cancel('Jobs', { deduplicationKey: 'shop' })).inTime, 'the other is cancelled')
-    check(world.nowMs - startMs < 1_000, `the requests took ${world.nowMs - startMs} ms`)
+    check(
+      environment.nowMs - startMs < 1_000,
+      `the requests took ${environment.nowMs - startMs} ms`
+    )
   }
   t.equal(await violationOf(script), null)
 })
@@ -75,9 +78,9 @@ for (const [way, attribute, options] of [
   ['by queue', '+message.type=NORMAL', { orderly: true }]
 ] as const)
   t.test(`one failure makes one dead letter while the disk stalls: ${way}`, async t => {
-    const script = async (world: World): Promise<void> => {
-      const { mq, cluster } = world
-      await world.updateTopic('Orders', 1, '-a', attribute)
+    const script = async (environment: Environment): Promise<void> => {
+      const { mq, cluster } = environment
+      await environment.updateTopic('Orders', 1, '-a', attribute)
       let calls = 0
       await mq.consume('Orders', { group: 'billing', ...options }, () => {
         if (++calls === 2) cluster.stallDisks(8_000)
@@ -86,7 +89,7 @@ for (const [way, attribute, options] of [
       // The first one creates the dead letter queue.
       for (const order of [1, 2]) {
         await mq.send('Orders', order, { shardingKey: 'k', delayMs: 10 })
-        await world.pause(order === 1 ? 1_500 : 15_000)
+        await environment.pause(order === 1 ? 1_500 : 15_000)
       }
       const { dead, running, waiting } = await mq.counts('Orders', 'billing')
       check(calls === 2 && dead === 2, `${calls} failures made ${dead} dead letters`)

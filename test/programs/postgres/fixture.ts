@@ -18,7 +18,7 @@ export interface Hold {
 }
 
 /** Sets up a broker, a client and an empty schema for the programs of examples/postgres. */
-export async function stage(t: Test, topic: string) {
+export async function fixture(t: Test, topic: string) {
   const db = new pg.Client()
   await db.connect()
   await db.query(`DROP SCHEMA IF EXISTS ${SCHEMA} CASCADE; CREATE SCHEMA ${SCHEMA}`)

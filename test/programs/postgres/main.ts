@@ -8,7 +8,7 @@ import process from 'node:process'
 import t from 'tap'
 import { newDirectory } from '../../broker/helpers.ts'
 import { Collector, until } from '../../client/cluster.ts'
-import { type Hold, stage } from './fixture.ts'
+import { fixture, type Hold } from './fixture.ts'
 import { startPostgres } from './server.ts'
 
 const LIMIT_MS = 300_000
@@ -22,7 +22,7 @@ const sorted = (ids: readonly number[]): number[] => ids.toSorted((a, b) => a - 
 const range = (length: number): number[] => Array.from({ length }, (_, n) => n + 1)
 
 t.test('transaction: an order and its message, both or neither', { timeout: LIMIT_MS }, async t => {
-  const { broker, mq, run, killAt, column } = await stage(t, 'ExampleOrders')
+  const { broker, mq, run, killAt, column } = await fixture(t, 'ExampleOrders')
   const delivered: number[] = []
   await mq.consume('ExampleOrders', { group: 'readers' }, order => delivered.push(idOf(order)))
   const decided = (): Promise<void> => until(() => broker.store.tables.transactions.size === 0)
@@ -62,7 +62,7 @@ t.test('transaction: an order and its message, both or neither', { timeout: LIMI
 })
 
 t.test('outbox: each booked order is sent, and no other', { timeout: LIMIT_MS }, async t => {
-  const { mq, run, killAt, column } = await stage(t, 'ExampleBooked')
+  const { mq, run, killAt, column } = await fixture(t, 'ExampleBooked')
   const delivered = new Collector<number>()
   await mq.consume('ExampleBooked', { group: 'readers' }, order => delivered.add(idOf(order)))
 
@@ -81,7 +81,7 @@ t.test('outbox: each booked order is sent, and no other', { timeout: LIMIT_MS },
 })
 
 t.test('inbox: each order counts once', { timeout: LIMIT_MS }, async t => {
-  const { mq, run, killAt, column } = await stage(t, 'ExampleBooked')
+  const { mq, run, killAt, column } = await fixture(t, 'ExampleBooked')
   const revenue = (): Promise<unknown[]> => column('SELECT total FROM revenue')
   await mq.send('ExampleBooked', { id: 1, total: 5 })
   await killAt(BEFORE_COMMIT, 'inbox')
@@ -98,7 +98,7 @@ t.test('inbox: each order counts once', { timeout: LIMIT_MS }, async t => {
 })
 
 t.test('saga: a rejected charge releases the article, once', { timeout: LIMIT_MS }, async t => {
-  const { run, killAt, column } = await stage(t, 'ExampleSaga')
+  const { run, killAt, column } = await fixture(t, 'ExampleSaga')
   const state = async (): Promise<unknown[]> => [
     ...(await column('SELECT articles FROM stock')),
     ...(await column('SELECT balance FROM account')),
@@ -121,7 +121,7 @@ t.test(
   'pausing: an outage uses up no retries, also if the program dies in it',
   { timeout: LIMIT_MS },
   async t => {
-    const { broker, mq, run, column } = await stage(t, 'ExampleBooked')
+    const { broker, mq, run, column } = await fixture(t, 'ExampleBooked')
     const send = (ids: number[]): Promise<unknown> =>
       Promise.all(ids.map(id => mq.send('ExampleBooked', { id, total: 5 })))
     const archived = (out: string): number => new Set(out.match(/^order \d+/gm)).size
@@ -154,7 +154,7 @@ t.test(
   'import: all good rows arrive, and the bad one is a dead letter',
   { timeout: LIMIT_MS },
   async t => {
-    const { mq, run, killAt, column } = await stage(t, 'ExampleImport')
+    const { mq, run, killAt, column } = await fixture(t, 'ExampleImport')
     const file = `${newDirectory()}.csv`
     writeFileSync(
       file,

@@ -2,7 +2,7 @@ import net from 'node:net'
 import tls from 'node:tls'
 import { decodeCommand, FrameReader, RequestCode } from '../../../src/protocol/index.ts'
 import type { FrameMaker } from './frames.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 /** Requests in flight on one connection. */
 const WAITING_MAX = 8
@@ -170,7 +170,7 @@ export class RequestAttacker {
  * by the server's hand or by ours.
  */
 export class NoiseAttacker {
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #ports: readonly number[]
   readonly #maker: FrameMaker
   readonly #findings: Findings
@@ -179,20 +179,20 @@ export class NoiseAttacker {
 
   constructor(
     ports: readonly number[],
-    dice: Dice,
+    random: SeededRandom,
     maker: FrameMaker,
     findings: Findings,
     host = '127.0.0.1'
   ) {
     this.#host = host
     this.#ports = ports
-    this.#dice = dice
+    this.#random = random
     this.#maker = maker
     this.#findings = findings
   }
 
   async run(): Promise<void> {
-    while (this.#running) await this.#throw(this.#dice.pick(this.#ports))
+    while (this.#running) await this.#throw(this.#random.pick(this.#ports))
   }
 
   stop(): void {
@@ -202,18 +202,18 @@ export class NoiseAttacker {
   #throw(port: number): Promise<void> {
     return new Promise(resolve => {
       const wire = net.connect({ port, host: this.#host, noDelay: true })
-      const socket = this.#dice.chance(1, 4)
+      const socket = this.#random.chance(1, 4)
         ? tls.connect({ socket: wire, rejectUnauthorized: false })
         : wire
       let timer: NodeJS.Timeout | null = null
       wire.on('connect', () => {
         this.#findings.noises += 1
-        for (let n = this.#dice.below(3); n >= 0; n--) socket.write(this.#maker.next().bytes)
-        const way = this.#dice.below(4)
+        for (let n = this.#random.below(3); n >= 0; n--) socket.write(this.#maker.next().bytes)
+        const way = this.#random.below(4)
         if (way === 0) socket.end()
         if (way === 1) wire.resetAndDestroy()
         else
-          timer = setTimeout(() => wire.destroy(), way === 0 ? 2_000 : this.#dice.below(LYING_MS))
+          timer = setTimeout(() => wire.destroy(), way === 0 ? 2_000 : this.#random.below(LYING_MS))
         if (way !== 3) socket.resume()
       })
       socket.on('error', () => {})

@@ -9,7 +9,7 @@ import { freePorts } from '../../helpers/freePorts.ts'
 import { FAT_MESSAGES, type Order, type Role } from './badClientsProcess.ts'
 import { mib } from './fuzzRun.ts'
 import { HealthyClient, pause } from './healthyClient.ts'
-import { VictimProcess, type VictimReport } from './targetProcess.ts'
+import { TargetProcess, type TargetReport } from './targetProcess.ts'
 
 /**
  * `node build/test/programs/robustness/badClients.js`: crowds of unpleasant clients, one kind after the other, beside a well-behaved one. Prints memory and
@@ -28,7 +28,7 @@ const CROWDS: [Role, string, number][] = [
 ]
 
 const directory = await mkdtemp(join(tmpdir(), 'ledgermq-crowd-'))
-const victim = await VictimProcess.start({ directory, raftPorts: await freePorts(1), broker: {} })
+const victim = await TargetProcess.start({ directory, raftPorts: await freePorts(1), broker: {} })
 const nameServer = `127.0.0.1:${victim.nameServerPort}`
 const people = fork(new URL('./badClientsProcess.js', import.meta.url), { stdio: 'inherit' })
 
@@ -38,7 +38,7 @@ async function report(order: Order | 'leave'): Promise<string> {
   return String((await responded)[0])
 }
 
-function show(when: string, report: VictimReport, healthy: HealthyClient): void {
+function show(when: string, report: TargetReport, healthy: HealthyClient): void {
   const { count, p50, p99, max } = healthy.sinceLastAsked()
   console.log(
     `${when.padEnd(8)} rss ${mib(report.rssBytes)}, heap and buffers ${mib(report.heapBytes)}, ${report.connections} connections, ` +

@@ -9,8 +9,8 @@ import {
   RequestCode,
   SerializeType
 } from '../../../src/protocol/index.ts'
-import { HOSTILE_NAMES, hostileBody, hostileField, twistJson } from './hostile.ts'
-import type { Dice } from './seededRandom.ts'
+import { HOSTILE_NAMES, hostileBody, hostileField, mutateJson } from './hostile.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 const RECORDED = 'test/vectors/remoting'
 
@@ -110,14 +110,14 @@ const CODES: readonly number[] = Object.values(RequestCode)
  * One item to send. With `command` it is a complete frame, and a response with its opaque is
  * expected.
  */
-export interface Shot {
+export interface FuzzInput {
   bytes: Buffer
   command: RemotingCommand | null
 }
 
 /** Makes requests that are wrong in every way that is known, from recorded ones and from nothing. */
 export class FrameMaker {
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #recorded: Buffer[] = []
   /** Names that exist, so that wrong requests reach real topics and groups. */
   readonly #names: readonly string[]
@@ -125,8 +125,8 @@ export class FrameMaker {
   readonly #unsupported = new Set<number>()
   #opaque = 1
 
-  constructor(dice: Dice, names: readonly string[]) {
-    this.#dice = dice
+  constructor(random: SeededRandom, names: readonly string[]) {
+    this.#random = random
     this.#names = names
     for (const file of readdirSync(RECORDED).sort()) {
       const exchanges = JSON.parse(readFileSync(`${RECORDED}/${file}`, 'utf8')) as {
@@ -142,8 +142,8 @@ export class FrameMaker {
     this.#unsupported.add(code)
   }
 
-  next(): Shot {
-    const way = this.#dice.below(100)
+  next(): FuzzInput {
+    const way = this.#random.below(100)
     if (way < 35) return this.#whole(this.#soonResponded(this.#twisted()))
     if (way < 65) return this.#whole(this.#soonResponded(this.#generated()))
     if (way < 70) return this.#whole(this.#hungryPull())
@@ -153,79 +153,80 @@ export class FrameMaker {
     return { bytes: way < 93 ? this.#damaged() : this.#noise(), command: null }
   }
 
-  #whole(command: RemotingCommand): Shot {
+  #whole(command: RemotingCommand): FuzzInput {
     return { bytes: Buffer.concat(encodeCommand(command)), command }
   }
 
   /** A pull must not be held for longer than a fuzzer waits for its response. */
   #soonResponded(command: RemotingCommand): RemotingCommand {
     if (command.extFields?.['suspendTimeoutMillis'] !== undefined)
-      command.extFields['suspendTimeoutMillis'] = this.#dice.pick(['-5', '0', '50', '200', 'x'])
+      command.extFields['suspendTimeoutMillis'] = this.#random.pick(['-5', '0', '50', '200', 'x'])
     if (command.extFields?.['pollTime'] !== undefined)
-      command.extFields['pollTime'] = this.#dice.pick(['-5', '0', '50', '200', 'x'])
+      command.extFields['pollTime'] = this.#random.pick(['-5', '0', '50', '200', 'x'])
     return command
   }
 
   #recordedCommand(): RemotingCommand {
     for (;;) {
       const reader = new FrameReader()
-      reader.push(Buffer.from(this.#dice.pick(this.#recorded)))
+      reader.push(Buffer.from(this.#random.pick(this.#recorded)))
       const command = decodeCommand(reader.next()!)
       if (!this.#isWaste(command.code)) return command
     }
   }
 
   #isWaste(code: number): boolean {
-    return this.#unsupported.has(code) && this.#dice.chance(19, 20)
+    return this.#unsupported.has(code) && this.#random.chance(19, 20)
   }
 
   #base(code: number): RemotingCommand {
-    const dice = this.#dice
+    const random = this.#random
     const fitsBinary = code < 32_768
     return {
       code,
-      language: dice.chance(1, 10) ? dice.below(256) : 0,
-      version: dice.pick([0, 28, 62, 317, 409, 479, 32_767]),
+      language: random.chance(1, 10) ? random.below(256) : 0,
+      version: random.pick([0, 28, 62, 317, 409, 479, 32_767]),
       opaque: this.#opaque++,
-      flag: dice.chance(1, 12) ? 2 : 0,
-      remark: dice.chance(1, 30) ? 'remark' : null,
+      flag: random.chance(1, 12) ? 2 : 0,
+      remark: random.chance(1, 30) ? 'remark' : null,
       extFields: {},
       body: null,
-      serializeType: fitsBinary && dice.chance(1, 3) ? SerializeType.ROCKETMQ : SerializeType.JSON
+      serializeType: fitsBinary && random.chance(1, 3) ? SerializeType.ROCKETMQ : SerializeType.JSON
     }
   }
 
   /** A recorded request with a few corrupted parts. */
   #twisted(): RemotingCommand {
-    const dice = this.#dice
+    const random = this.#random
     const command = this.#recordedCommand()
     command.opaque = this.#opaque++
     command.flag &= 2
     const fields = { ...command.extFields }
-    for (let n = dice.below(4); n > 0; n--) {
+    for (let n = random.below(4); n > 0; n--) {
       const names = Object.keys(fields)
-      if (names.length === 0 || dice.chance(1, 8)) fields[dice.pick(FIELD_NAMES)] = this.#value('')
+      if (names.length === 0 || random.chance(1, 8))
+        fields[random.pick(FIELD_NAMES)] = this.#value('')
       else {
-        const name = dice.pick(names)
-        if (dice.chance(1, 5)) delete fields[name]
+        const name = random.pick(names)
+        if (random.chance(1, 5)) delete fields[name]
         else fields[name] = this.#value(name)
       }
     }
-    command.extFields = dice.chance(1, 25) ? null : fields
+    command.extFields = random.chance(1, 25) ? null : fields
     if (CONFIGURATION_CODES.has(command.code)) command.body = this.#configuration()
-    else if (command.body !== null && dice.chance(1, 2))
+    else if (command.body !== null && random.chance(1, 2))
       command.body = this.#twistedBody(command.body)
-    else if (dice.chance(1, 10)) command.body = hostileBody(dice)
-    if (dice.chance(1, 15)) command.version = dice.below(65_536) - 32_768
+    else if (random.chance(1, 10)) command.body = hostileBody(random)
+    if (random.chance(1, 15)) command.version = random.below(65_536) - 32_768
     return command
   }
 
   #twistedBody(body: Buffer): Buffer {
-    const dice = this.#dice
-    if (dice.chance(1, 3)) return hostileBody(dice)
+    const random = this.#random
+    if (random.chance(1, 3)) return hostileBody(random)
     try {
       let value: unknown = JSON.parse(body.toString())
-      for (let n = dice.below(3); n >= 0; n--) value = twistJson(dice, value)
+      for (let n = random.below(3); n >= 0; n--) value = mutateJson(random, value)
       return Buffer.from(JSON.stringify(value) ?? '')
     } catch {
       return this.#bytesDamaged(body)
@@ -234,44 +235,46 @@ export class FrameMaker {
 
   /** Any request code with any fields. */
   #generated(): RemotingCommand {
-    const dice = this.#dice
-    const code = dice.chance(1, 8)
-      ? dice.pick([-1, 0, 1, 9, 999, 32_767, 65_535, 200_049, 2_147_483_647, -2_147_483_648])
+    const random = this.#random
+    const code = random.chance(1, 8)
+      ? random.pick([-1, 0, 1, 9, 999, 32_767, 65_535, 200_049, 2_147_483_647, -2_147_483_648])
       : this.#knownCode()
     const command = this.#base(code)
     const fields: Record<string, string> = {}
-    const most = dice.chance(1, 2)
+    const most = random.chance(1, 2)
     for (const name of FIELD_NAMES)
-      if (most ? dice.chance(9, 10) : dice.chance(1, 4)) fields[name] = this.#value(name)
+      if (most ? random.chance(9, 10) : random.chance(1, 4)) fields[name] = this.#value(name)
     command.extFields = fields
     if (CONFIGURATION_CODES.has(code)) command.body = this.#configuration()
-    else if (dice.chance(1, 3)) command.body = hostileBody(dice)
-    else if (dice.chance(1, 2)) command.body = this.#recordedCommand().body
+    else if (random.chance(1, 3)) command.body = hostileBody(random)
+    else if (random.chance(1, 2)) command.body = this.#recordedCommand().body
     return command
   }
 
   #knownCode(): number {
     for (;;) {
-      const code = this.#dice.pick(CODES)
+      const code = this.#random.pick(CODES)
       if (!this.#isWaste(code)) return code
     }
   }
 
   #hungryPull(): RemotingCommand {
-    const dice = this.#dice
-    const command = this.#base(dice.pick([RequestCode.PULL_MESSAGE, RequestCode.LITE_PULL_MESSAGE]))
+    const random = this.#random
+    const command = this.#base(
+      random.pick([RequestCode.PULL_MESSAGE, RequestCode.LITE_PULL_MESSAGE])
+    )
     const number = (): string => this.#value('n')
     command.extFields = {
       consumerGroup: this.#name(),
-      topic: dice.pick(this.#names),
-      queueId: dice.chance(1, 2) ? '0' : number(),
+      topic: random.pick(this.#names),
+      queueId: random.chance(1, 2) ? '0' : number(),
       queueOffset: number(),
       maxMsgNums: number(),
-      sysFlag: String(dice.below(32)),
+      sysFlag: String(random.below(32)),
       commitOffset: number(),
-      suspendTimeoutMillis: dice.pick(['1', '50', '200']),
+      suspendTimeoutMillis: random.pick(['1', '50', '200']),
       subVersion: number(),
-      subscription: dice.pick([
+      subscription: random.pick([
         '*',
         'A || B',
         '||',
@@ -283,7 +286,7 @@ export class FrameMaker {
         `n IN (${"'x',".repeat(3_000)}'y')`,
         `n = 1${' OR n > 2'.repeat(2_500)}`
       ]),
-      expressionType: dice.pick(['TAG', 'SQL92', 'OTHER', ''])
+      expressionType: random.pick(['TAG', 'SQL92', 'OTHER', ''])
     }
     return command
   }
@@ -293,9 +296,9 @@ export class FrameMaker {
    * others.
    */
   #wildPop(): RemotingCommand {
-    const dice = this.#dice
+    const random = this.#random
     const command = this.#base(
-      dice.pick([
+      random.pick([
         RequestCode.POP_MESSAGE,
         RequestCode.POP_MESSAGE,
         RequestCode.ACK_MESSAGE,
@@ -308,37 +311,37 @@ export class FrameMaker {
         RequestCode.SET_MESSAGE_REQUEST_MODE
       ])
     )
-    const number = (): string => dice.pick(['0', '1', '-1', '32', this.#value('n')])
-    const reviveQueue = dice.pick(['0', '7', '999', number()])
-    const handle = `${number()} ${number()} ${number()} ${reviveQueue} ${dice.pick(['0', '1', '2', '3', 'x'])} b ${number()} ${number()}`
-    const group = `fuzz-${dice.below(20)}`
-    const topic = dice.chance(3, 4) ? dice.pick(this.#names) : this.#name()
+    const number = (): string => random.pick(['0', '1', '-1', '32', this.#value('n')])
+    const reviveQueue = random.pick(['0', '7', '999', number()])
+    const handle = `${number()} ${number()} ${number()} ${reviveQueue} ${random.pick(['0', '1', '2', '3', 'x'])} b ${number()} ${number()}`
+    const group = `fuzz-${random.below(20)}`
+    const topic = random.chance(3, 4) ? random.pick(this.#names) : this.#name()
     command.extFields = {
-      consumerGroup: dice.chance(3, 4) ? group : this.#name(),
+      consumerGroup: random.chance(3, 4) ? group : this.#name(),
       topic,
-      queueId: dice.pick(['-1', '0', number()]),
+      queueId: random.pick(['-1', '0', number()]),
       maxMsgNums: number(),
-      invisibleTime: dice.pick(['0', '1', '50', '60000', number()]),
-      pollTime: dice.pick(['-5', '0', '50', '200']),
-      bornTime: dice.pick(['0', '0', number()]),
-      initMode: dice.pick(['0', '1', number()]),
-      expType: dice.pick(['TAG', 'SQL92', 'OTHER', '']),
-      exp: dice.pick(['*', 'A || B', '||', '', 'n > 1', `${'('.repeat(3_000)}n = 1`]),
-      order: dice.pick(['true', 'false', 'x']),
-      attemptId: dice.pick(['', 'a', 'b', 'c'.repeat(5_000)]),
+      invisibleTime: random.pick(['0', '1', '50', '60000', number()]),
+      pollTime: random.pick(['-5', '0', '50', '200']),
+      bornTime: random.pick(['0', '0', number()]),
+      initMode: random.pick(['0', '1', number()]),
+      expType: random.pick(['TAG', 'SQL92', 'OTHER', '']),
+      exp: random.pick(['*', 'A || B', '||', '', 'n > 1', `${'('.repeat(3_000)}n = 1`]),
+      order: random.pick(['true', 'false', 'x']),
+      attemptId: random.pick(['', 'a', 'b', 'c'.repeat(5_000)]),
       offset: number(),
-      extraInfo: dice.chance(1, 5) ? hostileField(dice, 'i') : handle
+      extraInfo: random.chance(1, 5) ? hostileField(random, 'i') : handle
     }
     const ack = {
       c: group,
       t: topic,
-      r: dice.pick(['0', '1', '2', 'x']),
-      so: dice.pick([0, 1, -1, 2 ** 52, 'x']),
-      q: dice.pick([0, -1, 70_000]),
-      rq: dice.pick([0, 999, -1]),
-      pt: dice.below(1_000),
+      r: random.pick(['0', '1', '2', 'x']),
+      so: random.pick([0, 1, -1, 2 ** 52, 'x']),
+      q: random.pick([0, -1, 70_000]),
+      rq: random.pick([0, 999, -1]),
+      pt: random.below(1_000),
       it: 1,
-      b: dice.pick(['AQI=', '', '////', 'A'.repeat(20_000)])
+      b: random.pick(['AQI=', '', '////', 'A'.repeat(20_000)])
     }
     const assignment = {
       clientId: 'x',
@@ -350,39 +353,39 @@ export class FrameMaker {
     const mode = {
       consumerGroup: group,
       mode: 'POP',
-      popShareQueueNum: dice.pick([-1, 0, 3, 'x']),
+      popShareQueueNum: random.pick([-1, 0, 3, 'x']),
       topic
     }
-    const body = dice.pick([{ acks: [ack, ack], brokerName: 'b' }, assignment, mode])
-    command.body = dice.chance(1, 5) ? hostileBody(dice) : Buffer.from(JSON.stringify(body))
+    const body = random.pick([{ acks: [ack, ack], brokerName: 'b' }, assignment, mode])
+    command.body = random.chance(1, 5) ? hostileBody(random) : Buffer.from(JSON.stringify(body))
     return command
   }
 
   #wildSend(): RemotingCommand {
-    const dice = this.#dice
-    const batch = dice.chance(1, 3)
+    const random = this.#random
+    const batch = random.chance(1, 3)
     const command = this.#base(
       batch
         ? RequestCode.SEND_BATCH_MESSAGE
-        : dice.pick([RequestCode.SEND_MESSAGE_V2, RequestCode.SEND_MESSAGE_V2, 324, 325])
+        : random.pick([RequestCode.SEND_MESSAGE_V2, RequestCode.SEND_MESSAGE_V2, 324, 325])
     )
     const delayed = propertiesText([[MessageProperty.DELAY, '1']])
     command.extFields = {
       a: this.#name(),
-      b: dice.chance(1, 2) ? dice.pick(this.#names) : this.#name(),
-      c: dice.pick(['TBW102', 'TBW102', this.#name()]),
-      d: dice.pick(['4', '0', '-1', '2147483647']),
-      e: dice.chance(1, 2) ? '0' : this.#value('n'),
-      f: dice.pick(['0', '1', '8', '255', '2147483647', '-1']),
+      b: random.chance(1, 2) ? random.pick(this.#names) : this.#name(),
+      c: random.pick(['TBW102', 'TBW102', this.#name()]),
+      d: random.pick(['4', '0', '-1', '2147483647']),
+      e: random.chance(1, 2) ? '0' : this.#value('n'),
+      f: random.pick(['0', '1', '8', '255', '2147483647', '-1']),
       g: this.#value('n'),
-      h: dice.pick(['0', '-1', '2147483647', 'x']),
-      i: dice.chance(1, 4) ? delayed : hostileField(dice, 'i'),
-      j: dice.pick(['0', '-1', '17', '2147483647']),
-      k: dice.pick(['true', 'false', '']),
+      h: random.pick(['0', '-1', '2147483647', 'x']),
+      i: random.chance(1, 4) ? delayed : hostileField(random, 'i'),
+      j: random.pick(['0', '-1', '17', '2147483647']),
+      k: random.pick(['true', 'false', '']),
       l: this.#value('n'),
       m: String(batch)
     }
-    command.body = dice.chance(1, 2) ? Buffer.from('body') : hostileBody(dice)
+    command.body = random.chance(1, 2) ? Buffer.from('body') : hostileBody(random)
     return command
   }
 
@@ -391,44 +394,44 @@ export class FrameMaker {
     const command = this.#base(RequestCode.HEART_BEAT)
     const subscriptionDataSet = [{ topic: this.#name(), subString: '*' }]
     const consumerDataSet = [{ groupName: this.#name(), subscriptionDataSet }]
-    const clientID = `fuzz-${this.#dice.below(20)}`
+    const clientID = `fuzz-${this.#random.below(20)}`
     command.body = Buffer.from(JSON.stringify({ clientID, consumerDataSet }))
     return command
   }
 
   #configuration(): Buffer {
-    return Buffer.from(this.#dice.pick(CONFIGURATION_BODIES))
+    return Buffer.from(this.#random.pick(CONFIGURATION_BODIES))
   }
 
   #name(): string {
-    const dice = this.#dice
-    if (dice.chance(1, 3)) return dice.pick(this.#names)
-    if (dice.chance(1, 2)) return `made-${dice.below(100_000)}`
-    return dice.pick(HOSTILE_NAMES)
+    const random = this.#random
+    if (random.chance(1, 3)) return random.pick(this.#names)
+    if (random.chance(1, 2)) return `made-${random.below(100_000)}`
+    return random.pick(HOSTILE_NAMES)
   }
 
   #value(name: string): string {
-    if (this.#dice.chance(1, 4)) return this.#dice.pick(this.#names)
-    return hostileField(this.#dice, name)
+    if (this.#random.chance(1, 4)) return this.#random.pick(this.#names)
+    return hostileField(this.#random, name)
   }
 
   /** A recorded frame whose bytes were changed: mostly no frame any more. */
   #damaged(): Buffer {
-    const dice = this.#dice
-    const frame = Buffer.from(dice.pick(this.#recorded))
-    switch (dice.below(5)) {
+    const random = this.#random
+    const frame = Buffer.from(random.pick(this.#recorded))
+    switch (random.below(5)) {
       case 0:
-        return frame.subarray(0, dice.below(frame.length))
+        return frame.subarray(0, random.below(frame.length))
       case 1: {
-        frame.writeInt32BE(dice.pick([-1, 0, 1, 3, 4, 0x00ff_ffff, 0x0100_0000, 0x7fff_ffff]), 0)
+        frame.writeInt32BE(random.pick([-1, 0, 1, 3, 4, 0x00ff_ffff, 0x0100_0000, 0x7fff_ffff]), 0)
         return frame
       }
       case 2: {
-        frame.writeInt32BE(dice.pick([-1, 0, 1, 0x01ff_ffff, 0x00ff_ffff, 0x0500_0010]), 4)
+        frame.writeInt32BE(random.pick([-1, 0, 1, 0x01ff_ffff, 0x00ff_ffff, 0x0500_0010]), 4)
         return frame
       }
       case 3:
-        return Buffer.concat([frame, frame, frame.subarray(0, dice.below(frame.length))])
+        return Buffer.concat([frame, frame, frame.subarray(0, random.below(frame.length))])
       default:
         return this.#bytesDamaged(frame)
     }
@@ -436,19 +439,19 @@ export class FrameMaker {
 
   #bytesDamaged(bytes: Buffer): Buffer {
     const copy = Buffer.from(bytes)
-    for (let n = this.#dice.below(8); n >= 0 && copy.length > 0; n--)
-      copy[this.#dice.below(copy.length)] = this.#dice.below(256)
+    for (let n = this.#random.below(8); n >= 0 && copy.length > 0; n--)
+      copy[this.#random.below(copy.length)] = this.#random.below(256)
     return copy
   }
 
   #noise(): Buffer {
-    const dice = this.#dice
-    return dice.pick([
-      () => dice.bytes(1 + dice.below(2_000)),
+    const random = this.#random
+    return random.pick([
+      () => random.bytes(1 + random.below(2_000)),
       () => Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'),
       () => Buffer.from('16030100c8010000c40303', 'hex'),
-      () => Buffer.alloc(1 + dice.below(20_000)),
-      () => Buffer.alloc(1 + dice.below(20_000), 0xff)
+      () => Buffer.alloc(1 + random.below(20_000)),
+      () => Buffer.alloc(1 + random.below(20_000), 0xff)
     ])()
   }
 }

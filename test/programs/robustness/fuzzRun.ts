@@ -5,8 +5,8 @@ import { type Findings, NoiseAttacker, RequestAttacker } from './attackers.ts'
 import { FrameMaker } from './frames.ts'
 import { type HealthReport, HealthyClient, pause } from './healthyClient.ts'
 import { Neighbour } from './neighbour.ts'
-import { Dice } from './seededRandom.ts'
-import { VictimProcess, type VictimReport } from './targetProcess.ts'
+import { SeededRandom } from './seededRandom.ts'
+import { TargetProcess, type TargetReport } from './targetProcess.ts'
 
 /**
  * Topics, groups and offsets that the fuzzer creates stay. These limits soon stop it from creating
@@ -36,8 +36,8 @@ export interface FuzzReport {
   findings: Findings
   health: HealthReport
   /** When a third of the time was over: by then the victim is warm. */
-  warm: VictimReport
-  end: VictimReport
+  warm: TargetReport
+  end: TargetReport
   /** How long it took. */
   seconds: number
 }
@@ -60,7 +60,7 @@ export class FuzzRun {
   async run(): Promise<FuzzReport> {
     const { seconds, seed, members, directory } = this.#options
     const raftPorts = await freePorts(members)
-    const victim = await VictimProcess.start({
+    const victim = await TargetProcess.start({
       directory,
       raftPorts,
       broker: { ...LIMITS, ...(members > 1 && seed % 2 === 0 ? await tlsSettings(directory) : {}) }
@@ -73,7 +73,7 @@ export class FuzzRun {
   }
 
   async #attack(
-    victim: VictimProcess,
+    victim: TargetProcess,
     raftPorts: readonly number[],
     runMs: number,
     seed: number
@@ -92,8 +92,8 @@ export class FuzzRun {
       complaints: []
     }
     let streams = 0
-    const dice = (): Dice => new Dice(seed * 1_000 + streams++)
-    const maker = (): FrameMaker => new FrameMaker(dice(), NAMES)
+    const random = (): SeededRandom => new SeededRandom(seed * 1_000 + streams++)
+    const maker = (): FrameMaker => new FrameMaker(random(), NAMES)
     const attackers = [
       ...[0, 1, 2].map(
         n => new RequestAttacker(brokerPorts[n % brokerPorts.length]!, maker(), findings)
@@ -103,7 +103,7 @@ export class FuzzRun {
         () =>
           new NoiseAttacker(
             [...brokerPorts, nameServerPort, ...raftPorts],
-            dice(),
+            random(),
             maker(),
             findings
           )
@@ -137,14 +137,14 @@ export class FuzzRun {
   }
 
   /** Resolves, when the time is up, to the victim's report from a third of the way through. */
-  async #wait(runMs: number, victim: VictimProcess, findings: Findings): Promise<VictimReport> {
+  async #wait(runMs: number, victim: TargetProcess, findings: Findings): Promise<TargetReport> {
     let stopped = false
     this.#stop = () => {
       stopped = true
     }
     const startMs = performance.now()
     const warmMs = Math.min(runMs / 3, 60_000)
-    let warm: VictimReport | null = null
+    let warm: TargetReport | null = null
     let nextProgressMs = 0
     for (;;) {
       const passedMs = performance.now() - startMs

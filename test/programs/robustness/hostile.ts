@@ -1,6 +1,6 @@
 import { deflateSync } from 'node:zlib'
 import { encodeBatch, MessageProperty, propertiesText } from '../../../src/protocol/index.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 /** Numbers at and beyond every edge, as text of a header field. */
 export const HOSTILE_NUMBERS = [
@@ -70,9 +70,9 @@ export const HOSTILE_NAMES = [
 ]
 
 /** Bodies that are no JSON, or JSON of another shape than anybody expects. */
-const HOSTILE_BODIES: readonly ((dice: Dice) => Buffer)[] = [
+const HOSTILE_BODIES: readonly ((random: SeededRandom) => Buffer)[] = [
   () => Buffer.alloc(0),
-  dice => dice.bytes(1 + dice.below(400)),
+  random => random.bytes(1 + random.below(400)),
   () => Buffer.from('{'),
   () => Buffer.from('null'),
   () => Buffer.from('[]'),
@@ -87,26 +87,26 @@ const HOSTILE_BODIES: readonly ((dice: Dice) => Buffer)[] = [
   () => Buffer.from('{"a":1,"a":2,"a":{"a":3}}'),
   () => Buffer.from('{"__proto__":{"polluted":1},"constructor":{"prototype":{"polluted":1}}}'),
   () => deflateSync(Buffer.alloc(1_000_000)),
-  dice => Buffer.concat([Buffer.from([0x78, 0x9c]), dice.bytes(200)]),
-  dice => lyingBatch(dice)
+  random => Buffer.concat([Buffer.from([0x78, 0x9c]), random.bytes(200)]),
+  random => malformedBatch(random)
 ]
 
-export function hostileBody(dice: Dice): Buffer {
-  return dice.pick(HOSTILE_BODIES)(dice)
+export function hostileBody(random: SeededRandom): Buffer {
+  return random.pick(HOSTILE_BODIES)(random)
 }
 
 /** A batch one of whose length words is wrong. */
-export function lyingBatch(dice: Dice): Buffer {
+export function malformedBatch(random: SeededRandom): Buffer {
   const batch = encodeBatch(
-    Array.from({ length: 1 + dice.below(5) }, (_, n) => ({
+    Array.from({ length: 1 + random.below(5) }, (_, n) => ({
       flag: 0,
-      body: Buffer.alloc(dice.below(50), 'b'),
+      body: Buffer.alloc(random.below(50), 'b'),
       properties: Buffer.from(propertiesText([['KEYS', String(n)]]))
     }))
   )
   const bytes = Buffer.from(batch)
-  const at = dice.below(Math.max(1, bytes.length - 4))
-  bytes.writeInt32BE(dice.pick([-1, 0, 1, 0x7fff_ffff, -0x8000_0000, 1_000_000]), at)
+  const at = random.below(Math.max(1, bytes.length - 4))
+  bytes.writeInt32BE(random.pick([-1, 0, 1, 0x7fff_ffff, -0x8000_0000, 1_000_000]), at)
   return bytes
 }
 
@@ -133,34 +133,34 @@ const PROPERTY_TEXTS = [
 ]
 
 /** A value for a header field: mostly one that its name makes dangerous. */
-export function hostileField(dice: Dice, name: string): string {
-  if (name === 'properties' || name === 'i') return dice.pick(PROPERTY_TEXTS)
-  if (dice.chance(1, 3)) return dice.pick(HOSTILE_NAMES)
-  return dice.pick(HOSTILE_NUMBERS)
+export function hostileField(random: SeededRandom, name: string): string {
+  if (name === 'properties' || name === 'i') return random.pick(PROPERTY_TEXTS)
+  if (random.chance(1, 3)) return random.pick(HOSTILE_NAMES)
+  return random.pick(HOSTILE_NUMBERS)
 }
 
 /** Puts an unexpected value at one location in a JSON value, modifying it in place. */
-export function twistJson(dice: Dice, value: unknown): unknown {
-  if (Array.isArray(value) && value.length > 0 && dice.chance(4, 5)) {
-    const at = dice.below(value.length)
-    if (dice.chance(1, 6)) for (let n = 0; n < 300; n++) value.push(value[at])
-    else value[at] = twistJson(dice, value[at])
+export function mutateJson(random: SeededRandom, value: unknown): unknown {
+  if (Array.isArray(value) && value.length > 0 && random.chance(4, 5)) {
+    const at = random.below(value.length)
+    if (random.chance(1, 6)) for (let n = 0; n < 300; n++) value.push(value[at])
+    else value[at] = mutateJson(random, value[at])
     return value
   }
-  if (typeof value === 'object' && value !== null && dice.chance(4, 5)) {
+  if (typeof value === 'object' && value !== null && random.chance(4, 5)) {
     const fields = value as Record<string, unknown>
     const keys = Object.keys(fields)
-    if (keys.length === 0) return wrongValue(dice)
-    const key = dice.pick(keys)
-    if (dice.chance(1, 5)) delete fields[key]
-    else fields[key] = twistJson(dice, fields[key])
+    if (keys.length === 0) return wrongValue(random)
+    const key = random.pick(keys)
+    if (random.chance(1, 5)) delete fields[key]
+    else fields[key] = mutateJson(random, fields[key])
     return fields
   }
-  return wrongValue(dice)
+  return wrongValue(random)
 }
 
-function wrongValue(dice: Dice): unknown {
-  return dice.pick<unknown>([
+function wrongValue(random: SeededRandom): unknown {
+  return random.pick<unknown>([
     null,
     true,
     -1,
@@ -169,7 +169,7 @@ function wrongValue(dice: Dice): unknown {
     1.5,
     '',
     'text',
-    dice.pick(HOSTILE_NAMES),
+    random.pick(HOSTILE_NAMES),
     [],
     [null],
     [[[[]]]],

@@ -1,5 +1,5 @@
 /** The same sequence for the same seed: mulberry32. */
-export class Dice {
+export class SeededRandom {
   #state: number
 
   constructor(seed: number) {

@@ -8,14 +8,14 @@ import {
   type LogFields,
   type Logger
 } from '../../../src/platform/index.ts'
-import type { VictimReport, VictimSettings } from './targetProcess.ts'
+import type { TargetReport, TargetSettings } from './targetProcess.ts'
 
 /**
  * A process with a name server and a broker group, as the target of hostile tests. It responds to
  * each message from its parent with a report, and exits with its parent. Errors are not caught: an
  * unhandled rejection ends it, as it would in production.
  */
-const settings = JSON.parse(process.argv[2]!) as VictimSettings
+const settings = JSON.parse(process.argv[2]!) as TargetSettings
 const KEPT_LINES_MAX = 40
 const lines = { debug: 0, info: 0, warn: 0, error: 0 }
 const errors: string[] = []
@@ -109,7 +109,7 @@ function sum(of: (broker: Broker) => number): number {
 const loopDelay = monitorEventLoopDelay({ resolution: 10 })
 loopDelay.enable()
 
-function report(): VictimReport {
+function report(): TargetReport {
   // Its own garbage collection does not count as a stall.
   const longestStallMs = loopDelay.max / 1e6
   loopDelay.reset()

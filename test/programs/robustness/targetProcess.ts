@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 
-export interface VictimSettings {
+export interface TargetSettings {
   directory: string
   /** One port for each member, for traffic between members. */
   raftPorts: readonly number[]
@@ -10,7 +10,7 @@ export interface VictimSettings {
 }
 
 /** Report of a victim. Memory is measured after a garbage collection. */
-export interface VictimReport {
+export interface TargetReport {
   nameServerPort: number
   brokerPorts: number[]
   /** A broker leads: it takes writes and has its topics. */
@@ -32,12 +32,12 @@ export interface VictimReport {
 }
 
 /** The parent's side of a victim. */
-export class VictimProcess {
+export class TargetProcess {
   readonly #child: ChildProcess
-  #first: VictimReport
+  #first: TargetReport
   #stderr = ''
 
-  private constructor(child: ChildProcess, first: VictimReport) {
+  private constructor(child: ChildProcess, first: TargetReport) {
     this.#child = child
     this.#first = first
     child.stderr?.on('data', chunk => {
@@ -46,7 +46,7 @@ export class VictimProcess {
   }
 
   /** Resolves when it serves. */
-  static async start(settings: VictimSettings): Promise<VictimProcess> {
+  static async start(settings: TargetSettings): Promise<TargetProcess> {
     const child = fork(new URL('./target.js', import.meta.url), [JSON.stringify(settings)], {
       execArgv: ['--expose-gc', '--unhandled-rejections=strict'],
       stdio: ['ignore', 'inherit', 'pipe', 'ipc']
@@ -56,12 +56,12 @@ export class VictimProcess {
       stderr += String(chunk)
     })
     const first = await Promise.race([
-      once(child, 'message').then(([message]) => message as VictimReport),
+      once(child, 'message').then(([message]) => message as TargetReport),
       once(child, 'exit').then(([code]) => {
         throw new Error(`the victim ended with ${code} at its start: ${stderr}`)
       })
     ])
-    const victim = new VictimProcess(child, first)
+    const victim = new TargetProcess(child, first)
     for (let last = first; !last.ready; ) last = await victim.report()
     return victim
   }
@@ -83,12 +83,12 @@ export class VictimProcess {
     return this.#stderr
   }
 
-  async report(): Promise<VictimReport> {
+  async report(): Promise<TargetReport> {
     if (!this.alive) throw new Error(`the victim has died: ${this.#stderr}`)
     const done = new AbortController()
     const options = { signal: done.signal }
     const responded = once(this.#child, 'message', options).then(
-      ([message]) => message as VictimReport
+      ([message]) => message as TargetReport
     )
     const ended = once(this.#child, 'exit', options).then(([code, signal]) => {
       throw new Error(`the victim has died (${code ?? signal}): ${this.#stderr}`)

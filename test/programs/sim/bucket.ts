@@ -1,7 +1,7 @@
 import { scatter } from '../../../src/tiered/bucket.ts'
 import { type Bucket, BucketError } from '../../../src/tiered/index.ts'
 import type { Owner, Scheduler } from './scheduler.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 export const BUCKET_FAULTS = ['away', 'slow', 'errors', 'twice', 'full', 'rot', 'stalls'] as const
 /** Random runs do not draw `busy` and `hangs`, which differ little from `away` and `slow`. */
@@ -37,11 +37,11 @@ export class SimBucket {
   /** Returns what the store keeps of a write that it confirms. */
   kept: (name: string, bytes: Buffer) => Buffer = (_name, bytes) => bytes
   readonly #scheduler: Scheduler
-  readonly #dice: Dice
+  readonly #random: SeededRandom
 
-  constructor(scheduler: Scheduler, dice: Dice) {
+  constructor(scheduler: Scheduler, random: SeededRandom) {
     this.#scheduler = scheduler
-    this.#dice = dice
+    this.#random = random
   }
 
   /** Returns the names in a folder, ascending. */
@@ -95,11 +95,11 @@ export class SimBucket {
       write: (name, bytes) => {
         const copy = Buffer.from(bytes)
         this.onChange(name, copy)
-        if (!this.faults.has('stalls') || this.#dice.chance(0.5))
+        if (!this.faults.has('stalls') || this.#random.chance(0.5))
           return call('PUT', name, () => void this.objects.set(name, this.kept(name, copy)))
         return call('PUT', name, () => {
           const abort = (): void => void this.objects.delete(name)
-          this.#scheduler.after(this.#dice.skewed(1, LATE_MS_MAX), null, 'net', abort)
+          this.#scheduler.after(this.#random.skewed(1, LATE_MS_MAX), null, 'net', abort)
           throw new BucketError('no answer', 0)
         })
       },
@@ -115,19 +115,19 @@ export class SimBucket {
   }
 
   #delayMs(): number {
-    const isLate = this.faults.has('slow') && this.#dice.chance(0.5)
-    return this.#dice.skewed(1, isLate ? LATE_MS_MAX : USUAL_MS)
+    const isLate = this.faults.has('slow') && this.#random.chance(0.5)
+    return this.#random.skewed(1, isLate ? LATE_MS_MAX : USUAL_MS)
   }
 
   #serve<T>(method: string, effect: () => T): T {
     const { faults } = this
-    const fails = (): boolean => faults.has('errors') && this.#dice.chance(0.3)
+    const fails = (): boolean => faults.has('errors') && this.#random.chance(0.3)
     if (faults.has('away')) throw new BucketError('connection refused', 0)
     if (faults.has('full') && method === 'PUT') throw new BucketError('507 full', 507)
     if (faults.has('busy') || fails()) throw new BucketError('503 SlowDown', 503)
     const result = effect()
     if (faults.has('twice') && (method === 'PUT' || method === 'DELETE'))
-      this.#scheduler.after(this.#dice.skewed(1, LATE_MS_MAX), null, 'net', effect)
+      this.#scheduler.after(this.#random.skewed(1, LATE_MS_MAX), null, 'net', effect)
     if (fails()) throw new BucketError('500 InternalError', 500)
     return result
   }
@@ -137,8 +137,8 @@ export class SimBucket {
     const object = this.objects.get(name)
     if (object === undefined) throw new BucketError(`${name}: 404 NoSuchKey`, 404)
     const bytes = Buffer.from(object.subarray(at, end))
-    if (this.faults.has('rot') && this.#dice.chance(0.5))
-      bytes[this.#dice.below(bytes.length)]! ^= 1 << this.#dice.below(8)
+    if (this.faults.has('rot') && this.#random.chance(0.5))
+      bytes[this.#random.below(bytes.length)]! ^= 1 << this.#random.below(8)
     return bytes
   }
 }

@@ -10,7 +10,7 @@ import { Machine, type SimProcess } from './machine.ts'
 import { SimNetwork } from './network.ts'
 import { mayTrim, type Plan } from './plan.ts'
 import { Scheduler } from './scheduler.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 import { LogRecorder } from './simLogger.ts'
 
 export const CLUSTER = 'C'
@@ -47,25 +47,25 @@ export class SimCluster {
   readonly running = new Map<Machine, Broker>()
   /** Machines that are to stay off for now. */
   readonly heldOff = new Set<Machine>()
-  readonly #dice: Dice
+  readonly #random: SeededRandom
 
-  constructor(plan: Plan, dice: Dice) {
+  constructor(plan: Plan, random: SeededRandom) {
     const { scheduler } = this
     this.plan = plan
-    this.#dice = dice
+    this.#random = random
     this.log = new LogRecorder(() => scheduler.nowMs)
-    this.network = new SimNetwork(scheduler, dice.fork('network'), {
+    this.network = new SimNetwork(scheduler, random.fork('network'), {
       latencyMs: plan.latencyMs,
       windowBytes: plan.windowBytes,
       violation: text => this.violation(text)
     })
     const machine = (name: string, ip: string): Machine => {
       const settings = {
-        clockRate: plan.clockDrift ? dice.between(0.95, 1.05) : 1,
+        clockRate: plan.clockDrift ? random.between(0.95, 1.05) : 1,
         diskMs: plan.diskMs,
         syncMs: plan.syncMs
       }
-      const made = new Machine(name, ip, scheduler, dice.fork(name), settings)
+      const made = new Machine(name, ip, scheduler, random.fork(name), settings)
       this.network.add(made)
       return made
     }
@@ -73,7 +73,7 @@ export class SimCluster {
     this.nameServers = [0, 1].map(i => machine(`ns${i}`, `10.0.0.${20 + i}`))
     this.clients = [0, 1].map(i => machine(`c${i}`, `10.0.0.${30 + i}`))
     this.archive = mayTrim(plan) ? new Archive() : null
-    this.bucket = plan.history === null ? null : new SimBucket(scheduler, dice.fork('bucket'))
+    this.bucket = plan.history === null ? null : new SimBucket(scheduler, random.fork('bucket'))
     this.spares = plan.faults.has('members')
       ? [3, 4].map(i => machine(`n${i}`, `10.0.0.${10 + i}`))
       : []
@@ -288,7 +288,7 @@ export class SimCluster {
     this.scheduler.after(0, null, 'sim', () => {
       if (!process.alive) return
       this.kill(machine)
-      this.scheduler.after(SUPERVISOR_MS + this.#dice.below(500), null, 'sim', () => {
+      this.scheduler.after(SUPERVISOR_MS + this.#random.below(500), null, 'sim', () => {
         if (!this.heldOff.has(machine)) this.start(machine)
       })
     })

@@ -1,7 +1,7 @@
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
 import type { SimCluster } from './cluster.ts'
 import { type Machine, SHOWN_DISK_BYTES } from './machine.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 import { TOPIC } from './workload.ts'
 
 const FORCE_SHARE = 0.85
@@ -19,12 +19,12 @@ export class Disks {
   }
 
   /** Gives one to three machines disks that their stores will outgrow soon, once in a run. */
-  shrink(dice: Dice): readonly Machine[] {
+  shrink(random: SeededRandom): readonly Machine[] {
     if (this.#small.length > 0) return []
     const { brokers, plan } = this.#cluster
-    this.#small = dice.shuffled([...brokers]).slice(0, dice.pick([1, 1, 2, 3, 3]))
+    this.#small = random.shuffled([...brokers]).slice(0, random.pick([1, 1, 2, 3, 3]))
     for (const { disk } of this.#small) {
-      const spareBytes = dice.between(0.2, 2) * plan.segmentBytes
+      const spareBytes = random.between(0.2, 2) * plan.segmentBytes
       disk.foreignBytes = 0
       disk.shownBytes = Math.ceil((disk.usedBytes() + spareBytes) / FORCE_SHARE)
     }
@@ -36,11 +36,11 @@ export class Disks {
    * space. Returns false until the store has measured its disk, because the file would count as
    * part of that baseline.
    */
-  fill({ disk }: Machine, dice: Dice): boolean {
+  fill({ disk }: Machine, random: SeededRandom): boolean {
     if (!disk.paths().includes('/store/otherFiles')) return false
     const totalBytes = disk.shownBytes ?? SHOWN_DISK_BYTES
-    const overBytes = dice.chance(0.8)
-      ? dice.between(0, 1) * this.#cluster.plan.segmentBytes
+    const overBytes = random.chance(0.8)
+      ? random.between(0, 1) * this.#cluster.plan.segmentBytes
       : 0.1 * totalBytes
     disk.foreignBytes = Math.ceil(
       Math.max(0, FORCE_SHARE * totalBytes - disk.usedBytes()) + overBytes

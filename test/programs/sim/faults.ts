@@ -5,7 +5,7 @@ import { Disks } from './disks.ts'
 import type { Machine } from './machine.ts'
 import { Operator } from './operator.ts'
 import type { FaultKind } from './plan.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 /** Lines of a node's log. */
 const IN_ELECTION = /^(Started an election|Became leader|Leader is ready)/
@@ -26,11 +26,11 @@ export class Faults {
   readonly happened: string[] = []
   readonly disks: Disks
   readonly #cluster: SimCluster
-  readonly #root: Dice
+  readonly #root: SeededRandom
   readonly #only: ReadonlySet<string> | null
   readonly #numbers = new Map<FaultKind, number>()
-  /** Dice of the current fault. */
-  #dice: Dice
+  /** SeededRandom of the current fault. */
+  #random: SeededRandom
   #id = ''
   /** The only one whose disk errs, rots, or loses what was not synced in a mode that does not sync. */
   readonly #victim: Machine
@@ -39,13 +39,13 @@ export class Faults {
   #on = true
 
   /** `only`: ids of those that happen; null: all. */
-  constructor(cluster: SimCluster, dice: Dice, only: ReadonlySet<string> | null) {
+  constructor(cluster: SimCluster, random: SeededRandom, only: ReadonlySet<string> | null) {
     this.#cluster = cluster
     this.disks = new Disks(cluster)
-    this.#root = dice
-    this.#dice = dice
+    this.#root = random
+    this.#random = random
     this.#only = only
-    this.#victim = dice.pick(cluster.brokers)
+    this.#victim = random.pick(cluster.brokers)
     this.#operator = new Operator(cluster, (delayMs, run) => this.#later(delayMs, run))
   }
 
@@ -60,8 +60,8 @@ export class Faults {
     log.listener = (name, message) => {
       if (!this.#on) return
       if (kills && IN_ELECTION.test(message)) this.#happen('killInElection')
-      const isVictim = name.startsWith(`${this.#victim.name}#`)
-      if (rots && isVictim && WAS_OPENED.test(message)) this.#happen('rotAtStart')
+      const isTarget = name.startsWith(`${this.#victim.name}#`)
+      if (rots && isTarget && WAS_OPENED.test(message)) this.#happen('rotAtStart')
     }
   }
 
@@ -71,7 +71,7 @@ export class Faults {
     this.#numbers.set(kind, number)
     this.#id = `${kind}:${number}`
     if (this.#only?.has(this.#id) === false) return
-    this.#dice = this.#root.fork(this.#id)
+    this.#random = this.#root.fork(this.#id)
     this.#do(kind)
   }
 
@@ -119,19 +119,19 @@ export class Faults {
 
   /** Some moments after somebody asked for votes or won, and back before the election is over. */
   #killInElection(): void {
-    const dice = this.#dice
-    if (!dice.chance(0.4)) return
+    const random = this.#random
+    if (!random.chance(0.4)) return
     const id = this.#id
-    const broker = dice.pick(this.#cluster.brokers)
-    const loses = this.#cluster.plan.syncFlush && dice.chance(0.3)
-    this.#later(dice.skewed(0.1, 30), () => {
+    const broker = random.pick(this.#cluster.brokers)
+    const loses = this.#cluster.plan.syncFlush && random.chance(0.3)
+    this.#later(random.skewed(0.1, 30), () => {
       if (broker.process === null) return
       this.#id = id
       this.#count('killInElection', broker)
       this.#cluster.heldOff.add(broker)
       if (loses) this.#cluster.powerLoss(broker)
       else this.#cluster.kill(broker)
-      this.#later(dice.skewed(0.1, 100), () => this.#cluster.start(broker))
+      this.#later(random.skewed(0.1, 100), () => this.#cluster.start(broker))
     })
   }
 
@@ -172,7 +172,7 @@ export class Faults {
 
   /** Often short, now and then long. */
   #spanMs(): number {
-    return this.#dice.skewed(20, this.#cluster.plan.spanMaxMs)
+    return this.#random.skewed(20, this.#cluster.plan.spanMaxMs)
   }
 
   #startLater(machine: Machine): void {
@@ -195,8 +195,8 @@ export class Faults {
 
   #do(kind: FaultKind): void {
     const cluster = this.#cluster
-    const dice = this.#dice
-    const broker = dice.pick(cluster.brokers)
+    const random = this.#random
+    const broker = random.pick(cluster.brokers)
     switch (kind) {
       case 'kill':
         this.#count(kind, broker)
@@ -233,18 +233,22 @@ export class Faults {
         )
         break
       case 'split': {
-        const all = dice.shuffled([...cluster.brokers, ...cluster.nameServers, ...cluster.clients])
-        const at = 1 + dice.below(all.length - 1)
+        const all = random.shuffled([
+          ...cluster.brokers,
+          ...cluster.nameServers,
+          ...cluster.clients
+        ])
+        const at = 1 + random.below(all.length - 1)
         const side = all.slice(0, at).map(machine => machine.name)
         this.#count(kind, null, side.join(' '))
-        this.#partition(all.slice(0, at), all.slice(at), dice.chance(0.7))
+        this.#partition(all.slice(0, at), all.slice(at), random.chance(0.7))
         break
       }
       case 'flap': {
-        const other = dice.pick(cluster.brokers.filter(machine => machine !== broker))
+        const other = random.pick(cluster.brokers.filter(machine => machine !== broker))
         this.#count(kind, broker, `to ${other.name}`)
         for (let atMs = 0, i = 0; i < 6; i++) {
-          atMs += dice.skewed(20, 1_500)
+          atMs += random.skewed(20, 1_500)
           this.#later(atMs, () => {
             if (i % 2 === 0) cluster.network.block(broker.ip, other.ip)
             else cluster.network.unblock(broker.ip, other.ip)
@@ -254,14 +258,14 @@ export class Faults {
       }
       case 'oneWay': {
         const others = [...cluster.brokers, ...cluster.clients].filter(m => m !== broker)
-        const other = dice.pick(others)
+        const other = random.pick(others)
         this.#count(kind, broker, `to ${other.name}`)
         this.#partition([broker], [other], false)
         break
       }
       case 'cut': {
         const all = [...cluster.brokers, ...cluster.nameServers, ...cluster.clients]
-        const other = dice.pick(all)
+        const other = random.pick(all)
         if (cluster.network.isConnected(broker.ip, other.ip)) {
           this.#count(kind, broker, `to ${other.name}`)
           cluster.network.cut(broker.ip, other.ip)
@@ -273,33 +277,33 @@ export class Faults {
         break
       case 'slowDisk':
         this.#count(kind, broker)
-        broker.diskSlowness = dice.skewed(5, 500)
+        broker.diskSlowness = random.skewed(5, 500)
         this.#later(this.#spanMs(), () => {
           broker.diskSlowness = 1
         })
         break
       case 'diskStall':
         this.#count(kind, broker)
-        broker.diskStalledUntilMs = cluster.scheduler.nowMs + dice.skewed(50, 10_000)
+        broker.diskStalledUntilMs = cluster.scheduler.nowMs + random.skewed(50, 10_000)
         break
       case 'stall':
       case 'stallClient': {
-        const machine = kind === 'stall' ? broker : dice.pick(cluster.clients)
+        const machine = kind === 'stall' ? broker : random.pick(cluster.clients)
         if (machine.process === null) break
         this.#count(kind, machine)
-        cluster.scheduler.stall(machine.process, dice.skewed(50, 5_000))
+        cluster.scheduler.stall(machine.process, random.skewed(50, 5_000))
         break
       }
       case 'clockJump': {
-        const machine = dice.pick([...cluster.brokers, ...cluster.clients])
+        const machine = random.pick([...cluster.brokers, ...cluster.clients])
         this.#count(kind, machine)
-        const jumpMs = dice.skewed(100, 2 * HOUR_MS) * (dice.chance(0.5) ? 1 : -1)
+        const jumpMs = random.skewed(100, 2 * HOUR_MS) * (random.chance(0.5) ? 1 : -1)
         machine.wallOffsetMs += Math.round(jumpMs)
         break
       }
       case 'clocksJump':
         this.#count(kind, null)
-        cluster.jump(dice.skewed(100, 100 * HOUR_MS) * (dice.chance(0.5) ? 1 : -1))
+        cluster.jump(random.skewed(100, 100 * HOUR_MS) * (random.chance(0.5) ? 1 : -1))
         break
       case 'restart':
         if (!cluster.running.has(broker)) break
@@ -317,13 +321,13 @@ export class Faults {
         this.#count(kind, this.#victim)
         cluster.mayEnd.add(this.#victim)
         cluster.checker.harmed(this.#victim)
-        const path = dice.pick(['', '/raft/data/', '/raft/index', '/consumequeue/'])
+        const path = random.pick(['', '/raft/data/', '/raft/index', '/consumequeue/'])
         this.#victim.disk.failNext(operations[kind], 'EIO', { path })
         break
       }
       case 'failState':
         this.#count(kind, this.#victim)
-        this.#victim.state.failWrites = 1 + dice.below(3)
+        this.#victim.state.failWrites = 1 + random.below(3)
         // A snapshot whose state cannot be loaded is loaded by the next process.
         if (cluster.archive !== null || cluster.plan.faults.has('wipe'))
           cluster.mayEnd.add(this.#victim)
@@ -332,10 +336,10 @@ export class Faults {
         const { disk } = this.#victim
         this.#count(kind, this.#victim)
         cluster.mayEnd.add(this.#victim)
-        disk.capacityBytes = disk.usedBytes() + dice.below(100_000)
+        disk.capacityBytes = disk.usedBytes() + random.below(100_000)
         const spanMs = this.#spanMs()
         // On a copy-on-write file system, preallocated zeros reserve no space.
-        const unfill = dice.chance(IN_POSITION_SHARE) ? () => {} : this.#fillLog()
+        const unfill = random.chance(IN_POSITION_SHARE) ? () => {} : this.#fillLog()
         this.#later(spanMs, () => {
           disk.capacityBytes = Number.MAX_SAFE_INTEGER
           unfill()
@@ -343,18 +347,18 @@ export class Faults {
         break
       }
       case 'smallDisk': {
-        for (const machine of this.disks.shrink(dice)) this.#count(kind, machine)
+        for (const machine of this.disks.shrink(random)) this.#count(kind, machine)
         // Consumers are away meanwhile.
         const { process } = cluster.clients[1]!
-        if (process !== null && dice.chance(0.7))
-          cluster.scheduler.stall(process, dice.between(2_000, 8_000))
+        if (process !== null && random.chance(0.7))
+          cluster.scheduler.stall(process, random.between(2_000, 8_000))
         break
       }
       case 'foreignFile':
-        for (const machine of dice.shuffled([...cluster.brokers]).slice(0, 1 + dice.below(3))) {
-          if (!this.disks.fill(machine, dice)) continue
+        for (const machine of random.shuffled([...cluster.brokers]).slice(0, 1 + random.below(3))) {
+          if (!this.disks.fill(machine, random)) continue
           this.#count(kind, machine)
-          this.#later(dice.between(1_000, cluster.plan.spanMaxMs), () => {
+          this.#later(random.between(1_000, cluster.plan.spanMaxMs), () => {
             machine.disk.foreignBytes = 0
           })
         }
@@ -381,7 +385,7 @@ export class Faults {
         this.#wipe()
         break
       case 'killNameServer': {
-        const machine = dice.pick(cluster.nameServers)
+        const machine = random.pick(cluster.nameServers)
         this.#count(kind, machine)
         this.#kill(machine)
         break
@@ -390,18 +394,18 @@ export class Faults {
         this.#killInElection()
         break
       case 'members':
-        this.#operator.changeMembers(dice, this.#noting())
+        this.#operator.changeMembers(random, this.#noting())
         break
       case 'bucket': {
         const { faults } = this.#cluster.bucket!
-        const fault = this.#dice.pick(BUCKET_FAULTS)
+        const fault = this.#random.pick(BUCKET_FAULTS)
         this.#count(`bucket ${fault}`, null)
         faults.add(fault)
         this.#later(this.#spanMs(), () => faults.delete(fault))
         return
       }
       case 'trim':
-        this.#operator.trim(dice, this.#noting())
+        this.#operator.trim(random, this.#noting())
         break
       case 'transfer': {
         const leader = cluster.leader()
@@ -436,10 +440,10 @@ export class Faults {
 
   #slowLink(broker: Machine): void {
     const { network, brokers, clients } = this.#cluster
-    const other = this.#dice.pick([...brokers, ...clients].filter(machine => machine !== broker))
+    const other = this.#random.pick([...brokers, ...clients].filter(machine => machine !== broker))
     this.#count('slowLink', broker, `to ${other.name}`)
     const link = network.link(broker.ip, other.ip)
-    link.latencyMs = this.#dice.skewed(5, 800)
+    link.latencyMs = this.#random.skewed(5, 800)
     this.#later(this.#spanMs(), () => {
       link.latencyMs = this.#cluster.plan.latencyMs
     })
@@ -470,23 +474,23 @@ export class Faults {
   #hardCase(): void {
     const cluster = this.#cluster
     const harmed = this.#victim
-    const [sleeper, whole] = this.#dice.shuffled(cluster.brokers.filter(m => m !== harmed))
+    const [sleeper, whole] = this.#random.shuffled(cluster.brokers.filter(m => m !== harmed))
     if (sleeper === undefined || whole === undefined) return
     if (cluster.brokers.some(machine => machine.process === null)) return
     this.#count('hardCase', harmed, `${sleeper.name} sleeps, ${whole.name} is whole`)
-    const dice = this.#dice
+    const random = this.#random
     const hold = (machine: Machine): void => {
       cluster.heldOff.add(machine)
       cluster.kill(machine)
     }
     hold(sleeper)
-    const backMs = dice.between(2_000, 8_000)
-    this.#later(dice.between(500, 4_000), () => {
-      this.#dice = dice
+    const backMs = random.between(2_000, 8_000)
+    this.#later(random.between(500, 4_000), () => {
+      this.#random = random
       hold(harmed)
       hold(whole)
       this.#rot()
-      this.#later(dice.between(20, 500), () => {
+      this.#later(random.between(20, 500), () => {
         cluster.start(sleeper)
         cluster.start(harmed)
       })
@@ -507,16 +511,16 @@ export class Faults {
   #rotAtStart(): void {
     const { checker, log, mayEnd } = this.#cluster
     const victim = this.#victim
-    const dice = this.#dice
+    const random = this.#random
     const last = newestSegment(victim)
-    if (last === undefined || !dice.chance(ROT_AT_START_SHARE)) return
-    const at = Math.max(0, last.end - 1 - dice.below(2048))
+    if (last === undefined || !random.chance(ROT_AT_START_SHARE)) return
+    const at = Math.max(0, last.end - 1 - random.below(2048))
     if (victim.disk.contents(last.path)[at] === 0) return
     this.#count('rotAtStart', victim, `${last.path} at ${at}`)
     checker.harmed(victim)
     mayEnd.add(victim)
     log.add('FAULT', 'faults', `${last.path}, bit at ${at}`)
-    victim.disk.corrupt(last.path, at, 1 << dice.below(8))
+    victim.disk.corrupt(last.path, at, 1 << random.below(8))
   }
 
   /**
@@ -526,31 +530,31 @@ export class Faults {
   #rot(): void {
     const { checker, log, mayEnd } = this.#cluster
     const victim = this.#victim
-    const dice = this.#dice
+    const random = this.#random
     const { disk } = victim
     const paths = disk.paths().filter(path => isRotten(path) && disk.contents(path).length > 0)
     if (paths.length === 0) return
     checker.harmed(victim)
     mayEnd.add(victim)
     const last = newestSegment(victim)
-    const atEnd = last !== undefined && dice.chance(0.4)
-    const ofHardState = !atEnd && dice.chance(0.1) && disk.paths().includes(HARD_STATE)
-    const path = atEnd ? last.path : ofHardState ? HARD_STATE : dice.pick(paths)
+    const atEnd = last !== undefined && random.chance(0.4)
+    const ofHardState = !atEnd && random.chance(0.1) && disk.paths().includes(HARD_STATE)
+    const path = atEnd ? last.path : ofHardState ? HARD_STATE : random.pick(paths)
     const contents = disk.contents(path)
     const end = atEnd ? last.end : contents.length
     // The last entries may have no index units yet.
-    const ofEnd = dice.chance(0.5) ? 512 : 8192
-    const at = atEnd ? Math.max(0, end - 1 - dice.below(ofEnd)) : dice.below(end)
+    const ofEnd = random.chance(0.5) ? 512 : 8192
+    const at = atEnd ? Math.max(0, end - 1 - random.below(ofEnd)) : random.below(end)
     const hows = ['bit', 'bit', 'bit', 'zeros', 'misplaced', 'cut', 'gone'] as const
-    const how = dice.pick(hows)
+    const how = random.pick(hows)
     log.add('FAULT', 'faults', `${path} of ${contents.length} bytes, ${how} at ${at}`)
     const bytes = Math.min(4096, contents.length - at)
-    if (ofHardState && dice.chance(0.5)) disk.overwrite(path, 0, Buffer.alloc(contents.length))
-    else if (how === 'bit') disk.corrupt(path, at, 1 << dice.below(8))
+    if (ofHardState && random.chance(0.5)) disk.overwrite(path, 0, Buffer.alloc(contents.length))
+    else if (how === 'bit') disk.corrupt(path, at, 1 << random.below(8))
     else if (how === 'zeros') disk.overwrite(path, at, Buffer.alloc(bytes))
     else if (how === 'misplaced') {
-      const other = disk.contents(dice.pick(paths))
-      const from = dice.below(other.length)
+      const other = disk.contents(random.pick(paths))
+      const from = random.below(other.length)
       disk.overwrite(path, at, Buffer.from(other.subarray(from, from + bytes)))
     } else if (how === 'cut') disk.shorten(path, at)
     else disk.delete(path)

@@ -3,8 +3,8 @@ import { SCHEDULED_AT_MS } from '../../../src/protocol/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
-import { patiently, pause } from './retry.ts'
-import type { Dice } from './seededRandom.ts'
+import { pause, withRetries } from './retry.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 /** Runs from this seed on have a `JobClient`, so that all earlier seeds keep their meaning. */
 export const JOB_SEEDS_FROM = 10_000_000
@@ -33,7 +33,7 @@ export class JobClient {
   /** How often each case was reached. */
   readonly counts = new Map<string, number>()
   readonly #cluster: SimCluster
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #process: SimProcess
   readonly #jobs = new Map<string, Job>()
   /** The last acknowledged value of each key. */
@@ -45,9 +45,9 @@ export class JobClient {
   #reader!: QueueReader
   #working = true
 
-  constructor(cluster: SimCluster, dice: Dice, process: SimProcess) {
+  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
     this.#cluster = cluster
-    this.#dice = dice
+    this.#random = random
     this.#process = process
   }
 
@@ -56,19 +56,19 @@ export class JobClient {
     const options = { nameServers, platform: this.#process.platform }
     const admin = new Admin(options)
     const create = (topic: string, queues: number, attributes = {}) =>
-      this.#patiently(() => admin.createTopic(CLUSTER, topic, { queues, attributes }))
+      this.#withRetries(() => admin.createTopic(CLUSTER, topic, { queues, attributes }))
     await create(JOBS, PRIORITIES, { 'message.type': 'PRIORITY' })
     await create(VALUES, 1, { 'cleanup.policy': 'COMPACTION' })
     await create(TICKS, 1)
     await admin.close()
     const logger = this.#cluster.log.of('jobs', () => false)
-    this.#mq = await this.#patiently(() => connect({ ...options, logger }))
+    this.#mq = await this.#withRetries(() => connect({ ...options, logger }))
     this.#reader = new QueueReader({ ...options, group: 'sim_jobs_reader' })
-    await this.#patiently(() => this.#reader.start())
-    await this.#patiently(() => this.#mq.every('* * * * * *', TICKS, 'tick', { key: 'tick' }))
-    this.#senders = [this.#writeValues(this.#dice.fork('values'))]
+    await this.#withRetries(() => this.#reader.start())
+    await this.#withRetries(() => this.#mq.every('* * * * * *', TICKS, 'tick', { key: 'tick' }))
+    this.#senders = [this.#writeValues(this.#random.fork('values'))]
     // Deduplication keys hold the log, so these runs would never reach retention.
-    if (plan.reservedMs === null) this.#senders.push(this.#sendJobs(this.#dice.fork('jobs')))
+    if (plan.reservedMs === null) this.#senders.push(this.#sendJobs(this.#random.fork('jobs')))
     for (const sender of this.#senders)
       sender.catch((error: unknown) => this.#cluster.violation(`a job client failed: ${error}`))
   }
@@ -89,53 +89,54 @@ export class JobClient {
   }
 
   async close(): Promise<void> {
-    await this.#patiently(() => this.#mq.removeRepeatingJob(TICKS, 'tick'))
+    await this.#withRetries(() => this.#mq.removeRepeatingJob(TICKS, 'tick'))
     await Promise.all([this.#mq.close(), this.#reader.close()])
   }
 
-  async #sendJobs(dice: Dice): Promise<void> {
+  async #sendJobs(random: SeededRandom): Promise<void> {
     for (let sequence = 0; this.#working; sequence++) {
       const name = `job ${sequence}`
       const job: Job = {
-        priority: dice.below(PRIORITIES),
-        isDelayed: dice.chance(0.4),
+        priority: random.below(PRIORITIES),
+        isDelayed: random.chance(0.4),
         cancel: 'none'
       }
       this.#jobs.set(name, job)
-      const delay = job.isDelayed ? { delayMs: Math.ceil(dice.skewed(...DELAY_MS)) } : {}
+      const delay = job.isDelayed ? { delayMs: Math.ceil(random.skewed(...DELAY_MS)) } : {}
       const options = {
         priority: job.priority,
         deduplicationKey: name,
         deduplicationWindowMs: WINDOW_MS
       }
-      const send = () => this.#patiently(() => this.#mq.send(JOBS, name, { ...options, ...delay }))
+      const send = () =>
+        this.#withRetries(() => this.#mq.send(JOBS, name, { ...options, ...delay }))
       await send()
-      await this.#pause(dice.between(0, 8 * this.#cluster.plan.pauseMs))
-      if (dice.chance(0.3)) {
+      await this.#pause(random.between(0, 8 * this.#cluster.plan.pauseMs))
+      if (random.chance(0.3)) {
         if ((await send()).isDuplicate === true) this.#count('duplicates')
         else this.#unrecognized.push(name)
-      } else if (dice.chance(0.4)) await this.#cancel(name, job)
+      } else if (random.chance(0.4)) await this.#cancel(name, job)
     }
   }
 
   async #cancel(deduplicationKey: string, job: Job): Promise<void> {
     job.cancel = 'tried'
-    const { inTime } = await this.#patiently(() => this.#mq.cancel(JOBS, { deduplicationKey }))
+    const { inTime } = await this.#withRetries(() => this.#mq.cancel(JOBS, { deduplicationKey }))
     if (!inTime) return
     job.cancel = 'done'
     this.#count('cancelled')
   }
 
-  async #writeValues(dice: Dice): Promise<void> {
+  async #writeValues(random: SeededRandom): Promise<void> {
     for (let sequence = 0; this.#working; sequence++) {
       // Some keys are rarely written, so that retention has to relocate their values.
-      const key = `k${dice.below(1 + dice.below(VALUE_KEYS))}`
+      const key = `k${random.below(1 + random.below(VALUE_KEYS))}`
       const body = `${key} ${sequence}`
-      const { queueOffset } = await this.#patiently(() =>
+      const { queueOffset } = await this.#withRetries(() =>
         this.#mq.send(VALUES, body, { keys: key })
       )
       this.#values.set(key, { body, queueOffset })
-      await this.#pause(dice.between(0, 16 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 16 * this.#cluster.plan.pauseMs))
     }
   }
 
@@ -153,7 +154,7 @@ export class JobClient {
     const delivered = new Set<string>()
     let lowest = PRIORITIES
     const options = { group: 'sim_jobs', consumeFrom: 'first', concurrency: 1 } as const
-    await this.#patiently(() =>
+    await this.#withRetries(() =>
       this.#mq.consume(JOBS, options, value => {
         const name = String(value)
         const { priority, isDelayed, cancel } = this.#jobs.get(name)!
@@ -173,8 +174,8 @@ export class JobClient {
 
   /** The recurring job still fires, and no tick has fired twice. */
   async #checkTicks(): Promise<string[]> {
-    const [queue] = await this.#patiently(() => this.#reader.queues(TICKS))
-    const end = (): Promise<number> => this.#patiently(() => this.#reader.maxOffset(queue!))
+    const [queue] = await this.#withRetries(() => this.#reader.queues(TICKS))
+    const end = (): Promise<number> => this.#withRetries(() => this.#reader.maxOffset(queue!))
     for (const before = await end(); (await end()) === before; ) await this.#pause(10 * RETRY_MS)
     const times = (await this.#read(TICKS)).map(tick =>
       Number(tick.properties.get(SCHEDULED_AT_MS))
@@ -199,10 +200,10 @@ export class JobClient {
   async #read(topic: string): Promise<ReceivedMessage[]> {
     const reader = this.#reader
     const all: ReceivedMessage[] = []
-    for (const queue of await this.#patiently(() => reader.queues(topic))) {
-      const end = await this.#patiently(() => reader.maxOffset(queue))
-      for (let offset = await this.#patiently(() => reader.minOffset(queue)); offset < end; ) {
-        const page = await this.#patiently(() => reader.fetch(queue, offset))
+    for (const queue of await this.#withRetries(() => reader.queues(topic))) {
+      const end = await this.#withRetries(() => reader.maxOffset(queue))
+      for (let offset = await this.#withRetries(() => reader.minOffset(queue)); offset < end; ) {
+        const page = await this.#withRetries(() => reader.fetch(queue, offset))
         all.push(...page.messages)
         if (page.nextOffset <= offset) await this.#pause(RETRY_MS)
         offset = page.nextOffset
@@ -220,8 +221,8 @@ export class JobClient {
     return pause(this.#process, ms)
   }
 
-  #patiently<T>(run: () => Promise<T>): Promise<T> {
-    return patiently(this.#process, RETRY_MS, run)
+  #withRetries<T>(run: () => Promise<T>): Promise<T> {
+    return withRetries(this.#process, RETRY_MS, run)
   }
 }
 

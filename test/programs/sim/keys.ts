@@ -2,8 +2,8 @@ import { Admin, ClientError, Producer } from '../../../src/client/index.ts'
 import { type PoppedMessage, PopReader } from '../../helpers/readers.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
-import { patiently, pause } from './retry.ts'
-import type { Dice } from './seededRandom.ts'
+import { pause, withRetries } from './retry.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 export const KEY_TOPIC = 'SimKeys'
 const GROUP = 'sim_keys'
@@ -28,7 +28,7 @@ interface Head {
  */
 export class KeyClients {
   readonly #cluster: SimCluster
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #process: SimProcess
   readonly #senders: Promise<void>[] = []
   readonly #closers: { close(): Promise<void> }[] = []
@@ -38,9 +38,9 @@ export class KeyClients {
   #consumer: PopReader | null = null
   #working = true
 
-  constructor(cluster: SimCluster, dice: Dice, process: SimProcess) {
+  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
     this.#cluster = cluster
-    this.#dice = dice
+    this.#random = random
     this.#process = process
   }
 
@@ -50,7 +50,7 @@ export class KeyClients {
       platform: this.#process.platform
     }
     const admin = new Admin(options)
-    await this.#patiently(async () => {
+    await this.#withRetries(async () => {
       await admin.createTopic(CLUSTER, KEY_TOPIC, { queues: 2 })
       const topic = { topicName: KEY_TOPIC, readQueueNums: 2, writeQueueNums: 2 }
       for await (const address of admin.eachLeader(CLUSTER)) {
@@ -66,16 +66,16 @@ export class KeyClients {
       group: GROUP,
       topic: KEY_TOPIC,
       orderly: true,
-      maxMessages: 1 + this.#dice.below(4),
+      maxMessages: 1 + this.#random.below(4),
       routePollIntervalMs: 3_000
     })
     for (const client of [producer, consumer]) {
-      await this.#patiently(() => client.start())
+      await this.#withRetries(() => client.start())
       this.#closers.push(client)
     }
     this.#consumer = consumer
-    this.#begin(this.#sendSender(producer, this.#dice.fork('send')))
-    for (let i = 0; i < CONSUMERS; i++) this.#begin(this.#popSender(this.#dice.fork(`pop${i}`)))
+    this.#begin(this.#sendSender(producer, this.#random.fork('send')))
+    for (let i = 0; i < CONSUMERS; i++) this.#begin(this.#popSender(this.#random.fork(`pop${i}`)))
   }
 
   async finish(): Promise<void> {
@@ -105,27 +105,27 @@ export class KeyClients {
     sender.catch(error => this.#cluster.violation(`a client of keys failed: ${String(error)}`))
   }
 
-  #patiently<T>(run: () => Promise<T>): Promise<T> {
-    return patiently(this.#process, RETRY_MS, run)
+  #withRetries<T>(run: () => Promise<T>): Promise<T> {
+    return withRetries(this.#process, RETRY_MS, run)
   }
 
-  async #sendSender(producer: Producer, dice: Dice): Promise<void> {
+  async #sendSender(producer: Producer, random: SeededRandom): Promise<void> {
     for (let sequence = 0; this.#working; ) {
       // The producer uses the queues round robin, so each key is in both.
-      await this.#patiently(async () => {
-        const key = `k${dice.below(KEYS)}`
+      await this.#withRetries(async () => {
+        const key = `k${random.below(KEYS)}`
         const body = `${key} ${sequence++}`
         await producer.send({ topic: KEY_TOPIC, body, shardingKey: key })
         this.#sent.add(body)
       })
-      await pause(this.#process, dice.between(20, 20 + 12 * this.#cluster.plan.pauseMs))
+      await pause(this.#process, random.between(20, 20 + 12 * this.#cluster.plan.pauseMs))
     }
   }
 
-  async #popSender(dice: Dice): Promise<void> {
+  async #popSender(random: SeededRandom): Promise<void> {
     while (this.#working) {
-      await this.#consume(Math.round(dice.between(...INVISIBLE_MS)), () => dice.next())
-      await pause(this.#process, dice.between(0, 4 * this.#cluster.plan.pauseMs))
+      await this.#consume(Math.round(random.between(...INVISIBLE_MS)), () => random.next())
+      await pause(this.#process, random.between(0, 4 * this.#cluster.plan.pauseMs))
     }
   }
 

@@ -4,19 +4,19 @@ import type { Faults } from './faults.ts'
 import type { Machine, SimProcess } from './machine.ts'
 import { UNLIMITED } from './network.ts'
 import type { FaultKind } from './plan.ts'
-import { patiently } from './retry.ts'
-import type { Dice } from './seededRandom.ts'
+import { withRetries } from './retry.ts'
+import type { SeededRandom } from './seededRandom.ts'
 import {
   deliveryBoundMs,
   describeSpeed,
   drawSpeeds,
+  type ExternalFault,
   electionsMax,
   FULL_SPEED,
   isPhaseOver,
   LARGE_ENTRY_BYTES,
   MTU_BYTES,
   OUTSIDER_FAULTS,
-  type OutsiderFault,
   type Speed,
   sendBoundMs,
   slowest,
@@ -57,7 +57,7 @@ export class LastingFaults {
   readonly freezes: boolean
   readonly #cluster: SimCluster
   readonly #faults: Faults
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #process: SimProcess
   /** Messages that are not acknowledged yet, or not delivered yet, with their deadlines. */
   readonly #unacknowledged = new Map<string, number>()
@@ -65,13 +65,13 @@ export class LastingFaults {
   readonly #delivered = new Set<string>()
   #description = 'before the members are slowed down'
 
-  constructor(cluster: SimCluster, faults: Faults, dice: Dice, process: SimProcess) {
+  constructor(cluster: SimCluster, faults: Faults, random: SeededRandom, process: SimProcess) {
     this.#cluster = cluster
     this.#faults = faults
-    this.#dice = dice
+    this.#random = random
     this.#process = process
     const mayFreeze = !NEVER_FROZEN.some(kind => cluster.plan.faults.has(kind))
-    this.freezes = dice.chance(FROZEN_SHARE) && mayFreeze
+    this.freezes = random.chance(FROZEN_SHARE) && mayFreeze
   }
 
   get hasRun(): boolean {
@@ -104,8 +104,8 @@ export class LastingFaults {
   }
 
   #pickOutsider(voters: readonly Machine[]): Machine {
-    const other = this.#dice.pick(voters)
-    return this.#dice.chance(0.6) ? (this.#cluster.leader() ?? other) : other
+    const other = this.#random.pick(voters)
+    return this.#random.chance(0.6) ? (this.#cluster.leader() ?? other) : other
   }
 
   async #run(
@@ -114,9 +114,9 @@ export class LastingFaults {
     outsider: Machine | null
   ): Promise<void> {
     const { log, plan, scheduler } = this.#cluster
-    const dice = this.#dice
-    const speeds = drawSpeeds(dice, voters)
-    const fault = outsider === null ? 'none' : dice.pick(OUTSIDER_FAULTS)
+    const random = this.#random
+    const speeds = drawSpeeds(random, voters)
+    const fault = outsider === null ? 'none' : random.pick(OUTSIDER_FAULTS)
     const speed = slowest([...speeds.values()])
     // A message of 4 MB does not fit into these segments, so the links are scaled down with it,
     // unless the other clients need them.
@@ -131,7 +131,7 @@ export class LastingFaults {
     log.add('FAULT', 'faults', `lasting: ${this.#description}`)
     this.#slowDown(speeds, scale)
     const startedMs = scheduler.nowMs
-    const faultMs = startedMs + (dice.chance(0.5) ? 0 : dice.between(0, 5_000))
+    const faultMs = startedMs + (random.chance(0.5) ? 0 : random.between(0, 5_000))
     scheduler.after(faultMs - startedMs, null, 'sim', () => {
       if (outsider !== null) this.#inject(outsider, fault, voters)
     })
@@ -153,9 +153,9 @@ export class LastingFaults {
     for (let isOver = false; !isOver || this.#unacknowledged.size + this.#undelivered.size > 0; ) {
       const { nowMs } = scheduler
       if (!isOver && nowMs >= nextSendMs && this.#unacknowledged.size < SENDS_IN_FLIGHT) {
-        const large = dice.between(0.5, 1) * largeBytes
-        void send(`m${sent++}`, dice.chance(largeShare) ? large : dice.pick([20, MTU_BYTES]))
-        nextSendMs = nowMs + dice.skewed(100, 2_000)
+        const large = random.between(0.5, 1) * largeBytes
+        void send(`m${sent++}`, random.chance(largeShare) ? large : random.pick([20, MTU_BYTES]))
+        nextSendMs = nowMs + random.skewed(100, 2_000)
       }
       await scheduler.delay(CHECK_MS)
       this.#checkDeadlines()
@@ -183,7 +183,9 @@ export class LastingFaults {
     const { nameServerAddresses: nameServers, log, scheduler } = this.#cluster
     const options = { nameServers, platform: this.#process.platform, group: 'sim_lasting' }
     const retried = <T>(run: () => Promise<T>): Promise<T> =>
-      patiently(this.#process, RETRY_MS, run, error => log.add('client', 'lasting', error.message))
+      withRetries(this.#process, RETRY_MS, run, error =>
+        log.add('client', 'lasting', error.message)
+      )
     const admin = new Admin(options)
     const producer = new Producer({
       ...options,
@@ -237,17 +239,22 @@ export class LastingFaults {
       const stall = (): void => {
         if (this.hasRun) return
         if (machine.process !== null) scheduler.stall(machine.process, own.stallMs)
-        scheduler.after(own.stallMs + own.runMs * this.#dice.between(0.8, 1.2), null, 'sim', stall)
+        scheduler.after(
+          own.stallMs + own.runMs * this.#random.between(0.8, 1.2),
+          null,
+          'sim',
+          stall
+        )
       }
-      if (own.stallMs > 0) scheduler.after(this.#dice.between(0, own.runMs), null, 'sim', stall)
+      if (own.stallMs > 0) scheduler.after(this.#random.between(0, own.runMs), null, 'sim', stall)
     }
   }
 
-  #inject(outsider: Machine, fault: OutsiderFault, voters: readonly Machine[]): void {
+  #inject(outsider: Machine, fault: ExternalFault, voters: readonly Machine[]): void {
     const { network, heldOff, log } = this.#cluster
     log.add('FAULT', 'faults', `lasting: ${outsider.name} ${fault}`)
     const others = voters.filter(machine => machine !== outsider)
-    for (const { ip } of fault === 'halfConnected' ? [this.#dice.pick(others)] : others) {
+    for (const { ip } of fault === 'halfConnected' ? [this.#random.pick(others)] : others) {
       const isBothWays = fault === 'isolated' || fault === 'halfConnected'
       if (isBothWays || fault === 'deaf') network.block(ip, outsider.ip)
       if (isBothWays || fault === 'mute') network.block(outsider.ip, ip)

@@ -3,7 +3,7 @@ import type { MessageInput, WritableStore } from '../../../src/store/index.ts'
 import type { SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
 import { pause } from './retry.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 const TOPIC = 'SimLight'
 const GROUP = 'sim_light'
@@ -19,18 +19,18 @@ const NOBODY = { stored() {}, storedLate() {}, failed() {} }
  * are not recorded here. Instead, all members must agree, whether they applied the log or started
  * from a checkpoint or a snapshot.
  */
-export class LightWork {
+export class LightQueueWorkload {
   readonly #cluster: SimCluster
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #process: SimProcess
   #sender: Promise<void> = Promise.resolve()
   #working = true
   /** By kind. */
   readonly counts = new Map<string, number>()
 
-  constructor(cluster: SimCluster, dice: Dice, process: SimProcess) {
+  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
     this.#cluster = cluster
-    this.#dice = dice
+    this.#random = random
     this.#process = process
   }
 
@@ -50,27 +50,27 @@ export class LightWork {
     while (this.#working) {
       const leader = this.#cluster.leader()
       if (leader !== null) this.#step(this.#cluster.running.get(leader)!.store)
-      await pause(this.#process, this.#dice.between(0, 6 * this.#cluster.plan.pauseMs))
+      await pause(this.#process, this.#random.between(0, 6 * this.#cluster.plan.pauseMs))
     }
   }
 
   #step(store: WritableStore): void {
-    const dice = this.#dice
+    const random = this.#random
     // They fail where the leadership does.
     const execute = (command: Parameters<WritableStore['execute']>[0]): void => {
       this.#count(command.type)
       store.execute(command).catch(() => {})
     }
-    const name = dice.pick(NAMES)
-    const way = dice.next()
+    const name = random.pick(NAMES)
+    const way = random.next()
     if (!store.tables.light.isOn) execute({ type: 'beginLight' })
     else if (way < 0.08) {
-      const maxOffset = dice.chance(0.5) ? null : store.queues.maxOffset(name, 0)
+      const maxOffset = random.chance(0.5) ? null : store.queues.maxOffset(name, 0)
       execute({ type: 'lightDrop', drops: [{ name, maxOffset }] })
     } else if (way < 0.2) {
-      const [add, remove] = dice.chance(0.6) ? [[name], []] : [[], [name]]
-      const clientId = dice.pick(CLIENTS)
-      const subscribe = { group: GROUP, clientId, add, remove, exclusive: dice.chance(0.3) }
+      const [add, remove] = random.chance(0.6) ? [[name], []] : [[], [name]]
+      const clientId = random.pick(CLIENTS)
+      const subscribe = { group: GROUP, clientId, add, remove, exclusive: random.chance(0.3) }
       execute({ type: 'lightSubscribe', subscribe: { ...subscribe, offsets: [] } })
     } else if (way < 0.3) {
       const offset = store.queues.maxOffset(name, 0)
@@ -79,8 +79,8 @@ export class LightWork {
         offsets: [{ group: GROUP, topic: name, queueId: 0, offset }]
       })
     } else {
-      const count = dice.chance(0.1) ? dice.below(BURST_MAX) : 1
-      const names = dice.chance(0.3) ? `${name},${dice.pick(NAMES)}` : name
+      const count = random.chance(0.1) ? random.below(BURST_MAX) : 1
+      const names = random.chance(0.3) ? `${name},${random.pick(NAMES)}` : name
       for (let i = 0; i < count; i++) this.#send(store, names)
     }
   }

@@ -2,7 +2,7 @@ import type { Clock, Disk, Platform, Timer } from '../../../src/platform/index.t
 import { MemoryDisk, type Unsynced } from '../../helpers/memoryDisk.ts'
 import { spoiltBlocks } from '../../helpers/poisonedBlocks.ts'
 import type { Owner, Scheduler, SimEvent } from './scheduler.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 import { StateDisk } from './stateDisk.ts'
 
 /** Shorter timers do not exist in Node.js. */
@@ -27,7 +27,7 @@ export class Machine {
   readonly state: StateDisk
   readonly settings: MachineSettings
   readonly scheduler: Scheduler
-  readonly dice: Dice
+  readonly random: SeededRandom
   powered = true
   /** Changes with each power loss: connections of before are unknown to it. */
   boot = 1
@@ -48,22 +48,22 @@ export class Machine {
     name: string,
     ip: string,
     scheduler: Scheduler,
-    dice: Dice,
+    random: SeededRandom,
     settings: MachineSettings
   ) {
     this.name = name
     this.ip = ip
     this.scheduler = scheduler
-    this.dice = dice
+    this.random = random
     this.settings = settings
     this.wallOffsetMs = WALL_START_MS
     const defer = (callback: () => void): void => {
       scheduler.after(this.#diskDelayMs(settings.diskMs), this.process, 'disk', callback)
     }
-    this.disk = new MemoryDisk({ seed: dice.below(2 ** 32), defer, killedAt: 'page' })
+    this.disk = new MemoryDisk({ seed: random.below(2 ** 32), defer, killedAt: 'page' })
     this.disk.shownBytes = SHOWN_DISK_BYTES
     this.disk.hook = ({ kind }) => (kind === 'sync' ? this.#sync(settings.syncMs) : undefined)
-    this.state = new StateDisk(dice.fork('state'), () =>
+    this.state = new StateDisk(random.fork('state'), () =>
       this.#sync(settings.diskMs + settings.syncMs)
     )
   }
@@ -140,7 +140,7 @@ export class Machine {
       const delayMs =
         lastingSyncMs === null
           ? this.#diskDelayMs(usualMs)
-          : lastingSyncMs * this.dice.between(0.9, 1)
+          : lastingSyncMs * this.random.between(0.9, 1)
       const begin = (): void => void this.scheduler.after(delayMs, process, 'disk', resolve)
       if (this.#hungSyncs === null) begin()
       else this.#hungSyncs.push(begin)
@@ -148,7 +148,7 @@ export class Machine {
   }
 
   #diskDelayMs(usualMs: number): number {
-    const ms = usualMs * this.dice.between(0.5, 2) * this.diskSlowness
+    const ms = usualMs * this.random.between(0.5, 2) * this.diskSlowness
     return Math.max(ms, this.diskStalledUntilMs - this.scheduler.nowMs)
   }
 }
@@ -174,7 +174,7 @@ export class SimProcess implements Owner {
     const disk: Disk = machine.disk.mount()
     this.platform = {
       clock: new SimClock(this),
-      random: machine.dice.fork(this.name),
+      random: machine.random.fork(this.name),
       blocks: spoiltBlocks(),
       disk,
       network: network(this),
@@ -231,7 +231,7 @@ class SimClock implements Clock {
   }
 
   atTickEnd(callback: () => void): void {
-    this.#scheduler.after(this.#machine.dice.between(0.01, 0.1), this.#process, 'turn', callback)
+    this.#scheduler.after(this.#machine.random.between(0.01, 0.1), this.#process, 'turn', callback)
   }
 
   #add(delayMs: number, callback: () => void): SimEvent {

@@ -3,19 +3,19 @@ import t from 'tap'
 import { Machine, SimProcess } from './machine.ts'
 import { SimNetwork } from './network.ts'
 import { Scheduler } from './scheduler.ts'
-import { Dice } from './seededRandom.ts'
+import { SeededRandom } from './seededRandom.ts'
 
 t.test('a connection that is reset before its server accepts it is reported as closed', async t => {
   const scheduler = new Scheduler()
-  const dice = new Dice(1)
-  const network = new SimNetwork(scheduler, dice, {
+  const random = new SeededRandom(1)
+  const network = new SimNetwork(scheduler, random, {
     latencyMs: 5,
     windowBytes: 16_384,
     violation: text => t.fail(text)
   })
   const process = (name: string, ip: string): SimProcess => {
     const settings = { clockRate: 1, diskMs: 1, syncMs: 1 }
-    const machine = new Machine(name, ip, scheduler, dice.fork(name), settings)
+    const machine = new Machine(name, ip, scheduler, random.fork(name), settings)
     network.add(machine)
     return new SimProcess(machine, 1, owner => network.of(owner))
   }

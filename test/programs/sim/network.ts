@@ -10,7 +10,7 @@ import {
 import type { Machine, SimProcess } from './machine.ts'
 import { Pipe } from './pipe.ts'
 import type { Scheduler } from './scheduler.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 const FIRST_PORT = 40_000
 /** A connection request without a response is retransmitted after this time. */
@@ -53,7 +53,7 @@ interface Port {
 /** All wires: what leaves one machine arrives at another in order, or not at all while the link between them is cut. */
 export class SimNetwork {
   readonly scheduler: Scheduler
-  readonly dice: Dice
+  readonly random: SeededRandom
   readonly settings: NetworkSettings
   readonly #machines = new Map<string, Machine>()
   readonly #links = new Map<string, Link>()
@@ -61,9 +61,9 @@ export class SimNetwork {
   readonly #pipes = new Set<Pipe>()
   #nextPort = FIRST_PORT
 
-  constructor(scheduler: Scheduler, dice: Dice, settings: NetworkSettings) {
+  constructor(scheduler: Scheduler, random: SeededRandom, settings: NetworkSettings) {
     this.scheduler = scheduler
-    this.dice = dice
+    this.random = random
     this.settings = settings
   }
 
@@ -75,7 +75,7 @@ export class SimNetwork {
     const key = `${from}>${to}`
     let link = this.#links.get(key)
     if (link === undefined) {
-      const latencyMs = from === to ? 0.02 : this.settings.latencyMs * this.dice.between(0.7, 1.5)
+      const latencyMs = from === to ? 0.02 : this.settings.latencyMs * this.random.between(0.7, 1.5)
       link = { blocked: false, latencyMs, ...UNLIMITED }
       this.#links.set(key, link)
     }
@@ -94,7 +94,7 @@ export class SimNetwork {
   }
 
   packetMs(link: Link): number {
-    return link.latencyMs * (1 + this.dice.next() ** 4 * 2)
+    return link.latencyMs * (1 + this.random.next() ** 4 * 2)
   }
 
   machine(ip: string): Machine | undefined {
@@ -118,7 +118,7 @@ export class SimNetwork {
 
   /** Breaks a random connection between these two, in the middle of whatever is on its way. */
   cut(a: string, b: string): void {
-    this.dice.pick(this.#between(a, b)).breakOff()
+    this.random.pick(this.#between(a, b)).breakOff()
   }
 
   #between(a: string, b: string): Pipe[] {

@@ -1,7 +1,7 @@
 import type { MembershipChange } from '../../../src/raft/index.ts'
 import type { SimCluster } from './cluster.ts'
 import type { Machine } from './machine.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 const MEMBERS_MIN = 3
 /** Longer than an election timeout: everything is retained for a responsive member. */
@@ -25,14 +25,14 @@ export class Operator {
   }
 
   /** Deletes old segments, often while a follower is down, which then needs a snapshot. */
-  trim(dice: Dice, done: Done): void {
+  trim(random: SeededRandom, done: Done): void {
     const cluster = this.#cluster
     this.#trimNow(done)
     const leader = cluster.leader()
     const followers = cluster.brokers.filter(machine => machine !== leader)
-    const away = dice.pick(followers)
-    const awayMs = dice.between(AWAY_MS_MIN, AWAY_MS_MAX)
-    if (away.process === null || dice.chance(0.4)) return
+    const away = random.pick(followers)
+    const awayMs = random.between(AWAY_MS_MIN, AWAY_MS_MAX)
+    if (away.process === null || random.chance(0.4)) return
     cluster.heldOff.add(away)
     cluster.kill(away)
     for (let atMs = TRIM_EVERY_MS; atMs < awayMs; atMs += TRIM_EVERY_MS) {
@@ -60,7 +60,7 @@ export class Operator {
    * Adds a member, removes one, or changes the preferred leader. A removed member may rejoin, with
    * its disk or an empty one.
    */
-  changeMembers(dice: Dice, done: Done): void {
+  changeMembers(random: SeededRandom, done: Done): void {
     const cluster = this.#cluster
     const leader = cluster.leader()
     if (leader === null) return
@@ -68,20 +68,21 @@ export class Operator {
     const ids = members.map(({ id }) => id)
     const outside = cluster.brokers.filter(({ name }) => !ids.includes(name))
     const candidates = [...cluster.spares, ...outside]
-    const id = dice.pick(ids)
-    if (candidates.length > 0 && dice.chance(0.6)) this.#add(dice.pick(candidates), ids, dice, done)
-    else if (new Set(ids).size > MEMBERS_MIN && dice.chance(0.8)) {
+    const id = random.pick(ids)
+    if (candidates.length > 0 && random.chance(0.6))
+      this.#add(random.pick(candidates), ids, random, done)
+    else if (new Set(ids).size > MEMBERS_MIN && random.chance(0.8)) {
       this.#invoke('removeMember', { op: 'remove', id }, ASKED_MAX, done)
     } else {
-      const priority = dice.below(3)
+      const priority = random.below(3)
       this.#invoke('preferMember', { op: 'update', id, raftAddress: null, priority }, 1, done)
     }
   }
 
-  #add(machine: Machine, members: readonly string[], dice: Dice, done: Done): void {
+  #add(machine: Machine, members: readonly string[], random: SeededRandom, done: Done): void {
     const cluster = this.#cluster
     if (cluster.spares.includes(machine)) cluster.join(machine)
-    else if (dice.chance(0.5) && this.#isGoneForGood(machine, members)) {
+    else if (random.chance(0.5) && this.#isGoneForGood(machine, members)) {
       cluster.kill(machine)
       cluster.checker.wiped(machine)
       machine.disk.wipe()

@@ -82,10 +82,10 @@ export class Pipe {
 
   /** Both ends get a reset; of what is on its way some bytes still arrive. */
   breakOff(): void {
-    const { dice } = this.#network
+    const { random } = this.#network
     const first = this.#held.find(packet => packet.kind === 'data')
     if (first !== undefined) {
-      const bytes = first.bytes.subarray(0, dice.below(first.bytes.length))
+      const bytes = first.bytes.subarray(0, random.below(first.bytes.length))
       if (bytes.length > 0) {
         this.#unread.push(bytes)
         this.#deliverNow()
@@ -98,7 +98,7 @@ export class Pipe {
 
   linkHealed(): void {
     if (this.#held.length === 0 || this.#isBlocked()) return
-    const delayMs = this.#network.dice.between(0.1, RETRANSMIT_MAX_MS)
+    const delayMs = this.#network.random.between(0.1, RETRANSMIT_MAX_MS)
     this.#network.scheduler.after(delayMs, null, 'net', () => this.#arrive(this.#held.length))
   }
 
@@ -212,12 +212,12 @@ export class Pipe {
   }
 
   #deliverNow(): void {
-    const { dice } = this.#network
+    const { random } = this.#network
     if (this.#unread.length > 0) {
       let chunk = this.#unread.length === 1 ? this.#unread[0]! : Buffer.concat(this.#unread)
       this.#unread = []
-      if (chunk.length > 1 && dice.chance(0.1)) {
-        const cut = 1 + dice.below(chunk.length - 1)
+      if (chunk.length > 1 && random.chance(0.1)) {
+        const cut = 1 + random.below(chunk.length - 1)
         this.#unread.push(Buffer.from(chunk.subarray(cut)))
         chunk = Buffer.from(chunk.subarray(0, cut))
       }

@@ -1,4 +1,4 @@
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 export const FAULTS = [
   'kill',
@@ -122,28 +122,32 @@ const STORM_TIMINGS = {
   voteRetryMaxMs: 100
 }
 
-export function drawPlan(seed: number, dice: Dice, expected: RunOptions = NOTHING_EXPECTED): Plan {
-  const drawnSync = dice.chance(0.6)
+export function drawPlan(
+  seed: number,
+  random: SeededRandom,
+  expected: RunOptions = NOTHING_EXPECTED
+): Plan {
+  const drawnSync = random.chance(0.6)
   const syncFlush = expected.flush === null ? drawnSync : expected.flush === 'sync'
-  const storm = dice.chance(STORM_SHARE)
+  const storm = random.chance(STORM_SHARE)
   const faults = new Map<FaultKind, number>()
-  const draw = (kind: FaultKind, from: Dice): void => {
+  const draw = (kind: FaultKind, from: SeededRandom): void => {
     const meanMs = storm ? from.skewed(300, 5_000) : from.skewed(1_500, 20_000)
     if (from.chance(FAULT_SHARE) || expected.faults.includes(kind)) faults.set(kind, meanMs)
   }
-  for (const kind of FAULTS) if (!LATER_FAULTS.includes(kind)) draw(kind, dice)
+  for (const kind of FAULTS) if (!LATER_FAULTS.includes(kind)) draw(kind, random)
   // Chance of their own: the seeds of before them mean what they meant.
-  const later = dice.fork('later')
+  const later = random.fork('later')
   draw('trim', later)
   draw('members', later)
-  draw('clocksJump', dice.fork('clocksJump'))
-  draw('noNameServer', dice.fork('noNameServer'))
-  const disks = dice.fork('disks')
+  draw('clocksJump', random.fork('clocksJump'))
+  draw('noNameServer', random.fork('noNameServer'))
+  const disks = random.fork('disks')
   const hasDisks = disks.chance(DISKS_SHARE)
   for (const kind of ['smallDisk', 'foreignFile'] as const)
     if (hasDisks || expected.faults.includes(kind)) draw(kind, disks)
   // Faults at a start need starts, and a log that others do not have yet.
-  const rot = dice.fork('rotAtStart')
+  const rot = random.fork('rotAtStart')
   const mayRot = faults.has('killAll') && rot.chance(ROT_SHARE)
   if (mayRot || expected.faults.includes('rotAtStart')) faults.set('rotAtStart', 0)
   // While entries are lost on one disk, no other disk may lose any: damaged members would need its
@@ -157,51 +161,55 @@ export function drawPlan(seed: number, dice: Dice, expected: RunOptions = NOTHIN
   if (!syncFlush && faults.has('powerLossAll')) faults.delete('members')
   // Without fsync a power loss of all takes acknowledged messages: only what is left then has to agree, so no other harm.
   if (!syncFlush && faults.has('powerLossAll')) for (const kind of HARMS) faults.delete(kind)
-  const segmentBytes = dice.pick([65_536, 262_144, 1_048_576])
+  const segmentBytes = random.pick([65_536, 262_144, 1_048_576])
   const plan: Plan = {
     seed,
     syncFlush,
-    flushIntervalMs: dice.pick([10, 50, 500]),
+    flushIntervalMs: random.pick([10, 50, 500]),
     segmentBytes,
     reservedMs: null,
     history: null,
-    queueFileBytes: dice.pick([200, 2_000, 20_000]),
-    latencyMs: dice.skewed(0.05, 10),
-    windowBytes: dice.pick([16_384, 262_144, 4_194_304]),
-    diskMs: dice.skewed(0.02, 1),
-    syncMs: dice.skewed(0.1, 10),
-    clockDrift: dice.chance(0.3),
+    queueFileBytes: random.pick([200, 2_000, 20_000]),
+    latencyMs: random.skewed(0.05, 10),
+    windowBytes: random.pick([16_384, 262_144, 4_194_304]),
+    diskMs: random.skewed(0.02, 1),
+    syncMs: random.skewed(0.1, 10),
+    clockDrift: random.chance(0.3),
     faults,
     spanMaxMs: storm ? 2_000 : 15_000,
-    faultyMs: dice.between(5_000, 30_000),
+    faultyMs: random.between(5_000, 30_000),
     raftTimings: storm ? STORM_TIMINGS : null,
-    senders: 1 + dice.below(storm ? 2 : 4),
-    batchSenders: dice.below(3),
-    delaySenders: dice.below(2),
-    transactionSenders: dice.below(2),
-    laterShare: dice.chance(0.3) ? 0.1 : 0,
+    senders: 1 + random.below(storm ? 2 : 4),
+    batchSenders: random.below(3),
+    delaySenders: random.below(2),
+    transactionSenders: random.below(2),
+    laterShare: random.chance(0.3) ? 0.1 : 0,
     // Few runs have much traffic: it costs the most time and meets the least.
-    pauseMs: storm ? dice.skewed(20, 200) : dice.skewed(dice.chance(0.1) ? 1 : 8, 200),
+    pauseMs: storm ? random.skewed(20, 200) : random.skewed(random.chance(0.1) ? 1 : 8, 200),
     // A batch must fit into a segment.
-    bodyBytesMax: Math.min(dice.pick(BODY_BYTES), segmentBytes / 16),
-    orderly: dice.chance(0.3)
+    bodyBytesMax: Math.min(random.pick(BODY_BYTES), segmentBytes / 16),
+    orderly: random.chance(0.3)
   }
   if (expected.faults.includes('bucket'))
-    return withTieredStorage(plan, faults, dice.fork('bucket'))
+    return withTieredStorage(plan, faults, random.fork('bucket'))
   if (faults.has('trim')) return { ...plan, ...trimmed(later) }
   return mayTrim(plan) ? { ...plan, ...trimmed(later), reservedMs: null } : plan
 }
 
 /** Only `--with bucket` enables tiered storage, so that all other seeds keep their meaning. */
-function withTieredStorage(plan: Plan, faults: Map<FaultKind, number>, dice: Dice): Plan {
+function withTieredStorage(plan: Plan, faults: Map<FaultKind, number>, random: SeededRandom): Plan {
   // Full disks may leave gaps, which the clients' checks would report as losses. test/tiered covers
   // them.
   faults.delete('smallDisk')
   faults.delete('foreignFile')
-  faults.set('bucket', dice.skewed(1_000, 10_000))
-  faults.set('trim', dice.skewed(1_000, 5_000))
-  const reservedMs = dice.chance(0.3) ? dice.skewed(2_000, 20_000) : null
-  return { ...plan, ...trimmed(dice), history: { reservedMs, pointMs: dice.skewed(1_000, 20_000) } }
+  faults.set('bucket', random.skewed(1_000, 10_000))
+  faults.set('trim', random.skewed(1_000, 5_000))
+  const reservedMs = random.chance(0.3) ? random.skewed(2_000, 20_000) : null
+  return {
+    ...plan,
+    ...trimmed(random),
+    history: { reservedMs, pointMs: random.skewed(1_000, 20_000) }
+  }
 }
 
 /** Whether the log may lose its beginning in this run. */
@@ -210,15 +218,15 @@ export function mayTrim({ reservedMs, faults }: Plan): boolean {
 }
 
 /** Where the log's beginning goes there must be several segments, made of few messages. */
-function trimmed(dice: Dice): Partial<Plan> {
+function trimmed(random: SeededRandom): Partial<Plan> {
   const segmentBytes = SEGMENT_BYTES_MIN
   return {
     segmentBytes,
     bodyBytesMax: segmentBytes / 16,
-    reservedMs: dice.skewed(100, 3_000),
-    pauseMs: dice.skewed(8, TRIMMED_PAUSE_MS_MAX),
+    reservedMs: random.skewed(100, 3_000),
+    pauseMs: random.skewed(8, TRIMMED_PAUSE_MS_MAX),
     // Waiting messages keep the log, so often there are none.
-    ...(dice.chance(0.5) ? { delaySenders: 0, transactionSenders: 0, laterShare: 0 } : {})
+    ...(random.chance(0.5) ? { delaySenders: 0, transactionSenders: 0, laterShare: 0 } : {})
   }
 }
 

@@ -2,8 +2,8 @@ import { Admin, ClientError, Producer } from '../../../src/client/index.ts'
 import { type PoppedMessage, PopReader } from '../../helpers/readers.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
-import { patiently, pause } from './retry.ts'
-import type { Dice } from './seededRandom.ts'
+import { pause, withRetries } from './retry.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 export const POP_TOPIC = 'SimPop'
 export const POP_GROUP = 'sim_pop'
@@ -30,7 +30,7 @@ interface Position {
  */
 export class PopClients {
   readonly #cluster: SimCluster
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #process: SimProcess
   readonly #senders: Promise<void>[] = []
   readonly #closers: { close(): Promise<void> }[] = []
@@ -44,9 +44,9 @@ export class PopClients {
   /** Redeliveries. */
   #again = 0
 
-  constructor(cluster: SimCluster, dice: Dice, process: SimProcess) {
+  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
     this.#cluster = cluster
-    this.#dice = dice
+    this.#random = random
     this.#process = process
   }
 
@@ -60,7 +60,7 @@ export class PopClients {
       platform: this.#process.platform
     }
     const admin = new Admin(options)
-    await this.#patiently(() => admin.createTopic(CLUSTER, POP_TOPIC, { queues: QUEUES }))
+    await this.#withRetries(() => admin.createTopic(CLUSTER, POP_TOPIC, { queues: QUEUES }))
     await admin.close()
     // No name is sent twice: a message may be stored without an acknowledgement.
     const producer = new Producer({
@@ -74,16 +74,16 @@ export class PopClients {
       group: POP_GROUP,
       topic: POP_TOPIC,
       retryWithinMs: 1,
-      maxMessages: 1 + this.#dice.below(8),
+      maxMessages: 1 + this.#random.below(8),
       routePollIntervalMs: 3_000
     })
     for (const client of [producer, consumer]) {
-      await this.#patiently(() => client.start())
+      await this.#withRetries(() => client.start())
       this.#closers.push(client)
     }
     this.#consumer = consumer
-    this.#begin(this.#sendSender(producer, this.#dice.fork('send')))
-    for (let i = 0; i < 2; i++) this.#begin(this.#popSender(consumer, this.#dice.fork(`pop${i}`)))
+    this.#begin(this.#sendSender(producer, this.#random.fork('send')))
+    for (let i = 0; i < 2; i++) this.#begin(this.#popSender(consumer, this.#random.fork(`pop${i}`)))
   }
 
   /** The client loops finish their current operation and stop. */
@@ -103,7 +103,7 @@ export class PopClients {
     }
     for (;;) {
       const messages = await this.#receive(consumer, INVISIBLE_MS[1])
-      for (const message of messages) await this.#patiently(() => consumer.ack(message))
+      for (const message of messages) await this.#withRetries(() => consumer.ack(message))
       if (messages.length > 0 || missing()) continue
       const leader = this.#cluster.leader()
       const store = leader === null ? undefined : this.#cluster.running.get(leader)?.store
@@ -129,34 +129,34 @@ export class PopClients {
     return pause(this.#process, ms)
   }
 
-  #patiently<T>(run: () => Promise<T>): Promise<T> {
-    return patiently(this.#process, RETRY_MS, run)
+  #withRetries<T>(run: () => Promise<T>): Promise<T> {
+    return withRetries(this.#process, RETRY_MS, run)
   }
 
-  async #sendSender(producer: Producer, dice: Dice): Promise<void> {
+  async #sendSender(producer: Producer, random: SeededRandom): Promise<void> {
     for (let sequence = 0; this.#working; sequence += 1) {
       let attempt = 0
-      await this.#patiently(async () => {
+      await this.#withRetries(async () => {
         const body = `${sequence}.${attempt++}`
         await producer.send({ topic: POP_TOPIC, body })
         this.#sent.add(body)
       })
-      await this.#pause(dice.between(0, 6 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 6 * this.#cluster.plan.pauseMs))
     }
   }
 
-  async #popSender(consumer: PopReader, dice: Dice): Promise<void> {
+  async #popSender(consumer: PopReader, random: SeededRandom): Promise<void> {
     while (this.#working) {
-      const invisibleMs = Math.round(dice.between(...INVISIBLE_MS))
+      const invisibleMs = Math.round(random.between(...INVISIBLE_MS))
       const calledMs = this.#nowMs
       for (const message of await this.#receive(consumer, invisibleMs)) {
-        const way = dice.next()
+        const way = random.next()
         if (way < 0.15) continue
         if (way > 0.3) await this.#acknowledge(consumer, message, calledMs + invisibleMs)
-        else await this.#change(consumer, message, Math.round(dice.between(0, 5_000)))
+        else await this.#change(consumer, message, Math.round(random.between(0, 5_000)))
         if (!this.#working) return
       }
-      await this.#pause(dice.between(0, 4 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 4 * this.#cluster.plan.pauseMs))
     }
   }
 

@@ -12,7 +12,7 @@ export function pause(process: SimProcess, ms: number): Promise<void> {
  * Retries with pauses until it succeeds. Client errors are expected from a degraded cluster;
  * anything else is a bug.
  */
-export async function patiently<T>(
+export async function withRetries<T>(
   process: SimProcess,
   retryMs: number,
   run: () => Promise<T>,

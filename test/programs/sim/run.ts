@@ -4,11 +4,11 @@ import { guardGlobals } from './guard.ts'
 import { JOB_SEEDS_FROM, JobClient } from './jobs.ts'
 import { KeyClients } from './keys.ts'
 import { LastingFaults } from './lastingFaults.ts'
-import { LightWork } from './lightMessageQueues.ts'
+import { LightQueueWorkload } from './lightMessageQueues.ts'
 import { describePlan, drawPlan, NOTHING_EXPECTED, type Plan, type RunOptions } from './plan.ts'
 import { PopClients } from './pops.ts'
-import { Story } from './scenario.ts'
-import { Dice } from './seededRandom.ts'
+import { EventSequence } from './scenario.ts'
+import { SeededRandom } from './seededRandom.ts'
 import { Steps } from './steps.ts'
 import { TimedClient } from './timers.ts'
 import { Workload } from './workload.ts'
@@ -72,32 +72,36 @@ export async function runSeed(
   cut: RunCut = WHOLE_RUN,
   expected: RunOptions = NOTHING_EXPECTED
 ): Promise<RunResult> {
-  const dice = new Dice(seed)
-  const drawn = change(drawPlan(seed, dice.fork('plan'), expected))
+  const random = new SeededRandom(seed)
+  const drawn = change(drawPlan(seed, random.fork('plan'), expected))
   const plan = { ...drawn, faultyMs: Math.min(drawn.faultyMs, cut.untilMs ?? drawn.faultyMs) }
-  const cluster = new SimCluster(plan, dice.fork('cluster'))
-  const faults = new Faults(cluster, dice.fork('faults'), cut.faults)
-  const workload = new Workload(cluster, dice.fork('workload'), cut.senders)
-  const popDice = dice.fork('pops')
-  const hasPops = popDice.chance(POP_SHARE) && cut.senders?.has('pops') !== false
-  const pops = hasPops ? new PopClients(cluster, popDice, workload.consumerProcess) : null
-  const stepDice = dice.fork('steps')
-  const hasSteps = stepDice.chance(STEPS_SHARE) && cut.senders?.has('steps') !== false
-  const steps = hasSteps ? new Steps(cluster, stepDice, workload.consumerProcess) : null
-  const timedDice = dice.fork('timed')
-  const hasTimed = timedDice.chance(TIMED_SHARE) && cut.senders?.has('timed') !== false
-  const timed = hasTimed ? new TimedClient(cluster, timedDice, workload.consumerProcess) : null
-  const lightDice = dice.fork('light')
-  const hasLight = lightDice.chance(LIGHT_SHARE) && cut.senders?.has('light') !== false
-  const light = hasLight ? new LightWork(cluster, lightDice, workload.consumerProcess) : null
-  const keyDice = dice.fork('keys')
-  const hasKeys = keyDice.chance(KEYS_SHARE) && cut.senders?.has('keys') !== false
-  const keys = hasKeys ? new KeyClients(cluster, keyDice, workload.consumerProcess) : null
+  const cluster = new SimCluster(plan, random.fork('cluster'))
+  const faults = new Faults(cluster, random.fork('faults'), cut.faults)
+  const workload = new Workload(cluster, random.fork('workload'), cut.senders)
+  const popRandom = random.fork('pops')
+  const hasPops = popRandom.chance(POP_SHARE) && cut.senders?.has('pops') !== false
+  const pops = hasPops ? new PopClients(cluster, popRandom, workload.consumerProcess) : null
+  const stepRandom = random.fork('steps')
+  const hasSteps = stepRandom.chance(STEPS_SHARE) && cut.senders?.has('steps') !== false
+  const steps = hasSteps ? new Steps(cluster, stepRandom, workload.consumerProcess) : null
+  const timedRandom = random.fork('timed')
+  const hasTimed = timedRandom.chance(TIMED_SHARE) && cut.senders?.has('timed') !== false
+  const timed = hasTimed ? new TimedClient(cluster, timedRandom, workload.consumerProcess) : null
+  const lightRandom = random.fork('light')
+  const hasLight = lightRandom.chance(LIGHT_SHARE) && cut.senders?.has('light') !== false
+  const light = hasLight
+    ? new LightQueueWorkload(cluster, lightRandom, workload.consumerProcess)
+    : null
+  const keyRandom = random.fork('keys')
+  const hasKeys = keyRandom.chance(KEYS_SHARE) && cut.senders?.has('keys') !== false
+  const keys = hasKeys ? new KeyClients(cluster, keyRandom, workload.consumerProcess) : null
   const hasJobs = seed >= JOB_SEEDS_FROM && cut.senders?.has('jobs') !== false
-  const jobs = hasJobs ? new JobClient(cluster, dice.fork('jobs'), workload.consumerProcess) : null
+  const jobs = hasJobs
+    ? new JobClient(cluster, random.fork('jobs'), workload.consumerProcess)
+    : null
   const hasLasting = plan.faults.size > 0 && cut.senders?.has('lasting') !== false
   const lasting = hasLasting
-    ? new LastingFaults(cluster, faults, dice.fork('lasting'), workload.consumerProcess)
+    ? new LastingFaults(cluster, faults, random.fork('lasting'), workload.consumerProcess)
     : null
   const others = [
     hasLasting ? 'lasting' : '',
@@ -120,11 +124,11 @@ export async function runSeed(
     countdown = CHECK_EVERY_EVENTS
     checker.look()
   }
-  const offlineDice = dice.fork('aside')
+  const offlineRandom = random.fork('aside')
   const mayStayDown = !plan.faults.has('members') && !plan.faults.has('wipe')
   const offline =
-    offlineDice.chance(OFFLINE_SHARE) && mayStayDown ? offlineDice.pick(cluster.brokers) : null
-  const story = new Story(
+    offlineRandom.chance(OFFLINE_SHARE) && mayStayDown ? offlineRandom.pick(cluster.brokers) : null
+  const story = new EventSequence(
     cluster,
     faults,
     workload,

@@ -16,13 +16,13 @@ import { stateText } from './invariants.ts'
 import type { JobClient } from './jobs.ts'
 import { KEY_TOPIC, type KeyClients } from './keys.ts'
 import type { LastingFaults } from './lastingFaults.ts'
-import type { LightWork } from './lightMessageQueues.ts'
+import type { LightQueueWorkload } from './lightMessageQueues.ts'
 import type { Machine } from './machine.ts'
 import type { FaultKind } from './plan.ts'
 import { POP_GROUP, POP_TOPIC, type PopClients } from './pops.ts'
 import type { Steps } from './steps.ts'
 import { TieredChecker } from './tiered.ts'
-import { TIMED_TOPIC, type TimedClient, type Waited } from './timers.ts'
+import { type DelayedMessage, TIMED_TOPIC, type TimedClient } from './timers.ts'
 import {
   DELAYED_TOPIC,
   nameOf,
@@ -64,7 +64,7 @@ interface Others {
   readonly pops: PopClients | null
   readonly steps: Steps | null
   readonly timed: TimedClient | null
-  readonly light: LightWork | null
+  readonly light: LightQueueWorkload | null
   readonly keys: KeyClients | null
   readonly jobs: JobClient | null
   readonly lasting: LastingFaults | null
@@ -76,7 +76,7 @@ interface Position {
 }
 
 /** The events of a run, one after the other. */
-export class Story {
+export class EventSequence {
   duplicates = 0
   trimmed = 0
   /** Messages that were acknowledged, not consumed, and are gone. The operator must know. */
@@ -89,7 +89,7 @@ export class Story {
   readonly #pops: PopClients | null
   readonly #steps: Steps | null
   readonly #timed: TimedClient | null
-  readonly #light: LightWork | null
+  readonly #light: LightQueueWorkload | null
   readonly #keys: KeyClients | null
   readonly #jobs: JobClient | null
   readonly #lasting: LastingFaults | null
@@ -460,12 +460,12 @@ export class Story {
     return counted((await this.#waited(topic, within)).map(({ body }) => body))
   }
 
-  async #waited(topic: string, within: string): Promise<Waited[]> {
+  async #waited(topic: string, within: string): Promise<DelayedMessage[]> {
     const { archive } = this.#cluster
     const isMeant = (m: Archived): boolean => m.topic === within && m.realTopic === topic
     if (archive !== null) return archive.messages.filter(isMeant).map(asWaited)
     const { store } = this.#cluster.running.get(this.#cluster.leader()!)!
-    const all: Waited[] = []
+    const all: DelayedMessage[] = []
     for (const queueId of store.queues.queueIds(within)) {
       for (let i = 0; i < store.queues.count(within, queueId, 0); i++) {
         const at = store.queues.advance(within, queueId, 0, i)
@@ -593,7 +593,7 @@ function keyOf({ queueId, queueOffset }: Position): string {
   return `${queueId}@${queueOffset}`
 }
 
-function asWaited({ body, dueMs }: Archived): Waited {
+function asWaited({ body, dueMs }: Archived): DelayedMessage {
   return { body: body.toString(), dueMs }
 }
 

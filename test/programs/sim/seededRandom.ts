@@ -2,7 +2,7 @@ import type { Random } from '../../../src/platform/index.ts'
 import { generator } from '../../helpers/generator.ts'
 
 /** All chance of a simulation: one seed, and a stream of its own for each use, so that one more throw here changes nothing there. */
-export class Dice implements Random {
+export class SeededRandom implements Random {
   readonly #seed: number
   readonly #next: () => number
 
@@ -13,10 +13,10 @@ export class Dice implements Random {
   }
 
   /** Another stream, the same for the same name. */
-  fork(name: string): Dice {
+  fork(name: string): SeededRandom {
     let hash = this.#seed ^ 0x9e3779b9
     for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
-    return new Dice(hash ^ (hash >>> 15))
+    return new SeededRandom(hash ^ (hash >>> 15))
   }
 
   next(): number {

@@ -3,7 +3,7 @@
  * what is wrong with the other members, and the progress that is due nevertheless
  * (docs/internals/durability.md).
  */
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 export const LARGE_ENTRY_BYTES = 4_000_000
 export const MTU_BYTES = 1_400
@@ -53,20 +53,20 @@ export const OUTSIDER_FAULTS = [
   'hungDisk',
   'mtu'
 ] as const
-export type OutsiderFault = (typeof OUTSIDER_FAULTS)[number]
+export type ExternalFault = (typeof OUTSIDER_FAULTS)[number]
 
-export function drawSpeeds<T>(dice: Dice, members: readonly T[]): Map<T, Speed> {
-  const [disks, delays, thin, stalls] = [0, 1, 2, 3].map(() => dice.chance(KIND_SHARE))
+export function drawSpeeds<T>(random: SeededRandom, members: readonly T[]): Map<T, Speed> {
+  const [disks, delays, thin, stalls] = [0, 1, 2, 3].map(() => random.chance(KIND_SHARE))
   const affects = (isInRun: boolean | undefined): boolean =>
-    isInRun === true && dice.chance(MEMBER_SHARE)
+    isInRun === true && random.chance(MEMBER_SHARE)
   const draw = (): Speed => ({
     ...FULL_SPEED,
-    ...(affects(disks) && { syncMs: dice.skewed(50, SYNC_MS_MAX) }),
-    ...(affects(delays) && { delayMs: dice.skewed(10, DELAY_MS_MAX) }),
-    ...(affects(thin) && { bytesPerMs: dice.skewed(1, 10) * BYTES_PER_MS_MIN }),
+    ...(affects(disks) && { syncMs: random.skewed(50, SYNC_MS_MAX) }),
+    ...(affects(delays) && { delayMs: random.skewed(10, DELAY_MS_MAX) }),
+    ...(affects(thin) && { bytesPerMs: random.skewed(1, 10) * BYTES_PER_MS_MIN }),
     ...(affects(stalls) && {
-      stallMs: dice.skewed(200, STALL_MS_MAX),
-      runMs: dice.skewed(200, 5_000)
+      stallMs: random.skewed(200, STALL_MS_MAX),
+      runMs: random.skewed(200, 5_000)
     })
   })
   return new Map(members.map(member => [member, draw()]))

@@ -1,5 +1,5 @@
 import type { KeyValueChange, KeyValueStore } from '../../../src/store/index.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 const BLOCK_PAIRS = 100
 
@@ -8,15 +8,15 @@ const BLOCK_PAIRS = 100
  * with all earlier ones; a power loss keeps a prefix of the others.
  */
 export class StateDisk {
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #delay: () => Promise<void>
   readonly #databases = new Map<string, Database>()
   #generation = 0
   /** The next writes fail with this. */
   failWrites = 0
 
-  constructor(dice: Dice, delay: () => Promise<void>) {
-    this.#dice = dice
+  constructor(random: SeededRandom, delay: () => Promise<void>) {
+    this.#random = random
     this.#delay = delay
   }
 
@@ -43,7 +43,7 @@ export class StateDisk {
   powerLoss(): void {
     this.kill()
     for (const database of this.#databases.values()) {
-      const kept = this.#dice.below(database.unsynced.length + 1)
+      const kept = this.#random.below(database.unsynced.length + 1)
       for (const changes of database.unsynced.slice(0, kept)) change(database.durable, changes)
       database.unsynced = []
       database.cached = new Map(database.durable)

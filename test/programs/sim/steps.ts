@@ -3,7 +3,7 @@ import { RemotingClient } from '../../../src/remoting/index.ts'
 import { BROKER_PORT, type SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
 import { pause } from './retry.ts'
-import type { Dice } from './seededRandom.ts'
+import type { SeededRandom } from './seededRandom.ts'
 import { ARBITRARY_OFFSETS_FROM, TOPIC } from './workload.ts'
 
 const GROUP = 'sim_steps'
@@ -20,7 +20,7 @@ export class Steps {
   /** By the way that they took. */
   readonly counts = new Map<string, number>()
   readonly #cluster: SimCluster
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #process: SimProcess
   readonly #client: RemotingClient
   #sender: Promise<void> = Promise.resolve()
@@ -29,9 +29,9 @@ export class Steps {
   /** Lower bound of the group's offset. */
   #sure = 0
 
-  constructor(cluster: SimCluster, dice: Dice, process: SimProcess) {
+  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
     this.#cluster = cluster
-    this.#dice = dice
+    this.#random = random
     this.#process = process
     const { clock, network } = process.platform
     const logger = cluster.log.of(process.name, () => !process.alive)
@@ -63,19 +63,19 @@ export class Steps {
   }
 
   async #walk(): Promise<void> {
-    const dice = this.#dice
+    const random = this.#random
     while (this.#working) {
-      const way = dice.next()
+      const way = random.next()
       if (way < 0.3) await this.#read()
       else if (way < 0.65) await this.#commit()
       else if (way < 0.97) await this.#commitOneway()
       else this.#client.disconnect(this.#address(), 'for a change')
-      await this.#pause(dice.between(0, 4 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 4 * this.#cluster.plan.pauseMs))
     }
   }
 
   #address(): string {
-    return `${this.#dice.pick(this.#cluster.brokers).ip}:${BROKER_PORT}`
+    return `${this.#random.pick(this.#cluster.brokers).ip}:${BROKER_PORT}`
   }
 
   #fields(): Record<string, string> {

@@ -2,8 +2,8 @@ import { Admin, ClientError, Producer, type ReceivedMessage } from '../../../src
 import { QueueReader } from '../../helpers/readers.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
-import { patiently, pause } from './retry.ts'
-import type { Dice } from './seededRandom.ts'
+import { pause, withRetries } from './retry.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 export const TIMED_TOPIC = 'SimTimed'
 const RETRY_MS = 50
@@ -17,7 +17,7 @@ interface Timed {
 }
 
 /** A message where it waited for its time. */
-export interface Waited {
+export interface DelayedMessage {
   readonly body: string
   readonly dueMs: number
 }
@@ -28,7 +28,7 @@ export interface Waited {
  */
 export class TimedClient {
   readonly #cluster: SimCluster
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #process: SimProcess
   readonly #messages = new Map<string, Timed>()
   readonly #closers: { close(): Promise<void> }[] = []
@@ -40,9 +40,9 @@ export class TimedClient {
   #working = true
   recalled = 0
 
-  constructor(cluster: SimCluster, dice: Dice, process: SimProcess) {
+  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
     this.#cluster = cluster
-    this.#dice = dice
+    this.#random = random
     this.#process = process
   }
 
@@ -54,7 +54,7 @@ export class TimedClient {
     const { platform } = this.#process
     const options = { nameServers: this.#cluster.nameServerAddresses, platform }
     const admin = new Admin(options)
-    await this.#patiently(() => admin.createTopic(CLUSTER, TIMED_TOPIC, { queues: 1 }))
+    await this.#withRetries(() => admin.createTopic(CLUSTER, TIMED_TOPIC, { queues: 1 }))
     await admin.close()
     // No name is sent twice, so pending and delivered messages can be distinguished.
     const producer = new Producer({
@@ -65,7 +65,7 @@ export class TimedClient {
     })
     const reader = new QueueReader({ ...options, group: 'sim_timed_reader' })
     for (const client of [producer, reader]) {
-      await this.#patiently(() => client.start())
+      await this.#withRetries(() => client.start())
       this.#closers.push(client)
     }
     this.#reader = reader
@@ -93,8 +93,8 @@ export class TimedClient {
   async lateness(): Promise<number> {
     const { scheduler } = this.#cluster
     const reader = this.#reader!
-    const [queue] = await this.#patiently(() => reader.queues(TIMED_TOPIC))
-    let offset = await this.#patiently(() => reader.maxOffset(queue!))
+    const [queue] = await this.#withRetries(() => reader.queues(TIMED_TOPIC))
+    let offset = await this.#withRetries(() => reader.maxOffset(queue!))
     const text = `promise ${this.#promises.size + 1}`
     const dueMs = scheduler.nowMs + PROMISED_MS
     const deliverAtMs = this.#process.platform.clock.wallMs() + PROMISED_MS
@@ -106,7 +106,7 @@ export class TimedClient {
       return Number.POSITIVE_INFINITY
     }
     while (scheduler.nowMs < dueMs + PROMISED_MS) {
-      const page = await this.#patiently(() => reader.fetch(queue!, offset))
+      const page = await this.#withRetries(() => reader.fetch(queue!, offset))
       if (page.messages.some(({ body }) => body.toString() === text)) return scheduler.nowMs - dueMs
       offset = page.nextOffset
       await this.#pause(RETRY_MS)
@@ -117,11 +117,11 @@ export class TimedClient {
   async read(): Promise<ReceivedMessage[]> {
     const reader = this.#reader!
     const all: ReceivedMessage[] = []
-    for (const queue of await this.#patiently(() => reader.queues(TIMED_TOPIC))) {
-      const end = await this.#patiently(() => reader.maxOffset(queue))
-      let offset = await this.#patiently(() => reader.minOffset(queue))
+    for (const queue of await this.#withRetries(() => reader.queues(TIMED_TOPIC))) {
+      const end = await this.#withRetries(() => reader.maxOffset(queue))
+      let offset = await this.#withRetries(() => reader.minOffset(queue))
       while (offset < end) {
-        const page = await this.#patiently(() => reader.fetch(queue, offset))
+        const page = await this.#withRetries(() => reader.fetch(queue, offset))
         all.push(...page.messages)
         if (page.nextOffset <= offset) await this.#pause(RETRY_MS)
         offset = page.nextOffset
@@ -131,7 +131,7 @@ export class TimedClient {
   }
 
   /** Returns the waiting messages that are still to be delivered. */
-  missing(waited: readonly Waited[], delivered: ReadonlySet<string>): string[] {
+  missing(waited: readonly DelayedMessage[], delivered: ReadonlySet<string>): string[] {
     return waited
       .map(({ body }) => body)
       .filter(body => this.#messages.get(body)?.recall === 'none' && !delivered.has(body))
@@ -139,7 +139,7 @@ export class TimedClient {
 
   /** Sentences; `delivered` by body: the times of the log at which copies were stored. */
   check(
-    waited: readonly Waited[],
+    waited: readonly DelayedMessage[],
     delivered: ReadonlyMap<string, readonly number[]>,
     lossless: boolean
   ): string[] {
@@ -166,24 +166,24 @@ export class TimedClient {
     return pause(this.#process, ms)
   }
 
-  #patiently<T>(run: () => Promise<T>): Promise<T> {
-    return patiently(this.#process, RETRY_MS, run)
+  #withRetries<T>(run: () => Promise<T>): Promise<T> {
+    return withRetries(this.#process, RETRY_MS, run)
   }
 
   async #sender(producer: Producer): Promise<void> {
-    const dice = this.#dice
+    const random = this.#random
     for (let sequence = 0; this.#working; sequence += 1) {
       const body = String(sequence)
       const message: Timed = { acknowledged: false, recall: 'none' }
       this.#messages.set(body, message)
-      const delayMs = Math.ceil(dice.skewed(...DELAY_MS))
+      const delayMs = Math.ceil(random.skewed(...DELAY_MS))
       const handle = await this.#send(producer, body, delayMs)
       message.acknowledged = handle !== null
-      if (handle !== null && dice.chance(0.2)) {
-        await this.#pause(dice.between(0, delayMs))
+      if (handle !== null && random.chance(0.2)) {
+        await this.#pause(random.between(0, delayMs))
         await this.#recall(producer, message, handle)
       }
-      await this.#pause(dice.between(0, 8 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 8 * this.#cluster.plan.pauseMs))
     }
   }
 

@@ -14,8 +14,8 @@ import { isLeap } from '../chaos/history.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { Operation, QueueCall, RegisterCall } from './linear.ts'
 import type { SimProcess } from './machine.ts'
-import { patiently, pause } from './retry.ts'
-import type { Dice } from './seededRandom.ts'
+import { pause, withRetries } from './retry.ts'
+import type { SeededRandom } from './seededRandom.ts'
 
 export const TOPIC = 'Sim'
 export const DELAYED_TOPIC = 'SimLater'
@@ -70,7 +70,7 @@ export class Workload {
   failures = 0
   registerReads = 0
   readonly #cluster: SimCluster
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #process: SimProcess
   /** Where consumers run; others may run theirs there too. */
   readonly consumerProcess: SimProcess
@@ -83,10 +83,10 @@ export class Workload {
   #queues: readonly MessageQueue[] = []
 
   /** `only` names the client loops that run; null means all. */
-  constructor(cluster: SimCluster, dice: Dice, only: ReadonlySet<string> | null) {
+  constructor(cluster: SimCluster, random: SeededRandom, only: ReadonlySet<string> | null) {
     this.#cluster = cluster
     this.#only = only
-    this.#dice = dice
+    this.#random = random
     this.#process = cluster.spawnClient(0)
     this.consumerProcess = cluster.spawnClient(1)
   }
@@ -99,8 +99,8 @@ export class Workload {
     return pause(this.#process, ms)
   }
 
-  #patiently<T>(run: () => Promise<T>): Promise<T> {
-    return patiently(this.#process, RETRY_MS, run, error => {
+  #withRetries<T>(run: () => Promise<T>): Promise<T> {
+    return withRetries(this.#process, RETRY_MS, run, error => {
       this.failures += 1
       this.#cluster.log.add('client', this.#process.name, error.message)
     })
@@ -111,14 +111,14 @@ export class Workload {
     const { plan } = this.#cluster
     const admin = new Admin(this.#options)
     const producer = new Producer({ ...this.#options, group: 'sim_producer' })
-    await this.#patiently(() => producer.start())
-    await this.#patiently(() => admin.createTopic(CLUSTER, TOPIC, { queues: QUEUES }))
-    await this.#patiently(() => admin.createTopic(CLUSTER, DELAYED_TOPIC, { queues: 1 }))
-    await this.#patiently(() => admin.createTopic(CLUSTER, TRANSACTION_TOPIC, { queues: 1 }))
+    await this.#withRetries(() => producer.start())
+    await this.#withRetries(() => admin.createTopic(CLUSTER, TOPIC, { queues: QUEUES }))
+    await this.#withRetries(() => admin.createTopic(CLUSTER, DELAYED_TOPIC, { queues: 1 }))
+    await this.#withRetries(() => admin.createTopic(CLUSTER, TRANSACTION_TOPIC, { queues: 1 }))
     const reader = new QueueReader({ ...this.#options, group: 'sim_reader' })
-    await this.#patiently(() => reader.start())
+    await this.#withRetries(() => reader.start())
     this.#reader = reader
-    this.#queues = await this.#patiently(() => producer.queues(TOPIC))
+    this.#queues = await this.#withRetries(() => producer.queues(TOPIC))
     if (this.#queues.length !== QUEUES) throw new Error(`${this.#queues.length} queues`)
     const members = [
       this.#consumer(GROUP, message => this.#sawDelivery(message)),
@@ -126,7 +126,7 @@ export class Workload {
       this.#consumer(SHARED_GROUP, message => this.#sawShared(message))
     ]
     this.#members = members
-    await Promise.all(members.map(member => this.#patiently(() => member.start())))
+    await Promise.all(members.map(member => this.#withRetries(() => member.start())))
     const registers = [this.#process, this.consumerProcess].map(
       ({ platform }) =>
         new QueueReader({ ...this.#options, platform, group: REGISTER_GROUP, retryWithinMs: 1 })
@@ -136,28 +136,30 @@ export class Workload {
       group: 'sim_transactions',
       listener: {
         executeLocal: ({ body }) =>
-          this.#dice.chance(0.5) ? this.#verdict(String(body)) : 'unknown',
+          this.#random.chance(0.5) ? this.#verdict(String(body)) : 'unknown',
         checkLocal: ({ body }) => this.#verdict(body.toString())
       }
     })
     const clients = [...registers, ...(plan.transactionSenders > 0 ? [transactions] : [])]
-    for (const client of clients) await this.#patiently(() => client.start())
+    for (const client of clients) await this.#withRetries(() => client.start())
     this.#closers.push(admin, producer, reader, ...clients, ...members)
     for (let sender = 0; sender < plan.senders; sender++) {
-      this.#begin(`send${sender}`, dice => this.#sender(producer, sender, dice))
+      this.#begin(`send${sender}`, random => this.#sender(producer, sender, random))
     }
     for (let i = 0; i < plan.batchSenders; i++) {
-      this.#begin(`batch${i}`, dice => this.#batchSender(producer, plan.senders + i, dice))
+      this.#begin(`batch${i}`, random => this.#batchSender(producer, plan.senders + i, random))
     }
     for (let i = 0; i < plan.delaySenders; i++) {
-      this.#begin(`delay${i}`, dice => this.#delaySender(producer, i, dice))
+      this.#begin(`delay${i}`, random => this.#delaySender(producer, i, random))
     }
     for (let i = 0; i < plan.transactionSenders; i++) {
-      this.#begin(`transaction${i}`, dice => this.#transactionSender(transactions, i, dice))
+      this.#begin(`transaction${i}`, random => this.#transactionSender(transactions, i, random))
     }
     for (const [i, register] of registers.entries()) {
-      this.#begin(`register${i}`, dice => this.#registerSender(register, this.#queues[0]!, i, dice))
-      this.#begin(`end${i}`, dice => this.#endSender(register, dice))
+      this.#begin(`register${i}`, random =>
+        this.#registerSender(register, this.#queues[0]!, i, random)
+      )
+      this.#begin(`end${i}`, random => this.#endSender(register, random))
     }
     this.#begin('sample', () => this.#sampleSender(admin))
   }
@@ -165,11 +167,11 @@ export class Workload {
   /**
    * Each client loop has its own random generator, so that omitting one does not affect the others.
    */
-  #begin(name: string, run: (dice: Dice) => Promise<void>): void {
+  #begin(name: string, run: (random: SeededRandom) => Promise<void>): void {
     this.senderNames.push(name)
     if (this.#only?.has(name) === false) return
     this.sends ||= name.startsWith('send')
-    const sender = run(this.#dice.fork(name))
+    const sender = run(this.#random.fork(name))
     this.#senders.push(sender)
     sender.catch((error: unknown) => this.#cluster.violation(`a client failed: ${String(error)}`))
   }
@@ -205,7 +207,7 @@ export class Workload {
   }
 
   async #readTopic(topic: string): Promise<ReceivedMessage[]> {
-    const queues = await this.#patiently(() => this.#reader!.queues(topic))
+    const queues = await this.#withRetries(() => this.#reader!.queues(topic))
     const messages: ReceivedMessage[] = []
     for (const queue of queues) messages.push(...(await this.#readQueue(queue)))
     return messages
@@ -261,10 +263,10 @@ export class Workload {
   async #readQueue(queue: MessageQueue): Promise<ReceivedMessage[]> {
     const reader = this.#reader!
     const messages: ReceivedMessage[] = []
-    const end = await this.#patiently(() => reader.maxOffset(queue))
-    const first = await this.#patiently(() => reader.minOffset(queue))
+    const end = await this.#withRetries(() => reader.maxOffset(queue))
+    const first = await this.#withRetries(() => reader.minOffset(queue))
     for (let offset = first; offset < end; ) {
-      const page = await this.#patiently(() => reader.fetch(queue, offset))
+      const page = await this.#withRetries(() => reader.fetch(queue, offset))
       messages.push(...page.messages)
       if (page.nextOffset <= offset) await this.#pause(RETRY_MS)
       offset = page.nextOffset
@@ -289,7 +291,7 @@ export class Workload {
         if (messages.every(message => saw(message))) return 'done'
         // An orderly queue is suspended this long; with the default of 1 s, it would be for most of
         // the run.
-        context.suspendMs = LATER_MS_MIN + this.#dice.below(LATER_MS_MAX - LATER_MS_MIN)
+        context.suspendMs = LATER_MS_MIN + this.#random.below(LATER_MS_MAX - LATER_MS_MIN)
         return 'later'
       }
     })
@@ -324,7 +326,7 @@ export class Workload {
     this.owedAgain.delete(body)
     const isFirst = !this.deliveredToShared.has(body)
     this.deliveredToShared.add(body)
-    if (!isFirst || !this.#dice.chance(this.#cluster.plan.laterShare)) return true
+    if (!isFirst || !this.#random.chance(this.#cluster.plan.laterShare)) return true
     this.owedAgain.add(body)
     return false
   }
@@ -334,22 +336,22 @@ export class Workload {
     return { queueId: queue.queueId, queueOffset, body: nameOf(body) }
   }
 
-  #body(sender: number, sequence: number, dice: Dice): string {
+  #body(sender: number, sequence: number, random: SeededRandom): string {
     const { bodyBytesMax } = this.#cluster.plan
-    return padded(`${sender}:${sequence}`, 8 + dice.below(bodyBytesMax))
+    return padded(`${sender}:${sequence}`, 8 + random.below(bodyBytesMax))
   }
 
-  async #sender(producer: Producer, sender: number, dice: Dice): Promise<void> {
+  async #sender(producer: Producer, sender: number, random: SeededRandom): Promise<void> {
     const queue = this.#queues[sender % QUEUES]!
     for (let sequence = 0; this.#working; sequence += 1) {
-      const body = this.#body(sender, sequence, dice)
+      const body = this.#body(sender, sequence, random)
       const callMs = this.#nowMs
       this.triedMs.set(`${sender}:${sequence}`, callMs)
-      const { queueOffset } = await this.#patiently(() =>
+      const { queueOffset } = await this.#withRetries(() =>
         producer.send({ topic: TOPIC, body, keys: `k${sender}` }, { queue })
       )
       this.#acknowledged(sender, sequence, queue, queueOffset, callMs)
-      await this.#pause(dice.between(0, 2 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 2 * this.#cluster.plan.pauseMs))
     }
   }
 
@@ -373,33 +375,33 @@ export class Workload {
     })
   }
 
-  async #batchSender(producer: Producer, sender: number, dice: Dice): Promise<void> {
+  async #batchSender(producer: Producer, sender: number, random: SeededRandom): Promise<void> {
     const queue = this.#queues[sender % QUEUES]!
     for (let sequence = 0; this.#working; ) {
-      const count = 1 + dice.below(6)
+      const count = 1 + random.below(6)
       const first = sequence
       const callMs = this.#nowMs
       const messages = Array.from({ length: count }, (_, i) => ({
         topic: TOPIC,
-        body: this.#body(sender, first + i, dice)
+        body: this.#body(sender, first + i, random)
       }))
       for (let i = 0; i < count; i++) this.triedMs.set(`${sender}:${first + i}`, callMs)
-      const { queueOffset } = await this.#patiently(() => producer.sendBatch(messages, { queue }))
+      const { queueOffset } = await this.#withRetries(() => producer.sendBatch(messages, { queue }))
       for (let i = 0; i < count; i++) {
         this.#acknowledged(sender, first + i, queue, queueOffset + i, callMs)
       }
       sequence += count
-      await this.#pause(dice.between(0, 2 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 2 * this.#cluster.plan.pauseMs))
     }
   }
 
-  async #delaySender(producer: Producer, sender: number, dice: Dice): Promise<void> {
+  async #delaySender(producer: Producer, sender: number, random: SeededRandom): Promise<void> {
     for (let sequence = 0; this.#working; sequence += 1) {
       const body = `${sender}:${sequence}`
-      const delayLevel = 1 + dice.below(DELAY_LEVELS_MAX)
-      await this.#patiently(() => producer.send({ topic: DELAYED_TOPIC, body, delayLevel }))
+      const delayLevel = 1 + random.below(DELAY_LEVELS_MAX)
+      await this.#withRetries(() => producer.send({ topic: DELAYED_TOPIC, body, delayLevel }))
       this.delayedAcknowledged.push(body)
-      await this.#pause(dice.between(0, 10 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 10 * this.#cluster.plan.pauseMs))
     }
   }
 
@@ -410,18 +412,18 @@ export class Workload {
   async #transactionSender(
     producer: TransactionProducer,
     sender: number,
-    dice: Dice
+    random: SeededRandom
   ): Promise<void> {
     for (let sequence = 0; this.#working; sequence += 1) {
       const body = `${sender}:${sequence}`
       const transaction: Transaction = {
-        verdict: dice.chance(0.6) ? 'commit' : 'rollback',
+        verdict: random.chance(0.6) ? 'commit' : 'rollback',
         acknowledged: false
       }
       this.transactions.set(body, transaction)
-      await this.#patiently(() => producer.sendInTransaction({ topic: TRANSACTION_TOPIC, body }))
+      await this.#withRetries(() => producer.sendInTransaction({ topic: TRANSACTION_TOPIC, body }))
       transaction.acknowledged = true
-      await this.#pause(dice.between(0, 10 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 10 * this.#cluster.plan.pauseMs))
     }
   }
 
@@ -430,13 +432,13 @@ export class Workload {
     consumer: QueueReader,
     queue: MessageQueue,
     sender: number,
-    dice: Dice
+    random: SeededRandom
   ): Promise<void> {
     const history: Operation<RegisterCall>[] = this.registers.get(queue.queueId) ?? []
     this.registers.set(queue.queueId, history)
     for (let next = 1; this.#working; ) {
-      if (dice.chance(0.5)) {
-        await this.#patiently(async () => {
+      if (random.chance(0.5)) {
+        await this.#withRetries(async () => {
           const value = ARBITRARY_OFFSETS_FROM + 2 * next++ + sender
           const call: RegisterCall = { kind: 'write', value }
           const callMs = this.#nowMs
@@ -450,7 +452,7 @@ export class Workload {
         })
       } else {
         let callMs = 0
-        const value = await this.#patiently(() => {
+        const value = await this.#withRetries(() => {
           callMs = this.#nowMs
           return consumer.committed(queue)
         })
@@ -458,22 +460,22 @@ export class Workload {
         const call: RegisterCall = { kind: 'read', value: value ?? 0 }
         history.push({ callMs, returnMs: this.#nowMs, call })
       }
-      await this.#pause(dice.between(0, 4 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 4 * this.#cluster.plan.pauseMs))
     }
   }
 
-  async #endSender(consumer: QueueReader, dice: Dice): Promise<void> {
+  async #endSender(consumer: QueueReader, random: SeededRandom): Promise<void> {
     while (this.#working) {
-      const queue = dice.pick(this.#queues)
+      const queue = random.pick(this.#queues)
       let callMs = 0
-      const offset = await this.#patiently(() => {
+      const offset = await this.#withRetries(() => {
         callMs = this.#nowMs
         return consumer.maxOffset(queue)
       })
       const history = this.ends.get(queue.queueId) ?? []
       this.ends.set(queue.queueId, history)
       history.push({ callMs, returnMs: this.#nowMs, call: { kind: 'end', offset } })
-      await this.#pause(dice.between(0, 8 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 8 * this.#cluster.plan.pauseMs))
     }
   }
 

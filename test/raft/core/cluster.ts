@@ -10,10 +10,10 @@ import type {
 import { Invariants, type TestEntry } from './invariants.ts'
 import {
   defaultSettings,
+  type Environment,
   type NodeSettings,
   TestNode,
-  type TestSnapshot,
-  type World
+  type TestSnapshot
 } from './testNode.ts'
 
 export interface Packet {
@@ -41,7 +41,7 @@ type RejectHello = Extract<Effect, { kind: 'refuseHello' }>
 const replyTypes = new Set(['appendReply', 'keepAlive', 'voteReply', 'repairReply', 'snapshotDone'])
 
 /** Nodes, and ordered connections between them that nothing moves but the test. */
-export class Cluster implements World {
+export class Cluster implements Environment {
   readonly invariants = new Invariants()
   readonly nodes = new Map<NodeId, TestNode>()
   readonly snapshots = new Map<string, TestSnapshot>()

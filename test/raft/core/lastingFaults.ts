@@ -1,15 +1,15 @@
 import type { Configuration, Member } from '../../../src/raft/core/index.ts'
-import type { Dice } from '../../programs/sim/seededRandom.ts'
+import type { SeededRandom } from '../../programs/sim/seededRandom.ts'
 import {
   describeSpeed,
   drawSpeeds,
+  type ExternalFault,
   electionsMax,
   FULL_SPEED,
   isPhaseOver,
   LARGE_ENTRY_BYTES,
   MTU_BYTES,
   OUTSIDER_FAULTS,
-  type OutsiderFault,
   roundMs,
   type Speed,
   sendBoundMs,
@@ -37,7 +37,7 @@ interface Send {
  * Chooses intact nodes that are a majority in every configuration that is or may come into effect.
  * Returns null if there are none.
  */
-export function chooseMajority(cluster: Cluster, dice: Dice): TestNode[] | null {
+export function chooseMajority(cluster: Cluster, random: SeededRandom): TestNode[] | null {
   const committed = cluster.invariants.committed.findLast(entry => entry.configuration !== null)
   if (committed === undefined) return null
   const configurations = [...cluster.configurations(), ...cluster.configurationsInFlight()].filter(
@@ -53,14 +53,14 @@ export function chooseMajority(cluster: Cluster, dice: Dice): TestNode[] | null 
     })
   let chosen = [...cluster.nodes.values()].filter(isIntact)
   if (!isMajority(chosen)) return null
-  if (dice.chance(0.2)) return chosen
+  if (random.chance(0.2)) return chosen
   // Faults of the leader and of the preferred leader matter most, so these are left out first.
-  const first = dice.pick([
+  const first = random.pick([
     (n: TestNode) => n.core?.role === 'leader',
     (n: TestNode) => n.id === (n.settings.preferredLeaderId ?? n.core?.leaderId),
     () => false
   ])
-  for (const node of [...chosen.filter(first), ...dice.shuffled(chosen)]) {
+  for (const node of [...chosen.filter(first), ...random.shuffled(chosen)]) {
     const rest = chosen.filter(other => other !== node)
     if (isMajority(rest)) chosen = rest
   }
@@ -79,10 +79,10 @@ function isIntact(node: TestNode): boolean {
  */
 export class LastingFaults {
   readonly #cluster: Cluster
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #majority: readonly TestNode[]
   readonly #speeds: ReadonlyMap<TestNode, Speed>
-  readonly #faults = new Map<TestNode, OutsiderFault>()
+  readonly #faults = new Map<TestNode, ExternalFault>()
   readonly #slowest: Speed
   readonly #timed: TimedCluster
   /** The outsiders' faults begin at this time, so the group may have adapted to its speeds. */
@@ -94,18 +94,18 @@ export class LastingFaults {
   #term = 0
   #termSinceMs = 0
 
-  constructor(cluster: Cluster, dice: Dice, majority: readonly TestNode[]) {
+  constructor(cluster: Cluster, random: SeededRandom, majority: readonly TestNode[]) {
     this.#cluster = cluster
-    this.#dice = dice
+    this.#random = random
     this.#majority = majority
     const nodes = [...cluster.nodes.values()]
-    this.#speeds = drawSpeeds(dice, nodes)
+    this.#speeds = drawSpeeds(random, nodes)
     for (const node of nodes)
-      if (!majority.includes(node)) this.#faults.set(node, dice.pick(OUTSIDER_FAULTS))
+      if (!majority.includes(node)) this.#faults.set(node, random.pick(OUTSIDER_FAULTS))
     // A slow member outside the majority may lead, as long as it commits.
     this.#slowest = slowest([...this.#speeds.values()])
-    this.#timed = new TimedCluster(cluster, dice, this.#speeds)
-    this.#faultsFromMs = dice.chance(0.5) ? 0 : dice.between(0, 5_000)
+    this.#timed = new TimedCluster(cluster, random, this.#speeds)
+    this.#faultsFromMs = random.chance(0.5) ? 0 : random.between(0, 5_000)
   }
 
   get nowMs(): number {
@@ -140,13 +140,13 @@ export class LastingFaults {
     })
   }
 
-  #inject(node: TestNode, fault: OutsiderFault): void {
+  #inject(node: TestNode, fault: ExternalFault): void {
     const timed = this.#timed
     const host = timed.hosts.get(node.id)!
     const others = [...timed.hosts.values()].filter(other => other !== host)
     const cutFrom =
       fault === 'halfConnected'
-        ? [this.#dice.pick(this.#majority)]
+        ? [this.#random.pick(this.#majority)]
         : others.map(other => other.node)
     for (const { id } of cutFrom) {
       const isBothWays = fault === 'isolated' || fault === 'halfConnected'
@@ -200,13 +200,13 @@ export class LastingFaults {
   }
 
   #beginSend(): void {
-    const dice = this.#dice
+    const random = this.#random
     const speed = this.#slowest
     const isThin = speed.bytesPerMs < FULL_SPEED.bytesPerMs
     const sizeBytes = Math.floor(
-      dice.chance(isThin ? 0.4 : 0.05)
-        ? dice.between(SCALED_FROM_BYTES, LARGE_ENTRY_BYTES / SCALE)
-        : dice.pick([100, MTU_BYTES + 100])
+      random.chance(isThin ? 0.4 : 0.05)
+        ? random.between(SCALED_FROM_BYTES, LARGE_ENTRY_BYTES / SCALE)
+        : random.pick([100, MTU_BYTES + 100])
     )
     // A member of the majority may have to catch up first. A window takes up to two rounds, because
     // its frames wait for the sync that is running.
@@ -216,7 +216,7 @@ export class LastingFaults {
     const rounds = (2 * backlog.length) / windowFrames
     const boundMs = sendBoundMs(speed, bytes) + rounds * roundMs(speed)
     this.#sends.push({ sizeBytes, startedMs: this.nowMs, boundMs, entry: null })
-    this.#nextSendMs = this.nowMs + dice.skewed(100, 2_000)
+    this.#nextSendMs = this.nowMs + random.skewed(100, 2_000)
   }
 
   /** Returns the entries of the longest log that a member of the majority has not committed. */

@@ -1,5 +1,5 @@
 import type { MembershipChange, NodeId } from '../../../src/raft/core/index.ts'
-import { Dice } from '../../programs/sim/seededRandom.ts'
+import { SeededRandom } from '../../programs/sim/seededRandom.ts'
 import { Cluster, type Connection, type Packet } from './cluster.ts'
 import { chooseMajority, LastingFaults } from './lastingFaults.ts'
 import { showEffect, showMessage } from './show.ts'
@@ -320,18 +320,18 @@ export class Simulation {
       if (this.#schedule.traced === true) this.trace.push(`step ${step}`)
       this.#act()
     }
-    const dice = new Dice(seed).fork('lasting')
-    const wasFrozen = dice.chance(FROZEN_SHARE) && this.#runLasting(dice, 'frozen')
+    const random = new SeededRandom(seed).fork('lasting')
+    const wasFrozen = random.chance(FROZEN_SHARE) && this.#runLasting(random, 'frozen')
     this.#chance.startStep(seed, -2)
     this.#heal()
-    if (!wasFrozen) this.#runLasting(dice, 'healed')
+    if (!wasFrozen) this.#runLasting(random, 'healed')
   }
 
   /** Returns false if no majority is intact. */
-  #runLasting(dice: Dice, from: 'frozen' | 'healed'): boolean {
-    const majority = chooseMajority(this.#cluster, dice)
+  #runLasting(random: SeededRandom, from: 'frozen' | 'healed'): boolean {
+    const majority = chooseMajority(this.#cluster, random)
     if (majority === null) return false
-    const lasting = new LastingFaults(this.#cluster, dice, majority)
+    const lasting = new LastingFaults(this.#cluster, random, majority)
     if (this.#schedule.traced === true) this.trace.push(`lasting faults: ${lasting.describe()}`)
     this.#lasting = lasting
     lasting.run()
@@ -437,7 +437,7 @@ export class Simulation {
 
   /**
    * Entries that only this node has are cut when it is up again; it loses headers near that point.
-   * Uses its own dice.
+   * Uses its own random.
    */
   #harmDeposed(node: TestNode): void {
     if (node.id !== this.#damaged || this.#rates.get('damage') === 0) return

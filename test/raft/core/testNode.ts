@@ -65,7 +65,7 @@ export const defaultSettings: NodeSettings = {
 }
 
 /** Services that the environment provides to a node. */
-export interface World {
+export interface Environment {
   readonly invariants: Pick<Invariants, 'fail' | 'leads' | 'voted' | 'stored' | 'commits'>
   /** Everything that was ever offered, by its id. */
   readonly snapshots: Map<string, TestSnapshot>
@@ -85,7 +85,7 @@ export interface World {
  */
 export class TestNode {
   readonly id: NodeId
-  readonly world: World
+  readonly environment: Environment
   settings: NodeSettings
   peers: readonly NodeId[]
   core: Raft | null = null
@@ -145,12 +145,17 @@ export class TestNode {
   reads = new Map<number, number>()
   #stepEntries: readonly EntrySummary[] = []
 
-  constructor(id: NodeId, peers: readonly NodeId[], settings: NodeSettings, world: World) {
+  constructor(
+    id: NodeId,
+    peers: readonly NodeId[],
+    settings: NodeSettings,
+    environment: Environment
+  ) {
     this.id = id
     this.uid = `uid-${id}`
     this.peers = peers
     this.settings = settings
-    this.world = world
+    this.environment = environment
   }
 
   get up(): boolean {
@@ -246,11 +251,11 @@ export class TestNode {
   step(event: Event): void {
     const core = this.core
     if (core === null) return
-    this.world.recordEvent(this, event)
+    this.environment.recordEvent(this, event)
     this.#stepEntries = event.kind === 'receive' ? event.entries : []
     for (const effect of core.step(event)) {
       this.#relocateOut(effect)
-      this.world.note(this, effect)
+      this.environment.note(this, effect)
     }
   }
 
@@ -266,7 +271,7 @@ export class TestNode {
           term: effect.term,
           positionBytes: effect.positionBytes,
           sizeBytes: effect.sizeBytes,
-          headerCrc: this.world.crcOf(effect, prevCrc),
+          headerCrc: this.environment.crcOf(effect, prevCrc),
           kind: effect.entryKind,
           configuration: effect.configuration,
           prevCrc
@@ -285,12 +290,12 @@ export class TestNode {
       }
       case 'cut': {
         if (effect.fromIndex <= this.committed)
-          this.world.invariants.fail(
+          this.environment.invariants.fail(
             `${this.id} cuts ${effect.fromIndex}, committed ${this.committed}`
           )
         // Only the way out of R-D6w cuts what a leader has: from its first fault on, before it writes.
         if (this.core?.role === 'leader' && !this.bad.has(effect.fromIndex))
-          this.world.invariants.fail(
+          this.environment.invariants.fail(
             `leader append-only: ${this.id} leads and cuts ${effect.fromIndex}`
           )
         this.#checkCut(effect)
@@ -309,7 +314,9 @@ export class TestNode {
       case 'rewrite': {
         const entry = this.#stepEntries.find(e => e.index === effect.index) as TestEntry
         if (this.log[effect.index - 1]?.headerCrc !== entry.headerCrc)
-          this.world.invariants.fail(`${this.id} heals entry ${effect.index} with another one`)
+          this.environment.invariants.fail(
+            `${this.id} heals entry ${effect.index} with another one`
+          )
         this.writes.push({ seq: effect.writeSeq, kind: 'rewrite', entry })
         return
       }
@@ -332,7 +339,7 @@ export class TestNode {
             : RepairResult.none
         const { index, term, prevTerm } = effect
         const entries = response === RepairResult.none ? [] : [entry]
-        this.world.transmit(
+        this.environment.transmit(
           this.id,
           effect.to,
           { type: 'repairReply', index, answer: response, term, prevTerm },
@@ -343,10 +350,10 @@ export class TestNode {
       case 'roleChanged':
         if (effect.role === 'leader') {
           if (this.hard.term !== effect.term || this.hard.vote !== this.id)
-            this.world.invariants.fail(
+            this.environment.invariants.fail(
               `${this.id} leads term ${effect.term} before its vote is durable`
             )
-          this.world.invariants.leads(this.id, this.uid, effect.term, this.log)
+          this.environment.invariants.leads(this.id, this.uid, effect.term, this.log)
         }
         return
       case 'offerSnapshot':
@@ -360,7 +367,7 @@ export class TestNode {
         return
       case 'switchLog':
         if (effect.snapshot.index <= this.committed && !this.stateLost)
-          this.world.invariants.fail(
+          this.environment.invariants.fail(
             `${this.id} changes over to snapshot ${effect.snapshot.snapshotId}, committed ${this.committed}`
           )
         this.switching = effect.snapshot
@@ -401,16 +408,18 @@ export class TestNode {
           this.headless.has(fromIndex + at) ||
           position === this.log[fromIndex + at - 1]?.positionBytes
       )
-    if (!isRight) this.world.invariants.fail(`${this.id} cuts ${fromIndex} by wrong facts`)
+    if (!isRight) this.environment.invariants.fail(`${this.id} cuts ${fromIndex} by wrong facts`)
   }
 
   #store(entries: readonly TestEntry[], seq: number): void {
     for (const entry of entries) {
       if (entry.index !== this.log.length + 1)
-        this.world.invariants.fail(`${this.id} appends ${entry.index} behind ${this.log.length}`)
+        this.environment.invariants.fail(
+          `${this.id} appends ${entry.index} behind ${this.log.length}`
+        )
       if (entry.prevCrc !== (this.log[entry.index - 2]?.headerCrc ?? 0))
-        this.world.invariants.fail(`${this.id}: the chain of CRCs breaks at ${entry.index}`)
-      this.world.invariants.stored(entry)
+        this.environment.invariants.fail(`${this.id}: the chain of CRCs breaks at ${entry.index}`)
+      this.environment.invariants.stored(entry)
       this.log.push(entry)
     }
     this.writes.push({ seq, kind: 'append', entries })
@@ -418,24 +427,28 @@ export class TestNode {
 
   #commit(index: number): void {
     if (index < this.committed)
-      this.world.invariants.fail(`${this.id}: commit falls from ${this.committed} to ${index}`)
+      this.environment.invariants.fail(
+        `${this.id}: commit falls from ${this.committed} to ${index}`
+      )
     if (this.core?.role === 'leader') {
       const entry = this.log[index - 1] as TestEntry
       const voters = this.core.configuration?.members.filter(m => m.role === 'voter') ?? []
-      const durable = this.world.countDurable(entry, voters)
+      const durable = this.environment.countDurable(entry, voters)
       if (durable < (voters.length >> 1) + 1)
-        this.world.invariants.fail(
+        this.environment.invariants.fail(
           `commit rule: ${this.id} commits ${index}, durable on ${durable} of ${voters.length} only`
         )
       if (entry.term !== this.core.term)
-        this.world.invariants.fail(`commit rule: ${this.id} commits ${index} of an older term`)
+        this.environment.invariants.fail(
+          `commit rule: ${this.id} commits ${index} of an older term`
+        )
       const by = this.log.findLast(({ configuration }) => configuration !== null)
       if (by !== undefined && this.durableLog[by.index - 1]?.headerCrc !== by.headerCrc)
-        this.world.invariants.fail(
+        this.environment.invariants.fail(
           `commit rule: ${this.id} commits ${index} by configuration ${by.index}, which its disk does not have (R-M7)`
         )
     }
-    this.world.invariants.commits(
+    this.environment.invariants.commits(
       this.id,
       this.core?.term ?? 0,
       this.committed + 1,
@@ -453,17 +466,19 @@ export class TestNode {
   #send(to: NodeId, message: Message): void {
     this.#checkPersistence(message)
     if (message.type === 'append' && message.count > 0 && message.prevIndex < this.startIndex)
-      this.world.invariants.fail(`${this.id} sends the trimmed entry ${message.prevIndex + 1}`)
+      this.environment.invariants.fail(
+        `${this.id} sends the trimmed entry ${message.prevIndex + 1}`
+      )
     const entries =
       message.type === 'append'
         ? this.log.slice(message.prevIndex, message.prevIndex + message.count)
         : []
-    this.world.transmit(this.id, to, message, entries)
+    this.environment.transmit(this.id, to, message, entries)
   }
 
   /** The table of what must be durable before what leaves, by this model's own disk. */
   #checkPersistence(message: Message): void {
-    const { invariants } = this.world
+    const { invariants } = this.environment
     if (message.type === 'appendReply') {
       if (this.hard.term < message.term)
         invariants.fail(
@@ -510,7 +525,7 @@ export class TestNode {
 
   #applySave(save: SaveHardState): void {
     if (save.term < this.hard.term)
-      this.world.invariants.fail(
+      this.environment.invariants.fail(
         `${this.id}: saved term falls from ${this.hard.term} to ${save.term}`
       )
     this.hard = {
@@ -519,7 +534,7 @@ export class TestNode {
       founders: save.founders as readonly Member[] | null,
       clusterId: save.clusterId
     }
-    this.world.invariants.voted(this.uid, save.term, save.vote)
+    this.environment.invariants.voted(this.uid, save.term, save.vote)
   }
 
   /** The oldest write reaches the page cache, and with SYNC_FLUSH the disk. */
@@ -613,7 +628,13 @@ export class TestNode {
     const { startIndex } = this
     const entries = this.log.slice(0, index)
     const { term } = this.core
-    this.world.snapshots.set(facts.snapshotId, { facts, term, startIndex, entries, configuration })
+    this.environment.snapshots.set(facts.snapshotId, {
+      facts,
+      term,
+      startIndex,
+      entries,
+      configuration
+    })
     this.step({ kind: 'snapshotReady', peer, snapshot: facts })
     return true
   }
@@ -634,12 +655,12 @@ export class TestNode {
     this.switching = null
     for (const write of this.writes.splice(0)) apply(this.written, write)
     for (const save of this.saves) this.#applySave(save)
-    const snapshot = this.world.snapshots.get(facts.snapshotId) as TestSnapshot
+    const snapshot = this.environment.snapshots.get(facts.snapshotId) as TestSnapshot
     const { index } = facts
     const isThere = index >= this.startIndex
     const kept = isThere && this.written[index - 1]?.headerCrc === facts.headerCrc
     if (!kept && index < this.committed)
-      this.world.invariants.fail(
+      this.environment.invariants.fail(
         `${this.id} changes over to ${facts.snapshotId} and loses what is committed`
       )
     this.written = [...snapshot.entries, ...(kept ? this.written.slice(index) : [])]

@@ -1,5 +1,5 @@
 import { DEFAULT_TIMINGS, type NodeId } from '../../../src/raft/core/index.ts'
-import type { Dice } from '../../programs/sim/seededRandom.ts'
+import type { SeededRandom } from '../../programs/sim/seededRandom.ts'
 import { MTU_BYTES, roundMs, type Speed } from '../../programs/sim/speeds.ts'
 import type { Cluster, Connection, Packet } from './cluster.ts'
 import type { TestEntry } from './invariants.ts'
@@ -76,7 +76,7 @@ export class TimedCluster {
   nowMs = 0
   readonly hosts = new Map<NodeId, Host>()
   readonly #cluster: Cluster
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   /** Latest first. */
   readonly #events: { atMs: number; run: () => void }[] = []
   /** By their queues, which a disconnect replaces. */
@@ -84,9 +84,9 @@ export class TimedCluster {
   /** Directions in which nothing arrives, as "from to". */
   readonly #oneWay = new Set<string>()
 
-  constructor(cluster: Cluster, dice: Dice, speeds: ReadonlyMap<TestNode, Speed>) {
+  constructor(cluster: Cluster, random: SeededRandom, speeds: ReadonlyMap<TestNode, Speed>) {
     this.#cluster = cluster
-    this.#dice = dice
+    this.#random = random
     for (const [node, speed] of speeds) this.hosts.set(node.id, new Host(node, speed))
   }
 
@@ -98,9 +98,9 @@ export class TimedCluster {
       for (const queue of [c.requests, c.replies])
         for (const packet of queue) this.#transmit(c, queue, packet)
     for (const host of this.hosts.values()) {
-      this.after(this.#dice.between(0, tickMs), () => this.#tick(host))
+      this.after(this.#random.between(0, tickMs), () => this.#tick(host))
       if (host.speed.stallMs > 0)
-        this.after(this.#dice.between(0, host.speed.runMs), () => this.#stall(host))
+        this.after(this.#random.between(0, host.speed.runMs), () => this.#stall(host))
     }
     this.#reconnect()
     const events = this.#events
@@ -147,7 +147,7 @@ export class TimedCluster {
   #stall(host: Host): void {
     const { stallMs, runMs } = host.speed
     host.stalledUntilMs = this.nowMs + stallMs
-    this.after(stallMs + runMs * this.#dice.between(0.8, 1.2), () => this.#stall(host))
+    this.after(stallMs + runMs * this.#random.between(0.8, 1.2), () => this.#stall(host))
   }
 
   #tick(host: Host): void {
@@ -214,7 +214,7 @@ export class TimedCluster {
       stream.isStuck = true
       const dialer = this.hosts.get(c.dialer)!
       const silenceMs = Math.max(SILENCE_MS, dialer.node.core?.electionTimeoutMs ?? 0)
-      this.inProcess(dialer, silenceMs + this.#dice.between(0, PING_PERIOD_MS), () => {
+      this.inProcess(dialer, silenceMs + this.#random.between(0, PING_PERIOD_MS), () => {
         if (isOpen()) this.#cluster.disconnect(c)
       })
       return
@@ -275,7 +275,7 @@ export class TimedCluster {
   #sync(host: Host, done: () => void): void {
     if (host.hasHungDisk) return
     const startedMs = this.nowMs
-    this.inProcess(host, host.speed.syncMs * this.#dice.between(0.9, 1), () => {
+    this.inProcess(host, host.speed.syncMs * this.#random.between(0.9, 1), () => {
       // A stall of the process counts, because the driver cannot tell it from a slow disk.
       host.lastOperationMs = this.nowMs - startedMs
       done()

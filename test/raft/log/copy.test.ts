@@ -335,16 +335,16 @@ t.test('the remains of an obsolete copy are deleted at startup', async t => {
  * either the old one or the new one.
  */
 async function dieOnTheWay(seed: number, power: boolean): Promise<string | null> {
-  const dice = generator(seed)
-  const index = 30 + Math.floor(dice() * 25)
+  const random = generator(seed)
+  const index = 30 + Math.floor(random() * 25)
   const from = await source(60, index)
   const disk = new MemoryDisk({ seed })
-  const had = dice() < 0.5 ? 12 : Math.min(58, index + Math.floor(dice() * 10))
+  const had = random() < 0.5 ? 12 : Math.min(58, index + Math.floor(random() * 10))
   await follower(disk, from, had)
   let boot = 1
   for (let life = 0; life < 40; life++) {
     let dead = false
-    const operations = 5 + Math.floor(dice() * (200 + 60 * life))
+    const operations = 5 + Math.floor(random() * (200 + 60 * life))
     disk.killAt(operations, () => {
       dead = true
     })

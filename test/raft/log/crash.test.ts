@@ -42,30 +42,30 @@ const key = (entry: Entry): string => `${entry.index}/${entryHeaderCrc(entry.byt
 async function live(
   process: Process,
   invariants: Invariants,
-  dice: () => number,
+  random: () => number,
   steps: number,
   dead: () => boolean
 ) {
   const { log, told } = process
   for (let step = 0; step < steps && !dead(); step++) {
-    const what = dice()
+    const what = random()
     if (what < 0.5) {
-      for (let i = Math.floor(dice() * 4); i >= 0; i--) {
-        const size = dice() < 0.1 ? 3000 + dice() * 4000 : 1 + dice() * 600
+      for (let i = Math.floor(random() * 4); i >= 0; i--) {
+        const size = random() < 0.1 ? 3000 + random() * 4000 : 1 + random() * 600
         const entry = process.append(Math.floor(size), { term: invariants.term })
         invariants.history.set(key(entry), entry)
         invariants.current[entry.index - 1] = entry
       }
     } else if (what < 0.6 && log.lastIndex > log.firstIndex) {
       const lowest = Math.max(committed(process) + 1, log.firstIndex)
-      const from = Math.max(lowest, log.lastIndex - Math.floor(dice() * 12))
+      const from = Math.max(lowest, log.lastIndex - Math.floor(random() * 12))
       if (from <= log.lastIndex) {
         process.cut(from)
         invariants.cut(from)
         invariants.term += 1
       }
     } else if (what < 0.7) {
-      const commit = Math.max(committed(process), Math.floor(log.writtenIndex - dice() * 4))
+      const commit = Math.max(committed(process), Math.floor(log.writtenIndex - random() * 4))
       log.commitTo(Math.min(commit, log.lastIndex))
       log.release(committed(process))
     } else if (what < 0.75) {
@@ -82,7 +82,7 @@ async function live(
         )
       }
     } else {
-      for (let i = Math.floor(dice() * 8); i >= 0 && !dead(); i--) await process.rest(1)
+      for (let i = Math.floor(random() * 8); i >= 0 && !dead(); i--) await process.rest(1)
     }
     if (dead()) break
     invariants.acknowledged = Math.min(log.writtenIndex, log.lastIndex)
@@ -137,7 +137,7 @@ async function check(
 }
 
 async function run(seed: number, flushMode: FlushMode, power: boolean): Promise<string | null> {
-  const dice = generator(seed)
+  const random = generator(seed)
   const disk = new MemoryDisk({ seed, killedAt: 'page' })
   const invariants = new Invariants()
   // Larger ones have space for the contents of a trimmed segment.
@@ -148,7 +148,7 @@ async function run(seed: number, flushMode: FlushMode, power: boolean): Promise<
       segmentBytes,
       flushMode,
       bootId: `boot-${boot}`,
-      tailCacheBytes: dice() < 0.3 ? 3000 : 100_000
+      tailCacheBytes: random() < 0.3 ? 3000 : 100_000
     }
     const process = await Process.start(disk, options)
     const found = await check(
@@ -174,8 +174,8 @@ async function run(seed: number, flushMode: FlushMode, power: boolean): Promise<
     const kill = (): void => {
       killed = true
     }
-    disk.killAt(1 + Math.floor(dice() * 150), kill)
-    await live(process, invariants, dice, 80, () => killed)
+    disk.killAt(1 + Math.floor(random() * 150), kill)
+    await live(process, invariants, random, 80, () => killed)
     if (power) {
       disk.powerLoss('random')
       boot += 1

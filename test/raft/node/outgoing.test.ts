@@ -10,7 +10,7 @@ import { flip, Process } from '../log/harness.ts'
 
 /** Sends the entries 2 and 3 of a log of four that are on the disk only. Resolves to those sent. */
 async function sendEvicted(
-  meanwhile: (scene: { disk: MemoryDisk; made: Entry[]; state: { term: number } }) => void
+  meanwhile: (fixture: { disk: MemoryDisk; made: Entry[]; state: { term: number } }) => void
 ): Promise<{ made: Buffer[]; sent: Buffer[][] }> {
   const disk = new MemoryDisk()
   const writer = await Process.start(disk)

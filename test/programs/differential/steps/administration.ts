@@ -1,8 +1,8 @@
 /** Topics, groups and the name server's tables. */
 import type { View } from '../comparison.ts'
 import { ALL, anyContent } from '../contents.ts'
+import { type Environment, type Steps, topicFields } from '../environment.ts'
 import type { CallOptions, Fields } from '../session.ts'
-import { type Steps, topicFields, type World } from '../world.ts'
 import { pullFields, pullFrom } from './pullRequest.ts'
 import { send } from './sends.ts'
 
@@ -18,76 +18,92 @@ function only(table: string, name: string): CallOptions {
 }
 
 /** Brokers register in the background. */
-export async function routed(world: World, topic: string, expected: Fields): Promise<void> {
-  await world.session.until(`the route of ${topic}`, async side => {
-    const route = await world.session.invoke(side, 'GET_ROUTEINFO_BY_TOPIC', { topic }, NAME_SERVER)
+export async function routed(
+  environment: Environment,
+  topic: string,
+  expected: Fields
+): Promise<void> {
+  await environment.session.until(`the route of ${topic}`, async side => {
+    const route = await environment.session.invoke(
+      side,
+      'GET_ROUTEINFO_BY_TOPIC',
+      { topic },
+      NAME_SERVER
+    )
     const queues: View = route.body?.queueDatas[0] ?? {}
     return Object.entries(expected).every(([key, value]) => queues[key] === value)
   })
 }
 
-async function readTopic(world: World, topic: string): Promise<void> {
-  if (world.session.is5) await world.session.read('GET_TOPIC_CONFIG', { topic })
-  if (!world.session.is5 || world.dice.chance(0.2))
-    await world.session.read('GET_ALL_TOPIC_CONFIG', {}, only('topicConfigTable', topic))
+async function readTopic(environment: Environment, topic: string): Promise<void> {
+  if (environment.session.is5) await environment.session.read('GET_TOPIC_CONFIG', { topic })
+  if (!environment.session.is5 || environment.random.chance(0.2))
+    await environment.session.read('GET_ALL_TOPIC_CONFIG', {}, only('topicConfigTable', topic))
 }
 
-async function changeTopic(world: World): Promise<void> {
-  const { dice, session } = world
-  const type = dice.pick(['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION'])
-  const attributes = session.is5 ? dice.maybe(`+message.type=${type}`) : undefined
-  const created = await world.newTopic(dice.int(1, 8), { attributes })
+async function changeTopic(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const type = random.pick(['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION'])
+  const attributes = session.is5 ? random.maybe(`+message.type=${type}`) : undefined
+  const created = await environment.newTopic(random.int(1, 8), { attributes })
   const topic = created.name
-  await send(world, anyContent(dice), { topic, queueId: 0 })
-  world.wrote(created, 0, 1)
-  await readTopic(world, topic)
+  await send(environment, anyContent(random), { topic, queueId: 0 })
+  environment.wrote(created, 0, 1)
+  await readTopic(environment, topic)
   const queues = {
-    readQueueNums: dice.int(1, 8),
-    writeQueueNums: dice.int(1, 8),
-    perm: dice.pick([2, 4, 6])
+    readQueueNums: random.int(1, 8),
+    writeQueueNums: random.int(1, 8),
+    perm: random.pick([2, 4, 6])
   }
-  const more = { order: dice.chance(0.2), topicFilterType: dice.pick(['SINGLE_TAG', 'MULTI_TAG']) }
+  const more = {
+    order: random.chance(0.2),
+    topicFilterType: random.pick(['SINGLE_TAG', 'MULTI_TAG'])
+  }
   await session.call('UPDATE_AND_CREATE_TOPIC', { ...topicFields(topic, 1), ...queues, ...more })
-  await readTopic(world, topic)
-  await routed(world, topic, queues)
+  await readTopic(environment, topic)
+  await routed(environment, topic, queues)
   await session.read('GET_ROUTEINFO_BY_TOPIC', { topic }, NAME_SERVER)
-  await pullFrom(world, topic, 0, 0)
+  await pullFrom(environment, topic, 0, 0)
   const situation = queues.perm === 4 ? 'read-only topic' : undefined
-  await send(world, anyContent(dice), { topic, queueId: 0 }, { situation })
-  if (queues.perm !== 4) world.wrote(created, 0, 1)
-  await world.deleteTopic(topic)
-  await readTopic(world, topic)
-  await pullFrom(world, topic, 0, 0)
+  await send(environment, anyContent(random), { topic, queueId: 0 }, { situation })
+  if (queues.perm !== 4) environment.wrote(created, 0, 1)
+  await environment.deleteTopic(topic)
+  await readTopic(environment, topic)
+  await pullFrom(environment, topic, 0, 0)
 }
 
-async function createBySending(world: World): Promise<void> {
-  const topic = world.session.newName('T')
-  world.created.topics.add(topic)
-  const defaultTopicQueueNums = world.dice.int(1, 12)
-  await send(world, anyContent(world.dice), { topic, queueId: 0, defaultTopicQueueNums })
-  world.wrote({ name: topic, ends: [0] }, 0, 1)
-  await readTopic(world, topic)
+async function createBySending(environment: Environment): Promise<void> {
+  const topic = environment.session.newName('T')
+  environment.created.topics.add(topic)
+  const defaultTopicQueueNums = environment.random.int(1, 12)
+  await send(environment, anyContent(environment.random), {
+    topic,
+    queueId: 0,
+    defaultTopicQueueNums
+  })
+  environment.wrote({ name: topic, ends: [0] }, 0, 1)
+  await readTopic(environment, topic)
 }
 
-async function changeGroup(world: World): Promise<void> {
-  const { dice, session } = world
+async function changeGroup(environment: Environment): Promise<void> {
+  const { random, session } = environment
   const config = {
-    consumeEnable: dice.chance(0.7),
-    consumeFromMinEnable: dice.maybe(dice.chance(0.5)),
-    consumeBroadcastEnable: dice.maybe(dice.chance(0.5)),
-    retryQueueNums: dice.maybe(dice.int(1, 3)),
-    retryMaxTimes: dice.maybe(dice.int(0, 30)),
-    whichBrokerWhenConsumeSlowly: dice.maybe(dice.int(0, 2)),
-    notifyConsumerIdsChangedEnable: dice.maybe(dice.chance(0.5)),
-    consumeMessageOrderly: session.is5 ? dice.maybe(dice.chance(0.5)) : undefined,
-    consumeTimeoutMinute: session.is5 ? dice.maybe(dice.int(1, 60)) : undefined
+    consumeEnable: random.chance(0.7),
+    consumeFromMinEnable: random.maybe(random.chance(0.5)),
+    consumeBroadcastEnable: random.maybe(random.chance(0.5)),
+    retryQueueNums: random.maybe(random.int(1, 3)),
+    retryMaxTimes: random.maybe(random.int(0, 30)),
+    whichBrokerWhenConsumeSlowly: random.maybe(random.int(0, 2)),
+    notifyConsumerIdsChangedEnable: random.maybe(random.chance(0.5)),
+    consumeMessageOrderly: session.is5 ? random.maybe(random.chance(0.5)) : undefined,
+    consumeTimeoutMinute: session.is5 ? random.maybe(random.int(1, 60)) : undefined
   }
-  const group = await world.newGroup(config)
-  const { topic, queueId } = world.anyQueue()
+  const group = await environment.newGroup(config)
+  const { topic, queueId } = environment.anyQueue()
   const from = pullFields(group, ALL, { topic, queueId, queueOffset: 0, maxMsgNums: 1 })
   const all = only('subscriptionGroupTable', group)
   await session.read('GET_ALL_SUBSCRIPTIONGROUP_CONFIG', {}, all)
-  await world.dispatched()
+  await environment.dispatched()
   await session.read('PULL_MESSAGE', from)
   if (session.is5) {
     await session.read('GET_SUBSCRIPTIONGROUP_CONFIG', { group })
@@ -98,30 +114,30 @@ async function changeGroup(world: World): Promise<void> {
   }
   const queue = { consumerGroup: group, topic, queueId }
   await session.call('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 0 })
-  const cleanOffset = dice.chance(0.5)
-  await session.call('DELETE_SUBSCRIPTIONGROUP', world.deletion(group, cleanOffset))
+  const cleanOffset = random.chance(0.5)
+  await session.call('DELETE_SUBSCRIPTIONGROUP', environment.deletion(group, cleanOffset))
   const situation = cleanOffset ? undefined : 'offsets kept'
   await session.read('GET_ALL_SUBSCRIPTIONGROUP_CONFIG', {}, { ...all, situation })
   await session.read('QUERY_TOPIC_CONSUME_BY_WHO', { topic })
 }
 
-async function keyValues(world: World): Promise<void> {
-  const { dice, session } = world
+async function keyValues(environment: Environment): Promise<void> {
+  const { random, session } = environment
   const namespace = session.newName('space')
   for (let rest = 6; rest > 0; rest--) {
-    const name = dice.pick(['PUT_KV_CONFIG', 'GET_KV_CONFIG', 'GET_KVLIST_BY_NAMESPACE'])
-    const value = name === 'PUT_KV_CONFIG' ? dice.pick(['broker-a:4', '值', 'a"b']) : undefined
-    await session.call(name, { namespace, key: dice.pick(['a', 'b']), value }, NAME_SERVER)
+    const name = random.pick(['PUT_KV_CONFIG', 'GET_KV_CONFIG', 'GET_KVLIST_BY_NAMESPACE'])
+    const value = name === 'PUT_KV_CONFIG' ? random.pick(['broker-a:4', '值', 'a"b']) : undefined
+    await session.call(name, { namespace, key: random.pick(['a', 'b']), value }, NAME_SERVER)
   }
   for (const key of ['a', 'b'])
     await session.call('DELETE_KV_CONFIG', { namespace, key }, NAME_SERVER)
 }
 
-async function cluster(world: World): Promise<void> {
-  await world.session.read('GET_BROKER_CLUSTER_INFO', {}, NAME_SERVER)
+async function cluster(environment: Environment): Promise<void> {
+  await environment.session.read('GET_BROKER_CLUSTER_INFO', {}, NAME_SERVER)
 }
 
-export const administrationSteps: Steps<World> = [
+export const administrationSteps: Steps<Environment> = [
   [1, changeTopic],
   [0.5, createBySending],
   [1, changeGroup],

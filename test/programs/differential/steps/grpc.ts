@@ -21,8 +21,8 @@ import {
   type Filter,
   TAGS
 } from '../contents.ts'
+import { Environment, type Steps } from '../environment.ts'
 import { type Session, TIMEOUT_MS } from '../session.ts'
-import { type Steps, World } from '../world.ts'
 import { routed } from './administration.ts'
 import { pullFrom } from './pullRequest.ts'
 
@@ -56,7 +56,7 @@ function withTimeout(request: string, calls: readonly Promise<unknown>[]): Promi
 }
 
 /** One topic with one queue, because RocketMQ's proxy picks queues at random. */
-export class GrpcWorld extends World {
+export class GrpcWorld extends Environment {
   readonly type: 'NORMAL' | 'FIFO' | 'DELAY' | 'TRANSACTION'
   readonly filter: Filter
   readonly received: Received[] = []
@@ -70,8 +70,8 @@ export class GrpcWorld extends World {
 
   constructor(session: Session) {
     super(session)
-    this.type = this.dice.pick(['NORMAL', 'NORMAL', 'FIFO', 'FIFO', 'DELAY', 'TRANSACTION'])
-    this.filter = anyFilter(this.dice)
+    this.type = this.random.pick(['NORMAL', 'NORMAL', 'FIFO', 'FIFO', 'DELAY', 'TRANSACTION'])
+    this.filter = anyFilter(this.random)
     const clients = (id: string): Both<GrpcClient> =>
       both(side => new GrpcClient(session.run.addresses[side].proxyPort, id, HEADERS))
     this.producers = clients(session.newName('producer'))
@@ -167,33 +167,36 @@ export class GrpcWorld extends World {
   }
 }
 
-function anyMessage(world: GrpcWorld, more: object): View {
-  const { dice, type } = world
-  const isZipped = dice.chance(0.03)
+function anyMessage(environment: GrpcWorld, more: object): View {
+  const { random, type } = environment
+  const isZipped = random.chance(0.03)
   return {
-    topic: world.topic,
-    userProperties: anyUserProperties(dice, false),
-    body: isZipped ? gzipSync(anyBody(dice)) : anyBody(dice),
+    topic: environment.topic,
+    userProperties: anyUserProperties(random, false),
+    body: isZipped ? gzipSync(anyBody(random)) : anyBody(random),
     systemProperties: {
-      messageId: `01${anyUniqueKey(dice)}`,
-      tag: dice.maybe(dice.pick(TAGS), 0.8),
-      keys: dice.maybe(anyKeys(dice)),
+      messageId: `01${anyUniqueKey(random)}`,
+      tag: random.maybe(random.pick(TAGS), 0.8),
+      keys: random.maybe(anyKeys(random)),
       bodyEncoding: isZipped ? Encoding.GZIP : Encoding.IDENTITY,
       messageType: MessageType[type],
-      bornTimestamp: { seconds: 1_600_000_000 + dice.int(0, 1e6), nanos: dice.int(0, 999) * 1e6 },
+      bornTimestamp: {
+        seconds: 1_600_000_000 + random.int(0, 1e6),
+        nanos: random.int(0, 999) * 1e6
+      },
       bornHost: 'producer-host',
-      messageGroup: type === 'FIFO' ? dice.pick(['a', 'b', '组']) : undefined,
-      traceContext: dice.maybe('00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01', 0.1),
+      messageGroup: type === 'FIFO' ? random.pick(['a', 'b', '组']) : undefined,
+      traceContext: random.maybe('00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01', 0.1),
       ...more
     }
   }
 }
 
 /** Sends and returns the entries as they were, before ids and shared offsets are blanked. */
-async function send(world: GrpcWorld, message: View, waits: boolean): Promise<Both<View>> {
+async function send(environment: GrpcWorld, message: View, waits: boolean): Promise<Both<View>> {
   const entries: Record<Side, View> = { theirs: {}, ours: {} }
-  await world.call(
-    world.producers,
+  await environment.call(
+    environment.producers,
     'SendMessage',
     () => ({ messages: [message] }),
     ({ entries: [entry] = [] }, side) => {
@@ -206,61 +209,66 @@ async function send(world: GrpcWorld, message: View, waits: boolean): Promise<Bo
   return entries
 }
 
-async function publish(world: GrpcWorld): Promise<void> {
-  const { dice, type, topic, producers } = world
-  if (type === 'DELAY' && dice.chance(0.5)) {
-    const deliveryTimestamp = { seconds: Math.floor(Date.now() / 1000) + dice.int(36_000, 72_000) }
-    const sent = await send(world, anyMessage(world, { deliveryTimestamp }), true)
-    await world.call(producers, 'RecallMessage', side => ({
+async function publish(environment: GrpcWorld): Promise<void> {
+  const { random, type, topic, producers } = environment
+  if (type === 'DELAY' && random.chance(0.5)) {
+    const deliveryTimestamp = {
+      seconds: Math.floor(Date.now() / 1000) + random.int(36_000, 72_000)
+    }
+    const sent = await send(environment, anyMessage(environment, { deliveryTimestamp }), true)
+    await environment.call(producers, 'RecallMessage', side => ({
       topic,
       recallHandle: sent[side].recallHandle
     }))
     return
   }
   const overdue = type === 'DELAY' ? { deliveryTimestamp: { seconds: 1_600_000_000 } } : {}
-  const message = anyMessage(world, overdue)
-  const sent = await send(world, message, type === 'TRANSACTION')
+  const message = anyMessage(environment, overdue)
+  const sent = await send(environment, message, type === 'TRANSACTION')
   if (type === 'TRANSACTION') {
-    const resolution = dice.pick([1, 1, 2])
+    const resolution = random.pick([1, 1, 2])
     const { messageId } = message.systemProperties
-    await world.call(producers, 'EndTransaction', side => {
+    await environment.call(producers, 'EndTransaction', side => {
       const { transactionId } = sent[side]
       return { topic, messageId, transactionId, resolution, source: 1 }
     })
     if (resolution === 2) return
   }
   // RocketMQ's proxy confirms a commit before the broker has it.
-  world.wrote(world.topics[0]!, 0, 1)
-  if (type === 'TRANSACTION') await world.dispatched()
+  environment.wrote(environment.topics[0]!, 0, 1)
+  if (type === 'TRANSACTION') await environment.dispatched()
 }
 
 /** Returns the number of messages. */
-async function receive(world: GrpcWorld, batchSize = world.dice.int(1, 5)): Promise<number> {
+async function receive(
+  environment: GrpcWorld,
+  batchSize = environment.random.int(1, 5)
+): Promise<number> {
   const request = (side: Side, longPollingTimeout: object = { nanos: 100_000_000 }): object => ({
-    group: world.group,
+    group: environment.group,
     messageQueue: {
-      topic: world.topic,
+      topic: environment.topic,
       id: -1,
-      broker: { name: 'broker-a', endpoints: world.endpoints(side) }
+      broker: { name: 'broker-a', endpoints: environment.endpoints(side) }
     },
-    filterExpression: world.expression,
+    filterExpression: environment.expression,
     batchSize,
     invisibleDuration: LONG,
     longPollingTimeout
   })
   const poll = async (side: Side, timeout?: object): Promise<View> => {
     const bytes = ReceiveMessageRequest.encode(request(side, timeout))
-    const stream = await world.consumers[side].call('ReceiveMessage', bytes)
+    const stream = await environment.consumers[side].call('ReceiveMessage', bytes)
     const parts = stream.map(part => ReceiveMessageResponse.decode(part))
     const status = parts.find(part => part.status !== undefined)!.status!
     const messages = parts.flatMap(({ message }) => message ?? [])
     const hasTime = parts.some(part => part.deliveryTimestamp !== undefined)
     return { code: status.code, text: status.message, messages, hasTime }
   }
-  await world.dispatched()
+  await environment.dispatched()
   const startMs = performance.now()
   const polls = both(side => poll(side))
-  const received = await world.compare('ReceiveMessage', request('theirs'), async side => {
+  const received = await environment.compare('ReceiveMessage', request('theirs'), async side => {
     const own = await polls[side]
     if (own.messages.length > 0 || performance.now() - startMs < LATE_POP_MS) return own
     const other = await polls[side === 'ours' ? 'theirs' : 'ours']
@@ -268,16 +276,16 @@ async function receive(world: GrpcWorld, batchSize = world.dice.int(1, 5)): Prom
   })
   for (const [at, { systemProperties }] of received.theirs.messages.entries()) {
     const handle = both(side => received[side].messages[at].systemProperties.receiptHandle)
-    world.received.push({ messageId: systemProperties.messageId, handle })
+    environment.received.push({ messageId: systemProperties.messageId, handle })
   }
   return received.theirs.messages.length
 }
 
-async function ack(world: GrpcWorld): Promise<void> {
-  const { group, topic } = world
-  const messages = world.received.splice(0, world.dice.int(1, 3))
+async function ack(environment: GrpcWorld): Promise<void> {
+  const { group, topic } = environment
+  const messages = environment.received.splice(0, environment.random.int(1, 3))
   if (messages.length === 0) return
-  await world.call(world.consumers, 'AckMessage', side => ({
+  await environment.call(environment.consumers, 'AckMessage', side => ({
     group,
     topic,
     entries: messages.map(({ messageId, handle }) => ({ messageId, receiptHandle: handle[side] }))
@@ -285,45 +293,49 @@ async function ack(world: GrpcWorld): Promise<void> {
 }
 
 async function change(
-  world: GrpcWorld,
+  environment: GrpcWorld,
   message: Received,
   invisibleDuration: object
 ): Promise<void> {
-  const { group, topic } = world
+  const { group, topic } = environment
   const { messageId, handle } = message
-  const changed = await world.call(world.consumers, 'ChangeInvisibleDuration', side => ({
-    group,
-    topic,
-    messageId,
-    receiptHandle: handle[side],
-    invisibleDuration
-  }))
+  const changed = await environment.call(
+    environment.consumers,
+    'ChangeInvisibleDuration',
+    side => ({
+      group,
+      topic,
+      messageId,
+      receiptHandle: handle[side],
+      invisibleDuration
+    })
+  )
   message.handle = both(side => changed[side].receiptHandle)
 }
 
-async function extend(world: GrpcWorld): Promise<void> {
-  if (world.received.length > 0 && world.type !== 'FIFO')
-    await change(world, world.dice.pick(world.received), LONG)
+async function extend(environment: GrpcWorld): Promise<void> {
+  if (environment.received.length > 0 && environment.type !== 'FIFO')
+    await change(environment, environment.random.pick(environment.received), LONG)
 }
 
-async function redeliver(world: GrpcWorld): Promise<void> {
-  if (world.type === 'FIFO') return
-  while ((await receive(world, 32)) > 0);
-  const message = world.received.pop()
+async function redeliver(environment: GrpcWorld): Promise<void> {
+  if (environment.type === 'FIFO') return
+  while ((await receive(environment, 32)) > 0);
+  const message = environment.received.pop()
   if (message === undefined) return
-  await change(world, message, { seconds: 1 })
-  const retryTopic = popRetryTopic(world.topic.name, world.group.name, false)
-  world.created.topics.add(retryTopic)
-  await world.session.filled(retryTopic, 0, ++world.retries)
-  await receive(world, 32)
+  await change(environment, message, { seconds: 1 })
+  const retryTopic = popRetryTopic(environment.topic.name, environment.group.name, false)
+  environment.created.topics.add(retryTopic)
+  await environment.session.filled(retryTopic, 0, ++environment.retries)
+  await receive(environment, 32)
 }
 
-async function deadLetter(world: GrpcWorld): Promise<void> {
-  const { group, topic } = world
-  if (world.type === 'FIFO' || world.received.length === 0) return
-  const { messageId, handle } = world.received.pop()!
-  world.created.topics.add(dlqTopic(group.name)).add(`%RETRY%${group.name}`)
-  await world.call(world.consumers, 'ForwardMessageToDeadLetterQueue', side => ({
+async function deadLetter(environment: GrpcWorld): Promise<void> {
+  const { group, topic } = environment
+  if (environment.type === 'FIFO' || environment.received.length === 0) return
+  const { messageId, handle } = environment.received.pop()!
+  environment.created.topics.add(dlqTopic(group.name)).add(`%RETRY%${group.name}`)
+  await environment.call(environment.consumers, 'ForwardMessageToDeadLetterQueue', side => ({
     group,
     topic,
     messageId,
@@ -331,24 +343,31 @@ async function deadLetter(world: GrpcWorld): Promise<void> {
     deliveryAttempt: 3,
     maxDeliveryAttempts: 3
   }))
-  await world.session.filled(dlqTopic(group.name), 0, ++world.deadLetters)
-  await pullFrom(world, dlqTopic(group.name), 0, world.deadLetters - 1, {
+  await environment.session.filled(dlqTopic(group.name), 0, ++environment.deadLetters)
+  await pullFrom(environment, dlqTopic(group.name), 0, environment.deadLetters - 1, {
     situation: 'sent by gRPC'
   })
 }
 
-async function check(world: GrpcWorld): Promise<void> {
-  const { dice, topic, group, consumers } = world
-  const absent = { name: world.session.newName('absent') }
-  const at = (side: Side): object => ({ topic, endpoints: world.endpoints(side) })
-  const from = Math.max(0, world.topics[0]!.ends[0]! - 3)
-  await dice.pick([
-    () => world.call(world.producers, 'QueryRoute', at),
-    () => world.call(world.producers, 'QueryRoute', side => ({ ...at(side), topic: absent })),
-    () => world.call(consumers, 'QueryAssignment', side => ({ ...at(side), group })),
+async function check(environment: GrpcWorld): Promise<void> {
+  const { random, topic, group, consumers } = environment
+  const absent = { name: environment.session.newName('absent') }
+  const at = (side: Side): object => ({ topic, endpoints: environment.endpoints(side) })
+  const from = Math.max(0, environment.topics[0]!.ends[0]! - 3)
+  await random.pick([
+    () => environment.call(environment.producers, 'QueryRoute', at),
     () =>
-      world.call(consumers, 'Heartbeat', () => ({ group, clientType: ClientType.SIMPLE_CONSUMER })),
-    () => pullFrom(world, topic.name, 0, from, { situation: 'sent by gRPC' })
+      environment.call(environment.producers, 'QueryRoute', side => ({
+        ...at(side),
+        topic: absent
+      })),
+    () => environment.call(consumers, 'QueryAssignment', side => ({ ...at(side), group })),
+    () =>
+      environment.call(consumers, 'Heartbeat', () => ({
+        group,
+        clientType: ClientType.SIMPLE_CONSUMER
+      })),
+    () => pullFrom(environment, topic.name, 0, from, { situation: 'sent by gRPC' })
   ])()
 }
 

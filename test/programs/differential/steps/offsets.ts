@@ -1,13 +1,13 @@
 /** Consumer offsets, and the statistics that follow from them. */
 import { ALL } from '../contents.ts'
-import type { Steps, World } from '../world.ts'
+import type { Environment, Steps } from '../environment.ts'
 import { Pull, pullFields } from './pullRequest.ts'
 
-async function commit(world: World): Promise<void> {
-  const { topic, queueId, end } = world.anyQueue()
-  const consumerGroup = world.dice.pick(world.groups)
-  const commitOffset = world.dice.int(0, end)
-  await world.session.call('UPDATE_CONSUMER_OFFSET', {
+async function commit(environment: Environment): Promise<void> {
+  const { topic, queueId, end } = environment.anyQueue()
+  const consumerGroup = environment.random.pick(environment.groups)
+  const commitOffset = environment.random.int(0, end)
+  await environment.session.call('UPDATE_CONSUMER_OFFSET', {
     consumerGroup,
     topic,
     queueId,
@@ -15,28 +15,34 @@ async function commit(world: World): Promise<void> {
   })
 }
 
-async function commitByPull(world: World): Promise<void> {
-  const { topic, queueId, end } = world.anyQueue()
-  const consumerGroup = world.dice.pick(world.groups)
+async function commitByPull(environment: Environment): Promise<void> {
+  const { topic, queueId, end } = environment.anyQueue()
+  const consumerGroup = environment.random.pick(environment.groups)
   const sysFlag = Pull.subscription | Pull.commit
   const fields = { topic, queueId, queueOffset: end, commitOffset: end, sysFlag }
-  await world.dispatched()
-  await world.session.call('PULL_MESSAGE', pullFields(consumerGroup, ALL, fields))
+  await environment.dispatched()
+  await environment.session.call('PULL_MESSAGE', pullFields(consumerGroup, ALL, fields))
   // Neither broker stores this offset before it responds.
-  await world.session.until('the offset of a pull', async side => {
+  await environment.session.until('the offset of a pull', async side => {
     const queue = { consumerGroup, topic, queueId }
     return (
-      (await world.session.invoke(side, 'QUERY_CONSUMER_OFFSET', queue)).header.offset === `${end}`
+      (await environment.session.invoke(side, 'QUERY_CONSUMER_OFFSET', queue)).header.offset ===
+      `${end}`
     )
   })
 }
 
-async function queryOffset(world: World): Promise<void> {
-  const { dice, session } = world
-  const { topic, queueId, end } = world.anyQueue()
-  const setZeroIfNotFound = session.is5 ? dice.maybe(dice.chance(0.5)) : undefined
-  const fields = { consumerGroup: dice.pick(world.groups), topic, queueId, setZeroIfNotFound }
-  await world.dispatched()
+async function queryOffset(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const { topic, queueId, end } = environment.anyQueue()
+  const setZeroIfNotFound = session.is5 ? random.maybe(random.chance(0.5)) : undefined
+  const fields = {
+    consumerGroup: random.pick(environment.groups),
+    topic,
+    queueId,
+    setZeroIfNotFound
+  }
+  await environment.dispatched()
   await session.read('QUERY_CONSUMER_OFFSET', fields, {
     situation: end === 0 ? 'empty queue' : undefined
   })
@@ -48,15 +54,15 @@ export function withoutRates({ body }: { body?: Record<string, unknown> }): void
     if (typeof body?.[key] === 'number') body[key] = 0
 }
 
-async function statistics(world: World): Promise<void> {
-  const { dice, session } = world
-  const topic = dice.pick(world.topics).name
-  const group = dice.pick(world.groups)
-  const topicList = session.is5 ? world.topics.map(({ name }) => name).join(';') : undefined
-  const scope = dice.pick([{}, { topic }, { topicList }])
+async function statistics(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const topic = random.pick(environment.topics).name
+  const group = random.pick(environment.groups)
+  const topicList = session.is5 ? environment.topics.map(({ name }) => name).join(';') : undefined
+  const scope = random.pick([{}, { topic }, { topicList }])
   const options = { select: withoutRates }
-  await world.dispatched()
-  await dice.pick([
+  await environment.dispatched()
+  await random.pick([
     () => session.read('GET_CONSUME_STATS', { consumerGroup: group, ...scope }, options),
     () => session.read('GET_TOPIC_STATS_INFO', { topic }, options),
     () => session.read('QUERY_TOPIC_CONSUME_BY_WHO', { topic }),
@@ -66,31 +72,41 @@ async function statistics(world: World): Promise<void> {
 }
 
 /** Uses new groups: see the listed difference for a target that has offsets. */
-async function clone(world: World): Promise<void> {
-  const { topic, queueId, end } = world.anyQueue()
-  const [srcGroup, destGroup] = [world.dice.pick(world.groups), await world.newGroup()]
-  await world.session.call('CLONE_GROUP_OFFSET', { srcGroup, destGroup, topic, offline: true })
+async function clone(environment: Environment): Promise<void> {
+  const { topic, queueId, end } = environment.anyQueue()
+  const [srcGroup, destGroup] = [
+    environment.random.pick(environment.groups),
+    await environment.newGroup()
+  ]
+  await environment.session.call('CLONE_GROUP_OFFSET', {
+    srcGroup,
+    destGroup,
+    topic,
+    offline: true
+  })
   const fields = { consumerGroup: destGroup, topic, queueId }
-  await world.dispatched()
-  await world.session.read('QUERY_CONSUMER_OFFSET', fields, {
+  await environment.dispatched()
+  await environment.session.read('QUERY_CONSUMER_OFFSET', fields, {
     situation: end === 0 ? 'empty queue' : undefined
   })
 }
 
 /** Resets a group without members. 4.9 rejects that; in 5.x the next pull reports it. */
-async function reset(world: World): Promise<void> {
-  const { dice, session } = world
-  const { topic, queueId, end } = world.anyQueue()
+async function reset(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const { topic, queueId, end } = environment.anyQueue()
   if (end < 2) return
-  const group = await world.newGroup()
+  const group = await environment.newGroup()
   const queue = { consumerGroup: group, topic, queueId }
   await session.call('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 1 })
-  const target = dice.pick([
+  const target = random.pick([
     { timestamp: 0 },
     { timestamp: -1 },
-    ...(session.is5 ? [{ timestamp: 0, queueId, offset: dice.pick([0, dice.int(2, end)]) }] : [])
+    ...(session.is5
+      ? [{ timestamp: 0, queueId, offset: random.pick([0, random.int(2, end)]) }]
+      : [])
   ])
-  await world.dispatched()
+  await environment.dispatched()
   await session.call('INVOKE_BROKER_TO_RESET_OFFSET', { topic, group, isForce: true, ...target })
   await session.read('QUERY_CONSUMER_OFFSET', queue)
   const from = (queueOffset: number) => pullFields(group, ALL, { ...queue, queueOffset })
@@ -98,7 +114,7 @@ async function reset(world: World): Promise<void> {
   await session.call('PULL_MESSAGE', from(pulled.theirs.header.nextBeginOffset))
 }
 
-export const offsetSteps: Steps<World> = [
+export const offsetSteps: Steps<Environment> = [
   [60, commit],
   [5, commitByPull],
   [60, queryOffset],

@@ -3,8 +3,8 @@ import { MASTER_NAME } from '../../../../bench/peers/rocketmqMaster.ts'
 import { parsePopInfo, popRetryTopic } from '../../../../src/protocol/index.ts'
 import { type Both, both, type View } from '../comparison.ts'
 import { ALL, anyFilter, type Filter } from '../contents.ts'
+import { Environment, type Steps, type Topic } from '../environment.ts'
 import type { Fields, Session } from '../session.ts'
-import { type Steps, type Topic, World } from '../world.ts'
 import { sendBatch, sendOne } from './sends.ts'
 
 /** Nothing becomes visible again unless a step wants it to. */
@@ -17,7 +17,7 @@ interface InFlight {
   handle: Both<string>
 }
 
-export class PopWorld extends World {
+export class PopWorld extends Environment {
   readonly isOrdered: boolean
   readonly filter: Filter
   readonly inFlight: InFlight[] = []
@@ -27,8 +27,8 @@ export class PopWorld extends World {
 
   constructor(session: Session) {
     super(session)
-    this.isOrdered = this.dice.chance(0.4)
-    this.filter = anyFilter(this.dice)
+    this.isOrdered = this.random.chance(0.4)
+    this.filter = anyFilter(this.random)
   }
 
   get topic(): Topic {
@@ -40,12 +40,12 @@ export class PopWorld extends World {
   }
 
   async open(): Promise<void> {
-    this.topics.push(await this.newTopic(this.dice.int(1, 3)))
+    this.topics.push(await this.newTopic(this.random.int(1, 3)))
     this.groups.push(await this.newGroup())
   }
 
   takeInFlight(): InFlight | undefined {
-    return this.inFlight.splice(this.dice.int(0, this.inFlight.length - 1), 1)[0]
+    return this.inFlight.splice(this.random.int(0, this.inFlight.length - 1), 1)[0]
   }
 }
 
@@ -69,55 +69,56 @@ function retriesLast({ header, messages }: View): void {
     if (header[key] !== undefined) header[key] = header[key].split(';').sort().join(';')
 }
 
-async function pop(world: PopWorld, more: Fields = {}): Promise<number> {
-  const { dice, session, filter } = world
-  const { queueId } = world.anyQueue()
+async function pop(environment: PopWorld, more: Fields = {}): Promise<number> {
+  const { random, session, filter } = environment
+  const { queueId } = environment.anyQueue()
   const fields = {
-    ...world.names,
+    ...environment.names,
     queueId,
-    maxMsgNums: dice.chance(0.1) ? 32 : dice.int(1, 5),
-    invisibleTime: LONG_MS + dice.int(0, 1000),
+    maxMsgNums: random.chance(0.1) ? 32 : random.int(1, 5),
+    invisibleTime: LONG_MS + random.int(0, 1000),
     pollTime: 0,
     // The broker rejects a pop that has waited for half a second longer than its poll time.
     bornTime: Date.now() + LONG_MS,
     initMode: 0,
     expType: filter.type,
-    exp: filter === ALL ? dice.maybe('*') : filter.expression,
-    order: world.isOrdered,
-    attemptId: dice.maybe(session.newName('attempt')),
+    exp: filter === ALL ? random.maybe('*') : filter.expression,
+    order: environment.isOrdered,
+    attemptId: random.maybe(session.newName('attempt')),
     ...more
   }
-  await world.dispatched()
+  await environment.dispatched()
   const popped = await session.call('POP_MESSAGE', fields, { select: retriesLast })
   for (const [at, message] of popped.theirs.messages.entries()) {
-    const { consumerGroup, topic } = world.names
-    world.inFlight.push({
+    const { consumerGroup, topic } = environment.names
+    environment.inFlight.push({
       topic: 'POP_CK' in message.properties ? popRetryTopic(topic, consumerGroup, false) : topic,
       queueId: message.queueId,
       offset: message.queueOffset,
       handle: both(side => handleOf(popped[side], popped[side].messages[at]))
     })
   }
-  if (popped.theirs.messages.length === 0 && filter !== ALL) world.hasSkipped = true
+  if (popped.theirs.messages.length === 0 && filter !== ALL) environment.hasSkipped = true
   return popped.theirs.messages.length
 }
 
-function fieldsOf(world: PopWorld, { handle, ...message }: InFlight, more: Fields = {}) {
+function fieldsOf(environment: PopWorld, { handle, ...message }: InFlight, more: Fields = {}) {
   return (side: keyof typeof handle): Fields => ({
-    consumerGroup: world.names.consumerGroup,
+    consumerGroup: environment.names.consumerGroup,
     ...message,
     extraInfo: handle[side],
     ...more
   })
 }
 
-async function ack(world: PopWorld): Promise<void> {
-  const message = world.takeInFlight()
-  if (message !== undefined) await world.session.call('ACK_MESSAGE', fieldsOf(world, message))
+async function ack(environment: PopWorld): Promise<void> {
+  const message = environment.takeInFlight()
+  if (message !== undefined)
+    await environment.session.call('ACK_MESSAGE', fieldsOf(environment, message))
 }
 
-async function ackBatch(world: PopWorld): Promise<void> {
-  const messages = world.inFlight.splice(0, world.dice.int(1, 8))
+async function ackBatch(environment: PopWorld): Promise<void> {
+  const messages = environment.inFlight.splice(0, environment.random.int(1, 8))
   if (messages.length === 0) return
   const body = (side: keyof Both<string>): object => ({
     brokerName: MASTER_NAME,
@@ -125,21 +126,21 @@ async function ackBatch(world: PopWorld): Promise<void> {
       const [so, pt, it, rq, r] = handle[side].split(' ').map(Number) as [number, ...number[]]
       const bits = Buffer.alloc(((offset - so) >> 3) + 1)
       bits[bits.length - 1] = 1 << ((offset - so) & 7)
-      const { consumerGroup: c, topic: t } = world.names
+      const { consumerGroup: c, topic: t } = environment.names
       return { c, t, r: String(r), so, q: queueId, rq, pt, it, b: bits.toString('base64') }
     })
   })
-  await world.session.call('BATCH_ACK_MESSAGE', {}, { body })
+  await environment.session.call('BATCH_ACK_MESSAGE', {}, { body })
 }
 
-async function change(world: PopWorld, message: InFlight, more: Fields): Promise<void> {
+async function change(environment: PopWorld, message: InFlight, more: Fields): Promise<void> {
   // An ordered message keeps its pop time, and gets a duration that counts from then.
   const select = ({ header }: View): void => {
-    if (world.isOrdered && header.invisibleTime >= more['invisibleTime']!)
+    if (environment.isOrdered && header.invisibleTime >= more['invisibleTime']!)
       header.invisibleTime = LONG_MS
   }
-  const fields = fieldsOf(world, message, more)
-  const changed = await world.session.call('CHANGE_MESSAGE_INVISIBLETIME', fields, { select })
+  const fields = fieldsOf(environment, message, more)
+  const changed = await environment.session.call('CHANGE_MESSAGE_INVISIBLETIME', fields, { select })
   message.handle = both(side => {
     const { popTime, invisibleTime, reviveQid } = changed[side].header
     const rest = message.handle[side].split(' ').slice(4)
@@ -147,40 +148,44 @@ async function change(world: PopWorld, message: InFlight, more: Fields): Promise
   })
 }
 
-async function extend(world: PopWorld): Promise<void> {
-  if (world.inFlight.length === 0) return
-  const invisibleTime = LONG_MS + world.dice.int(0, 1000)
-  await change(world, world.dice.pick(world.inFlight), { invisibleTime })
+async function extend(environment: PopWorld): Promise<void> {
+  if (environment.inFlight.length === 0) return
+  const invisibleTime = LONG_MS + environment.random.int(0, 1000)
+  await change(environment, environment.random.pick(environment.inFlight), { invisibleTime })
 }
 
 /** Lets a message time out while its queue is drained, so that the next pop returns only it. */
-async function redeliver(world: PopWorld): Promise<void> {
-  const { dice, session } = world
-  if (world.isOrdered) return
-  const queue = { queueId: world.anyQueue().queueId, maxMsgNums: 32 }
-  while ((await pop(world, queue)) > 0);
-  let message = world.takeInFlight()
-  for (let rest = dice.int(1, 2); rest > 0 && message !== undefined; rest--) {
-    await change(world, message, { invisibleTime: 1000, suspend: dice.maybe(dice.chance(0.6)) })
-    const retryTopic = popRetryTopic(world.topic.name, world.names.consumerGroup, false)
-    world.created.topics.add(retryTopic)
-    await session.filled(retryTopic, 0, ++world.retries)
-    message = (await pop(world, queue)) > 0 && rest > 1 ? world.inFlight.pop() : undefined
+async function redeliver(environment: PopWorld): Promise<void> {
+  const { random, session } = environment
+  if (environment.isOrdered) return
+  const queue = { queueId: environment.anyQueue().queueId, maxMsgNums: 32 }
+  while ((await pop(environment, queue)) > 0);
+  let message = environment.takeInFlight()
+  for (let rest = random.int(1, 2); rest > 0 && message !== undefined; rest--) {
+    await change(environment, message, {
+      invisibleTime: 1000,
+      suspend: random.maybe(random.chance(0.6))
+    })
+    const retryTopic = popRetryTopic(environment.topic.name, environment.names.consumerGroup, false)
+    environment.created.topics.add(retryTopic)
+    await session.filled(retryTopic, 0, ++environment.retries)
+    message =
+      (await pop(environment, queue)) > 0 && rest > 1 ? environment.inFlight.pop() : undefined
   }
 }
 
-async function check(world: PopWorld): Promise<void> {
-  const { dice, session, filter } = world
+async function check(environment: PopWorld): Promise<void> {
+  const { random, session, filter } = environment
   // LedgerMQ responds to an empty pop before it has stored the new offset. A send waits for that.
-  if (world.hasSkipped) await sendOne(world)
-  world.hasSkipped = false
-  const { queueId, end } = world.anyQueue()
-  const queue = { ...world.names, queueId }
-  const poll = { pollTime: 0, bornTime: Date.now() + LONG_MS, order: world.isOrdered }
-  const filtered = dice.maybe({ expType: filter.type, exp: filter.expression })
-  await world.dispatched()
-  await dice.pick([
-    () => session.read('PEEK_MESSAGE', { ...queue, maxMsgNums: dice.int(1, 5) }),
+  if (environment.hasSkipped) await sendOne(environment)
+  environment.hasSkipped = false
+  const { queueId, end } = environment.anyQueue()
+  const queue = { ...environment.names, queueId }
+  const poll = { pollTime: 0, bornTime: Date.now() + LONG_MS, order: environment.isOrdered }
+  const filtered = random.maybe({ expType: filter.type, exp: filter.expression })
+  await environment.dispatched()
+  await random.pick([
+    () => session.read('PEEK_MESSAGE', { ...queue, maxMsgNums: random.int(1, 5) }),
     () => session.read('NOTIFICATION', { ...queue, ...poll, ...filtered }),
     () => session.read('POLLING_INFO', queue),
     () =>
@@ -190,15 +195,15 @@ async function check(world: PopWorld): Promise<void> {
   ])()
 }
 
-async function rejected(world: PopWorld): Promise<void> {
-  const { dice, session } = world
+async function rejected(environment: PopWorld): Promise<void> {
+  const { random, session } = environment
   const absent = { topic: session.newName('absent') }
-  const beyond = { queueId: world.topic.ends.length }
-  const wrong = dice.pick([absent, beyond])
-  const queue = { ...world.names, queueId: 0, ...wrong }
+  const beyond = { queueId: environment.topic.ends.length }
+  const wrong = random.pick([absent, beyond])
+  const queue = { ...environment.names, queueId: 0, ...wrong }
   const extraInfo = `0 1600000000000 1000 0 0 ${MASTER_NAME} 0 0`
-  await dice.pick([
-    () => pop(world, dice.pick([wrong, { maxMsgNums: 33 }])),
+  await random.pick([
+    () => pop(environment, random.pick([wrong, { maxMsgNums: 33 }])),
     () => session.call('PEEK_MESSAGE', { ...queue, maxMsgNums: 1 }),
     () => session.call('NOTIFICATION', { ...queue, pollTime: 0, bornTime: Date.now() }),
     () => session.call('ACK_MESSAGE', { ...queue, extraInfo, offset: 0 }),

@@ -1,7 +1,7 @@
 import type { Both, View } from '../comparison.ts'
 import { ALL, type Filter } from '../contents.ts'
+import type { Environment } from '../environment.ts'
 import type { CallOptions, Fields } from '../session.ts'
-import type { World } from '../world.ts'
 
 export const Pull = { commit: 1, suspend: 2, subscription: 4, lite: 16 } as const
 
@@ -21,13 +21,13 @@ export function pullFields(consumerGroup: string, filter: Filter, more: Fields):
 
 /** Reads without a filter, as the first group, which is never reset. */
 export async function pullFrom(
-  world: World,
+  environment: Environment,
   topic: string,
   queueId: number,
   queueOffset: number,
   options?: CallOptions
 ): Promise<Both<View>> {
-  await world.dispatched()
-  const fields = pullFields(world.groups[0]!, ALL, { topic, queueId, queueOffset })
-  return world.session.read('PULL_MESSAGE', fields, options)
+  await environment.dispatched()
+  const fields = pullFields(environment.groups[0]!, ALL, { topic, queueId, queueOffset })
+  return environment.session.read('PULL_MESSAGE', fields, options)
 }

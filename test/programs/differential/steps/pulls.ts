@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Both, both, type View } from '../comparison.ts'
 import { ALL, anyContent, anyFilter, KEYS, TAGS } from '../contents.ts'
+import type { Environment, Steps } from '../environment.ts'
 import type { CallOptions, Fields } from '../session.ts'
-import type { Steps, World } from '../world.ts'
 import { Pull, pullFields, pullFrom } from './pullRequest.ts'
 import { send, sendOne } from './sends.ts'
 
@@ -11,7 +11,7 @@ const FAR_FUTURE_MS = 4_000_000_000_000
 
 /** Fails if LedgerMQ's next offset is beyond a message that RocketMQ's next pull would return. */
 export async function checkSkipped(
-  { session }: World,
+  { session }: Environment,
   fields: Fields,
   pulled: Both<View>
 ): Promise<void> {
@@ -22,42 +22,50 @@ export async function checkSkipped(
   if (message?.queueOffset < next.ours) throw new Error(`offset ${message.queueOffset} was skipped`)
 }
 
-async function pull(world: World): Promise<void> {
-  const { dice, session } = world
-  const { topic, queueId, end } = world.anyQueue()
-  const isLite = dice.chance(0.2)
-  const fields = pullFields(dice.pick(world.groups), anyFilter(dice), {
+async function pull(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const { topic, queueId, end } = environment.anyQueue()
+  const isLite = random.chance(0.2)
+  const fields = pullFields(random.pick(environment.groups), anyFilter(random), {
     topic,
     queueId,
-    queueOffset: dice.chance(0.9) ? dice.int(Math.max(0, end - 40), end) : dice.int(0, end + 3),
-    maxMsgNums: dice.chance(0.1) ? dice.pick([32, 33, 100]) : dice.int(1, 6),
+    queueOffset: random.chance(0.9)
+      ? random.int(Math.max(0, end - 40), end)
+      : random.int(0, end + 3),
+    maxMsgNums: random.chance(0.1) ? random.pick([32, 33, 100]) : random.int(1, 6),
     sysFlag: Pull.subscription | (isLite ? Pull.lite : 0),
-    maxMsgBytes: session.is5 ? dice.maybe(dice.pick([1, 2 ** 31 - 1]), 0.2) : undefined
+    maxMsgBytes: session.is5 ? random.maybe(random.pick([1, 2 ** 31 - 1]), 0.2) : undefined
   })
-  await world.dispatched()
+  await environment.dispatched()
   const name = isLite && session.is5 ? 'LITE_PULL_MESSAGE' : 'PULL_MESSAGE'
-  await checkSkipped(world, fields, await session.read(name, fields))
+  await checkSkipped(environment, fields, await session.read(name, fields))
 }
 
 /** The response is the same whether the pull or the message reaches the broker first. */
-async function longPoll(world: World): Promise<void> {
-  const topic = world.dice.pick(world.topics)
-  const { queueId, end } = world.anyQueue(topic)
-  const fields = pullFields(world.groups[0]!, ALL, {
+async function longPoll(environment: Environment): Promise<void> {
+  const topic = environment.random.pick(environment.topics)
+  const { queueId, end } = environment.anyQueue(topic)
+  const fields = pullFields(environment.groups[0]!, ALL, {
     topic: topic.name,
     queueId,
     queueOffset: end,
     sysFlag: Pull.subscription | Pull.suspend,
     suspendTimeoutMillis: 100_000
   })
-  await world.dispatched()
-  await Promise.all([world.session.call('PULL_MESSAGE', fields), sendOne(world, topic, queueId)])
+  await environment.dispatched()
+  await Promise.all([
+    environment.session.call('PULL_MESSAGE', fields),
+    sendOne(environment, topic, queueId)
+  ])
 }
 
-async function viewById(world: World): Promise<void> {
-  const { topic, position } = world.dice.pick(world.stored)
-  const named = world.session.is5 ? topic : undefined
-  await world.session.read('VIEW_MESSAGE_BY_ID', side => ({ topic: named, offset: position[side] }))
+async function viewById(environment: Environment): Promise<void> {
+  const { topic, position } = environment.random.pick(environment.stored)
+  const named = environment.session.is5 ? topic : undefined
+  await environment.session.read('VIEW_MESSAGE_BY_ID', side => ({
+    topic: named,
+    offset: position[side]
+  }))
 }
 
 /** Filters and sorts as RocketMQ's client does. The index's last update may be by any session. */
@@ -77,49 +85,51 @@ export function found(topic: string, key: string): CallOptions {
   }
 }
 
-async function query(world: World): Promise<void> {
-  const { dice, session } = world
-  const { topic, uniqueKey } = dice.pick(world.stored)
+async function query(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const { topic, uniqueKey } = random.pick(environment.stored)
   const type = (indexType: string): string | undefined =>
-    session.is5 ? dice.maybe(indexType) : undefined
-  const by = dice.pick<Fields>([
-    { key: dice.pick([...KEYS, 'unused']), _UNIQUE_KEY_QUERY: false, indexType: type('K') },
+    session.is5 ? random.maybe(indexType) : undefined
+  const by = random.pick<Fields>([
+    { key: random.pick([...KEYS, 'unused']), _UNIQUE_KEY_QUERY: false, indexType: type('K') },
     { key: uniqueKey, _UNIQUE_KEY_QUERY: true, indexType: type('U') },
     { key: uniqueKey },
-    ...(session.is5 ? [{ key: dice.pick(TAGS), indexType: 'T' }] : [])
+    ...(session.is5 ? [{ key: random.pick(TAGS), indexType: 'T' }] : [])
   ])
   const span = { beginTimestamp: 0, endTimestamp: FAR_FUTURE_MS }
-  await world.dispatched()
+  await environment.dispatched()
   await session.read(
     'QUERY_MESSAGE',
-    { topic, maxNum: dice.pick([1, 3, 8]), ...span, ...by },
+    { topic, maxNum: random.pick([1, 3, 8]), ...span, ...by },
     found(topic, String(by['key']))
   )
 }
 
-async function queueBounds(world: World): Promise<void> {
-  const { dice, session } = world
-  const { topic, queueId } = world.anyQueue()
-  await world.dispatched()
-  const name = dice.pick(['GET_MAX_OFFSET', 'GET_MIN_OFFSET', 'GET_EARLIEST_MSG_STORETIME'])
+async function queueBounds(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const { topic, queueId } = environment.anyQueue()
+  await environment.dispatched()
+  const name = random.pick(['GET_MAX_OFFSET', 'GET_MIN_OFFSET', 'GET_EARLIEST_MSG_STORETIME'])
   const committed =
-    session.is5 && name === 'GET_MAX_OFFSET' ? dice.maybe(dice.chance(0.5)) : undefined
+    session.is5 && name === 'GET_MAX_OFFSET' ? random.maybe(random.chance(0.5)) : undefined
   await session.read(name, { topic, queueId, committed })
 }
 
 /** Searches around a message whose store time no other message of its queue shares. */
-async function searchOffset(world: World): Promise<void> {
-  const { dice, session } = world
-  const topic = dice.pick(world.topics)
-  const { queueId, end } = world.anyQueue(topic)
+async function searchOffset(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const topic = random.pick(environment.topics)
+  const { queueId, end } = environment.anyQueue(topic)
   await sleep(30)
-  await sendOne(world, topic, queueId)
+  await sendOne(environment, topic, queueId)
   await sleep(30)
-  if (dice.chance(0.5)) await sendOne(world, topic, queueId)
-  const pulled = await pullFrom(world, topic.name, queueId, end)
+  if (random.chance(0.5)) await sendOne(environment, topic, queueId)
+  const pulled = await pullFrom(environment, topic.name, queueId, end)
   const stored = both(side => pulled[side].messages[0].storeTimestamp as number)
   for (const shiftMs of [-1e10, -1, 0, 1, 1e10]) {
-    const boundaryType = session.is5 ? dice.maybe(dice.pick(['LOWER', 'UPPER']), 0.8) : undefined
+    const boundaryType = session.is5
+      ? random.maybe(random.pick(['LOWER', 'UPPER']), 0.8)
+      : undefined
     const fields = { topic: topic.name, queueId, boundaryType }
     const situation = shiftMs > 0 ? 'after a message' : undefined
     await session.read(
@@ -130,33 +140,33 @@ async function searchOffset(world: World): Promise<void> {
   }
 }
 
-async function queryQueue(world: World): Promise<void> {
-  const { topic, queueId, end } = world.anyQueue()
-  const index = world.dice.int(0, Math.max(0, end - 1))
+async function queryQueue(environment: Environment): Promise<void> {
+  const { topic, queueId, end } = environment.anyQueue()
+  const index = environment.random.int(0, Math.max(0, end - 1))
   // Sizes differ with the properties that each broker adds.
   const select = ({ body }: View): void => {
     for (const unit of body?.queueData ?? []) unit.physicSize = unit.physicSize > 0
   }
-  await world.dispatched()
-  const fields = { topic, queueId, index, count: world.dice.int(1, 5) }
+  await environment.dispatched()
+  const fields = { topic, queueId, index, count: environment.random.int(1, 5) }
   const situation = end === 0 ? 'empty queue' : undefined
-  await world.session.read('QUERY_CONSUME_QUEUE', fields, { select, situation })
+  await environment.session.read('QUERY_CONSUME_QUEUE', fields, { select, situation })
 }
 
 /** Valid requests for things that do not exist. */
-async function missing(world: World): Promise<void> {
-  const { dice, session } = world
-  const { name, ends } = dice.pick(world.topics)
+async function missing(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const { name, ends } = random.pick(environment.topics)
   const absent = { topic: session.newName('absent'), queueId: 0 }
-  const beyond = { topic: name, queueId: ends.length + dice.int(0, 2) }
-  const [group, situation] = [world.groups[0]!, 'queue out of range']
-  await dice.pick([
-    () => pullFrom(world, absent.topic, 0, 0),
-    () => pullFrom(world, name, beyond.queueId, 0, { situation }),
-    () => send(world, anyContent(dice), beyond, { situation }),
-    () => send(world, anyContent(dice), { ...absent, defaultTopic: 'absent' }),
-    () => session.read('GET_MAX_OFFSET', dice.pick([absent, beyond])),
-    () => session.read('GET_MIN_OFFSET', dice.pick([absent, beyond])),
+  const beyond = { topic: name, queueId: ends.length + random.int(0, 2) }
+  const [group, situation] = [environment.groups[0]!, 'queue out of range']
+  await random.pick([
+    () => pullFrom(environment, absent.topic, 0, 0),
+    () => pullFrom(environment, name, beyond.queueId, 0, { situation }),
+    () => send(environment, anyContent(random), beyond, { situation }),
+    () => send(environment, anyContent(random), { ...absent, defaultTopic: 'absent' }),
+    () => session.read('GET_MAX_OFFSET', random.pick([absent, beyond])),
+    () => session.read('GET_MIN_OFFSET', random.pick([absent, beyond])),
     () => session.read('SEARCH_OFFSET_BY_TIMESTAMP', { ...absent, timestamp: 0 }),
     () => session.read('GET_TOPIC_STATS_INFO', { topic: absent.topic }),
     () => session.read('QUERY_CONSUME_TIME_SPAN', { topic: absent.topic, group }),
@@ -167,7 +177,7 @@ async function missing(world: World): Promise<void> {
   ])()
 }
 
-export const pullSteps: Steps<World> = [
+export const pullSteps: Steps<Environment> = [
   [220, pull],
   [10, longPoll],
   [30, viewById],

@@ -2,29 +2,29 @@
 import { dlqTopic, retryTopic } from '../../../../src/protocol/index.ts'
 import { both } from '../comparison.ts'
 import { anyContent } from '../contents.ts'
-import type { Steps, World } from '../world.ts'
+import type { Environment, Steps } from '../environment.ts'
 import { pullFrom } from './pullRequest.ts'
 import { send, WAITS, withProperties } from './sends.ts'
 
-async function retryingGroup(world: World, retryMaxTimes: number): Promise<string> {
-  const group = await world.newGroup({ retryMaxTimes })
-  world.created.topics.add(retryTopic(group)).add(dlqTopic(group))
+async function retryingGroup(environment: Environment, retryMaxTimes: number): Promise<string> {
+  const group = await environment.newGroup({ retryMaxTimes })
+  environment.created.topics.add(retryTopic(group)).add(dlqTopic(group))
   return group
 }
 
 /** Takes messages from a queue, so that delayed and committed ones are among them. */
-async function sendBack(world: World): Promise<void> {
-  const { dice, session } = world
-  const { topic, queueId, end } = world.anyQueue()
+async function sendBack(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const { topic, queueId, end } = environment.anyQueue()
   if (end === 0) return
-  const group = await retryingGroup(world, dice.int(0, 16))
+  const group = await retryingGroup(environment, random.int(0, 16))
   const ends = { [retryTopic(group)]: 0, [dlqTopic(group)]: 0 }
-  for (let rest = dice.int(1, 3); rest > 0; rest--) {
-    let pulled = await pullFrom(world, topic, queueId, dice.int(0, end - 1))
-    const maxReconsumeTimes = dice.int(0, 2)
+  for (let rest = random.int(1, 3); rest > 0; rest--) {
+    let pulled = await pullFrom(environment, topic, queueId, random.int(0, end - 1))
+    const maxReconsumeTimes = random.int(0, 2)
     for (let isDead = false; !isDead; ) {
       const message = both(side => pulled[side].messages[0])
-      const delayLevel = dice.pick([0, 0, 1, 5, -1])
+      const delayLevel = random.pick([0, 0, 1, 5, -1])
       await session.call('CONSUMER_SEND_MSG_BACK', side => ({
         offset: message[side].physicalOffset,
         group,
@@ -37,30 +37,30 @@ async function sendBack(world: World): Promise<void> {
       isDead = delayLevel < 0 || message.theirs.reconsumeTimes >= maxReconsumeTimes
       const target = isDead ? dlqTopic(group) : retryTopic(group)
       await session.filled(target, 0, ++ends[target]!)
-      pulled = await pullFrom(world, target, 0, ends[target]! - 1)
+      pulled = await pullFrom(environment, target, 0, ends[target]! - 1)
     }
   }
 }
 
 /** What a consumer does if its send-back fails, and what an orderly consumer always does. */
-async function sendToRetryTopic(world: World): Promise<void> {
-  const { dice, session } = world
-  const group = await retryingGroup(world, 16)
-  const isDead = dice.chance(0.5)
-  const content = withProperties(anyContent(dice), {
-    RETRY_TOPIC: dice.pick(world.topics).name,
+async function sendToRetryTopic(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const group = await retryingGroup(environment, 16)
+  const isDead = random.chance(0.5)
+  const content = withProperties(anyContent(random), {
+    RETRY_TOPIC: random.pick(environment.topics).name,
     DELAY: '3'
   })
   const counts = { reconsumeTimes: isDead ? 4 : 1, maxReconsumeTimes: 3 }
   const fields = { topic: retryTopic(group), queueId: 0, defaultTopicQueueNums: 1, ...counts }
   const situation = isDead ? 'dead letter from a client' : undefined
-  await send(world, content, fields, { ...WAITS, situation })
+  await send(environment, content, fields, { ...WAITS, situation })
   const target = isDead ? dlqTopic(group) : retryTopic(group)
   await session.filled(target, 0, 1)
-  await pullFrom(world, target, 0, 0, { situation })
+  await pullFrom(environment, target, 0, 0, { situation })
 }
 
-export const retrySteps: Steps<World> = [
+export const retrySteps: Steps<Environment> = [
   [1.5, sendBack],
   [0.5, sendToRetryTopic]
 ]

@@ -6,9 +6,9 @@ import {
 } from '../../../../src/protocol/index.ts'
 import { type Both, both, type View } from '../comparison.ts'
 import { anyContent, type Content } from '../contents.ts'
+import type { Environment, Steps, Topic } from '../environment.ts'
 import { SHORT_LEVEL_MAX } from '../servers.ts'
 import type { CallOptions, Fields } from '../session.ts'
-import type { Steps, Topic, World } from '../world.ts'
 import { pullFrom } from './pullRequest.ts'
 
 export const PRODUCERS = 'producers'
@@ -20,13 +20,13 @@ const FIELDS = [
   'batch'
 ]
 
-export function sendFields(world: World, content: Content, more: Fields): Fields {
+export function sendFields(environment: Environment, content: Content, more: Fields): Fields {
   return {
     producerGroup: PRODUCERS,
     defaultTopic: 'TBW102',
     defaultTopicQueueNums: 4,
     sysFlag: content.sysFlag,
-    bornTimestamp: 1_600_000_000_000 + world.dice.int(0, 1e9),
+    bornTimestamp: 1_600_000_000_000 + environment.random.int(0, 1e9),
     flag: content.flag,
     properties: propertiesText(Object.entries(content.properties)),
     reconsumeTimes: 0,
@@ -42,16 +42,16 @@ function shortened(fields: Fields): Fields {
 
 /** Sends with either form of the header. `fields` must name the topic and the queue. */
 export function send(
-  world: World,
+  environment: Environment,
   content: Content,
   fields: Fields,
   options: CallOptions = {}
 ): Promise<Both<View>> {
-  const header = sendFields(world, content, fields)
+  const header = sendFields(environment, content, fields)
   const rest = { ...options, body: content.body }
-  return world.dice.chance(0.2)
-    ? world.session.call('SEND_MESSAGE', header, rest)
-    : world.session.call('SEND_MESSAGE_V2', shortened(header), rest)
+  return environment.random.chance(0.2)
+    ? environment.session.call('SEND_MESSAGE', header, rest)
+    : environment.session.call('SEND_MESSAGE_V2', shortened(header), rest)
 }
 
 export function positionsOf(sent: Both<View>, at = 0): Both<number> {
@@ -70,22 +70,22 @@ export const WAITS: CallOptions = {
 }
 
 export async function sendOne(
-  world: World,
-  topic: Topic = world.dice.pick(world.topics),
-  queueId = world.anyQueue(topic).queueId,
-  content = anyContent(world.dice)
+  environment: Environment,
+  topic: Topic = environment.random.pick(environment.topics),
+  queueId = environment.anyQueue(topic).queueId,
+  content = anyContent(environment.random)
 ): Promise<void> {
-  const sent = await send(world, content, { topic: topic.name, queueId })
-  world.wrote(topic, queueId, 1)
+  const sent = await send(environment, content, { topic: topic.name, queueId })
+  environment.wrote(topic, queueId, 1)
   const uniqueKey = content.properties['UNIQ_KEY']!
-  world.stored.push({ topic: topic.name, uniqueKey, position: positionsOf(sent) })
+  environment.stored.push({ topic: topic.name, uniqueKey, position: positionsOf(sent) })
 }
 
-export async function sendBatch(world: World): Promise<void> {
-  const { dice, session } = world
-  const topic = dice.pick(world.topics)
-  const { queueId } = world.anyQueue(topic)
-  const contents = dice.list(1, 6, () => anyContent(dice, false))
+export async function sendBatch(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const topic = random.pick(environment.topics)
+  const { queueId } = environment.anyQueue(topic)
+  const contents = random.list(1, 6, () => anyContent(random, false))
   const body = encodeBatch(
     contents.map(({ flag, body, properties }) => ({
       flag,
@@ -99,27 +99,27 @@ export async function sendBatch(world: World): Promise<void> {
     ...(session.is5 ? { UNIQ_KEY: session.newName('batch') } : {})
   }
   const envelope = { body, flag: 0, sysFlag: 0, properties }
-  const fields = sendFields(world, envelope, { topic: topic.name, queueId, batch: true })
+  const fields = sendFields(environment, envelope, { topic: topic.name, queueId, batch: true })
   const sent = await session.call('SEND_BATCH_MESSAGE', shortened(fields), { body })
-  world.wrote(topic, queueId, contents.length)
+  environment.wrote(topic, queueId, contents.length)
   for (const [at, { properties }] of contents.entries()) {
     const uniqueKey = properties['UNIQ_KEY']!
-    world.stored.push({ topic: topic.name, uniqueKey, position: positionsOf(sent, at) })
+    environment.stored.push({ topic: topic.name, uniqueKey, position: positionsOf(sent, at) })
   }
 }
 
-async function sendDelayed(world: World): Promise<void> {
-  const { dice } = world
-  const topic = dice.pick(world.topics)
-  const { queueId, end } = world.anyQueue(topic)
-  const level = dice.int(1, SHORT_LEVEL_MAX + 4)
-  const count = dice.int(1, 3)
+async function sendDelayed(environment: Environment): Promise<void> {
+  const { random } = environment
+  const topic = random.pick(environment.topics)
+  const { queueId, end } = environment.anyQueue(topic)
+  const level = random.int(1, SHORT_LEVEL_MAX + 4)
+  const count = random.int(1, 3)
   for (let sent = 0; sent < count; sent++) {
-    const content = withProperties(anyContent(dice), { DELAY: String(level) })
-    await send(world, content, { topic: topic.name, queueId }, WAITS)
+    const content = withProperties(anyContent(random), { DELAY: String(level) })
+    await send(environment, content, { topic: topic.name, queueId }, WAITS)
   }
-  if (level <= SHORT_LEVEL_MAX) await world.arrived(topic, queueId, count)
-  await pullFrom(world, topic.name, queueId, end)
+  if (level <= SHORT_LEVEL_MAX) await environment.arrived(topic, queueId, count)
+  await pullFrom(environment, topic.name, queueId, end)
 }
 
 /** Recall handles encode a time, which is compared when the handle is used. */
@@ -135,42 +135,44 @@ const TIMED: CallOptions = {
   }
 }
 
-async function sendTimed(world: World): Promise<void> {
-  const { dice, session } = world
+async function sendTimed(environment: Environment): Promise<void> {
+  const { random, session } = environment
   if (!session.is5) return
-  const topic = dice.pick(world.topics)
-  const { queueId, end } = world.anyQueue(topic)
-  const isRecalled = dice.chance(0.5)
-  const seconds = isRecalled ? dice.int(36_000, 72_000) : 1
+  const topic = random.pick(environment.topics)
+  const { queueId, end } = environment.anyQueue(topic)
+  const isRecalled = random.chance(0.5)
+  const seconds = isRecalled ? random.int(36_000, 72_000) : 1
   // A date must still be ahead when it reaches a busy broker, so only far ones are sent.
-  const time = dice.pick([
+  const time = random.pick([
     { TIMER_DELAY_SEC: String(seconds) },
     { TIMER_DELAY_MS: String(seconds * 1000) },
     ...(isRecalled ? [{ TIMER_DELIVER_MS: String(Date.now() + seconds * 1000) }] : [])
   ] as Record<string, string>[])
-  const content = withProperties(anyContent(dice), time)
-  const sent = await send(world, content, { topic: topic.name, queueId }, TIMED)
+  const content = withProperties(anyContent(random), time)
+  const sent = await send(environment, content, { topic: topic.name, queueId }, TIMED)
   if (isRecalled) {
     const fields = { producerGroup: PRODUCERS, topic: topic.name }
     await session.call('RECALL_MESSAGE', side => ({
       ...fields,
       recallHandle: sent[side].recallHandle
     }))
-  } else await world.arrived(topic, queueId, 1)
-  await pullFrom(world, topic.name, queueId, end)
+  } else await environment.arrived(topic, queueId, 1)
+  await pullFrom(environment, topic.name, queueId, end)
 }
 
-async function sendOverdue(world: World): Promise<void> {
-  if (!world.session.is5) return
-  const content = withProperties(anyContent(world.dice), { TIMER_DELIVER_MS: '1600000000000' })
-  await sendOne(world, undefined, undefined, content)
+async function sendOverdue(environment: Environment): Promise<void> {
+  if (!environment.session.is5) return
+  const content = withProperties(anyContent(environment.random), {
+    TIMER_DELIVER_MS: '1600000000000'
+  })
+  await sendOne(environment, undefined, undefined, content)
 }
 
-async function transact(world: World): Promise<void> {
-  const { dice, session } = world
-  const topic = dice.pick(world.topics)
-  const { queueId, end } = world.anyQueue(topic)
-  const plain = withProperties(anyContent(dice), { TRAN_MSG: 'true', PGROUP: PRODUCERS })
+async function transact(environment: Environment): Promise<void> {
+  const { random, session } = environment
+  const topic = random.pick(environment.topics)
+  const { queueId, end } = environment.anyQueue(topic)
+  const plain = withProperties(anyContent(random), { TRAN_MSG: 'true', PGROUP: PRODUCERS })
   const content = { ...plain, sysFlag: plain.sysFlag | Transaction.prepared }
   const offsets = { theirs: 0, ours: 0 }
   const select: CallOptions['select'] = (view, side) => {
@@ -178,11 +180,15 @@ async function transact(world: World): Promise<void> {
     WAITS.select!(view, side)
   }
   const position = positionsOf(
-    await send(world, content, { topic: topic.name, queueId }, { select })
+    await send(environment, content, { topic: topic.name, queueId }, { select })
   )
-  if (dice.chance(0.3)) await pullFrom(world, topic.name, queueId, end)
-  const commitOrRollback = dice.pick([Transaction.commit, Transaction.commit, Transaction.rollback])
-  const fromTransactionCheck = dice.chance(0.2)
+  if (random.chance(0.3)) await pullFrom(environment, topic.name, queueId, end)
+  const commitOrRollback = random.pick([
+    Transaction.commit,
+    Transaction.commit,
+    Transaction.rollback
+  ])
+  const fromTransactionCheck = random.chance(0.2)
   await session.call('END_TRANSACTION', side => ({
     topic: session.is5 ? topic.name : undefined,
     producerGroup: PRODUCERS,
@@ -192,11 +198,11 @@ async function transact(world: World): Promise<void> {
     fromTransactionCheck,
     msgId: content.properties['UNIQ_KEY']
   }))
-  if (commitOrRollback === Transaction.commit) world.wrote(topic, queueId, 1)
-  await pullFrom(world, topic.name, queueId, end)
+  if (commitOrRollback === Transaction.commit) environment.wrote(topic, queueId, 1)
+  await pullFrom(environment, topic.name, queueId, end)
 }
 
-export const sendSteps: Steps<World> = [
+export const sendSteps: Steps<Environment> = [
   [200, sendOne],
   [30, sendBatch],
   [3, sendDelayed],

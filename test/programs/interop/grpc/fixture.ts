@@ -43,11 +43,11 @@ export interface Scenario {
   /** Changes the cluster, once for all clients. `run` calls `step` for each of these in order. */
   readonly steps?: readonly ((cluster: Cluster) => Promise<unknown>)[]
   /** Rejects if the scenario fails. Resolves to a fault of the client's, if it met one. */
-  run(stage: Stage, step: () => Promise<void>): Promise<Result | undefined>
+  run(fixture: Fixture, step: () => Promise<void>): Promise<Result | undefined>
 }
 
 /** The topics and programs of one language. Each topic has a group of the same name. */
-export class Stage {
+export class Fixture {
   readonly cluster: Cluster
   readonly language: Language
   readonly #command: string

@@ -9,7 +9,7 @@ import t from 'tap'
 import { Admin } from '../../../../src/client/index.ts'
 import { reasonOf } from '../../../../src/platform/index.ts'
 import { type Result, recordResults } from '../results.ts'
-import { type Scenario, Stage } from './fixture.ts'
+import { Fixture, type Scenario } from './fixture.ts'
 import { LANGUAGES } from './languages.ts'
 import { OUTAGES } from './outages.ts'
 import { SCENARIOS } from './scenarios.ts'
@@ -19,14 +19,14 @@ const LIMIT_MS = 1_800_000
 const [nameServers = '', endpoint = '', ...clients] = process.argv.slice(2)
 const selection = new RegExp(process.env['SCENARIOS'] ?? '')
 const cluster = { admin: new Admin({ nameServers }), nameServers, endpoint }
-const stages = clients.map(client => {
+const fixtures = clients.map(client => {
   const [key = '', command = ''] = client.split(/=(.*)/s)
-  return new Stage(cluster, key, LANGUAGES[key]!, command)
+  return new Fixture(cluster, key, LANGUAGES[key]!, command)
 })
 
-/** Runs a scenario for all stages. Each step runs when all that have not ended wait for it. */
+/** Runs a scenario for all fixtures. Each step runs when all that have not ended wait for it. */
 function runTogether({ needs, steps = [], run }: Scenario): Promise<(Result | Error)[]> {
-  let running = stages.length
+  let running = fixtures.length
   let waiting: ((done: Promise<unknown>) => void)[] = []
   let next = 0
   const advance = (): void => {
@@ -42,10 +42,10 @@ function runTogether({ needs, steps = [], run }: Scenario): Promise<(Result | Er
     })
   }
   return Promise.all(
-    stages.map(async stage => {
+    fixtures.map(async fixture => {
       try {
-        if (needs !== undefined && !stage.has(needs)) return 'unsupported'
-        return (await run(stage, step)) ?? 'pass'
+        if (needs !== undefined && !fixture.has(needs)) return 'unsupported'
+        return (await run(fixture, step)) ?? 'pass'
       } catch (error) {
         return new Error(reasonOf(error))
       } finally {
@@ -58,13 +58,13 @@ function runTogether({ needs, steps = [], run }: Scenario): Promise<(Result | Er
 
 t.setTimeout(LIMIT_MS)
 t.teardown(async () => {
-  await Promise.all(stages.map(stage => stage.end()))
+  await Promise.all(fixtures.map(fixture => fixture.end()))
   await cluster.admin.close()
 })
 t.before(() =>
   Promise.all(
-    stages.map(async stage => {
-      stage.producer = await stage.startProducer()
+    fixtures.map(async fixture => {
+      fixture.producer = await fixture.startProducer()
     })
   )
 )
@@ -72,7 +72,7 @@ t.before(() =>
 for (const scenario of [...SCENARIOS, ...OUTAGES].filter(({ title }) => selection.test(title)))
   t.test(scenario.title, { timeout: LIMIT_MS }, async t => {
     const programs = (await runTogether(scenario)).map((outcome, i) => {
-      const { name, version, faults } = stages[i]!.language
+      const { name, version, faults } = fixtures[i]!.language
       if (outcome instanceof Error) t.fail(`${name}: ${outcome.message}`)
       else if (outcome === 'unsupported') t.pass(name, { skip: 'not in this client' })
       else t.pass(typeof outcome === 'string' ? name : `${name}, with its own fault`)

@@ -6,12 +6,12 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import {
   CLUSTER,
+  type Fixture,
   numbered,
   QUIET_MS,
   type Reader,
   received,
-  type Scenario,
-  type Stage
+  type Scenario
 } from './fixture.ts'
 import { eventually, TIMEOUT_MS } from './program.ts'
 
@@ -24,10 +24,14 @@ const execute = promisify(execFile)
 const fastTry = (...words: string[]) => execute('bin/runserver.sh', ['fastTry', ...words])
 
 /** Sends to each reader, also in a lite topic that is not theirs. */
-async function sendRound(stage: Stage, readers: readonly Reader[], body: string): Promise<void> {
+async function sendRound(
+  fixture: Fixture,
+  readers: readonly Reader[],
+  body: string
+): Promise<void> {
   for (const { topic, option } of readers) {
-    if (option !== '') await stage.producer.send(topic, `foreign-${body} lite z`)
-    await stage.producer.send(topic, body + option)
+    if (option !== '') await fixture.producer.send(topic, `foreign-${body} lite z`)
+    await fixture.producer.send(topic, body + option)
   }
 }
 
@@ -40,9 +44,13 @@ async function checkArrival(readers: readonly Reader[], bodies: readonly string[
   }
 }
 
-async function checkFlow(stage: Stage, readers: readonly Reader[], prefix: string): Promise<void> {
+async function checkFlow(
+  fixture: Fixture,
+  readers: readonly Reader[],
+  prefix: string
+): Promise<void> {
   const bodies = numbered(5, prefix)
-  for (const body of bodies) await sendRound(stage, readers, body)
+  for (const body of bodies) await sendRound(fixture, readers, body)
   await checkArrival(readers, bodies)
 }
 
@@ -50,8 +58,8 @@ async function checkFlow(stage: Stage, readers: readonly Reader[], prefix: strin
 const failover = (title: string, ...kill: string[]): Scenario => ({
   title,
   steps: [() => fastTry('kill', ...kill)],
-  async run(stage, step) {
-    const readers = await stage.allStanding()
+  async run(fixture, step) {
+    const readers = await fixture.allStanding()
     const bodies: string[] = []
     let roundsLeft = Number.POSITIVE_INFINITY
     const killed = step().finally(() => {
@@ -59,7 +67,7 @@ const failover = (title: string, ...kill: string[]): Scenario => ({
     })
     while (roundsLeft-- > 0) {
       bodies.push(`${kill.join('-')}${bodies.length}`)
-      await sendRound(stage, readers, bodies.at(-1)!)
+      await sendRound(fixture, readers, bodies.at(-1)!)
     }
     await killed
     await checkArrival(readers, bodies)
@@ -72,22 +80,22 @@ export const OUTAGES: readonly Scenario[] = [
   {
     title: 'the proxy is killed and restarts',
     steps: [() => fastTry('kill', 'proxy').then(() => fastTry('start', 'proxy'))],
-    async run(stage, step) {
-      const readers = await stage.allStanding()
+    async run(fixture, step) {
+      const readers = await fixture.allStanding()
       await step()
-      for (const reader of readers) await stage.greet(reader)
-      await checkFlow(stage, readers, 'restarted')
+      for (const reader of readers) await fixture.greet(reader)
+      await checkFlow(fixture, readers, 'restarted')
     }
   },
   {
     title: 'an open transaction is checked after that restart',
-    async run(stage) {
-      const { topic, consumer } = await stage.transactions()
-      const fault = stage.language.excuses?.missesChecks
-      await stage.producer.send(topic, 'open end check')
+    async run(fixture) {
+      const { topic, consumer } = await fixture.transactions()
+      const fault = fixture.language.excuses?.missesChecks
+      await fixture.producer.send(topic, 'open end check')
       const isMissed =
         fault !== undefined && !(await eventually(() => consumer.got('open').length > 0, CHECK_MS))
-      const other = isMissed ? await stage.startProducer() : null
+      const other = isMissed ? await fixture.startProducer() : null
       deepStrictEqual(await received(consumer, 'open', 1), ['open'])
       await other?.end()
       return isMissed ? { fault } : 'pass'
@@ -116,20 +124,20 @@ export const OUTAGES: readonly Scenario[] = [
         await fastTry('start', 'n0')
       }
     ],
-    async run(stage, step) {
-      const readers = await stage.allStanding()
+    async run(fixture, step) {
+      const readers = await fixture.allStanding()
       await step()
       // The consumers get ahead of the backup.
-      await checkFlow(stage, readers, 'lost')
+      await checkFlow(fixture, readers, 'lost')
       await step()
       // The first new messages are the ones that a consumer could skip.
       const { topic, option } = readers[0]!
       const endMs = performance.now() + TIMEOUT_MS
-      while ((await stage.producer.trySend(topic, `first${option}`)) !== null) {
+      while ((await fixture.producer.trySend(topic, `first${option}`)) !== null) {
         ok(performance.now() < endMs, 'sends resume')
         await pause(QUIET_MS)
       }
-      await checkFlow(stage, readers, 'restored')
+      await checkFlow(fixture, readers, 'restored')
       await checkArrival(readers.slice(0, 1), ['first'])
     }
   }

@@ -15,10 +15,10 @@ function checkRetryDelay(consumer: ClientProgram, body: string): void {
 const normal = (role: 'push' | 'simple'): Scenario => ({
   title: `${role} consumer`,
   ...(role === 'push' ? { needs: role } : {}),
-  async run(stage) {
-    const { topic, consumer } = await stage.standing(role)
+  async run(fixture) {
+    const { topic, consumer } = await fixture.standing(role)
     const bodies = numbered(20, 'm')
-    await stage.producer.send(topic, ...bodies)
+    await fixture.producer.send(topic, ...bodies)
     deepStrictEqual(
       (await received(consumer, 'm', 20)).toSorted(compareText),
       bodies.toSorted(compareText)
@@ -29,13 +29,13 @@ const normal = (role: 'push' | 'simple'): Scenario => ({
 const orderByKey = (role: 'push' | 'simple'): Scenario => ({
   title: `order by key, ${role} consumer`,
   ...(role === 'push' ? { needs: role } : {}),
-  async run(stage) {
-    const { admin } = stage.cluster
-    const topic = await stage.topic(`keys-${role}`, 'FIFO', { queues: 1, orderBy: 'KEY' })
+  async run(fixture) {
+    const { admin } = fixture.cluster
+    const topic = await fixture.topic(`keys-${role}`, 'FIFO', { queues: 1, orderBy: 'KEY' })
     const bodies = ['s0', 'a0', 'b0', 's1', role === 'push' ? 'b1!' : 'b1', 'a1', 'b2', 'a2']
-    await stage.producer.send(topic, ...bodies.map(body => `${body} group ${body[0]}`))
-    await stage.takeAndHang(topic, HOUR_MS, true)
-    const consumer = await stage.startConsumer(role, topic)
+    await fixture.producer.send(topic, ...bodies.map(body => `${body} group ${body[0]}`))
+    await fixture.takeAndHang(topic, HOUR_MS, true)
+    const consumer = await fixture.startConsumer(role, topic)
     await received(consumer, '', 6)
     deepStrictEqual(consumer.got('s'), [], 'only the key that is in flight waits')
     for (const address of await admin.leaders(CLUSTER))
@@ -56,26 +56,26 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     title: "a retry waits for the group's delay",
     needs: 'push',
-    async run(stage) {
-      const { topic, consumer } = await stage.standing('push')
-      await stage.producer.send(topic, 'retried!')
+    async run(fixture) {
+      const { topic, consumer } = await fixture.standing('push')
+      await fixture.producer.send(topic, 'retried!')
       await received(consumer, 'retried', 1)
       checkRetryDelay(consumer, 'retried!')
     }
   },
   {
     title: 'ordered messages, with a retry if it pushes',
-    async run(stage) {
-      const topic = await stage.topic('ordered', 'FIFO')
+    async run(fixture) {
+      const topic = await fixture.topic('ordered', 'FIFO')
       const bodies = ['o0', 'o1!', 'o2', 'o3']
-      await stage.takeAndHang(topic, HOUR_MS, true)
+      await fixture.takeAndHang(topic, HOUR_MS, true)
       // They arrive in one response, so the client must keep their order.
-      await stage.producer.send(topic, ...bodies.map(body => `${body} group g`))
-      const consumer = await stage.startConsumer(stage.role, topic)
+      await fixture.producer.send(topic, ...bodies.map(body => `${body} group g`))
+      const consumer = await fixture.startConsumer(fixture.role, topic)
       const got = await received(consumer, 'o', 4)
       await consumer.end()
-      if (stage.role === 'push') checkRetryDelay(consumer, 'o1!')
-      const fault = stage.language.excuses?.overtakes
+      if (fixture.role === 'push') checkRetryDelay(consumer, 'o1!')
+      const fault = fixture.language.excuses?.overtakes
       deepStrictEqual(fault === undefined ? got : got.toSorted(compareText), bodies)
       return fault !== undefined && got.join() !== bodies.join() ? { fault } : 'pass'
     }
@@ -84,10 +84,10 @@ export const SCENARIOS: readonly Scenario[] = [
   orderByKey('push'),
   {
     title: 'delayed messages',
-    async run(stage) {
-      const { topic, consumer } = await stage.reader('delayed', 'DELAY', 'simple', ' delay 1')
+    async run(fixture) {
+      const { topic, consumer } = await fixture.reader('delayed', 'DELAY', 'simple', ' delay 1')
       const startMs = performance.now()
-      await stage.producer.send(topic, 'later delay 4')
+      await fixture.producer.send(topic, 'later delay 4')
       await received(consumer, 'later', 1)
       // Most clients cut the time to seconds.
       ok(consumer.timeOf('got later') - startMs > 2_900, 'not before its time')
@@ -96,21 +96,21 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     title: 'transactions: commit, rollback, check',
-    async run(stage) {
-      const { topic, consumer } = await stage.transactions()
-      await stage.producer.send(topic, 't1 end commit', 't2 end rollback', 't3 end check')
+    async run(fixture) {
+      const { topic, consumer } = await fixture.transactions()
+      await fixture.producer.send(topic, 't1 end commit', 't2 end rollback', 't3 end check')
       deepStrictEqual(await received(consumer, 't', 2), ['t1', 't3'])
     }
   },
   {
     title: 'priorities',
     needs: 'priority',
-    async run(stage) {
-      const topic = await stage.topic('priorities', 'PRIORITY', { queues: 8 })
+    async run(fixture) {
+      const topic = await fixture.topic('priorities', 'PRIORITY', { queues: 8 })
       // Makes the group start before the messages.
-      await stage.takeAndHang(topic, HOUR_MS, false)
-      await stage.producer.send(topic, 'p1 priority 1', 'p7 priority 7', 'p4 priority 4')
-      const consumer = await stage.startConsumer('simple', topic)
+      await fixture.takeAndHang(topic, HOUR_MS, false)
+      await fixture.producer.send(topic, 'p1 priority 1', 'p7 priority 7', 'p4 priority 4')
+      const consumer = await fixture.startConsumer('simple', topic)
       deepStrictEqual(await received(consumer, 'p', 3), ['p7', 'p4', 'p1'])
       await consumer.end()
     }
@@ -118,35 +118,35 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     title: 'lite topics',
     needs: 'lite',
-    async run(stage) {
-      const { topic, consumer } = await stage.standing('lite')
-      await stage.producer.send(topic, 'l0 lite a', 'lz lite z', 'l1 lite a', 'l2 lite a')
+    async run(fixture) {
+      const { topic, consumer } = await fixture.standing('lite')
+      await fixture.producer.send(topic, 'l0 lite a', 'lz lite z', 'l1 lite a', 'l2 lite a')
       // Unordered groups process a batch concurrently.
       deepStrictEqual((await received(consumer, 'l', 3)).toSorted(compareText), ['l0', 'l1', 'l2'])
     }
   },
   {
     title: "another group's dead letters",
-    async run(stage) {
-      const topic = await stage.topic('failing', 'NORMAL', { retryMaxTimes: 0 })
-      const repairing = await stage.topic('repairing', 'NORMAL', { retryMaxTimes: 0 })
-      await stage.producer.send(topic, 'dead')
-      await stage.takeAndHang(topic, 1, false)
-      await stage.untilRouted(`%DLQ%${topic}`)
-      const consumer = await stage.startConsumer('simple', `%DLQ%${topic}`, repairing)
+    async run(fixture) {
+      const topic = await fixture.topic('failing', 'NORMAL', { retryMaxTimes: 0 })
+      const repairing = await fixture.topic('repairing', 'NORMAL', { retryMaxTimes: 0 })
+      await fixture.producer.send(topic, 'dead')
+      await fixture.takeAndHang(topic, 1, false)
+      await fixture.untilRouted(`%DLQ%${topic}`)
+      const consumer = await fixture.startConsumer('simple', `%DLQ%${topic}`, repairing)
       deepStrictEqual(await received(consumer, 'dead', 1), ['dead'])
       await consumer.end()
     }
   },
   {
     title: 'a send to a deleted topic is rejected',
-    async run(stage) {
-      const { admin } = stage.cluster
-      const topic = await stage.topic('deleted', 'FIFO')
-      await stage.producer.send(topic, 'before group g')
+    async run(fixture) {
+      const { admin } = fixture.cluster
+      const topic = await fixture.topic('deleted', 'FIFO')
+      await fixture.producer.send(topic, 'before group g')
       const [address = ''] = await admin.leaders(CLUSTER)
       await admin.invoke(address, RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
-      notStrictEqual(await stage.producer.trySend(topic, 'after group g'), null)
+      notStrictEqual(await fixture.producer.trySend(topic, 'after group g'), null)
       await rejects(admin.invoke(address, RequestCode.GET_TOPIC_CONFIG, { topic }))
     }
   }

@@ -1,5 +1,5 @@
+import type { Environment } from './environment.ts'
 import type { ForkKind } from './plan.ts'
-import type { World } from './world.ts'
 
 const SHOWN = 5
 
@@ -20,7 +20,7 @@ interface Send {
  * It knows messages by their bodies only, and so does not depend on how offsets survive a fork.
  */
 export class Checker {
-  readonly #world: World
+  readonly #environment: Environment
   readonly #sends = new Map<string, Send>()
   readonly #consumed = new Map<string, Set<string>>()
   /** For each message of a deleted topic: when the deletion had finished. */
@@ -31,17 +31,17 @@ export class Checker {
   /** Sends that began earlier may have been lost, and then restored from an older backup. */
   #owedFromMs = 0
 
-  constructor(world: World) {
-    this.#world = world
+  constructor(environment: Environment) {
+    this.#environment = environment
   }
 
   /** Records a send. Returns the function that records its acknowledgement. */
   sending(body: string): () => void {
-    const send: Send = { calledMs: this.#world.nowMs, acknowledgedMs: null }
+    const send: Send = { calledMs: this.#environment.nowMs, acknowledgedMs: null }
     this.#sends.set(body, send)
     return () => {
-      send.acknowledgedMs = this.#world.nowMs
-      this.#world.count('acknowledged')
+      send.acknowledgedMs = this.#environment.nowMs
+      this.#environment.count('acknowledged')
     }
   }
 
@@ -50,7 +50,7 @@ export class Checker {
     const consumed = new Set<string>()
     this.#consumed.set(name, consumed)
     return body => {
-      this.#world.count(consumed.has(body) ? 'delivered again' : 'delivered')
+      this.#environment.count(consumed.has(body) ? 'delivered again' : 'delivered')
       consumed.add(body)
     }
   }
@@ -58,27 +58,27 @@ export class Checker {
   /** Checks the result of a pop that began at `calledMs`. */
   popped(body: string, calledMs: number): void {
     if (calledMs > (this.#deleted.get(body) ?? Number.POSITIVE_INFINITY))
-      this.#world.violation(`deleted: ${body} is popped from the successor of its topic`)
+      this.#environment.violation(`deleted: ${body} is popped from the successor of its topic`)
   }
 
   /** Records that the old log or topic accepts no more sends. */
   forked(kind: ForkKind): void {
     this.#lastFork = kind
-    this.#keptFromMs = this.#world.nowMs
+    this.#keptFromMs = this.#environment.nowMs
   }
 
   /** Records the end of a deletion that began at `beganMs`. */
   topicDeleted(beganMs: number): void {
     for (const [body, { acknowledgedMs }] of this.#sends) {
       if (acknowledgedMs !== null && acknowledgedMs < beganMs && !this.#deleted.has(body))
-        this.#deleted.set(body, this.#world.nowMs)
+        this.#deleted.set(body, this.#environment.nowMs)
     }
     this.forked('recreate')
   }
 
   /** Records the restore of a backup that was begun at `backupMs`. */
   restored(backupMs: number): void {
-    if (backupMs < this.#keptFromMs) this.#owedFromMs = this.#world.nowMs
+    if (backupMs < this.#keptFromMs) this.#owedFromMs = this.#environment.nowMs
     for (const [body, deletedMs] of this.#deleted)
       if (deletedMs > backupMs) this.#deleted.delete(body)
     this.forked('restore')
@@ -96,19 +96,19 @@ export class Checker {
     readTopic: () => Promise<string[]>,
     countTopic: () => Promise<string[]>
   ): Promise<void> {
-    const world = this.#world
+    const environment = this.#environment
     let stored: string[] = []
     const lost = (): string[] => {
       const found = new Set(stored)
       return this.kept().filter(body => !found.has(body))
     }
-    await world.until(
+    await environment.until(
       () => `kept: after ${this.#lastFork}, the topic lacks ${listed(lost())}`,
       async () => {
         stored = await readTopic()
         if (lost().length === 0) return true
         // Delayed messages are still pending.
-        await world.scheduler.delay(1_000)
+        await environment.scheduler.delay(1_000)
         return false
       }
     )
@@ -123,11 +123,11 @@ export class Checker {
         const missing = owed.filter(body => !consumed.has(body))
         return missing.length === 0 ? [] : [`${name} never gets ${listed(missing)}`]
       })
-    await world.until(
+    await environment.until(
       () => `skipped: after ${this.#lastFork}, ${skipped().join('; ')}`,
       () => skipped().length === 0
     )
-    world.count('checks')
+    environment.count('checks')
   }
 }
 

@@ -9,16 +9,16 @@ import {
   SparkQuery,
   seek
 } from '../../../helpers/javaReaders.ts'
-import type { Dice } from '../seededRandom.ts'
-import type { World } from './world.ts'
+import type { SeededRandom } from '../seededRandom.ts'
+import type { Environment } from './environment.ts'
 
 const RETRY_MS = 500
 const LONG_POLL_MS = 2_000
 const TIMEOUT_MS = 5_000
 
 export interface CalculatingReader {
-  readonly world: World
-  readonly dice: Dice
+  readonly environment: Environment
+  readonly random: SeededRandom
   readonly names: { consumerGroup: string; topic: string; queueId: number }
   /** Resolves to whether the reader has slept. */
   awake(): Promise<boolean>
@@ -26,14 +26,17 @@ export interface CalculatingReader {
 }
 
 /** Returns a queue that is read over new connections, at whichever broker accepts writes. */
-function connect({ world, names }: Pick<CalculatingReader, 'world' | 'names'>) {
-  const { clock, network } = world.clients.platform
+function connect({ environment, names }: Pick<CalculatingReader, 'environment' | 'names'>) {
+  const { clock, network } = environment.clients.platform
   const client = new RemotingClient({ clock, network, logger: silentLogger })
   let address: string | undefined
   const queue = new JavaQueue(command => {
-    const leader = world.brokers.find(each => world.running.get(each)?.member.acceptsWrites())
-    address ??= leader && world.addressOf(leader)
-    if (leader === undefined || address !== world.addressOf(leader)) throw new Error('no leader')
+    const leader = environment.brokers.find(each =>
+      environment.running.get(each)?.member.acceptsWrites()
+    )
+    address ??= leader && environment.addressOf(leader)
+    if (leader === undefined || address !== environment.addressOf(leader))
+      throw new Error('no leader')
     return client.invoke(address, command, TIMEOUT_MS)
   }, names)
   return { queue, close: () => client.close() }
@@ -51,7 +54,7 @@ async function restarting(
         throw new Error(`calculated: ${reader.names.consumerGroup}: ${error.message}`)
     })
     await close()
-    await reader.world.scheduler.delay(RETRY_MS)
+    await reader.environment.scheduler.delay(RETRY_MS)
   }
 }
 
@@ -66,15 +69,15 @@ export function count(reader: CalculatingReader): Promise<never> {
       for (const body of await readCounting(queue, offset, until)) reader.consumed(body)
       offset = until
       until = null
-      await reader.world.scheduler.delay(reader.dice.waitMs(RETRY_MS))
+      await reader.environment.scheduler.delay(reader.random.waitMs(RETRY_MS))
     }
   })
 }
 
 /** Runs a Spark query with `failOnDataLoss=false`. Batches may precede its first heartbeat. */
 export function query(reader: CalculatingReader): Promise<never> {
-  const { world, dice } = reader
-  const spark = new SparkQuery('5a', dice.chance(0.5) ? { limit: 5 } : {})
+  const { environment, random } = reader
+  const spark = new SparkQuery('5a', random.chance(0.5) ? { limit: 5 } : {})
   const inGroup = (consumerGroup: string) => ({
     ...reader,
     names: { ...reader.names, consumerGroup }
@@ -83,10 +86,10 @@ export function query(reader: CalculatingReader): Promise<never> {
     const { queue: executor, close } = connect(inGroup(spark.group('executor')))
     try {
       for (;;) {
-        if (dice.chance(0.5)) await driver.heartbeat()
+        if (random.chance(0.5)) await driver.heartbeat()
         await reader.awake()
         for (const body of await spark.trigger(driver, executor)) reader.consumed(body)
-        await world.scheduler.delay(dice.waitMs(RETRY_MS))
+        await environment.scheduler.delay(random.waitMs(RETRY_MS))
       }
     } finally {
       await close()
@@ -103,7 +106,7 @@ export function seekAndRead(reader: CalculatingReader): Promise<never> {
       // The second attempt fails if the topic is deleted, and its bounds are 0.
       await seek(queue, checkpoint)
     })
-    reader.world.count('seeks')
+    reader.environment.count('seeks')
     for (let offset = checkpoint; !(await reader.awake()); ) {
       const { messages, next } = await litePull(queue, offset, LONG_POLL_MS)
       for (const { body, queueOffset } of messages) {
@@ -117,7 +120,7 @@ export function seekAndRead(reader: CalculatingReader): Promise<never> {
 
 /** Resolves to the bodies that a new job reads, if it tolerates no gap in the queue's range. */
 export async function readStrictly(
-  reader: Pick<CalculatingReader, 'world' | 'names'>
+  reader: Pick<CalculatingReader, 'environment' | 'names'>
 ): Promise<string[] | null> {
   const { queue, close } = connect(reader)
   try {

@@ -7,11 +7,11 @@ import {
 } from '../../../../src/client/index.ts'
 import { SPARK_QUERIES } from '../../../../src/store/index.ts'
 import { type PoppedMessage, PopReader, QueueReader } from '../../../helpers/readers.ts'
-import { patiently } from '../retry.ts'
-import type { Dice } from '../seededRandom.ts'
+import { withRetries } from '../retry.ts'
+import type { SeededRandom } from '../seededRandom.ts'
 import type { Checker } from './checker.ts'
 import { count, query, readStrictly, seekAndRead } from './checkpointReaders.ts'
-import type { World } from './world.ts'
+import type { Environment } from './environment.ts'
 
 export const TOPIC = 'Forked'
 const RETRY_MS = 500
@@ -21,12 +21,12 @@ const DELAY_MS_MAX = 4_000
 const SLEEP_SHARE = 0.5
 
 /** Resolves to null if the cluster fails the call. */
-async function attempt<T>(world: World, call: Promise<T>): Promise<T | null> {
+async function attempt<T>(environment: Environment, call: Promise<T>): Promise<T | null> {
   try {
     return await call
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
-    await world.scheduler.delay(RETRY_MS)
+    await environment.scheduler.delay(RETRY_MS)
     return null
   }
 }
@@ -56,44 +56,44 @@ class Gate {
 }
 
 export class Clients {
-  readonly #world: World
+  readonly #environment: Environment
   readonly #checker: Checker
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #queues: readonly MessageQueue[]
   readonly #readerGates: Gate[] = []
   readonly #producerGate = new Gate()
   #sending: Promise<unknown> = Promise.resolve()
 
-  constructor(world: World, checker: Checker, dice: Dice) {
-    this.#world = world
+  constructor(environment: Environment, checker: Checker, random: SeededRandom) {
+    this.#environment = environment
     this.#checker = checker
-    this.#dice = dice
-    this.#queues = Array.from({ length: world.plan.queues }, (_, queueId) => queueOf(queueId))
+    this.#random = random
+    this.#queues = Array.from({ length: environment.plan.queues }, (_, queueId) => queueOf(queueId))
   }
 
   /** Starts the readers at the empty topic, then the producer. */
   async start(): Promise<void> {
-    const world = this.#world
+    const environment = this.#environment
     this.#startPulling(true)
     await this.#startPushConsumer('clustering')
     this.#startPulling(false)
     await this.#startPushConsumer('broadcasting')
     this.#startCalculating('seeking', seekAndRead)
-    if (world.plan.hasSpark) {
+    if (environment.plan.hasSpark) {
       this.#startCalculating('spark', query)
-      await world.until('the log knows the Spark query', async () => {
-        const { tables } = world.running.get(await world.leader())!.store
+      await environment.until('the log knows the Spark query', async () => {
+        const { tables } = environment.running.get(await environment.leader())!.store
         return SPARK_QUERIES.size(tables) > 0
       })
       // Other readers that count offsets cannot be moved back in a dense queue.
-    } else if (world.plan.offsets === 'leap') this.#startCalculating('counting', count)
-    world.background(this.#pop(this.#dice.fork('pop')))
-    world.background(this.#produce(this.#dice.fork('producer')))
+    } else if (environment.plan.offsets === 'leap') this.#startCalculating('counting', count)
+    environment.background(this.#pop(this.#random.fork('pop')))
+    environment.background(this.#produce(this.#random.fork('producer')))
   }
 
   /** Stops some readers where they are, with their offsets and handles. */
   suspendSomeReaders(): void {
-    for (const gate of this.#readerGates) if (this.#dice.chance(SLEEP_SHARE)) gate.close()
+    for (const gate of this.#readerGates) if (this.#random.chance(SLEEP_SHARE)) gate.close()
   }
 
   resumeReaders(): void {
@@ -112,11 +112,11 @@ export class Clients {
 
   /** Returns the bodies of all messages in the topic, as a new client reads them. */
   async readTopic(): Promise<string[]> {
-    const reader = new QueueReader({ ...this.#world.clientOptions, group: 'audit' })
+    const reader = new QueueReader({ ...this.#environment.clientOptions, group: 'audit' })
     const bodies: string[] = []
     for (const queue of this.#queues) {
-      await this.#world.until(`queue ${queue.queueId} can be read`, async () => {
-        const read = await attempt(this.#world, readQueue(reader, queue))
+      await this.#environment.until(`queue ${queue.queueId} can be read`, async () => {
+        const read = await attempt(this.#environment, readQueue(reader, queue))
         bodies.push(...(read ?? []))
         return read !== null
       })
@@ -127,12 +127,12 @@ export class Clients {
 
   /** Like `readTopic`, as a new job that counts offsets. */
   async countTopic(): Promise<string[]> {
-    const world = this.#world
+    const environment = this.#environment
     const bodies: string[] = []
     for (const { queueId } of this.#queues) {
       const names = { consumerGroup: 'audit', topic: TOPIC, queueId }
-      await world.until(`queue ${queueId} can be counted`, async () => {
-        const read = await readStrictly({ world, names })
+      await environment.until(`queue ${queueId} can be counted`, async () => {
+        const read = await readStrictly({ environment, names })
         bodies.push(...(read ?? []))
         return read !== null
       })
@@ -144,10 +144,12 @@ export class Clients {
     const consumed = this.#checker.reader(consumerGroup)
     const gate = this.#gate()
     for (const { queueId } of this.#queues) {
-      const dice = this.#dice.fork(`${consumerGroup}${queueId}`)
+      const random = this.#random.fork(`${consumerGroup}${queueId}`)
       const names = { consumerGroup, topic: TOPIC, queueId }
-      const world = this.#world
-      world.background(read({ world, dice, names, consumed, awake: () => gate.pass() }))
+      const environment = this.#environment
+      environment.background(
+        read({ environment, random, names, consumed, awake: () => gate.pass() })
+      )
     }
   }
 
@@ -158,26 +160,26 @@ export class Clients {
   }
 
   /** Sends each body once. Some messages wait in the broker, and are due after a fork. */
-  async #produce(dice: Dice): Promise<void> {
-    const world = this.#world
-    const options = { retries: 0, retryWithinMs: 1, newTopicQueues: world.plan.queues }
-    const producer = new Producer({ ...world.clientOptions, ...options, group: 'producer' })
-    await patiently(world.clients, RETRY_MS, () => producer.start())
+  async #produce(random: SeededRandom): Promise<void> {
+    const environment = this.#environment
+    const options = { retries: 0, retryWithinMs: 1, newTopicQueues: environment.plan.queues }
+    const producer = new Producer({ ...environment.clientOptions, ...options, group: 'producer' })
+    await withRetries(environment.clients, RETRY_MS, () => producer.start())
     for (let sequence = 0; ; sequence++) {
       await this.#producerGate.pass()
-      const [kind, delay] = dice.chance(0.8)
+      const [kind, delay] = random.chance(0.8)
         ? ['plain', {}]
-        : dice.chance(0.5)
-          ? ['delayed', { delayLevel: 1 + dice.below(4) }]
-          : ['timed', { delayMs: 1 + dice.below(DELAY_MS_MAX) }]
+        : random.chance(0.5)
+          ? ['delayed', { delayLevel: 1 + random.below(4) }]
+          : ['timed', { delayMs: 1 + random.below(DELAY_MS_MAX) }]
       const body = `${kind}${sequence}`
       const acknowledged = this.#checker.sending(body)
       this.#sending = attempt(
-        world,
+        environment,
         producer.send({ topic: TOPIC, body, ...delay }).then(acknowledged)
       )
       await this.#sending
-      await world.scheduler.delay(dice.waitMs(world.plan.sendPauseMs))
+      await environment.scheduler.delay(random.waitMs(environment.plan.sendPauseMs))
     }
   }
 
@@ -186,8 +188,8 @@ export class Clients {
     const consumed = this.#checker.reader(name)
     const gate = this.#gate()
     for (const queue of this.#queues) {
-      const dice = this.#dice.fork(`${name}${queue.queueId}`)
-      this.#world.background(this.#pull(name, isGroup, queue, gate, consumed, dice))
+      const random = this.#random.fork(`${name}${queue.queueId}`)
+      this.#environment.background(this.#pull(name, isGroup, queue, gate, consumed, random))
     }
   }
 
@@ -202,30 +204,31 @@ export class Clients {
     queue: MessageQueue,
     gate: Gate,
     consumed: (body: string) => void,
-    dice: Dice
+    random: SeededRandom
   ): Promise<void> {
-    const world = this.#world
+    const environment = this.#environment
     const connect = (): QueueReader =>
-      new QueueReader({ ...world.clientOptions, group, retryWithinMs: 1 })
+      new QueueReader({ ...environment.clientOptions, group, retryWithinMs: 1 })
     const storedOffset = async (): Promise<number> =>
       (await reader.committed(queue)) ?? (await reader.maxOffset(queue))
     let reader = connect()
     let offset = 0
     for (;;) {
-      if ((await gate.pass()) && dice.chance(0.5)) {
-        world.count('readers restarted')
-        if (isGroup) await attempt(world, reader.commitOffset(queue, offset))
+      if ((await gate.pass()) && random.chance(0.5)) {
+        environment.count('readers restarted')
+        if (isGroup) await attempt(environment, reader.commitOffset(queue, offset))
         await reader.close()
         reader = connect()
-        if (isGroup) offset = await patiently(world.clients, RETRY_MS, storedOffset)
+        if (isGroup) offset = await withRetries(environment.clients, RETRY_MS, storedOffset)
       }
-      const options = { maxMessages: 1 + dice.below(32), waitMs: LONG_POLL_MS }
-      const result = await attempt(world, reader.fetch(queue, offset, options))
+      const options = { maxMessages: 1 + random.below(32), waitMs: LONG_POLL_MS }
+      const result = await attempt(environment, reader.fetch(queue, offset, options))
       if (result === null) continue
       for (const { body } of result.messages) consumed(body.toString())
       offset = result.nextOffset
-      if (result.status === 'offsetIllegal') await world.scheduler.delay(RETRY_MS)
-      if (isGroup && dice.chance(0.3)) await attempt(world, reader.commitOffset(queue, offset))
+      if (result.status === 'offsetIllegal') await environment.scheduler.delay(RETRY_MS)
+      if (isGroup && random.chance(0.3))
+        await attempt(environment, reader.commitOffset(queue, offset))
     }
   }
 
@@ -235,7 +238,7 @@ export class Clients {
     const consumed = this.#checker.reader(group)
     const gate = this.#gate()
     const consumer = new PushConsumer({
-      ...this.#world.clientOptions,
+      ...this.#environment.clientOptions,
       group,
       messageModel,
       consumeFrom: 'first',
@@ -251,41 +254,44 @@ export class Clients {
       }
     })
     consumer.subscribe(TOPIC)
-    await patiently(this.#world.clients, RETRY_MS, () => consumer.start())
+    await withRetries(this.#environment.clients, RETRY_MS, () => consumer.start())
   }
 
   /**
    * Pops, and lets some messages time out. It keeps handles for a while, also across forks: an old
    * handle must not acknowledge the new message that it has just let go.
    */
-  async #pop(dice: Dice): Promise<void> {
-    const world = this.#world
+  async #pop(random: SeededRandom): Promise<void> {
+    const environment = this.#environment
     const consumed = this.#checker.reader('pop')
     const gate = this.#gate()
     const options = { group: 'pop', topic: TOPIC, retryWithinMs: 1 }
-    const reader = new PopReader({ ...world.clientOptions, ...options })
-    await patiently(world.clients, RETRY_MS, () => reader.start())
+    const reader = new PopReader({ ...environment.clientOptions, ...options })
+    await withRetries(environment.clients, RETRY_MS, () => reader.start())
     const handles: PoppedMessage[] = []
     for (;;) {
       await gate.pass()
-      const calledMs = world.nowMs
-      const invisibleMs = Math.round(dice.between(1_000, 5_000))
-      const popped = await attempt(world, reader.receive({ invisibleMs, waitMs: LONG_POLL_MS }))
+      const calledMs = environment.nowMs
+      const invisibleMs = Math.round(random.between(1_000, 5_000))
+      const popped = await attempt(
+        environment,
+        reader.receive({ invisibleMs, waitMs: LONG_POLL_MS })
+      )
       const done: PoppedMessage[] = []
       for (const message of popped ?? []) {
         this.#checker.popped(message.body.toString(), calledMs)
-        if (message.deliveryAttempt < 3 && dice.chance(0.3)) {
+        if (message.deliveryAttempt < 3 && random.chance(0.3)) {
           const stale = handles.filter(old => isAtSameOffset(old, message))
-          world.count('stale handles used', stale.length)
+          environment.count('stale handles used', stale.length)
           done.push(...stale)
           continue
         }
         consumed(message.body.toString())
         handles.push(message)
-        if (dice.chance(0.9)) done.push(message)
+        if (random.chance(0.9)) done.push(message)
       }
-      if (dice.chance(0.1) && handles.length > 0) done.push(dice.pick(handles))
-      for (const message of done) await attempt(world, reader.ack(message))
+      if (random.chance(0.1) && handles.length > 0) done.push(random.pick(handles))
+      for (const message of done) await attempt(environment, reader.ack(message))
     }
   }
 }

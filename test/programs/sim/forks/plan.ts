@@ -1,5 +1,5 @@
 import type { ForkOffsets } from '../../../../src/protocol/index.ts'
-import type { Dice } from '../seededRandom.ts'
+import type { SeededRandom } from '../seededRandom.ts'
 
 export const FORKS = ['takeover', 'restore', 'recreate'] as const
 export type ForkKind = (typeof FORKS)[number]
@@ -27,17 +27,17 @@ export interface ForkPlan {
 const FORKS_MAX = 3
 
 /** Generates a plan with forks of the specified kinds. */
-export function drawForkPlan(dice: Dice, kinds: readonly ForkKind[]): ForkPlan {
-  const forks = Array.from({ length: 1 + dice.below(FORKS_MAX) }, () => dice.pick(kinds))
+export function drawForkPlan(random: SeededRandom, kinds: readonly ForkKind[]): ForkPlan {
+  const forks = Array.from({ length: 1 + random.below(FORKS_MAX) }, () => random.pick(kinds))
   return {
     forks,
-    members: dice.chance(0.5) ? 3 : 1,
-    queues: 1 + dice.below(3),
-    hasWitness: dice.chance(0.4),
-    hasFaults: dice.chance(0.5),
-    latencyMs: dice.skewed(0.05, 10),
-    sendPauseMs: dice.skewed(40, 400),
-    offsets: dice.chance(0.3) ? 'dense' : 'leap',
-    hasSpark: dice.chance(0.35)
+    members: random.chance(0.5) ? 3 : 1,
+    queues: 1 + random.below(3),
+    hasWitness: random.chance(0.4),
+    hasFaults: random.chance(0.5),
+    latencyMs: random.skewed(0.05, 10),
+    sendPauseMs: random.skewed(40, 400),
+    offsets: random.chance(0.3) ? 'dense' : 'leap',
+    hasSpark: random.chance(0.35)
   }
 }

@@ -1,10 +1,10 @@
 import process from 'node:process'
 import { describe } from '../cluster.ts'
 import { guardGlobals } from '../guard.ts'
-import { Dice } from '../seededRandom.ts'
+import { SeededRandom } from '../seededRandom.ts'
+import { Environment } from './environment.ts'
 import { drawForkPlan, FORKS, type ForkKind, type ForkPlan } from './plan.ts'
 import { Scenario } from './scenario.ts'
-import { World } from './world.ts'
 
 /** Ends a run in which a call never returns, virtual ms. */
 const RUN_MS_MAX = 1_800_000
@@ -24,23 +24,24 @@ export async function playForks(
   seed: number,
   kinds: readonly ForkKind[] = FORKS
 ): Promise<ForkRun> {
-  const dice = new Dice(seed)
-  const plan = drawForkPlan(dice.fork('plan'), kinds)
-  const world = new World(plan, dice.fork('world'))
-  const { scheduler } = world
-  const rejected = (error: unknown): void => world.violation(`unhandled: ${describe(error)}`)
-  const release = guardGlobals(what => world.violation(what))
+  const random = new SeededRandom(seed)
+  const plan = drawForkPlan(random.fork('plan'), kinds)
+  const environment = new Environment(plan, random.fork('environment'))
+  const { scheduler } = environment
+  const rejected = (error: unknown): void => environment.violation(`unhandled: ${describe(error)}`)
+  const release = guardGlobals(what => environment.violation(what))
   process.on('unhandledRejection', rejected)
   scheduler.after(0, null, 'sim', () => {
-    world.background(new Scenario(world, dice).play().then(() => scheduler.stop()))
+    environment.background(new Scenario(environment, random).play().then(() => scheduler.stop()))
   })
   try {
-    if ((await scheduler.run(RUN_MS_MAX)) !== 'stopped') world.violation('the run does not end')
+    if ((await scheduler.run(RUN_MS_MAX)) !== 'stopped')
+      environment.violation('the run does not end')
   } finally {
     process.off('unhandledRejection', rejected)
     release()
   }
-  const { violations, counts, log } = world
+  const { violations, counts, log } = environment
   const { traceHash } = scheduler
   return { plan, violation: violations[0] ?? null, counts, traceHash, lines: log.lines }
 }

@@ -7,10 +7,10 @@ import {
   takeBackup
 } from '../../../../src/store/index.ts'
 import { CLUSTER } from '../cluster.ts'
-import type { Dice } from '../seededRandom.ts'
+import type { SeededRandom } from '../seededRandom.ts'
 import { Checker } from './checker.ts'
 import { Clients, TOPIC } from './clients.ts'
-import { RAFT_PORT, STORE, type World } from './world.ts'
+import { type Environment, RAFT_PORT, STORE } from './environment.ts'
 
 interface Backup {
   readonly target: BackupTarget
@@ -19,63 +19,63 @@ interface Backup {
 
 /** The operator's actions in a run, using the real commands, while the clients work. */
 export class Scenario {
-  readonly #world: World
-  readonly #dice: Dice
+  readonly #environment: Environment
+  readonly #random: SeededRandom
   readonly #checker: Checker
   readonly #clients: Clients
   readonly #backups: Backup[] = []
 
-  constructor(world: World, dice: Dice) {
-    this.#world = world
-    this.#dice = dice.fork('scenario')
-    this.#checker = new Checker(world)
-    this.#clients = new Clients(world, this.#checker, dice.fork('clients'))
+  constructor(environment: Environment, random: SeededRandom) {
+    this.#environment = environment
+    this.#random = random.fork('scenario')
+    this.#checker = new Checker(environment)
+    this.#clients = new Clients(environment, this.#checker, random.fork('clients'))
   }
 
   async play(): Promise<void> {
-    const world = this.#world
-    const { forks } = world.plan
-    await world.startNameServer()
-    for (const machine of world.brokers) world.start(machine)
-    await world.replicated()
+    const environment = this.#environment
+    const { forks } = environment.plan
+    await environment.startNameServer()
+    for (const machine of environment.brokers) environment.start(machine)
+    await environment.replicated()
     await this.#createTopic()
     await this.#clients.start()
     for (const [at, kind] of forks.entries()) {
       await this.#work()
-      await world.replicated()
+      await environment.replicated()
       if (forks.includes('restore', at)) await this.#backUp()
       if (kind === 'takeover') await this.#takeOver()
       else if (kind === 'restore') await this.#restore()
       else await this.#recreate()
       // Otherwise readers that sleep go on sleeping, through the next fork too.
-      if (at === forks.length - 1 || this.#dice.chance(0.5)) await this.#verify()
+      if (at === forks.length - 1 || this.#random.chance(0.5)) await this.#verify()
     }
   }
 
   /** Lets the clients work: briefly, or for long enough to pass the offsets of a lost log. */
   #work(): Promise<void> {
-    return this.#world.scheduler.delay(this.#dice.skewed(300, 6_000))
+    return this.#environment.scheduler.delay(this.#random.skewed(300, 6_000))
   }
 
   /** Lets the clients work on the new log or topic, whose leader may crash at once. */
   async #workAfterFork(): Promise<void> {
-    const world = this.#world
-    if (world.plan.hasFaults && this.#dice.chance(0.6)) {
-      await world.scheduler.delay(this.#dice.skewed(1, 3_000))
-      const leader = await world.leader()
-      world.step('leader killed')
-      world.kill(leader)
-      await world.scheduler.delay(this.#dice.skewed(10, 3_000))
-      world.start(leader)
+    const environment = this.#environment
+    if (environment.plan.hasFaults && this.#random.chance(0.6)) {
+      await environment.scheduler.delay(this.#random.skewed(1, 3_000))
+      const leader = await environment.leader()
+      environment.step('leader killed')
+      environment.kill(leader)
+      await environment.scheduler.delay(this.#random.skewed(10, 3_000))
+      environment.start(leader)
     }
     await this.#work()
-    if (this.#dice.chance(0.3)) this.#clients.resumeReaders()
+    if (this.#random.chance(0.3)) this.#clients.resumeReaders()
   }
 
   async #verify(): Promise<void> {
     await this.#clients.suspendProducer()
     this.#clients.resumeReaders()
-    await this.#world.replicated()
+    await this.#environment.replicated()
     await this.#checker.verify(
       () => this.#clients.readTopic(),
       () => this.#clients.countTopic()
@@ -84,8 +84,8 @@ export class Scenario {
   }
 
   #createTopic(): Promise<void> {
-    const queues = String(this.#world.plan.queues)
-    return this.#world.mqadmin(
+    const queues = String(this.#environment.plan.queues)
+    return this.#environment.mqadmin(
       'updateTopic',
       '-c',
       CLUSTER,
@@ -100,46 +100,46 @@ export class Scenario {
 
   /** The slave falls behind, the first site is lost, the slave takes over, and the site returns. */
   async #takeOver(): Promise<void> {
-    const world = this.#world
-    const { firstSite, slave } = world
-    const keepsRunning = world.plan.hasWitness && this.#dice.chance(0.6)
-    world.partition(firstSite, [slave], true)
+    const environment = this.#environment
+    const { firstSite, slave } = environment
+    const keepsRunning = environment.plan.hasWitness && this.#random.chance(0.6)
+    environment.partition(firstSite, [slave], true)
     await this.#work()
     this.#clients.suspendSomeReaders()
-    world.step(keepsRunning ? 'takeover from a running site' : 'takeover')
-    if (keepsRunning) world.isolateFirstSite(true)
-    else for (const machine of firstSite) world.kill(machine)
+    environment.step(keepsRunning ? 'takeover from a running site' : 'takeover')
+    if (keepsRunning) environment.isolateFirstSite(true)
+    else for (const machine of firstSite) environment.kill(machine)
     // While it still knows a leader, the command would attempt a planned move.
-    await world.until(
+    await environment.until(
       'the slave misses its leader',
-      () => world.running.get(slave)?.store.raft.status().leaderId === null
+      () => environment.running.get(slave)?.store.raft.status().leaderId === null
     )
     if (!keepsRunning) this.#checker.forked('takeover')
-    await world.mqadmin(
+    await environment.mqadmin(
       'siteTakeOver',
       '-b',
-      world.addressOf(slave),
+      environment.addressOf(slave),
       '-o',
-      world.plan.offsets,
+      environment.plan.offsets,
       '-y'
     )
     if (keepsRunning) this.#checker.forked('takeover')
     await this.#workAfterFork()
-    if (!keepsRunning && this.#dice.chance(0.3))
-      for (const machine of firstSite) world.wipe(machine)
-    await world.leader()
-    world.isolateFirstSite(false)
-    for (const machine of firstSite) world.start(machine)
-    await world.mqadmin('siteFailback', '-b', world.addressOf(firstSite[0]!))
+    if (!keepsRunning && this.#random.chance(0.3))
+      for (const machine of firstSite) environment.wipe(machine)
+    await environment.leader()
+    environment.isolateFirstSite(false)
+    for (const machine of firstSite) environment.start(machine)
+    await environment.mqadmin('siteFailback', '-b', environment.addressOf(firstSite[0]!))
   }
 
   async #backUp(): Promise<void> {
-    const world = this.#world
-    const { platform } = world.operator
-    const admin = new Admin({ nameServers: world.nameServerAddress, platform })
-    const address = world.addressOf(await world.leader())
+    const environment = this.#environment
+    const { platform } = environment.operator
+    const admin = new Admin({ nameServers: environment.nameServerAddress, platform })
+    const address = environment.addressOf(await environment.leader())
     const target = folderTarget(platform.disk, `/backups/${this.#backups.length}`)
-    this.#backups.push({ target, beganMs: world.nowMs })
+    this.#backups.push({ target, beganMs: environment.nowMs })
     await takeBackup({
       source: {
         make: () => admin.brokers.makeBackup(address),
@@ -155,52 +155,59 @@ export class Scenario {
 
   /** All disks are lost. A backup, perhaps of a log before the last fork, becomes a new group. */
   async #restore(): Promise<void> {
-    const world = this.#world
-    const [bootstrapMember, ...others] = world.firstSite
-    const backup = this.#dice.pick(this.#backups)
+    const environment = this.#environment
+    const [bootstrapMember, ...others] = environment.firstSite
+    const backup = this.#random.pick(this.#backups)
     await this.#work()
     this.#clients.suspendSomeReaders()
-    world.step(backup === this.#backups.at(-1) ? 'restore' : 'restore of an earlier log')
-    for (const machine of world.brokers) world.wipe(machine)
+    environment.step(backup === this.#backups.at(-1) ? 'restore' : 'restore of an earlier log')
+    for (const machine of environment.brokers) environment.wipe(machine)
     this.#checker.restored(backup.beganMs)
-    const process = world.spawn(bootstrapMember!)
+    const process = environment.spawn(bootstrapMember!)
     await restoreBackup({
       platform: process.platform,
-      logger: world.logger(process),
+      logger: environment.logger(process),
       target: backup.target,
       plan: await planBackupRestore(backup.target, null),
       directory: STORE,
       selfId: bootstrapMember!.name,
       raftAddress: `${bootstrapMember!.ip}:${RAFT_PORT}`,
-      offsets: world.plan.offsets,
-      openState: directory => world.openState(process, directory),
+      offsets: environment.plan.offsets,
+      openState: directory => environment.openState(process, directory),
       progress() {}
     })
-    world.kill(bootstrapMember!)
-    world.start(bootstrapMember!)
+    environment.kill(bootstrapMember!)
+    environment.start(bootstrapMember!)
     await this.#workAfterFork()
-    await world.leader()
-    for (const machine of world.brokers) world.start(machine)
+    await environment.leader()
+    for (const machine of environment.brokers) environment.start(machine)
     for (const { name } of others)
-      await world.mqadmin('raftAddMember', '-b', world.addressOf(bootstrapMember!), '-i', name)
+      await environment.mqadmin(
+        'raftAddMember',
+        '-b',
+        environment.addressOf(bootstrapMember!),
+        '-i',
+        name
+      )
   }
 
   /** The topic is deleted, and created again by the operator or by the producer's next send. */
   async #recreate(): Promise<void> {
-    const world = this.#world
-    const isByOperator = this.#dice.chance(0.5)
+    const environment = this.#environment
+    const isByOperator = this.#random.chance(0.5)
     this.#clients.suspendSomeReaders()
     await this.#work()
     if (isByOperator) await this.#clients.suspendProducer()
-    world.step(isByOperator ? 'topic recreated by the operator' : 'topic recreated by a send')
-    const beganMs = world.nowMs
-    await world.mqadmin('deleteTopic', '-c', CLUSTER, '-t', TOPIC)
+    environment.step(isByOperator ? 'topic recreated by the operator' : 'topic recreated by a send')
+    const beganMs = environment.nowMs
+    await environment.mqadmin('deleteTopic', '-c', CLUSTER, '-t', TOPIC)
     this.#checker.topicDeleted(beganMs)
     if (isByOperator) {
-      await world.scheduler.delay(this.#dice.skewed(1, 6_000))
+      await environment.scheduler.delay(this.#random.skewed(1, 6_000))
       await this.#createTopic()
       this.#clients.resumeProducer()
-    } else await world.until('a send creates the topic', () => this.#checker.kept().length > 0)
+    } else
+      await environment.until('a send creates the topic', () => this.#checker.kept().length > 0)
     await this.#workAfterFork()
   }
 }

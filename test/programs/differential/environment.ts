@@ -16,7 +16,10 @@ export interface Stored {
 }
 
 /** A step makes one or more requests. A scenario lists its steps with their weights. */
-export type Steps<W> = readonly (readonly [weight: number, step: (world: W) => Promise<unknown>])[]
+export type Steps<W> = readonly (readonly [
+  weight: number,
+  step: (environment: W) => Promise<unknown>
+])[]
 
 export function queueOf(topic: string, queueId: number): object {
   return { topic, brokerName: MASTER_NAME, queueId }
@@ -36,9 +39,9 @@ export function topicFields(topic: string, queues: number): Fields {
 }
 
 /** What a scenario has created, as far as its steps need to know it for valid requests. */
-export abstract class World {
+export abstract class Environment {
   readonly session: Session
-  readonly dice: Session['dice']
+  readonly random: Session['random']
   readonly topics: Topic[] = []
   readonly groups: string[] = []
   readonly stored: Stored[] = []
@@ -48,7 +51,7 @@ export abstract class World {
 
   constructor(session: Session) {
     this.session = session
-    this.dice = session.dice
+    this.random = session.random
   }
 
   /** Creates the topics and groups that the steps rely on. */
@@ -72,8 +75,8 @@ export abstract class World {
   }
 
   /** Picks a queue of a topic, by default of any of `topics`. */
-  anyQueue(of = this.dice.pick(this.topics)): { topic: string; queueId: number; end: number } {
-    const queueId = this.dice.int(0, of.ends.length - 1)
+  anyQueue(of = this.random.pick(this.topics)): { topic: string; queueId: number; end: number } {
+    const queueId = this.random.int(0, of.ends.length - 1)
     return { topic: of.name, queueId, end: of.ends[queueId]! }
   }
 

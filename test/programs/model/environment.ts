@@ -43,7 +43,7 @@ function clientOf(cluster: ModelCluster, platform: Platform): Promise<Client> {
 }
 
 /** The cluster, the clients and the model of one run. Commands change them together. */
-export class World {
+export class Environment {
   readonly cluster: ModelCluster
   readonly mq: Client
   readonly topics: readonly Topic[]
@@ -82,18 +82,23 @@ export class World {
     cluster: ModelCluster,
     kinds: readonly Kind[],
     fail: (error: unknown) => void
-  ): Promise<World> {
+  ): Promise<Environment> {
     await cluster.start()
     await cluster.scheduler.delay(POLL_MS)
-    const world = new World(cluster, await clientOf(cluster, cluster.platform), kinds, fail)
-    world.#workers = await clientOf(cluster, cluster.respawnWorkers())
-    await world.#runOn(world.#workers)
-    for (const topic of world.topics) {
-      await world.createTopic(topic)
-      for (const group of topic.groups) await world.#createGroup(group)
+    const environment = new Environment(
+      cluster,
+      await clientOf(cluster, cluster.platform),
+      kinds,
+      fail
+    )
+    environment.#workers = await clientOf(cluster, cluster.respawnWorkers())
+    await environment.#runOn(environment.#workers)
+    for (const topic of environment.topics) {
+      await environment.createTopic(topic)
+      for (const group of topic.groups) await environment.#createGroup(group)
     }
-    await world.settle()
-    return world
+    await environment.settle()
+    return environment
   }
 
   get nowMs(): number {

@@ -8,7 +8,7 @@ import { compareText, getPhysicalOffset } from '../../../../src/protocol/index.t
 import type { Command, KeyValueChange } from '../../../../src/store/index.ts'
 import { decodeCommands, encodeCommand } from '../../../../src/store/tables/commandCodec.ts'
 import { createTables, type Tables } from '../../../../src/store/tables/tables.ts'
-import type { Dice } from '../seededRandom.ts'
+import type { SeededRandom } from '../seededRandom.ts'
 import { Model, type Sent } from './model.ts'
 
 export const TOPIC = 'T'
@@ -33,7 +33,7 @@ interface Proposal {
   readonly cut: () => void
 }
 
-export class World {
+export class Environment {
   nowMs = 1
   readonly model = new Model()
   readonly queues: Sent[][]
@@ -42,7 +42,7 @@ export class World {
   isCalm = false
   /** Cases that were reached. */
   readonly counts = new Map<string, number>()
-  readonly #dice: Dice
+  readonly #random: SeededRandom
   readonly #plan: WorldPlan
   readonly #events = new DueQueue<() => void>()
   readonly #proposals: Proposal[] = []
@@ -52,8 +52,8 @@ export class World {
   /** Changes of the model that count if the running round's command does. */
   #effects: (() => void)[] = []
 
-  constructor(dice: Dice, plan: WorldPlan) {
-    this.#dice = dice
+  constructor(random: SeededRandom, plan: WorldPlan) {
+    this.#random = random
     this.#plan = plan
     this.queues = Array.from({ length: plan.queues }, () => [])
     this.dispatcher = this.#lead()
@@ -90,7 +90,7 @@ export class World {
   /** Commits an entry after all earlier ones, unless a new leader cuts it off. */
   propose(apply: () => void, cut: () => void = () => {}): void {
     this.#proposals.push({ apply, cut })
-    const delayMs = this.#dice.chance(0.05) ? this.#dice.below(40) : this.#dice.below(3)
+    const delayMs = this.#random.chance(0.05) ? this.#random.below(40) : this.#random.below(3)
     this.after(1 + delayMs, () => this.#proposals.shift()?.apply())
   }
 
@@ -100,7 +100,7 @@ export class World {
     this.#tail.push(entry)
     const changed = applyEntry(this.tables, entry)
     if (this.tables.movedBack.splice(0).length > 0) this.arrived()
-    if (this.#dice.chance(0.05)) this.#checkpoint()
+    if (this.#random.chance(0.05)) this.#checkpoint()
     return changed
   }
 
@@ -134,7 +134,7 @@ export class World {
   changeLeader(crashes: boolean): void {
     this.count(crashes ? 'crashes' : 'leader changes')
     this.dispatcher.stop(new Error('not the leader'))
-    const kept = this.#dice.below(this.#proposals.length + 1)
+    const kept = this.#random.below(this.#proposals.length + 1)
     for (const [i, { apply, cut }] of this.#proposals.splice(0).entries()) {
       cut()
       if (i < kept) apply()
@@ -160,13 +160,13 @@ export class World {
   }
 
   #fails(): boolean {
-    return !this.isCalm && this.#dice.chance(this.#plan.failures)
+    return !this.isCalm && this.#random.chance(this.#plan.failures)
   }
 
   async #read<T>(result: () => T): Promise<T> {
-    if (this.#dice.chance(this.#plan.slowReads))
+    if (this.#random.chance(this.#plan.slowReads))
       await new Promise<void>(resolve => this.after(1, resolve))
-    if (this.#dice.chance(0.1) && this.#fails()) throw new Error('damaged')
+    if (this.#random.chance(0.1) && this.#fails()) throw new Error('damaged')
     return result()
   }
 
@@ -248,7 +248,7 @@ export class World {
       const fails = this.#fails()
       if (fails) this.count('failed commits')
       if (fails) reject(new Error('busy, or not committed in time'))
-      if (fails && this.#dice.chance(0.3)) return
+      if (fails && this.#random.chance(0.3)) return
       const apply = (): void => {
         const changed = this.apply(decodeCommands(bytes, 0, bytes.length)[0]!)
         if (changed) for (const effect of effects) effect()

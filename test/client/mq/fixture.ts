@@ -6,7 +6,7 @@ import { Collector, TIMEOUT_MS } from '../cluster.ts'
 export const HOUR_MS = 3_600_000
 
 /** Starts a cluster with a clock that the test moves, and clients that end with the test. */
-export async function startStage(t: Test, settings: Record<string, string> = {}) {
+export async function startFixture(t: Test, settings: Record<string, string> = {}) {
   const cluster = await startCluster({ settings })
   const problems = new Collector<string>()
   const clients: Client[] = []

@@ -8,7 +8,7 @@ import { BROKER_PORT, CLUSTER, describe } from '../cluster.ts'
 import { Machine, type SimProcess } from '../machine.ts'
 import { SimNetwork } from '../network.ts'
 import { Scheduler } from '../scheduler.ts'
-import type { Dice } from '../seededRandom.ts'
+import type { SeededRandom } from '../seededRandom.ts'
 import { LogRecorder } from '../simLogger.ts'
 import type { ForkPlan } from './plan.ts'
 
@@ -20,7 +20,7 @@ const TIMEOUT_MS = 120_000
 const POLL_MS = 100
 
 /** Two sites with real brokers, a name server, and machines for clients and the operator. */
-export class World {
+export class Environment {
   readonly plan: ForkPlan
   readonly scheduler = new Scheduler()
   readonly log = new LogRecorder(() => this.scheduler.nowMs)
@@ -36,17 +36,17 @@ export class World {
   readonly #nameServer: Machine
   #databases = 0
 
-  constructor(plan: ForkPlan, dice: Dice) {
+  constructor(plan: ForkPlan, random: SeededRandom) {
     const { scheduler } = this
     this.plan = plan
-    this.network = new SimNetwork(scheduler, dice.fork('network'), {
+    this.network = new SimNetwork(scheduler, random.fork('network'), {
       latencyMs: plan.latencyMs,
       windowBytes: 262_144,
       violation: text => this.violation(text)
     })
     const machine = (name: string, host: number): Machine => {
       const settings = { clockRate: 1, diskMs: 0.1, syncMs: 1 }
-      const made = new Machine(name, `10.0.0.${host}`, scheduler, dice.fork(name), settings)
+      const made = new Machine(name, `10.0.0.${host}`, scheduler, random.fork(name), settings)
       this.network.add(made)
       return made
     }
