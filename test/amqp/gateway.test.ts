@@ -113,7 +113,8 @@ t.test('a message that takes its time holds up no other', async t => {
     // The first one gets no response.
     if (got.push(message?.body) > 1) delivery?.accept()
   })
-  await until(() => got.length === count)
+  // The timeout applies to each step, however slow the machine is.
+  for (let seen = 0; seen < count; seen = got.length) await until(() => got.length > seen)
   t.strictSame(got, [...got.keys()])
 })
 

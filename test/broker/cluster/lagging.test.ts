@@ -18,8 +18,8 @@ import {
 
 const LONG_POLL = { sysFlag: PullSysFlag.suspend, suspendMs: 600_000 }
 
-/** Starts three members, with one message in queue 0 of `T`. */
-async function startGroup(t: Test) {
+/** Starts three members, with one message in queue 0 of `T`, and a long poll at the leader. */
+async function startGroup(t: Test, queueId: number, offset: number) {
   const settings = await memberSettings(3, { flushDiskType: 'SYNC_FLUSH' })
   const machines = settings.map(() => new Mortal(platform, 'boot'))
   const brokers = await Promise.all(
@@ -28,19 +28,26 @@ async function startGroup(t: Test) {
   const first = await leaderOf(brokers)
   t.equal((await new TestClient(t, first.address).send('T', 'before')).code, 0)
   await until(() => brokers.every(({ store }) => store.queues.maxOffset('T', 0) === 1))
-  // On a busy machine, the first leader may be replaced at once.
-  const leader = await leaderOf(brokers)
+  // On a busy machine, a leader may be replaced at once, and then redirects the pull.
+  const { leader, consumer, held } = await eventually(async () => {
+    const leader = await leaderOf(brokers)
+    const consumer = new TestClient(t, leader.address)
+    let isAnswered = false
+    const held = consumer.pull('T', queueId, offset, LONG_POLL).finally(() => {
+      isAnswered = true
+    })
+    await until(() => isAnswered || leader.holds.size === 1)
+    return !isAnswered && { leader, consumer, held }
+  })
   const others = brokers.filter(broker => broker !== leader)
-  return { leader, others, machineOf: (broker: Broker) => machines[brokers.indexOf(broker)]! }
+  const machineOf = (broker: Broker) => machines[brokers.indexOf(broker)]!
+  return { leader, others, machineOf, consumer, held }
 }
 
 const idOf = ({ config }: Broker): string => String(followerBrokerId(config.settings.selfId))
 
 t.test('a former leader whose disk hangs redirects pulls until it has caught up', async t => {
-  const { leader, others, machineOf } = await startGroup(t)
-  const consumer = new TestClient(t, leader.address)
-  const held = consumer.pull('T', 1, 0, LONG_POLL)
-  t.equal(await Promise.race([held, until(() => leader.holds.size === 1)]), undefined, 'it is held')
+  const { leader, others, machineOf, consumer, held } = await startGroup(t, 1, 0)
   let resume = (): void => {}
   const resumed = new Promise<null>(resolve => {
     resume = () => resolve(null)
@@ -98,10 +105,7 @@ t.test(
   'a member without contact to its peers serves what it has, then redirects',
   thorough,
   async t => {
-    const { leader, others, machineOf } = await startGroup(t)
-    const consumer = new TestClient(t, leader.address)
-    const held = consumer.pull('T', 0, 1, LONG_POLL)
-    await until(() => leader.holds.size === 1)
+    const { others, machineOf, consumer, held } = await startGroup(t, 0, 1)
     for (const broker of others) await kill(broker, machineOf(broker))
     const { remark, extFields } = await held
     t.equal(remark, MEMBER_LAGS)
