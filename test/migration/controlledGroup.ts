@@ -29,6 +29,10 @@ export class ControlledGroup {
   removedBy: 'nobody' | 'master' | 'both' = 'nobody'
   /** Whether the controller has a master for the name. */
   hasMaster = true
+  /** Whether the controller has recent heartbeats of the slave under the group's name. */
+  isSlaveAlive = false
+  /** Number of requests for the in-sync set. */
+  polls = 0
   /** Further brokers that the controller knows. */
   readonly lost: string[] = []
   /** The learner flag of each handshake. */
@@ -86,7 +90,12 @@ export class ControlledGroup {
   }
 
   #replicas(): RemotingCommand {
-    const list = (addresses: string[]) => addresses.map(brokerAddress => ({ brokerAddress }))
+    this.polls += 1
+    const list = (addresses: string[]) =>
+      addresses.map(brokerAddress => ({
+        brokerAddress,
+        alive: this.isSlaveAlive || brokerAddress === this.master.address
+      }))
     const info = {
       masterAddress: this.hasMaster ? this.master.address : null,
       masterEpoch: this.epochs.length,

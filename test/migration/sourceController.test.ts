@@ -46,6 +46,21 @@ t.test('a group replaces brokers in controller mode, and is rolled back', async 
   t.strictSame([slave.settings, master.settings], original)
 })
 
+// Found by seed 40 of the rehearsal.
+t.test('the master is replaced only when the controller can no longer elect its slave', async t => {
+  const group = await ControlledGroup.start(t)
+  const broker = await copyOf(t, group.addresses)
+  const [master, slave] = group.brokers
+  group.isSlaveAlive = true
+  const cutover = attempt('migrate', 'cutover', '-b', broker.address)
+  await until(() => slave.settings.get('brokerName') === 'broker-a-replaced')
+  const { polls } = group
+  await until(() => group.polls > polls + 2 || master.settings.get('brokerRole') === 'SLAVE')
+  t.equal(master.settings.get('brokerRole'), 'SYNC_MASTER', 'it still serves the clients')
+  group.isSlaveAlive = false
+  t.match(await cutover, { status: 0 })
+})
+
 t.test('the copy waits for a slave until the controller has removed it too', async t => {
   const group = await ControlledGroup.start(t)
   const broker = await copyOf(t, group.addresses)

@@ -21,7 +21,7 @@ const ELECTION_POLL_MS = 200
 interface ReplicasInfo {
   readonly masterAddress?: string | null
   readonly masterEpoch?: number
-  readonly inSyncReplicas?: readonly { brokerAddress: string }[]
+  readonly inSyncReplicas?: readonly { brokerAddress: string; alive?: boolean }[]
   readonly notInSyncReplicas?: readonly { brokerAddress: string }[]
 }
 
@@ -32,6 +32,8 @@ export interface Replicas {
   readonly epoch: number
   /** Number of brokers in the in-sync set, with the master. */
   readonly inSync: number
+  /** The slaves in that set whose heartbeats under this name have not timed out. */
+  readonly candidates: readonly string[]
   /** All brokers that it could elect, running or not. */
   readonly addresses: readonly string[]
 }
@@ -69,6 +71,9 @@ export async function readReplicas(settings: Settings, at: Connect): Promise<Rep
           master: masterAddress || null,
           epoch,
           inSync: inSyncReplicas.length,
+          candidates: inSyncReplicas.flatMap(({ brokerAddress, alive }) =>
+            alive === true && brokerAddress !== masterAddress ? brokerAddress : []
+          ),
           addresses: [...new Set(replicas)].sort()
         }
       problems.push(`${leader.address} does not know it`)
@@ -85,12 +90,34 @@ export async function readReplicas(settings: Settings, at: Connect): Promise<Rep
  * election because of that.
  */
 export async function awaitElection(settings: Settings, at: Connect, clock: Clock): Promise<void> {
-  await pause(clock, 2 * Number(settings.get('controllerHeartBeatTimeoutMills') ?? HEARTBEAT_MS))
+  await pause(clock, 2 * heartbeatTimeoutMs(settings))
   const deadlineMs = clock.monotonicMs() + ELECTION_MS
   while ((await readReplicas(settings, at)).master === null) {
     if (clock.monotonicMs() > deadlineMs) throw new Error('the controller elects no master')
     await pause(clock, ELECTION_POLL_MS)
   }
+}
+
+/**
+ * Resolves when the controller considers the renamed slaves dead. If the master timed out first, it
+ * would elect one of them and shrink the in-sync set to it, and no rollback could elect the master.
+ */
+export async function awaitSlavesExpired(
+  settings: Settings,
+  at: Connect,
+  clock: Clock
+): Promise<void> {
+  const deadlineMs = clock.monotonicMs() + heartbeatTimeoutMs(settings) + ELECTION_MS
+  for (; ; await pause(clock, ELECTION_POLL_MS)) {
+    const { candidates } = await readReplicas(settings, at)
+    if (candidates.length === 0) return
+    if (clock.monotonicMs() > deadlineMs)
+      throw new Error(`the controller can still elect ${candidates.join(', ')}: try again`)
+  }
+}
+
+function heartbeatTimeoutMs(settings: Settings): number {
+  return Number(settings.get('controllerHeartBeatTimeoutMills') ?? HEARTBEAT_MS)
 }
 
 /** Returns why a master cannot send its log from `position` on; null if it can. */

@@ -5,7 +5,7 @@ import { compareState } from '../verify/compareState.ts'
 import type { Findings } from '../verify/findings.ts'
 import { remoteSnapshot, storeSnapshot } from '../verify/side.ts'
 import { verifyCopy } from '../verify/verifyCopy.ts'
-import { hasController } from './controller.ts'
+import { awaitSlavesExpired, hasController } from './controller.ts'
 import { type Follower, hasTimers } from './follower.ts'
 import { popProblem } from './loggedPops.ts'
 import type { MasterRelay } from './masterRelay.ts'
@@ -124,6 +124,11 @@ export class Cutover {
     await this.#assertLeader()
     for (const [address, name] of Object.entries(names))
       await rename(this.#broker, this.#masters.at(address), name + REPLACED_SUFFIX)
+    if (hasController(settings)) {
+      progress('the slaves time out at the controller')
+      await awaitSlavesExpired(settings, each => this.#masters.at(each), clock)
+      await follower.catchUp()
+    }
     await halves.poll(await master.shared())
 
     progress('the last messages are copied')
