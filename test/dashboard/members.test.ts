@@ -7,19 +7,30 @@ import { freePorts } from '../helpers/freePorts.ts'
 import { confirm, inBrowser, openPage } from './browser.ts'
 import { openConsole } from './console.ts'
 
+const ATTEMPTS_MAX = 5
+
 const link = (page: Page, name: string): Promise<void> =>
   page.getByRole('link', { name, exact: true }).first().click()
 
 t.test('an administrator moves the leadership', inBrowser, async t => {
   const cluster = await startCluster(t, 3)
-  const leader = await cluster.settled()
-  await until(() => cluster.brokers.every(({ store }) => store.raft.status().leaderId !== null))
   const console = await openConsole(t, cluster.nameServer)
   const page = await openPage(t, { width: 390 })
-  await page.goto(console.url)
-  await link(page, 'Make leader')
-  t.match(await confirm(page, 'Transfer leadership'), /replaces n\d as the leader of b/)
-  await until(() => !leader.term.isActive)
+  const outcome = page.locator('.good[role=status], .bad')
+  let effect = ''
+  // On a busy machine, an election may come first. The console then asks again, or refuses.
+  for (let attempts = 0; effect === '' && attempts < ATTEMPTS_MAX; attempts++) {
+    await cluster.settled()
+    await until(() => cluster.brokers.every(({ store }) => store.raft.status().leaderId !== null))
+    await page.goto(console.url)
+    await link(page, 'Make leader')
+    const shown = await page.locator('main').innerText()
+    if (shown.includes('is already the leader')) continue
+    await page.getByRole('button', { name: 'Transfer leadership' }).click()
+    if ((await outcome.first().innerText()).startsWith('Done.')) effect = shown
+  }
+  const [, successor] = /(n\d) replaces n\d as the leader of b/.exec(effect) ?? []
+  t.equal((await cluster.settled()).store.raft.status().selfId, successor)
   await page.goto(console.url)
   await link(page, 'Remove')
   t.match(await page.locator('.card').innerText(), 'has 2 voters and tolerates the loss of 0')
