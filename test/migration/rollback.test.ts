@@ -54,6 +54,27 @@ t.test('a group whose next message has expired skips none of the returned ones',
   t.equal(offsets['Fill0@fill_g']?.[0], end)
 })
 
+// Found by seed 50 of the rehearsal, in controller mode.
+t.test('a commit that RocketMQ has confirmed and lost is repeated', async t => {
+  const offsets: Record<string, Record<string, number>> = {}
+  const { master, broker, rollback } = await replaced(t, {}, source =>
+    source.handle(RequestCode.GET_ALL_CONSUMER_OFFSET, () => json({ offsetTable: offsets }))
+  )
+  let commits = 0
+  master.handle(RequestCode.UPDATE_CONSUMER_OFFSET, ({ extFields }) => {
+    const { topic, consumerGroup, queueId = '', commitOffset } = extFields!
+    const key = `${topic}@${consumerGroup}`
+    // The second commit replaces the table that the first one has created.
+    const kept = consumerGroup === 'fill_g' && ++commits === 2 ? {} : offsets[key]
+    offsets[key] = { ...kept, [queueId]: Number(commitOffset) }
+    return response(ResponseCode.SUCCESS)
+  })
+  const consumed = [0, 1].map(queueId => ({ group: 'fill_g', topic: 'Fill0', queueId, offset: 3 }))
+  await broker.store.execute({ type: 'commitOffsets', offsets: consumed })
+  t.match(await rollback(), { status: 0 })
+  t.strictSame(offsets['Fill0@fill_g'], { 0: 3, 1: 3 })
+})
+
 t.test('RocketMQ leaves the routes again, even if it is down when the rollback fails', async t => {
   const { master, client, rollback } = await replaced(t)
   await client.send('Fill1', 'a')

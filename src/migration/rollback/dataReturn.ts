@@ -186,7 +186,10 @@ function byQueue(offsets: readonly ConsumerOffset[]): Map<string, ConsumerOffset
   return found
 }
 
-/** Commits offsets, and reads them back. */
+/**
+ * Commits offsets, and reads them back. RocketMQ 5.5.0 may lose one of a group's concurrent first
+ * commits for a topic (`ConsumerOffsetManager.commitOffset`), so the missing ones are repeated.
+ */
 async function putOffsets(
   master: Master['broker'],
   offsets: readonly ConsumerOffset[]
@@ -199,11 +202,14 @@ async function putOffsets(
     // RocketMQ 5 rejects the offsets of a deleted group.
     return offsets.filter(offset => names.has(offset.group) && !known.has(key(offset)))
   }
-  await forEachConcurrently(await missing(), async ({ group, topic, queueId, offset }) => {
-    const fields = { consumerGroup: group, topic, queueId, commitOffset: offset }
-    await master.request(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
-  })
-  const [wrong] = await missing()
-  if (wrong !== undefined)
-    throw new Error(`RocketMQ has not kept the offset of ${wrong.group} in ${wrong.topic}`)
+  for (let left = await missing(); left.length > 0; ) {
+    await forEachConcurrently(left, async ({ group, topic, queueId, offset }) => {
+      const fields = { consumerGroup: group, topic, queueId, commitOffset: offset }
+      await master.request(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+    })
+    const before = left.length
+    left = await missing()
+    if (left.length >= before)
+      throw new Error(`RocketMQ has not kept the offset of ${left[0]!.group} in ${left[0]!.topic}`)
+  }
 }
