@@ -77,7 +77,9 @@ export class Rehearsal {
   #attachToRocketMq(except = ''): Promise<true> {
     return until('RocketMQ accepts writes', async () => {
       await this.#wire.find(address => this.#source.machineOf(address) && address !== except)
+      // An elected member may not have copied the topics yet.
       await this.#history.createTopic(TRAFFIC, 2)
+      if (!this.#source.is4) await this.#history.createTopic(POPPED, 2)
       await this.#history.attach()
       return true as const
     })
@@ -88,10 +90,8 @@ export class Rehearsal {
     await this.#attachToRocketMq()
     await this.#allRegistered()
     log('RocketMQ runs')
-    if (!source.is4) {
+    if (!source.is4)
       for (const { address } of source.machines) await createApplication(`${address}:10911`)
-      await history.createTopic(POPPED, 2)
-    }
     await history.run(STEPS, false)
     if (this.#random.chance(0.5)) {
       await history.fillSegment()
