@@ -36,6 +36,8 @@ process.once('disconnect', () => {
 async function run(file: string): Promise<void> {
   t.comment(file)
   t.setTimeout(LIMIT_MS)
+  // An earlier file may have raised it. Most files' cases share servers, and must not overlap.
+  t.jobs = 1
   try {
     await import(file)
   } catch (error) {
