@@ -39,7 +39,7 @@ async function reported(alert: Alert): Promise<void> {
   console.log(`    check: ${check}`)
 }
 
-async function play(fixture: (fixture: Fixture) => Promise<void>): Promise<void> {
+async function execute(fixture: (fixture: Fixture) => Promise<void>): Promise<void> {
   const [leader, follower] = await cluster.whole()
   const fired: Alert[] = []
   await fixture({
@@ -52,9 +52,9 @@ async function play(fixture: (fixture: Fixture) => Promise<void>): Promise<void>
       tellers.set(alert, id === undefined ? IDS : [id])
       return alert
     },
-    async fire(alerts, harm, repeated) {
+    async fire(alerts, inject, repeated) {
       for (const alert of alerts) await quiet(alert)
-      await harm()
+      await inject()
       for (const alert of alerts) {
         const summary = await until(titleOf(alert), async () => {
           await repeated?.().catch(() => {})
@@ -79,7 +79,7 @@ try {
   for (const [title, fixture] of Object.entries(scenes)) {
     if (expected.length > 0 && !expected.some(part => title.includes(part))) continue
     console.log(title)
-    await play(fixture)
+    await execute(fixture)
   }
   isOk = true
 } finally {

@@ -20,10 +20,10 @@ export interface Fixture {
   readonly leader: string
   readonly follower: string
   /**
-   * Runs `harm` when none of the alerts fires, and resolves when all do. `repeated` runs meanwhile.
+   * Runs `inject` when none of the alerts fires, and resolves when all do. `repeated` runs meanwhile.
    * They must end after the fixture.
    */
-  fire(alerts: Alert[], harm: () => unknown, repeated?: () => Promise<unknown>): Promise<void>
+  fire(alerts: Alert[], inject: () => unknown, repeated?: () => Promise<unknown>): Promise<void>
   /** Returns the alert of a member's condition, which must also be in its log and in the check. */
   condition(name: string, id?: string): Alert
 }

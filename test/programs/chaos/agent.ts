@@ -15,7 +15,7 @@ import { HAS_BUCKET } from './topics.ts'
 export type AgentRequest =
   | { op: 'open'; episode: number; smallDisks: boolean; encrypted: boolean }
   | { op: 'start' | 'kill' | 'crash' | 'stop' | 'pause' | 'resume'; nodes: readonly string[] }
-  | { op: 'harm'; node: string; harm: Damage; seed: number }
+  | { op: 'damage'; node: string; damage: Damage; seed: number }
   | { op: 'fill' | 'free' | 'reboot' | 'backup' | 'putBack'; node: string }
   | { op: 'cut'; pairs: readonly (readonly [from: string, to: string])[] }
   | { op: 'slow'; node: string }
@@ -75,8 +75,8 @@ bus.serve<AgentRequest>(Subject.agent, async request => {
       return each(request.nodes, async node => nodes.signal(node, 'SIGSTOP'))
     case 'resume':
       return each(request.nodes, async node => nodes.signal(node, 'SIGCONT'))
-    case 'harm':
-      return nodes.harm(request.node, request.harm, request.seed)
+    case 'damage':
+      return nodes.damage(request.node, request.damage, request.seed)
     case 'fill':
       return nodes.fill(request.node)
     case 'free':

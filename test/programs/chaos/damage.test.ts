@@ -67,7 +67,7 @@ t.test('a wiped disk is empty, and still there', async t => {
   t.strictSame(readdirSync(store), [])
 })
 
-t.test('the same seed does the same harm, another seed another', async t => {
+t.test('the same seed does the same damage, another seed another', async t => {
   const done = async (seed: number): Promise<string> =>
     damageStore('flip-log', storeIn(t.testdir()), ['raft/data'], new SeededRandom(seed))
   t.equal(await done(1), await done(1))

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { SeededRandom } from './seededRandom.ts'
 
 /** Damages to the files of a node that is down. */
-export const HARMS = [
+export const DAMAGE_KINDS = [
   'flip-log',
   'zero-log',
   'shorten-log',
@@ -14,7 +14,7 @@ export const HARMS = [
   'state',
   'wipe'
 ] as const
-export type Damage = (typeof HARMS)[number]
+export type Damage = (typeof DAMAGE_KINDS)[number]
 
 /** A sector that the disk returns empty. */
 const BLOCK_BYTES = 4096
@@ -22,7 +22,7 @@ const READ_BYTES = 1_048_576
 const HARD_STATE_FILES = ['raft/hardstate', 'raft/hardstate.copy']
 const MARK_FILE = 'raft/acknowledged'
 const MARK_BYTES = 16
-/** Each of the two has two slots of this size; one of all is harmed. */
+/** Each of the two has two slots of this size; one of all is damaged. */
 const SLOT_BYTES = 4096
 /** Used part of a slot that is sure to be there. */
 const SLOT_USED_BYTES = 96
@@ -31,20 +31,20 @@ const SHORTEN_BYTES_MAX = 65_536
 
 /** Harms the store; resolves to what was done, for the log of the run. */
 export async function damageStore(
-  harm: Damage,
+  damage: Damage,
   store: string,
   logFolders: readonly string[],
   random: SeededRandom
 ): Promise<string> {
-  switch (harm) {
+  switch (damage) {
     case 'flip-log':
     case 'zero-log':
     case 'shorten-log': {
       const files = await filesOf(store, logFolders)
-      return harmLog(harm, files, random)
+      return damageLog(damage, files, random)
     }
     case 'index':
-      return harmDerived(await filesOf(store, ['raft/index']), random)
+      return damageDerived(await filesOf(store, ['raft/index']), random)
     case 'hardstate': {
       const at = random.below(2) * SLOT_BYTES + random.below(SLOT_USED_BYTES)
       return flip(join(store, random.pick(HARD_STATE_FILES)), at, random)
@@ -52,9 +52,9 @@ export async function damageStore(
     case 'acknowledged':
       return flip(join(store, MARK_FILE), random.below(MARK_BYTES), random)
     case 'queues':
-      return harmDerived(await filesOf(store, ['consumequeue', 'index']), random)
+      return damageDerived(await filesOf(store, ['consumequeue', 'index']), random)
     case 'state':
-      return harmDerived(await filesOf(store, ['state']), random)
+      return damageDerived(await filesOf(store, ['state']), random)
     case 'wipe': {
       // The disk itself may be mounted there.
       for (const name of await readdir(store)) await rm(join(store, name), { recursive: true })
@@ -63,8 +63,8 @@ export async function damageStore(
   }
 }
 
-async function harmLog(
-  harm: 'flip-log' | 'zero-log' | 'shorten-log',
+async function damageLog(
+  damage: 'flip-log' | 'zero-log' | 'shorten-log',
   files: readonly string[],
   random: SeededRandom
 ): Promise<string> {
@@ -75,7 +75,7 @@ async function harmLog(
   }
   const last = written.at(-1)
   if (last === undefined) return 'nothing was written yet'
-  if (harm === 'shorten-log') {
+  if (damage === 'shorten-log') {
     const bytes = Math.max(
       1,
       last.bytes - 1 - random.below(Math.min(last.bytes, SHORTEN_BYTES_MAX))
@@ -85,7 +85,7 @@ async function harmLog(
   }
   const { file, bytes } = random.pick(written)
   const at = random.below(bytes)
-  if (harm === 'flip-log') return flip(file, at, random)
+  if (damage === 'flip-log') return flip(file, at, random)
   const start = at - (at % BLOCK_BYTES)
   const handle = await open(file, 'r+')
   await handle.write(Buffer.alloc(BLOCK_BYTES), 0, BLOCK_BYTES, start)
@@ -93,7 +93,7 @@ async function harmLog(
   return `${BLOCK_BYTES} bytes from ${start} on are zero in ${file}`
 }
 
-async function harmDerived(files: readonly string[], random: SeededRandom): Promise<string> {
+async function damageDerived(files: readonly string[], random: SeededRandom): Promise<string> {
   const filled: { file: string; bytes: number }[] = []
   for (const file of files) {
     const bytes = (await stat(file)).size

@@ -150,7 +150,7 @@ const broken: Fault[] = [
       const other = BROKERS.find(id => id !== node)!
       await fixture.agent({ op: 'kill', nodes: [other] })
       const seed = fixture.random.below(2 ** 31)
-      await fixture.agent({ op: 'harm', node: other, harm: 'wipe', seed })
+      await fixture.agent({ op: 'damage', node: other, damage: 'wipe', seed })
       await fixture.agent({ op: 'start', nodes: [other] })
       await hold(fixture)
       const what = `EIO of reads, while ${other} comes back with an empty disk`
@@ -170,18 +170,18 @@ const broken: Fault[] = [
 async function hardCase(
   fixture: Fixture,
   began: (...nodes: string[]) => void,
-  before: (harmed: string) => Promise<void>,
-  harm: (harmed: string) => Promise<void>
+  before: (damaged: string) => Promise<void>,
+  damage: (damaged: string) => Promise<void>
 ): Promise<string> {
-  const [sleeper, harmed, complete] = fixture.random.shuffled(BROKERS) as [string, string, string]
-  await before(harmed)
-  began(sleeper, harmed)
+  const [sleeper, damaged, complete] = fixture.random.shuffled(BROKERS) as [string, string, string]
+  await before(damaged)
+  began(sleeper, damaged)
   await fixture.agent({ op: 'kill', nodes: [sleeper] })
   await fixture.furtherSends(SLEPT_SENDS)
-  await fixture.agent({ op: 'kill', nodes: [harmed, complete] })
-  await harm(harmed)
+  await fixture.agent({ op: 'kill', nodes: [damaged, complete] })
+  await damage(damaged)
   const { acknowledged } = await fixture.counts()
-  await fixture.agent({ op: 'start', nodes: [sleeper, harmed] })
+  await fixture.agent({ op: 'start', nodes: [sleeper, damaged] })
   await pause(fixture.watchMs)
   const served = (await fixture.counts()).acknowledged > acknowledged
   await fixture.agent({ op: 'start', nodes: [complete] })
@@ -217,7 +217,7 @@ const others: Fault[] = [
         fixture,
         began,
         async () => {},
-        async harmed => void (await fixture.agent({ op: 'reboot', node: harmed }))
+        async damaged => void (await fixture.agent({ op: 'reboot', node: damaged }))
       )
   },
   {
@@ -241,8 +241,8 @@ const others: Fault[] = [
       hardCase(
         fixture,
         began,
-        harmed => takeBackup(fixture, harmed),
-        async harmed => void (await fixture.agent({ op: 'putBack', node: harmed }))
+        damaged => takeBackup(fixture, damaged),
+        async damaged => void (await fixture.agent({ op: 'putBack', node: damaged }))
       )
   }
 ]

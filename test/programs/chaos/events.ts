@@ -68,7 +68,7 @@ export interface OffsetEvent extends Head {
 
 export interface FaultEvent extends Head {
   op: 'fault'
-  /** `healed`: the harm is over; `end`: the cluster is whole again. */
+  /** `healed`: the fault is over; `end`: the cluster is whole again. */
   kind: 'start' | 'healed' | 'end'
   fault: string
   /** Numbers the faults of a run. */

@@ -2,12 +2,12 @@ import type { Fixture } from './scenario.ts'
 import { pause } from './topics.ts'
 
 /**
- * A fault of a cluster under load. It ends when the harm is over, not when the cluster has
+ * A fault of a cluster under load. It ends when the fault is over, not when the cluster has
  * recovered.
  */
 export interface Fault {
   name: string
-  /** Resolves to a note on what was done. `began` is called with the nodes concerned when the first harm is done. */
+  /** Resolves to a note on what was done. `began` is called with the nodes concerned when the fault begins. */
   run(fixture: Fixture, began: (...nodes: string[]) => void): Promise<string>
   /** It takes what only our own broker has. */
   ownOnly?: boolean

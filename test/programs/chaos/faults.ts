@@ -1,5 +1,5 @@
 import { bucketFaults } from './bucketFaults.ts'
-import { type Damage, HARMS } from './damage.ts'
+import { DAMAGE_KINDS, type Damage } from './damage.ts'
 import { diskFaults } from './diskFaults.ts'
 import { type Fault, HOLD_MS_MAX, HOLD_MS_MIN, hold, nodeOf, roles, SLEPT_SENDS } from './fault.ts'
 import { HARNESS } from './links.ts'
@@ -193,45 +193,49 @@ const insides: Fault[] = [
 /** Files that only our broker has. */
 const OWN_FILES: readonly Damage[] = ['index', 'hardstate', 'acknowledged', 'queues', 'state']
 
-const harms: Fault[] = HARMS.map(harm => ({
-  name: harm,
-  ownOnly: OWN_FILES.includes(harm),
+const damageFaults: Fault[] = DAMAGE_KINDS.map(damage => ({
+  name: damage,
+  ownOnly: OWN_FILES.includes(damage),
   async run(fixture, began) {
     const node = fixture.random.pick(BROKERS)
     began(node)
     await fixture.agent({ op: 'kill', nodes: [node] })
     await fixture.furtherSends(SLEPT_SENDS)
     const seed = fixture.random.below(2 ** 31)
-    const done = await fixture.agent<string>({ op: 'harm', node, harm, seed })
+    const done = await fixture.agent<string>({ op: 'damage', node, damage, seed })
     await fixture.agent({ op: 'start', nodes: [node] })
     return done
   }
 }))
 
 /**
- * One node slept through acknowledged sends, one was harmed, and these two start first, without the one that has everything. Right is
- * to wait for it where the harm concerns what the sleeper lacks; wrong is to elect and lose it.
+ * One node slept through acknowledged sends, one was damaged, and these two start first, without the one that has everything. Right is
+ * to wait for it where the damage concerns what the sleeper lacks; wrong is to elect and lose it.
  */
-const hardCases: Fault[] = ([...HARMS, 'kill'] as const).map(harm => ({
-  name: `hard-${harm}`,
-  ownOnly: harm !== 'kill' && OWN_FILES.includes(harm),
+const hardCases: Fault[] = ([...DAMAGE_KINDS, 'kill'] as const).map(damage => ({
+  name: `hard-${damage}`,
+  ownOnly: damage !== 'kill' && OWN_FILES.includes(damage),
   async run(fixture, began) {
-    const [sleeper, harmed, complete] = fixture.random.shuffled(BROKERS) as [string, string, string]
-    began(sleeper, harmed)
+    const [sleeper, damaged, complete] = fixture.random.shuffled(BROKERS) as [
+      string,
+      string,
+      string
+    ]
+    began(sleeper, damaged)
     await fixture.agent({ op: 'kill', nodes: [sleeper] })
     await fixture.furtherSends(SLEPT_SENDS)
-    await fixture.agent({ op: 'kill', nodes: [harmed, complete] })
+    await fixture.agent({ op: 'kill', nodes: [damaged, complete] })
     const seed = fixture.random.below(2 ** 31)
     const done =
-      harm === 'kill'
-        ? 'not harmed'
-        : await fixture.agent<string>({ op: 'harm', node: harmed, harm, seed })
+      damage === 'kill'
+        ? 'not damaged'
+        : await fixture.agent<string>({ op: 'damage', node: damaged, damage, seed })
     const before = (await fixture.counts()).acknowledged
-    await fixture.agent({ op: 'start', nodes: [sleeper, harmed] })
+    await fixture.agent({ op: 'start', nodes: [sleeper, damaged] })
     await pause(fixture.watchMs)
     const served = (await fixture.counts()).acknowledged > before
     await fixture.agent({ op: 'start', nodes: [complete] })
-    return `${sleeper} slept; ${harmed}: ${done}; the two ${served ? 'served' : 'waited'}`
+    return `${sleeper} slept; ${damaged}: ${done}; the two ${served ? 'served' : 'waited'}`
   }
 }))
 
@@ -241,7 +245,7 @@ export const FAULTS: readonly Fault[] = [
   ...links,
   ...insides,
   ...diskFaults,
-  ...harms,
+  ...damageFaults,
   ...hardCases,
   ...bucketFaults
 ]

@@ -195,9 +195,9 @@ export class Nodes {
     return Object.fromEntries(gone.map(node => [node.name, node.lastLines.join('\n')]))
   }
 
-  async harm(name: string, harm: Damage, seed: number): Promise<string> {
+  async damage(name: string, damage: Damage, seed: number): Promise<string> {
     const done = await damageStore(
-      harm,
+      damage,
       this.#position(name).store,
       this.#system.logFolders(name),
       new SeededRandom(seed)

@@ -32,7 +32,7 @@ const HISTORY = {
 export interface Position {
   /** Everything of the node lies below it. */
   directory: string
-  /** Its data; what is harmed. */
+  /** Its data; what is damaged. */
   store: string
   address: string
   /** Folder with the members' certificates; null if they do not use TLS. */

@@ -5,14 +5,14 @@ import { Diverged, type Run, Session } from './session.ts'
 import { administrationSteps } from './steps/administration.ts'
 import { clientSteps } from './steps/clients.ts'
 import { cornerSteps } from './steps/edgeCases.ts'
-import { GrpcWorld, grpcSteps } from './steps/grpc.ts'
+import { GrpcEnvironment, grpcSteps } from './steps/grpc.ts'
 import { offsetSteps } from './steps/offsets.ts'
-import { PopWorld, popSteps } from './steps/pops.ts'
+import { PopEnvironment, popSteps } from './steps/pops.ts'
 import { pullSteps } from './steps/pulls.ts'
 import { retrySteps } from './steps/retries.ts'
 import { sendOne, sendSteps } from './steps/sends.ts'
 
-class PullWorld extends Environment {
+class PullEnvironment extends Environment {
   async open(): Promise<void> {
     for (let count = 0; count < 2; count++) {
       this.topics.push(await this.newTopic(this.random.int(1, 4)))
@@ -32,7 +32,7 @@ const CLASSIC_STEPS = [
   ...administrationSteps
 ]
 
-async function play<W extends Environment>(
+async function execute<W extends Environment>(
   environment: W,
   weighted: Steps<W>,
   count: number
@@ -55,9 +55,9 @@ export async function runSeed(run: Run, seed: number, steps: number): Promise<vo
   const session = new Session(run, seed)
   const kind = session.is5 ? seed % 10 : 0
   try {
-    if (kind < 5) await play<Environment>(new PullWorld(session), CLASSIC_STEPS, steps)
-    else if (kind < 8 || !run.hasGrpc) await play(new PopWorld(session), popSteps, steps)
-    else await play(new GrpcWorld(session), grpcSteps, steps / 3)
+    if (kind < 5) await execute<Environment>(new PullEnvironment(session), CLASSIC_STEPS, steps)
+    else if (kind < 8 || !run.hasGrpc) await execute(new PopEnvironment(session), popSteps, steps)
+    else await execute(new GrpcEnvironment(session), grpcSteps, steps / 3)
   } catch (error) {
     if (!(error instanceof Diverged))
       run.tally.fail(session, 'ended early', () => String((error as Error).stack))

@@ -61,7 +61,7 @@ async function run(definitions: string[]): Promise<void> {
   const fixture = await Fixture.open(directory, definitions, programs)
   const usual = positionals.length === 0 && values.earlier === undefined
   const names = usual ? ['kind', 'company', 'cloud', 'secured', 'outage'] : positionals
-  const play = async (name: string): Promise<boolean> => {
+  const execute = async (name: string): Promise<boolean> => {
     try {
       await SCENARIOS[name as keyof typeof SCENARIOS](fixture, values.earlier ?? '')
       return true
@@ -71,8 +71,8 @@ async function run(definitions: string[]): Promise<void> {
     }
   }
   const all = [...names, ...Object.keys(earlier)].filter(name => name !== 'outage')
-  const results = await Promise.all(all.map(name => scenario.run(name, play, name)))
-  if (names.includes('outage')) results.push(await scenario.run('outage', play, 'outage'))
+  const results = await Promise.all(all.map(name => scenario.run(name, execute, name)))
+  if (names.includes('outage')) results.push(await scenario.run('outage', execute, 'outage'))
   const { crashes } = fixture.kubelets
   for (const crash of crashes) console.log(crash)
   if (results.includes(false) || crashes.length > 0) process.exit(1)

@@ -9,9 +9,9 @@ import {
 } from '../../../src/protocol/index.ts'
 import type { SeededRandom } from '../differential/seededRandom.ts'
 import { until } from '../operating/machines.ts'
+import type { MasterClient } from './masterClient.ts'
 import { LEVELS_SECONDS, SEGMENT_BYTES, type Source } from './source.ts'
 import { readQueue, readView } from './views.ts'
-import type { Wire } from './wire.ts'
 
 const TOPICS = ['History0', 'History1', 'History2', 'History3', 'History4']
 const GROUPS = ['Reader0', 'Reader1', 'Reader2']
@@ -37,7 +37,7 @@ export class History {
   readonly counts = new Map<string, number>()
   /** The time at which the new group has last deleted each topic, ms since 1970. */
   readonly deletedMs = new Map<string, number>()
-  readonly #wire: Wire
+  readonly #masterClient: MasterClient
   readonly #random: SeededRandom
   readonly #source: Source
   /** Numbers of queues by topic. */
@@ -56,11 +56,11 @@ export class History {
   #sent = 0
   #hasHalves = false
 
-  constructor(wire: Wire, random: SeededRandom, source: Source) {
-    this.#wire = wire
+  constructor(masterClient: MasterClient, random: SeededRandom, source: Source) {
+    this.#masterClient = masterClient
     this.#random = random
     this.#source = source
-    wire.client.onRequest(RequestCode.CHECK_TRANSACTION_STATE, check => this.#check(check))
+    masterClient.client.onRequest(RequestCode.CHECK_TRANSACTION_STATE, check => this.#check(check))
     // RocketMQ disconnects a producer that has sent no heartbeat for two minutes.
     setInterval(() => this.heartbeat().catch(() => {}), HEARTBEAT_MS).unref()
   }
@@ -68,7 +68,7 @@ export class History {
   /** Continues at the current master, which may lack the latest changes after an election. */
   async attach(): Promise<void> {
     this.#topics.clear()
-    const { settings } = await readView(this.#wire)
+    const { settings } = await readView(this.#masterClient)
     for (const topic of TOPICS) {
       const known = settings.get(`topic ${topic}`)
       if (known !== undefined) this.#topics.set(topic, Number.parseInt(known, 10))
@@ -82,7 +82,7 @@ export class History {
   async heartbeat(): Promise<void> {
     const data = { clientID: 'history', producerDataSet: [{ groupName: PRODUCERS }] }
     const body = Buffer.from(JSON.stringify({ ...data, consumerDataSet: [] }))
-    await this.#wire.call(RequestCode.HEART_BEAT, {}, body)
+    await this.#masterClient.call(RequestCode.HEART_BEAT, {}, body)
   }
 
   /** Takes random steps. Without `mayPend`, it leaves no message for later delivery. */
@@ -136,7 +136,7 @@ export class History {
     let wrong: string[] = []
     await until('pending messages', async () => {
       await this.heartbeat()
-      const queues = await Promise.all([0, 1].map(id => readQueue(this.#wire, PENDING, id)))
+      const queues = await Promise.all([0, 1].map(id => readQueue(this.#masterClient, PENDING, id)))
       const found = queues.flatMap(({ messages }) => messages)
       const ids = new Set(found.map(({ properties }) => properties.get('UNIQ_KEY')))
       const missing = [...this.#promised].filter(id => !ids.has(id))
@@ -150,7 +150,7 @@ export class History {
   }
 
   async createTopic(topic: string, queues: number): Promise<void> {
-    await this.#wire.call(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+    await this.#masterClient.call(RequestCode.UPDATE_AND_CREATE_TOPIC, {
       ...{ topic, defaultTopic: 'TBW102', readQueueNums: queues, writeQueueNums: queues },
       ...{ perm: 6, topicFilterType: 'SINGLE_TAG', topicSysFlag: 0, order: false }
     })
@@ -160,26 +160,30 @@ export class History {
   async #deleteTopic(topic: string): Promise<void> {
     // RocketMQ would dispatch the latest messages to the queues of the deleted topic.
     await until('the dispatch', async () => {
-      const { body } = await this.#wire.call(RequestCode.GET_BROKER_RUNTIME_INFO)
+      const { body } = await this.#masterClient.call(RequestCode.GET_BROKER_RUNTIME_INFO)
       return !/"dispatchBehindBytes":"[1-9]/.test(String(body))
     })
     // With any topic, 4.9 deletes its open transactions, unless their queue has a topic too. A new
     // master creates that at its first transaction check.
     await until('the topic of half messages', async () => {
-      if (!this.#hasHalves || !this.#source.is4 || !this.#source.machineOf(this.#wire.address))
+      if (
+        !this.#hasHalves ||
+        !this.#source.is4 ||
+        !this.#source.machineOf(this.#masterClient.address)
+      )
         return true
-      const { body } = await this.#wire.call(RequestCode.GET_ALL_TOPIC_CONFIG)
+      const { body } = await this.#masterClient.call(RequestCode.GET_ALL_TOPIC_CONFIG)
       return String(body).includes(SystemTopic.TRANS_HALF)
     })
-    await this.#wire.call(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
+    await this.#masterClient.call(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
     this.#topics.delete(topic)
-    if (!this.#source.machineOf(this.#wire.address)) this.deletedMs.set(topic, Date.now())
+    if (!this.#source.machineOf(this.#masterClient.address)) this.deletedMs.set(topic, Date.now())
   }
 
   async #putGroup(groupName: string): Promise<void> {
     const group = { groupName, retryMaxTimes: this.#random.int(3, 20), consumeEnable: true }
     const body = Buffer.from(JSON.stringify(group))
-    await this.#wire.call(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
+    await this.#masterClient.call(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
   }
 
   async #repeat(count: number, act: () => Promise<unknown>): Promise<void> {
@@ -204,23 +208,23 @@ export class History {
     const properties = propertiesText(Object.entries({ ...own, own: 'é 值', ...more }))
     const header = { a: PRODUCERS, b: topic, c: 'TBW102', d: 4, e: queueId, f: sysFlag }
     const fields = { ...header, g: Date.now(), h: this.#sent, i: properties, j: 0 }
-    const { extFields } = await this.#wire.call(RequestCode.SEND_MESSAGE_V2, fields, body)
+    const { extFields } = await this.#masterClient.call(RequestCode.SEND_MESSAGE_V2, fields, body)
     return { id, fields: extFields ?? {} }
   }
 
   async #consume(topic: string, queueId: number): Promise<void> {
-    const { messages, end } = await readQueue(this.#wire, topic, queueId)
+    const { messages, end } = await readQueue(this.#masterClient, topic, queueId)
     const commitOffset = this.#random.pick([end, ...messages.map(({ queueOffset }) => queueOffset)])
     const fields = { consumerGroup: this.#random.pick(GROUPS), topic, queueId, commitOffset }
-    await this.#wire.call(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+    await this.#masterClient.call(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
   }
 
   /** Reports that the last message of a queue has failed. Level -1 makes it a dead letter. */
   async #sendBack(topic: string, queueId: number, delayLevel: number): Promise<void> {
     const group = this.#random.pick(GROUPS)
-    const last = (await readQueue(this.#wire, topic, queueId)).messages.at(-1)
+    const last = (await readQueue(this.#masterClient, topic, queueId)).messages.at(-1)
     if (last === undefined) return
-    await this.#wire.call(RequestCode.CONSUMER_SEND_MSG_BACK, {
+    await this.#masterClient.call(RequestCode.CONSUMER_SEND_MSG_BACK, {
       ...{ offset: last.physicalOffset, group, delayLevel, originTopic: topic },
       ...{ originMsgId: last.properties.get('UNIQ_KEY')!, unitMode: false, maxReconsumeTimes: 16 }
     })
@@ -242,7 +246,12 @@ export class History {
     const { id, fields } = await this.#sendPending('D', { TIMER_DELAY_SEC: String(seconds) })
     this.#promised.add(id)
     if (!isRecalled) return
-    const timer = { id, dueMs, recallHandle: fields['recallHandle']!, address: this.#wire.address }
+    const timer = {
+      id,
+      dueMs,
+      recallHandle: fields['recallHandle']!,
+      address: this.#masterClient.address
+    }
     if (this.#random.chance(0.4)) await this.#recall(timer)
     else this.#toRecall.push(timer)
   }
@@ -251,11 +260,12 @@ export class History {
     const { id, dueMs, recallHandle, address } = timer
     if (dueMs - Date.now() < RECALL_MS) return
     const fields = { producerGroup: PRODUCERS, topic: PENDING, recallHandle }
-    await this.#wire.call(RequestCode.RECALL_MESSAGE, fields)
+    await this.#masterClient.call(RequestCode.RECALL_MESSAGE, fields)
     this.#promised.delete(id)
     this.#cancelled.add(id)
     this.#recalledUntilMs = Math.max(this.#recalledUntilMs, dueMs)
-    const isAcross = this.#source.machineOf(address) && !this.#source.machineOf(this.#wire.address)
+    const isAcross =
+      this.#source.machineOf(address) && !this.#source.machineOf(this.#masterClient.address)
     if (isAcross) this.#recalledAcross.push(timer)
     this.#count(isAcross ? 'recalled after the cutover' : 'recalled')
   }
@@ -289,7 +299,7 @@ export class History {
   }
 
   #end(id: string, position: number | string, offset: string, outcome: number, isCheck: boolean) {
-    return this.#wire.oneway(RequestCode.END_TRANSACTION, {
+    return this.#masterClient.oneway(RequestCode.END_TRANSACTION, {
       ...{ producerGroup: PRODUCERS, topic: PENDING, msgId: id, transactionId: id },
       ...{ commitLogOffset: position, tranStateTableOffset: offset },
       ...{ commitOrRollback: outcome, fromTransactionCheck: isCheck }

@@ -2,8 +2,8 @@
 import { decodeStoredMessages, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import type { SeededRandom } from '../differential/seededRandom.ts'
 import { until } from '../operating/machines.ts'
+import type { MasterClient } from './masterClient.ts'
 import { BROKER_NAME } from './source.ts'
-import type { Wire } from './wire.ts'
 
 export const POPPED = 'Popped'
 const GROUP = 'Popper'
@@ -11,14 +11,14 @@ const GROUP = 'Popper'
 const [SHORT_MS, LONG_MS] = [5_000, 3_600_000]
 
 export class Pops {
-  readonly #wire: Wire
+  readonly #masterClient: MasterClient
   readonly #random: SeededRandom
   /** Bodies that were sent, and not acknowledged yet. */
   readonly #owed = new Set<string>()
   #sent = 0
 
-  constructor(wire: Wire, random: SeededRandom) {
-    this.#wire = wire
+  constructor(masterClient: MasterClient, random: SeededRandom) {
+    this.#masterClient = masterClient
     this.#random = random
   }
 
@@ -26,12 +26,12 @@ export class Pops {
   async run(): Promise<void> {
     const random = this.#random
     const group = Buffer.from(JSON.stringify({ groupName: GROUP }))
-    await this.#wire.call(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
+    await this.#masterClient.call(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group)
     for (let n = 0; n < 20; n++) {
       const body = String(++this.#sent)
       const header = { a: 'Writers', b: POPPED, c: 'TBW102', d: 4, e: random.int(0, 1), f: 0 }
       const fields = { ...header, g: Date.now(), h: 0, i: `UNIQ_KEY\u0001P${body}\u0002`, j: 0 }
-      await this.#wire.call(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from(body))
+      await this.#masterClient.call(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from(body))
       this.#owed.add(body)
     }
     for (let n = 0; n < 5; n++)
@@ -49,10 +49,20 @@ export class Pops {
 
   /** Resolves to the number of messages. */
   async #pop(maxMsgNums: number, invisibleTime: number, acknowledges: () => boolean) {
-    const { code, body, extFields, remark } = await this.#wire.attempt(RequestCode.POP_MESSAGE, {
-      ...{ consumerGroup: GROUP, topic: POPPED, queueId: -1, maxMsgNums, invisibleTime },
-      ...{ pollTime: 0, bornTime: Date.now(), initMode: 0, expType: 'TAG', exp: '*', order: false }
-    })
+    const { code, body, extFields, remark } = await this.#masterClient.attempt(
+      RequestCode.POP_MESSAGE,
+      {
+        ...{ consumerGroup: GROUP, topic: POPPED, queueId: -1, maxMsgNums, invisibleTime },
+        ...{
+          pollTime: 0,
+          bornTime: Date.now(),
+          initMode: 0,
+          expType: 'TAG',
+          exp: '*',
+          order: false
+        }
+      }
+    )
     if (code === ResponseCode.POLLING_TIMEOUT || code === ResponseCode.PULL_NOT_FOUND) return 0
     if (code !== ResponseCode.SUCCESS) throw new Error(`a POP failed: ${code} ${remark}`)
     const { popTime, reviveQid, startOffsetInfo = '' } = extFields!
@@ -65,7 +75,7 @@ export class Pops {
       const extraInfo = properties.get('POP_CK') ?? [...own, queueId].join(' ')
       const topic = extraInfo.split(' ')[4] === '0' ? POPPED : `%RETRY%${GROUP}_${POPPED}`
       const fields = { consumerGroup: GROUP, topic, queueId, offset, extraInfo }
-      await this.#wire.call(RequestCode.ACK_MESSAGE, fields)
+      await this.#masterClient.call(RequestCode.ACK_MESSAGE, fields)
       this.#owed.delete(String(body))
     }
     return messages.length

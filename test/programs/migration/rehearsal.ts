@@ -6,6 +6,7 @@ import { DefaultClients, topicsOf } from '../interop/defaultClients.ts'
 import { until } from '../operating/machines.ts'
 import { History } from './history.ts'
 import { log } from './log.ts'
+import { configure, MasterClient } from './masterClient.ts'
 import { POPPED, Pops } from './pops.ts'
 import type { Runbook } from './runbook.ts'
 import {
@@ -27,7 +28,6 @@ import {
   since,
   type View
 } from './views.ts'
-import { configure, Wire } from './wire.ts'
 
 export const JAVA_CLIENT = '4.9.8'
 const STEPS = 60
@@ -44,7 +44,7 @@ export class Rehearsal {
   readonly #source: Source
   readonly #random: SeededRandom
   readonly #hasJava: boolean
-  readonly #wire = new Wire()
+  readonly #masterClient = new MasterClient()
   readonly #history: History
   readonly #traffic = new Traffic()
   readonly #pops: Pops | null
@@ -55,8 +55,8 @@ export class Rehearsal {
     this.#source = source
     this.#random = new SeededRandom(seed)
     this.#hasJava = hasJava
-    this.#history = new History(this.#wire, this.#random, source)
-    this.#pops = source.is4 ? null : new Pops(this.#wire, this.#random)
+    this.#history = new History(this.#masterClient, this.#random, source)
+    this.#pops = source.is4 ? null : new Pops(this.#masterClient, this.#random)
     runbook.settings = SMALL + (hasJava ? '' : SHORT_CUTOVER)
   }
 
@@ -76,7 +76,9 @@ export class Rehearsal {
   /** Waits until RocketMQ accepts writes, and continues the history there. */
   #attachToRocketMq(except = ''): Promise<true> {
     return until('RocketMQ accepts writes', async () => {
-      await this.#wire.find(address => this.#source.machineOf(address) && address !== except)
+      await this.#masterClient.find(
+        address => this.#source.machineOf(address) && address !== except
+      )
       // An elected member may not have copied the topics yet.
       await this.#history.createTopic(TRAFFIC, 2)
       if (!this.#source.is4) await this.#history.createTopic(POPPED, 2)
@@ -113,7 +115,7 @@ export class Rehearsal {
   }
 
   async #elect(): Promise<void> {
-    const { address } = this.#wire
+    const { address } = this.#masterClient
     log(`${address} is suspended`)
     const checkAfter = (ms: number) => configure(address, `transactionTimeOut=${ms}`)
     // A transaction check of the deposed leader would spin for a minute, because its writes fail.
@@ -122,29 +124,29 @@ export class Rehearsal {
     await this.#allRegistered()
     await this.#attachToRocketMq()
     await checkAfter(TRANSACTION_TIMEOUT_MS)
-    log(`${this.#wire.address} was elected`)
+    log(`${this.#masterClient.address} was elected`)
   }
 
   async #allRegistered(): Promise<void> {
     const { length } = this.#source.machines
     await until(
       'all brokers',
-      async () => new Set((await this.#wire.brokers()).values()).size === length
+      async () => new Set((await this.#masterClient.brokers()).values()).size === length
     )
     if (this.#source.kind === 'controller')
-      await until('the in-sync slave', async () => (await this.#wire.inSync()) === length)
+      await until('the in-sync slave', async () => (await this.#masterClient.inSync()) === length)
   }
 
   async #runtime(key: string): Promise<number> {
-    const { body } = await this.#wire.call(RequestCode.GET_BROKER_RUNTIME_INFO)
+    const { body } = await this.#masterClient.call(RequestCode.GET_BROKER_RUNTIME_INFO)
     return Number(KVTable.decode(body).table.get(key))
   }
 
   /** Resolves to RocketMQ's view before the cutover. */
   async #replace(): Promise<View> {
-    const [runbook, wire, history, traffic] = [
+    const [runbook, masterClient, history, traffic] = [
       this.#runbook,
-      this.#wire,
+      this.#masterClient,
       this.#history,
       this.#traffic
     ]
@@ -161,12 +163,12 @@ export class Rehearsal {
     await this.#checkRefusal()
     await history.run(STEPS / 4)
     await this.#pops?.run()
-    const before = await readView(wire)
+    const before = await readView(masterClient)
     const failed = traffic.failures.length
     log(await traffic.busy(() => runbook.run('migrate cutover')))
     log(`the slowest send took ${traffic.slowestMs} ms`)
-    await wire.find(address => !this.#source.machineOf(address))
-    assert.deepEqual(copyDifferences(before, await readView(wire)), [], 'after the cutover')
+    await masterClient.find(address => !this.#source.machineOf(address))
+    assert.deepEqual(copyDifferences(before, await readView(masterClient)), [], 'after the cutover')
     await this.#checkAccounts()
     await traffic.flows()
     assert.deepEqual(traffic.failures.slice(failed), [], 'sends during the cutover')
@@ -207,49 +209,55 @@ export class Rehearsal {
 
   /** Changes one byte of a message that is copied already, which must prevent the cutover. */
   async #checkRefusal(): Promise<void> {
-    const [runbook, wire, source] = [this.#runbook, this.#wire, this.#source]
-    const first = (await readQueue(wire, TRAFFIC, 0)).messages[0]!
+    const [runbook, masterClient, source] = [this.#runbook, this.#masterClient, this.#source]
+    const first = (await readQueue(masterClient, TRAFFIC, 0)).messages[0]!
     const position = first.physicalOffset + BORN_TIME_END
-    source.invert(wire.address, position)
+    source.invert(masterClient.address, position)
     const line = runbook.page.line('migrate cutover')
     const { status, output } = await runbook.members[0]!.attempt(line)
-    source.invert(wire.address, position)
+    source.invert(masterClient.address, position)
     assert.match(output, /DIFFERENCE: message Traffic\/0: offset \d+ has another message/)
     assert.equal(status, 1)
-    assert.equal((await wire.brokers()).get(0), wire.address, 'RocketMQ stays in the routes')
+    assert.equal(
+      (await masterClient.brokers()).get(0),
+      masterClient.address,
+      'RocketMQ stays in the routes'
+    )
     log('a changed byte prevents the cutover')
   }
 
   async #checkAccounts(): Promise<void> {
-    if (!this.#source.is4) return assertUser(this.#wire, APPLICATION)
+    if (!this.#source.is4) return assertUser(this.#masterClient, APPLICATION)
     const code = RequestCode.DELETE_TOPIC_IN_BROKER
     for (const account of [SAMPLE_ADMIN, APPLICATION]) {
-      const response = await this.#wire.attempt(code, { topic: 'Unknown' }, null, account)
+      const response = await this.#masterClient.attempt(code, { topic: 'Unknown' }, null, account)
       assert.notEqual(response.code, 0, `${account.accessKey} is no admin`)
     }
   }
 
   async #rollBack(cutover: View): Promise<void> {
-    const [runbook, wire, traffic] = [this.#runbook, this.#wire, this.#traffic]
+    const [runbook, masterClient, traffic] = [this.#runbook, this.#masterClient, this.#traffic]
     const isRestarted = this.#source.kind === 'dledger' && this.#random.chance(0.5)
     if (isRestarted) await this.#restartRocketMq()
     const user = { accessKey: `user${++this.#users}`, secretKey: 'secret-of-user' }
-    if (!this.#source.is4) await createUser(wire, user)
+    if (!this.#source.is4) await createUser(masterClient, user)
     await this.#pops?.run()
     await traffic.stopConsumer()
     const repeated = traffic.repeated.length
     // Another leader may serve older messages differently: it has the queues of deleted topics.
-    const before = isRestarted ? since(cutover, await readView(wire)) : await readView(wire)
+    const before = isRestarted
+      ? since(cutover, await readView(masterClient))
+      : await readView(masterClient)
     dropDeletedRetries(before, this.#history.deletedMs)
     log(await traffic.busy(() => runbook.run('migrate rollback')))
     this.#history.rolledBack()
     assert.match(await runbook.run('migrate status'), /is rolled back/)
-    await wire.find(address => this.#source.machineOf(address))
-    log(`the routes list ${[...(await wire.brokers())].join(' ')}`)
-    const after = await readView(wire)
+    await masterClient.find(address => this.#source.machineOf(address))
+    log(`the routes list ${[...(await masterClient.brokers())].join(' ')}`)
+    const after = await readView(masterClient)
     assert.deepEqual(rollbackDifferences(cutover, before, after), [], 'after the rollback')
     await runbook.wipe()
-    if (!this.#source.is4) await assertUser(wire, user)
+    if (!this.#source.is4) await assertUser(masterClient, user)
     await this.#pops?.drain()
     await traffic.startConsumer()
     log('the consumer runs')
@@ -267,42 +275,42 @@ export class Rehearsal {
     await this.#source.stopBrokers()
     this.#source.startBrokers()
     const leader = await until('the replaced group', async () => {
-      const brokers = await this.#wire.brokers(`${BROKER_NAME}-replaced`)
+      const brokers = await this.#masterClient.brokers(`${BROKER_NAME}-replaced`)
       return new Set(brokers.values()).size === this.#source.machines.length && brokers.get(0)
     })
     log(`RocketMQ was restarted, and ${leader} leads`)
   }
 
   async #import(): Promise<void> {
-    const [runbook, wire, source] = [this.#runbook, this.#wire, this.#source]
+    const [runbook, masterClient, source] = [this.#runbook, this.#masterClient, this.#source]
     await runbook.prepare()
     await runbook.run("sed -i '/^rocketmqMaster=/d'")
     for (const machine of runbook.members.slice(1))
       await machine.run(runbook.page.line("sed -i '/^rocketmqMaster=/d'"))
-    const before = await readView(wire)
+    const before = await readView(masterClient)
     // A leader that outlives its followers would spin in a transaction check for a minute.
-    await configure(wire.address, `transactionTimeOut=${DAY_MS}`)
+    await configure(masterClient.address, `transactionTimeOut=${DAY_MS}`)
     await source.stopBrokers()
-    const store = { '/mnt/rocketmq/store': `${source.machineOf(wire.address)!.root}/store` }
+    const store = { '/mnt/rocketmq/store': `${source.machineOf(masterClient.address)!.root}/store` }
     log(await runbook.run('importStore -s /mnt/rocketmq/store', store))
     await runbook.start(0, 1, 2)
-    await wire.find(address => !source.machineOf(address))
+    await masterClient.find(address => !source.machineOf(address))
     await runbook.members[0]!.run(runbook.page.block('raftAddMember'))
-    assert.deepEqual(copyDifferences(before, await readView(wire)), [], 'after the import')
+    assert.deepEqual(copyDifferences(before, await readView(masterClient)), [], 'after the import')
     await this.#checkAccounts()
     assert.deepEqual(await this.#history.settle(), [], 'delayed messages and transactions')
   }
 
   async #replaceNameServer(): Promise<void> {
     const { page, workstation, members } = this.#runbook
-    const { client } = this.#wire
+    const { client } = this.#masterClient
     const entry = { namespace: 'Own', key: 'key' }
     const put = request(RequestCode.PUT_KV_CONFIG, { ...entry, value: 'a "b"' })
     await client.invoke(NAME_SERVER, put, 20_000)
     await this.#source.stopNameServer()
     await members[0]!.run(`cp -r /etc/ledgermq/namesrv ${workstation.root}/etc/*/`)
     await workstation.run(`${page.line('mqnamesrv -c /etc/ledgermq')} >namesrv.log 2>&1 &`)
-    await this.#wire.find()
+    await this.#masterClient.find()
     const found = await client.invoke(
       NAME_SERVER,
       request(RequestCode.GET_KV_CONFIG, entry),

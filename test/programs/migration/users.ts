@@ -1,22 +1,25 @@
 /** The users and policies of RocketMQ 5.3 and later. */
 import assert from 'node:assert/strict'
 import { type Credentials, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
+import { MasterClient } from './masterClient.ts'
 import { ADMIN, APPLICATION } from './source.ts'
-import { Wire } from './wire.ts'
 
 const json = (value: object): Buffer => Buffer.from(JSON.stringify(value))
 
 /** Creates a user who may send and consume, except in the topic Secret. */
-export async function createUser(wire: Wire, { accessKey, secretKey }: Credentials): Promise<void> {
+export async function createUser(
+  masterClient: MasterClient,
+  { accessKey, secretKey }: Credentials
+): Promise<void> {
   const user = { username: accessKey, password: secretKey, userType: 'Normal' }
-  await wire.call(RequestCode.AUTH_CREATE_USER, { username: accessKey }, json(user))
+  await masterClient.call(RequestCode.AUTH_CREATE_USER, { username: accessKey }, json(user))
   const entries = [
     { resource: 'Topic:*', actions: ['Pub', 'Sub', 'Get'], decision: 'Allow' },
     { resource: 'Group:*', actions: ['Sub', 'Get'], decision: 'Allow' },
     { resource: 'Topic:Secret', actions: ['Pub', 'Sub', 'Get'], decision: 'Deny' }
   ]
   const subject = `User:${accessKey}`
-  await wire.call(
+  await masterClient.call(
     RequestCode.AUTH_CREATE_ACL,
     { subject },
     json({ subject, policies: [{ entries }] })
@@ -25,16 +28,17 @@ export async function createUser(wire: Wire, { accessKey, secretKey }: Credentia
 
 /** Creates the application's user on a broker. Each one keeps its own users. */
 export async function createApplication(address: string): Promise<true> {
-  const wire = new Wire()
-  wire.address = address
-  await createUser(wire, APPLICATION).finally(() => wire.client.close())
+  const masterClient = new MasterClient()
+  masterClient.address = address
+  await createUser(masterClient, APPLICATION).finally(() => masterClient.client.close())
   return true
 }
 
 /** Rejects unless the master treats an account as one from `createUser`. */
-export async function assertUser(wire: Wire, account: Credentials): Promise<void> {
+export async function assertUser(masterClient: MasterClient, account: Credentials): Promise<void> {
   const codeOf = async (topic: string, credentials: Credentials): Promise<number> =>
-    (await wire.attempt(RequestCode.GET_TOPIC_STATS_INFO, { topic }, null, credentials)).code
+    (await masterClient.attempt(RequestCode.GET_TOPIC_STATS_INFO, { topic }, null, credentials))
+      .code
   const codes = [
     await codeOf('Traffic', account),
     await codeOf('Secret', account),

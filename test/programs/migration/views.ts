@@ -9,7 +9,7 @@ import {
   SubscriptionGroupWrapper,
   TopicConfigSerializeWrapper
 } from '../../../src/protocol/index.ts'
-import type { Wire } from './wire.ts'
+import type { MasterClient } from './masterClient.ts'
 
 /** Topics and groups of a history, and their retries and dead letters. */
 const OWN = /^(%RETRY%|%DLQ%)?(History|Reader|Pending)/
@@ -36,8 +36,8 @@ export interface View {
   readonly offsets: Map<string, number>
 }
 
-export async function readView(wire: Wire): Promise<View> {
-  const body = async (code: number) => (await wire.call(code)).body
+export async function readView(masterClient: MasterClient): Promise<View> {
+  const body = async (code: number) => (await masterClient.call(code)).body
   const view: View = { settings: new Map(), queues: new Map(), offsets: new Map() }
   const groups = SubscriptionGroupWrapper.decode(
     await body(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
@@ -49,7 +49,7 @@ export async function readView(wire: Wire): Promise<View> {
     if (!OWN.test(topic)) continue
     view.settings.set(`topic ${topic}`, `${readQueueNums} ${writeQueueNums} ${perm}`)
     for (let queueId = 0; queueId < readQueueNums && (perm & 4) !== 0; queueId++) {
-      const { messages, end } = await readQueue(wire, topic, queueId)
+      const { messages, end } = await readQueue(masterClient, topic, queueId)
       view.queues.set(`${topic}/${queueId}`, { messages: messages.map(seen), end })
     }
   }
@@ -66,13 +66,13 @@ export async function readView(wire: Wire): Promise<View> {
 }
 
 export async function readQueue(
-  wire: Wire,
+  masterClient: MasterClient,
   topic: string,
   queueId: number
 ): Promise<{ messages: StoredMessage[]; end: number }> {
   const messages: StoredMessage[] = []
   for (let queueOffset = 0; ; ) {
-    const { code, body, extFields, remark } = await wire.attempt(RequestCode.PULL_MESSAGE, {
+    const { code, body, extFields, remark } = await masterClient.attempt(RequestCode.PULL_MESSAGE, {
       ...{ consumerGroup: 'TOOLS_CONSUMER', topic, queueId, queueOffset, maxMsgNums: 32 },
       ...{ sysFlag: 4, commitOffset: 0, suspendTimeoutMillis: 0, subVersion: 0 },
       ...{ subscription: '*', expressionType: 'TAG' }

@@ -81,7 +81,7 @@ export async function run(
   }
   const cluster = new ModelCluster(scenario, new SeededRandom(scenario.timing), fail)
   const { scheduler, log } = cluster
-  const play = async (): Promise<void> => {
+  const execute = async (): Promise<void> => {
     environment = await Environment.start(cluster, scenario.kinds, fail)
     for (const [name, args] of scenario.steps) {
       log.add('STEP', name, JSON.stringify(args))
@@ -93,7 +93,7 @@ export async function run(
     scheduler.stop()
   }
   scheduler.onThrow = fail
-  scheduler.after(0, null, 'sim', () => void play().catch(fail))
+  scheduler.after(0, null, 'sim', () => void execute().catch(fail))
   const release = guardGlobals(fail)
   process.on('unhandledRejection', fail)
   try {

@@ -4,9 +4,9 @@ import { freePorts } from '../../helpers/freePorts.ts'
 import { type Findings, NoiseAttacker, RequestAttacker } from './attackers.ts'
 import { FrameMaker } from './frames.ts'
 import { type HealthReport, HealthyClient, pause } from './healthyClient.ts'
-import { Neighbour } from './neighbour.ts'
 import { SeededRandom } from './seededRandom.ts'
 import { TargetProcess, type TargetReport } from './targetProcess.ts'
+import { WellBehavedClient } from './wellBehavedClient.ts'
 
 /**
  * Topics, groups and offsets that the fuzzer creates stay. These limits soon stop it from creating
@@ -82,8 +82,12 @@ export class FuzzRun {
     const { timeoutMs } = this.#options
     const healthy = new HealthyClient(`127.0.0.1:${nameServerPort}`, `healthy-${seed}`, timeoutMs)
     await healthy.start()
-    const neighbour = new Neighbour(`127.0.0.1:${nameServerPort}`, 'victims', `neighbour-${seed}`)
-    await neighbour.start()
+    const wellBehaved = new WellBehavedClient(
+      `127.0.0.1:${nameServerPort}`,
+      'victims',
+      `wellBehaved-${seed}`
+    )
+    await wellBehaved.start()
     const findings: Findings = {
       requests: 0,
       answers: 0,
@@ -113,13 +117,13 @@ export class FuzzRun {
     // It is awaited below; until then a failure must not count as unhandled.
     working.catch(() => {})
     const startMs = performance.now()
-    const looking = this.#check(neighbour, findings)
+    const looking = this.#check(wellBehaved, findings)
     const warm = await this.#wait(runMs, victim, findings)
     for (const attacker of attackers) attacker.stop()
     await working
     this.#over = true
     await looking
-    await neighbour.close()
+    await wellBehaved.close()
     const health = await healthy.stop()
     const tookSeconds = (performance.now() - startMs) / 1_000
     return { findings, health, warm, end: await victim.report(), seconds: tookSeconds }
@@ -129,9 +133,9 @@ export class FuzzRun {
    * Lets a client repeatedly query the data that it stored: accepted input may still harm the
    * victim.
    */
-  async #check(neighbour: Neighbour, findings: Findings): Promise<void> {
+  async #check(wellBehaved: WellBehavedClient, findings: Findings): Promise<void> {
     while (!this.#over && findings.complaints.length < COMPLAINTS_MAX) {
-      findings.complaints.push(...(await neighbour.complaints()))
+      findings.complaints.push(...(await wellBehaved.complaints()))
       await pause(CHECK_PAUSE_MS)
     }
   }

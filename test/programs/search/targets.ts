@@ -63,9 +63,9 @@ export const TARGETS: readonly Target[] = [
     share: 4,
     command: seed => `npm run sim -- --depth core --seed ${seed}`,
     async run(seed) {
-      const { playCore, usualCore } = await import('../sim/coreRun.ts')
+      const { runCore, usualCore } = await import('../sim/coreRun.ts')
       const { Coverage } = await import('../../raft/core/simulate.ts')
-      return { violation: playCore(seed, new Coverage(), usualCore) }
+      return { violation: runCore(seed, new Coverage(), usualCore) }
     }
   },
   cluster('cluster', 4, []),
@@ -74,15 +74,15 @@ export const TARGETS: readonly Target[] = [
     name: 'forks',
     share: 1,
     command: seed => `scripts/suite.sh sim-forks ${seed}`,
-    run: async seed => (await import('../sim/forks/run.ts')).playForks(seed)
+    run: async seed => (await import('../sim/forks/run.ts')).runForks(seed)
   },
   {
     name: 'keys',
     share: 1,
     command: seed => `scripts/suite.sh sim-keys ${seed}`,
     async run(seed) {
-      const { playSeeds } = await import('../sim/keyOrder/run.ts')
-      return { violation: (await playSeeds(seed, seed)).failure }
+      const { runSeeds } = await import('../sim/keyOrder/run.ts')
+      return { violation: (await runSeeds(seed, seed)).failure }
     }
   },
   {

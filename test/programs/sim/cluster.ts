@@ -42,7 +42,7 @@ export class SimCluster {
   readonly violations: string[] = []
   /** Why processes ended by themselves. */
   readonly fatals: string[] = []
-  /** Machines whose disk was harmed. No other process may end by itself. */
+  /** Machines whose disk was damaged. No other process may end by itself. */
   readonly mayEnd = new Set<Machine>()
   readonly running = new Map<Machine, Broker>()
   /** Machines that are to stay off for now. */

@@ -2,7 +2,7 @@ import { Coverage, Simulation, USUAL_STEPS } from '../../raft/core/simulate.ts'
 import { showRanges, shrinkCount, shrinkList } from './shrink.ts'
 
 /**
- * Runs schedules of the bare cores for a campaign; test/raft/core/simulate.ts defines a schedule.
+ * Runs schedules of the bare cores for a batch; test/raft/core/simulate.ts defines a schedule.
  */
 
 const TRACE_LINES = 200
@@ -21,7 +21,7 @@ export interface CoreOptions {
 export const usualCore: CoreOptions = { steps: USUAL_STEPS, only: null }
 
 /** Returns the failure in one line, or null; with `trace` also the course of events. */
-export function playCore(
+export function runCore(
   seed: number,
   coverage: Coverage,
   { steps, only }: CoreOptions,
@@ -54,7 +54,7 @@ function complement(steps: number, only: readonly number[]): Set<number> {
 export async function minimizeCore(seed: number, violation: string): Promise<CoreOptions> {
   const broken = kindOf(violation)
   const fails = (o: CoreOptions): boolean => {
-    const found = playCore(seed, new Coverage(), o)
+    const found = runCore(seed, new Coverage(), o)
     return found !== null && kindOf(found) === broken
   }
   const steps = await shrinkCount(USUAL_STEPS, async n => fails({ steps: n, only: null }))
@@ -86,10 +86,10 @@ export async function replayCore(
   print: (text: string) => void
 ): Promise<boolean> {
   let chosen = options
-  const first = playCore(seed, new Coverage(), options)
+  const first = runCore(seed, new Coverage(), options)
   if (first !== null && minimize) chosen = await minimizeCore(seed, first)
   const trace: string[] = []
-  const violation = playCore(seed, new Coverage(), chosen, trace)
+  const violation = runCore(seed, new Coverage(), chosen, trace)
   for (const line of trace.slice(-TRACE_LINES)) print(line)
   if (violation === null) {
     print(`seed ${seed} holds`)

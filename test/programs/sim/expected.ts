@@ -1,5 +1,5 @@
 /**
- * Cases that a long campaign must have met: each kind of fault at each role for which it matters.
+ * Cases that a long batch must have met: each kind of fault at each role for which it matters.
  */
 
 import { OUTSIDER_FAULTS } from './speeds.ts'

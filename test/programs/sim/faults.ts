@@ -188,7 +188,7 @@ export class Faults {
 
   #powerLoss(machine: Machine): void {
     if (!machine.powered) return
-    if (!this.#cluster.plan.syncFlush) this.#cluster.checker.harmed(machine)
+    if (!this.#cluster.plan.syncFlush) this.#cluster.checker.damaged(machine)
     this.#cluster.powerLoss(machine)
     this.#startLater(machine)
   }
@@ -320,7 +320,7 @@ export class Faults {
         const operations = { failWrite: 'write', failSync: 'sync', failRead: 'read' } as const
         this.#count(kind, this.#victim)
         cluster.mayEnd.add(this.#victim)
-        cluster.checker.harmed(this.#victim)
+        cluster.checker.damaged(this.#victim)
         const path = random.pick(['', '/raft/data/', '/raft/index', '/consumequeue/'])
         this.#victim.disk.failNext(operations[kind], 'EIO', { path })
         break
@@ -468,16 +468,16 @@ export class Faults {
   }
 
   /**
-   * One slept through acknowledged sends, one is harmed at the end of its log, and these two start first, without the one
+   * One slept through acknowledged sends, one is damaged at the end of its log, and these two start first, without the one
    * that has everything. Right is to wait for it.
    */
   #hardCase(): void {
     const cluster = this.#cluster
-    const harmed = this.#victim
-    const [sleeper, whole] = this.#random.shuffled(cluster.brokers.filter(m => m !== harmed))
+    const damaged = this.#victim
+    const [sleeper, whole] = this.#random.shuffled(cluster.brokers.filter(m => m !== damaged))
     if (sleeper === undefined || whole === undefined) return
     if (cluster.brokers.some(machine => machine.process === null)) return
-    this.#count('hardCase', harmed, `${sleeper.name} sleeps, ${whole.name} is whole`)
+    this.#count('hardCase', damaged, `${sleeper.name} sleeps, ${whole.name} is whole`)
     const random = this.#random
     const hold = (machine: Machine): void => {
       cluster.heldOff.add(machine)
@@ -487,12 +487,12 @@ export class Faults {
     const backMs = random.between(2_000, 8_000)
     this.#later(random.between(500, 4_000), () => {
       this.#random = random
-      hold(harmed)
+      hold(damaged)
       hold(whole)
       this.#rot()
       this.#later(random.between(20, 500), () => {
         cluster.start(sleeper)
-        cluster.start(harmed)
+        cluster.start(damaged)
       })
       this.#later(backMs, () => cluster.start(whole))
     })
@@ -517,7 +517,7 @@ export class Faults {
     const at = Math.max(0, last.end - 1 - random.below(2048))
     if (victim.disk.contents(last.path)[at] === 0) return
     this.#count('rotAtStart', victim, `${last.path} at ${at}`)
-    checker.harmed(victim)
+    checker.damaged(victim)
     mayEnd.add(victim)
     log.add('FAULT', 'faults', `${last.path}, bit at ${at}`)
     victim.disk.corrupt(last.path, at, 1 << random.below(8))
@@ -534,7 +534,7 @@ export class Faults {
     const { disk } = victim
     const paths = disk.paths().filter(path => isRotten(path) && disk.contents(path).length > 0)
     if (paths.length === 0) return
-    checker.harmed(victim)
+    checker.damaged(victim)
     mayEnd.add(victim)
     const last = newestSegment(victim)
     const atEnd = last !== undefined && random.chance(0.4)

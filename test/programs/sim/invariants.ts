@@ -41,7 +41,7 @@ interface Member {
   /** Highest index that any process of this machine has applied. */
   appliedEver: number
   highestLedTerm: number
-  /** Its disk was harmed: what it acknowledged before may be gone. */
+  /** Its disk was damaged: what it acknowledged before may be gone. */
   harmedMs: number
   /** Last index that its last process had synced. */
   syncedIndex: number
@@ -100,7 +100,7 @@ export class Checker {
     })
   }
 
-  harmed(machine: Machine): void {
+  damaged(machine: Machine): void {
     this.#member(machine).harmedMs = this.#o.nowMs()
   }
 
@@ -196,7 +196,7 @@ export class Checker {
       this.#o.violation(`${machine.name} was recovering and starts as if it were whole (R-D6)`)
     }
     if (trouble === 'damaged' && member.harmedMs === Number.NEGATIVE_INFINITY) {
-      this.#o.violation(`${machine.name} has damaged entries, and nothing harmed its disk`)
+      this.#o.violation(`${machine.name} has damaged entries, and nothing damaged its disk`)
     }
     if (node.term < member.highestLedTerm) {
       this.#o.violation(

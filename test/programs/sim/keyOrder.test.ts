@@ -1,8 +1,8 @@
 // tier: default
 import t from 'tap'
-import { playSeeds } from './keyOrder/run.ts'
+import { runSeeds } from './keyOrder/run.ts'
 
-/** Enough for every planted bug. keyOrder/main.ts plays more. */
+/** Enough for every planted bug. keyOrder/main.ts runs more. */
 const SEEDS = 40
 const CASES = [
   'crashes',
@@ -17,7 +17,7 @@ const CASES = [
 ]
 
 t.test('each key stays in order whatever happens to leaders and consumers', async t => {
-  const { failure, reached } = await playSeeds(1, SEEDS)
+  const { failure, reached } = await runSeeds(1, SEEDS)
   t.equal(failure, null, failure ?? 'all seeds held')
   for (const name of CASES) t.ok(reached.has(name), name)
 })

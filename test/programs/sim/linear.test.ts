@@ -163,13 +163,13 @@ t.test('sends and ends of a queue', t => {
 t.test('operations that are not needed for the failure are omitted', async t => {
   t.equal(await shrinkCount(1000, async n => n >= 137), 137)
   const items = Array.from({ length: 100 }, (_, i) => i)
-  let plays = 0
+  let attempts = 0
   const fails = async (kept: readonly number[]): Promise<boolean> => {
-    plays += 1
+    attempts += 1
     return kept.includes(7) && kept.includes(60)
   }
   t.strictSame(await shrinkList(items, fails), [7, 60])
-  t.ok(plays < 100, `${plays} plays`)
+  t.ok(attempts < 100, `${attempts} attempts`)
   t.strictSame(await shrinkList(items, async () => true), [])
   t.equal(showRanges([5, 1, 2, 3]), '1..3,5')
   t.strictSame(parseRanges('1..3,5'), [1, 2, 3, 5])

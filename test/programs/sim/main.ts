@@ -8,16 +8,16 @@
  * decisive, and the replay command for each failing seed. For one seed, it prints the plan, the log
  * and the result; the trace hash is deterministic. `--minimize` removes what is not needed for the
  * failure and prints the command for the rest (--steps, --only-steps; --until, --only-faults,
- * --only-senders). Exits with status 1 if a check fails, or a long campaign has incomplete coverage.
+ * --only-senders). Exits with status 1 if a check fails, or a long batch has incomplete coverage.
  */
 import process from 'node:process'
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { Campaign, type Depth } from './campaign.ts'
 import { replayCore, usualCore } from './coreRun.ts'
 import { CLUSTER_EXPECTED, CORE_EXPECTED } from './expected.ts'
 import { replayCluster } from './minimize.ts'
 import { type FaultKind, isFaultKind, type RunOptions } from './plan.ts'
 import type { RunCut } from './run.ts'
+import { type Depth, SeedBatch } from './seedBatch.ts'
 import { parseRanges } from './shrink.ts'
 
 interface Options {
@@ -43,7 +43,7 @@ const values = new Command('sim')
     'Plays schedules of faults: whole clusters, or bare cores, on simulated time, disks and wires.'
   )
   .addOption(
-    new Option('--depth <depth>', 'what is played').choices(['cluster', 'core']).default('cluster')
+    new Option('--depth <depth>', 'what is run').choices(['cluster', 'core']).default('cluster')
   )
   .option('--seeds <first..last>', 'these, one after the other', '1..100')
   .option('--workers <number>', 'processes that share them', wholeNumber, 1)
@@ -88,7 +88,7 @@ function names(text: string): ReadonlySet<string> {
   return new Set(text.split(',').filter(name => name !== ''))
 }
 
-async function playOne(seed: number): Promise<boolean> {
+async function runOne(seed: number): Promise<boolean> {
   const minimize = values.minimize === true
   if (depth === 'core') {
     const { steps = usualCore.steps, onlySteps: only = null } = values
@@ -102,9 +102,9 @@ async function playOne(seed: number): Promise<boolean> {
   return replayCluster(seed, cut, expected, minimize, values.lines, print)
 }
 
-async function playMany(range: string): Promise<boolean> {
+async function runMany(range: string): Promise<boolean> {
   const [first = '', last = first] = range.split('..')
-  const campaign = new Campaign({
+  const batch = new SeedBatch({
     depth,
     expected: depth === 'core' ? CORE_EXPECTED : CLUSTER_EXPECTED,
     firstSeed: wholeNumber(first),
@@ -115,8 +115,8 @@ async function playMany(range: string): Promise<boolean> {
     wanted: expected,
     print
   })
-  return campaign.run()
+  return batch.run()
 }
 
-const whole = values.seed === undefined ? await playMany(values.seeds) : await playOne(values.seed)
+const whole = values.seed === undefined ? await runMany(values.seeds) : await runOne(values.seed)
 process.exit(whole ? 0 : 1)

@@ -29,9 +29,9 @@ export async function minimizeCluster(
   print: (text: string) => void
 ): Promise<RunCut> {
   const broken = kindOf(failed.violations[0]!)
-  let plays = 0
+  let attempts = 0
   const fails = async (cut: RunCut): Promise<boolean> => {
-    plays += 1
+    attempts += 1
     const { violations } = await runSeed(seed, undefined, cut, expected)
     return violations[0] !== undefined && kindOf(violations[0]) === broken
   }
@@ -46,7 +46,7 @@ export async function minimizeCluster(
   const few = { ...short, faults: new Set(keptFaults) }
   const keptSenders = await shrinkList(senders, kept => fails({ ...few, senders: new Set(kept) }))
   print(
-    `${plays} runs: ${keptFaults.length} of ${happened.length} faults and ${keptSenders.length} of ${senders.length} clients are left`
+    `${attempts} runs: ${keptFaults.length} of ${happened.length} faults and ${keptSenders.length} of ${senders.length} clients are left`
   )
   return { ...few, senders: new Set(keptSenders) }
 }

@@ -17,7 +17,7 @@ import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { HARMLESS, MUTANTS, type Mutant } from './mutantList.ts'
 import { plant } from './plant.ts'
-import { campaignVerdict, testVerdict, type Verdict } from './verdict.ts'
+import { batchVerdict, testVerdict, type Verdict } from './verdict.ts'
 
 const COPY = `build-mutant-${process.pid}`
 const TEXT_MAX = 110
@@ -35,7 +35,7 @@ const { values } = parseArgs({
 })
 
 /** Resolves to the output. */
-function play(command: readonly string[]): Promise<string> {
+function execute(command: readonly string[]): Promise<string> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, command, { env: ENVIRONMENT })
     let output = ''
@@ -55,12 +55,14 @@ function testOf({ by, test }: Mutant): string | undefined {
 
 async function hunt(build: string, mutant: Mutant, seeds: string): Promise<Verdict> {
   const test = testOf(mutant)
-  if (test !== undefined) return testVerdict(await play([`${build}/test/${test}`]))
+  if (test !== undefined) return testVerdict(await execute([`${build}/test/${test}`]))
   if (mutant.by === 'exhaustive')
-    return testVerdict(await play([`${build}/test/programs/exhaustive/main.js`, ...mutant.with!]))
+    return testVerdict(
+      await execute([`${build}/test/programs/exhaustive/main.js`, ...mutant.with!])
+    )
   if (mutant.by === 'forks') {
     const main = `${build}/test/programs/sim/forks/main.js`
-    return campaignVerdict(await play([main, seeds, mutant.with!.join(), '--first']))
+    return batchVerdict(await execute([main, seeds, mutant.with!.join(), '--first']))
   }
   const command = [
     `${build}/test/programs/sim/main.js`,
@@ -72,7 +74,7 @@ async function hunt(build: string, mutant: Mutant, seeds: string): Promise<Verdi
   if (mutant.by === 'core') command.push('--depth', 'core')
   if (mutant.with !== undefined) command.push('--with', mutant.with.join())
   if (mutant.flush !== undefined) command.push('--flush', mutant.flush)
-  return campaignVerdict(await play([...command, '--first']))
+  return batchVerdict(await execute([...command, '--first']))
 }
 
 /** Test files that have passed without a planted bug. */

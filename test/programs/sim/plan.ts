@@ -98,7 +98,7 @@ const LATER_FAULTS: readonly FaultKind[] = [
   'bucket'
 ]
 /** Faults that remove acknowledged entries from a disk. */
-const HARMS: readonly FaultKind[] = [
+const DAMAGE_KINDS: readonly FaultKind[] = [
   'powerLoss',
   'failWrite',
   'failSync',
@@ -153,14 +153,14 @@ export function drawPlan(
   // While entries are lost on one disk, no other disk may lose any: damaged members would need its
   // vote (R-D6w).
   if (faults.has('wipe')) {
-    for (const kind of [...HARMS, 'powerLossAll', 'killInElection', 'members'] as const) {
+    for (const kind of [...DAMAGE_KINDS, 'powerLossAll', 'killInElection', 'members'] as const) {
       faults.delete(kind)
     }
   }
   // Each disk may lose data, so it would be impossible to know which majority retains what.
   if (!syncFlush && faults.has('powerLossAll')) faults.delete('members')
-  // Without fsync a power loss of all takes acknowledged messages: only what is left then has to agree, so no other harm.
-  if (!syncFlush && faults.has('powerLossAll')) for (const kind of HARMS) faults.delete(kind)
+  // Without fsync a power loss of all takes acknowledged messages: only what is left then has to agree, so no other damage.
+  if (!syncFlush && faults.has('powerLossAll')) for (const kind of DAMAGE_KINDS) faults.delete(kind)
   const segmentBytes = random.pick([65_536, 262_144, 1_048_576])
   const plan: Plan = {
     seed,

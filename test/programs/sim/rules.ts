@@ -2,14 +2,14 @@ import { readFileSync } from 'node:fs'
 import { Session } from 'node:inspector'
 import { fileURLToPath } from 'node:url'
 
-import type { Depth } from './campaign.ts'
+import type { Depth } from './seedBatch.ts'
 
 const CORE = 'raft/core'
 const LOG = 'raft/log'
 const NODE = 'raft/node'
 
 /**
- * Counts the protocol rules (docs/internals/raft-design.md) that a campaign has covered. V8 counts
+ * Counts the protocol rules (docs/internals/raft-design.md) that a batch has covered. V8 counts
  * the blocks of the program under test, and each rule names a code location that is reached only
  * when the rule is decisive. The program itself contains no counters.
  */

@@ -96,7 +96,7 @@ export class Scheduler {
               resolve(this.#stopped ? 'stopped' : event === null ? 'idle' : 'timeUp')
               return
             }
-            this.#play(event)
+            this.#dispatch(event)
             runMicrotasks()
             this.afterEvent?.()
           }
@@ -127,7 +127,7 @@ export class Scheduler {
     })
   }
 
-  #play(event: SimEvent): void {
+  #dispatch(event: SimEvent): void {
     const { owner, run } = event
     this.nowMs = event.atMs
     this.events += 1

@@ -6,7 +6,6 @@ import { promisify } from 'node:util'
 import t from 'tap'
 import type { RaftNode } from '../../../src/raft/index.ts'
 import { thorough } from '../../helpers/needs.ts'
-import { Campaign } from './campaign.ts'
 import { guardGlobals } from './guard.ts'
 import { Checker } from './invariants.ts'
 import type { Machine } from './machine.ts'
@@ -14,11 +13,12 @@ import { MUTANTS } from './mutantList.ts'
 import { NOTHING_EXPECTED, type Plan } from './plan.ts'
 import { nameOf, positionFault, RULES } from './rules.ts'
 import { runSeed } from './run.ts'
+import { SeedBatch } from './seedBatch.ts'
 
 /** A busy machine leaves this test little CPU. */
 t.setTimeout(600_000)
 
-/** Seeds of the campaign. CI plays more. */
+/** Seeds of the batch. CI runs more. */
 const SEEDS = { firstSeed: 11, lastSeed: 11 }
 /** Simulated ms for a run of 3 s, with the message for "in 8 s" that ends each run. */
 const KEPT_UP_MS = 25_000
@@ -260,10 +260,10 @@ process.on('message', ({ depth, seed }) => {
   process.send(depth === 'rules' ? { kind: 'rules', counts: {} } : { kind: 'cluster', result })
 })`
 
-t.test('a campaign prints the command that plays a failed seed as the campaign did', async t => {
+t.test('a batch prints the command that runs a failed seed as the batch did', async t => {
   const lines: string[] = []
   const program = `${t.testdir({ 'worker.mjs': FAILING_WORKER })}/worker.mjs`
-  const campaign = new Campaign({
+  const batch = new SeedBatch({
     depth: 'cluster',
     expected: [],
     wanted: { faults: ['kill', 'bitRot'], flush: 'async' },
@@ -275,14 +275,14 @@ t.test('a campaign prints the command that plays a failed seed as the campaign d
     print: text => lines.push(text),
     worker: pathToFileURL(program)
   })
-  t.notOk(await campaign.run())
+  t.notOk(await batch.run())
   const failed = lines.find(line => line.startsWith('seed 7 FAILED'))
   t.match(failed, /; npm run sim -- --seed 7 --with kill,bitRot --flush async \(/)
 })
 
 t.test('nothing that was acknowledged is lost in a share of disturbed clusters', async t => {
   const lines: string[] = []
-  const campaign = new Campaign({
+  const batch = new SeedBatch({
     depth: 'cluster',
     expected: [],
     wanted: NOTHING_EXPECTED,
@@ -292,9 +292,9 @@ t.test('nothing that was acknowledged is lost in a share of disturbed clusters',
     first: false,
     print: text => lines.push(text)
   })
-  const whole = await campaign.run()
-  t.ok(whole, whole ? `${campaign.runs} seeds` : lines.join('\n'))
-  t.ok(campaign.acknowledged > 100, `${campaign.acknowledged} acknowledged`)
+  const whole = await batch.run()
+  t.ok(whole, whole ? `${batch.runs} seeds` : lines.join('\n'))
+  t.ok(batch.acknowledged > 100, `${batch.acknowledged} acknowledged`)
 })
 
 /** A judge of a group of one machine, `n0`. */

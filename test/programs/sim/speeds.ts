@@ -144,7 +144,7 @@ export function isPhaseOver(
   return stableMs >= (elections > 1 ? STABLE_AGAIN_MS : STABLE_MS) || elapsedMs >= PHASE_MS_MAX
 }
 
-/** Returns the kinds of slowness, for the coverage of a campaign. */
+/** Returns the kinds of slowness, for the coverage of a batch. */
 export function slownessOf(speed: Speed): string[] {
   return [
     ...(speed.syncMs > FULL_SPEED.syncMs ? ['slowDisk'] : []),

@@ -1,21 +1,21 @@
 // tier: default
 import t from 'tap'
-import { campaignVerdict, testVerdict } from './verdict.ts'
+import { batchVerdict, testVerdict } from './verdict.ts'
 
 const END = '\n9 seeds, 1 failed\nfaults: kill 3\n'
 const failed = (seed: number, report: string): string =>
   `seed ${seed} FAILED; npm run sim\n  at 1.500 ms: ${report}\n`
 
-t.test('a campaign finds a bug only if a checker reports it', async t => {
-  t.strictSame(campaignVerdict(failed(9, 'later') + failed(7, 'two leaders') + END), {
+t.test('a batch finds a bug only if a checker reports it', async t => {
+  t.strictSame(batchVerdict(failed(9, 'later') + failed(7, 'two leaders') + END), {
     kind: 'found',
     seed: 7,
     report: 'two leaders'
   })
-  t.equal(campaignVerdict(END).kind, 'missed')
-  t.equal(campaignVerdict(`seed 1: its process ended with 1; npm run sim${END}`).kind, 'broken')
-  t.equal(campaignVerdict(failed(1, 'n0 threw: x is not defined') + END).kind, 'broken')
-  t.equal(campaignVerdict('SyntaxError: Unexpected token').kind, 'broken')
+  t.equal(batchVerdict(END).kind, 'missed')
+  t.equal(batchVerdict(`seed 1: its process ended with 1; npm run sim${END}`).kind, 'broken')
+  t.equal(batchVerdict(failed(1, 'n0 threw: x is not defined') + END).kind, 'broken')
+  t.equal(batchVerdict('SyntaxError: Unexpected token').kind, 'broken')
 })
 
 t.test('a test file finds a bug only if an assertion fails', async t => {

@@ -22,7 +22,7 @@ function broken(output: string): Verdict {
 }
 
 /** Judges the output of main.ts for many seeds. */
-export function campaignVerdict(output: string): Verdict {
+export function batchVerdict(output: string): Verdict {
   const crash = /^seed \d+: its process ended.*/m.exec(output)
   if (crash !== null) return broken(crash[0])
   // Several workers may fail at once. A sequential run would have met the lowest seed.

@@ -31,18 +31,18 @@ const rules = process.env['COUNT_RULES'] === undefined ? null : new RuleCounter(
 // Clients create errors constantly under faults; a failing seed is replayed with stack traces.
 Error.stackTraceLimit = 0
 const { runSeed } = await import('./run.ts')
-const { playCore, usualCore } = await import('./coreRun.ts')
+const { runCore, usualCore } = await import('./coreRun.ts')
 const { Coverage } = await import('../../raft/core/simulate.ts')
 
 function respond(message: Response): void {
   process.send!(message)
 }
 
-function playCores(seed: number, count: number): void {
+function runCores(seed: number, count: number): void {
   const coverage = new Coverage()
   const failed: { seed: number; violation: string }[] = []
   for (let at = seed; at < seed + count; at++) {
-    const violation = playCore(at, coverage, usualCore)
+    const violation = runCore(at, coverage, usualCore)
     if (violation !== null) failed.push({ seed: at, violation })
   }
   const { events } = coverage
@@ -61,7 +61,7 @@ process.on('message', (task: Task) => {
       respond({ kind: 'rules', counts: Object.fromEntries(rules?.take() ?? []) })
       return
     case 'core':
-      playCores(task.seed, task.count)
+      runCores(task.seed, task.count)
       return
     case 'cluster':
       void runSeed(task.seed, undefined, undefined, task.wanted).then(result => {

@@ -44,7 +44,7 @@ export async function runHours(
   await faults.lead(SURVIVOR)
   const workload = new Workload({ cluster: CLUSTER, nameServers, ports: PORTS, platform, perKind })
   await workload.start()
-  const { ledger } = workload
+  const { checker } = workload
   const startMs = performance.now()
   const elapsedMs = (): number => performance.now() - startMs
   const record = (sample: Omit<Sample, 'at'>): void => add({ at: elapsedMs() / 60_000, ...sample })
@@ -57,7 +57,7 @@ export async function runHours(
     const usages = new Map([['clients', ownUsage()]])
     for (const [series, name] of Object.entries(LONG_LIVED))
       usages.set(series, await servers.usage(name))
-    const messages = ledger.acknowledged
+    const messages = checker.acknowledged
     // It fails if a folder is deleted meanwhile.
     const values: Values = await servers.diskValues(SURVIVOR).catch(() => ({}))
     for (const [series, usage] of usages) {
@@ -70,7 +70,7 @@ export async function runHours(
     before = { usages, messages }
     const info = await admin.brokers.runtimeInfo(servers.addresses.get(SURVIVOR)!).catch(() => null)
     const trimmedBytes = Number(info?.get('commitLogMinOffset') ?? 0)
-    record({ values, counts: ledger.counts, trimmedBytes })
+    record({ values, counts: checker.counts, trimmedBytes })
   }
 
   const load = async (): Promise<void> => {
@@ -88,20 +88,20 @@ export async function runHours(
       await pauseUntil(roundMs + roundSeconds * 1000)
     }
   }
-  const harm = async (): Promise<void> => {
+  const injectFaults = async (): Promise<void> => {
     for (let atMs = faultMs / 2; atMs < lengthMs && elapsedMs() < lengthMs; atMs += faultMs) {
       await pauseUntil(atMs)
       // Start within a round, when messages are in flight.
-      for (const { acknowledged } = ledger; ledger.acknowledged === acknowledged; await pause(20))
+      for (const { acknowledged } = checker; checker.acknowledged === acknowledged; await pause(20))
         if (elapsedMs() >= lengthMs) return
       record(await faults.next())
     }
   }
   try {
-    await Promise.all([load(), harm()])
+    await Promise.all([load(), injectFaults()])
   } catch (error) {
     record({ problem: (error as Error).stack ?? String(error) })
   }
-  record({ counts: ledger.counts, isLast: true })
-  console.log('The last failure of each kind of send:', ledger.failures)
+  record({ counts: checker.counts, isLast: true })
+  console.log('The last failure of each kind of send:', checker.failures)
 }

@@ -3,7 +3,7 @@ import { Code } from '../../../src/proxy/wire/index.ts'
 import { connect, send } from '../../amqp/amqpClient.ts'
 import { MqttClient } from '../../mqtt/mqttClient.ts'
 import { RpcClient } from '../../proxy/rpcClient.ts'
-import type { Ledger, Payload } from './ledger.ts'
+import type { DeliveryChecker, Payload } from './deliveryChecker.ts'
 
 export interface GatewayPorts {
   readonly grpc: number
@@ -13,14 +13,14 @@ export interface GatewayPorts {
 
 interface Visit {
   readonly ports: GatewayPorts
-  readonly ledger: Ledger
+  readonly checker: DeliveryChecker
   readonly round: number
   readonly perKind: number
   /** Rejects if the condition does not hold soon. */
   until(condition: () => boolean): Promise<void>
 }
 
-/** A connected client, which passes what it receives to the ledger. */
+/** A connected client, which passes what it receives to the checker. */
 interface Session {
   send(payload: Payload): Promise<void>
   /** Requests messages, if the protocol does not push them. */
@@ -44,7 +44,7 @@ export const PROTOCOLS = [
 
 function attemptOf(kind: string, open: (visit: Visit, closer: Closer) => Promise<Session>) {
   return (visit: Visit): (() => Promise<void>) => {
-    const { ledger, perKind, until } = visit
+    const { checker, perKind, until } = visit
     const within = async <T>(work: Promise<T>): Promise<T> => {
       let isSettled = false
       const settle = (): void => {
@@ -59,10 +59,10 @@ function attemptOf(kind: string, open: (visit: Visit, closer: Closer) => Promise
       const closers: (() => unknown)[] = []
       try {
         const session = await within(open(visit, { teardown: close => closers.push(close) }))
-        for (; sent < perKind; sent++) await ledger.send(kind, each => within(session.send(each)))
-        if (session.poll === undefined) await until(() => ledger.isComplete(kind))
+        for (; sent < perKind; sent++) await checker.send(kind, each => within(session.send(each)))
+        if (session.poll === undefined) await until(() => checker.isComplete(kind))
         else await session.poll()
-        if (!ledger.isComplete(kind)) throw new Error(`${kind} messages are missing`)
+        if (!checker.isComplete(kind)) throw new Error(`${kind} messages are missing`)
       } finally {
         for (const close of closers) close()
       }
@@ -70,7 +70,7 @@ function attemptOf(kind: string, open: (visit: Visit, closer: Closer) => Promise
   }
 }
 
-async function openGrpc({ ports, round, ledger }: Visit, closer: Closer): Promise<Session> {
+async function openGrpc({ ports, round, checker }: Visit, closer: Closer): Promise<Session> {
   const client = new RpcClient(ports.grpc, `grpc-${round}`, '', true)
   closer.teardown(() => client.close())
   const [topic, group] = [{ name: GRPC }, { name: `Of${GRPC}` }]
@@ -89,7 +89,7 @@ async function openGrpc({ ports, round, ledger }: Visit, closer: Closer): Promis
     })
     const entries = parts.flatMap(({ message }) => {
       if (message === undefined) return []
-      ledger.receive(JSON.parse(Buffer.from(message.body).toString()))
+      checker.receive(JSON.parse(Buffer.from(message.body).toString()))
       const { messageId, receiptHandle = '' } = message.systemProperties!
       return [{ messageId, receiptHandle }]
     })
@@ -106,19 +106,19 @@ async function openGrpc({ ports, round, ledger }: Visit, closer: Closer): Promis
       if (status?.code !== Code.OK) throw new Error(status?.message)
     },
     async poll() {
-      while (!ledger.isComplete('gRPC') && (await receive(5)) > 0);
+      while (!checker.isComplete('gRPC') && (await receive(5)) > 0);
     }
   }
 }
 
-async function openMqtt({ ports, round, ledger }: Visit, closer: Closer): Promise<Session> {
+async function openMqtt({ ports, round, checker }: Visit, closer: Closer): Promise<Session> {
   const client = new MqttClient(closer, ports.mqtt)
   const properties = { sessionExpiryInterval: SESSION_EXPIRY_SECONDS }
   await client.connect({ clientId: `device-${round}`, clean: false, properties })
   const [granted] = await client.subscribe(`${MQTT}/${round}/#`)
   if (granted !== 1) throw new Error(`the subscription was rejected with ${granted}`)
   const receiveAll = async (): Promise<void> => {
-    for (;;) ledger.receive(JSON.parse((await client.message()).text))
+    for (;;) checker.receive(JSON.parse((await client.message()).text))
   }
   // It ends with the connection.
   receiveAll().catch(() => {})
@@ -131,11 +131,11 @@ async function openMqtt({ ports, round, ledger }: Visit, closer: Closer): Promis
   }
 }
 
-async function openAmqp({ ports, round, ledger }: Visit, closer: Closer): Promise<Session> {
+async function openAmqp({ ports, round, checker }: Visit, closer: Closer): Promise<Session> {
   const connection = await connect(closer, ports.amqp, { container_id: `jms-${round}` })
   const queue = { address: AMQP, capabilities: ['queue'] }
   const receiver = connection.open_receiver({ source: queue })
-  receiver.on('message', ({ message }) => ledger.receive(JSON.parse(message!.body)))
+  receiver.on('message', ({ message }) => checker.receive(JSON.parse(message!.body)))
   const sender = connection.open_sender({ target: queue })
   connection.on('error', () => {})
   connection.container.on('error', () => {})

@@ -1,6 +1,6 @@
 // tier: fast
 import t from 'tap'
-import { Ledger } from './ledger.ts'
+import { DeliveryChecker } from './deliveryChecker.ts'
 import { problemsOf, type Run, type Sample } from './samples.ts'
 
 function runOf(heapAt: (day: number) => number, last: Partial<Sample> = {}): Run {
@@ -38,11 +38,11 @@ t.test('a loss, a kind that stalls and a missing end fail a run', async t => {
 })
 
 t.test('only an acknowledged message that never arrives is lost', async t => {
-  const ledger = new Ledger()
-  await ledger.send('early', async payload => ledger.receive(payload))
-  await ledger.send('rejected', () => Promise.reject(new Error('no leader')))
-  t.ok(ledger.isComplete())
-  await ledger.send('lost', async () => {})
-  t.notOk(ledger.isComplete())
-  t.strictSame(ledger.endRound(), ['0/lost/2'])
+  const checker = new DeliveryChecker()
+  await checker.send('early', async payload => checker.receive(payload))
+  await checker.send('rejected', () => Promise.reject(new Error('no leader')))
+  t.ok(checker.isComplete())
+  await checker.send('lost', async () => {})
+  t.notOk(checker.isComplete())
+  t.strictSame(checker.endRound(), ['0/lost/2'])
 })

@@ -1,6 +1,6 @@
 /** The file of a long run, with one line of JSON for each sample, and the verdict on it. */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
-import type { Counts } from './ledger.ts'
+import type { Counts } from './deliveryChecker.ts'
 
 /**
  * A series has levelled off if its median in the last third of the run exceeds that of the middle

@@ -15,7 +15,7 @@ import {
   topic
 } from '../../../src/client/index.ts'
 import { type Platform, pause } from '../../../src/platform/index.ts'
-import { Ledger, type Payload } from './ledger.ts'
+import { DeliveryChecker, type Payload } from './deliveryChecker.ts'
 import { type GatewayPorts, PROTOCOL_TOPICS, PROTOCOLS } from './protocols.ts'
 
 /** Time after which a message counts as lost. It covers faults, expired leases and a busy host. */
@@ -44,11 +44,11 @@ export interface Target {
 }
 
 export class Workload {
-  readonly ledger = new Ledger()
+  readonly checker = new DeliveryChecker()
   readonly #target: Target
   readonly #options: Pick<Target, 'nameServers' | 'platform'>
   readonly #admin: Admin
-  readonly #receive = (payload: Payload): void => this.ledger.receive(payload)
+  readonly #receive = (payload: Payload): void => this.checker.receive(payload)
   #mq!: Client
   #chats!: PushConsumer
   #puller!: PushConsumer
@@ -104,7 +104,7 @@ export class Workload {
       options: (id: string, i: number) => JobOptions
     ) =>
       this.#times(i =>
-        this.ledger.send(kind, value =>
+        this.checker.send(kind, value =>
           (i % 2 === 0 ? this.#mq : visitor).send(to, value, options(value.id, i))
         )
       )
@@ -128,14 +128,16 @@ export class Workload {
       ...send('priority', Urgent, (_, i) => ({ priority: i % 3 })),
       ...send('lite', Chats, (_, i) => ({ liteTopic: liteTopics[i]! })),
       // One for each round: a later value of the same key may replace it before it is read.
-      this.ledger.send('compacted', value =>
+      this.checker.send('compacted', value =>
         this.#mq.send(Latest, value, { keys: [`key-${round % COMPACTED_KEYS}`] })
       ),
-      ...this.#times(() => this.ledger.send('transactional', value => this.#transact(value, noop))),
-      this.ledger.send('request', async value =>
+      ...this.#times(() =>
+        this.checker.send('transactional', value => this.#transact(value, noop))
+      ),
+      this.checker.send('request', async value =>
         this.#receive((await visitor.request(Requests, value)) as Payload)
       ),
-      this.ledger.send('recurring', value =>
+      this.checker.send('recurring', value =>
         this.#mq.every({ everyMs: DELAY_MS }, Jobs, value, { name: `job-${round}` })
       ),
       this.#cancel().catch(noop),
@@ -143,12 +145,12 @@ export class Workload {
         const { ports, perKind } = this.#target
         const until = (condition: () => boolean) => this.#until(condition, TIMEOUT_MS / 20)
         // A message that this leaves behind is reported as lost.
-        return this.#retrying(visit({ ports, perKind, round, until, ledger: this.ledger })).catch(
+        return this.#retrying(visit({ ports, perKind, round, until, checker: this.checker })).catch(
           noop
         )
       })
     ])
-    await this.#until(() => this.ledger.isComplete(), TIMEOUT_MS).catch(noop)
+    await this.#until(() => this.checker.isComplete(), TIMEOUT_MS).catch(noop)
     await this.#retrying(() => this.#mq.removeRepeatingJob(Jobs, `job-${round}`))
     for (const name of liteTopics) await this.#retrying(() => this.#chats.unsubscribeLite(name))
     await Promise.all([...consumers, visitor].map(client => client.close()))
@@ -158,7 +160,7 @@ export class Workload {
     // As in RocketMQ, it is the tool that deletes a group's retry topic.
     for (const name of [daily.name, dailyKeys.name, ...groups.map(group => `%RETRY%${group}`)])
       await this.#retrying(() => this.#admin.deleteTopic(this.#target.cluster, name))
-    return this.ledger.endRound()
+    return this.checker.endRound()
   }
 
   async close(): Promise<void> {
@@ -168,7 +170,7 @@ export class Workload {
   readonly #handle: Handler<Payload> = (payload, { attempt, progress }) => {
     if (payload.id.includes('/retried/') && attempt === 1) throw new Error('the first attempt')
     if (payload.id.includes('/leased/')) progress(50)
-    this.ledger.receive(payload)
+    this.checker.receive(payload)
     if (payload.id.includes('/dead letter/')) throw new DeadLetter('as planned')
   }
 

@@ -87,7 +87,7 @@ export async function runYear(
   const workload = new Workload({ cluster: 'Year', nameServers, ports, platform, perKind })
   await workload.start()
 
-  const { ledger } = workload
+  const { checker } = workload
   const startMs = clock.monotonicMs()
   let before = { cpuMs: cpuMs(), messages: 0 }
   for (let day = 1; day <= days; day++) {
@@ -98,7 +98,7 @@ export async function runYear(
       await pause(clock, AFTER_JUMP_MS)
     }
     if (day % SAMPLE_DAYS !== 0) continue
-    const cpu = (1000 * (cpuMs() - before.cpuMs)) / (ledger.acknowledged - before.messages)
+    const cpu = (1000 * (cpuMs() - before.cpuMs)) / (checker.acknowledged - before.messages)
     const { heap, descriptors } = ownUsage()
     const records = [...state.pairs].map(
       ([key, value]) => [Buffer.from(key, 'hex'), value] as const
@@ -111,10 +111,10 @@ export async function runYear(
       ...(await restartCopy(platform, state))
     }
     const trimmedBytes = broker.store.tables.keptFrom(0)
-    add({ at: day, values, counts: ledger.counts, trimmedBytes })
-    before = { cpuMs: cpuMs(), messages: ledger.acknowledged }
+    add({ at: day, values, counts: checker.counts, trimmedBytes })
+    before = { cpuMs: cpuMs(), messages: checker.acknowledged }
   }
-  add({ at: days, counts: ledger.counts, isLast: true })
+  add({ at: days, counts: checker.counts, isLast: true })
   await workload.close()
   for (const server of [proxy, mqtt, amqp]) await server.stop()
   await stop(broker)

@@ -369,19 +369,19 @@ t.test(
 t.test(
   'without a mark that can be believed a killed node recovers, one that stopped orderly does not',
   async t => {
-    for (const harm of ['flip', 'empty', 'gone'] as const) {
+    for (const damage of ['flip', 'empty', 'gone'] as const) {
       for (const orderly of [false, true]) {
         const { disk, made } = await dead()
         const path = `${DIRECTORY}/${ACKNOWLEDGED_NAME}`
         if (orderly) await (await Process.start(disk)).stop()
-        if (harm === 'flip') disk.corrupt(path, 12)
-        else if (harm === 'empty') disk.shorten(path, 0)
+        if (damage === 'flip') disk.corrupt(path, 12)
+        else if (damage === 'empty') disk.shorten(path, 0)
         else disk.delete(path)
         const b = await Process.start(disk)
         const { recovering } = b.log.recovery
         t.match(b.log.recovery, { faults: NO_ITEMS, cutFrom: 0 })
-        if (orderly) t.equal(recovering, null, harm)
-        else t.match(recovering, /is damaged or missing/, harm)
+        if (orderly) t.equal(recovering, null, damage)
+        else t.match(recovering, /is damaged or missing/, damage)
         await same(t, b, made)
         await b.wait(b.log.markIntact())
         disk.kill()
@@ -487,15 +487,15 @@ t.test(
 )
 
 t.test('the index is rebuilt when it is missing, cut short or damaged', async t => {
-  for (const harm of ['missing', 'short', 'flips'] as const) {
+  for (const damage of ['missing', 'short', 'flips'] as const) {
     const { disk, made } = await dead()
     const file = `${INDEX}/${'0'.repeat(20)}`
     const before = disk.contents(file)
-    if (harm === 'missing') dropIndex(disk)
-    if (harm === 'short') disk.shorten(file, 700)
-    if (harm === 'flips') for (let at = 40; at < before.length; at += 97) disk.corrupt(file, at)
+    if (damage === 'missing') dropIndex(disk)
+    if (damage === 'short') disk.shorten(file, 700)
+    if (damage === 'flips') for (let at = 40; at < before.length; at += 97) disk.corrupt(file, at)
     const b = await Process.start(disk)
-    t.match(b.log.recovery, { faults: NO_ITEMS, recovering: null, cutFrom: 0 }, harm)
+    t.match(b.log.recovery, { faults: NO_ITEMS, recovering: null, cutFrom: 0 }, damage)
     t.same(
       b.log.index.terms.starts.map(({ term, firstIndex }) => [term, firstIndex]),
       [
@@ -515,10 +515,10 @@ t.test('the index is rebuilt when it is missing, cut short or damaged', async t 
 })
 
 t.test('a truncated or missing segment is damage, and is restored from the peers', async t => {
-  for (const harm of ['short', 'missing'] as const) {
+  for (const damage of ['short', 'missing'] as const) {
     const { disk, made } = await dead()
     const path = `${DATA}/${String(SEGMENT_BYTES).padStart(20, '0')}`
-    if (harm === 'short') disk.shorten(path, 1000)
+    if (damage === 'short') disk.shorten(path, 1000)
     else disk.delete(path)
     const b = await Process.start(disk)
     t.match(b.log, { lastIndex: ENTRIES })
@@ -528,7 +528,7 @@ t.test('a truncated or missing segment is damage, and is restored from the peers
     for (const entry of lost) {
       await b.wait(b.log.read(entry.position, 64)).catch(() => {})
     }
-    t.equal(b.log.faults.size, lost.length - (harm === 'short' ? 1 : 0), harm)
+    t.equal(b.log.faults.size, lost.length - (damage === 'short' ? 1 : 0), damage)
     await repairAll(b, made)
     await same(t, b, made)
     await b.stop()
@@ -557,7 +557,7 @@ t.test(
   async t => {
     const copy = `${HARD_STATE}.copy`
     for (const damage of ['newest slot', 'both slots', 'zeros', 'other slot', 'gone'] as const) {
-      for (const [harmed, kept] of [
+      for (const [damaged, kept] of [
         [HARD_STATE, copy],
         [copy, HARD_STATE]
       ] as const) {
@@ -568,30 +568,30 @@ t.test(
         await a.wait(a.log.saveHardState({ term: 7, vote: 'n1' }))
         await a.wait(a.log.saveHardState({ term: 8, vote: 'n2' }))
         disk.kill()
-        const slots = disk.contents(harmed)
+        const slots = disk.contents(damaged)
         const newest = slots.readUInt32BE(12) > slots.readUInt32BE(4096 + 12) ? 0 : 4096
-        if (damage === 'newest slot' || damage === 'both slots') disk.corrupt(harmed, newest + 30)
-        if (damage === 'both slots') disk.corrupt(harmed, 4096 - newest + 30)
-        if (damage === 'zeros') disk.overwrite(harmed, 0, Buffer.alloc(8192))
+        if (damage === 'newest slot' || damage === 'both slots') disk.corrupt(damaged, newest + 30)
+        if (damage === 'both slots') disk.corrupt(damaged, 4096 - newest + 30)
+        if (damage === 'zeros') disk.overwrite(damaged, 0, Buffer.alloc(8192))
         // As left by a write that never reached the disk.
         if (damage === 'other slot') {
-          disk.overwrite(harmed, newest, slots.subarray(4096 - newest, 8192 - newest))
+          disk.overwrite(damaged, newest, slots.subarray(4096 - newest, 8192 - newest))
         }
-        if (damage === 'gone') disk.delete(harmed)
+        if (damage === 'gone') disk.delete(damaged)
         const b = await Process.start(disk)
-        t.match(b.log.hardState, { term: 8, vote: 'n2' }, `${damage} of ${harmed}`)
+        t.match(b.log.hardState, { term: 8, vote: 'n2' }, `${damage} of ${damaged}`)
         await b.wait(b.log.saveHardState({ term: 9, vote: 'n0' }))
         await b.wait(b.log.saveHardState({ term: 10, vote: 'n0' }))
         disk.kill()
         disk.overwrite(kept, 0, Buffer.alloc(8192, 7))
         const c = await Process.start(disk)
-        t.match(c.log.hardState, { term: 10, vote: 'n0' }, 'what was harmed is whole again')
+        t.match(c.log.hardState, { term: 10, vote: 'n0' }, 'what was damaged is whole again')
         disk.kill()
-        disk.overwrite(harmed, 0, Buffer.alloc(8192, 7))
+        disk.overwrite(damaged, 0, Buffer.alloc(8192, 7))
         disk.overwrite(kept, 0, Buffer.alloc(8192, 7))
         await t.rejects(Process.start(disk), UnusableLogError)
         await t.rejects(Process.start(disk), /damaged in all of their slots/)
-        disk.delete(harmed)
+        disk.delete(damaged)
         disk.delete(kept)
         await t.rejects(Process.start(disk), /must not vote/)
       }

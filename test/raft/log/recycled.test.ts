@@ -59,17 +59,17 @@ t.test('a trimmed segment is reused as is, and none of its old entries reappears
 })
 
 t.test('a last entry that is lost is missed in a segment with old entries too', async t => {
-  for (const harm of ['header', 'body', 'block'] as const) {
+  for (const damage of ['header', 'body', 'block'] as const) {
     const { disk, made } = await inRecycled(5)
     const { path, at } = location(made.at(-1)!.position, ROUND_BYTES)
-    if (harm === 'block') disk.overwrite(path, at, Buffer.alloc(80))
-    else disk.corrupt(path, at + (harm === 'header' ? 12 : 300))
+    if (damage === 'block') disk.overwrite(path, at, Buffer.alloc(80))
+    else disk.corrupt(path, at + (damage === 'header' ? 12 : 300))
     // After a power loss the mark may be an older one.
     await notReported(disk, made.length - 1)
     disk.powerLoss('keep')
     const b = await Process.start(disk, { segmentBytes: ROUND_BYTES, bootId: 'boot-2' })
     t.equal(b.log.lastIndex, made.length - 1)
-    t.type(b.log.recovery.recovering, 'string', harm)
+    t.type(b.log.recovery.recovering, 'string', damage)
     t.ok(isClearBehind(disk, b.log.endPosition, ROUND_BYTES))
     await b.stop()
   }

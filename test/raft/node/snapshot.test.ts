@@ -194,43 +194,43 @@ t.test(
     await cluster.start()
     const texts: string[] = []
     const leader = await cluster.leader()
-    const [harmed, other] = cluster.followersOf(leader) as [TestNode, TestNode]
+    const [damaged, other] = cluster.followersOf(leader) as [TestNode, TestNode]
     await propose(leader, texts, 60)
     await cluster.agreeOn(texts)
     await trim([leader, other])
     await other.raft.stop()
     // An entry that the others have trimmed is damaged: from here on the node acknowledges nothing,
     // and nothing is committed.
-    const early = harmed.applied[4]!
-    const last = harmed.applied.at(-1)!
+    const early = damaged.applied[4]!
+    const last = damaged.applied.at(-1)!
     t.ok(early.index < leader.raft.segments()[0]!.firstIndex)
     const noCopy = gate()
-    harmed.platform.trouble = (_operation, path) => noCopy.at(path, `${harmed.directory}/copy`)
-    await flip(harmed, early.position, 100)
-    await harmed.raft.verify(early.index, 1)
-    t.equal(harmed.raft.status().trouble, 'damaged')
+    damaged.platform.trouble = (_operation, path) => noCopy.at(path, `${damaged.directory}/copy`)
+    await flip(damaged, early.position, 100)
+    await damaged.raft.verify(early.index, 1)
+    t.equal(damaged.raft.status().trouble, 'damaged')
     for (const text of ['x', 'y', 'z']) leader.propose(text, 900)
-    await until(() => harmed.raft.durableIndex >= last.index + 3, 'entries that follow')
+    await until(() => damaged.raft.durableIndex >= last.index + 3, 'entries that follow')
     t.equal(leader.raft.commitIndex, last.index)
     noCopy.open()
-    await harmed.kill()
+    await damaged.kill()
 
     // Neither header nor index unit is left of the last committed entry and of the one after it.
-    await flip(harmed, last.position, 12)
-    await flip(harmed, last.position + last.bytes.length, 12)
-    await rm(join(harmed.directory, 'index'), { recursive: true })
-    await harmed.open(harmed.kept())
+    await flip(damaged, last.position, 12)
+    await flip(damaged, last.position + last.bytes.length, 12)
+    await rm(join(damaged.directory, 'index'), { recursive: true })
+    await damaged.open(damaged.kept())
     const noRepair = gate()
-    harmed.platform.trouble = (_operation, path) => noRepair.at(path, `${harmed.directory}/data`)
-    await harmed.raft.start()
-    await until(() => harmed.logged('Switching to snapshot'), 'the copy to be whole')
-    t.notOk(harmed.logged('it was recovering when it stopped'))
+    damaged.platform.trouble = (_operation, path) => noRepair.at(path, `${damaged.directory}/data`)
+    await damaged.raft.start()
+    await until(() => damaged.logged('Switching to snapshot'), 'the copy to be whole')
+    t.notOk(damaged.logged('it was recovering when it stopped'))
     noRepair.open()
-    await until(() => harmed.installs === 1, 'it is opened again')
-    t.ok(harmed.logged('it was recovering when it stopped'), 'what it acknowledged may be gone')
+    await until(() => damaged.installs === 1, 'it is opened again')
+    t.ok(damaged.logged('it was recovering when it stopped'), 'what it acknowledged may be gone')
     // A leader that was alone for too long needs its vote: one that recovers has none.
     await other.start(other.kept())
     await cluster.agreeOn([...texts, 'x', 'y', 'z'])
-    await until(() => harmed.raft.status().trouble === null, 'it is whole again')
+    await until(() => damaged.raft.status().trouble === null, 'it is whole again')
   }
 )

@@ -56,7 +56,7 @@ function withTimeout(request: string, calls: readonly Promise<unknown>[]): Promi
 }
 
 /** One topic with one queue, because RocketMQ's proxy picks queues at random. */
-export class GrpcWorld extends Environment {
+export class GrpcEnvironment extends Environment {
   readonly type: 'NORMAL' | 'FIFO' | 'DELAY' | 'TRANSACTION'
   readonly filter: Filter
   readonly received: Received[] = []
@@ -167,7 +167,7 @@ export class GrpcWorld extends Environment {
   }
 }
 
-function anyMessage(environment: GrpcWorld, more: object): View {
+function anyMessage(environment: GrpcEnvironment, more: object): View {
   const { random, type } = environment
   const isZipped = random.chance(0.03)
   return {
@@ -193,7 +193,11 @@ function anyMessage(environment: GrpcWorld, more: object): View {
 }
 
 /** Sends and returns the entries as they were, before ids and shared offsets are blanked. */
-async function send(environment: GrpcWorld, message: View, waits: boolean): Promise<Both<View>> {
+async function send(
+  environment: GrpcEnvironment,
+  message: View,
+  waits: boolean
+): Promise<Both<View>> {
   const entries: Record<Side, View> = { theirs: {}, ours: {} }
   await environment.call(
     environment.producers,
@@ -209,7 +213,7 @@ async function send(environment: GrpcWorld, message: View, waits: boolean): Prom
   return entries
 }
 
-async function publish(environment: GrpcWorld): Promise<void> {
+async function publish(environment: GrpcEnvironment): Promise<void> {
   const { random, type, topic, producers } = environment
   if (type === 'DELAY' && random.chance(0.5)) {
     const deliveryTimestamp = {
@@ -241,7 +245,7 @@ async function publish(environment: GrpcWorld): Promise<void> {
 
 /** Returns the number of messages. */
 async function receive(
-  environment: GrpcWorld,
+  environment: GrpcEnvironment,
   batchSize = environment.random.int(1, 5)
 ): Promise<number> {
   const request = (side: Side, longPollingTimeout: object = { nanos: 100_000_000 }): object => ({
@@ -281,7 +285,7 @@ async function receive(
   return received.theirs.messages.length
 }
 
-async function ack(environment: GrpcWorld): Promise<void> {
+async function ack(environment: GrpcEnvironment): Promise<void> {
   const { group, topic } = environment
   const messages = environment.received.splice(0, environment.random.int(1, 3))
   if (messages.length === 0) return
@@ -293,7 +297,7 @@ async function ack(environment: GrpcWorld): Promise<void> {
 }
 
 async function change(
-  environment: GrpcWorld,
+  environment: GrpcEnvironment,
   message: Received,
   invisibleDuration: object
 ): Promise<void> {
@@ -313,12 +317,12 @@ async function change(
   message.handle = both(side => changed[side].receiptHandle)
 }
 
-async function extend(environment: GrpcWorld): Promise<void> {
+async function extend(environment: GrpcEnvironment): Promise<void> {
   if (environment.received.length > 0 && environment.type !== 'FIFO')
     await change(environment, environment.random.pick(environment.received), LONG)
 }
 
-async function redeliver(environment: GrpcWorld): Promise<void> {
+async function redeliver(environment: GrpcEnvironment): Promise<void> {
   if (environment.type === 'FIFO') return
   while ((await receive(environment, 32)) > 0);
   const message = environment.received.pop()
@@ -330,7 +334,7 @@ async function redeliver(environment: GrpcWorld): Promise<void> {
   await receive(environment, 32)
 }
 
-async function deadLetter(environment: GrpcWorld): Promise<void> {
+async function deadLetter(environment: GrpcEnvironment): Promise<void> {
   const { group, topic } = environment
   if (environment.type === 'FIFO' || environment.received.length === 0) return
   const { messageId, handle } = environment.received.pop()!
@@ -349,7 +353,7 @@ async function deadLetter(environment: GrpcWorld): Promise<void> {
   })
 }
 
-async function check(environment: GrpcWorld): Promise<void> {
+async function check(environment: GrpcEnvironment): Promise<void> {
   const { random, topic, group, consumers } = environment
   const absent = { name: environment.session.newName('absent') }
   const at = (side: Side): object => ({ topic, endpoints: environment.endpoints(side) })
@@ -371,7 +375,7 @@ async function check(environment: GrpcWorld): Promise<void> {
   ])()
 }
 
-export const grpcSteps: Steps<GrpcWorld> = [
+export const grpcSteps: Steps<GrpcEnvironment> = [
   [300, publish],
   [60, receive],
   [120, ack],

@@ -17,7 +17,7 @@ interface InFlight {
   handle: Both<string>
 }
 
-export class PopWorld extends Environment {
+export class PopEnvironment extends Environment {
   readonly isOrdered: boolean
   readonly filter: Filter
   readonly inFlight: InFlight[] = []
@@ -69,7 +69,7 @@ function retriesLast({ header, messages }: View): void {
     if (header[key] !== undefined) header[key] = header[key].split(';').sort().join(';')
 }
 
-async function pop(environment: PopWorld, more: Fields = {}): Promise<number> {
+async function pop(environment: PopEnvironment, more: Fields = {}): Promise<number> {
   const { random, session, filter } = environment
   const { queueId } = environment.anyQueue()
   const fields = {
@@ -102,7 +102,11 @@ async function pop(environment: PopWorld, more: Fields = {}): Promise<number> {
   return popped.theirs.messages.length
 }
 
-function fieldsOf(environment: PopWorld, { handle, ...message }: InFlight, more: Fields = {}) {
+function fieldsOf(
+  environment: PopEnvironment,
+  { handle, ...message }: InFlight,
+  more: Fields = {}
+) {
   return (side: keyof typeof handle): Fields => ({
     consumerGroup: environment.names.consumerGroup,
     ...message,
@@ -111,13 +115,13 @@ function fieldsOf(environment: PopWorld, { handle, ...message }: InFlight, more:
   })
 }
 
-async function ack(environment: PopWorld): Promise<void> {
+async function ack(environment: PopEnvironment): Promise<void> {
   const message = environment.takeInFlight()
   if (message !== undefined)
     await environment.session.call('ACK_MESSAGE', fieldsOf(environment, message))
 }
 
-async function ackBatch(environment: PopWorld): Promise<void> {
+async function ackBatch(environment: PopEnvironment): Promise<void> {
   const messages = environment.inFlight.splice(0, environment.random.int(1, 8))
   if (messages.length === 0) return
   const body = (side: keyof Both<string>): object => ({
@@ -133,7 +137,7 @@ async function ackBatch(environment: PopWorld): Promise<void> {
   await environment.session.call('BATCH_ACK_MESSAGE', {}, { body })
 }
 
-async function change(environment: PopWorld, message: InFlight, more: Fields): Promise<void> {
+async function change(environment: PopEnvironment, message: InFlight, more: Fields): Promise<void> {
   // An ordered message keeps its pop time, and gets a duration that counts from then.
   const select = ({ header }: View): void => {
     if (environment.isOrdered && header.invisibleTime >= more['invisibleTime']!)
@@ -148,14 +152,14 @@ async function change(environment: PopWorld, message: InFlight, more: Fields): P
   })
 }
 
-async function extend(environment: PopWorld): Promise<void> {
+async function extend(environment: PopEnvironment): Promise<void> {
   if (environment.inFlight.length === 0) return
   const invisibleTime = LONG_MS + environment.random.int(0, 1000)
   await change(environment, environment.random.pick(environment.inFlight), { invisibleTime })
 }
 
 /** Lets a message time out while its queue is drained, so that the next pop returns only it. */
-async function redeliver(environment: PopWorld): Promise<void> {
+async function redeliver(environment: PopEnvironment): Promise<void> {
   const { random, session } = environment
   if (environment.isOrdered) return
   const queue = { queueId: environment.anyQueue().queueId, maxMsgNums: 32 }
@@ -174,7 +178,7 @@ async function redeliver(environment: PopWorld): Promise<void> {
   }
 }
 
-async function check(environment: PopWorld): Promise<void> {
+async function check(environment: PopEnvironment): Promise<void> {
   const { random, session, filter } = environment
   // LedgerMQ responds to an empty pop before it has stored the new offset. A send waits for that.
   if (environment.hasSkipped) await sendOne(environment)
@@ -195,7 +199,7 @@ async function check(environment: PopWorld): Promise<void> {
   ])()
 }
 
-async function rejected(environment: PopWorld): Promise<void> {
+async function rejected(environment: PopEnvironment): Promise<void> {
   const { random, session } = environment
   const absent = { topic: session.newName('absent') }
   const beyond = { queueId: environment.topic.ends.length }
@@ -217,7 +221,7 @@ async function rejected(environment: PopWorld): Promise<void> {
   ])()
 }
 
-export const popSteps: Steps<PopWorld> = [
+export const popSteps: Steps<PopEnvironment> = [
   [200, sendOne],
   [10, sendBatch],
   [200, pop],

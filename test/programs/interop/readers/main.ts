@@ -79,10 +79,10 @@ async function send(name: string): Promise<string[]> {
 let stored: string[] = []
 let newJobs = 0
 
-async function scenario(title: string, play: () => Promise<void>): Promise<void> {
+async function scenario(title: string, execute: () => Promise<void>): Promise<void> {
   const running = programs.filter(({ results }) => !Object.values(results).includes('fail'))
   if (running.length === 0 || !new RegExp(process.env['SCENARIOS'] ?? '').test(title)) return
-  await play()
+  await execute()
   const job = `new${newJobs++}`
   await start(job)
   await expect([job], stored)

@@ -9,7 +9,7 @@ import process from 'node:process'
 import { parseArgs } from 'node:util'
 import { compareText } from '../../../../src/protocol/index.ts'
 import { FORKS } from './plan.ts'
-import { playForks } from './run.ts'
+import { runForks } from './run.ts'
 
 const { values, positionals } = parseArgs({
   options: { first: { type: 'boolean' } },
@@ -24,7 +24,7 @@ const totals = new Map<string, number>()
 let failures = 0
 let seed = first
 for (; seed <= last && !(values.first && failures > 0); seed++) {
-  const { plan, violation, counts, traceHash, lines } = await playForks(seed, kinds)
+  const { plan, violation, counts, traceHash, lines } = await runForks(seed, kinds)
   for (const [name, count] of counts) totals.set(name, (totals.get(name) ?? 0) + count)
   if (first === last) console.log([...lines, JSON.stringify(plan), traceHash].join('\n'))
   if (violation === null) continue

@@ -20,10 +20,7 @@ export interface ForkRun {
 }
 
 /** Executes the run for a seed, with forks of the specified kinds. */
-export async function playForks(
-  seed: number,
-  kinds: readonly ForkKind[] = FORKS
-): Promise<ForkRun> {
+export async function runForks(seed: number, kinds: readonly ForkKind[] = FORKS): Promise<ForkRun> {
   const random = new SeededRandom(seed)
   const plan = drawForkPlan(random.fork('plan'), kinds)
   const environment = new Environment(plan, random.fork('environment'))
@@ -32,7 +29,7 @@ export async function playForks(
   const release = guardGlobals(what => environment.violation(what))
   process.on('unhandledRejection', rejected)
   scheduler.after(0, null, 'sim', () => {
-    environment.background(new Scenario(environment, random).play().then(() => scheduler.stop()))
+    environment.background(new Scenario(environment, random).run().then(() => scheduler.stop()))
   })
   try {
     if ((await scheduler.run(RUN_MS_MAX)) !== 'stopped')

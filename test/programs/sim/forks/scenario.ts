@@ -32,7 +32,7 @@ export class Scenario {
     this.#clients = new Clients(environment, this.#checker, random.fork('clients'))
   }
 
-  async play(): Promise<void> {
+  async run(): Promise<void> {
     const environment = this.#environment
     const { forks } = environment.plan
     await environment.startNameServer()

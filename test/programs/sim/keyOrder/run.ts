@@ -21,14 +21,14 @@ const STUCK_KEY = 'k0'
 const HOST = Buffer.alloc(8)
 
 /** Plays seeds up to the first that fails, and counts the cases that they reached. */
-export async function playSeeds(
+export async function runSeeds(
   first: number,
   last: number
 ): Promise<{ failure: string | null; reached: Map<string, number> }> {
   const reached = new Map<string, number>()
   for (let seed = first; seed <= last; seed++) {
     const run = new Run(new SeededRandom(seed))
-    await run.play()
+    await run.run()
     const { model, counts } = run.environment
     if (model.violations.length > 0)
       return { failure: `seed ${seed}: ${model.violations[0]}`, reached }
@@ -89,7 +89,7 @@ class Run {
     this.environment.apply({ type: 'putGroup', group: group as unknown as GroupSettings })
   }
 
-  async play(): Promise<void> {
+  async run(): Promise<void> {
     const { environment } = this
     const { model } = environment
     const random = this.#random

@@ -19,7 +19,7 @@ const PADDING = 'x'.repeat(800)
  * Checks that each acknowledged message is received. It keeps only the current round, so that its
  * own memory does not grow.
  */
-export class Ledger {
+export class DeliveryChecker {
   readonly counts: Record<string, Counts> = {}
   /** The last reason for which a send of each kind failed. */
   readonly failures: Record<string, string> = {}

@@ -25,7 +25,7 @@ async function registered<T>(invoke: () => Promise<T>): Promise<T> {
  * A client that has no part in what others do to the same name server and broker, and must find
  * everything as it left it: its topic, messages, group and offset, and the tables that all share.
  */
-export class Neighbour {
+export class WellBehavedClient {
   readonly #cluster: string
   readonly #topic: string
   readonly #group: string

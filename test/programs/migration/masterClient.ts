@@ -15,7 +15,7 @@ const TIMEOUT_MS = 20_000
 
 export type Fields = Readonly<Record<string, string | number | boolean>>
 
-export class Wire {
+export class MasterClient {
   readonly client = newClient()
   /** The master that was found last. */
   address = ''
@@ -69,11 +69,11 @@ export class Wire {
 
 /** Changes a setting of any broker. `line` has the form `key=value`. */
 export async function configure(address: string, line: string): Promise<void> {
-  const wire = new Wire()
-  wire.address = address
-  await wire
+  const masterClient = new MasterClient()
+  masterClient.address = address
+  await masterClient
     .call(RequestCode.UPDATE_BROKER_CONFIG, {}, Buffer.from(line))
-    .finally(() => wire.client.close())
+    .finally(() => masterClient.client.close())
 }
 
 function signed(code: number, fields: Fields, body: Buffer | null, account: Credentials) {

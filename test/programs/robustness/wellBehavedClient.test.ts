@@ -10,7 +10,7 @@ import {
 } from '../../../src/protocol/index.ts'
 import { halt, newDirectory, serving, startBroker, TestClient } from '../../broker/helpers.ts'
 import { startNameServer } from '../../namesrv/helpers.ts'
-import { Neighbour } from './neighbour.ts'
+import { WellBehavedClient } from './wellBehavedClient.ts'
 
 /** As long as clients allow them, and names that mean something in JavaScript. */
 const GROUPS = ['g'.repeat(255), 'g'.repeat(249), 'g'.repeat(248), '__proto__', 'constructor', '%']
@@ -27,9 +27,9 @@ t.test("one client's permitted load does not affect another", async t => {
   }
   const broker = await startBroker(t, settings)
   await serving(broker)
-  const neighbour = new Neighbour(settings.namesrvAddr, 'C', 'neighbour')
-  t.teardown(() => neighbour.close())
-  await neighbour.start()
+  const wellBehaved = new WellBehavedClient(settings.namesrvAddr, 'C', 'wellBehaved')
+  t.teardown(() => wellBehaved.close())
+  await wellBehaved.start()
   const client = new TestClient(t, broker.address, 'c'.repeat(255))
   await client.send('Shared', 'x')
 
@@ -39,7 +39,7 @@ t.test("one client's permitted load does not affect another", async t => {
   ) => {
     const { code, remark } = await accepted
     t.equal(code, ResponseCode.SUCCESS, `${what} is accepted: ${remark}`)
-    t.strictSame(await neighbour.complaints(), [], `after ${what}`)
+    t.strictSame(await wellBehaved.complaints(), [], `after ${what}`)
   }
 
   for (const group of GROUPS) {
@@ -99,9 +99,9 @@ t.test("one client's permitted load does not affect another", async t => {
   await startNameServer(t, { settings: { listenPort: String(port) }, directory: first.directory })
   await serving(await startBroker(t, { ...settings, listenPort: String(broker.server.port) }))
   const endMs = performance.now() + 120_000
-  let complaints = await neighbour.complaints()
+  let complaints = await wellBehaved.complaints()
   while (complaints.length > 0 && performance.now() < endMs)
-    complaints = await neighbour.complaints()
+    complaints = await wellBehaved.complaints()
   t.strictSame(complaints, [], 'after a restart of everything')
 })
 

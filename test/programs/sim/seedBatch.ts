@@ -13,13 +13,13 @@ const CORES_A_TASK = 50
 /** A run throws away what it allocates: 33.1 -> 29.2 s of CPU for ten clusters against V8's 16 MiB, no better with 128. */
 const YOUNG_SPACE = '--max-semi-space-size=64'
 /**
- * A campaign of this many runs must cover every rule and every kind of fault, or it proves little.
+ * A batch of this many runs must cover every rule and every kind of fault, or it proves little.
  */
 const ALL_SEEN_FROM_RUNS = { cluster: 500, core: 5_000 } as const
 
 export type Depth = 'cluster' | 'core'
 
-export interface CampaignOptions {
+export interface SeedBatchOptions {
   readonly depth: Depth
   readonly firstSeed: number
   /** Included. */
@@ -29,24 +29,24 @@ export interface CampaignOptions {
   readonly timeMs: number | null
   /** Ends with the first seed that fails. */
   readonly first: boolean
-  /** Names that must have been counted in a long campaign. */
+  /** Names that must have been counted in a long batch. */
   readonly expected: readonly string[]
   /** Asked of every run of the whole cluster. */
   readonly wanted: RunOptions
   readonly print: (text: string) => void
-  /** Program that plays the seeds; worker.ts by default. */
+  /** Program that runs the seeds; worker.ts by default. */
   readonly worker?: URL
 }
 
 /** Many seeds, divided among processes: one run changes the globals of its process, so each has one at a time. */
-export class Campaign {
+export class SeedBatch {
   readonly failed: number[] = []
   runs = 0
   events = 0
   acknowledged = 0
   readonly faults = new Map<string, number>()
   readonly rules = new Map<string, number>()
-  readonly #o: CampaignOptions
+  readonly #o: SeedBatchOptions
   readonly #sums = new Map<string, number>()
   #nextSeed: number
   #startedMs = 0
@@ -56,13 +56,13 @@ export class Campaign {
    */
   #countedRuns: number
 
-  constructor(options: CampaignOptions) {
+  constructor(options: SeedBatchOptions) {
     this.#o = options
     this.#nextSeed = options.firstSeed
     this.#countedRuns = ALL_SEEN_FROM_RUNS[options.depth]
   }
 
-  /** Returns true if all checks passed and, for a long campaign, coverage is complete. */
+  /** Returns true if all checks passed and, for a long batch, coverage is complete. */
   async run(): Promise<boolean> {
     this.#startedMs = Date.now()
     const progress = setInterval(() => this.#o.print(this.#line()), PROGRESS_MS)
