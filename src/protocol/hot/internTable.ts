@@ -4,18 +4,16 @@ const NAME_BYTES_MAX = 255
 /**
  * Caches the strings of names that repeatedly arrive as bytes, so that a topic costs no allocation
  * per message. It is direct-mapped: each slot holds the latest name with its hash. It holds at most
- * `slots` names of 255 bytes.
+ * `slots` names of 255 bytes. Names with other characters than ASCII are decoded each time.
  */
 export class InternTable {
   readonly #mask: number
-  readonly #texts: (string | undefined)[]
-  readonly #names: Uint8Array[]
+  readonly #texts: string[]
 
   /** `slots`: a power of two. */
   constructor(slots: number) {
     this.#mask = slots - 1
-    this.#texts = new Array(slots).fill(undefined)
-    this.#names = new Array(slots).fill(new Uint8Array(0))
+    this.#texts = new Array(slots).fill('')
   }
 
   text(bytes: Uint8Array, at: number, length: number): string {
@@ -26,16 +24,15 @@ export class InternTable {
     let hash = length
     for (let i = length - 1; i >= 0; i -= step) hash = (Math.imul(hash, 31) + bytes[at + i]!) | 0
     const slot = (hash ^ (hash >>> 15)) & this.#mask
-    const name = this.#names[slot]!
-    if (name.length === length) {
+    const known = this.#texts[slot]!
+    if (known.length === length) {
       let same = 0
-      while (same < length && name[same] === bytes[at + same]) same++
-      const text = this.#texts[slot]
-      if (same === length && text !== undefined) return text
+      while (same < length && known.charCodeAt(same) === bytes[at + same]) same++
+      if (same === length) return known
     }
     const text = decode(bytes, at, length)
-    this.#names[slot] = new Uint8Array(bytes.subarray(at, at + length))
-    this.#texts[slot] = text
+    // The character codes of other strings could equal the bytes of a different name.
+    if (text.length === length) this.#texts[slot] = text
     return text
   }
 }
