@@ -10,7 +10,7 @@ import { openSamples, problemsOf, readRun } from './samples.ts'
 const USAGE = `Usage: scripts/suite.sh soak hours|year|report [options]
   hours    real processes with trims and faults (Linux)
     --minutes 120        its length
-    --round-seconds 20   the time from one round of the load to the next
+    --round-seconds 10   the time from one round of the load to the next
     --disk-mb 48         each member's disk, of which the store may fill 30 %
   year     one process with a moved clock, and one round each day
     --days 365           its length
@@ -25,7 +25,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     minutes: { type: 'string', default: '120' },
-    'round-seconds': { type: 'string', default: '20' },
+    'round-seconds': { type: 'string', default: '10' },
     'disk-mb': { type: 'string', default: '48' },
     days: { type: 'string', default: '365' },
     'per-kind': { type: 'string', default: '6' },
