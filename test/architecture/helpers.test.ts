@@ -23,7 +23,7 @@ t.test('repeated work with a busy flag is a PeriodicTask', async t => {
 
 t.test('a map that evicts by count is a BoundedMap', async t => {
   const eviction = /\.delete\([^\n]*\.keys\(\)\.next\(\)|\.size >=? [^\n]*\.clear\(\)/
-  t.strictSame(filesWith(eviction), ['platform/collections/boundedMap.ts'])
+  t.strictSame(filesWith(eviction), [])
 })
 
 t.test('a chain of promises is a Mutex', async t => {

@@ -1,6 +1,7 @@
 // tier: default
 import t from 'tap'
 import { BoundedMap } from '../../src/platform/index.ts'
+import { SeededRandom } from '../programs/sim/seededRandom.ts'
 
 t.test('the entry that was set longest ago is evicted', async t => {
   const map = new BoundedMap<string, number>(2)
@@ -18,4 +19,36 @@ t.test('expired entries are evicted, up to the first one that is not', async t =
   map.set('a', 1).set('b', 2).set('c', 5).set('d', 1)
   map.evictWhile(value => value < 3)
   t.strictSame([...map.keys()], ['c', 'd'])
+})
+
+t.test('any sequence of calls keeps the entries that a list would keep', async t => {
+  const random = new SeededRandom(1)
+  const map = new BoundedMap<number, number>(8)
+  let list: [key: number, value: number][] = []
+  for (let step = 0; step < 20_000 && String([...map]) === String(list); step++) {
+    const [call, key] = [random.below(100), random.below(16)]
+    const others = list.filter(([each]) => each !== key)
+    if (call < 70) {
+      map.set(key, step)
+      list = [...others, [key, step] as [number, number]].slice(-map.capacity)
+    } else if (call < 85) {
+      map.delete(key)
+      list = others
+    } else if (call < 99) {
+      map.evictWhile(value => value < step - key)
+      list = list.filter(([, value]) => value >= step - key)
+    } else {
+      map.clear()
+      list = []
+    }
+  }
+  t.strictSame([...map], list)
+})
+
+t.test('a full map does not search for its oldest entry at each eviction', async t => {
+  const map = new BoundedMap<number, number>(1_000)
+  const searches = t.capture(map, 'keys', map.keys)
+  for (let key = 0; key < 10_000; key++) map.set(key, key).evictWhile(() => false)
+  const { length } = searches()
+  t.ok(length > 0 && length < 20, `${length} iterators`)
 })
