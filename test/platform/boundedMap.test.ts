@@ -1,4 +1,7 @@
 // tier: default
+import { setImmediate } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { BoundedMap } from '../../src/platform/index.ts'
 import { SeededRandom } from '../programs/sim/seededRandom.ts'
@@ -50,5 +53,18 @@ t.test('a full map does not search for its oldest entry at each eviction', async
   const searches = t.capture(map, 'keys', map.keys)
   for (let key = 0; key < 10_000; key++) map.set(key, key).evictWhile(() => false)
   const { length } = searches()
-  t.ok(length > 0 && length < 20, `${length} iterators`)
+  t.ok(length > 0 && length < 30, `${length} iterators`)
+})
+
+t.test('deleted values can be garbage collected', async t => {
+  setFlagsFromString('--expose-gc')
+  const map = new BoundedMap<number, object>(100)
+  for (let key = 0; key <= 100; key++) map.set(key, {})
+  map.evictWhile(() => false)
+  const last = new WeakRef(map.get(100)!)
+  for (let key = 0; key <= 100; key++) map.delete(key)
+  // A WeakRef keeps its value until the current task ends.
+  await setImmediate()
+  runInNewContext('gc')()
+  t.strictSame([map.size, last.deref()], [0, undefined])
 })

@@ -12,8 +12,8 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
   #keys: Iterator<Key> | null = null
   /** The last result of `#keys`; null if that key was deleted since. */
   #oldest: IteratorResult<Key> | null = null
-  /** Number of `set` calls since `#keys` was dropped. */
-  #sets = 0
+  /** Number of insertions and deletions since `#keys` was dropped. */
+  #changes = 0
 
   constructor(capacity: number) {
     super()
@@ -23,16 +23,16 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
   override set(key: Key, value: Value): this {
     this.delete(key)
     super.set(key, value)
-    // An iterator that does not advance retains every table that rehashing has replaced.
-    if (++this.#sets > this.size) this.#dropIterator()
+    this.#changed()
     while (this.size > this.capacity) this.delete(this.#oldestKey())
     return this
   }
 
   override delete(key: Key): boolean {
-    const isDeleted = super.delete(key)
-    if (isDeleted && this.#oldest !== null && !this.has(this.#oldest.value)) this.#oldest = null
-    return isDeleted
+    if (!super.delete(key)) return false
+    if (this.#oldest !== null && !this.has(this.#oldest.value)) this.#oldest = null
+    this.#changed()
+    return true
   }
 
   override clear(): void {
@@ -42,7 +42,11 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
 
   /** Evicts entries, oldest first, up to the first one that has not expired. */
   evictWhile(isExpired: (value: Value) => boolean): void {
-    while (this.size > 0 && isExpired(this.get(this.#oldestKey())!)) this.delete(this.#oldestKey())
+    while (this.size > 0) {
+      const key = this.#oldestKey()
+      if (!isExpired(this.get(key)!)) return
+      this.delete(key)
+    }
   }
 
   /** Requires an entry. */
@@ -52,9 +56,14 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
     return this.#oldest.value
   }
 
+  #changed(): void {
+    // An iterator that does not advance retains every table that rehashing has replaced.
+    if (++this.#changes > this.size) this.#dropIterator()
+  }
+
   #dropIterator(): void {
     this.#keys = null
     this.#oldest = null
-    this.#sets = 0
+    this.#changes = 0
   }
 }
