@@ -69,6 +69,8 @@ const isAll = mode === '--all'
 const ENVIRONMENT = {
   ...process.env,
   TESTS: isAll ? 'all' : 'usual',
+  // Some files set it for their whole process, and a seed's run depends on the local hour.
+  TZ: 'UTC',
   TAP_TIMEOUT: String(FILE_LIMIT_S),
   // tap removes a test's directory before its teardown stops the servers that write there.
   TAP_SAVE_FIXTURE: '1',

@@ -1,12 +1,10 @@
 // tier: default
 import { fork } from 'node:child_process'
-import { once } from 'node:events'
 import { join } from 'node:path'
 import process from 'node:process'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import t from 'tap'
-import type { Task } from './severalFiles.ts'
+import t, { type Test } from 'tap'
 
 const PROGRAM = fileURLToPath(new URL('severalFiles.js', import.meta.url))
 
@@ -22,16 +20,34 @@ const fileWith = (setUp: string): string => `
   })
   t.test('second', async t => t.pass(isRunning ? 'concurrent' : 'serial'))`
 
-t.test('a file with concurrent cases leaves those of the next file serial', async t => {
-  const files = { 'a.mjs': fileWith('t.jobs = 2'), 'b.mjs': fileWith('') }
+/** Runs the files in one process. Resolves to its report, and the number of finished files. */
+async function run(t: Test, files: Record<string, string>): Promise<[string, number]> {
   const directory = t.testdir(files)
   const child = fork(PROGRAM, { env: { ...process.env, TAP_TIMEOUT: '60' }, silent: true })
-  const report = text(child.stdout!)
-  for (const name of Object.keys(files)) {
-    child.send({ url: pathToFileURL(join(directory, name)).href, directory } satisfies Task)
+  const names = Object.keys(files)
+  let done = 0
+  const next = (): unknown =>
+    done === names.length
+      ? child.disconnect()
+      : child.send({ url: pathToFileURL(join(directory, names[done]!)).href, directory })
+  child.on('message', (message: { done?: string }) => {
     // tap sends messages too.
-    while ((await once(child, 'message'))[0].done === undefined);
-  }
-  child.disconnect()
-  t.strictSame((await report).match(/(?<=ok 1 - )(concurrent|serial)/g), ['concurrent', 'serial'])
+    if (message.done === undefined) return
+    done += 1
+    next()
+  })
+  next()
+  return [await text(child.stdout!), done]
+}
+
+t.test('a file with concurrent cases leaves those of the next file serial', async t => {
+  const [report] = await run(t, { 'a.mjs': fileWith('t.jobs = 2'), 'b.mjs': fileWith('') })
+  t.strictSame(report.match(/(?<=ok 1 - )(concurrent|serial)/g), ['concurrent', 'serial'])
+})
+
+t.test('a process whose root test has ended takes no further file', async t => {
+  const failing = fileWith("t.before(() => Promise.reject(new Error('no server')))")
+  const [report, done] = await run(t, { 'a.mjs': failing, 'b.mjs': fileWith('') })
+  t.match(report, /not ok .*no server/)
+  t.equal(done, 0)
 })

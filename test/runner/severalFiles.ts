@@ -45,6 +45,8 @@ async function run(file: string): Promise<void> {
   }
   while (!t.idle) await new Promise(resolve => t.once('idle', resolve))
   for (const teardown of teardowns.splice(0).reverse()) await teardown()
+  // A failed `t.before` ends the root test, which would then drop the cases of later files.
+  if (t.results !== undefined) process.exit(1)
   // tap released it with the first output. It keeps the process alive until the next file starts.
   process.channel?.ref()
   process.send!({ done: file })

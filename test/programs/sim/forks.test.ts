@@ -1,4 +1,4 @@
-// tier: thorough (a long run)
+// tier: thorough (a long run); needs: own-process
 import t from 'tap'
 import { FORKS } from './forks/plan.ts'
 import { runForks } from './forks/run.ts'
