@@ -1,7 +1,7 @@
 // tier: default; needs: chromium
 import type { Page } from 'playwright-core'
 import t from 'tap'
-import { startBroker } from '../broker/helpers.ts'
+import { eventually, startBroker } from '../broker/helpers.ts'
 import { startCluster, until } from '../client/cluster.ts'
 import { freePorts } from '../helpers/freePorts.ts'
 import { confirm, inBrowser, openPage } from './browser.ts'
@@ -9,8 +9,15 @@ import { openConsole } from './console.ts'
 
 const ATTEMPTS_MAX = 5
 
-const link = (page: Page, name: string): Promise<void> =>
-  page.getByRole('link', { name, exact: true }).first().click()
+/**
+ * Reloads a page until it has the link, and clicks that. The console offers no action while it knows
+ * no leader, and caches that for two seconds.
+ */
+async function follow(page: Page, url: string, name: string): Promise<void> {
+  const link = page.getByRole('link', { name, exact: true }).first()
+  await eventually(() => page.goto(url).then(() => link.isVisible()))
+  await link.click()
+}
 
 t.test('an administrator moves the leadership', inBrowser, async t => {
   const cluster = await startCluster(t, 3)
@@ -20,10 +27,7 @@ t.test('an administrator moves the leadership', inBrowser, async t => {
   let effect = ''
   // On a busy machine, an election may come first. The console then asks again, or refuses.
   for (let attempts = 0; effect === '' && attempts < ATTEMPTS_MAX; attempts++) {
-    await cluster.settled()
-    await until(() => cluster.brokers.every(({ store }) => store.raft.status().leaderId !== null))
-    await page.goto(console.url)
-    await link(page, 'Make leader')
+    await follow(page, console.url, 'Make leader')
     const shown = await page.locator('main').innerText()
     if (shown.includes('is already the leader')) continue
     await page.getByRole('button', { name: 'Transfer leadership' }).click()
@@ -31,8 +35,7 @@ t.test('an administrator moves the leadership', inBrowser, async t => {
   }
   const [, successor] = /(n\d) replaces n\d as the leader of b/.exec(effect) ?? []
   t.equal((await cluster.settled()).store.raft.status().selfId, successor)
-  await page.goto(console.url)
-  await link(page, 'Remove')
+  await follow(page, console.url, 'Remove')
   t.match(await page.locator('.card').innerText(), 'has 2 voters and tolerates the loss of 0')
 })
 
@@ -60,8 +63,7 @@ t.test('an administrator adds a member and removes one', inBrowser, async t => {
   })
   const console = await openConsole(t, cluster.nameServer)
   const page = await openPage(t)
-  await page.goto(console.url)
-  await link(page, 'Add member')
+  await follow(page, console.url, 'Add member')
   await page.getByLabel('Node').fill('n3')
   await page.getByRole('button', { name: 'Continue' }).click()
   t.match(await page.locator('.card').innerText(), 'has 4 voters and tolerates the loss of 1')
