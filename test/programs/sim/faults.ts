@@ -299,6 +299,7 @@ export class Faults {
         this.#count(kind, machine)
         const jumpMs = random.skewed(100, 2 * HOUR_MS) * (random.chance(0.5) ? 1 : -1)
         machine.wallOffsetMs += Math.round(jumpMs)
+        machine.hasClockJumped = true
         break
       }
       case 'clocksJump':

@@ -181,6 +181,10 @@ export class JobClient {
       Number(tick.properties.get(SCHEDULED_AT_MS))
     )
     this.#count('ticks', times.length)
+    // The group's time is the median of its clocks. If that goes back, ticks repeat by design.
+    const { brokers } = this.#cluster
+    if (2 * brokers.filter(({ hasClockJumped }) => hasClockJumped).length > brokers.length)
+      return []
     return times.flatMap((ms, at) =>
       at > 0 && ms <= times[at - 1]! ? [`the tick of ${ms} follows that of ${times[at - 1]}`] : []
     )

@@ -32,6 +32,8 @@ export class Machine {
   /** Changes with each power loss: connections of before are unknown to it. */
   boot = 1
   wallOffsetMs: number
+  /** Whether a fault has stepped its wall clock alone. */
+  hasClockJumped = false
   process: SimProcess | null = null
   /** Disk operations take this much longer. */
   diskSlowness = 1
