@@ -176,10 +176,11 @@ export const dashboard: Way<Viewer> = {
       value: '9999'
     })),
     RAFT_CHANGE_MEMBER: runs('addMember', { broker: 'b', node: 'no such node' }, 'post'),
-    RAFT_TRANSFER_LEADER: runs('transferLeadership', fixture => ({
-      broker: 'b',
-      node: memberOf(fixture)
-    })),
+    RAFT_TRANSFER_LEADER: inTurn(
+      runs('transferLeadership', fixture => ({ broker: 'b', node: memberOf(fixture) })),
+      // The response only says that the member was elected. Later cells need it to take writes.
+      ({ cluster }) => cluster.settled()
+    ),
     LOGIN: logsIn,
     LOGOUT: logsIn,
     DOWNLOAD: exports
