@@ -1,23 +1,26 @@
 #!/bin/sh
 # Runs scripts/test.sh under conditions that expose timing-dependent tests, and prints a line for each run:
 #
-#   scripts/test/conditions.sh [CONDITION[=RUNS] ...] [-- TEST_FILE ...]
+#   scripts/test/conditions.sh [CONDITION[=RUNS] ...] [--all | -- TEST_FILE ...]
 #
-# Without a condition: quiet=8 one-core=4 busy=4 slow-sync=4. With files, only those run.
-# The output of failed runs is kept in build/conditions. Linux only; slow-sync needs a C compiler.
+# Without a condition: quiet=8 one-core=4 busy=4 slow-sync=4.
+# jitter runs only if named. --all is passed to scripts/test.sh. With files, only those run.
+# The output of failed runs is kept in build/conditions. Linux only; slow-sync and jitter need a C compiler.
 set -eu
 cd "$(dirname "$0")/../.."
 
 plan=""
-while [ $# -gt 0 ] && [ "$1" != -- ]; do
-  if ! echo "$1" | grep -Eqx '(quiet|one-core|busy|slow-sync)(=[0-9]+)?'; then
-    echo "Unknown condition $1: use quiet, one-core, busy or slow-sync, such as busy=4." >&2
+while [ $# -gt 0 ] && [ "$1" != -- ] && [ "$1" != --all ]; do
+  if ! echo "$1" | grep -Eqx '(quiet|one-core|busy|slow-sync|jitter)(=[0-9]+)?'; then
+    echo "Unknown condition $1: use quiet, one-core, busy, slow-sync or jitter, such as busy=4." >&2
     exit 2
   fi
   plan="$plan $1"
   shift
 done
-if [ $# -gt 1 ]; then
+if [ "${1:-}" = --all ]; then
+  set -- scripts/test.sh "$@"
+elif [ $# -gt 1 ]; then
   shift
   set -- scripts/test-one.sh "$@"
 else
@@ -33,10 +36,10 @@ work="$(mktemp -d)"
 stop_busy() { if [ -n "$busy" ]; then kill $busy 2>/dev/null || true; fi; busy=""; }
 trap 'stop_busy; rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM HUP
-case "$plan" in *slow-sync*)
+case "$plan" in *slow-sync* | *jitter*)
   # Some tests start programs as another user.
   chmod 755 "$work"
-  "${CC:-cc}" -shared -fPIC -O2 -o "$work/slowSync.so" test/helpers/slowSync.c -ldl
+  for name in slowSync jitter; do "${CC:-cc}" -shared -fPIC -O2 -o "$work/$name.so" "test/helpers/$name.c" -ldl; done
   ;;
 esac
 
@@ -47,6 +50,7 @@ under() {
   case "$kind" in
     one-core) taskset -c "$(taskset -cp $$ | sed -E 's/.*: ([0-9]+).*/\1/')" "$@" ;;
     slow-sync) LD_PRELOAD="$work/slowSync.so${LD_PRELOAD:+ $LD_PRELOAD}" "$@" ;;
+    jitter) LD_PRELOAD="$work/jitter.so${LD_PRELOAD:+ $LD_PRELOAD}" "$@" ;;
     busy)
       for _ in 1 2 3 4; do
         # Each loop exits by itself if this script is killed.
