@@ -1,4 +1,4 @@
-import { type Link, LinkedSet, partitionPoint } from '../../platform/index.ts'
+import { BoundedMap, type Link, LinkedSet, partitionPoint } from '../../platform/index.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { ReceivedMessage } from '../message/received.ts'
 
@@ -44,7 +44,7 @@ export class ProcessQueue {
   /** The failed message that blocks an ordered queue during its pause; otherwise null. */
   retry: PendingRetry | null = null
   /** Offsets of cancelled messages; null until there is one. */
-  #revoked: Set<number> | null = null
+  #revoked: BoundedMap<number, true> | null = null
   readonly #slots: Slot[] = []
   #firstWaiting = 0
   #bytes = 0
@@ -181,11 +181,9 @@ export class ProcessQueue {
    * may be committed now; null if it is unchanged.
    */
   revoke(offset: number): number | null {
-    this.#revoked ??= new Set()
-    // Evict the oldest: by now, the brokers filter it out themselves.
-    if (this.#revoked.size >= REVOKED_MAX)
-      this.#revoked.delete(this.#revoked.values().next().value!)
-    this.#revoked.add(offset)
+    // The oldest is evicted: by then, the brokers filter it out themselves.
+    this.#revoked ??= new BoundedMap(REVOKED_MAX)
+    this.#revoked.set(offset, true)
     const slot = this.#find(offset)
     if (slot?.state !== STATE_WAITING) return null
     const committable = this.finish([slot.message])

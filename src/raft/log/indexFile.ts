@@ -1,5 +1,11 @@
 import { crc32 } from 'node:zlib'
-import type { Clock, Disk, DiskFile, Timer } from '../../platform/index.ts'
+import {
+  BoundedMap,
+  type Clock,
+  type Disk,
+  type DiskFile,
+  type Timer
+} from '../../platform/index.ts'
 import {
   ENTRY_HEADER_BYTES,
   type Entry,
@@ -92,7 +98,7 @@ export class IndexFile {
   readonly #options: IndexFileOptions
   readonly #fileBytes: number
   readonly #files = new Map<number, Promise<DiskFile>>()
-  readonly #pages = new Map<number, Buffer>()
+  readonly #pages = new BoundedMap<number, Buffer>(PAGES_MAX)
   /** Counts changes to written units: a page that was read across one is not cached. */
   #changes = 0
   #pending: Buffer = Buffer.allocUnsafe(64 * UNIT_BYTES)
@@ -235,7 +241,6 @@ export class IndexFile {
     if (cached !== undefined) {
       const unit = getUnit(cached, at, index)
       if (unit !== null) {
-        this.#pages.delete(number)
         this.#pages.set(number, cached)
         return unit
       }
@@ -243,12 +248,7 @@ export class IndexFile {
     // A cached page from the end of the file may be older than this unit.
     const changes = this.#changes
     const page = await this.readRaw(number * UNITS_PER_PAGE, UNITS_PER_PAGE)
-    if (changes === this.#changes) {
-      this.#pages.delete(number)
-      this.#pages.set(number, page)
-      if (this.#pages.size > PAGES_MAX)
-        this.#pages.delete(this.#pages.keys().next().value as number)
-    }
+    if (changes === this.#changes) this.#pages.set(number, page)
     return getUnit(page, at, index)
   }
 
