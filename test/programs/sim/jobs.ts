@@ -181,13 +181,15 @@ export class JobClient {
       Number(tick.properties.get(SCHEDULED_AT_MS))
     )
     this.#count('ticks', times.length)
-    // The group's time is the median of its clocks. If that goes back, ticks repeat by design.
-    const { brokers } = this.#cluster
-    if (2 * brokers.filter(({ hasClockJumped }) => hasClockJumped).length > brokers.length)
-      return []
-    return times.flatMap((ms, at) =>
+    const repeats = times.flatMap((ms, at) =>
       at > 0 && ms <= times[at - 1]! ? [`the tick of ${ms} follows that of ${times[at - 1]}`] : []
     )
+    // The group's time is the median of its clocks. Each time that goes back, the leader
+    // reschedules the job and logs it, and the ticks may go back once.
+    const { brokers, log } = this.#cluster
+    const jumped = brokers.filter(({ hasClockJumped }) => hasClockJumped).length
+    const allowed = 2 * jumped > brokers.length ? (log.warnings.get('LMQ3072') ?? 0) : 0
+    return repeats.length > allowed ? repeats : []
   }
 
   /** Each key has its last acknowledged value, or one that was stored after it. */

@@ -6,6 +6,8 @@ const LINES_MAX = 400
 export class LogRecorder {
   readonly lines: string[] = []
   errors = 0
+  /** Number of warnings by their code, such as LMQ3072. */
+  readonly warnings = new Map<string, number>()
   /** Hears of each line. */
   listener: ((name: string, message: string) => void) | null = null
   readonly #nowMs: () => number
@@ -24,6 +26,10 @@ export class LogRecorder {
     const at = (level: string) => (message: string, fields?: LogFields) => {
       if (died()) return
       if (level === 'error') this.errors += 1
+      if (level === 'WARN') {
+        const code = message.split(':', 1)[0]!
+        this.warnings.set(code, (this.warnings.get(code) ?? 0) + 1)
+      }
       this.add(level, name, message, fields)
       this.listener?.(name, message)
     }
