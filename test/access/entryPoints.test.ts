@@ -235,4 +235,4 @@ async function testWay(t: Test, way: Way): Promise<void> {
 }
 
 for (const [name, way] of Object.entries(WAYS))
-  t.test(name, USUAL.includes(name) ? {} : { ...thorough }, t => testWay(t, way))
+  t.test(name, USUAL.includes(name) ? {} : thorough(), t => testWay(t, way))

@@ -100,7 +100,7 @@ t.test('each move of an offset by a tool is recorded, and counted', async t => {
   await until(() => storedBy('books') > before + 1_000)
 })
 
-t.test('a sender that awaits large messages is slowed, not rejected', thorough, async t => {
+t.test('a sender that awaits large messages is slowed, not rejected', thorough(), async t => {
   await team('scans', { sendBytesPerSecond: 1_000 })
   const producer = new Producer({ group: 'P', nameServers: cluster.nameServer, ...keysOf('scans') })
   t.teardown(() => producer.close())

@@ -238,7 +238,7 @@ t.test('a group that a copy of offsets creates counts toward the quota', async t
   )
 })
 
-t.test('a session or topic that survives its leader has an audit event', thorough, async t => {
+t.test('a session or topic that survives its leader has an audit event', thorough(), async t => {
   const platform = movedPlatform()
   const kept: AuditEvent[] = []
   const auditFiles = (_: string, line: string): void => void kept.push(JSON.parse(line))

@@ -32,7 +32,7 @@ t.test('a message that waits at two gateways for a leader is stored once', async
 
 t.test(
   'a message that waits twice at one gateway for a leader is stored once',
-  thorough,
+  thorough(),
   async t => {
     const cluster = await startCluster(t, 3)
     await cluster.settled()

@@ -7,7 +7,7 @@ import { platform, until } from '../broker/helpers.ts'
 import { thorough } from '../helpers/needs.ts'
 import { ScriptedBroker } from './scriptedCluster.ts'
 
-t.test('a change waits for a slow commit, while a query times out', thorough, async t => {
+t.test('a change waits for a slow commit, while a query times out', thorough(), async t => {
   const broker = new ScriptedBroker(t)
   const responders: (() => void)[] = []
   for (const code of [RequestCode.DELETE_TOPIC_IN_BROKER, RequestCode.GET_BROKER_CONFIG])

@@ -119,7 +119,7 @@ t.test('the examples run and print the expected output', { timeout: LIMIT_MS }, 
     t.match(out, lines, name)
   }
   for (const each of IN_ORDER) await check(t, each)
-  await t.test('those with topics of their own', { ...thorough, timeout: LIMIT_MS }, async t => {
+  await t.test('those with topics of their own', { ...thorough(), timeout: LIMIT_MS }, async t => {
     // Some at a time, so that they do not wait for each other's seconds.
     const waiting = [...SIDE_BY_SIDE]
     const worker = async (): Promise<void> => {

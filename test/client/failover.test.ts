@@ -74,7 +74,7 @@ t.test('a failover passes unnoticed (3 brokers)', async t => {
   t.strictSame(missing(), [], 'nothing acknowledged is missing')
 })
 
-t.test('requests, times and shared queues outlive a leader (3 brokers)', thorough, async t => {
+t.test('requests, times and shared queues outlive a leader (3 brokers)', thorough(), async t => {
   const cluster = await startCluster(t, 3, { recallMessageEnable: 'true' })
   const leader = await cluster.settled()
   for (const topic of ['Asked', 'Timed', 'Pulled']) await cluster.topic(topic, 2)

@@ -5,7 +5,7 @@ import { consume, producerOf, startCluster } from '../client/cluster.ts'
 import { confirm, inBrowser, openPage } from './browser.ts'
 import { openConsole } from './console.ts'
 
-t.test('an administrator manages a topic', inBrowser, async t => {
+t.test('an administrator manages a topic', inBrowser(), async t => {
   const cluster = await startCluster(t, 1)
   await cluster.settled()
   const console = await openConsole(t, cluster.nameServer)
@@ -62,7 +62,7 @@ t.test('a topic keeps the type of its messages when it is changed', async t => {
   }
 })
 
-t.test('long names of clients fit on a phone', inBrowser, async t => {
+t.test('long names of clients fit on a phone', inBrowser(), async t => {
   const cluster = await startCluster(t, 1)
   await cluster.settled()
   await cluster.topic('Orders', 2)
@@ -78,7 +78,7 @@ t.test('long names of clients fit on a phone', inBrowser, async t => {
   await page.getByText(instanceName).waitFor()
 })
 
-t.test('an administrator manages a consumer group, in Chinese', inBrowser, async t => {
+t.test('an administrator manages a consumer group, in Chinese', inBrowser(), async t => {
   const cluster = await startCluster(t, 1)
   await cluster.settled()
   await cluster.topic('Orders', 2)

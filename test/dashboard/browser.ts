@@ -4,8 +4,8 @@ import { findProgram, needs } from '../helpers/needs.ts'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
 
-/** Options for a test in a browser. */
-export const inBrowser = needs(...NAMES)
+/** Returns the options for a test in a browser. */
+export const inBrowser = (): { skip: string | false } => needs(...NAMES)
 
 export async function launch(): Promise<Browser> {
   // Loading it takes a second, and the usual run skips these tests.

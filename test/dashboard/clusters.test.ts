@@ -7,7 +7,7 @@ import { startCluster } from '../client/cluster.ts'
 import { confirm, inBrowser, openPage } from './browser.ts'
 import { openConsole } from './console.ts'
 
-t.test('a viewer changes between clusters', inBrowser, async t => {
+t.test('a viewer changes between clusters', inBrowser(), async t => {
   const [one, two] = await Promise.all([startCluster(t, 1), startCluster(t, 1)])
   await Promise.all([one.settled(), two.settled()])
   await Promise.all([one.topic('First', 1), two.topic('Second', 1)])
@@ -56,55 +56,59 @@ t.test('a viewer changes between clusters', inBrowser, async t => {
 /** First byte of a TLS handshake. */
 const HANDSHAKE = 22
 
-t.test('an administrator switches TLS, as on the OPS page of the original', inBrowser, async t => {
-  const cluster = await startCluster(t, 1)
-  await cluster.settled()
-  await cluster.topic('First', 1)
-  // The first handshake creates the test certificate, which can outlast the console's connect
-  // timeout on a busy machine.
-  const nameServerPort = Number(cluster.nameServer.split(':')[1])
-  const first = connectTls({ port: nameServerPort, host: '127.0.0.1', rejectUnauthorized: false })
-  await once(first, 'secureConnect')
-  first.destroy()
-  // Proxies between the console and the name server, and inspects the first bytes of each
-  // connection.
-  const begun: boolean[] = []
-  const sockets: Socket[] = []
-  const relay = createServer(socket => {
-    const server = connect(nameServerPort, '127.0.0.1')
-    sockets.push(socket, server)
-    for (const each of [socket, server]) each.on('error', () => {})
-    socket.once('data', data => begun.push(data[0] === HANDSHAKE))
-    socket.pipe(server).pipe(socket)
-  })
-  await new Promise<void>(resolve => relay.listen(0, '127.0.0.1', resolve))
-  t.teardown(() => {
-    for (const socket of sockets) socket.destroy()
-    relay.close()
-  })
-  const { port } = relay.address() as { port: number }
-  const console = await openConsole(t, `127.0.0.1:${port}`)
-  const home = async (): Promise<unknown> => (await console.fetch('/ops/homePage.query')).json()
-  const change = async (path: string): Promise<unknown> =>
-    (await console.fetch(`/ops/${path}`, { method: 'POST' })).json()
-  t.match(await home(), { data: { useTLS: false, useVIPChannel: false } })
-  t.match(await console.json('/topics'), { rows: [{ name: 'First' }] })
-  t.notOk(begun.includes(true))
+t.test(
+  'an administrator switches TLS, as on the OPS page of the original',
+  inBrowser(),
+  async t => {
+    const cluster = await startCluster(t, 1)
+    await cluster.settled()
+    await cluster.topic('First', 1)
+    // The first handshake creates the test certificate, which can outlast the console's connect
+    // timeout on a busy machine.
+    const nameServerPort = Number(cluster.nameServer.split(':')[1])
+    const first = connectTls({ port: nameServerPort, host: '127.0.0.1', rejectUnauthorized: false })
+    await once(first, 'secureConnect')
+    first.destroy()
+    // Proxies between the console and the name server, and inspects the first bytes of each
+    // connection.
+    const begun: boolean[] = []
+    const sockets: Socket[] = []
+    const relay = createServer(socket => {
+      const server = connect(nameServerPort, '127.0.0.1')
+      sockets.push(socket, server)
+      for (const each of [socket, server]) each.on('error', () => {})
+      socket.once('data', data => begun.push(data[0] === HANDSHAKE))
+      socket.pipe(server).pipe(socket)
+    })
+    await new Promise<void>(resolve => relay.listen(0, '127.0.0.1', resolve))
+    t.teardown(() => {
+      for (const socket of sockets) socket.destroy()
+      relay.close()
+    })
+    const { port } = relay.address() as { port: number }
+    const console = await openConsole(t, `127.0.0.1:${port}`)
+    const home = async (): Promise<unknown> => (await console.fetch('/ops/homePage.query')).json()
+    const change = async (path: string): Promise<unknown> =>
+      (await console.fetch(`/ops/${path}`, { method: 'POST' })).json()
+    t.match(await home(), { data: { useTLS: false, useVIPChannel: false } })
+    t.match(await console.json('/topics'), { rows: [{ name: 'First' }] })
+    t.notOk(begun.includes(true))
 
-  const page = await openPage(t)
-  await page.goto(`${console.url}/name-servers`)
-  await page.getByRole('link', { name: 'Turn on' }).click()
-  begun.length = 0
-  t.match(await confirm(page, 'Switch TLS'), 'connects to name servers and brokers with TLS')
-  t.match(await console.json('/topics'), { rows: [{ name: 'First' }] })
-  t.ok(begun.length > 0 && !begun.includes(false), 'all new connections')
-  t.match(await home(), { data: { useTLS: true } })
-  t.match(await change('updateUseTLS.do?useTLS=false'), { status: 0, data: true })
-  t.match(await home(), { data: { useTLS: false } })
+    const page = await openPage(t)
+    await page.goto(`${console.url}/name-servers`)
+    await page.getByRole('link', { name: 'Turn on' }).click()
+    begun.length = 0
+    t.match(await confirm(page, 'Switch TLS'), 'connects to name servers and brokers with TLS')
+    t.match(await console.json('/topics'), { rows: [{ name: 'First' }] })
+    t.ok(begun.length > 0 && !begun.includes(false), 'all new connections')
+    t.match(await home(), { data: { useTLS: true } })
+    t.match(await change('updateUseTLS.do?useTLS=false'), { status: 0, data: true })
+    t.match(await home(), { data: { useTLS: false } })
 
-  t.match(await change('updateIsVIPChannel.do?useVIPChannel=false'), { status: 0, data: true })
-  t.match(await change('updateIsVIPChannel.do?useVIPChannel=true'), {
-    status: -1,
-    errMsg: 'The console needs no VIP channel'
-  })
-})
+    t.match(await change('updateIsVIPChannel.do?useVIPChannel=false'), { status: 0, data: true })
+    t.match(await change('updateIsVIPChannel.do?useVIPChannel=true'), {
+      status: -1,
+      errMsg: 'The console needs no VIP channel'
+    })
+  }
+)

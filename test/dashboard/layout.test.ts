@@ -7,7 +7,7 @@ import { thorough } from '../helpers/needs.ts'
 import { inBrowser, openPage } from './browser.ts'
 import { openConsole } from './console.ts'
 
-const options = { skip: thorough.skip || inBrowser.skip }
+const options = { skip: thorough().skip || inBrowser().skip }
 
 t.test('tables with long keys and reasons are readable', options, async t => {
   const { cluster, mq } = await startFixture(t)

@@ -19,7 +19,7 @@ async function follow(page: Page, url: string, name: string): Promise<void> {
   await link.click()
 }
 
-t.test('an administrator moves the leadership', inBrowser, async t => {
+t.test('an administrator moves the leadership', inBrowser(), async t => {
   const cluster = await startCluster(t, 3)
   const console = await openConsole(t, cluster.nameServer)
   const page = await openPage(t, { width: 390 })
@@ -39,7 +39,7 @@ t.test('an administrator moves the leadership', inBrowser, async t => {
   t.match(await page.locator('.card').innerText(), 'has 2 voters and tolerates the loss of 0')
 })
 
-t.test('an administrator adds a member and removes one', inBrowser, async t => {
+t.test('an administrator adds a member and removes one', inBrowser(), async t => {
   const cluster = await startCluster(t, 3)
   const leader = await cluster.settled()
   const voters = (): string[] =>

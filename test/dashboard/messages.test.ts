@@ -53,7 +53,7 @@ t.test('a slow response pauses the live messages for at most ten seconds', async
   t.equal(timers[1]?.[1], 10_000)
 })
 
-t.test('messages are found, followed, consumed again, and brought back', inBrowser, async t => {
+t.test('messages are found, followed, consumed again, and brought back', inBrowser(), async t => {
   const cluster = await startCluster(t, 1, { traceTopicEnable: 'true' })
   await cluster.settled()
   await cluster.topic('Orders', 2)

@@ -72,7 +72,7 @@ t.test('the state of the proxies is shown', async t => {
   t.match(await console.text('/'), /Proxies.*up.*unreachable/s)
 })
 
-t.test('an administrator manages users, policies and settings', inBrowser, async t => {
+t.test('an administrator manages users, policies and settings', inBrowser(), async t => {
   const cluster = await startCluster(t, 1)
   const { address } = await cluster.settled()
   const console = await openConsole(t, cluster.nameServer)
@@ -126,7 +126,7 @@ t.test('an administrator manages users, policies and settings', inBrowser, async
   t.equal((await console.fetch('/brokers/127.0.0.1:1')).status, 404, 'no other server is asked')
 })
 
-t.test('a cluster is set up with the file of another one', inBrowser, async t => {
+t.test('a cluster is set up with the file of another one', inBrowser(), async t => {
   const [from, to] = await Promise.all([startCluster(t, 1), startCluster(t, 1)])
   await Promise.all([from.settled(), to.settled()])
   const [old, fresh] = [await openConsole(t, from.nameServer), await openConsole(t, to.nameServer)]
@@ -152,7 +152,7 @@ t.test('a cluster is set up with the file of another one', inBrowser, async t =>
   t.equal(await fresh.text('/api/export?place=C&passwords=1'), file)
 })
 
-t.test('curves are drawn', inBrowser, async t => {
+t.test('curves are drawn', inBrowser(), async t => {
   const cluster = await startCluster(t, 1)
   await cluster.settled()
   const console = await openConsole(t, cluster.nameServer)

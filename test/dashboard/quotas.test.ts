@@ -7,7 +7,7 @@ import { thorough } from '../helpers/needs.ts'
 import { confirm, inBrowser, openPage } from './browser.ts'
 import { openConsole } from './console.ts'
 
-t.test('the console shows usage, and changes quotas with mqadmin', thorough, async t => {
+t.test('the console shows usage, and changes quotas with mqadmin', thorough(), async t => {
   const cluster = await startCluster(t, 1, withUsers)
   const broker = await cluster.settled()
   await makeTeams(broker)
@@ -29,7 +29,7 @@ t.test('the console shows usage, and changes quotas with mqadmin', thorough, asy
   t.same((await shop()).limits, { storedBytes: 1_572_864, topics: 5 })
 })
 
-const options = { skip: thorough.skip || inBrowser.skip }
+const options = { skip: thorough().skip || inBrowser().skip }
 
 t.test('quotas and passwords change in a browser, and the audit log shows it', options, async t => {
   const cluster = await startCluster(t, 1, withUsers)

@@ -199,7 +199,7 @@ t.test(
   }
 )
 
-t.test('an administrator uploads a schema', inBrowser, async t => {
+t.test('an administrator uploads a schema', inBrowser(), async t => {
   const cluster = await startCluster(t, 1)
   await cluster.settled()
   await cluster.topic('Orders', 1)

@@ -32,7 +32,7 @@ t.test('a full gateway closes connections of strangers, and no account takes all
   t.equal(admission.identify(waiting, 'bank'), null)
 })
 
-t.test('quotas apply to the clients of gateways and proxies', thorough, async t => {
+t.test('quotas apply to the clients of gateways and proxies', thorough(), async t => {
   const cluster = await startCluster(t, 1, withUsers)
   const broker = await cluster.settled()
   await makeTeams(broker)

@@ -23,10 +23,13 @@ export function needs(...names: string[]): { skip: string | false } {
 }
 
 /**
- * Options for a test that costs seconds of CPU time, and repeats at more depth what a cheaper one
- * checks. Only `scripts/test.sh --all` runs it.
+ * Returns the options for a test that costs seconds of CPU time, and repeats at more depth what a
+ * cheaper one checks. Only `scripts/test.sh --all` runs it. Each test needs an object of its own:
+ * tap writes the test's source position into it, and `skip` if TAP_GREP does not match.
  */
-export const thorough = { skip: isUsualRun && 'needs scripts/test.sh --all' }
+export function thorough(): { skip: string | false } {
+  return { skip: isUsualRun && 'needs scripts/test.sh --all' }
+}
 
 /** Returns a number of seeds, rounds or messages: `usual`, or `all` with `scripts/test.sh --all`. */
 export function sized(usual: number, all: number): number {

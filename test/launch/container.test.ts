@@ -70,7 +70,7 @@ t.test('a container starts, adds, removes and stops brokers', async t => {
   t.strictSame([await responses(ports['a']!), await responses(ports['c']!)], [false, false])
 })
 
-t.test('brokers end with their container, even if it is killed', thorough, async t => {
+t.test('brokers end with their container, even if it is killed', thorough(), async t => {
   const home = t.testdir()
   const port = await freePort()
   const file = join(home, 'a.conf')
@@ -86,7 +86,7 @@ t.test('brokers end with their container, even if it is killed', thorough, async
 
 t.test(
   'a broker that does not start ends the container, and the others with it',
-  thorough,
+  thorough(),
   async t => {
     const home = t.testdir()
     const file = join(home, 'wrong.conf')

@@ -24,7 +24,7 @@ t.test('mqdashboard serves as its file specifies until it is stopped', async t =
   t.equal((await program.ended).status, 0)
 })
 
-t.test('mqdashboard reports missing or invalid settings', thorough, async t => {
+t.test('mqdashboard reports missing or invalid settings', thorough(), async t => {
   const nothing = await runProgram(t, bin('mqdashboard'))
   t.equal(nothing.status, 255)
   t.match(nothing.stderr, /^No name server is configured: use -n host:port/)

@@ -64,7 +64,7 @@ async function imported(t: Test, archive: string): Promise<{ root: string; broke
   return { root, broker }
 }
 
-t.test('exportStore continues the queues of the old broker', thorough, async t => {
+t.test('exportStore continues the queues of the old broker', thorough(), async t => {
   const { root, broker } = await imported(t, 'master-4.9.7.tgz')
   const client = new TestClient(t, broker.address)
   const body = 'x'.repeat(4_000)

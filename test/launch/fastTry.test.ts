@@ -75,7 +75,7 @@ t.test('the life of a cluster', async t => {
     t.match(text, `State and logs: ${state}`)
   })
 
-  t.test('start again finds everything running', thorough, async t => {
+  t.test('start again finds everything running', thorough(), async t => {
     const before = ['namesrv', 'n0', 'n1', 'n2'].map(pidOf)
     const text = await verb('start')
     for (const name of ['namesrv', 'n0', 'n1', 'n2'])
@@ -132,7 +132,7 @@ t.test('the life of a cluster', async t => {
     t.notMatch(sample, 'fileReservedTime')
   })
 
-  t.test('stopping one member is idempotent', thorough, async t => {
+  t.test('stopping one member is idempotent', thorough(), async t => {
     t.equal(await verb('stop', 'n1'), 'n1 has stopped.\n')
     t.equal(await verb('stop', 'n1'), 'n1 is not running.\n')
     t.equal(await verb('kill', 'n1'), 'n1 is not running.\n')
@@ -141,7 +141,7 @@ t.test('the life of a cluster', async t => {
 
   t.test(
     'the pid file of a dead process counts for nothing, even if its number lives on',
-    thorough,
+    thorough(),
     async t => {
       writeFileSync(pidFile('n1'), `${process.pid}\n`)
       t.match(await verb('status'), new RegExp(`^n1 +port ${N1} +not running$`, 'm'))
@@ -152,7 +152,7 @@ t.test('the life of a cluster', async t => {
     }
   )
 
-  t.test('a broker that ends at its start is reported with its reason', thorough, async t => {
+  t.test('a broker that ends at its start is reported with its reason', thorough(), async t => {
     await verb('stop', 'n2')
     const file = `${state}/conf/broker-n2.conf`
     const text = readFileSync(file, 'utf8')
@@ -173,7 +173,7 @@ t.test('the life of a cluster', async t => {
     t.equal(stderr, 'The cluster has no leader: try again in a few seconds.\n')
   })
 
-  t.test('a gateway that waits for brokers is not reported as up yet', thorough, async t => {
+  t.test('a gateway that waits for brokers is not reported as up yet', thorough(), async t => {
     const connected = verb('start', 'mqtt').then(async text => {
       const socket = connect(Number(/on port (\d+)/.exec(text)?.[1]), '127.0.0.1')
       await once(socket, 'connect')
@@ -201,7 +201,7 @@ t.test('rejections are one sentence and a status', async t => {
       t.throws(() => parsePortOffset(offset), { message: sentence(offset) })
   })
 
-  t.test('unknown words', thorough, async t => {
+  t.test('unknown words', thorough(), async t => {
     for (const argv of [['begin'], ['start', 'n0', 'n1'], ['toString']]) {
       const { status, stdout, stderr } = await fastTry(t, OTHER_OFFSET, ...argv)
       t.equal(status, 1)
@@ -222,7 +222,7 @@ t.test('rejections are one sentence and a status', async t => {
     t.match(stdout, 'PORT_OFFSET=1000')
   })
 
-  t.test('a port that another program holds', thorough, async t => {
+  t.test('a port that another program holds', thorough(), async t => {
     const port = 30_911 + OTHER_OFFSET
     await holdPort(t, port)
     t.after(() => fastTry(t, OTHER_OFFSET, 'clean'))
@@ -246,7 +246,7 @@ t.test('rejections are one sentence and a status', async t => {
     t.ok(existsSync(`${log}/00000000000000000000`))
   })
 
-  t.test('a state directory that cannot be one', thorough, async t => {
+  t.test('a state directory that cannot be one', thorough(), async t => {
     const state = `/tmp/rmqstore-${OTHER_OFFSET}`
     rmSync(state, { recursive: true, force: true })
     writeFileSync(state, 'a file in its place')

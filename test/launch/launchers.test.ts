@@ -44,7 +44,7 @@ t.test('a folder with a space in its name, commands behind symbolic links', asyn
 
 t.test(
   "the commands of RocketMQ's guides: through sh, and class names after Java options",
-  thorough,
+  thorough(),
   async t => {
     const commands: [argv: string[], expectedText: RegExp][] = [
       [['bin/mqbroker', '-m'], /^listenPort=10911$/m],
@@ -100,7 +100,7 @@ t.test('a command that sends exits when no name server is reachable', async t =>
   t.match(stderr, /^mqadmin sendMessage: no name server is reachable/)
 })
 
-t.test('a reader that goes away ends a command without a word', thorough, async t => {
+t.test('a reader that goes away ends a command without a word', thorough(), async t => {
   for (const argv of [
     [bin('mqbroker'), '-p'],
     [bin('mqadmin'), 'help'],

@@ -81,7 +81,7 @@ t.test("a device's delivery guarantees survive its gateway and the broker", asyn
   t.equal((await second.gateway.ended).status, 0)
 })
 
-t.test('a gateway that cannot start reports why in one sentence', thorough, async t => {
+t.test('a gateway that cannot start reports why in one sentence', thorough(), async t => {
   const root = t.testdir({ bad: 'mqttPort=a', none: 'mqttPort=1' })
   const run = async (...argv: string[]): Promise<string> => {
     const { stderr, status } = await runProgram(t, bin('mqmqtt'), argv)

@@ -48,21 +48,25 @@ t.test('no other user of the machine can read what servers write', async t => {
   first.child.kill('SIGTERM')
   await first.ended
 
-  await t.test('a store that an older version or a copy left open is closed', thorough, async t => {
-    execFileSync('chmod', ['-R', 'a+rX', store])
-    const second = await startBroker(t, conf)
-    t.strictSame(openOnes(store), [])
+  await t.test(
+    'a store that an older version or a copy left open is closed',
+    thorough(),
+    async t => {
+      execFileSync('chmod', ['-R', 'a+rX', store])
+      const second = await startBroker(t, conf)
+      t.strictSame(openOnes(store), [])
 
-    // A folder that also contains other files is left unchanged.
-    second.child.kill('SIGTERM')
-    await second.ended
-    mkdirSync(join(store, 'photos'))
-    execFileSync('chmod', ['-R', 'a+rX', store])
-    chmodSync(join(store, 'photos'), 0o755)
-    const third = await startBroker(t, conf)
-    t.strictSame(new Set(openOnes(store)), new Set([store, join(store, 'photos')]))
-    // It would write while its directory is removed.
-    third.child.kill('SIGTERM')
-    await third.ended
-  })
+      // A folder that also contains other files is left unchanged.
+      second.child.kill('SIGTERM')
+      await second.ended
+      mkdirSync(join(store, 'photos'))
+      execFileSync('chmod', ['-R', 'a+rX', store])
+      chmodSync(join(store, 'photos'), 0o755)
+      const third = await startBroker(t, conf)
+      t.strictSame(new Set(openOnes(store)), new Set([store, join(store, 'photos')]))
+      // It would write while its directory is removed.
+      third.child.kill('SIGTERM')
+      await third.ended
+    }
+  )
 })

@@ -74,7 +74,7 @@ t.test('a proxy as a process', async t => {
   })
 })
 
-t.test('a proxy that cannot start reports why in one sentence', thorough, async t => {
+t.test('a proxy that cannot start reports why in one sentence', thorough(), async t => {
   const root = t.testdir({ bad: '{"grpcServerPort":"a"}', none: '{"grpcServerPort":1}' })
   const run = async (...argv: string[]): Promise<string> => {
     const { stderr, status } = await runProgram(t, bin('mqproxy'), argv)
@@ -105,7 +105,7 @@ t.test('the file of a proxy is read as RocketMQ reads it', async t => {
   t.throws(() => read('[]'), /expected object/)
 })
 
-t.test('a proxy shows the certificate that its file names', thorough, async t => {
+t.test('a proxy shows the certificate that its file names', thorough(), async t => {
   const { key, cert } = await makeCertificate()
   const root = t.testdir({ 'its.key': String(key), 'its.crt': String(cert) })
   const port = await freePort()

@@ -79,7 +79,7 @@ t.test('mqnamesrv', async t => {
 
   t.test(
     'a file that is not there, a port that is taken, an option that is none',
-    thorough,
+    thorough(),
     async t => {
       const missing = await runProgram(t, bin('mqnamesrv'), ['-c', '/nowhere/ns.conf'])
       t.equal(missing.status, START_FAILED)
@@ -171,7 +171,7 @@ t.test('mqbroker', async t => {
     }
   )
 
-  t.test("RocketMQ's quick start sends and receives its messages", thorough, async t => {
+  t.test("RocketMQ's quick start sends and receives its messages", thorough(), async t => {
     const env = { NAMESRV_ADDR: `127.0.0.1:${(await startNamesrv(t)).port}` }
     const { file } = await brokerFile(t)
     await new Program(t, bin('mqbroker'), ['-c', file], { env }).says(/boot success/)
@@ -256,7 +256,7 @@ t.test('mqbroker', async t => {
     t.match(bad.stderr, /^flushDiskType = SOMETIMES: use one of SYNC_FLUSH, ASYNC_FLUSH$/m)
   })
 
-  t.test('rejects a missing file, a wrong address and a wrong log level', thorough, async t => {
+  t.test('rejects a missing file, a wrong address and a wrong log level', thorough(), async t => {
     const missing = await runProgram(t, bin('mqbroker'), ['-c', '/nowhere/broker.conf'])
     t.equal(missing.status, START_FAILED)
     t.equal(missing.stderr, '/nowhere/broker.conf does not exist.\n')
@@ -284,7 +284,7 @@ t.test('mqbroker', async t => {
   const tried = await runProgram(t, 'unshare', [...namespace, 'mount -t tmpfs none /mnt']).catch(
     () => null
   )
-  const skip = thorough.skip || (tried?.status !== 0 && 'nobody may mount here')
+  const skip = thorough().skip || (tried?.status !== 0 && 'nobody may mount here')
   t.test('a store on a file system that is read-only', { skip }, async t => {
     const { file } = await brokerFile(t)
     const home = join(t.testdirName, 'broker')
@@ -304,7 +304,7 @@ t.test('mqbroker', async t => {
 
   t.test(
     "a container's user: unknown, without a home, or with one that is not his",
-    thorough,
+    thorough(),
     async t => {
       const { file } = await brokerFile(t)
       const unknown = { HOME: '/dev/null', LEDGERMQ_LOG_DIR: undefined }
@@ -314,7 +314,7 @@ t.test('mqbroker', async t => {
     }
   )
 
-  t.test('-Duser.home moves everything that has no path of its own', thorough, async t => {
+  t.test('-Duser.home moves everything that has no path of its own', thorough(), async t => {
     const env = { JAVA_OPT_EXT: '-Xms1g -Duser.home=/opt -server', HOME: '/root' }
     const broker = await runProgram(t, bin('mqbroker'), ['-p'], { env })
     t.match(broker.stdout, /^storePathRootDir=\/opt\/store$/m)
@@ -360,7 +360,7 @@ t.test('mqbroker', async t => {
     }
   )
 
-  t.test('a second signal hurries a leader that waits for its clients', thorough, async t => {
+  t.test('a second signal hurries a leader that waits for its clients', thorough(), async t => {
     const { file, port } = await brokerFile(t, 'shutdownGraceSeconds=300\n')
     const program = new Program(t, bin('mqbroker'), ['-c', file])
     await program.says(/boot success/)
@@ -371,7 +371,7 @@ t.test('mqbroker', async t => {
     t.equal((await program.ended).status, 0)
   })
 
-  t.test('goes on serving when the reader of its output goes away', thorough, async t => {
+  t.test('goes on serving when the reader of its output goes away', thorough(), async t => {
     const { file, port } = await brokerFile(t)
     const program = new Program(t, bin('mqbroker'), ['-c', file])
     await program.says(/boot success/)

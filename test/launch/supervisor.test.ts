@@ -78,7 +78,7 @@ t.test('a single broker', async t => {
     t.not(brokerOf(supervisor), broker)
   })
 
-  await t.test('ends with its supervisor, and another one starts at once', thorough, async t => {
+  await t.test('ends with its supervisor, and another one starts at once', thorough(), async t => {
     program.child.kill('SIGKILL')
     await program.ended
     const next = await start()

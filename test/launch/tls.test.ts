@@ -75,7 +75,7 @@ t.test('a server that takes nothing but TLS refuses to start without its certifi
   t.match(await nameServer, { status: 253, stderr: `${home}/none.pem does not exist.\n` })
 })
 
-t.test('a cluster that takes nothing but TLS', { ...thorough, timeout: 480_000 }, async t => {
+t.test('a cluster that takes nothing but TLS', { ...thorough(), timeout: 480_000 }, async t => {
   const { key, cert } = await makeCertificate()
   const home = folderOf(t, { 'key.pem': key, 'cert.pem': cert })
   const file = (name: string): string => join(home, name)

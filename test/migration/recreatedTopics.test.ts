@@ -153,7 +153,7 @@ for (const [count, isExpired, isCopiedBefore] of [
 ] as const)
   t.test(
     `a queue that an elected replica has kept is copied as it is served: ${count} new messages, old ones expired: ${isExpired}, copied before the election: ${isCopiedBefore}`,
-    count === 3 ? {} : thorough,
+    count === 3 ? {} : thorough(),
     async t => {
       const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
       const settings = { storePathRootDir: newDirectory() }

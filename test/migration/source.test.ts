@@ -118,7 +118,7 @@ t.test('clients keep working while a group replaces their master', async t => {
   )
 })
 
-t.test('clients go on at a member that leads no more', thorough, async t => {
+t.test('clients go on at a member that leads no more', thorough(), async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   const group = await startCluster(t, 3, copySettings(master.address))
   const first = await leaderOf(group)
@@ -186,7 +186,7 @@ t.test('a new leader goes on with the copy', async t => {
 
 for (const [moment, key, value, options] of [
   ['while the master takes no writes', 'brokerRole', 'SLAVE', {}],
-  ['when it has the place', 'brokerName', 'broker-a-replaced', thorough]
+  ['when it has the place', 'brokerName', 'broker-a-replaced', thorough()]
 ] as const)
   t.test(
     `the group takes the master's place although its leader dies ${moment}`,

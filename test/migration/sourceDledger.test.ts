@@ -67,7 +67,7 @@ t.test('a group copies a running DLedger group and replaces it', async t => {
 
 t.test(
   'a DLedger group that elects another leader meanwhile is not replaced',
-  thorough,
+  thorough(),
   async t => {
     const group = await DLedgerGroup.start(t)
     const broker = await copyOfGroup(t, group, { shutdownGraceSeconds: '1' })

@@ -89,7 +89,7 @@ t.test('a step that is sent to RocketMQ says where it belongs', async t => {
 
 t.test(
   'open transactions of any size are moved once, also after a failed cutover',
-  thorough,
+  thorough(),
   async t => {
     const { master, broker, migrate } = await copied(t, { mappedFileSizeCommitLog: '1048576' })
     const { store } = broker
@@ -117,7 +117,7 @@ t.test(
 
 t.test(
   'a message that differs fails the verification, and prevents the cutover',
-  thorough,
+  thorough(),
   async t => {
     const { master, broker, events, migrate } = await copied(t)
     t.match(await migrate('verify', '-a'), { status: 0, text: /No differences/ })
@@ -136,14 +136,14 @@ t.test(
   }
 )
 
-t.test('messages that the master withholds do not count as expired', thorough, async t => {
+t.test('messages that the master withholds do not count as expired', thorough(), async t => {
   const { master, migrate } = await copied(t)
   // As a slave does without slaveReadEnable.
   master.handle(RequestCode.PULL_MESSAGE, () => response(ResponseCode.PULL_RETRY_IMMEDIATELY))
   t.match(await migrate('verify'), { status: 1, text: /but does not return it/ })
 })
 
-t.test('the recovery from an earlier cutover does not undo the next one', thorough, async t => {
+t.test('the recovery from an earlier cutover does not undo the next one', thorough(), async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   const broker = await copyOf(t, master.address, { shutdownGraceSeconds: '1' })
   await caughtUp(broker)
@@ -174,7 +174,7 @@ t.test('the recovery from an earlier cutover does not undo the next one', thorou
 
 t.test(
   'a queue that the master has and its log does not show prevents the cutover',
-  thorough,
+  thorough(),
   async t => {
     const { master, migrate } = await copied(t)
     const last = master.log.records.findLast(({ topic }) => topic === 'Fill1')!
@@ -242,7 +242,7 @@ t.test('a rollback returns each new message once, also after a failed attempt', 
   t.match(await migrate('copy'), { status: 1, text: /copies nothing/ })
 })
 
-t.test('the command ends if the copy keeps failing at the same message', thorough, async t => {
+t.test('the command ends if the copy keeps failing at the same message', thorough(), async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   master.log.bytes[master.lastPosition + 4]! ^= 0xff
   const broker = await copyOf(t, master.address)

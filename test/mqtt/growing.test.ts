@@ -131,7 +131,7 @@ t.test('a late session is past the message that it takes', async t => {
   storages.close()
 })
 
-t.test("one account's filters leave topics for other accounts", thorough, async t => {
+t.test("one account's filters leave topics for other accounts", thorough(), async t => {
   const cluster = await startCluster(t, 1)
   await cluster.settled()
   const backend = backendOf(t, cluster)

@@ -10,7 +10,7 @@ import { startCluster } from '../client/cluster.ts'
 import { thorough } from '../helpers/needs.ts'
 import { RpcClient, startProxy } from './rpcClient.ts'
 
-t.test('connections of gRPC clients', thorough, async t => {
+t.test('connections of gRPC clients', thorough(), async t => {
   const cluster = await startCluster(t, 1, withUsers)
   const broker = await cluster.settled()
   await makeTeams(broker)

@@ -179,7 +179,7 @@ t.test(
   }
 )
 
-t.test("an account's clients hold no more messages than remain free", thorough, async t => {
+t.test("an account's clients hold no more messages than remain free", thorough(), async t => {
   const { renewals } = start()
   const ofShop = { ...owner, user: 'shop' }
   for (let i = 0; i < 100_000; i++) renewals.add(`c${i % 20}`, ofShop, receiptAt(i))

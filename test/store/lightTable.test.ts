@@ -50,7 +50,7 @@ t.test('the table of light message queues', async t => {
     table.append(queue, queue.maxOffset, message, position)
   }
 
-  t.test('is the same after a start, and its journal stays short', thorough, async t => {
+  t.test('is the same after a start, and its journal stays short', thorough(), async t => {
     const state = new MemoryState()
     let table = new LightTable()
     const names = Array.from({ length: 30_000 }, (_, i) => `%LMQ%${i}`)

@@ -317,7 +317,7 @@ t.test(
 
 t.test(
   'a member whose disk was wiped catches up automatically, matches the others, and leads',
-  thorough,
+  thorough(),
   async t => {
     const group = await Group.of(t)
     await group.leader()

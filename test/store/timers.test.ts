@@ -250,15 +250,19 @@ t.test('a checkpoint during a read hides no timer', async t => {
   await store.stop()
 })
 
-t.test('a timer that pins the log is found after thousands of earlier ones', thorough, async t => {
-  const { store } = await openLeader(t.testdir())
-  const { physicalOffset } = await waits(store, 9_000)
-  await Promise.all(Array.from({ length: 4_100 }, () => waits(store, 1_000)))
-  t.strictSame(await store.lookups.timersBefore(physicalOffset + 1, 9), [
-    { dueMs: 9_000, position: physicalOffset }
-  ])
-  await store.stop()
-})
+t.test(
+  'a timer that pins the log is found after thousands of earlier ones',
+  thorough(),
+  async t => {
+    const { store } = await openLeader(t.testdir())
+    const { physicalOffset } = await waits(store, 9_000)
+    await Promise.all(Array.from({ length: 4_100 }, () => waits(store, 1_000)))
+    t.strictSame(await store.lookups.timersBefore(physicalOffset + 1, 9), [
+      { dueMs: 9_000, position: physicalOffset }
+    ])
+    await store.stop()
+  }
+)
 
 t.test('a distant timer does not make each arrival cost a read', async t => {
   const { store } = await openLeader(t.testdir())

@@ -184,7 +184,7 @@ t.test('a half message in doubt keeps its part of the log, even when the disk is
   await store.stop()
 })
 
-t.test('a hundred thousand in doubt cost little memory', thorough, async t => {
+t.test('a hundred thousand in doubt cost little memory', thorough(), async t => {
   const { store } = await openLeader(t.testdir())
   await send(store, half('first'))
   setFlagsFromString('--expose-gc')

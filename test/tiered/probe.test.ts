@@ -114,20 +114,24 @@ const SOURCES: Record<string, (aws: FakeAws) => Promise<Record<string, string>>>
 }
 
 for (const [at, [title, variablesOf]] of Object.entries(SOURCES).entries())
-  t.test(`${title} signs requests, and its token is renewed`, at === 0 ? {} : thorough, async t => {
-    const aws = await FakeAws.start(t)
-    aws.intercept = ({ headers }, response) =>
-      aws.signed.length > 2 &&
-      headers['x-amz-security-token'] === 'token1' &&
-      Boolean(response.writeHead(400).end(EXPIRED))
-    const ran = await checkBucket({ AWS_ENDPOINT_URL_S3: aws.url, ...(await variablesOf(aws)) })
-    t.match(ran, { isFit: true, out: /^(OK .*\n)+.* is suitable/ })
-    t.equal(ran.err, '', 'no warning about the version of Node.js')
-    t.strictSame([...new Set(aws.signed)], ['id1 eu-north-1 token1', 'id2 eu-north-1 token2'])
-    t.equal(aws.objects.size, 0)
-  })
+  t.test(
+    `${title} signs requests, and its token is renewed`,
+    at === 0 ? {} : thorough(),
+    async t => {
+      const aws = await FakeAws.start(t)
+      aws.intercept = ({ headers }, response) =>
+        aws.signed.length > 2 &&
+        headers['x-amz-security-token'] === 'token1' &&
+        Boolean(response.writeHead(400).end(EXPIRED))
+      const ran = await checkBucket({ AWS_ENDPOINT_URL_S3: aws.url, ...(await variablesOf(aws)) })
+      t.match(ran, { isFit: true, out: /^(OK .*\n)+.* is suitable/ })
+      t.equal(ran.err, '', 'no warning about the version of Node.js')
+      t.strictSame([...new Set(aws.signed)], ['id1 eu-north-1 token1', 'id2 eu-north-1 token2'])
+      t.equal(aws.objects.size, 0)
+    }
+  )
 
-t.test('without credentials, the error lists their possible sources', thorough, async t => {
+t.test('without credentials, the error lists their possible sources', thorough(), async t => {
   const { url } = await FakeAws.start(t)
   t.match(await checkBucket({ AWS_ENDPOINT_URL: url }), {
     isFit: false,
@@ -137,7 +141,7 @@ t.test('without credentials, the error lists their possible sources', thorough, 
 
 t.test(
   'AWS is reached through a proxy, with a private authority, in any region',
-  thorough,
+  thorough(),
   async t => {
     const aws = await FakeAws.start(t)
     const authority = await makeCertificate({ name: 'ca', isAuthority: true })

@@ -214,7 +214,7 @@ t.test('a search reports unavailable tiered storage, even if it finds newer mess
   t.match(await admin('queryMsgByKey -k both'), { status: 0, text: / 0\n/ })
 })
 
-t.test('a step is not repeated after a reset into tiered storage', thorough, async t => {
+t.test('a step is not repeated after a reset into tiered storage', thorough(), async t => {
   await cluster.topic('Steps', 1)
   const mq = await connect(cluster.nameServer, { logger: silentLogger })
   t.teardown(() => mq.close())

@@ -171,26 +171,30 @@ t.test('no message that waits keeps a full disk from losing old ones', async t =
   await check(t, client, waiting)
 })
 
-t.test('a leader failure during relocation loses and duplicates no message', thorough, async t => {
-  const group = await Group.start(t, settings, { platform })
-  const { leader, followers } = await group.settled()
-  const client = new PopClient(t, leader.address)
-  client.version = Version.V5_0_0
-  const waiting = await wait(client, leader)
-  await fill(client, 4)
-  const isMoving = new Promise<void>(resolve => leader.store.onPinned(() => resolve()))
-  isFull = true
-  t.teardown(() => {
+t.test(
+  'a leader failure during relocation loses and duplicates no message',
+  thorough(),
+  async t => {
+    const group = await Group.start(t, settings, { platform })
+    const { leader, followers } = await group.settled()
+    const client = new PopClient(t, leader.address)
+    client.version = Version.V5_0_0
+    const waiting = await wait(client, leader)
+    await fill(client, 4)
+    const isMoving = new Promise<void>(resolve => leader.store.onPinned(() => resolve()))
+    isFull = true
+    t.teardown(() => {
+      isFull = false
+    })
+    await isMoving
+    await group.kill(leader)
+    const { leader: next } = await group.settled()
+    await until(
+      () => followers.every(({ store }) => store.runtime().logStartPosition >= waiting.end),
+      TIMEOUT_MS
+    )
     isFull = false
-  })
-  await isMoving
-  await group.kill(leader)
-  const { leader: next } = await group.settled()
-  await until(
-    () => followers.every(({ store }) => store.runtime().logStartPosition >= waiting.end),
-    TIMEOUT_MS
-  )
-  isFull = false
-  client.address = next.address
-  await check(t, client, waiting)
-})
+    client.address = next.address
+    await check(t, client, waiting)
+  }
+)

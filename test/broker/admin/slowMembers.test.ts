@@ -87,7 +87,7 @@ async function metric(broker: Broker, name: string, member?: string): Promise<nu
   return family?.values.find(({ labels }) => labels['member'] === member)?.value
 }
 
-t.test('a slow disk and a slow link are named with their figures', thorough, async t => {
+t.test('a slow disk and a slow link are named with their figures', thorough(), async t => {
   const { machines, brokers, mqadmin } = await startGroup(t, 3, {
     raftElectionTimeoutMillis: '3000'
   })

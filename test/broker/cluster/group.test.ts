@@ -274,7 +274,7 @@ t.test('a graceful stop of the leader costs no send and doubles none', async t =
 
 t.test(
   'delayed messages are delivered exactly once when the leader changes before they are due',
-  thorough,
+  thorough(),
   async t => {
     const group = await Group.start(t, { messageDelayLevel: '1s' })
     const { leader, followers } = await group.settled()

@@ -70,7 +70,7 @@ t.test('members with raftJoin join and leave automatically', async t => {
 
 t.test(
   'a member that an operator removes stays out until it is started again',
-  thorough,
+  thorough(),
   async t => {
     const { server } = await startNameServer(t)
     const settings = await memberSettings(2, {

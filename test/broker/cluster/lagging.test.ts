@@ -103,7 +103,7 @@ t.test('a former leader whose disk hangs redirects pulls until it has caught up'
 
 t.test(
   'a member without contact to its peers serves what it has, then redirects',
-  thorough,
+  thorough(),
   async t => {
     const { others, machineOf, consumer, held } = await startGroup(t, 0, 1)
     for (const broker of others) await kill(broker, machineOf(broker))

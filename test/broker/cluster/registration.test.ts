@@ -300,7 +300,7 @@ t.test('names that are too long for a route cost the other topics nothing', asyn
 
 t.test(
   'more topics than a frame can name have routes at a name server that begins',
-  thorough,
+  thorough(),
   async t => {
     const first = await startNameServer(t)
     const { port } = first.server

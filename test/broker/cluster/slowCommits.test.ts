@@ -13,7 +13,7 @@ import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { Mortal } from '../../raft/node/killablePlatform.ts'
 import { leaderOf, memberSettings, platform, startBroker, TestClient, until } from '../helpers.ts'
 
-t.test('sends succeed at the speed of a majority with slow disks', thorough, async t => {
+t.test('sends succeed at the speed of a majority with slow disks', thorough(), async t => {
   const settings = await memberSettings(3, { flushDiskType: 'SYNC_FLUSH' })
   const machine = new Mortal(platform, 'boot')
   const brokers = await Promise.all(
@@ -44,7 +44,7 @@ t.test('sends succeed at the speed of a majority with slow disks', thorough, asy
   t.equal((await sendOther()).extFields?.['queueOffset'], '1', 'Java may send an object again')
 })
 
-t.test('the first send of a new leader with slow disks succeeds', thorough, async t => {
+t.test('the first send of a new leader with slow disks succeeds', thorough(), async t => {
   const settings = await memberSettings(3, { flushDiskType: 'SYNC_FLUSH' })
   const machine = new Mortal(platform, 'boot')
   const brokers = await Promise.all(
@@ -62,7 +62,7 @@ t.test('the first send of a new leader with slow disks succeeds', thorough, asyn
   machine.trouble = async () => null
 })
 
-t.test('a command that times out is not logged as a failed handler', thorough, async t => {
+t.test('a command that times out is not logged as a failed handler', thorough(), async t => {
   const machine = new Mortal(platform, 'boot')
   const logger = new RecordingLogger()
   const broker = await startBroker(

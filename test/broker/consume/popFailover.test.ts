@@ -177,7 +177,7 @@ t.test('a poll of a member that leads no more ends, and asked again waits at the
 
 t.test(
   'pops and acknowledgements under way when their leader goes lose nothing and double nothing',
-  thorough,
+  thorough(),
   async t => {
     const group = await Group.start(t)
     const { leader, followers } = await group.settled()

@@ -83,7 +83,7 @@ t.test("a device's session omits the messages that expired while it was away", a
   t.equal((await again.message()).text, 'new')
 })
 
-t.test('a logical queue continues after its expired part in another group', thorough, async t => {
+t.test('a logical queue continues after its expired part in another group', thorough(), async t => {
   const { platform, cluster, broker, mqadmin, pass } = await start(t)
   const settings = { ...NEVER_IDLE, brokerName: 'next', namesrvAddr: cluster.nameServer }
   await (await startCluster(t, 1, settings, { platform })).settled()
@@ -99,7 +99,7 @@ t.test('a logical queue continues after its expired part in another group', thor
   t.equal(String((await got.reach(1))[0]!.body), 'new')
 })
 
-t.test('messages expire in tiered storage too', thorough, async t => {
+t.test('messages expire in tiered storage too', thorough(), async t => {
   const openTieredStore = new MemoryBucket().history()
   const { cluster, broker, mqadmin, pass } = await start(t, SMALL_TIERED_STORE, { openTieredStore })
   await mqadmin('updateTopic -c C -t T -r 1 -w 1')

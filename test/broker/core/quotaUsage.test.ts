@@ -110,7 +110,7 @@ t.test("an account's committed sends do not count, however long others congest",
     t.equal((await bank.send('Payments', body)).code, ResponseCode.SUCCESS)
 })
 
-t.test("one account's requests to other groups leave capacity for others", thorough, async t => {
+t.test("one account's requests to other groups leave capacity for others", thorough(), async t => {
   const client = { invoke: () => new Promise(() => {}) } as unknown as RemotingClient
   const config = {
     settings: { ...broker.config.settings, nameServers: ['silent:1'] },

@@ -336,7 +336,7 @@ t.test('connections without an account make way for those with one, and do not l
   )
 })
 
-t.test('quotas, usage and owners survive a failover', thorough, async t => {
+t.test('quotas, usage and owners survive a failover', thorough(), async t => {
   const all = await memberSettings(3, withUsers)
   const brokers = await Promise.all(all.map(settings => startBroker(t, settings)))
   const first = await leaderOf(brokers)
@@ -354,7 +354,7 @@ t.test('quotas, usage and owners survive a failover', thorough, async t => {
   t.equal(second.quotas.storage!.topics.of('Orders'), 'shop')
 })
 
-t.test("without quotas, a flood is rejected before another's messages go", thorough, async t => {
+t.test("without quotas, a flood is rejected before another's messages go", thorough(), async t => {
   const totalBytes = 24 * KB * KB
   let broker: Broker | undefined
   const space = async () => {

@@ -79,7 +79,7 @@ function newClient(t: Test, broker: Broker): TestClient {
 const bodiesOf = ({ body }: RemotingCommand): string[] =>
   body === null ? [] : decodeStoredMessages(body).map(message => message.body.toString())
 
-t.test('queues move to a new group while both groups change their leaders', thorough, async t => {
+t.test('queues move to a new group while both groups change their leaders', thorough(), async t => {
   const { a, b } = await twoGroups(t, 3)
   t.testdir()
   await mqadmin(t, a, 'updateStaticTopic -b a -t Moving -qn 4')
@@ -371,7 +371,7 @@ t.test('a late message is stored once although its leader dies before it notes t
 
 t.test(
   'a late message is stored once although its queue has moved back meanwhile',
-  thorough,
+  thorough(),
   async t => {
     const { a, second, commit } = await sentOnByDyingLeader(t)
     await mqadmin(t, a, 'remappingStaticTopic -b a -t Once')

@@ -87,7 +87,7 @@ t.test('after a fork, the keys that were lost are new, and the others are not', 
   t.strictSame(await jobs.bodies('T'), ['kept', 'lost'])
 })
 
-t.test('after a takeover, only the second site accepts a key', thorough, async t => {
+t.test('after a takeover, only the second site accepts a key', thorough(), async t => {
   const sites = await TwoSites.start(t, 1, siteWitness => ({ siteWitness, forwardHoldMillis: '0' }))
   await caughtUp(sites.of(SLAVE), sites.of('n0'))
   await until(() => sites.of('n0').member.acceptsWrites())

@@ -196,7 +196,7 @@ t.test('a reply is pushed to the client that asked', async t => {
     t.equal(received.length, 0, 'nothing of it was pushed')
   })
 
-  t.test('askers that hang cost a bounded share of memory', thorough, async t => {
+  t.test('askers that hang cost a bounded share of memory', thorough(), async t => {
     const hanging = new TestClient(t, broker.address, 'hanging@1')
     let asked = 0
     const waiting: ((response: RemotingCommand) => void)[] = []

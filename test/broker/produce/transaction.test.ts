@@ -480,7 +480,7 @@ t.test('questions about transactions in doubt', async t => {
     )
   })
 
-  t.test('a thousand that fall due together are each asked about once', thorough, async t => {
+  t.test('a thousand that fall due together are each asked about once', thorough(), async t => {
     const broker = await startBroker(t, alone)
     await serving(broker)
     const client = new TransactionClient(t, broker.address)
@@ -560,7 +560,7 @@ t.test(
   }
 )
 
-t.test('a leader change between question and commit asks nothing twice', thorough, async t => {
+t.test('a leader change between question and commit asks nothing twice', thorough(), async t => {
   const { leader, followers } = await startGroup(t, {
     forwardHoldMillis: '1500',
     forwardTimeoutMillis: '200',
@@ -602,7 +602,7 @@ t.test('a leader change between question and commit asks nothing twice', thoroug
 
 t.test(
   'commits under way when their leader goes are neither lost nor doubled',
-  thorough,
+  thorough(),
   async t => {
     const { leader, followers } = await startGroup(t)
     const client = new TransactionClient(t, leader.address)

@@ -338,7 +338,7 @@ t.test('scheduled messages survive a restart, and delivered ones are not redeliv
 
 t.test(
   'a kill loses and doubles nothing that waits, and none of it is early or held up',
-  thorough,
+  thorough(),
   async t => {
     const directory = newDirectory()
     mkdirSync(directory, { recursive: true })
@@ -406,7 +406,7 @@ t.test(
   }
 )
 
-t.test('a failover neither loses nor doubles what waits', thorough, async t => {
+t.test('a failover neither loses nor doubles what waits', thorough(), async t => {
   const group = await Group.start(t, { recallMessageEnable: 'true' })
   const { leader, followers } = await group.settled()
   const client = new TestClient(t, followers[0]!.address)

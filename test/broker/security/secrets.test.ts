@@ -167,7 +167,7 @@ t.test('gateways read each other while their password changes', async t => {
 
 t.test(
   'every secret changes under load on three members with TLS, and no send fails',
-  thorough,
+  thorough(),
   async t => {
     useQuickKeys(t)
     const directory = newDirectory()

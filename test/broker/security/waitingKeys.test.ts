@@ -54,7 +54,7 @@ t.test("one team's keys neither hide nor reveal those of another", async t => {
 
 t.test(
   'large messages with the same hash do not use up the bytes of a search',
-  thorough,
+  thorough(),
   async t => {
     const broker = await startBroker(t, withUsers)
     await serving(broker)

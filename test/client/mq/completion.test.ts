@@ -30,7 +30,7 @@ const SOURCES: Record<string, [attributes: object, options: Partial<ConsumeOptio
 for (const [name, [attributes, more]] of Object.entries(SOURCES))
   t.test(
     `a completed message is not redelivered, even without an acknowledgement: ${name}`,
-    name === 'plain' || name === 'lite' ? {} : thorough,
+    name === 'plain' || name === 'lite' ? {} : thorough(),
     async t => {
       await create(name, attributes)
       if (name === 'lite')

@@ -72,7 +72,7 @@ t.test('a consumer follows the order by key, or reports that it does not', async
 })
 
 for (const [kind, features] of Object.entries(KINDS)) {
-  const depth = kind === 'plain' ? {} : thorough
+  const depth = kind === 'plain' ? {} : thorough()
   t.test(`a job that has not begun can be cancelled: ${kind}`, depth, async t => {
     const Jobs = topic<number>(`Cancel-${kind}`, features)
     const ids: string[] = []
@@ -122,7 +122,7 @@ for (const [kind, features] of Object.entries(KINDS)) {
     t.strictSame(await got.reach(2), ['first', 'second'])
   })
 
-  t.test(`globalConcurrency limits the handlers of all members: ${kind}`, thorough, async t => {
+  t.test(`globalConcurrency limits the handlers of all members: ${kind}`, thorough(), async t => {
     const Jobs = topic<number>(`Limited-${kind}`, kind === 'plain' ? { queues: 4 } : features)
     const done = new Collector<number>()
     const gate = newGate()
@@ -231,7 +231,7 @@ t.test('backoff chooses the delay of a retry', async t => {
 })
 
 for (const kind of ['plain', 'keyed'] as const)
-  t.test(`a retry waits the brokers' longest delay at most: ${kind}`, thorough, async t => {
+  t.test(`a retry waits the brokers' longest delay at most: ${kind}`, thorough(), async t => {
     const Jobs = topic<number>(`Patient-${kind}`, KINDS[kind])
     const options = { group: Jobs.name, backoff: 168 * HOUR_MS }
     const consumer = await mq.consume(Jobs, options, () => Promise.reject(new Error('down')))

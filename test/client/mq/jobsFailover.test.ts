@@ -10,7 +10,7 @@ import { newGate } from './fixture.ts'
 
 const patient = { onError() {}, retryWithinMs: 30_000 }
 
-t.test('steps and globalConcurrency hold when the leader dies', thorough, async t => {
+t.test('steps and globalConcurrency hold when the leader dies', thorough(), async t => {
   const cluster = await startCluster(t, 3, {}, { isMortal: true })
   const first = await cluster.settled()
   const clients = await Promise.all([0, 1].map(() => connect(cluster.nameServer, patient)))
@@ -53,7 +53,7 @@ t.test('steps and globalConcurrency hold when the leader dies', thorough, async 
   t.pass('the marks are removed once the offsets are committed')
 })
 
-t.test('a step stays in the broker group of its message', thorough, async t => {
+t.test('a step stays in the broker group of its message', thorough(), async t => {
   const a = await startCluster(t, 1, { brokerName: 'a' })
   const b = await startCluster(t, 1, { brokerName: 'b', namesrvAddr: a.nameServer })
   for (const each of [a, b]) await each.settled()

@@ -16,7 +16,7 @@ t.test('retries in place', async t => {
   ] as const)
     await t.test(
       `a resent dead letter is listed and delivered now: ${topic}`,
-      topic === 'Queued' ? {} : thorough,
+      topic === 'Queued' ? {} : thorough(),
       async t => {
         const group = topic
         await admin.createTopic('TestCluster', topic, { queues: 1, attributes })

@@ -24,7 +24,7 @@ t.test('states of jobs', async t => {
   ] as const)
     t.test(
       `each job has one state, and is counted once: ${topic}`,
-      topic === 'Plain' ? {} : thorough,
+      topic === 'Plain' ? {} : thorough(),
       async t => {
         await admin.createTopic('TestCluster', topic, { queues: 1, attributes })
         const group = topic
@@ -75,7 +75,7 @@ t.test('states of jobs', async t => {
       }
     )
 
-  t.test('a retry in a lite topic is counted, listed and delivered now', thorough, async t => {
+  t.test('a retry in a lite topic is counted, listed and delivered now', thorough(), async t => {
     const [topic, group] = ['Lite', 'Lite']
     await admin.createTopic('TestCluster', topic, { attributes: { 'message.type': 'LITE' } })
     const [leader] = await admin.leaders('TestCluster')
@@ -105,7 +105,7 @@ t.test('states of jobs', async t => {
     t.strictSame(await calls.reach(3), [1, 1, 2])
   })
 
-  t.test('a retry that blocks its queue is listed and delivered now', thorough, async t => {
+  t.test('a retry that blocks its queue is listed and delivered now', thorough(), async t => {
     const [topic, group] = ['Queued', 'Queued']
     await admin.createTopic('TestCluster', topic, { queues: 1 })
     const { messageId } = await mq.send(topic, 1)

@@ -208,7 +208,7 @@ t.test('messages that are stored again', async t => {
     t.strictSame(other.items, [])
   })
 
-  t.test("a lite group's offsets are cloned, and only to a lite group", thorough, async t => {
+  t.test("a lite group's offsets are cloned, and only to a lite group", thorough(), async t => {
     await create('Feeds', LITE)
     await Promise.all([bindLite('blue', 'Feeds'), bindLite('green', 'Feeds')])
     const read = async (group: string): Promise<unknown> => {

@@ -116,6 +116,6 @@ for (const [column, [name, command]] of columns.entries())
   )
 for (const [column, [name, command]] of columns.entries())
   if (!['copy', 'trim'].includes(name))
-    t.test(`after a failover, ${name} still has its effect`, thorough, t =>
+    t.test(`after a failover, ${name} still has its effect`, thorough(), t =>
       check(t, command, sampleOf(column, FAILOVER_SAMPLE), true)
     )

@@ -48,7 +48,7 @@ t.test('every link leads to a file and an anchor of the site', async t => {
   t.strictSame(dead, [])
 })
 
-t.test('in a browser', inBrowser, async t => {
+t.test('in a browser', inBrowser(), async t => {
   const server = createServer((request, response) => {
     const file = fileOf(new URL(request.url!, 'http://site'))
     if (!existsSync(file)) return void response.writeHead(404).end()

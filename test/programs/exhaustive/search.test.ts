@@ -11,7 +11,7 @@ const majority = SCENARIOS.find(({ name }) => name === 'majority')!
 
 t.test(
   'no execution with a power loss of the leader and one election breaks a rule',
-  thorough,
+  thorough(),
   async t => {
     const search = new Search({ ...majority, powerLosses: ['n0'] })
     const { violation, trace, states } = search.run()

@@ -43,7 +43,7 @@ for (const topic of ['drafts-orderly', 'drafts-byKey'] as const)
       t.equal(violation, null)
     })
 
-t.test('a chain neither loses nor doubles a step, whatever dies', thorough, async t => {
+t.test('a chain neither loses nor doubles a step, whatever dies', thorough(), async t => {
   const steps = (['killConsumers', 'kill', 'replay'] as const).flatMap(fault =>
     [1, 7].map((afterMs): Step => ['chain', { habits: [...HABITS], fault, afterMs }])
   )

@@ -13,7 +13,7 @@ const TIMEOUT_MS = 15_000
 
 t.test(
   `${SECONDS} s of hostile requests and noise: all answered or dropped, and a well-behaved client does not notice`,
-  thorough,
+  thorough(),
   async t => {
     const seed = Number(process.env['FUZZ_SEED'] ?? SEED)
     t.comment(`seed ${seed}: FUZZ_SEED=${seed} or npm run fuzz -- --members 1 --seed ${seed}`)

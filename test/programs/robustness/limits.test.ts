@@ -153,7 +153,7 @@ t.test('offsets and locks of names that do not exist are not kept', async t => {
   t.equal(await lock('G', [{ brokerName, topic: 'T', queueId: 0 }]), 1)
 })
 
-t.test('one connection cannot take all slots for held pulls', thorough, async t => {
+t.test('one connection cannot take all slots for held pulls', thorough(), async t => {
   const broker = await startServing(t)
   const client = new TestClient(t, broker.address)
   await client.send('T', 'x')
@@ -261,7 +261,7 @@ t.test('a name server stores nothing that is too long, and no more than its capa
 
 t.test(
   'questions about all queues of a very wide topic keep nobody else waiting',
-  thorough,
+  thorough(),
   async t => {
     const broker = await startServing(t)
     const [curious, other] = [
@@ -389,33 +389,41 @@ function registrationOf(brokerName: string, topics: readonly string[]): Registra
   }
 }
 
-t.test('the end of a connection that registered many brokers costs what they had', thorough, t => {
-  const table = new RouteTable({ deleteMissingTopics: () => true })
-  const outcomes = new Set<string>()
-  const register = (brokerName: string, topics: string[], connection: Connection | null): void => {
-    const registration = registrationOf(brokerName, topics)
-    outcomes.add(table.register(registration, connection, 0).outcome)
+t.test(
+  'the end of a connection that registered many brokers costs what they had',
+  thorough(),
+  t => {
+    const table = new RouteTable({ deleteMissingTopics: () => true })
+    const outcomes = new Set<string>()
+    const register = (
+      brokerName: string,
+      topics: string[],
+      connection: Connection | null
+    ): void => {
+      const registration = registrationOf(brokerName, topics)
+      outcomes.add(table.register(registration, connection, 0).outcome)
+    }
+    const many = Array.from({ length: 200_000 }, (_, n) => `topic-${n}`)
+    register('wide', many, null)
+    const connection = { attachment: null } as Connection
+    for (let n = 0; n < 2_000; n++) register(`b${n}`, ['shared', `own-${n}`], connection)
+    t.strictSame([...outcomes], ['new'])
+    const startMs = cpuMs()
+    t.equal(table.connectionLost(connection).length, 2_000)
+    const tookMs = cpuMs() - startMs
+    t.ok(tookMs < 2_000, `${Math.round(tookMs)} ms`)
+    t.equal(table.topics.size, 200_000)
+    t.equal(table.topics.has('shared'), false)
+    t.strictSame([...table.groups.keys()], ['wide'])
+    t.equal(
+      table.changePermissions('wide', () => 4),
+      200_000
+    )
+    table.deleteTopic('topic-7', null)
+    t.equal(
+      table.changePermissions('wide', () => 6),
+      199_999
+    )
+    t.end()
   }
-  const many = Array.from({ length: 200_000 }, (_, n) => `topic-${n}`)
-  register('wide', many, null)
-  const connection = { attachment: null } as Connection
-  for (let n = 0; n < 2_000; n++) register(`b${n}`, ['shared', `own-${n}`], connection)
-  t.strictSame([...outcomes], ['new'])
-  const startMs = cpuMs()
-  t.equal(table.connectionLost(connection).length, 2_000)
-  const tookMs = cpuMs() - startMs
-  t.ok(tookMs < 2_000, `${Math.round(tookMs)} ms`)
-  t.equal(table.topics.size, 200_000)
-  t.equal(table.topics.has('shared'), false)
-  t.strictSame([...table.groups.keys()], ['wide'])
-  t.equal(
-    table.changePermissions('wide', () => 4),
-    200_000
-  )
-  table.deleteTopic('topic-7', null)
-  t.equal(
-    table.changePermissions('wide', () => 6),
-    199_999
-  )
-  t.end()
-})
+)

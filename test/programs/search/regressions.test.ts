@@ -11,7 +11,7 @@ for (const regression of readRegressions()) {
   const { seed, title, reaches = [] } = regression
   const { name, release, run, command } = targetOf(regression.target)
   // Only a seed of bare cores takes less than a second.
-  const options = release !== undefined ? needs('java') : name === 'core' ? {} : thorough
+  const options = release !== undefined ? needs('java') : name === 'core' ? {} : thorough()
   t.test(`${title} (${name} ${seed})`, options, async t => {
     const { violation, reached = [] } = await run(seed, regression)
     t.equal(violation, null, command(seed))

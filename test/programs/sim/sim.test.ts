@@ -47,7 +47,7 @@ async function traceInOtherProcess(seed: number): Promise<string> {
 
 t.test(
   'a seed produces the same run in each process, and another seed a different one',
-  thorough,
+  thorough(),
   async t => {
     const there = await traceInOtherProcess(TRACED_SEED)
     const cut = { untilMs: TRACED_MS, faults: null, senders: new Set(['send0']) }
@@ -83,7 +83,7 @@ t.test('a seed makes a run that can be made short', async t => {
   t.strictSame([less.happened, less.acknowledged, less.violations], [[], 0, []])
 })
 
-t.test('a run without faults is calm', thorough, async t => {
+t.test('a run without faults is calm', thorough(), async t => {
   const result = await runSeed(1, plan => ({
     ...plan,
     faults: new Map(),
@@ -115,21 +115,25 @@ t.test('messages are delivered on time soon after all clocks were corrected', as
   t.ok(faults['clocksJump all']! > 0 && faults['timed delivered']! > 0)
 })
 
-t.test('an orderly group that sends messages back keeps up with the senders', thorough, async t => {
-  const result = await runSeed(1, plan => ({
-    ...plan,
-    faults: new Map(),
-    faultyMs: 3_000,
-    latencyMs: 0.2,
-    syncMs: 1,
-    pauseMs: 5,
-    orderly: true,
-    laterShare: 0.1
-  }))
-  t.strictSame(result.violations, [])
-  t.ok(result.acknowledged > 300, `${result.acknowledged} acknowledged`)
-  t.ok(result.virtualMs < KEPT_UP_MS, `${result.virtualMs} ms`)
-})
+t.test(
+  'an orderly group that sends messages back keeps up with the senders',
+  thorough(),
+  async t => {
+    const result = await runSeed(1, plan => ({
+      ...plan,
+      faults: new Map(),
+      faultyMs: 3_000,
+      latencyMs: 0.2,
+      syncMs: 1,
+      pauseMs: 5,
+      orderly: true,
+      laterShare: 0.1
+    }))
+    t.strictSame(result.violations, [])
+    t.ok(result.acknowledged > 300, `${result.acknowledged} acknowledged`)
+    t.ok(result.virtualMs < KEPT_UP_MS, `${result.virtualMs} ms`)
+  }
+)
 
 t.test('a group whose log is trimmed and whose members change is whole in the end', async t => {
   // Waiting messages keep the log: none of these clients sends any.

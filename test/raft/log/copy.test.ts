@@ -214,7 +214,7 @@ t.test('a copy goes on where it stopped, also under a newer manifest', async t =
   t.equal(await checkInstalled(disk, from, 56), null)
 })
 
-t.test('a segment of thousands of entries gets the index of its source', thorough, async t => {
+t.test('a segment of thousands of entries gets the index of its source', thorough(), async t => {
   const [segmentBytes, count] = [1024 * 1024, 4_200]
   const [sourceDisk, disk] = [new MemoryDisk(), new MemoryDisk()]
   const process = await Process.start(sourceDisk, { segmentBytes })

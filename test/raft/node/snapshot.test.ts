@@ -111,7 +111,7 @@ t.test(
 
 t.test(
   'a member wiped after a snapshot gets another one if the log was trimmed since',
-  thorough,
+  thorough(),
   async t => {
     const { cluster, texts, leader, away, other } = await threeOf(t)
     const goOn = async (count: number): Promise<void> => {
