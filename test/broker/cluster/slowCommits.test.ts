@@ -1,5 +1,5 @@
 // tier: fast
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { pause } from '../../../src/platform/index.ts'
 import {
   OWN_LANGUAGE,
@@ -13,7 +13,11 @@ import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { Mortal } from '../../raft/node/killablePlatform.ts'
 import { leaderOf, memberSettings, platform, startBroker, TestClient, until } from '../helpers.ts'
 
-t.test('sends succeed at the speed of a majority with slow disks', thorough(), async t => {
+t.test('sends succeed at the speed of a majority with slow disks', thorough(), t => sendSlowly(t))
+
+t.test('a slow send just after a stall is stored once, too', thorough(), t => sendSlowly(t, 1_300))
+
+async function sendSlowly(t: Test, stallMs = 0): Promise<void> {
   const settings = await memberSettings(3, { flushDiskType: 'SYNC_FLUSH' })
   const machine = new Mortal(platform, 'boot')
   const brokers = await Promise.all(
@@ -35,6 +39,7 @@ t.test('sends succeed at the speed of a majority with slow disks', thorough(), a
     return near.remoting.invoke(near.address, own, 60_000)
   }
   const sendOther = () => far.send('T', 'other', { queueId: 1, props: { UNIQ_KEY: 'OTHER' } })
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, stallMs)
   const [forwarded, own] = await Promise.all([sendOther(), sendOwn()])
   t.equal(forwarded.code, 0, 'a follower waits for its leader')
   t.equal(own.code, 0)
@@ -42,7 +47,7 @@ t.test('sends succeed at the speed of a majority with slow disks', thorough(), a
   machine.trouble = async () => null
   t.equal((await sendOwn()).extFields?.['queueOffset'], '0', 'our client may have timed out')
   t.equal((await sendOther()).extFields?.['queueOffset'], '1', 'Java may send an object again')
-})
+}
 
 t.test('the first send of a new leader with slow disks succeeds', thorough(), async t => {
   const settings = await memberSettings(3, { flushDiskType: 'SYNC_FLUSH' })
@@ -53,6 +58,11 @@ t.test('the first send of a new leader with slow disks succeeds', thorough(), as
   const first = await leaderOf(brokers)
   t.equal((await new TestClient(t, first.address).send('T', 'fast')).code, 0)
   const next = brokers.find(broker => broker !== first)!
+  // The send needed only one follower. A transfer times out if its target has a slow sync ahead.
+  await until(() => {
+    const { members, lastIndex } = first.store.raft.status()
+    return members.every(({ matchIndex }) => matchIndex === lastIndex)
+  })
   const slowMs = APPEND_TIMEOUT_MS + 1_000
   machine.trouble = async operation =>
     operation === 'sync' ? pause(platform.clock, slowMs).then(() => null) : null

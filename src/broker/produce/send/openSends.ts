@@ -142,7 +142,8 @@ export class OpenSends {
   #openPending(hasStalled: boolean): void {
     this.#store.visitPending((waiter, bytes, at, late) => {
       if (!(waiter instanceof SendWaiter)) return false
-      if (late) waiter.open?.receivedError(waiter)
+      // Our client retries an overdue send over the same connection, also one that a stall opened.
+      if (late || (waiter.isOverdue && waiter.isFromOwnClient)) waiter.open?.mayRetry(waiter)
       const isCertain = late || waiter.isOverdue || waiter.connection.closed
       if (waiter.open === null && (isCertain || hasStalled))
         this.#opened(waiter, bytes, at, isCertain)
@@ -377,7 +378,7 @@ export class OpenSends {
     for (const open of this.#inOrder) {
       if (open.waitsUntilMs <= nowMs)
         for (const send of open.waiting.splice(0)) {
-          open.receivedError(send)
+          open.mayRetry(send)
           this.#outcome.fail(send, 'timeout')
         }
       if (open.senders !== null && open.isStored && isBacklogRead) {

@@ -152,8 +152,8 @@ export class OpenSend {
     return this.waiting.every(send => send.connection.closed)
   }
 
-  /** Records that a sender received an error, so that it may retry the send. */
-  receivedError({ connection }: SendWaiter): void {
+  /** Records that a sender may retry the send, because it received an error or timed out. */
+  mayRetry({ connection }: SendWaiter): void {
     this.senders &&= this.senders.filter(sender => sender !== connection)
   }
 }
