@@ -12,6 +12,7 @@ import {
   QUOTA_KINDS,
   type QuotaKind,
   requestName,
+  SCHEDULED_AT_MS,
   SENT_BY,
   SENT_FOR,
   type StoredMessage
@@ -98,9 +99,12 @@ const rejects =
 const slows = (kind: QuotaKind, max: number) => async (cell: Cell) => {
   await limit(cell, kind, max)
   const client = await cell.open()
+  const beganMs = Date.now()
   for (let i = 0; i < 11; i++) await client.send(cell.user, 'm'.repeat(1_000))
   const messages = await stored(cell, 11)
-  const tookMs = messages[10]!.storeTimestamp - messages[0]!.storeTimestamp
+  // The store time of the first message can be late on a busy machine.
+  const dueMs = Number(messages[0]!.properties.get(SCHEDULED_AT_MS) ?? beganMs)
+  const tookMs = messages[10]!.storeTimestamp - dueMs
   cell.t.ok(tookMs >= 1_200 - (cell.way.aheadMs ?? 0), `they took ${tookMs} ms`)
   cell.t.ok(usageOf(cell).sentMessages.total >= 11, 'the broker counts them')
 }

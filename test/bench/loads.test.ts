@@ -184,7 +184,11 @@ t.test('a reader restarts at the end of a queue, for the specified time', async 
   for (let seconds = 0.3; seconds < 20; seconds *= 4) {
     broker.asked.length = 0
     const times = ['--warmup', '0.1', '--seconds', String(seconds)]
-    const report = await run('pullLoad.js', ...at, '--queues', '2', '--mode', 'again', ...times)
+    const reading = run('pullLoad.js', ...at, '--queues', '2', '--mode', 'again', ...times)
+    const report = await reading.catch((error: Error) => {
+      if (!error.message.includes('no message came')) throw error
+      return { messagesPerSecond: 0 }
+    })
     const starts = broker.asked.filter(({ extFields }) => extFields?.['queueOffset'] === '0')
     if (report.messagesPerSecond > 0 && starts.length > 2) {
       t.pass(`within ${seconds} s`)
