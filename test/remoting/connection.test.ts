@@ -467,6 +467,7 @@ t.test(
     const closed: Connection[] = []
     server.onClose(connection => closed.push(connection))
     const [small, large] = [await connect(t, server), await connect(t, server)]
+    await until(() => server.connections.size === 2)
     const [smallSide, largeSide] = server.connections
     small.socket.pause()
     large.socket.pause()
