@@ -4,15 +4,15 @@
 #   scripts/test/conditions.sh [CONDITION[=RUNS] ...] [--all | -- TEST_FILE ...]
 #
 # Without a condition: quiet=8 one-core=4 busy=4 slow-sync=4.
-# jitter runs only if named. --all is passed to scripts/test.sh. With files, only those run.
+# jitter and stalls run only if named. --all is passed to scripts/test.sh. With files, only those run.
 # The output of failed runs is kept in build/conditions. Linux only; slow-sync and jitter need a C compiler.
 set -eu
 cd "$(dirname "$0")/../.."
 
 plan=""
 while [ $# -gt 0 ] && [ "$1" != -- ] && [ "$1" != --all ]; do
-  if ! echo "$1" | grep -Eqx '(quiet|one-core|busy|slow-sync|jitter)(=[0-9]+)?'; then
-    echo "Unknown condition $1: use quiet, one-core, busy, slow-sync or jitter, such as busy=4." >&2
+  if ! echo "$1" | grep -Eqx '(quiet|one-core|busy|slow-sync|jitter|stalls)(=[0-9]+)?'; then
+    echo "Unknown condition $1: use quiet, one-core, busy, slow-sync, jitter or stalls, such as busy=4." >&2
     exit 2
   fi
   plan="$plan $1"
@@ -43,6 +43,16 @@ case "$plan" in *slow-sync* | *jitter*)
   ;;
 esac
 
+# Suspends one of this run's test processes for 0.2 to 1.5 s, unless a test has suspended it.
+stall_one() {
+  pid="$(pgrep -g 0 -r R,S -f '^[^ ]*node .*build/test/' | shuf -n 1)"
+  [ -n "$pid" ] || return 0
+  trap '' INT TERM HUP
+  kill -STOP "$pid" 2>/dev/null || return 0
+  sleep "$(shuf -n 1 -i 200-1500)e-3"
+  kill -CONT "$pid" 2>/dev/null || true
+}
+
 # under CONDITION COMMAND ...
 under() {
   kind="$1"
@@ -51,6 +61,11 @@ under() {
     one-core) taskset -c "$(taskset -cp $$ | sed -E 's/.*: ([0-9]+).*/\1/')" "$@" ;;
     slow-sync) LD_PRELOAD="$work/slowSync.so${LD_PRELOAD:+ $LD_PRELOAD}" "$@" ;;
     jitter) LD_PRELOAD="$work/jitter.so${LD_PRELOAD:+ $LD_PRELOAD}" "$@" ;;
+    stalls)
+      (while kill -0 $$ 2>/dev/null; do stall_one & sleep 0.5; done) &
+      busy="$!"
+      "$@"
+      ;;
     busy)
       for _ in 1 2 3 4; do
         # Each loop exits by itself if this script is killed.
