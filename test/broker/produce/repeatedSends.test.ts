@@ -125,6 +125,21 @@ t.test('a send whose connection closed before its response is retried', async t 
     t.equal(expected.extFields?.['queueOffset'], String(before + 2), 'answered: no repetition')
     a.node.automatic = false
   })
+  t.test('but not by another delivery of its object, which a moved queue forwards', async t => {
+    const first = a.client()
+    const before = a.broker.store.queues.maxOffset('T', 0)
+    first.send('T', 'late', keyed('F1', { LMQ_SENT_ON: 'other/100' })).catch(() => {})
+    await inLog(a, 1)
+    await cut(a, first)
+    a.node.automatic = true
+    a.node.commit()
+    const offsetOf = async (more: Record<string, string>): Promise<number> =>
+      Number((await a.client().send('T', 'late', keyed('F1', more))).extFields?.['queueOffset'])
+    t.equal(await offsetOf({ LMQ_SENT_ON: 'other/200' }), before + 1)
+    t.equal(await offsetOf({}), before + 2, 'nor by its producer')
+    t.equal(await offsetOf({ LMQ_SENT_ON: 'other/100' }), before, 'the same delivery is a retry')
+    a.node.automatic = false
+  })
   t.test('or gets its outcome', async t => {
     const first = a.client()
     const before = a.broker.store.queues.maxOffset('T', 0)

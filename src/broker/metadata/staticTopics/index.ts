@@ -1,4 +1,4 @@
-export { ForwardDeduplicator, forwardedMessageOf } from './lateArrivals.ts'
+export { FORWARDED_FROM, ForwardDeduplicator, forwardedMessageOf } from './lateArrivals.ts'
 export {
   isLogical,
   isStatic,

@@ -155,11 +155,12 @@ export class OpenSends {
   appended(header: SendHeader, body: Buffer, waiter: SendWaiter): void {
     if (!this.#stalls.endedWithin(BACKLOG_MS) || !mayBeRetried(header)) return
     const messages = messagesOf(header, body)?.map(
-      ({ name, bodyBytes, bodyCrc }): StoredSend => ({
+      ({ name, bodyBytes, bodyCrc, forwardedFrom }): StoredSend => ({
         ...UNSTORED,
         name,
         bodyBytes,
         bodyCrc,
+        forwardedFrom,
         topic: header.topic,
         key: name.slice(header.topic.length + 1),
         queueId: waiter.queueId,
@@ -411,5 +412,10 @@ function messagesOf(header: SendHeader, body: Buffer): MessageIdentity[] | null 
 }
 
 function isSame(a: MessageIdentity, b: MessageIdentity): boolean {
-  return a.name === b.name && a.bodyBytes === b.bodyBytes && a.bodyCrc === b.bodyCrc
+  return (
+    a.name === b.name &&
+    a.bodyBytes === b.bodyBytes &&
+    a.bodyCrc === b.bodyCrc &&
+    a.forwardedFrom === b.forwardedFrom
+  )
 }

@@ -16,8 +16,10 @@ import {
   type SendHeader,
   SystemTopic
 } from '../../../protocol/index.ts'
+import { FORWARDED_FROM } from '../../metadata/staticTopics/index.ts'
 
 const UNIQUE_KEY = Buffer.from(MessageProperty.UNIQ_KEY)
+const FORWARDED = Buffer.from(FORWARDED_FROM)
 const REAL_TOPIC = Buffer.from(MessageProperty.REAL_TOPIC)
 const REAL_QUEUE = Buffer.from(MessageProperty.REAL_QID)
 const DELIVER_TIME = Buffer.from(MessageProperty.TIMER_DELIVER_MS)
@@ -36,6 +38,8 @@ export interface MessageIdentity {
   readonly name: string
   readonly bodyBytes: number
   readonly bodyCrc: number
+  /** Tells apart the sends of one object that another group forwards; null for other messages. */
+  readonly forwardedFrom: string | null
 }
 
 /** A stored message, with the topic and queue that its producer sent it to. */
@@ -80,6 +84,7 @@ export function storedSend(bytes: Uint8Array, at: number): StoredSend | null {
     queueId,
     bodyBytes,
     bodyCrc: getBodyCrc(buffer, at) & CRC_MASK,
+    forwardedFrom: property(FORWARDED),
     queueOffset: getQueueOffset(buffer, at),
     physicalOffset: getPhysicalOffset(buffer, at),
     storeTimestamp: getStoreTimestamp(buffer, at),
@@ -102,10 +107,12 @@ function dueTime(bytes: Buffer, properties: ByteRange): number | null {
 /** A message of a send request. */
 class SentMessage implements MessageIdentity {
   readonly name: string
+  readonly forwardedFrom: string | null
   readonly #body: Buffer
 
-  constructor(name: string, body: Buffer) {
+  constructor(name: string, forwardedFrom: string | null, body: Buffer) {
     this.name = name
+    this.forwardedFrom = forwardedFrom
     this.#body = body
   }
 
@@ -146,7 +153,11 @@ function sentMessage(
   body: Buffer
 ): SentMessage | null {
   if (!findProperty(properties, from, to, UNIQUE_KEY, range)) return null
-  return new SentMessage(nameOf(topic, properties, range), body)
+  const name = nameOf(topic, properties, range)
+  const forwardedFrom = findProperty(properties, from, to, FORWARDED, range)
+    ? properties.toString('utf8', range.start, range.end)
+    : null
+  return new SentMessage(name, forwardedFrom, body)
 }
 
 /** Returns a name whose characters are the key's bytes, so that equal names have equal bytes. */
