@@ -45,8 +45,8 @@ esac
 
 # Suspends one of this run's test processes for 0.2 to 1.5 s, unless a test has suspended it.
 stall_one() {
-  pid="$(pgrep -g 0 -r R,S -f '^[^ ]*node .*build/test/' | shuf -n 1)"
-  [ -n "$pid" ] || return 0
+  pid="$(pgrep -r R,S -f '^[^ ]*node .*build/test/' | shuf -n 1)"
+  grep -sqxz "STALLED_BY=$$" "/proc/$pid/environ" || return 0
   trap '' INT TERM HUP
   kill -STOP "$pid" 2>/dev/null || return 0
   sleep "$(shuf -n 1 -i 200-1500)e-3"
@@ -64,7 +64,7 @@ under() {
     stalls)
       (while kill -0 $$ 2>/dev/null; do stall_one & sleep 0.5; done) &
       busy="$!"
-      "$@"
+      STALLED_BY=$$ "$@"
       ;;
     busy)
       for _ in 1 2 3 4; do

@@ -1,8 +1,7 @@
 // Delays some events at random, for scripts/test/conditions.sh. With this library in LD_PRELOAD,
 // Node.js learns late that a socket has data or that a disk operation has completed. Events of one
-// descriptor keep their order, and nothing is lost, so a correct test passes. A test that assumes
-// an order between two connections, or between a connection and a timer, fails far more often than
-// on a busy machine.
+// descriptor keep their order, and nothing is lost. A test that assumes an order between two
+// connections, or between a connection and a timer, fails far more often than on a busy machine.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
