@@ -24,6 +24,7 @@ t.test('repeated work with a busy flag is a PeriodicTask', async t => {
 t.test('a map that evicts by count is a BoundedMap', async t => {
   const eviction = /\.delete\([^\n]*\.(?:keys|values)\(\)\.next\(\)|\.size >=? [^\n]*\.clear\(\)/
   t.match('pages.delete(pages.keys().next().value)', eviction)
+  t.match('offsets.delete(offsets.values().next().value)', eviction)
   t.match('if (names.size >= NAMES_MAX) names.clear()', eviction)
   t.strictSame(filesWith(eviction), [])
 })
