@@ -7,7 +7,7 @@ import { recordSettingOrigin } from '../../src/launch/startup/settingOrigins.ts'
 import { keepingOwner } from '../../src/platform/index.ts'
 
 const SERVICE = 1234
-const asRoot = { skip: process.getuid?.() !== 0 && 'needs root' }
+const asRoot = () => ({ skip: process.getuid?.() !== 0 && 'needs root' })
 
 const uid = (...path: string[]): number => fs.lstatSync(join(...path)).uid
 
@@ -16,7 +16,7 @@ function write(store: string): void {
   fs.writeFileSync(join(store, 'raft/hardstate'), '')
 }
 
-t.test('a new store goes to the owner of its parent, also after a failure', asRoot, async t => {
+t.test('a new store goes to the owner of its parent, also after a failure', asRoot(), async t => {
   const top = t.testdir({ home: {}, outside: '' })
   const home = join(top, 'home')
   fs.chownSync(home, SERVICE, SERVICE)
@@ -31,7 +31,7 @@ t.test('a new store goes to the owner of its parent, also after a failure', asRo
   t.equal(uid(top, 'outside'), 0)
 })
 
-t.test('an existing store keeps its own owner', asRoot, async t => {
+t.test('an existing store keeps its own owner', asRoot(), async t => {
   const home = t.testdir({ ofRoot: {}, ofService: {} })
   fs.chownSync(home, 999, 999)
   fs.chownSync(join(home, 'ofService'), SERVICE, SERVICE)

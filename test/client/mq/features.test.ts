@@ -72,8 +72,8 @@ t.test('a consumer follows the order by key, or reports that it does not', async
 })
 
 for (const [kind, features] of Object.entries(KINDS)) {
-  const depth = kind === 'plain' ? {} : thorough()
-  t.test(`a job that has not begun can be cancelled: ${kind}`, depth, async t => {
+  const depth = () => (kind === 'plain' ? {} : thorough())
+  t.test(`a job that has not begun can be cancelled: ${kind}`, depth(), async t => {
     const Jobs = topic<number>(`Cancel-${kind}`, features)
     const ids: string[] = []
     for (let n = 0; n < 40; n++) ids.push((await mq.send(Jobs, n, { shardingKey: 'k' })).messageId)
@@ -97,7 +97,7 @@ for (const [kind, features] of Object.entries(KINDS)) {
     )
   })
 
-  t.test(`a job is unique until it begins: ${kind}`, depth, async t => {
+  t.test(`a job is unique until it begins: ${kind}`, depth(), async t => {
     const Jobs = topic<string>(`Unique-${kind}`, features)
     const send = async (value: string) =>
       (

@@ -13,7 +13,6 @@ import type { Manifest } from './controlPlane.ts'
 import { EFFECTS, type Rendered } from './effects.ts'
 
 const CHART = 'deploy/kubernetes/ledgermq'
-const HELM = needs('helm')
 const read = (path: string): string => readFileSync(path, 'utf8')
 
 function template(values: Manifest, release = 'ledgermq', ...more: string[]): string {
@@ -83,18 +82,26 @@ t.test("each value in the README's table has a check of its effect", async t => 
   )
 })
 
-t.test('each of these values has its effect, which is missing without it', HELM, async t => {
-  const effects = Object.entries(EFFECTS)
-  const without = render(EVERY_PART)
-  const all = render(effects.reduce<Manifest>((sum, [, [own]]) => merged(sum, own), EVERY_PART))
-  t.equal(all.pods.length, 12)
-  for (const [name, [, check, expected]] of effects) {
-    t.strictSame(check(all), expected, name)
-    t.strictNotSame(await (async () => check(without))().catch(() => null), expected, `no ${name}`)
+t.test(
+  'each of these values has its effect, which is missing without it',
+  needs('helm'),
+  async t => {
+    const effects = Object.entries(EFFECTS)
+    const without = render(EVERY_PART)
+    const all = render(effects.reduce<Manifest>((sum, [, [own]]) => merged(sum, own), EVERY_PART))
+    t.equal(all.pods.length, 12)
+    for (const [name, [, check, expected]] of effects) {
+      t.strictSame(check(all), expected, name)
+      t.strictNotSame(
+        await (async () => check(without))().catch(() => null),
+        expected,
+        `no ${name}`
+      )
+    }
   }
-})
+)
 
-t.test('the plain manifests and the schema are up to date', HELM, async t => {
+t.test('the plain manifests and the schema are up to date', needs('helm'), async t => {
   const plain = objectsOf(template({}, 'ledgermq', '--no-hooks'))
   t.strictSame(objectsOf(read('deploy/kubernetes/ledgermq.yaml')), plain)
   const schema = execFileSync(process.execPath, ['scripts/release/chart-schema.js'], {
@@ -103,7 +110,7 @@ t.test('the plain manifests and the schema are up to date', HELM, async t => {
   t.strictSame(JSON.parse(read(`${CHART}/values.schema.json`)), JSON.parse(schema))
 })
 
-t.test('a backup that hangs is ended, so that later ones run', HELM, async t => {
+t.test('a backup that hangs is ended, so that later ones run', needs('helm'), async t => {
   const deadlineOf = (backup: Manifest): unknown => {
     const { spec } = render(merged(EVERY_PART, { backup })).get('CronJob', '-backup')
     return spec.jobTemplate.spec.activeDeadlineSeconds
@@ -111,7 +118,7 @@ t.test('a backup that hangs is ended, so that later ones run', HELM, async t => 
   t.strictSame([deadlineOf({}), deadlineOf({ timeoutSeconds: 2_000_000 })], [21_600, 2_000_000])
 })
 
-t.test('every hook has a deadline', HELM, async t => {
+t.test('every hook has a deadline', needs('helm'), async t => {
   const { all } = render({ hooks: { deadlineSeconds: 900_000 } })
   const hooks = all.filter(({ kind }) => kind === 'Job' || kind === 'Pod')
   t.strictSame(
@@ -120,16 +127,20 @@ t.test('every hook has a deadline', HELM, async t => {
   )
 })
 
-t.test('proxies advertise their Service, unless the values name another address', HELM, async t => {
-  const addressOf = (config: Manifest): string => {
-    const { stringData } = render({ proxies: { config } }).get('Secret', '-proxy')
-    return JSON.parse(stringData['rmq-proxy.json']).remotingAccessAddr
+t.test(
+  'proxies advertise their Service, unless the values name another address',
+  needs('helm'),
+  async t => {
+    const addressOf = (config: Manifest): string => {
+      const { stringData } = render({ proxies: { config } }).get('Secret', '-proxy')
+      return JSON.parse(stringData['rmq-proxy.json']).remotingAccessAddr
+    }
+    t.equal(addressOf({}), 'ledgermq-proxy.default.svc')
+    t.equal(addressOf({ remotingAccessAddr: 'mq.example.com' }), 'mq.example.com')
   }
-  t.equal(addressOf({}), 'ledgermq-proxy.default.svc')
-  t.equal(addressOf({ remotingAccessAddr: 'mq.example.com' }), 'mq.example.com')
-})
+)
 
-t.test('the prepare hook rejects invalid settings of each part', HELM, async t => {
+t.test('the prepare hook rejects invalid settings of each part', needs('helm'), async t => {
   const validate = async (values: Manifest): Promise<string> => {
     const secret = render(merged(EVERY_PART, values)).get('Secret', '-prepare')
     const env = { LEDGERMQ_CONFIGS: secret['stringData'].configs }
@@ -157,7 +168,7 @@ t.test('the prepare hook rejects invalid settings of each part', HELM, async t =
   await t.rejects(validate({ brokers: { config: 'storePathRootDir=/tmp' } }), /on the volume/)
 })
 
-t.test('brokers get the encryption key as a file, also for a restore', HELM, async t => {
+t.test('brokers get the encryption key as a file, also for a restore', needs('helm'), async t => {
   const auth = { enabled: true, encryptionSecret: 'key' }
   const { get, broker } = render({ auth, restore: { enabled: true, source: '/backups' } })
   const { containers, initContainers, volumes } = broker['spec']
@@ -169,36 +180,40 @@ t.test('brokers get the encryption key as a file, also for a restore', HELM, asy
   }
 })
 
-t.test('the same values render the same text, without a cluster', HELM, async t => {
+t.test('the same values render the same text, without a cluster', needs('helm'), async t => {
   const values = parse(read('deploy/kubernetes/examples/company.yaml'))
   const first = template(values)
   t.ok(template(values) === first)
 })
 
-t.test('fields that Kubernetes cannot change stay those of the first chart', HELM, async t => {
-  const { get, pods } = render({ ...EVERY_PART, commonLabels: { team: 'a' } })
-  const labels = (component: string) => ({
-    'app.kubernetes.io/name': 'ledgermq',
-    'app.kubernetes.io/instance': 'ledgermq',
-    'app.kubernetes.io/component': component
-  })
-  const { selector, serviceName, podManagementPolicy, volumeClaimTemplates } =
-    get('StatefulSet')['spec']
-  t.strictSame(
-    [selector.matchLabels, serviceName, podManagementPolicy],
-    [labels('broker'), 'ledgermq-members', 'Parallel']
-  )
-  const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '100Gi' } } }
-  t.strictSame(volumeClaimTemplates, [{ metadata: { name: 'store' }, spec }])
-  t.strictSame(get('StatefulSet', '-namesrv')['spec'].selector.matchLabels, labels('namesrv'))
-  t.strictSame(get('Deployment', '-proxy')['spec'].selector.matchLabels, labels('proxy'))
-  const brokers = pods.filter(
-    pod => pod['metadata'].labels['app.kubernetes.io/component'] === 'broker'
-  )
-  t.equal(brokers.length, 1, 'the first group selects no pod of another one')
-})
+t.test(
+  'fields that Kubernetes cannot change stay those of the first chart',
+  needs('helm'),
+  async t => {
+    const { get, pods } = render({ ...EVERY_PART, commonLabels: { team: 'a' } })
+    const labels = (component: string) => ({
+      'app.kubernetes.io/name': 'ledgermq',
+      'app.kubernetes.io/instance': 'ledgermq',
+      'app.kubernetes.io/component': component
+    })
+    const { selector, serviceName, podManagementPolicy, volumeClaimTemplates } =
+      get('StatefulSet')['spec']
+    t.strictSame(
+      [selector.matchLabels, serviceName, podManagementPolicy],
+      [labels('broker'), 'ledgermq-members', 'Parallel']
+    )
+    const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '100Gi' } } }
+    t.strictSame(volumeClaimTemplates, [{ metadata: { name: 'store' }, spec }])
+    t.strictSame(get('StatefulSet', '-namesrv')['spec'].selector.matchLabels, labels('namesrv'))
+    t.strictSame(get('Deployment', '-proxy')['spec'].selector.matchLabels, labels('proxy'))
+    const brokers = pods.filter(
+      pod => pod['metadata'].labels['app.kubernetes.io/component'] === 'broker'
+    )
+    t.equal(brokers.length, 1, 'the first group selects no pod of another one')
+  }
+)
 
-t.test('more members, larger disks and another group restart no pod', HELM, async t => {
+t.test('more members, larger disks and another group restart no pod', needs('helm'), async t => {
   const before = render({ auth: { enabled: true }, brokers: { replicas: 1 } })
   const brokers = { replicas: 5, storage: { size: '1Ti' } }
   const after = render({ auth: { enabled: true }, brokers, extraGroups: { b: {} } })
@@ -206,7 +221,7 @@ t.test('more members, larger disks and another group restart no pod', HELM, asyn
   t.strictSame(after.get('StatefulSet', '-namesrv'), before.get('StatefulSet', '-namesrv'))
 })
 
-t.test("a group's own values override those for all groups", HELM, async t => {
+t.test("a group's own values override those for all groups", needs('helm'), async t => {
   const { get } = render({
     brokers: { config: 'brokerName=first\nfileReservedTime=1', onePerNode: true },
     extraGroups: { b: { config: 'fileReservedTime=2', onePerNode: false, replicas: 0 } }
@@ -222,7 +237,7 @@ t.test("a group's own values override those for all groups", HELM, async t => {
   t.notOk(template.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution)
 })
 
-t.test('the longest release name yields valid and distinct names', HELM, async t => {
+t.test('the longest release name yields valid and distinct names', needs('helm'), async t => {
   const more = { extraGroups: { longest: { replicas: 16 } }, externalAccess: { enabled: true } }
   const values = merged(
     merged(parse(read('deploy/kubernetes/examples/company.yaml')), EVERY_PART),
@@ -235,7 +250,7 @@ t.test('the longest release name yields valid and distinct names', HELM, async t
   t.equal(new Set(all.map(({ kind, metadata }) => `${kind}/${metadata.name}`)).size, all.length)
 })
 
-t.test("Roles name their objects, and hooks keep the API's authority", HELM, async t => {
+t.test("Roles name their objects, and hooks keep the API's authority", needs('helm'), async t => {
   const extraEnv = [{ name: 'NODE_EXTRA_CA_CERTS', value: '/own.crt' }]
   const { all, get } = render({ externalAccess: { enabled: true }, extraEnv })
   const rules = all.flatMap(({ kind, rules }) => (kind === 'Role' ? rules : []))
@@ -247,7 +262,7 @@ t.test("Roles name their objects, and hooks keep the API's authority", HELM, asy
   t.match(env.findLast(({ name }: Manifest) => name === extraEnv[0]!.name).value, /serviceaccount/)
 })
 
-t.test('mistakes in values are rejected, and the message names them', HELM, async t => {
+t.test('mistakes in values are rejected, and the message names them', needs('helm'), async t => {
   const mistakes: [Manifest, RegExp][] = [
     [{ brokers: { stroage: { size: '1Ti' } } }, /stroage/],
     [{ extraGroups: { b: { storage: { sise: '1Ti' } } } }, /sise/],
