@@ -67,6 +67,15 @@ t.test('priorities', async t => {
     t.equal(await receive('Bulk', 'Bulky'), '1'.repeat(10))
   })
 
+  t.test('keep their order behind more skipped messages than one read scans', async t => {
+    await topic('Filtered', '+message.type=PRIORITY')
+    await Promise.all(Array.from({ length: 900 }, () => send('Filtered', '3', { TAGS: 'other' })))
+    for (const priority of '31') await send('Filtered', priority, { TAGS: 'a' })
+    const next = async () =>
+      (await client.popped('Filtered', { group: 'Few', expression: 'a', max: 1 }))[0]?.body
+    t.strictSame([await next(), await next()], ['3', '1'])
+  })
+
   t.test('are delivered first, highest priority first', async t => {
     await topic('Urgent', '+message.type=PRIORITY')
     for (const priority of '031203120312') await send('Urgent', priority)

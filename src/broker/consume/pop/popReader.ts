@@ -101,18 +101,15 @@ export class PopReader {
     const taken = new PopResult(store.storeClock.wallMs(), reviveQueueId)
     if (pop.fromMax && pop.queueId < 0 && !pop.order && !pop.leases && hasPriorities(topic))
       await this.#initOffsets(pop, taken, topic)
-    const { isRetryFirst, firstQueue, isReversed, isOldRetry } = queueOrderOf(
-      this.#broker,
-      pop,
-      topic
-    )
+    const order = queueOrderOf(this.#broker, pop, topic)
+    const { isRetryFirst, firstQueue, isOldRetry } = order
     const [newer, older = newer] = retryTopicsOfPop(pop.topic, pop.group, this.#broker)
     const retryName = isOldRetry ? older : newer
     const retry = pop.order ? undefined : topics.find(retryName)
     const groupRetry = pop.leases ? topics.find(retryTopic(pop.group)) : undefined
     if (groupRetry !== undefined) await this.#takeTopic(pop, taken, groupRetry, firstQueue)
     if (isRetryFirst && retry !== undefined) await this.#takeTopic(pop, taken, retry, firstQueue)
-    if (pop.queueId < 0) await this.#takeTopic(pop, taken, topic, firstQueue, isReversed)
+    if (pop.queueId < 0) await this.#takeTopic(pop, taken, topic, firstQueue, order)
     else await this.#takeQueue(pop, taken, topic.topicName, pop.queueId)
     if (!isRetryFirst && retry !== undefined) await this.#takeTopic(pop, taken, retry, firstQueue)
     if (taken.count === 0 && taken.unreadable !== null) throw taken.unreadable
@@ -200,11 +197,17 @@ export class PopReader {
     taken: PopResult,
     { topicName, readQueueNums }: TopicSettings,
     from: number,
-    isReversed: boolean = false
+    { isReversed = false, byPriority = false } = {}
   ): Promise<void> {
+    let isHigherPending = false
     for (let i = 0; i < readQueueNums; i++) {
       const at = (from + i) % readQueueNums
       const queueId = isReversed ? readQueueNums - 1 - at : at
+      if (isHigherPending) {
+        this.#skip(taken, { group: pop.group, topic: topicName, queueId })
+        continue
+      }
+      const restBefore = taken.restNum
       // A batch has at most 32 messages, so a bulk pop may take several from one queue.
       for (let before = -1; taken.count > before; ) {
         const { count, restNum } = taken
@@ -213,6 +216,8 @@ export class PopReader {
         before = count
         if (taken.count > before) taken.restNum = restNum
       }
+      // A read that only skips messages ends at its scan limit, or at a gap. The next continues it.
+      isHigherPending = byPriority && taken.moved && taken.restNum > restBefore
     }
   }
 

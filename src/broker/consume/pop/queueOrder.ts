@@ -16,6 +16,7 @@ export function queueOrderOf(broker: Needs, pop: PopRequest, topic: TopicSetting
   return {
     // Gateways restore the order of redelivered messages.
     isRetryFirst: pop.gateway !== undefined || pop.retriesFirst || chance < retryPercent,
+    byPriority,
     firstQueue: byPriority ? 0 : chance,
     isReversed: byPriority && values.priorityOrderAsc,
     isOldRetry: chance % 2 === 0
