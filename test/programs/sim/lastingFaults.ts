@@ -26,8 +26,17 @@ import {
 const TOPIC = 'SimLasting'
 /** Share of runs whose faults are frozen, with all clients. The others get new faults at their end. */
 const FROZEN_SHARE = 0.25
-/** With these faults, two of the first three members need not be a majority that can store. */
-const NEVER_FROZEN: readonly FaultKind[] = ['members', 'wipe', 'smallDisk', 'foreignFile']
+/**
+ * With these faults, two of the first three members need not be a majority that can store.
+ * `rotAtStart` damages an entry unnoticed, of which only the outsider may have a copy.
+ */
+const NEVER_FROZEN: readonly FaultKind[] = [
+  'members',
+  'wipe',
+  'smallDisk',
+  'foreignFile',
+  'rotAtStart'
+]
 /** Time for the majority to repair its logs, and for the clients to start at full speed. */
 const INTACT_MS = 20_000
 const START_MS = 90_000

@@ -1,6 +1,7 @@
 import type { ReceivedMessage } from '../../../src/client/index.ts'
 import { decodeStoredMessage, popRetryTopic } from '../../../src/protocol/index.ts'
 import type { Store } from '../../../src/store/index.ts'
+import type { QueuePositions } from '../../../src/store/read/queuePositions.ts'
 import { type Archived, archived } from './archive.ts'
 import {
   checkMessages,
@@ -520,7 +521,12 @@ export class EventSequence {
     for (const topic of [...first.queues.topics(), ...light]) {
       for (const queueId of light.includes(topic) ? [0] : first.queues.queueIds(topic)) {
         // One that got a snapshot begins where its log does.
-        const from = Math.max(...stores.map(store => store.queues.minOffset(topic, queueId)))
+        // A compacted queue reports 0, also if its first units are trimmed.
+        const starts = stores.flatMap(({ queues }) => [
+          queues.minOffset(topic, queueId),
+          (queues as unknown as QueuePositions).find(topic, queueId)?.minOffset ?? 0
+        ])
+        const from = Math.max(...starts)
         const lists = await Promise.all(
           stores.map(async store => {
             const count = first.queues.count(topic, queueId, from)
