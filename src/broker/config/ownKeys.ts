@@ -166,7 +166,7 @@ export const ownKeys = {
     8_760
   ),
   sendRetryWindowMillis: intKey(
-    30_000,
+    0,
     'now',
     'How long a send without a response is remembered, so that its retry is deduplicated, ms; 0: off.',
     0,
