@@ -69,7 +69,7 @@ export function createFeatures(
   fail: (reason: string) => void
 ): Features {
   const { secrets, access, offsets } = broker
-  const sends = new SendPath(broker, member.acceptsNewWrites, member.stalls)
+  const sends = new SendPath(broker, member.acceptsNewWrites)
   const jobs = new JobSends(broker, sends)
   const pulls = new PullPath(broker)
   const timers = new TimerService(broker)
@@ -106,7 +106,7 @@ export function createFeatures(
     routeUpdates(broker),
     requests(broker.sites.handlers()),
     // produce
-    sending(sends),
+    sending(sends, jobs.sendWithKey),
     requests(jobs.handler),
     requests(requestReplyHandlers(sends, broker.limits)),
     transactions(broker),

@@ -4,27 +4,11 @@ import type { Arrival } from './queues/arrival.ts'
 import type { TablesChange } from './state/table.ts'
 import { CHANGE_LISTS, type TableChanges, type Tables } from './tables/tables.ts'
 
-/**
- * A message with a UNIQ_KEY that an earlier leader appended and may not have acknowledged. Valid
- * during the call only.
- */
-export interface InheritedMessage {
-  readonly bytes: Uint8Array
-  /** Start of the stored message in `bytes`. */
-  readonly at: number
-  /** Log time of its entry, ms. */
-  readonly timeMs: number
-}
-
 /** One value for each apply that changed any of it; valid during the call only. */
 export interface Applied extends TableChanges {
   /** Queues that received messages. */
   readonly arrivals: readonly Arrival[]
   readonly tables: Readonly<TablesChange>
-  /**
-   * While this node becomes the leader: messages that its predecessor may not have acknowledged.
-   */
-  readonly inherited: readonly InheritedMessage[]
 }
 
 /** Collects the changes during an apply. */
@@ -40,12 +24,11 @@ export class CollectedChanges implements Omit<Applied, keyof TableChanges> {
     logStart: false
   }
   hasFlags = false
-  readonly inherited: InheritedMessage[] = []
 
   /** Adds what the tables have collected. Returns null if nothing changed at all. */
   complete(tables: Tables): Applied | null {
     const lists = this as Record<string, unknown>
-    let isEmpty = !this.hasFlags && this.arrivals.length + this.inherited.length === 0
+    let isEmpty = !this.hasFlags && this.arrivals.length === 0
     for (const { name, take } of CHANGE_LISTS) {
       const list = take(tables)
       lists[name] = list

@@ -5,16 +5,10 @@
  */
 
 import { NO_GAPS } from '../protocol/index.ts'
-import {
-  ENTRY_HEADER_BYTES,
-  type Entry,
-  EntryKind,
-  FLAG_DENSE,
-  FLAG_FORK,
-  type RaftStatus
-} from '../raft/index.ts'
+import { ENTRY_HEADER_BYTES, type Entry, EntryKind, FLAG_DENSE, FLAG_FORK } from '../raft/index.ts'
 import type { Appender } from './append/appender.ts'
 import type { CommandBatch, MessageBatch } from './append/batch.ts'
+import { RecentSends } from './append/sendIds.ts'
 import { type Applied, CollectedChanges } from './applied.ts'
 import type { StoreCounters } from './counters.ts'
 import { topicSeed } from './keyHash.ts'
@@ -27,7 +21,7 @@ import { invariant, type QueueChanges } from './state/table.ts'
 import type { CommandResult, QueueRef } from './state/types.ts'
 import { belongsToQueue, StoredMessageView } from './storedMessageView.ts'
 import { decodeCommands, FLAG_COMMANDS_TRAILER, trailerStart } from './tables/commandCodec.ts'
-import { COMMAND_TYPES } from './tables/commands.ts'
+import { COMMAND_TYPES, type Command } from './tables/commands.ts'
 import { MESSAGE_HOOKS, type Tables } from './tables/tables.ts'
 import { tagsCodeOf } from './tagsCode.ts'
 
@@ -78,12 +72,8 @@ export class Machine implements QueueChanges {
   appliedIndex: number
   /** End of the last applied entry in the log, in bytes. */
   appliedPosition: number
-  #term = 0
-  /**
-   * Entries of earlier terms after this index are committed by a leader that did not write them, so
-   * their senders have received no response.
-   */
-  #inheritsAfter = Number.POSITIVE_INFINITY
+  /** The applied sends that have ids. Replayed entries count, so most survive a crash. */
+  readonly sends = new RecentSends()
   #ends: readonly QueueEnd[]
   #arrivals: ConsumeQueue[] = []
   #changes = new CollectedChanges()
@@ -122,18 +112,6 @@ export class Machine implements QueueChanges {
   }
 
   /**
-   * All members track the sends that a leader left pending, because any of them may be the leader
-   * when a send is retried.
-   */
-  roleChanged({ term, commitIndex }: RaftStatus): void {
-    if (term <= this.#term) return
-    this.#term = term
-    // Entries left by an earlier change may still wait to be applied.
-    const before = Math.max(this.#inheritsAfter, this.appliedIndex)
-    this.#inheritsAfter = Math.min(before, commitIndex)
-  }
-
-  /**
    * Applies entries in order. Throws if the log contradicts the state, so that the node halts
    * rather than diverges.
    */
@@ -156,13 +134,9 @@ export class Machine implements QueueChanges {
       const hasCommands = (entry.flags & FLAG_COMMANDS_TRAILER) !== 0
       const end = hasCommands ? trailerStart(entry.bytes, ENTRY_HEADER_BYTES) : entry.bytes.length
       this.#applyMessages(entry, end)
-      if (hasCommands && fresh) results = this.#applyCommands(entry, end, entry.bytes.length - 4)
-      else if (hasCommands && this.#rebuilds(entry))
-        this.#rebuildQueues(entry, end, entry.bytes.length - 4)
-    } else if (entry.kind === EntryKind.commands && fresh) {
-      results = this.#applyCommands(entry, ENTRY_HEADER_BYTES, entry.bytes.length)
-    } else if (entry.kind === EntryKind.commands && this.#rebuilds(entry)) {
-      this.#rebuildQueues(entry, ENTRY_HEADER_BYTES, entry.bytes.length)
+      if (hasCommands) results = this.#readCommands(entry, end, entry.bytes.length - 4, fresh)
+    } else if (entry.kind === EntryKind.commands && (fresh || this.#rebuilds(entry))) {
+      results = this.#readCommands(entry, ENTRY_HEADER_BYTES, entry.bytes.length, fresh)
     } else if (fresh && (entry.flags & FLAG_FORK) !== 0)
       tables.epochs.forked((entry.flags & FLAG_DENSE) !== 0 ? 'dense' : 'leap', entry.timeMs)
     this.appliedIndex = entry.index
@@ -186,7 +160,6 @@ export class Machine implements QueueChanges {
     // Otherwise the tables would miss these messages, whose hooks run with the queues.
     invariant(intoQueues || !fresh, 'the tables never lag behind the queues')
     const intoIndex = index !== null && entry.index > this.#restored.keys
-    const inherited = entry.index > this.#inheritsAfter && entry.term < this.#term
     let at = ENTRY_HEADER_BYTES
     for (let i = 0; i < entry.count; i++) {
       const problem = message.read(bytes, at, end)
@@ -198,8 +171,6 @@ export class Machine implements QueueChanges {
         )
       }
       message.scanProperties()
-      if (inherited && message.uniqueKeyEnd > message.uniqueKeyStart)
-        this.#changes.inherited.push({ bytes, at, timeMs: entry.timeMs })
       if (intoQueues && belongsToQueue(message.sysFlag)) {
         const queue = queues.obtainByBytes(
           bytes,
@@ -266,10 +237,23 @@ export class Machine implements QueueChanges {
     return isRebuilding && index <= tables && index > queues
   }
 
-  /** Replays the effects of commands on queues. The tables already reflect them. */
-  #rebuildQueues(entry: Entry, start: number, end: number): void {
-    for (const command of decodeCommands(entry.bytes, start, end))
-      COMMAND_TYPES.get(command.type)!.changeQueues?.(this, command)
+  /** Applies commands to each kind of state that lacks them. `fresh`: the tables do. */
+  #readCommands(
+    entry: Entry,
+    start: number,
+    end: number,
+    fresh: boolean
+  ): readonly CommandResult[] {
+    const commands = decodeCommands(entry.bytes, start, end)
+    const last = commands.at(-1)
+    if (last?.type === 'commitOffsets' && last.sendIds !== undefined) {
+      this.sends.addEncoded(last.sendIds, entry.position + ENTRY_HEADER_BYTES)
+      commands.pop()
+    }
+    if (fresh) return this.#applyCommands(entry, commands)
+    if (this.#rebuilds(entry))
+      for (const command of commands) COMMAND_TYPES.get(command.type)!.changeQueues?.(this, command)
+    return NO_RESULTS
   }
 
   /** The rebuild is complete: queues that got no message have none in the log. */
@@ -300,11 +284,11 @@ export class Machine implements QueueChanges {
     this.changedQueues.push(queue)
   }
 
-  #applyCommands(entry: Entry, start: number, end: number): readonly CommandResult[] {
+  #applyCommands(entry: Entry, commands: readonly Command[]): readonly CommandResult[] {
     const { tables, counters } = this.#host
     const results: CommandResult[] = []
     const entryEnd = entry.position + entry.bytes.length
-    for (const command of decodeCommands(entry.bytes, start, end)) {
+    for (const command of commands) {
       const result = tables.apply(command, entry.timeMs, entry.position, entryEnd)
       results.push(result)
       counters.appliedCommands += 1

@@ -1,11 +1,13 @@
 /** The parts of the store, wired together. They live from one opening to the next. */
 
+import type { SendId } from '../protocol/index.ts'
 import type { RaftNode, RaftStatus, SavedState, StateMachine, StopOptions } from '../raft/index.ts'
 import type { AppendRejection } from './append/append.ts'
 import { Appender } from './append/appender.ts'
 import { failureOf } from './append/failures.ts'
 import { ForkStart } from './append/forkStart.ts'
 import { OffsetCommits } from './append/offsetCommits.ts'
+import type { SendPosition } from './append/sendIds.ts'
 import { Checkpoints } from './checkpoint/checkpoint.ts'
 import { dumpState } from './checkpoint/stateDump.ts'
 import type { StoreCounters } from './counters.ts'
@@ -271,7 +273,6 @@ export class OpenedStore implements StateMachine {
 
   roleChanged(status: RaftStatus): void {
     const wasReady = this.appender.ready
-    this.#machine.roleChanged(status)
     this.appender.timeout.roleChanged(status)
     this.appender.roleChanged(status.ready, status.term)
     if (status.ready) this.#forkStart.lead(status.term)
@@ -396,6 +397,11 @@ export class OpenedStore implements StateMachine {
     await files.close()
     await state.close()
     await this.#parts.lock?.release()
+  }
+
+  /** See `Store.findSend`. */
+  findSend(id: SendId): SendPosition | 'pending' | null {
+    return this.#machine.sends.find(id) ?? (this.appender.sends.find(id) && 'pending')
   }
 
   #validationRejection(freesSpace: boolean): AppendRejection | null {

@@ -4,15 +4,11 @@
  * from the store when you need it, and do not keep it beyond one event loop tick.
  */
 import { Mutex } from '../platform/index.ts'
+import type { SendId } from '../protocol/index.ts'
 import type { GroupAdmin, RaftNode, RaftStatus, StopOptions } from '../raft/index.ts'
-import type {
-  AppendRejection,
-  AppendWaiter,
-  BatchAppendWaiter,
-  Copies,
-  PendingVisitor
-} from './append/append.ts'
+import type { AppendRejection, AppendWaiter, BatchAppendWaiter, Copies } from './append/append.ts'
 import type { OffsetCommits } from './append/offsetCommits.ts'
+import type { SendPosition } from './append/sendIds.ts'
 import type { WriteGate } from './append/writeGate.ts'
 import type { Applied } from './applied.ts'
 import type { StoreCounters } from './counters.ts'
@@ -241,9 +237,12 @@ export class WritableStore {
     return this.#current.appender.ready
   }
 
-  /** Visits each pending send, including those that timed out. */
-  visitPending(visitor: PendingVisitor): void {
-    this.#current.appender.visitPending(visitor)
+  /**
+   * Returns where a recent send is stored; `pending` if this leader has appended it, even if that
+   * has timed out; otherwise null.
+   */
+  findSend(id: SendId): SendPosition | 'pending' | null {
+    return this.#current.findSend(id)
   }
 
   /** Time after which an append fails with `timeout`, ms: 2.5 s, or more while commits are slow. */

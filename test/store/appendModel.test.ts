@@ -84,7 +84,7 @@ class Request extends Waiter {
   }
 
   get waits(): boolean {
-    return this.expected.every(event => event === 'overdue')
+    return this.expected.length === 0
   }
 
   override stored(): void {
@@ -97,10 +97,6 @@ class Request extends Waiter {
 
   storedLate(): void {
     this.told.push('storedLate')
-  }
-
-  overdue(): void {
-    this.told.push('overdue')
   }
 }
 
@@ -190,7 +186,6 @@ class Model {
       for (const request of this.#pending.filter(({ waits }) => waits)) {
         const ageMs = clock.monotonicMs() - request.acceptedMs
         if (ageMs >= store.appendTimeoutMs) this.#fail(request, 'timeout')
-        else if (ageMs === APPEND_TIMEOUT_MS && request.isSend) request.expected.push('overdue')
       }
     }
   }
@@ -229,14 +224,6 @@ class Model {
       appliedEntries: this.#leader.log.commitIndex
     }
     deepStrictEqual({ ...counters }, { ...counters, ...expected })
-    const visited = new Map<unknown, unknown>()
-    store.visitPending((waiter, bytes, at, isLate) => {
-      visited.set(waiter, [decodeStoredMessage(bytes.subarray(at)).body, isLate])
-      return true
-    })
-    deepStrictEqual(visited.size, sends.length)
-    for (const send of sends)
-      deepStrictEqual(visited.get(send), [send.messages[0]!.body, !send.waits])
   }
 }
 
@@ -264,7 +251,7 @@ for (let seed = 1; seed <= sized(2, 12); seed++)
         )
       }
     ok(log.entries.every(({ bytes }) => bytes.length <= ENTRY_BYTES_MAX))
-    t.ok(new Set(model.all.flatMap(({ told }) => told)).size >= 5, 'most outcomes occurred')
+    t.ok(new Set(model.all.flatMap(({ told }) => told)).size >= 4, 'most outcomes occurred')
     await store.stop()
   })
 
@@ -273,6 +260,12 @@ t.test('an entry is filled to its last byte, and no further', async t => {
   const add = {
     m: (bytes: number) => store.append(ofSize(bytes), new Waiter()),
     c: (bytes: number) => store.execute(commandOfSize(bytes)),
+    // A message with a send id. The first id of an entry takes 28 bytes, each further one 18.
+    i: (bytes: number) =>
+      store.append(
+        ofSize(bytes),
+        Object.assign(new Waiter(), { sendId: { producerId: 1, sequence: 0 } })
+      ),
     // A message of 100 bytes with a command.
     a: (bytes: number) => store.appendAtomic([ofSize(100)], [commandOfSize(bytes)], new Waiter())
   }
@@ -286,6 +279,10 @@ t.test('an entry is filled to its last byte, and no further', async t => {
     ['m2000 c1000 m1021', 3068, 1085],
     ['m2000 a1920', 4088],
     ['m2000 a1921', 2064, 2089],
+    ['m2000 i1992', 4088],
+    ['m2000 i1993', 2064, 2089],
+    ['i1000 i1000 m1974', 4088],
+    ['i1000 i1000 m1975', 2114, 2039],
     ['c2000 c2024', 4088],
     ['c2000 c2025', 2064, 2089],
     ['c100 m100', 164, 164],

@@ -374,12 +374,6 @@ export const brokerCodes: LogCodes = {
     remedy:
       'No action is needed unless it repeats; then fix the logged reason, such as a full disk.'
   },
-  LMQ3067: {
-    level: 'warn',
-    summary: 'The table that deduplicates retried sends is full, so retries may be stored twice.',
-    remedy:
-      'Find out why sends time out or connections close. Consumers should tolerate duplicates.'
-  },
   LMQ3068: {
     level: 'warn',
     summary: 'The system topic for half messages could not be created.',

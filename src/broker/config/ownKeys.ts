@@ -168,7 +168,7 @@ export const ownKeys = {
   sendRetryWindowMillis: intKey(
     0,
     'now',
-    'How long a send without a response is remembered, so that its retry is deduplicated, ms; 0: off.',
+    'Has no effect. Keep it at 0 while a member runs 0.3.0 or older, where other values lose messages.',
     0,
     600_000
   ),

@@ -29,11 +29,6 @@ export interface Handling<Request, Context> {
   readonly handle: Handle<Request, Context>
   /** Returns how long the leader may hold the request, ms. Forwarding members wait that long. */
   heldMs?(request: RemotingCommand): number
-  /**
-   * Handles a retry of a request that this member accepted as leader, of which its successor knows
-   * nothing. Returns false if the request is none, and must be forwarded.
-   */
-  takesRetry?(request: RemotingCommand, caller: Caller): boolean
 }
 
 /** Handlers by the name of their request, whose declaration says where and when they run. */

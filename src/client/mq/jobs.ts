@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { extended } from '../../platform/index.ts'
 import {
   CALL_NUMBER,
+  DEDUPLICATION_WINDOW_MS_DEFAULT,
   type FieldTexts,
   javaHash,
   MessageProperty,
@@ -21,8 +22,6 @@ import type { EveryOptions, Interval, JobOptions } from './clientOptions.ts'
 import { DebouncedCalls } from './debouncedCalls.ts'
 import { GroupChanges, OlderValues, sentElsewhere } from './duplicates.ts'
 
-/** Default deduplication window, ms. */
-const DEDUPLICATION_MS = 3_600_000
 /** How long a debounced message may still be queued in the group that its key has left, ms. */
 const BACKLOG_MS = 3_600_000
 
@@ -234,7 +233,9 @@ function deduplicationFields(options: JobOptions): FieldTexts<'SEND_JOB' | 'SEND
   if (!isDebounced)
     return {
       deduplicationKey: key,
-      withinMs: String(integer('deduplicationWindowMs', windowMs, DEDUPLICATION_MS, 1))
+      withinMs: String(
+        integer('deduplicationWindowMs', windowMs, DEDUPLICATION_WINDOW_MS_DEFAULT, 1)
+      )
     }
   if (!Number.isFinite(debounceMs) || debounceMs < 0)
     throw badArgument(`debounceMs must be a number from 0 on, not ${debounceMs}`)

@@ -107,7 +107,8 @@ export function sendCommand(
     binaryHeaders: boolean
     declaredTopics?: ReadonlyMap<string, unknown>
   },
-  queue: MessageQueue
+  queue: MessageQueue,
+  sendId?: string
 ): RemotingCommand {
   const mayCreate = sender.newTopicQueues !== 0 && sender.declaredTopics?.has(parts.topic) !== true
   const fields: FieldTexts<'SEND_MESSAGE_V2'> = {
@@ -127,6 +128,7 @@ export function sendCommand(
     n: queue.brokerName
   }
   if (parts.maxReconsumeTimes !== null) fields.l = String(parts.maxReconsumeTimes)
+  if (sendId !== undefined) fields.sendId = sendId
   if (parts.request !== undefined) Object.assign(fields, parts.request.fields)
   const single = parts.reply ? RequestCode.SEND_REPLY_MESSAGE_V2 : RequestCode.SEND_MESSAGE_V2
   const code = parts.request?.code ?? (parts.batch ? RequestCode.SEND_BATCH_MESSAGE : single)

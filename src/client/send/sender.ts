@@ -50,8 +50,8 @@ export interface QueueChoice {
 
 /**
  * Sends one prepared message across leader changes. It retries until `retryWithinMs` has elapsed,
- * and refreshes the route after each failure. The unique key stays the same, so that the broker can
- * deduplicate retries.
+ * and refreshes the route after each failure. All attempts of a call have the same `SendId`, so a
+ * broker group stores it once.
  */
 export class Sender<Instance extends Backend = Requester> {
   readonly #instance: Instance
@@ -64,6 +64,9 @@ export class Sender<Instance extends Backend = Requester> {
   ] as const
   readonly #watch: Timer
   readonly #context: AttemptContext
+  /** The producer id and its separator. */
+  readonly #sendIdPrefix: string
+  #sequence = 0
   /**
    * Number of sends waiting for a route. Later sends take the same path, so that they do not
    * overtake them.
@@ -73,6 +76,7 @@ export class Sender<Instance extends Backend = Requester> {
   constructor(instance: Instance, options: SenderOptions) {
     this.#instance = instance
     this.#options = options
+    this.#sendIdPrefix = `${instance.platform.random.bytes(6).readUIntBE(0, 6) || 1}:`
     this.#context = { ...options, instance, flights: this.#attempts }
     this.#watch = instance.platform.clock.every(WATCH_INTERVAL_MS, () => this.#watchSlow())
     instance.routes.onChange(route => this.#abortAttemptsAtOldLeaders(route))
@@ -107,6 +111,7 @@ export class Sender<Instance extends Backend = Requester> {
     const { routes, platform } = this.#instance
     const { clock } = platform
     const deadlineMs = clock.monotonicMs() + (retryWithinMs ?? this.#options.retryWithinMs)
+    const sendId = this.#sendIdPrefix + this.#sequence++
     let rejections = 0
     let isRecreated = false
     let avoidBroker: string | null = null
@@ -134,7 +139,7 @@ export class Sender<Instance extends Backend = Requester> {
           if (earlier !== null) return earlier
         }
         const timeoutMs = Math.min(this.#options.sendTimeoutMs, leftMs)
-        return await this.#attempt(user, parts, queue, address, timeoutMs)
+        return await this.#attempt(user, parts, sendId, queue, address, timeoutMs)
       } catch (thrown) {
         if (this.#instance.closed) throw closedError(thrown)
         if (signal?.aborted === true) throw thrown
@@ -243,13 +248,14 @@ export class Sender<Instance extends Backend = Requester> {
   #attempt(
     user: string,
     parts: SendParts,
+    sendId: string,
     queue: MessageQueue,
     address: string,
     timeoutMs: number
   ): Promise<SendResult> {
     return new Promise((resolve, reject) => {
       const flight = new SendAttempt(this.#context, parts, queue, address, resolve, reject)
-      const command = sendCommand(parts, this.#options, queue)
+      const command = sendCommand(parts, this.#options, queue, sendId)
       this.#attempts.add(flight)
       try {
         this.#instance
@@ -273,7 +279,7 @@ export class Sender<Instance extends Backend = Requester> {
 
   /**
    * Moves slow pending sends away from former leaders. A live former leader forwards sends and
-   * responds quickly, so retrying those on the new leader would store them twice. One that has been
+   * responds quickly, so those need no retry. One that has been
    * silent for long may never respond.
    */
   #abortAttemptsAtOldLeaders(route: TopicRoute): void {

@@ -9,7 +9,6 @@ const RECENT_MS = 60_000
 /** Detects that this process stalled: it was suspended, swapped out or blocked. */
 export class Stalls {
   readonly #clock: Clock
-  readonly #listeners: (() => void)[] = []
   #recent: { readonly endMs: number; readonly ms: number }[] = []
   #timer: Timer | null = null
   #checkedMs = 0
@@ -36,11 +35,6 @@ export class Stalls {
     this.#awakeMs = Number.POSITIVE_INFINITY
   }
 
-  /** Calls back once for each stall, when it is noticed. */
-  onStall(listener: () => void): void {
-    this.#listeners.push(listener)
-  }
-
   /** Checks for a stall now. After one, sockets may be read before any timer runs. */
   check(): void {
     if (this.#timer === null) return
@@ -52,7 +46,6 @@ export class Stalls {
     this.#recent.push({ endMs: nowMs, ms })
     // The overdue timer tick follows at once.
     this.#awakeMs = -CHECK_INTERVAL_MS
-    for (const listener of this.#listeners) listener()
   }
 
   /** Returns whether the process has run for less than `ms` since a stall, as of the last check. */

@@ -1,6 +1,6 @@
 /**
  * Caches the headers of earlier sends. Two sends of a producer to a topic differ in only four
- * values: queue, time, properties and opaque, plus the signature if they are signed. If the bytes
+ * values: queue, time, properties and opaque, plus a signature and a send id, if any. If the bytes
  * between those values are unchanged, the other values are too, and are not parsed again.
  */
 import { DataViewCache } from '../bytes.ts'
@@ -25,7 +25,8 @@ const HEADER_BYTES_MAX = 4096
  */
 const MISSES_MAX = 16
 
-type VariableField = 'queueId' | 'bornTimestamp' | 'properties' | 'opaque' | 'signature'
+type VariableField = 'queueId' | 'bornTimestamp' | 'properties' | 'opaque' | 'signature' | 'sendId'
+const REQUIRED_VALUES = ['queueId', 'bornTimestamp', 'properties', 'opaque'] as const
 
 /**
  * By their keys in SEND_MESSAGE_V2 (310): those of `extFields`, then those of the header itself.
@@ -34,17 +35,19 @@ const changingFields = new Map<string, VariableField>([
   ['e', 'queueId'],
   ['g', 'bornTimestamp'],
   ['i', 'properties'],
+  ['sendId', 'sendId'],
   [AccessField.SIGNATURE, 'signature']
 ])
 const changingKeys = new Map<string, VariableField>([['opaque', 'opaque']])
 
 /**
  * Signed values are sorted by name, so the changing ones always appear in this order between
- * constant ones: run, queue, run, time, run, properties, run.
+ * constant ones: run, queue, run, time, run, properties, run, and perhaps send id, run.
  */
 const SIGNED_QUEUE = 1
 const SIGNED_TIME = 3
 const SIGNED_PROPERTIES = 5
+const SIGNED_SEND_ID = 7
 
 /** Constant bytes, compared as words; the last word may overlap the one before. */
 class Fragment {
@@ -73,7 +76,7 @@ interface KnownSend {
   readonly values: readonly VariableField[]
   readonly accessKey: string
   readonly onBehalfOf: string
-  /** The four runs of constant signed values. */
+  /** The runs of constant signed values. */
   readonly runs: readonly Buffer[]
 }
 
@@ -145,6 +148,7 @@ function recordValue(
   if (what === 'queueId') fields[SIGNED_QUEUE]!.set(bytes, at, end - at)
   else if (what === 'bornTimestamp') fields[SIGNED_TIME]!.set(bytes, at, end - at)
   else if (what === 'properties') fields[SIGNED_PROPERTIES]!.set(text.source, text.at, text.length)
+  else if (what === 'sendId') fields[SIGNED_SEND_ID]!.set(bytes, at, end - at)
   else if (what === 'signature') signed.signature.set(bytes, at, end - at)
 }
 
@@ -157,6 +161,10 @@ function readValue(
   into: SendHeader
 ): number {
   if (what === 'signature') return stringEnd(bytes, at, end)
+  if (what === 'sendId') {
+    const after = stringEnd(bytes, at, end)
+    return into.setSendId(bytes, at, after) ? after : -1
+  }
   if (what === 'properties') {
     const after = scanText(bytes, at, end)
     into.propertiesSource = text.source
@@ -244,7 +252,7 @@ function knownSend(bytes: Buffer, header: SendHeader, signed: SignedValues): Kno
     }
     at += 1
   }
-  if (values.length < (values.includes('signature') ? 5 : 4) || json.length - fragmentAt < 4)
+  if (!REQUIRED_VALUES.every(what => values.includes(what)) || json.length - fragmentAt < 4)
     return null
   fragments.push(new Fragment(bytes.subarray(fragmentAt)))
   const { accessKey, onBehalfOf } = signed

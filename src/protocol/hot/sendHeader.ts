@@ -1,3 +1,4 @@
+import { ProtocolError } from '../errors.ts'
 import type { RemotingCommand } from '../frames/command.ts'
 import { typedRequest } from '../requests/commands.ts'
 import { longSend } from '../requests/declarations/send.ts'
@@ -8,13 +9,27 @@ import { HotHeader } from './hotHeader.ts'
 import { names } from './names.ts'
 
 const EMPTY = Buffer.alloc(0)
+const COLON = 0x3a
+/** Highest producer id and sequence number. */
+const SEND_ID_MAX = 2 ** 48 - 1
+
+/**
+ * Identifies one call of a producer across its attempts, as in Kafka's idempotent producer. It is
+ * part of the request, not of the message, so no consumer can send it on.
+ */
+export interface SendId {
+  /** Random for each producer instance, 1 to 2^48 − 1; 0 if the send has no id. */
+  readonly producerId: number
+  /** Increases with each call, 0 to 2^48 − 1. */
+  readonly sequence: number
+}
 
 /**
  * Header of a send: 310, 320 and 325 have short field names (`SendMessageRequestHeaderV2`), 10 and
  * 324 long ones. Reused: valid until the next scan into the same object, the properties only until
  * the next scan of any header.
  */
-export class SendHeader extends HotHeader {
+export class SendHeader extends HotHeader implements SendId {
   producerGroup = ''
   topic = ''
   /** Template topic for auto creation, TBW102. */
@@ -41,6 +56,8 @@ export class SendHeader extends HotHeader {
   maxReconsumeTimes: number | null = null
   /** Whether the body is a batch. This field decides, not the request code. */
   batch: boolean = false
+  producerId = 0
+  sequence = 0
   #seen = 0
   #longNames: boolean = false
 
@@ -68,6 +85,8 @@ export class SendHeader extends HotHeader {
     this.unitMode = false
     this.maxReconsumeTimes = null
     this.batch = false
+    this.producerId = 0
+    this.sequence = 0
     this.#seen = 0
     this.#longNames = false
   }
@@ -92,6 +111,8 @@ export class SendHeader extends HotHeader {
     this.unitMode = other.unitMode
     this.maxReconsumeTimes = other.maxReconsumeTimes
     this.batch = other.batch
+    this.producerId = other.producerId
+    this.sequence = other.sequence
     return this
   }
 
@@ -104,10 +125,23 @@ export class SendHeader extends HotHeader {
     length: number
   ): boolean {
     if (keyBytes === 1) return this.setShort(keySource[keyAt]!, bytes, at, length)
-    const short = shortNames.get(names.text(keySource, keyAt, keyBytes))
+    const name = names.text(keySource, keyAt, keyBytes)
+    if (name === 'sendId') return this.setSendId(bytes, at, at + length)
+    const short = shortNames.get(name)
     if (short === undefined) return true
     this.#longNames = true
     return this.setShort(short, bytes, at, length)
+  }
+
+  /** Reads the field `sendId`. Returns false if it is invalid. */
+  setSendId(bytes: Buffer, at: number, end: number): boolean {
+    let colon = at
+    while (colon < end && bytes[colon] !== COLON) colon++
+    const producerId = readLong(bytes, at, colon - at)
+    const sequence = readLong(bytes, colon + 1, end - colon - 1)
+    this.producerId = producerId
+    this.sequence = sequence
+    return producerId >= 1 && producerId <= SEND_ID_MAX && sequence >= 0 && sequence <= SEND_ID_MAX
   }
 
   /** Not a #method: Node.js 20 checks the object's brand at each call of one. */
@@ -206,4 +240,9 @@ export function sendHeaderFromCommand(command: RemotingCommand, into: SendHeader
   into.unitMode = header.unitMode ?? false
   into.maxReconsumeTimes = header.maxReconsumeTimes ?? null
   into.batch = header.batch ?? false
+  const sendId = command.extFields?.['sendId']
+  if (sendId === undefined) return
+  const bytes = Buffer.from(sendId)
+  if (!into.setSendId(bytes, 0, bytes.length))
+    throw new ProtocolError('LMQ_BAD_HEADER', 'sendId must be <producer id>:<sequence number>')
 }

@@ -1,4 +1,5 @@
 /** Messages to append, and their outcomes. */
+import type { SendId } from '../../protocol/index.ts'
 
 /** Messages from another log, laid out as an entry's body with space for the header before it. */
 export interface Copies {
@@ -17,26 +18,11 @@ export interface AppendWaiter {
   /** The message is committed and applied: it can be read here now. */
   stored(): void
   failed(reason: AppendFailure): void
-  /**
-   * The message was stored after all, after `failed('timeout')`. Called only for waiters that a
-   * `PendingVisitor` kept.
-   */
+  /** The message was stored after all, after `failed('timeout')`. */
   storedLate?(): void
-  /** The append has taken `APPEND_TIMEOUT_MS` and still waits, because commits are slow. */
-  overdue?(): void
+  /** Stored in the same entry, so that `Store.findSend` finds the send on every member. */
+  readonly sendId?: SendId | null
 }
-
-/**
- * Visits a pending append. `bytes` contains the stored message (the first of a batch) at `at`,
- * without its position and store time. `late` means that the waiter already received `timeout`, and
- * is dropped unless the visitor returns true.
- */
-export type PendingVisitor = (
-  waiter: AppendWaiter,
-  bytes: Buffer,
-  at: number,
-  late: boolean
-) => boolean
 
 /** Receives one outcome for several messages in one entry, with the position of each. */
 export interface BatchAppendWaiter extends AppendWaiter {

@@ -6,6 +6,7 @@
  *   append → open batch → closed → taken (index, term known) → applied: waiters notified
  */
 import type { Blocks, Clock, Timer } from '../../platform/index.ts'
+import type { SendId } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, type Proposal, type ProposalSource } from '../../raft/index.ts'
 import type { StoreCounters } from '../counters.ts'
 import type { DenseQueues } from '../epochs/denseForks.ts'
@@ -30,8 +31,7 @@ import {
   type BatchAppendWaiter,
   type Copies,
   PENDING_BYTES_MAX,
-  PENDING_SENDS_MAX,
-  type PendingVisitor
+  PENDING_SENDS_MAX
 } from './append.ts'
 import {
   BATCH_BYTES_TARGET,
@@ -47,6 +47,7 @@ import { Linger } from './linger.ts'
 import { messageRejection, topicRejection } from './messageChecks.ts'
 import { MessageWriter } from './messageWriter.ts'
 import { PendingBatches } from './pendingBatches.ts'
+import { RecentSends, SEND_ID_BYTES_MAX } from './sendIds.ts'
 import { proposeTopicChange, type TopicChangesHost } from './topicChanges.ts'
 import { TopicCursor } from './topicCursor.ts'
 import { TopicCursors } from './topicCursors.ts'
@@ -86,6 +87,8 @@ export interface AppenderHost {
 
 export class Appender implements ProposalSource {
   readonly timeout = new CommitTimeout()
+  /** The sends with ids that were accepted in this term. Their positions are not set. */
+  sends = new RecentSends()
   readonly #host: AppenderHost
   readonly #cursors: TopicCursors
   readonly #slab: Slab
@@ -170,11 +173,13 @@ export class Appender implements ProposalSource {
     if (cursor.deleted) return this.#rejected('topicDeleted')
     const offsets = this.#light.assign(message)
     const size = this.#writer.prepare(message, cursor.topicBytes, offsets)
-    const rejection = this.#validationRejection(size) ?? messageRejection(message, offsets.length)
+    const bytes = waiter.sendId ? size + SEND_ID_BYTES_MAX : size
+    const rejection = this.#validationRejection(bytes) ?? messageRejection(message, offsets.length)
     if (rejection !== null) return this.#rejected(rejection)
-    const batch = this.#batchFor(size)
+    const batch = this.#batchFor(bytes)
     waiter.queueOffset = this.#write(batch, cursor, message, size)
     waiter.physicalOffset = this.#lastBodyOffset
+    if (waiter.sendId) this.#addSendId(batch, waiter.sendId, waiter.physicalOffset, 1)
     batch.addWaiter(waiter)
     this.#accepted(batch, size)
     return null
@@ -215,7 +220,7 @@ export class Appender implements ProposalSource {
       cursors.push(cursor)
     }
     if (messages.length === 0) return this.#rejected('illegal')
-    let commandBytes = 0
+    let commandBytes = waiter.sendId ? SEND_ID_BYTES_MAX : 0
     for (const command of encoded) commandBytes += command.length
     const rejection = this.#validationRejection(size + commandBytes, freesSpace)
     if (rejection !== null) return this.#rejected(rejection)
@@ -231,6 +236,7 @@ export class Appender implements ProposalSource {
     waiter.physicalOffset = waiter.physicalOffsets[0]!
     for (const command of encoded) batch.addCommand(command, null)
     this.#pendingCommands += encoded.length
+    if (waiter.sendId) this.#addSendId(batch, waiter.sendId, waiter.physicalOffset, messages.length)
     batch.addBatchWaiter(waiter)
     this.#accepted(batch, size + commandBytes)
     return null
@@ -338,6 +344,7 @@ export class Appender implements ProposalSource {
     this.failAll('notLeader')
     this.#host.gate.emptied()
     this.#cursors.clear()
+    this.sends = new RecentSends()
     this.#proposed = null
     if (ready) this.#host.storeClock.begin()
     this.#light.begin()
@@ -356,12 +363,6 @@ export class Appender implements ProposalSource {
     this.#closeOpen()
     this.#proposed = dense
     return true
-  }
-
-  /** Visits all pending sends, also those that timed out. */
-  visitPending(visitor: PendingVisitor): void {
-    for (const batch of [...this.#pending.all(), this.#open])
-      if (batch instanceof MessageBatch) batch.visit(visitor)
   }
 
   /** Rejects new writes. Accepted ones continue. */
@@ -407,6 +408,11 @@ export class Appender implements ProposalSource {
     this.#lastBodyOffset = batch.bodyOffset(at)
     this.#host.events.appended?.(message, size)
     return queueOffset
+  }
+
+  #addSendId(batch: MessageBatch, id: SendId, bodyOffset: number, messages: number): void {
+    batch.addSendId(id, bodyOffset, messages)
+    this.sends.add(id.producerId, id.sequence, 0, messages)
   }
 
   #cursorOf(topic: string): TopicCursor | null {
@@ -540,7 +546,6 @@ export class Appender implements ProposalSource {
       if (ageMs(batch) < APPEND_TIMEOUT_MS) break
       if (batch.waiting === 0 && batch.commandWaiters.length === 0) continue
       if (ageMs(batch) >= this.timeout.ms) this.#fail(batch, 'timeout')
-      else if (batch instanceof MessageBatch) batch.overdue()
     }
     this.#notifyIdle()
   }

@@ -6,7 +6,7 @@
  *          ^ one batch                                       ^ the next one
  */
 import type { Blocks } from '../../platform/index.ts'
-import { putInt32 } from '../../protocol/index.ts'
+import { putInt32, type SendId } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, EntryKind, type Proposal } from '../../raft/index.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
 import { invariant } from '../state/table.ts'
@@ -14,7 +14,8 @@ import type { CommandResult } from '../state/types.ts'
 import type { StoreClock } from '../storeClock.ts'
 import { StoredMessageView, stampCopies, stampMessage } from '../storedMessageView.ts'
 import { FLAG_COMMANDS_TRAILER, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
-import type { AppendFailure, AppendWaiter, BatchAppendWaiter, PendingVisitor } from './append.ts'
+import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from './append.ts'
+import { encodeSendIds, SEND_ID_BYTES, SEND_IDS_HEAD_BYTES, type SendPosition } from './sendIds.ts'
 
 /** A batch is closed when it reaches this size. */
 export const BATCH_BYTES_TARGET = 1024 * 1024
@@ -108,13 +109,8 @@ export class MessageBatch extends PendingEntry implements Proposal {
   #end: number
   #waiters: AppendWaiter[] = []
   #batchWaiters: BatchAppendWaiter[] = []
-  /**
-   * Whether the waiters received `timeout`. Those that were kept are notified if the entry is
-   * stored after all.
-   */
+  /** Whether the waiters received `timeout`. They are notified if the entry is stored later. */
   #late = false
-  /** Position of the entry's body in the log; 0 until it is known. */
-  #bodyPosition = 0
   /** Waiters notified so far, to continue after one that throws. */
   #notified = 0
   #batchesNotified = 0
@@ -123,7 +119,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
   #closed: Buffer | null = null
   /** The messages come from another log, with their store times. */
   #isCopied = false
-  #isOverdue = false
+  readonly #sendIds: (SendId & SendPosition)[] = []
 
   readonly #storeClock: StoreClock
 
@@ -183,6 +179,12 @@ export class MessageBatch extends PendingEntry implements Proposal {
     this.commandWaiters.push(waiter)
   }
 
+  /** Records the id of the send whose messages begin at this offset in the entry's body. */
+  addSendId({ producerId, sequence }: SendId, bodyOffset: number, messages: number): void {
+    this.#trailerBytes += SEND_ID_BYTES + (this.#sendIds.length === 0 ? SEND_IDS_HEAD_BYTES : 0)
+    this.#sendIds.push({ producerId, sequence, physicalOffset: bodyOffset, messages })
+  }
+
   isFull(slab: Slab): boolean {
     return this.#end - this.#start >= slab.batchBytesMax
   }
@@ -190,6 +192,7 @@ export class MessageBatch extends PendingEntry implements Proposal {
   /** Writes the trailer, for which `hasCapacity` has left space. Nothing may follow. */
   close(slab: Slab): void {
     if (this.#closed !== null) return
+    if (this.#sendIds.length > 0) this.#trailer.push(encodeSendIds(this.#sendIds))
     if (this.#trailer.length > 0) {
       for (const command of this.#trailer) {
         this.#slab.set(command, this.#end)
@@ -219,7 +222,6 @@ export class MessageBatch extends PendingEntry implements Proposal {
     const { buffer, byteOffset, length } = this.bytes
     const view = new DataView(buffer, byteOffset, length)
     const storeMs = this.#storeClock.nextStoreMs(timeMs)
-    this.#bodyPosition = bodyPosition
     let at = ENTRY_HEADER_BYTES
     for (let i = 0; i < this.count; i++)
       at += stampMessage(view, at, bodyPosition + at - ENTRY_HEADER_BYTES, storeMs)
@@ -278,30 +280,6 @@ export class MessageBatch extends PendingEntry implements Proposal {
     if (reason === 'timeout') this.#keepLate()
     else this.#clearWaiters()
     this.failCommands(reason)
-  }
-
-  /** Tells the waiters, once, that they wait longer than usual. */
-  overdue(): void {
-    if (this.#isOverdue || this.#late) return
-    this.#isOverdue = true
-    for (const waiter of [...this.#waiters, ...this.#batchWaiters]) waiter.overdue?.()
-  }
-
-  /** Visits all waiters. */
-  visit(visitor: PendingVisitor): void {
-    const late = this.#late
-    this.#waiters = this.#visited(this.#waiters, visitor, late)
-    this.#batchWaiters = this.#visited(this.#batchWaiters, visitor, late)
-  }
-
-  #visited<W extends AppendWaiter>(waiters: W[], visitor: PendingVisitor, late: boolean): W[] {
-    const bodyAt = this.#start + ENTRY_HEADER_BYTES
-    const kept: W[] = []
-    for (const waiter of waiters) {
-      const at = bodyAt + waiter.physicalOffset - this.#bodyPosition
-      if (visitor(waiter, this.#slab, at, late)) kept.push(waiter)
-    }
-    return late ? kept : waiters
   }
 
   #keepLate(): void {

@@ -36,6 +36,8 @@ export interface OffsetTables extends Own, Dispatcher {
 
 export interface Offsets {
   offsets: readonly ConsumerOffset[]
+  /** Ids of the entry's sends (store/append/sendIds.ts). A view of the entry when decoded. */
+  sendIds?: Buffer
 }
 
 function offsetsKey(topic: string, group: string): string {
@@ -151,8 +153,8 @@ function viewOf(tables: OffsetTables): OffsetsView {
 }
 
 const codec = {
-  encode: ({ offsets }: Offsets) => encodeOffsets(offsets),
-  decode: (bytes: Buffer) => ({ offsets: decodeOffsets(bytes) })
+  encode: ({ offsets, sendIds }: Offsets) => encodeOffsets(offsets, sendIds),
+  decode: decodeOffsets
 }
 
 export const offsetTable = {

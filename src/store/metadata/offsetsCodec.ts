@@ -2,6 +2,7 @@
  * Encodes consumer offsets.
  *
  *   command   u32 count · (u16 length, group · u16 length, topic · u32 queueId · i64 offset) …
+ *             · send ids
  *   record    O topic@group → (u32 queueId · i64 offset) …
  */
 import { getInt64, getUint32, putInt32, putInt64 } from '../../protocol/index.ts'
@@ -9,8 +10,8 @@ import type { ConsumerOffset } from '../state/types.ts'
 
 const OFFSET_BYTES = 12
 
-export function encodeOffsets(offsets: readonly ConsumerOffset[]): Buffer {
-  let size = 4
+export function encodeOffsets(offsets: readonly ConsumerOffset[], sendIds?: Buffer): Buffer {
+  let size = 4 + (sendIds?.length ?? 0)
   for (const { group, topic } of offsets) {
     size += 16 + Buffer.byteLength(group) + Buffer.byteLength(topic)
   }
@@ -24,10 +25,11 @@ export function encodeOffsets(offsets: readonly ConsumerOffset[]): Buffer {
     putInt64(bytes, at + 4, offset)
     at += 12
   }
+  sendIds?.copy(bytes, at)
   return bytes
 }
 
-export function decodeOffsets(bytes: Buffer): ConsumerOffset[] {
+export function decodeOffsets(bytes: Buffer): { offsets: ConsumerOffset[]; sendIds?: Buffer } {
   const count = getUint32(bytes, 0)
   const offsets: ConsumerOffset[] = []
   let at = 4
@@ -42,7 +44,7 @@ export function decodeOffsets(bytes: Buffer): ConsumerOffset[] {
     offsets.push({ group, topic, queueId, offset: getInt64(bytes, at + 4) })
     at += 12
   }
-  return offsets
+  return at < bytes.length ? { offsets, sendIds: bytes.subarray(at) } : { offsets }
 }
 
 function putText(bytes: Buffer, at: number, text: string): number {

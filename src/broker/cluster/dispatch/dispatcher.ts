@@ -270,7 +270,6 @@ export class Dispatcher {
     request: RemotingCommand,
     caller: Caller
   ): RemotingCommand | null {
-    if (handler.takesRetry?.(request, caller) === true) return null
     // Only one hop is allowed: the member that forwarded the request looks up the leader again.
     if (caller.forwarded)
       return markNotLeader(

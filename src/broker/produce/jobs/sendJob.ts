@@ -1,6 +1,9 @@
 import { KeyedMutex, LogThrottle } from '../../../platform/index.ts'
 import {
   ByteRange,
+  DEDUPLICATION_KEY,
+  DEDUPLICATION_WINDOW,
+  DEDUPLICATION_WINDOW_MS_DEFAULT,
   decodeProperties,
   type Frame,
   fieldText,
@@ -9,11 +12,14 @@ import {
   MessageProperty,
   missing,
   offsetMessageId,
+  propertiesText,
   type RemotingCommand,
   RequestCode,
   type RequestOf,
   ResponseCode,
   response,
+  SendHeader,
+  sendHeaderFromCommand,
   withFields
 } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
@@ -24,6 +30,7 @@ import type { ProduceContext } from '../context.ts'
 import { type SendPath, type StoredSend, sendWith } from '../send/index.ts'
 import type { SendRejection } from '../validation/index.ts'
 import { recallHandle } from '../validation/recallHandle.ts'
+import { UNUSABLE_KEY } from '../validation/rejection.ts'
 import { illegal, keyRejection, topicRejection } from './checks.ts'
 import {
   type DeduplicationKey,
@@ -68,6 +75,36 @@ export class JobSends {
   /** The general path. With `lookUpOnly`, it only looks for a duplicate. */
   readonly handler: Handlers<ProduceContext> = {
     SEND_JOB: (request, caller) => this.#handle(request, caller)
+  }
+
+  /**
+   * Handles a send of a RocketMQ client whose deduplication key is a property. That is not stored,
+   * or a consumer that sends the message on would use the key too. Returns null for other sends.
+   */
+  readonly sendWithKey = (original: RemotingCommand, caller: Caller): HandlerResult => {
+    const field = original.code === RequestCode.SEND_MESSAGE ? 'properties' : 'i'
+    if (!fieldText(original, field)?.includes(DEDUPLICATION_KEY)) return null
+    const header = new SendHeader()
+    sendHeaderFromCommand(original, header)
+    const { topic } = header
+    const properties = decodeProperties(header.properties)
+    const deduplicationKey = properties.get(DEDUPLICATION_KEY)
+    if (deduplicationKey === undefined || topic.startsWith('%')) return null
+    // A transaction that was rolled back would keep its key.
+    if (header.batch || properties.get(MessageProperty.TRAN_MSG)?.toLowerCase() === 'true')
+      return this.rejected(UNUSABLE_KEY, original)
+    const withinMs = Number(properties.get(DEDUPLICATION_WINDOW) ?? DEDUPLICATION_WINDOW_MS_DEFAULT)
+    const rejection = properties.has(MessageProperty.UNIQ_KEY)
+      ? this.rejection({ topic, priority: null, deduplicationKey, withinMs, mode: null })
+      : NO_ID
+    if (rejection !== null) return this.rejected(rejection, original)
+    properties.delete(DEDUPLICATION_KEY)
+    properties.delete(DEDUPLICATION_WINDOW)
+    const extFields = { ...original.extFields, [field]: propertiesText(properties) }
+    const key = { name: markerName('sent', topic, deduplicationKey), withinMs }
+    return this.serially(key.name, () =>
+      this.#sendOnce({ ...original, extFields }, caller, key, null)
+    )
   }
 
   /**
@@ -130,10 +167,11 @@ export class JobSends {
     const request = asSend(original, priority)
     if (deduplicationKey === null) return sendWith(path, request, caller, this.#broker, null)
     const key = { name: markerName('sent', topic, deduplicationKey), withinMs }
-    const isLookup = original.header.lookUpOnly === true
-    return this.serially(key.name, () =>
-      isLookup ? this.#lookUp(key, caller) : this.#sendOnce(request, caller, key)
-    )
+    if (original.header.lookUpOnly === true)
+      return this.serially(key.name, () => this.#lookUp(key, caller))
+    const ownId = propertiesOfSend(request).get(MessageProperty.UNIQ_KEY)
+    if (ownId === undefined) return this.rejected(NO_ID, request)
+    return this.serially(key.name, () => this.#sendOnce(request, caller, key, ownId))
   }
 
   /** Runs a task after the earlier sends with this marker, when their outcomes are known. */
@@ -173,9 +211,10 @@ export class JobSends {
     return this.responseOf(first)
   }
 
-  /** Returns the response that names an earlier send. */
+  /** Returns the response that names an earlier send, and counts the repeat. */
   responseOf(first: StoredSend): RemotingCommand {
     const { topic, key, dueMs } = first
+    this.#path.repeats.counts.deduplication_key += 1
     const { brokerName } = this.#broker.config.settings
     return this.#path.responses.withFields(ResponseCode.SUCCESS, null, {
       firstId: key,
@@ -193,16 +232,18 @@ export class JobSends {
     return first === null ? response(ResponseCode.QUERY_NOT_FOUND) : this.duplicate(first, caller)
   }
 
-  /** Stores the message after its marker, unless the marker exists. */
+  /**
+   * Stores the message after its marker, unless the marker exists. `ownId` is its UNIQ_KEY if the
+   * client assigns one to each call, as ours does; else null.
+   */
   async #sendOnce(
     request: RemotingCommand,
     caller: Caller,
-    key: DeduplicationKey
+    key: DeduplicationKey,
+    ownId: string | null
   ): Promise<RemotingCommand | null> {
     const { store, term } = this.#broker
     term.throwIfEnded()
-    const ownId = propertiesOfSend(request).get(MessageProperty.UNIQ_KEY)
-    if (ownId === undefined) return this.rejected(NO_ID, request)
     const first = await duplicateOf(store, key, ownId)
     if (first !== null)
       return first.key === ownId ? this.responseOf(first) : this.duplicate(first, caller)

@@ -31,7 +31,6 @@ import {
   type SendValidator
 } from '../validation/index.ts'
 import type { Congestion } from './congestion.ts'
-import type { OpenSends } from './openSends.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
 import type { SendResponses } from './responses.ts'
 import { BatchSendWaiter, type SendOutcome, type SendWaiter } from './waiters.ts'
@@ -79,7 +78,6 @@ export type NotPut = 'notLeader' | 'lmqDisabled'
 /** The parts of `SendPath` that a batch needs. */
 export interface BatchSender extends SendOutcome {
   readonly responses: SendResponses
-  readonly open: OpenSends
   readonly light: LmqNamer
   readonly congestion: Congestion
   readonly validator: SendValidator
@@ -97,7 +95,6 @@ export function putBatch(
   body: Buffer,
   target: SendTarget
 ): RemotingCommand | NotPut | null {
-  if (path.open.take(header, body, target.connection)) return null
   if (body.length === 0 || body.length > broker.config.values.maxMessageSize)
     return path.responses.illegal()
   const { topic } = target
@@ -131,7 +128,6 @@ export function putBatch(
   if (rejected === null) {
     if (target.usage !== null)
       waiter.delayMs = target.usage.sent(topic.topicName, messages.length, waiter.bytes)
-    path.open.appended(header, body, waiter)
     return null
   }
   return rejected === 'notLeader' ? rejected : path.responses.rejected(rejected, header.version)

@@ -13,7 +13,7 @@ import {
 import type { TopicSettings } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
-import type { Caller, HandlerResult, Handlers, Handling } from '../../core/handler.ts'
+import type { Caller, Handle, HandlerResult, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { isRollingBack, ROLLED_BACK } from '../../core/migrationState.ts'
 import {
@@ -37,23 +37,19 @@ type Needs = Pick<
 
 const EMPTY = Buffer.alloc(0)
 
+/** Handles a send that has a deduplication key among its properties. Returns null for others. */
+export type KeyedSend = (request: RemotingCommand, caller: Caller) => HandlerResult
+
 /**
  * Handlers of SEND_MESSAGE (10), SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE (320) for everything
  * that the hot path does not handle: new topics, last retries, static topics, forwarded sends,
  * rejections.
  */
-export function sendHandlers(path: SendPath): Handlers<ProduceContext> {
+export function sendHandlers(path: SendPath, sendWithKey: KeyedSend): Handlers<ProduceContext> {
   const arrivals = new ForwardDeduplicator()
-  const send: Handling<RemotingCommand, ProduceContext> = {
-    takesRetry(request, { connection }) {
-      if (path.open.size === 0) return false
-      const header = new SendHeader()
-      sendHeaderFromCommand(request, header)
-      return path.open.take(header, request.body ?? EMPTY, connection)
-    },
-    handle: (request, caller, broker) =>
-      new GeneralSend(path, arrivals, request, caller, broker, null).run()
-  }
+  const send: Handle<RemotingCommand, ProduceContext> = (request, caller, broker) =>
+    sendWithKey(request, caller) ??
+    new GeneralSend(path, arrivals, request, caller, broker, null).run()
   return { SEND_MESSAGE: send, SEND_MESSAGE_V2: send, SEND_BATCH_MESSAGE: send }
 }
 
@@ -79,6 +75,8 @@ class GeneralSend {
   readonly #append: Append | null
   readonly #header = new SendHeader()
   #logical: SentTo | null = null
+  /** Whether the send is stored although an earlier attempt is known. */
+  #isStoredAgain: boolean = false
 
   constructor(
     path: SendPath,
@@ -99,11 +97,25 @@ class GeneralSend {
   }
 
   run(): HandlerResult {
+    // The first attempt counts even if its queue has since moved or become read-only.
+    if (this.#isRepeat()) return this.#repeat(() => this.run())
     const { topic } = this.#header
     const found = this.#path.validator.find(topic)
     if (found !== null && 'remark' in found) return this.#rejected(found)
     if (topic.startsWith(RETRY_PREFIX)) return this.#retry()
     return found === null ? this.#putFirst() : this.#put(found)
+  }
+
+  #isRepeat(): boolean {
+    return !this.#isStoredAgain && this.#path.repeats.isKnown(this.#header)
+  }
+
+  async #repeat(storeAgain: () => HandlerResult): Promise<RemotingCommand | null> {
+    const { repeats, responses } = this.#path
+    const outcome = await repeats.respond(this.#term, this.#header, this.#caller.connection)
+    if (outcome !== 'unusable') return outcome === 'timeout' ? responses.failed(outcome) : null
+    this.#isStoredAgain = true
+    return await storeAgain()
   }
 
   /** Creates the topic for its first message. */
@@ -187,10 +199,6 @@ class GeneralSend {
   /** Puts the message where its logical queue is. */
   #putStatic(topic: StaticTopic): HandlerResult {
     const header = this.#header
-    const { connection } = this.#caller
-    const body = this.#request.body ?? EMPTY
-    // Its first attempt may have been stored here before the queue moved.
-    if (this.#path.open.size > 0 && this.#path.open.take(header, body, connection)) return null
     const sendTarget = targetOfSend(topic, header.queueId, this.#request, this.#broker)
     if (!('logical' in sendTarget)) return sendTarget
     header.queueId = sendTarget.queueId
@@ -207,6 +215,7 @@ class GeneralSend {
   #finish(topic: TopicSettings, queueId: number, atOnce: boolean): HandlerResult {
     // The send may have waited since it was admitted.
     this.#term.throwIfEnded()
+    if (this.#isRepeat()) return this.#repeat(() => this.#finish(topic, queueId, atOnce))
     // RocketMQ would not get it any more. `WriteGate` cannot stop it: a closed gate also holds
     // commands, and the rollback records its own progress with those.
     if (isRollingBack(this.#broker.store))

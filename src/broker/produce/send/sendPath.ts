@@ -1,4 +1,3 @@
-import type { Stalls } from '../../../platform/index.ts'
 import {
   CommandFlag,
   type Frame,
@@ -18,17 +17,15 @@ import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure } from '../../../store/index.ts'
 import { SlaveAckWaiter } from '../../cluster/slaves/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
-import { logicalQueueOf, offsetSentTo } from '../../metadata/staticTopics/index.ts'
+import { offsetSentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { isHalf } from '../transaction/half.ts'
 import { AT_ONCE, LMQ_DISABLED, LmqNamer, SENT, SendValidator } from '../validation/index.ts'
-import { recallHandle } from '../validation/recallHandle.ts'
 import { type Append, type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
 import { Congestion } from './congestion.ts'
-import { OpenSends } from './openSends.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
+import { RepeatedSends } from './repeatedSends.ts'
 import { compactedDiskRemark, SendResponses } from './responses.ts'
-import type { StoredSend } from './storedSend.ts'
 import { SendWaiter } from './waiters.ts'
 
 type Needs = Pick<
@@ -57,8 +54,7 @@ const PERCENT = 0x25
 export class SendPath implements BatchSender {
   readonly responses: SendResponses
   readonly validator: SendValidator
-  /** Sends that clients may retry even though they are already stored. */
-  readonly open: OpenSends
+  readonly repeats: RepeatedSends
   readonly light: LmqNamer
   readonly congestion: Congestion
   readonly #broker: Needs
@@ -71,7 +67,7 @@ export class SendPath implements BatchSender {
   /** null without access control. */
   readonly #signed: SignedValues | null
 
-  constructor(broker: Needs, acceptsNewWrites: () => boolean, stalls: Stalls) {
+  constructor(broker: Needs, acceptsNewWrites: () => boolean) {
     this.#broker = broker
     this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.validator = new SendValidator(broker)
@@ -80,25 +76,11 @@ export class SendPath implements BatchSender {
     this.#acceptsNewWrites = acceptsNewWrites
     const isSync =
       broker.config.settings.part === 'master' && broker.config.values.brokerRole === 'SYNC_MASTER'
-    this.copies = isSync ? new SlaveAckWaiter(broker, send => this.#writeIfConnected(send)) : null
+    this.copies = isSync ? new SlaveAckWaiter(broker, send => this.#write(send)) : null
     this.responses = new SendResponses(broker.config, broker.storeHost, () =>
       compactedDiskRemark(broker.store)
     )
-    this.open = new OpenSends({
-      term: () => broker.term,
-      clock: broker.platform.clock,
-      logger: broker.logger,
-      store: broker.store,
-      stalls,
-      outcome: {
-        respond: send => this.#respond(send),
-        fail: (send, reason) => send.connection.respond(send, this.responses.failed(reason)),
-        recallHandle: message => this.#handleOf(message),
-        logicalQueue: ({ topic, queueId }, version) =>
-          logicalQueueOf(broker, { topic, queueId, version })
-      },
-      windowMs: () => broker.config.values.sendRetryWindowMillis
-    })
+    this.repeats = new RepeatedSends(broker, this)
   }
 
   /**
@@ -123,6 +105,7 @@ export class SendPath implements BatchSender {
     const signed = this.#signed
     if ((header.commandFlag & CommandFlag.response) !== 0) return false
     if (header.topic.charCodeAt(0) === PERCENT && !this.#isPlainRetry(header)) return false
+    if (this.repeats.isKnown(header)) return false
     const { topics, gate, quotas } = this.#broker
     const topic = topics.find(header.topic)
     if (topic === undefined || topics.isBeingCreated(header.topic)) return false
@@ -153,6 +136,7 @@ export class SendPath implements BatchSender {
       : this.put(header, body, target)
     if (rejected === 'notLeader' || rejected === 'lmqDisabled') return false
     if (rejected === null) return true
+    if (this.validator.properties.hasDeduplicationKey) return false
     this.#broker.stats.latencies?.add(header.code, rejected.code, 0)
     if (!this.delays(header, body, target, rejected)) connection.respond(headOf(header), rejected)
     return true
@@ -190,7 +174,6 @@ export class SendPath implements BatchSender {
     const { topic, bornHost } = target
     const { validator } = this
     const { properties, target: destination } = validator
-    if (this.open.take(header, body, target.connection)) return null
     const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
     const deletes = body.length === 0 && isCompacted(topic.attributes)
     if (!validator.scan(source, at, bytes, body.length, deletes)) return this.responses.illegal()
@@ -225,8 +208,6 @@ export class SendPath implements BatchSender {
     if (rejected === null) {
       if (target.usage !== null)
         waiter.delayMs = target.usage.sent(topic.topicName, 1, waiter.bytes)
-      // Sends with their own `append` deduplicate their retries themselves.
-      if (append === null) this.open.appended(header, body, waiter)
       return null
     }
     return rejected === 'notLeader' ? rejected : this.responses.rejected(rejected, header.version)
@@ -250,32 +231,21 @@ export class SendPath implements BatchSender {
 
   stored(send: SendWaiter): void {
     this.#broker.stats.put(send.topic, send.storedQueueId, send.messages, send.bytes)
-    if ((send.flag & CommandFlag.oneway) !== 0) return
-    if (send.open !== null) this.open.stored(send.open)
-    if (send.isOverdue) this.open.acknowledgedLate(send)
-    if (send.connection.closed) this.open.undelivered(send)
-    else this.#respond(send)
+    this.respond(send)
   }
 
   storedLate(send: SendWaiter): void {
     this.#broker.stats.put(send.topic, send.storedQueueId, send.messages, send.bytes)
-    if (send.open !== null) this.open.stored(send.open)
   }
 
-  overdue(): void {
-    this.open.timedOut()
-  }
-
-  #respond(send: SendWaiter): void {
-    if (this.copies?.holds(send) !== true) this.#write(send)
-  }
-
-  #writeIfConnected(send: SendWaiter): void {
-    if (send.connection.closed) this.open.undelivered(send)
-    else this.#write(send)
+  /** Acknowledges a stored send; on a SYNC_MASTER, when a slave has it too. */
+  respond(send: SendWaiter): void {
+    if ((send.flag & CommandFlag.oneway) === 0 && this.copies?.holds(send) !== true)
+      this.#write(send)
   }
 
   #write(send: SendWaiter): void {
+    if (send.connection.closed) return
     if (send.delayMs > 0) {
       this.#delay(send)
       return
@@ -294,18 +264,11 @@ export class SendPath implements BatchSender {
   }
 
   #delay(send: SendWaiter): void {
-    this.#broker.platform.clock.after(send.delayMs, () => this.#writeIfConnected(send))
+    this.#broker.platform.clock.after(send.delayMs, () => this.#write(send))
     send.delayMs = 0
   }
 
-  /** Returns the recall handle of the first response. */
-  #handleOf({ topic, key, dueMs }: StoredSend): string | null {
-    const { brokerName } = this.#broker.config.settings
-    return dueMs === null ? null : recallHandle({ topic, brokerName, dueMs, uniqueKey: key })
-  }
-
   failed(send: SendWaiter, reason: AppendFailure): void {
-    if (reason === 'timeout') this.open.timedOut()
     const response = this.responses.failed(reason)
     this.#responded(send, response.code)
     send.connection.respond(send, response)

@@ -1,9 +1,7 @@
-import type { SendHeader, SendResponse } from '../../../protocol/index.ts'
+import type { SendHeader, SendId, SendResponse } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../../store/index.ts'
-import { isOwnClient } from '../../metadata/clients/clientInfo.ts'
 import type { SentTo } from '../../metadata/staticTopics/index.ts'
-import type { StoredSend } from './storedSend.ts'
 
 /** Receives the results of appends. */
 export interface SendOutcome {
@@ -11,13 +9,11 @@ export interface SendOutcome {
   failed(send: SendWaiter, reason: AppendFailure): void
   /** Called after `failed('timeout')`. */
   storedLate(send: SendWaiter): void
-  /** The send still waits, but its client may have timed out. */
-  overdue(): void
 }
 
 /**
- * A message that is being stored: the only object that a send allocates. It also contains the data
- * of its response.
+ * A message that is being stored: the only object that a send without an id allocates. It also
+ * contains the data of its response.
  */
 export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   queueOffset = 0
@@ -34,10 +30,6 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   /** The logical queue that is reported to the client; null if it names physical ones. */
   logical: SentTo | null = null
   batchPhysicalOffsets: readonly number[] | null = null
-  /** Set if the client did not receive the acknowledgement in time. */
-  open: OpenSend | null = null
-  /** Whether it has waited for longer than clients do by default. */
-  isOverdue: boolean = false
   /** Monotonic time of arrival, ms; 0 if response times are not measured. */
   arrivedMs = 0
   /** Delay of the response, which slows down a sender that exceeds its rate, ms. */
@@ -46,9 +38,7 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   readonly opaque: number
   readonly flag: number
   readonly serializeType: number
-  /** The client's `MQVersion`. */
-  readonly version: number
-  readonly isFromOwnClient: boolean
+  readonly sendId: SendId | null
   /** Queue that the client chose, also for a delayed message. */
   queueId: number
   /** Topic in which it is stored, for statistics. */
@@ -70,8 +60,8 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
     this.opaque = header.opaque
     this.flag = header.commandFlag
     this.serializeType = header.serializeType
-    this.version = header.version
-    this.isFromOwnClient = isOwnClient(header)
+    const { producerId, sequence } = header
+    this.sendId = producerId === 0 ? null : { producerId, sequence }
     this.topic = target.topic
     this.queueId = target.queueId
     this.storedQueueId = target.storedQueueId
@@ -80,7 +70,7 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
 
   /** Number of messages that this send stores. */
   get messages(): number {
-    return 1
+    return this.batchPhysicalOffsets?.length ?? 1
   }
 
   stored(): void {
@@ -93,11 +83,6 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
 
   storedLate(): void {
     this.#outcome.storedLate(this)
-  }
-
-  overdue(): void {
-    this.isOverdue = true
-    this.#outcome.overdue()
   }
 }
 
@@ -113,47 +98,5 @@ export class BatchSendWaiter extends SendWaiter implements BatchAppendWaiter {
   override stored(): void {
     this.batchPhysicalOffsets = this.physicalOffsets
     super.stored()
-  }
-}
-
-/** A send whose client has not received an acknowledgement. */
-export class OpenSend {
-  /** The message, or those of a batch in their order. */
-  readonly messages: readonly StoredSend[]
-  /** First attempt; null if it was made at an earlier leader. */
-  readonly attempt: SendWaiter | null
-  readonly untilMs: number
-  isStored: boolean
-  /**
-   * The queue offset of the first attempt, once stored. The attempt's own field changes with its
-   * response.
-   */
-  queueOffset: number
-  /** Retries that wait for the first attempt's response. */
-  waiting: SendWaiter[] = []
-  waitsUntilMs = 0
-  /**
-   * After a stall: the connections that have sent it, any of which may be closed without this
-   * broker knowing yet. Null if it is certain that no client was acknowledged.
-   */
-  senders: Connection[] | null = null
-
-  constructor(messages: readonly StoredSend[], attempt: SendWaiter | null, untilMs: number) {
-    this.messages = messages
-    this.attempt = attempt
-    this.untilMs = untilMs
-    this.isStored = attempt === null
-    this.queueOffset = messages[0]!.queueOffset
-  }
-
-  /** Returns whether the same message from this connection is a retry. */
-  isRetryFrom(connection: Connection): boolean {
-    if (this.senders !== null) return !this.senders.includes(connection)
-    return this.waiting.every(send => send.connection.closed)
-  }
-
-  /** Records that a sender may retry the send, because it received an error or timed out. */
-  mayRetry({ connection }: SendWaiter): void {
-    this.senders &&= this.senders.filter(sender => sender !== connection)
   }
 }

@@ -1,5 +1,6 @@
 import {
   ByteRange,
+  DEDUPLICATION_KEY,
   MessageProperty,
   PROPERTIES_BYTES_MAX,
   SENT_BY,
@@ -26,6 +27,7 @@ const LITE_NAME = Buffer.from(MessageProperty.LITE_TOPIC)
 const DISPATCH_NAME = Buffer.from(MessageProperty.INNER_MULTI_DISPATCH)
 const DISPATCH_OFFSETS_NAME = Buffer.from(MessageProperty.INNER_MULTI_QUEUE_OFFSET)
 const TRANSACTION_NAME = Buffer.from(MessageProperty.TRAN_MSG)
+const DEDUPLICATION_NAME = Buffer.from(DEDUPLICATION_KEY)
 const SENT_BY_NAME = Buffer.from(SENT_BY)
 const SENT_FOR_NAME = Buffer.from(SENT_FOR)
 const TIMER_NAMES = [
@@ -36,6 +38,7 @@ const TIMER_NAMES = [
   MessageProperty.TIMER_DEL_UNIQKEY
 ].map(name => ({ name, bytes: Buffer.from(name) }))
 const FIRST_OF_DELAY = DELAY_NAME[0]
+const FIRST_OF_DEDUPLICATION = DEDUPLICATION_NAME[0]
 const FIRST_OF_WAIT = WAIT_NAME[0]
 const FIRST_OF_POP = POP_NAME[0]
 const FIRST_OF_SENDER = SENT_BY_NAME[0]
@@ -103,6 +106,7 @@ export class PropertyScan {
   /** Value of DELAY; 0 if absent, NaN if it is not a number. */
   delayLevel = 0
   isTransaction: boolean = false
+  hasDeduplicationKey: boolean = false
   /** Value of WAIT: whether the client waits for slaves. */
   waits: boolean = true
   /** Value of _SYS_MSG_PRIORITY_; -1 if absent or not a non-negative integer. */
@@ -130,6 +134,7 @@ export class PropertyScan {
     this.length = 0
     this.delayLevel = 0
     this.isTransaction = false
+    this.hasDeduplicationKey = false
     this.waits = true
     this.priority = -1
     this.lite.start = this.lite.end = 0
@@ -145,6 +150,8 @@ export class PropertyScan {
       const start = at
       const first = source[at]
       if (first === FIRST_OF_SENDER) this.#mayNameSender = true
+      if (first === FIRST_OF_DEDUPLICATION && startsWith(source, at, end, DEDUPLICATION_NAME))
+        this.hasDeduplicationKey = true
       const isWait = first === FIRST_OF_WAIT && startsWith(source, at, end, WAIT_NAME)
       if (isWait) this.waits = (source[at + WAIT_NAME.length + 1]! | LOWER_CASE) === LETTER_T
       const keep = !(

@@ -1,4 +1,4 @@
-import { ResponseCode } from '../../../protocol/index.ts'
+import { DEDUPLICATION_KEY, ResponseCode } from '../../../protocol/index.ts'
 
 /** Why a message is not stored. */
 export interface SendRejection {
@@ -29,4 +29,9 @@ export function forbidden(topic: string): SendRejection {
     code: ResponseCode.NO_PERMISSION,
     remark: `Sending message to topic[${topic}] is forbidden.`
   }
+}
+
+export const UNUSABLE_KEY: SendRejection = {
+  code: ResponseCode.MESSAGE_ILLEGAL,
+  remark: `${DEDUPLICATION_KEY} needs a single send of a RocketMQ producer: batches, transactions, jobs and gateways do not support it`
 }

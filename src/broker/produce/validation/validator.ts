@@ -24,7 +24,7 @@ import { appendHalfPairs, groupOfHalf } from '../transaction/half.ts'
 import { CompactionValidator } from './compaction.ts'
 import { typeOf, typeProblem } from './messageType.ts'
 import { encodePair, PropertyScan, pairText } from './propertyScan.ts'
-import { BUSY, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'
+import { BUSY, forbidden, ILLEGAL, type SendRejection, UNUSABLE_KEY } from './rejection.ts'
 import { destinationRejection } from './steering.ts'
 import { scheduleTimerMessage } from './timedSend.ts'
 
@@ -302,6 +302,8 @@ export class SendValidator {
     const { properties, target } = this
     const { delays } = rules
     const waits = isHalf || (delays && (properties.delayLevel > 0 || properties.isTimer))
+    // A send that can use the key has it removed by now. A consumer's retry is not a new message.
+    if (properties.hasDeduplicationKey && !topic.topicName.startsWith('%')) return UNUSABLE_KEY
     this.#account = usage?.name
     if (usage !== null) {
       // A delayed message is stored again when it is due.

@@ -21,6 +21,12 @@ export const SENT_BY = 'SENT_BY'
 export const SENT_FOR = 'SENT_FOR'
 /** Property of a debounced message: an id of its client, a space, and the number of its call. */
 export const CALL_NUMBER = 'CALL_NUMBER'
+/** Property with which RocketMQ's clients give a send a deduplication key. It is not stored. */
+export const DEDUPLICATION_KEY = 'LMQ_DEDUPLICATION_KEY'
+/** Property with the window of that key, ms. It is not stored either. */
+export const DEDUPLICATION_WINDOW = 'LMQ_DEDUPLICATION_WINDOW_MS'
+/** Window of a deduplication key whose sender names none, ms. */
+export const DEDUPLICATION_WINDOW_MS_DEFAULT = 3_600_000
 
 const jobFields = {
   topic: text(),

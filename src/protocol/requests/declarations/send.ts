@@ -28,10 +28,13 @@ export const longSend = {
   maxReconsumeTimes: optInt,
   batch: flag
 }
-/** The same fields in the same order (`SendMessageRequestHeaderV2`); `n` is the broker group. */
+/**
+ * The same fields in the same order (`SendMessageRequestHeaderV2`); `n` is the broker group.
+ * RocketMQ ignores `sendId`, which is `<producer id>:<sequence number>` (see `SendId`).
+ */
 export const shortSend = {
   ...{ a: text, b: text, c: text, d: int, e: int, f: int, g: long, h: int },
-  ...{ i: optText, j: optInt, k: flag, l: optInt, m: flag, n: optText }
+  ...{ i: optText, j: optInt, k: flag, l: optInt, m: flag, n: optText, sendId: optText }
 }
 export const sent = {
   ...{ msgId: optText, queueId: int, queueOffset: long, transactionId: optText },

@@ -1,0 +1,125 @@
+import {
+  decodeStoredMessage,
+  getPhysicalOffset,
+  type SendHeader,
+  type SendId
+} from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
+import { APPEND_TIMEOUT_MS, type SendPosition } from '../../../store/index.ts'
+import { deletedTopicOf } from '../../core/deletedTopics.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { logicalQueueOf } from '../../metadata/staticTopics/index.ts'
+import type { ProduceContext } from '../context.ts'
+import { recallHandle } from '../validation/recallHandle.ts'
+import { storedSend } from './storedSend.ts'
+import { type SendOutcome, SendWaiter } from './waiters.ts'
+
+type Needs = Pick<ProduceContext, 'platform' | 'config' | 'store' | 'topics'>
+type Responder = SendOutcome & { respond(send: SendWaiter): void }
+
+/**
+ * Responds to the retry of a send with the result of its first attempt. Only an equal `SendId`
+ * makes a send a retry. RocketMQ's clients have none, and keep the UNIQ_KEY of a message object
+ * that is sent again on purpose, so each of their sends is stored.
+ */
+export class RepeatedSends {
+  /** Number of sends that were acknowledged and not stored again, by their evidence. */
+  readonly counts = { send_id: 0, deduplication_key: 0 }
+  readonly #broker: Needs
+  readonly #path: Responder
+  /** The retries whose first attempts are pending, by the functions that wake them. */
+  readonly #waiting = new Map<() => void, SendId>()
+
+  constructor(broker: Needs, path: Responder) {
+    this.#broker = broker
+    this.#path = path
+  }
+
+  lead(term: LeaderTerm): void {
+    term.onApplied(() => {
+      for (const [wake, id] of this.#waiting)
+        if (this.#broker.store.findSend(id) !== 'pending') wake()
+    })
+    term.onEnd(() => {
+      for (const wake of this.#waiting.keys()) wake()
+    })
+  }
+
+  /** Returns whether an earlier attempt of the send is pending or stored. */
+  isKnown(id: SendId): boolean {
+    return id.producerId !== 0 && this.#broker.store.findSend(id) !== null
+  }
+
+  /**
+   * Responds to a known send. Resolves to `timeout` if its first attempt is still pending, and to
+   * `unusable` if it must be stored again. Rejects with NotLeaderError.
+   */
+  async respond(
+    term: LeaderTerm,
+    header: SendHeader,
+    connection: Connection
+  ): Promise<'responded' | 'timeout' | 'unusable'> {
+    const { store } = this.#broker
+    if (store.findSend(header) === 'pending') await this.#awaitCommit(header)
+    term.throwIfEnded()
+    const found = store.findSend(header)
+    if (found === 'pending') return 'timeout'
+    const messages = found && (await this.#read(found))
+    term.throwIfEnded()
+    const response = messages && this.#responseOf(messages, header, connection)
+    if (response === null) return 'unusable'
+    this.counts.send_id += 1
+    this.#path.respond(response)
+    return 'responded'
+  }
+
+  /** Waits no longer than the client does for one attempt. Its next one continues to wait. */
+  #awaitCommit(id: SendId): Promise<void> {
+    return new Promise(resolve => {
+      const wake = (): void => {
+        timer.cancel()
+        this.#waiting.delete(wake)
+        resolve()
+      }
+      const timer = this.#broker.platform.clock.after(APPEND_TIMEOUT_MS, wake)
+      this.#waiting.set(wake, id)
+    })
+  }
+
+  /** Resolves to null if a message is deleted or damaged. */
+  async #read({ physicalOffset, messages }: SendPosition): Promise<Buffer[] | null> {
+    const found: Buffer[] = []
+    for (let position = physicalOffset; found.length < messages; ) {
+      const message = await this.#broker.store.lookups.messageAt(position)
+      if (message === null) return null
+      found.push(message)
+      position += message.length
+    }
+    return found
+  }
+
+  /** Returns null if the stored messages would not be delivered for this send. */
+  #responseOf(messages: Buffer[], header: SendHeader, connection: Connection): SendWaiter | null {
+    const { store, config } = this.#broker
+    const bytes = messages[0]!
+    const first = storedSend(bytes, 0)
+    if (first === null || deletedTopicOf(store.tables, bytes) !== null) return null
+    // Producer ids are random, so two may collide.
+    if (decodeStoredMessage(bytes).bornTimestamp !== header.bornTimestamp) return null
+    // A check may have rolled it back, because its producer has not begun the local transaction.
+    if (first.isHalf && !store.tables.transactions.has(first.physicalOffset)) return null
+    const { topic, queueId, key: uniqueKey, dueMs } = first
+    const target = { topic, queueId, storedQueueId: queueId }
+    const bytesStored = messages.reduce((sum, { length }) => sum + length, 0)
+    const send = new SendWaiter(this.#path, connection, header, target, bytesStored)
+    send.queueOffset = first.queueOffset
+    send.physicalOffset = first.physicalOffset
+    send.storeTimestamp = first.storeTimestamp
+    send.logical = logicalQueueOf(this.#broker, { topic, queueId, version: header.version })
+    if (header.batch) send.batchPhysicalOffsets = messages.map(each => getPhysicalOffset(each, 0))
+    if (first.isHalf) send.transactionId = uniqueKey
+    const { brokerName } = config.settings
+    if (dueMs !== null) send.recallHandle = recallHandle({ topic, brokerName, dueMs, uniqueKey })
+    return send
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * The ids of sends, in the log and in memory. An entry lists those of its messages in its last
+ * command, an empty offset commit. Older versions ignore the rest of that, so ids need no feature
+ * level.
+ *
+ *   (u48 producer id · u48 sequence · u32 offset in the entry's body · u16 messages) …
+ */
+import type { SendId } from '../../protocol/index.ts'
+import { encodeCommand, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
+
+export const SEND_ID_BYTES = 18
+/** Size of the command without any id, in bytes. */
+export const SEND_IDS_HEAD_BYTES = encodeSendIds([]).length
+/** Most bytes that an id adds to its entry. */
+export const SEND_ID_BYTES_MAX = SEND_IDS_HEAD_BYTES + SEND_ID_BYTES + TRAILER_LENGTH_BYTES
+
+/** Number of sends that are remembered; they take 12 MiB. */
+const SENDS_MAX = 262_144
+/** Number of a producer's later sends that a search passes, which limits its time. */
+const SEARCHED_SENDS_MAX = 65_536
+
+/** Columns of a row. HIGHEST is the producer's highest sequence so far, PREVIOUS its last row. */
+const [PRODUCER, SEQUENCE, HIGHEST, PREVIOUS, POSITION, MESSAGES, COLUMNS] = [0, 1, 2, 3, 4, 5, 6]
+
+/** Where a send is stored. */
+export interface SendPosition {
+  /** Log position of its first message. The others follow it. */
+  readonly physicalOffset: number
+  readonly messages: number
+}
+
+/** Returns the command for an entry's sends, whose positions are still relative to its body. */
+export function encodeSendIds(sends: readonly (SendId & SendPosition)[]): Buffer {
+  const sendIds = Buffer.allocUnsafe(sends.length * SEND_ID_BYTES)
+  let at = 0
+  for (const { producerId, sequence, physicalOffset, messages } of sends) {
+    at = sendIds.writeUIntBE(producerId, at, 6)
+    at = sendIds.writeUIntBE(sequence, at, 6)
+    at = sendIds.writeUInt32BE(physicalOffset, at)
+    at = sendIds.writeUInt16BE(messages, at)
+  }
+  return encodeCommand({ type: 'commitOffsets', offsets: [], sendIds })
+}
+
+/**
+ * The latest sends by their ids: a ring buffer in which each producer's rows are linked. A new
+ * sequence number costs one lookup. The retry of a send that was evicted is stored again.
+ */
+export class RecentSends {
+  readonly #capacity: number
+  #rows = new Float64Array(0)
+  /** Number of the next row. */
+  #next = 0
+  /** Number of each producer's last row. */
+  readonly #lastRows = new Map<number, number>()
+
+  constructor(capacity = SENDS_MAX) {
+    this.#capacity = capacity
+  }
+
+  /** Adds the ids of an entry whose body begins at this log position. */
+  addEncoded(sendIds: Buffer, bodyPosition: number): void {
+    for (let at = 0; at + SEND_ID_BYTES <= sendIds.length; at += SEND_ID_BYTES)
+      this.add(
+        sendIds.readUIntBE(at, 6),
+        sendIds.readUIntBE(at + 6, 6),
+        bodyPosition + sendIds.readUInt32BE(at + 12),
+        sendIds.readUInt16BE(at + 16)
+      )
+  }
+
+  add(producerId: number, sequence: number, position: number, messages: number): void {
+    const row = this.#next++
+    const at = this.#startOf(row)
+    if (at === this.#rows.length) this.#grow()
+    const rows = this.#rows
+    const evicted = rows[at + PRODUCER]!
+    if (this.#lastRows.get(evicted) === row - this.#capacity) this.#lastRows.delete(evicted)
+    const previous = this.#lastRows.get(producerId) ?? -1
+    const highest = previous < 0 ? 0 : rows[this.#startOf(previous) + HIGHEST]!
+    rows[at + PRODUCER] = producerId
+    rows[at + SEQUENCE] = sequence
+    rows[at + HIGHEST] = Math.max(highest, sequence)
+    rows[at + PREVIOUS] = previous
+    rows[at + POSITION] = position
+    rows[at + MESSAGES] = messages
+    this.#lastRows.set(producerId, row)
+  }
+
+  /** Returns the newest send with this id; null if there is none. */
+  find({ producerId, sequence }: SendId): SendPosition | null {
+    const rows = this.#rows
+    const firstRow = Math.max(0, this.#next - this.#capacity)
+    let row = this.#lastRows.get(producerId) ?? -1
+    for (let passed = 0; row >= firstRow && passed < SEARCHED_SENDS_MAX; passed++) {
+      const at = this.#startOf(row)
+      if (rows[at + HIGHEST]! < sequence) break
+      if (rows[at + SEQUENCE] === sequence)
+        return { physicalOffset: rows[at + POSITION]!, messages: rows[at + MESSAGES]! }
+      row = rows[at + PREVIOUS]!
+    }
+    return null
+  }
+
+  #startOf(row: number): number {
+    return (row % this.#capacity) * COLUMNS
+  }
+
+  #grow(): void {
+    const grown = new Float64Array(Math.min(this.#capacity, 4 * this.#next) * COLUMNS)
+    grown.set(this.#rows)
+    this.#rows = grown
+  }
+}
