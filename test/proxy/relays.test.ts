@@ -3,7 +3,7 @@ import t from 'tap'
 import { Producer } from '../../src/client/index.ts'
 import type { Clock } from '../../src/platform/index.ts'
 import { RequestCode } from '../../src/protocol/index.ts'
-import { Code } from '../../src/proxy/wire/index.ts'
+import { Code, type Read, type TelemetryCommand } from '../../src/proxy/wire/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { startCluster } from '../client/cluster.ts'
 import { RpcClient, startProxy } from './rpcClient.ts'
@@ -32,6 +32,10 @@ t.test('operators reach a consumer over its stream of telemetry', async t => {
       subscriptions: [{ topic: { name: 'T' }, expression: { type: 1, expression: 'a||b' } }]
     }
   })
+  // The proxy repeats the settings a moment later.
+  const onNextCommand = (listener: (command: Read<typeof TelemetryCommand>) => void): void => {
+    stream.once('data', command => (command.settings ? onNextCommand(listener) : listener(command)))
+  }
   const { offsets, topics } = cluster.admin
   const isMember = () => topics.consumerIds(address, 'G').then(ids => ids.includes('me'))
   while (!(await isMember().catch(() => false))) await new Promise(setImmediate)
@@ -55,14 +59,14 @@ t.test('operators reach a consumer over its stream of telemetry', async t => {
       [Code.INTERNAL_SERVER_ERROR, 'CR_THROW_EXCEPTION']
     ])
     for (const [code, result] of outcomes) {
-      stream.once('data', ({ verifyMessageCommand: command }) => {
+      onNextCommand(({ verifyMessageCommand: command }) => {
         t.equal(Buffer.from(command?.message?.body ?? '').toString(), 'again')
         const verifyMessageResult = { nonce: command?.nonce ?? '' }
         stream.write({ status: { code, message: 'so it went' }, verifyMessageResult })
       })
       t.equal((await consume()).consumeResult, result)
     }
-    stream.once('data', ({ verifyMessageCommand }) => {
+    onNextCommand(({ verifyMessageCommand }) => {
       stream.write({ status: { code: Code.NOT_IMPLEMENTED }, verifyMessageCommand })
     })
     t.match(await consume(), { remark: 'NOT_IMPLEMENTED' }, "as Node.js's clients say it")
@@ -76,7 +80,7 @@ t.test('operators reach a consumer over its stream of telemetry', async t => {
     })
 
   t.test('to see what its threads do', async t => {
-    stream.once('data', ({ printThreadStackTraceCommand: command }) => {
+    onNextCommand(({ printThreadStackTraceCommand: command }) => {
       const threadStackTrace = { nonce: command?.nonce ?? '', threadStackTrace: 'main: sleeps' }
       stream.write({ status: { code: Code.OK }, threadStackTrace })
     })
@@ -85,7 +89,7 @@ t.test('operators reach a consumer over its stream of telemetry', async t => {
 
   t.test('and hear it soon when it goes meanwhile', async t => {
     const gone = new Promise(resolve => {
-      stream.once('data', () => resolve(client.call('NotifyClientTermination', {})))
+      onNextCommand(() => resolve(client.call('NotifyClientTermination', {})))
     })
     await t.rejects(threads(), /call remote timeout/)
     await gone
