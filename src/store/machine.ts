@@ -245,11 +245,7 @@ export class Machine implements QueueChanges {
     fresh: boolean
   ): readonly CommandResult[] {
     const commands = decodeCommands(entry.bytes, start, end)
-    const last = commands.at(-1)
-    if (last?.type === 'commitOffsets' && last.sendIds !== undefined) {
-      this.sends.addEncoded(last.sendIds, entry.position + ENTRY_HEADER_BYTES)
-      commands.pop()
-    }
+    this.sends.takeFrom(commands, entry.position + ENTRY_HEADER_BYTES)
     if (fresh) return this.#applyCommands(entry, commands)
     if (this.#rebuilds(entry))
       for (const command of commands) COMMAND_TYPES.get(command.type)!.changeQueues?.(this, command)

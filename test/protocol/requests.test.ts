@@ -64,9 +64,10 @@ t.test('no two requests have the same code', async t => {
 /** Returns a distinct valid text for each declared field. */
 function textsFor({ fields }: Declaration): Record<string, string> {
   const entries = Object.entries(fields).filter(([name]) => name !== 'lookUpOnly' && name !== 'lo')
-  return Object.fromEntries(
+  const texts = Object.fromEntries(
     entries.map(([name, { kind }], i) => [name, kind === 'flag' ? 'true' : String(100 + i)])
   )
+  return 'sendId' in texts ? { ...texts, sendId: '7:8' } : texts
 }
 
 function frameOf(code: number, texts: Record<string, string>) {
@@ -78,7 +79,11 @@ function frameOf(code: number, texts: Record<string, string>) {
 const scanSend = (code: number, texts: Record<string, string>) => {
   const header = code === RequestCode.SEND_JOB ? new JobHeader() : new SendHeader()
   return scanSendHeader(frameOf(code, texts), header)
-    ? { ...header, properties: String(header.properties) }
+    ? {
+        ...header,
+        properties: String(header.properties),
+        sendId: `${header.producerId}:${header.sequence}`
+      }
     : null
 }
 const scanPull = (code: number, texts: Record<string, string>) => {

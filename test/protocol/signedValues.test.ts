@@ -22,7 +22,8 @@ const header = new SendHeader()
 function send(n: number, { secretKey = SECRET, bodyBytes = 20, serializeType = 0 } = {}): Buffer {
   const fields = { a: 'producers', b: 'Signed', c: 'TBW102', d: '4', e: String(n % 12), f: '0' }
   const more = { g: String(1_700_000_000_000 + n), h: '0', i: `KEYS\u0001ä"${n}\u0002`, n: 'b' }
-  const command = request(310, { ...fields, ...more }, Buffer.alloc(bodyBytes, n))
+  const id = bodyBytes % 2 === 0 ? { sendId: `9:${n}` } : {}
+  const command = request(310, { ...fields, ...more, ...id }, Buffer.alloc(bodyBytes, n))
   command.serializeType = serializeType
   signRequest(command, { accessKey: 'somebody', secretKey, securityToken: 'sts' })
   return Buffer.concat(encodeCommand(command))
@@ -55,7 +56,10 @@ t.test('a signature fits with any length of key and body, in both serializations
       for (const serializeType of [SerializeType.JSON, SerializeType.ROCKETMQ])
         for (let n = 0; n < 20; n++) {
           const frame = frameOf(send(n, { secretKey, bodyBytes, serializeType }))
-          const isRight = passes(frame, secretKey) && !passes(frame, `${secretKey}x`)
+          const isRight =
+            passes(frame, secretKey) &&
+            !passes(frame, `${secretKey}x`) &&
+            header.sequence === (bodyBytes % 2 === 0 ? n : 0)
           if (!isRight || signed.accessKey !== 'somebody' || !header.properties.includes(`ä"${n}`))
             wrong.push(`${secretKey} ${bodyBytes} ${serializeType} ${n}`)
         }

@@ -7,6 +7,7 @@
  */
 import type { SendId } from '../../protocol/index.ts'
 import { encodeCommand, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
+import type { Command } from '../tables/commands.ts'
 
 export const SEND_ID_BYTES = 18
 /** Size of the command without any id, in bytes. */
@@ -58,8 +59,12 @@ export class RecentSends {
     this.#capacity = capacity
   }
 
-  /** Adds the ids of an entry whose body begins at this log position. */
-  addEncoded(sendIds: Buffer, bodyPosition: number): void {
+  /** Adds the ids of an entry whose body begins at this log position, and removes their command. */
+  takeFrom(commands: Command[], bodyPosition: number): void {
+    const last = commands.at(-1)
+    if (last?.type !== 'commitOffsets' || last.sendIds === undefined) return
+    const { sendIds } = last
+    commands.pop()
     for (let at = 0; at + SEND_ID_BYTES <= sendIds.length; at += SEND_ID_BYTES)
       this.add(
         sendIds.readUIntBE(at, 6),

@@ -69,8 +69,11 @@ t.test('sends under way when the leader is killed', async t => {
     const body = `m${i}`
     const given = { queueId: i % 4, props: { UNIQ_KEY: `K${i}` } }
     let client = a.near
+    const fields = { ...client.sendFields('T', given), sendId: `7:${i}` }
     for (let attempt = 0; ; attempt++) {
-      const response = await client.send('T', body, given).catch(() => null)
+      const response = await client
+        .invoke(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from(body))
+        .catch(() => null)
       if (response?.code === 0) {
         responded += 1
         acknowledged.add(body)
