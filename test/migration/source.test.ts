@@ -278,10 +278,13 @@ t.test('a producer is asked only about transactions that are open', async t => {
       ['REAL_QID', '0'],
       ['PGROUP', 'PG']
     ])
+  const stored = new Set<string>()
   /** Returns the position of the half message, also of one that is stored again before a question. */
   const half = (id: string, bornTimestamp = 1): number => {
     const body = Buffer.from(id)
-    master.add('RMQ_SYS_TRANS_HALF_TOPIC', 0, body, properties(id), { bornTimestamp })
+    const checks = stored.has(id + bornTimestamp) ? 'TRANSACTION_CHECK_TIMES\u00011\u0002' : ''
+    stored.add(id + bornTimestamp)
+    master.add('RMQ_SYS_TRANS_HALF_TOPIC', 0, body, checks + properties(id), { bornTimestamp })
     return master.lastPosition
   }
   const commit = (id: string, preparedTransactionOffset: number): void => {

@@ -1,12 +1,14 @@
 import {
   ByteRange,
+  getBodyCrc,
   getBodyRange,
   getBornTimestamp,
   getPreparedTransactionOffset,
+  MessageProperty,
   MessageSysFlag,
   SystemTopic
 } from '../../protocol/index.ts'
-import type { StoredMessageView } from '../../store/parts.ts'
+import { propertyOf, type StoredMessageView } from '../../store/parts.ts'
 import { offsetOf, type SharedSettings } from './sourceSettings.ts'
 
 export const TRANSACTION_GROUP = 'CID_RMQ_SYS_TRANS'
@@ -24,10 +26,21 @@ export function firstOpenHalf(settings: SharedSettings): number {
  */
 const ROUND_MS = 70_000
 
+/** RocketMQ sets one of these when it stores a half message again. */
+const COPY_NAMES = [
+  MessageProperty.TRANSACTION_CHECK_TIMES,
+  MessageProperty.TRAN_PREPARED_QUEUE_OFFSET
+].map(name => Buffer.from(name))
+const CONTENT_NAMES = [MessageProperty.TAGS, MessageProperty.KEYS, MessageProperty.PGROUP].map(
+  name => Buffer.from(name)
+)
+
 /** The newest half message of a transaction. */
 interface Half {
   readonly queueOffset: number
   readonly position: number
+  /** Its position in RocketMQ's log, by which a commit names it. */
+  readonly physicalOffset: number
   readonly isCommitted: boolean
   /** Store time of the transaction's last message, ms since 1970. */
   readonly storedMs: number
@@ -41,7 +54,7 @@ interface Half {
  * only the newest half message can be open.
  */
 export class LoggedTransactions {
-  /** By transaction. */
+  /** By `idOf`, or by physical offset once a later transaction has the same id. */
   readonly #newest = new Map<string, Half>()
   /** Queue offsets of the half messages that the op topic marks as resolved. */
   readonly #ended = new Set<number>()
@@ -59,18 +72,27 @@ export class LoggedTransactions {
     this.#storedMs = storedMs
     if (topic === SystemTopic.TRANS_HALF) {
       const id = idOf(message, physicalOffset)
-      const isCommitted = this.#newest.get(id)?.isCommitted ?? false
-      this.#newest.set(id, { queueOffset, position, isCommitted, storedMs })
+      const earlier = this.#newest.get(id)
+      const isCopy = COPY_NAMES.some(name => propertyOf(message, name) !== null)
+      if (earlier !== undefined && !isCopy)
+        this.#newest.set(String(earlier.physicalOffset), earlier)
+      const isCommitted = isCopy && earlier?.isCommitted === true
+      this.#newest.set(id, { queueOffset, position, physicalOffset, isCommitted, storedMs })
       this.#last = queueOffset
     } else if (topic === SystemTopic.TRANS_OP_HALF) {
       getBodyRange(bytes, at, this.#body)
       const body = Buffer.from(bytes.subarray(this.#body.start, this.#body.end))
       for (const half of endedHalves(body)) this.#ended.add(half)
     } else if ((sysFlag & MessageSysFlag.transactionMask) === MessageSysFlag.transactionCommit) {
-      const id = idOf(message, getPreparedTransactionOffset(bytes, at))
-      const half = this.#newest.get(id) ?? { queueOffset: this.#last, position }
+      const id = this.#keyOf(message, getPreparedTransactionOffset(bytes, at))
+      const half = this.#newest.get(id) ?? { queueOffset: this.#last, position, physicalOffset }
       this.#newest.set(id, { ...half, isCommitted: true, storedMs })
     }
+  }
+
+  #keyOf(message: StoredMessageView, halfPosition: number): string {
+    const own = String(halfPosition)
+    return this.#newest.has(own) ? own : idOf(message, halfPosition)
   }
 
   /**
@@ -78,7 +100,7 @@ export class LoggedTransactions {
    */
   isOpen(half: StoredMessageView): boolean {
     const { queueOffset, physicalOffset } = half
-    const newest = this.#newest.get(idOf(half, physicalOffset))
+    const newest = this.#newest.get(this.#keyOf(half, physicalOffset))
     if (this.#ended.has(queueOffset)) return false
     return newest === undefined || (!newest.isCommitted && newest.queueOffset === queueOffset)
   }
@@ -102,14 +124,15 @@ export class LoggedTransactions {
 
 /**
  * Returns an id that all half messages of a transaction share with the committed message.
- * `position` is that of the half message, in case an old client sets no UNIQ_KEY. The born
- * timestamp identifies the send: a message object that is sent again keeps its UNIQ_KEY.
+ * `position` is that of the half message, in case an old client sets no UNIQ_KEY. A message that
+ * is sent again or sent on keeps its UNIQ_KEY, possibly within one millisecond.
  */
 function idOf(message: StoredMessageView, position: number): string {
   const { bytes, at, uniqueKeyStart, uniqueKeyEnd } = message
   if (uniqueKeyStart === uniqueKeyEnd) return String(position)
   const key = Buffer.from(bytes.subarray(uniqueKeyStart, uniqueKeyEnd)).toString('latin1')
-  return `${key} ${getBornTimestamp(bytes, at)}`
+  const content = CONTENT_NAMES.map(name => propertyOf(message, name))
+  return JSON.stringify([key, getBornTimestamp(bytes, at), getBodyCrc(bytes, at), ...content])
 }
 
 /**
