@@ -13,7 +13,7 @@ import { PopsInFlight } from './popsInFlight.ts'
 import { type QueueStarts, ServedQueues } from './servedQueues.ts'
 import { SourceError, type SourceLog } from './sourceLog.ts'
 import type { SourceSettings } from './sourceSettings.ts'
-import { readTimer } from './sourceTimer.ts'
+import { readTimer, viewedTimerDigest } from './sourceTimer.ts'
 
 const REVIVE_PREFIX = 'rmq_sys_REVIVE_LOG_'
 
@@ -90,16 +90,20 @@ export async function scanLog(
   return scanner.result()
 }
 
+interface PendingTimer {
+  readonly byte: number
+  readonly dueMs: number
+  readonly rolls: number
+  readonly digest: string
+}
+
 class Scanner {
   readonly #settings: SourceSettings
   readonly #served: ServedQueues
   readonly #queues = new Map<string, Map<number, SourceQueue>>()
   readonly #transactions = new LoggedTransactions()
-  /**
-   * Keyed by real topic and UNIQ_KEY, as in tombstones. If a message was rolled in the wheel, its
-   * last copy wins.
-   */
-  readonly #timers = new Map<string, { byte: number; dueMs: number }>()
+  /** By what a tombstone names: real topic, slot and UNIQ_KEY. */
+  readonly #timers = new Map<string, PendingTimer[]>()
   readonly #pops = new PopsInFlight()
   readonly #message = new StoredMessageView()
   readonly #range = new ByteRange()
@@ -166,19 +170,24 @@ class Scanner {
 
   #seeTimer(byte: number): void {
     const { uniqueKeyStart, uniqueKeyEnd } = this.#message
-    const { topic, recalls, slotMs, dueMs } = readTimer(this.#message)
+    const { topic, recalls, rolls, slotMs, dueMs } = readTimer(this.#message)
     if (isReviveTopic(topic)) {
       this.#seePop()
       return
     }
+    if (slotMs < this.#settings.timersReadMs) return
+    const key = recalls || this.#bytes.toString('utf8', uniqueKeyStart, uniqueKeyEnd)
+    const name = `${topic} ${slotMs} ${key}`
     if (recalls !== '') {
-      this.#timers.delete(recalls)
-      this.#timers.delete(`${topic}+${recalls}`)
+      this.#timers.delete(name)
       return
     }
-    if (slotMs < this.#settings.timersReadMs) return
-    const key = this.#bytes.toString('latin1', uniqueKeyStart, uniqueKeyEnd)
-    this.#timers.set(key === '' ? String(byte) : `${topic}+${key}`, { byte, dueMs })
+    const digest = viewedTimerDigest(this.#message)
+    const timers = this.#timers.get(name) ?? []
+    const superseded =
+      rolls === 0 ? -1 : timers.findIndex(each => each.rolls < rolls && each.digest === digest)
+    timers[superseded < 0 ? timers.length : superseded] = { byte, dueMs, rolls, digest }
+    this.#timers.set(name, timers)
   }
 
   #seePop(): void {
@@ -201,7 +210,7 @@ class Scanner {
   }
 
   result(): LogScan {
-    const timers = [...this.#timers.values()]
+    const timers = [...this.#timers.values()].flat()
     let messages = 0
     for (const [topic, queues] of this.#queues) {
       for (const [queueId, queue] of queues) {

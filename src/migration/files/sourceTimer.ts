@@ -1,4 +1,11 @@
-import { MessageProperty } from '../../protocol/index.ts'
+import { createHash } from 'node:crypto'
+import {
+  compareText,
+  decodeStoredMessage,
+  keptProperties,
+  MessageProperty,
+  type StoredMessage
+} from '../../protocol/index.ts'
 import { propertyOf, type StoredMessageView } from '../../store/parts.ts'
 
 const realTopicName = Buffer.from(MessageProperty.REAL_TOPIC)
@@ -15,10 +22,13 @@ export const SLOT_MS_MAX = 1000
 export interface SourceTimer {
   /** Topic to which the message is delivered when it is due. */
   readonly topic: string
-  /** UNIQ_KEY of the message that this record recalls; '' if the record is itself a message. */
+  /** UNIQ_KEY that this record recalls in its own slot; '' if the record is itself a message. */
   readonly recalls: string
-  /** Whether this record supersedes an earlier one: the due time was beyond the wheel's range. */
-  readonly isRolled: boolean
+  /**
+   * How often RocketMQ has stored the message again because its due time was beyond the wheel's
+   * range. Each such record supersedes one earlier record.
+   */
+  readonly rolls: number
   /** Start of the slot in the timer wheel, ms since 1970. */
   readonly slotMs: number
   readonly dueMs: number
@@ -26,13 +36,35 @@ export interface SourceTimer {
 
 export function readTimer(message: StoredMessageView): SourceTimer {
   const slotMs = numberOf(message, outName)
+  const topic = propertyOf(message, realTopicName) ?? ''
+  const recalled = propertyOf(message, tombstoneName) ?? ''
   return {
-    topic: propertyOf(message, realTopicName) ?? '',
-    recalls: propertyOf(message, tombstoneName) ?? '',
-    isRolled: propertyOf(message, rollsName) !== null,
+    topic,
+    recalls: recalled.startsWith(`${topic}+`) ? recalled.slice(topic.length + 1) : recalled,
+    rolls: numberOf(message, rollsName),
     slotMs,
     dueMs: dueTime(message, slotMs)
   }
+}
+
+/**
+ * Returns a hash of what a timer message shares with its rolled and delivered copies. RocketMQ
+ * records no link between them, and a producer may reuse a UNIQ_KEY. Messages with one hash are
+ * interchangeable, but each is owed a delivery: a copy stands for only one of them.
+ */
+export function timerDigest({ properties, bornTimestamp, flag, body }: StoredMessage): string {
+  const content = [...keptProperties(properties, 'copy')]
+    .filter(([name]) => !name.startsWith('TIMER_'))
+    .sort(([a], [b]) => compareText(a, b))
+  const id = properties.get(MessageProperty.UNIQ_KEY)
+  const slot = properties.get(MessageProperty.TIMER_OUT_MS)
+  const head = JSON.stringify([id, slot, bornTimestamp, flag, content])
+  return createHash('sha256').update(head).update(body).digest('base64url')
+}
+
+/** Like `timerDigest`, for a record that is not decoded. */
+export function viewedTimerDigest({ bytes, at, size }: StoredMessageView): string {
+  return timerDigest(decodeStoredMessage(Buffer.from(bytes.buffer, bytes.byteOffset + at, size)))
 }
 
 /**

@@ -1,7 +1,12 @@
-import { decodeStoredMessage, MessageProperty } from '../../protocol/index.ts'
+import { decodeStoredMessage, MessageProperty, type StoredMessage } from '../../protocol/index.ts'
 import { findTimers, type Store, type TimerRef } from '../../store/index.ts'
 import { propertyOf, type StoredMessageView } from '../../store/parts.ts'
-import { SLOT_MS_MAX } from '../files/sourceTimer.ts'
+import {
+  SLOT_MS_MAX,
+  type SourceTimer,
+  timerDigest,
+  viewedTimerDigest
+} from '../files/sourceTimer.ts'
 import type { CopyWriter } from './copyWriter.ts'
 
 const TIMERS_PER_COMMAND = 1_000
@@ -17,10 +22,10 @@ export class CopiedTimers {
   readMs = 0
   /**
    * Timer messages that the master has delivered since the last call of `read`, and in the interval
-   * before that.
+   * before that: their number by topic and digest.
    */
-  #delivered = new Set<string>()
-  #deliveredBefore = new Set<string>()
+  #delivered = new Map<string, number>()
+  #deliveredBefore = new Map<string, number>()
   /** Store time of the last of them, ms since 1970. */
   #deliveredMs = 0
 
@@ -29,23 +34,44 @@ export class CopiedTimers {
     this.#writer = writer
   }
 
-  /** Marks an applied timer message as done. */
-  async end(topic: string, key: string): Promise<void> {
+  /** Marks the applied timer messages that a tombstone names as done. */
+  async recall({ topic, recalls, slotMs }: SourceTimer): Promise<void> {
+    const isInSlot = ({ properties }: StoredMessage): boolean =>
+      Number(properties.get(MessageProperty.TIMER_OUT_MS)) === slotMs
+    await this.#done(await this.#pending(topic, recalls, isInSlot))
+  }
+
+  /** Marks the applied timer message that a rolled record supersedes as done. */
+  async supersede({ topic, rolls }: SourceTimer, rolled: StoredMessageView): Promise<void> {
+    const digest = viewedTimerDigest(rolled)
+    const isEarlier = (message: StoredMessage): boolean =>
+      Number(message.properties.get(MessageProperty.TIMER_ROLL_TIMES) ?? 0) < rolls &&
+      timerDigest(message) === digest
+    const earlier = await this.#pending(topic, propertyOf(rolled, UNIQUE_KEY_NAME) ?? '', isEarlier)
+    await this.#done(earlier.slice(0, 1))
+  }
+
+  async #pending(
+    topic: string,
+    key: string,
+    isChosen: (message: StoredMessage) => boolean
+  ): Promise<TimerRef[]> {
     const { lookups } = this.#store
-    const found = await findTimers(lookups, topic, key)
+    const found = await findTimers(lookups, topic, key, isChosen)
     if (found === null) throw new Error(`a timer message of ${topic} cannot be read now`)
     const timers: TimerRef[] = []
     for (const timer of found) {
       const [waiting] = await lookups.timers(timer, timer.dueMs, 1)
       if (waiting?.position === timer.position) timers.push(timer)
     }
-    await this.#done(timers)
+    return timers
   }
 
   /** Records that the master has delivered a timer message, if this message is one. */
   see(topic: string, message: StoredMessageView): void {
     if (this.readMs === 0 || propertyOf(message, deliveredName) === null) return
-    this.#delivered.add(timerName(topic, propertyOf(message, UNIQUE_KEY_NAME)))
+    const name = `${topic} ${viewedTimerDigest(message)}`
+    this.#delivered.set(name, (this.#delivered.get(name) ?? 0) + 1)
     this.#deliveredMs = message.storeTimestamp
   }
 
@@ -56,7 +82,7 @@ export class CopiedTimers {
   async read(untilMs: number): Promise<void> {
     this.readMs = untilMs
     this.#deliveredBefore = this.#delivered
-    this.#delivered = new Set()
+    this.#delivered = new Map()
     for (;;) {
       const timers = await this.#store.lookups.timers(FIRST_TIMER, untilMs, TIMERS_PER_COMMAND)
       if (timers.length === 0) return
@@ -69,10 +95,9 @@ export class CopiedTimers {
     const done: TimerRef[] = []
     const untilMs = this.#deliveredMs + SLOT_MS_MAX
     for await (const [timer, bytes] of pendingTimers(this.#store, untilMs)) {
-      const { properties } = decodeStoredMessage(bytes)
-      const topic = properties.get(MessageProperty.REAL_TOPIC) ?? ''
-      const name = timerName(topic, properties.get(MessageProperty.UNIQ_KEY) ?? null)
-      if (this.#delivered.has(name) || this.#deliveredBefore.has(name)) done.push(timer)
+      const message = decodeStoredMessage(bytes)
+      const name = `${message.properties.get(MessageProperty.REAL_TOPIC)} ${timerDigest(message)}`
+      if (takeOne(this.#deliveredBefore, name) || takeOne(this.#delivered, name)) done.push(timer)
     }
     await this.#done(done)
   }
@@ -100,6 +125,9 @@ export async function* pendingTimers(
   }
 }
 
-function timerName(topic: string, uniqueKey: string | null): string {
-  return `${topic}\0${uniqueKey}`
+/** Decrements a count. Returns false if it is 0. */
+function takeOne(counts: Map<string, number>, name: string): boolean {
+  const count = counts.get(name) ?? 0
+  if (count > 0) counts.set(name, count - 1)
+  return count > 0
 }

@@ -3,12 +3,7 @@ import type { Clock, Logger } from '../../platform/index.ts'
 import { isSystemTopic, MessageProperty, SystemTopic } from '../../protocol/index.ts'
 import { entryBytesMax } from '../../raft/index.ts'
 import type { Command, ConsumerOffset, QueueRef, Store } from '../../store/index.ts'
-import {
-  BATCH_BYTES_TARGET,
-  propertyOf,
-  StoredMessageView,
-  TIMER_TOPIC
-} from '../../store/parts.ts'
+import { BATCH_BYTES_TARGET, StoredMessageView, TIMER_TOPIC } from '../../store/parts.ts'
 import { EntryBuilder, NO_PAIR, propertyPair } from '../files/entries.ts'
 import { type LightPlacement, LightPlacements } from '../files/lightPlacements.ts'
 import { firstOpenHalf, LoggedTransactions } from '../files/loggedTransactions.ts'
@@ -19,7 +14,7 @@ import type { SharedSettings } from '../files/sourceSettings.ts'
 import { readTimer } from '../files/sourceTimer.ts'
 import type { TopicRanges } from '../queueRanges.ts'
 import type { Snapshot } from '../verify/side.ts'
-import { CopiedTimers, UNIQUE_KEY_NAME } from './copiedTimers.ts'
+import { CopiedTimers } from './copiedTimers.ts'
 import { CopyWriter } from './copyWriter.ts'
 import { RecordBuffer } from './links/recordBuffer.ts'
 import { LoggedPops } from './loggedPops.ts'
@@ -351,12 +346,13 @@ export class MasterLogCopy {
 
   async #takeTimer(): Promise<void> {
     const message = this.#message
-    const { topic, recalls, isRolled, slotMs, dueMs } = readTimer(message)
+    const timer = readTimer(message)
+    const { recalls, rolls, slotMs, dueMs } = timer
     if (slotMs < this.timers.readMs) return
-    if (recalls !== '' || isRolled) await this.#flush()
-    if (recalls !== '') await this.timers.end(topic, recalls.slice(recalls.lastIndexOf('+') + 1))
+    if (recalls !== '' || rolls > 0) await this.#flush()
+    if (recalls !== '') await this.timers.recall(timer)
     else {
-      if (isRolled) await this.timers.end(topic, propertyOf(message, UNIQUE_KEY_NAME) ?? '')
+      if (rolls > 0) await this.timers.supersede(timer, message)
       await this.#add(TIMER_TOPIC, propertyPair(MessageProperty.TIMER_DELIVER_MS, String(dueMs)))
     }
   }

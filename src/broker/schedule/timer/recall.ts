@@ -121,10 +121,14 @@ async function findWaiting(
   { store }: ScheduleContext,
   { topic, uniqueKey, dueMs }: RecallHandle
 ): ReturnType<typeof findTimers> {
-  const found = await findTimers(store.lookups, topic, uniqueKey)
+  const having = (name: string, ms: number) =>
+    findTimers(
+      store.lookups,
+      topic,
+      uniqueKey,
+      ({ properties }) => Number(properties.get(name)) === ms
+    )
+  const exact = await having(MessageProperty.TIMER_DELIVER_MS, dueMs)
   // RocketMQ's handle for a message that was migrated names the start of its slot, plus 1 ms.
-  const slot = String(dueMs - 1)
-  const isNamed = (timer: { dueMs: number; properties: ReadonlyMap<string, string> }): boolean =>
-    timer.dueMs === dueMs || timer.properties.get(MessageProperty.TIMER_OUT_MS) === slot
-  return found?.filter(isNamed) ?? null
+  return exact?.length === 0 ? await having(MessageProperty.TIMER_OUT_MS, dueMs - 1) : exact
 }
