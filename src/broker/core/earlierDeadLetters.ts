@@ -3,9 +3,12 @@ import {
   dlqTopic,
   isGroupTopic,
   MessageProperty,
+  offsetIdOf,
+  parseOffsetMessageId,
   type StoredMessage
 } from '../../protocol/index.ts'
 import type { Store } from '../../store/index.ts'
+import { originIdOf } from './originId.ts'
 
 /** Dead letters up to this age at the start of a term may lack their acknowledgement, ms. */
 const BEFORE_FAILOVER_MS = 10_000
@@ -41,8 +44,8 @@ export class EarlierDeadLetters {
 
   /** Resolves to whether the group has such a dead letter of a message. False if in doubt. */
   async has(group: string, message: StoredMessage): Promise<boolean> {
-    // A producer may reuse an id, but then its message has a later position.
-    return ((await this.#find(group, message))?.physicalOffset ?? -1) > message.physicalOffset
+    const letter = await this.#find(group, message, originIdOf(message))
+    return letter !== null && letter.physicalOffset > message.physicalOffset
   }
 
   /**
@@ -50,17 +53,24 @@ export class EarlierDeadLetters {
    * there is none, or if in doubt.
    */
   async ofCopy(group: string, copy: Content): Promise<StoredMessage | null> {
-    // The id of the first stored message distinguishes it from a resent one. RocketMQ's clients put
-    // the UNIQ_KEY there.
-    const origin = copy.properties.get(MessageProperty.ORIGIN_MESSAGE_ID)
-    if (origin === undefined || origin === copy.properties.get(MessageProperty.UNIQ_KEY))
-      return null
-    const found = await this.#find(group, copy)
-    return found?.properties.get(MessageProperty.ORIGIN_MESSAGE_ID) === origin ? found : null
+    const originId = copy.properties.get(MessageProperty.ORIGIN_MESSAGE_ID)
+    return originId === undefined ? null : await this.#find(group, copy, originId)
   }
 
-  /** Resolves to the unresolved dead letter with the message's id, topic and body, or to null. */
-  async #find(group: string, message: Content): Promise<StoredMessage | null> {
+  /**
+   * Resolves to whether an id is that of a message in a topic, or of a retry. RocketMQ's clients
+   * put the UNIQ_KEY into their own copies, or the origin of a message that was sent on.
+   */
+  async #isStoredIn(topic: string | undefined, id: string): Promise<boolean> {
+    const position = parseOffsetMessageId(id)?.physicalOffset
+    const bytes = position === undefined ? null : await this.#store.lookups.messageAt(position)
+    if (bytes === null) return false
+    const found = decodeStoredMessage(bytes)
+    return offsetIdOf(found) === id && (found.topic === topic || isGroupTopic(found.topic))
+  }
+
+  /** Resolves to the unresolved dead letter of the stored message `originId`, or to null. */
+  async #find(group: string, message: Content, originId: string): Promise<StoredMessage | null> {
     const { lookups, tables, storeClock } = this.#store
     const key = message.properties.get(MessageProperty.UNIQ_KEY)
     if (key === undefined || storeClock.storeMs() - this.#startMs > AFTER_FAILOVER_MS) return null
@@ -74,15 +84,21 @@ export class EarlierDeadLetters {
         endTimestamp: this.#startMs
       })
       .catch(() => null)
-    const [bytes] = found?.messages ?? []
-    if (bytes === undefined || this.#hasResent) return null
-    const letter = decodeStoredMessage(bytes)
     const origin = isGroupTopic(message.topic)
       ? message.properties.get(MessageProperty.RETRY_TOPIC)
       : message.topic
+    const [bytes] = found?.messages ?? []
+    if (
+      bytes === undefined ||
+      originId === key ||
+      !(await this.#isStoredIn(origin, originId)) ||
+      this.#hasResent
+    )
+      return null
+    const letter = decodeStoredMessage(bytes)
     const isSame =
       letter.physicalOffset < this.#startPosition &&
-      letter.properties.get(MessageProperty.UNIQ_KEY) === key &&
+      letter.properties.get(MessageProperty.ORIGIN_MESSAGE_ID) === originId &&
       letter.properties.get(MessageProperty.RETRY_TOPIC) === origin &&
       letter.body.equals(message.body) &&
       tables.consumerOffset(group, topic, letter.queueId) <= letter.queueOffset

@@ -4,6 +4,7 @@ import {
   compressBody,
   decodePopHandle,
   type Failure,
+  isGroupTopic,
   isLogicalBrokerName,
   keptProperties,
   MessageProperty,
@@ -265,6 +266,8 @@ function sendRetryCopy(
 
 function copiedProperties(message: ReceivedMessage, reason: StoreReason): Map<string, string> {
   const properties = keptProperties(message.properties, reason)
+  // A message that was sent on may name the origin of another one.
+  if (!isGroupTopic(message.queue.topic)) properties.delete(MessageProperty.ORIGIN_MESSAGE_ID)
   const originId = properties.get(MessageProperty.ORIGIN_MESSAGE_ID) ?? message.offsetMessageId
   properties.set(MessageProperty.RETRY_TOPIC, message.topic)
   properties.set(MessageProperty.ORIGIN_MESSAGE_ID, originId)

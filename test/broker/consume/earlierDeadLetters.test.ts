@@ -87,3 +87,35 @@ t.test('nor is one that a consumer sends as its own copy, or whose pop expires',
   await until(() => next.store.tables.pops.count === 0)
   t.equal(count('pops'), 1)
 })
+
+t.test('an equal message with the same id gets its own dead letter', async t => {
+  const settings = { storePathRootDir: newDirectory() }
+  const platform = movedPlatform()
+  const first = await startBroker(t, settings, { platform })
+  await serving(first)
+  const client = new PopClient(t, first.address)
+  const send = async (topic: string, props: Record<string, string>) =>
+    (await client.send(topic, 'same', { props })).extFields!['msgId']!
+  // Two consumers have sent one retry on.
+  const props = { UNIQ_KEY: 'A1', ORIGIN_MESSAGE_ID: await send('Source', { UNIQ_KEY: 'A1' }) }
+  const ids = [await send('T', props), await send('T', props)]
+  const fail = async (id: string): Promise<void> => {
+    const offset = parseOffsetMessageId(id)!.physicalOffset
+    await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, { offset, group: 'G', delayLevel: -1 })
+    const copy = client.sendFields('%RETRY%copies', { props: { ...props, RETRY_TOPIC: 'T' } })
+    await client.invoke(RequestCode.SEND_MESSAGE_V2, { ...copy, j: 3, l: 2 }, Buffer.from('same'))
+  }
+  await fail(ids[0]!)
+  await halt(first)
+
+  const next = await startBroker(t, settings, { platform })
+  await serving(next)
+  client.address = next.address
+  await fail(ids[1]!)
+  const letters = await client.read('%DLQ%G', 0)
+  t.strictSame(
+    letters.map(({ properties }) => properties.get('ORIGIN_MESSAGE_ID')),
+    ids
+  )
+  t.equal(next.store.queues.maxOffset('%DLQ%copies', 0), 2)
+})

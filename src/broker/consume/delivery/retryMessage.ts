@@ -13,7 +13,6 @@ import {
   isGroupTopic,
   keptProperties,
   MessageProperty,
-  offsetIdOf,
   type PopHandle,
   PROPERTIES_BYTES_MAX,
   poppedTopicOf,
@@ -30,6 +29,7 @@ import {
   type Store,
   subjectOf
 } from '../../../store/index.ts'
+import { originIdOf } from '../../core/originId.ts'
 import { copyForTopic } from '../../produce/validation/delivery.ts'
 import type { ConsumeContext } from '../context.ts'
 
@@ -83,8 +83,7 @@ export function requeuedMessage(
 function setOrigin(properties: Map<string, string>, message: StoredMessage, topic: string): void {
   if (!properties.has(MessageProperty.RETRY_TOPIC))
     properties.set(MessageProperty.RETRY_TOPIC, topic)
-  if (!properties.has(MessageProperty.ORIGIN_MESSAGE_ID))
-    properties.set(MessageProperty.ORIGIN_MESSAGE_ID, offsetIdOf(message))
+  properties.set(MessageProperty.ORIGIN_MESSAGE_ID, originIdOf(message))
 }
 
 /** Returns whether the retries of a message expire with it, and so must name its position. */
@@ -126,8 +125,10 @@ function propertiesOf(
   reason: StoreReason
 ): Map<string, string> {
   const kept = keptProperties(properties, reason)
-  // Any producer can set this property, and a dead letter is resent to the topic that it names.
-  if (!isGroupTopic(topic)) kept.delete(MessageProperty.RETRY_TOPIC)
+  if (isGroupTopic(topic)) return kept
+  // Any producer can set these, and a dead letter is resent to the topic that it names.
+  kept.delete(MessageProperty.RETRY_TOPIC)
+  kept.delete(MessageProperty.ORIGIN_MESSAGE_ID)
   return kept
 }
 

@@ -10,7 +10,6 @@ import {
   isGroupTopic,
   keptProperties,
   MessageProperty,
-  offsetIdOf,
   parseOffsetMessageId,
   poppedTopicOf,
   RATE_LIMITED,
@@ -38,6 +37,7 @@ import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { originIdOf } from '../../core/originId.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { abortFailure } from '../../metadata/groups/index.ts'
@@ -320,8 +320,7 @@ function propertiesOf(
   const properties = keptProperties(message.properties, isDead ? 'deadLetter' : reason)
   if (!properties.has(MessageProperty.RETRY_TOPIC))
     properties.set(MessageProperty.RETRY_TOPIC, message.topic)
-  if (!properties.has(MessageProperty.ORIGIN_MESSAGE_ID))
-    properties.set(MessageProperty.ORIGIN_MESSAGE_ID, offsetIdOf(message))
+  properties.set(MessageProperty.ORIGIN_MESSAGE_ID, originIdOf(message))
   if (isTimed) properties.set(MessageProperty.TIMER_DELAY_MS, String(Math.max(1, delayMs)))
   else properties.set(MessageProperty.DELAY, String(level))
   properties.set(MessageProperty.WAIT, 'false')
