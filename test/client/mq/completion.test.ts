@@ -3,6 +3,7 @@ import t from 'tap'
 import {
   type Completion,
   type ConsumeOptions,
+  DeadLetter,
   type Delivery,
   topic
 } from '../../../src/client/index.ts'
@@ -128,7 +129,7 @@ t.test('a step sends to every kind of topic, all or nothing, and is final', asyn
   t.match(await mq.counts('Fan', 'fan'), { retrying: 0, waiting: 0 })
 })
 
-t.test('messages with one id have a step each, unless their contents are equal too', async t => {
+t.test('messages with one id have a step each, even if their contents are equal too', async t => {
   await create('SameId')
   const raw = new TestClient(t, (await admin.leaders('TestCluster'))[0]!)
   for (const [body, KEYS] of ['1a', '2a', '2b', '1a'])
@@ -137,7 +138,41 @@ t.test('messages with one id have a step each, unless their contents are equal t
   await mq.consume('SameId', { group: 'same-id', concurrency: 1 }, async (value, { complete }) =>
     duplicates.add((await complete({ send: [{ topic: 'SameIdNext', value }] })).isDuplicate)
   )
-  t.strictSame(await duplicates.reach(4), [false, false, false, true])
+  t.strictSame(await duplicates.reach(4), [false, false, false, false])
+})
+
+t.test('equal messages with one id keep their own steps through retries and resends', async t => {
+  await create('Twins')
+  const raw = new TestClient(t, (await admin.leaders('TestCluster'))[0]!)
+  // A consumer has sent one retry on, three times within a millisecond.
+  const props = { UNIQ_KEY: 'AB13', ORIGIN_MESSAGE_ID: '7F00000100002A9F0000000000000001' }
+  for (let sends = 0; sends < 3; sends++) await raw.send('Twins', '1', { props })
+  const steps = new Collector<Completion & Pick<Delivery, 'message'>>()
+  let calls = 0
+  const options = { group: 'twins', concurrency: 1, backoff: 1 }
+  await mq.consume('Twins', options, async (value, { complete, message }) => {
+    if (message.queue.topic === 'Twins')
+      throw ++calls === 3 ? new DeadLetter('resend it') : new Error('retry it')
+    steps.add({ ...(await complete({ send: [{ topic: 'TwinsNext', value }] })), message })
+  })
+  await steps.reach(2)
+  await eventually(async () => {
+    for await (const letter of mq.deadLetters('twins'))
+      return await letter.resend().then(() => true)
+    return false
+  })
+  for (const { isDuplicate, messageIds, message } of await steps.reach(3)) {
+    t.notOk(isDuplicate)
+    const again = await raw.invoke(RequestCode.COMPLETE_MESSAGE, {
+      consumerGroup: 'twins',
+      topic: 'Twins',
+      messageId: 'AB13',
+      offset: message.commitLogOffset,
+      attemptId: 'repeated',
+      digest: digestOf(message)
+    })
+    t.equal(again.extFields?.['messageIds'], messageIds[0], 'a second completion finds the first')
+  }
 })
 
 t.test('workers of this version and of 0.2.0, which sends no digest, share a step', async t => {

@@ -19,24 +19,21 @@ import { storeOnce } from '../../core/due/index.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { originIdOf } from '../../core/originId.ts'
 import { meterCommand, quotaResponse } from '../../core/quotas/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
-import { findMarker, markerRecord, mayHaveMarker } from '../../produce/jobs/markers.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { CompletedMarks } from './completedMarks.ts'
 import { NextMessages } from './nextMessages.ts'
 import { leaseOf, listedSteps, type Source, type Step, type StepFields } from './step.ts'
+import { StepMarkers } from './stepMarkers.ts'
 import { stepName } from './stepName.ts'
-
-const MS_PER_HOUR = 3_600_000
-/** The `flag` of a marker that has a second name with the digest of its message. */
-const HAS_DIGEST = 1
 
 /**
  * COMPLETE_MESSAGE: one step of a chain of jobs, exactly once. One entry contains
  *
- *   a marker record     by group, message id and digest. Whoever completes the message again, from
+ *   a marker record     by group and message. Whoever completes the message again, from
  *                       any copy of it, finds the marker and stores nothing.
  *   the next messages
  *   its acknowledgement if it is leased. Otherwise a mark by log position, which hides this copy
@@ -48,6 +45,7 @@ export class CompletionService implements Feature<ConsumeContext> {
   readonly #broker: ConsumeContext
   readonly #path: SendPath
   readonly #marks: CompletedMarks
+  readonly #markers: StepMarkers
   /**
    * By marker name, without the digest, which clients of 0.2.0 do not send. It is held until the
    * outcome of the entry is known.
@@ -58,6 +56,7 @@ export class CompletionService implements Feature<ConsumeContext> {
     this.#broker = broker
     this.#path = path
     this.#marks = new CompletedMarks(broker)
+    this.#markers = new StepMarkers(broker)
   }
 
   lead(term: LeaderTerm): void {
@@ -112,7 +111,8 @@ export class CompletionService implements Feature<ConsumeContext> {
     try {
       for (let at = 0, first = 0; at < listed.length; first += listed[at++]!.count) {
         const [step, { extraInfo, count }] = [steps[at]!, listed[at]!]
-        const isNew = typeof step !== 'string' && !leases.isReleasing && !this.#mayHaveMarker(step)
+        const isNew =
+          typeof step !== 'string' && !leases.isReleasing && !this.#markers.mayExist(step)
         const lease = isNew ? leaseOf(step, extraInfo) : null
         const ending = lease === null ? [] : leases.ending(lease)
         const isTaken = isNew && ending.length > 0 && this.#take(step, caller)
@@ -120,7 +120,7 @@ export class CompletionService implements Feature<ConsumeContext> {
         if (!isTaken) continue
         const own = inputs.slice(first, first + count)
         taken.push(step)
-        records.push(this.#markerRecord(step, next.ids.slice(first, first + count)), ...own)
+        records.push(this.#markers.record(step, next.ids.slice(first, first + count)), ...own)
         sent.push(...own)
         acks.push(...ending)
       }
@@ -171,9 +171,7 @@ export class CompletionService implements Feature<ConsumeContext> {
     const ownId = message?.properties.get(MessageProperty.UNIQ_KEY)
     if (message === null || (ownId ?? offsetIdOf(message)) !== messageId)
       return `the message ${messageId} of ${topic} is no longer stored`
-    const { properties } = message
-    const id = ownId ?? properties.get(MessageProperty.ORIGIN_MESSAGE_ID) ?? messageId
-    const name = stepName(topic, group, id, properties)
+    const name = stepName(topic, group, ownId ?? originIdOf(message), message.properties)
     return { name, digest, topic, group, attemptId, message }
   }
 
@@ -194,8 +192,8 @@ export class CompletionService implements Feature<ConsumeContext> {
     const { term } = broker
     const { responses } = this.#path
     term.throwIfEnded()
-    const first = this.#mayHaveMarker(step) ? await this.#markerOf(step) : null
-    if (first !== null) return responseOf(first.body.toString())
+    const found = this.#markers.mayExist(step) ? await this.#markers.find(step) : null
+    if (found?.marker) return responseOf(found.marker.body.toString())
     const overQuota = meterCommand(caller.account, name.length + attemptId.length, broker)
     if (overQuota !== null) return quotaResponse(overQuota)
     const next = new NextMessages(this.#path, broker, request, caller)
@@ -209,7 +207,7 @@ export class CompletionService implements Feature<ConsumeContext> {
         ? ({ type: 'popAcks', acks } as const)
         : this.#marks.markOf(message, topic, group)
     if (mark === null) return responses.rejected('busy', request.version)
-    const records = [this.#markerRecord(step, next.ids), ...inputs]
+    const records = [this.#markers.record(step, next.ids, found?.isNameTaken), ...inputs]
     const stored = this.#store(step, records, mark, request, term)
     if (!(stored instanceof Promise)) return stored
     const delayMs = next.sent(inputs)
@@ -218,15 +216,6 @@ export class CompletionService implements Feature<ConsumeContext> {
     if (delayMs > 0) await pause(broker.platform.clock, delayMs)
     const fields = { attemptId, messageIds: next.ids.join(' '), acknowledged: acks.length > 0 }
     return responseTo(request, fields)
-  }
-
-  /** `ids` are those of the messages that the step sends. */
-  #markerRecord({ name, digest, attemptId }: Step, ids: readonly string[]): MessageInput {
-    const names = digest === '' ? name : `${name} ${name}${digest}`
-    const marker = markerRecord(names, this.#broker.storeHost)
-    marker.body = Buffer.from([attemptId, ...ids].join(' '))
-    if (digest !== '') marker.flag = HAS_DIGEST
-    return marker
   }
 
   /**
@@ -242,43 +231,15 @@ export class CompletionService implements Feature<ConsumeContext> {
   ): Promise<boolean> | RemotingCommand {
     const stored = storeOnce(this.#broker, term, records, {
       commands: [mark],
-      isSet: async () => (await this.#markerOf(step).catch(() => null)) !== null
+      isSet: () =>
+        this.#markers.find(step).then(
+          ({ marker }) => marker !== null,
+          () => false
+        )
     })
     if (stored === 'notLeader') throw term.notLeader()
     if (stored === 'tooLarge') return illegal('the messages are too large for one log entry')
     return typeof stored === 'string' ? this.#path.responses.rejected(stored, version) : stored
-  }
-
-  /** Returns false if memory shows that the step has no marker, as usual. */
-  #mayHaveMarker({ name, message }: Step): boolean {
-    const { sinceMs, isOld } = this.#searchOf(message)
-    return isOld || mayHaveMarker(this.#broker.store, name, sinceMs)
-  }
-
-  /** Returns the range in which the marker of a message may be. */
-  #searchOf(message: StoredMessage): { sentMs: number; sinceMs: number; isOld: boolean } {
-    const { store, config } = this.#broker
-    // Another copy of the message may have been completed before this one was stored.
-    const earlierMs = config.values.deduplicationReservedTime * MS_PER_HOUR
-    const sentMs = Math.min(message.storeTimestamp, message.bornTimestamp)
-    // Steps of recent messages must not depend on the object store.
-    const isOld = sentMs <= store.lookups.offloadedMs
-    return { sentMs, sinceMs: Math.max(0, sentMs - earlierMs), isOld }
-  }
-
-  /** Resolves to the marker of the step's first completion, or to null. */
-  async #markerOf({ name, digest, message }: Step): Promise<StoredMessage | null> {
-    const find = async (named: string): Promise<StoredMessage | null> => {
-      const { sinceMs, isOld } = this.#searchOf(message)
-      const found = await findMarker(this.#broker.store, named, sinceMs, isOld)
-      return found && decodeStoredMessage(found)
-    }
-    const { sentMs } = this.#searchOf(message)
-    const newest = await find(name)
-    if (newest === null || digest === '') return newest
-    // Version 0.2.0 knows only the id. It cannot have completed a message that was sent later.
-    if (newest.flag !== HAS_DIGEST && sentMs <= newest.storeTimestamp) return newest
-    return await find(name + digest)
   }
 }
 
