@@ -367,6 +367,10 @@ t.test('a late message is stored once although its leader dies before it notes t
   const again = await received.send('Once', 'again', { props })
   t.equal(again.code, ResponseCode.SUCCESS)
   t.equal(owner.store.queues.maxOffset('Once', 0), 2)
+
+  const forwarded = { producerGroup: 'CLIENT_INNER_PRODUCER', bornTimestamp: 1, props }
+  await received.send('Once', 'after a fork', forwarded)
+  t.equal(owner.store.queues.maxOffset('Once', 0), 3, 'another message at its position is stored')
 })
 
 t.test(

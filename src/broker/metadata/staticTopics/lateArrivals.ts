@@ -33,19 +33,21 @@ export interface ForwardedMessage {
   readonly topic: string
   readonly key: string
   readonly sentOn: string
+  /** Tells messages apart that had one position, before and after a fork of that group (R-F3). */
+  readonly bornTimestamp: number
 }
 
 /** Returns null if the message comes from a client, which may have received it before. */
 export function forwardedMessageOf(header: SendHeader): ForwardedMessage | null {
   if (header.producerGroup !== FORWARDER_GROUP) return null
-  const { topic, propertiesSource, propertiesAt, propertiesBytes } = header
+  const { topic, bornTimestamp, propertiesSource, propertiesAt, propertiesBytes } = header
   const range = new ByteRange()
   const property = (name: Buffer): string =>
     findProperty(propertiesSource, propertiesAt, propertiesAt + propertiesBytes, name, range)
       ? propertiesSource.toString('utf8', range.start, range.end)
       : ''
   const sentOn = property(FORWARDED_FROM_NAME)
-  return sentOn === '' ? null : { topic, key: property(UNIQUE_KEY_NAME), sentOn }
+  return sentOn === '' ? null : { topic, key: property(UNIQUE_KEY_NAME), sentOn, bornTimestamp }
 }
 
 /**
@@ -73,7 +75,10 @@ export class ForwardDeduplicator {
   }
 }
 
-async function isStored({ topic, key, sentOn }: ForwardedMessage, store: Store): Promise<boolean> {
+async function isStored(
+  { topic, key, sentOn, bornTimestamp }: ForwardedMessage,
+  store: Store
+): Promise<boolean> {
   const { messages } = await store.lookups.query({
     topic,
     key,
@@ -81,7 +86,9 @@ async function isStored({ topic, key, sentOn }: ForwardedMessage, store: Store):
     beginTimestamp: 0,
     endTimestamp: Number.MAX_SAFE_INTEGER
   })
-  return messages.some(
-    bytes => decodeStoredMessage(bytes).properties.get(FORWARDED_FROM) === sentOn
-  )
+  return messages
+    .map(bytes => decodeStoredMessage(bytes))
+    .some(
+      each => each.properties.get(FORWARDED_FROM) === sentOn && each.bornTimestamp === bornTimestamp
+    )
 }
