@@ -187,6 +187,10 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
       t.equal(await order.act('cancelMessage', undefined), 200)
       t.match(await order.stateOf('later'), { state: 'cancelled' })
     }
+    const reused = { DELAY: '18', UNIQ_KEY: 'ID-reused' }
+    const [one, other] = [await put('Later', 'one', reused), await put('Later', 'other', reused)]
+    t.not(await one.act('cancelMessage', undefined), 200, 'it would cancel another message too')
+    t.match(await other.stateOf('later'), { state: 'delayed' })
     const queued = await put('Later', 'queued')
     await admin.jobs.cancel('Later', { key: 'queued' })
     t.match(await queued.stateOf('later'), { state: 'cancelled' })

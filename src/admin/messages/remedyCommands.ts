@@ -66,7 +66,8 @@ export const resendMessage = command({
     const copy = await actionableCopy(admin, { topic, group, uniqueKey }, 'resend')
     const message = await admin.messages.byOffsetId(copy.id)
     // Skip first. Done after the resend, it could also drop a retry of the new copy.
-    if (copy.state === 'DELAYED') assertChanged(await admin.jobs.skipRetry(topic, group, uniqueKey))
+    if (copy.state === 'DELAYED')
+      assertChanged(await admin.jobs.skipRetry(topic, group, uniqueKey, copy.id))
     try {
       const corrected = body ? Buffer.from(body) : null
       await admin.tracking.resend(copy.address, group, { ...message, topic }, corrected)

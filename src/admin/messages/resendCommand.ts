@@ -1,7 +1,7 @@
 import { command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { required, value } from '../cli/options.ts'
-import { commitResolved, identityOf, resentMsOf } from './resolvedLetters.ts'
+import { commitResolved } from './resolvedLetters.ts'
 
 export const resendDeadLetters = command({
   name: 'resendDeadLetters',
@@ -11,21 +11,15 @@ export const resendDeadLetters = command({
     msgId: value('i', 'offset message ids, separated by commas (default: all not resent yet)')
   },
   async *run(context, { groupName: group, msgId: ids }) {
-    const { admin } = context
     const isSingle = ids !== null
     const requestedIds = new Set(ids?.split(',').map(id => id.trim().toUpperCase()))
     let resent = 0
     const client = await context.connect()
     try {
-      for await (const { message, resend, discard } of client.deadLetters(group, {
+      for await (const { message, resend } of client.deadLetters(group, {
         all: isSingle
       })) {
         if (isSingle && !requestedIds.delete(message.offsetMessageId)) continue
-        // Other tools do not resolve the dead letters that they resend.
-        if (!isSingle && (await resentMsOf(admin, group, identityOf(message))) > 0) {
-          await discard()
-          continue
-        }
         await resend()
         resent += 1
         if (isSingle && requestedIds.size === 0) break

@@ -82,36 +82,26 @@ async function advanceOffsets(admin: Admin, group: string): Promise<void> {
   for (const { queue, address } of await deadLetterQueues(admin, group)) {
     const committed = (await admin.offsets.get(group, queue)) ?? 0
     const start = Math.max(committed, await admin.messages.minOffset(queue))
-    const first = await firstUnresolved(admin, group, queue, start)
+    const first = await firstUnresolved(admin, queue, start)
     if (first > start) await admin.offsets.set(address, group, queue, first)
   }
 }
 
-async function firstUnresolved(
-  admin: Admin,
-  group: string,
-  queue: MessageQueue,
-  start: number
-): Promise<number> {
+async function firstUnresolved(admin: Admin, queue: MessageQueue, start: number): Promise<number> {
   for (let offset = start; ; ) {
     const { messages, nextOffset } = await admin.messages.pull(queue, offset, {
       skipCancelled: true
     })
-    for (const message of messages)
-      if ((await resentMsOf(admin, group, identityOf(message))) === 0) return message.queueOffset
+    if (messages.length > 0) return messages[0]!.queueOffset
     if (nextOffset <= offset) return offset
     offset = nextOffset
   }
 }
 
-export function identityOf(message: ReceivedMessage): Parameters<typeof resentMsOf>[2] {
-  const { topic, messageId: uniqueId, bornTimestamp: bornMs, storeTimestamp: storeMs } = message
-  return { topic, uniqueId, bornMs, storeMs }
-}
-
 /**
  * Returns when a dead letter was resent, in ms since 1970, or 0 if it was not. Searches the group's
- * retry topics for the copy, so it does not matter which tool resent it.
+ * retry topics for the copy, so it does not matter which tool resent it. The result is only for
+ * display: the copy may be that of another message with the same id and born timestamp.
  */
 export async function resentMsOf(
   admin: Admin,

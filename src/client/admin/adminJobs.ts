@@ -428,13 +428,21 @@ export class JobAdmin {
 
   /**
    * Drops a group's pending retry without dead-lettering it. Resolves and throws like `retryNow`.
+   * Several messages may have one id: `copyId`, the offset message id of a pending retry, spares
+   * the others.
    */
-  skipRetry(topic: string, group: string, messageId: string): Promise<boolean> {
-    return this.#changeRetry(topic, group, messageId, 'SKIP')
+  skipRetry(topic: string, group: string, messageId: string, copyId?: string): Promise<boolean> {
+    return this.#changeRetry(topic, group, messageId, 'SKIP', copyId)
   }
 
-  #changeRetry(topic: string, group: string, messageId: string, action: string): Promise<boolean> {
-    const fields = { group: this.#instance.namespace.full(group), messageId, action }
+  #changeRetry(
+    topic: string,
+    group: string,
+    messageId: string,
+    action: string,
+    copyId?: string
+  ): Promise<boolean> {
+    const fields = { group: this.#instance.namespace.full(group), messageId, action, copyId }
     return this.#change(topic, RequestCode.CHANGE_RETRY, fields)
   }
 

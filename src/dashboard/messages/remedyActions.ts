@@ -1,7 +1,7 @@
 /** Actions that retry, skip, resend or cancel a single message. */
 import { isUtf8 } from 'node:buffer'
 import { z } from 'zod'
-import { jobCommands, remedyCommands } from '../../admin/index.ts'
+import { jobCommands, remedyCommands, trackMessage } from '../../admin/index.ts'
 import { type Action, action, commandLine, labelled, nameField, type Scope } from '../action.ts'
 import { TextError } from '../errors.ts'
 import type { ClusterSource } from '../source.ts'
@@ -47,6 +47,25 @@ async function messageOptions(source: ClusterSource, { id, group }: MessageField
   return { topic, group, msgId: uniqueId }
 }
 
+/**
+ * Rejects if several messages with the id wait for a retry of the group or, if it is '', for their
+ * time. The page shows one message, but the commands select by id.
+ */
+async function requireSingle(
+  source: ClusterSource,
+  { topic, group, msgId }: { topic: string; group: string; msgId: string }
+): Promise<void> {
+  const { copies } = await trackMessage(source.admin, { topic, group, uniqueKey: msgId })
+  const waiting = copies.filter(
+    copy => copy.state === 'DELAYED' && (group === '' || copy.group === group)
+  )
+  if (new Set(waiting.map(({ id }) => id)).size > 1)
+    throw new TextError(
+      'Several waiting messages have the id {0}, and this would end all of them. Use mqadmin if you intend that.',
+      [msgId]
+    )
+}
+
 const next = ({ id }: { id: string }): string => messagePath(id)
 
 /** The commands only repeat the effect, with the message's id. */
@@ -85,9 +104,11 @@ const skipMessage = action({
       : 'The message {1} of {2} becomes a dead letter of {0}, which continues without it.'
     return [translate(text, named.group, name, topic), ...inProgressWarning(groupState, translate)]
   },
-  commands: async (named, source) => [
-    commandLine(remedyCommands.skipMessage, await messageOptions(source, named))
-  ],
+  commands: async (named, source) => {
+    const options = await messageOptions(source, named)
+    await requireSingle(source, options)
+    return [commandLine(remedyCommands.skipMessage, options)]
+  },
   summary,
   next
 })
@@ -226,6 +247,7 @@ const cancelMessage = action({
   },
   commands: async ({ id }, source) => {
     const { topic, uniqueId } = await loadMessageStates(source, id)
+    await requireSingle(source, { topic, group: '', msgId: uniqueId })
     return [commandLine(jobCommands.cancelMessage, { topic, msgId: uniqueId })]
   },
   summary,

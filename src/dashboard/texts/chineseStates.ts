@@ -75,6 +75,8 @@ export const CHINESE_STATES = {
   // Actions
   'Correct and resend': '修改后重发',
   'Cancel message': '取消消息',
+  'Several waiting messages have the id {0}, and this would end all of them. Use mqadmin if you intend that.':
+    '有多条等待中的消息使用 ID {0}，此操作会将它们全部终止。如确需如此，请使用 mqadmin。',
   'The state of the message for {0} has changed. Check it again.':
     '该消息在消费组 {0} 中的状态已改变，请重新查看。',
   '{0} receives the message {1} of {2} now.': '立即向消费组 {0} 投递主题 {2} 的消息 {1}。',

@@ -357,11 +357,14 @@ export class CancelService implements Feature<ScheduleContext> {
   }
 
   async #changeRetry(request: RequestOf<'CHANGE_RETRY'>, caller: Caller): Promise<RemotingCommand> {
-    const { topic, group, messageId, action } = request.header
+    const { topic, group, messageId, action, copyId } = request.header
     if (action !== 'RETRY' && action !== 'SKIP')
       return response(ResponseCode.INVALID_PARAMETER, 'action must be RETRY or SKIP')
     const selection = { topic, key: messageId, isId: true }
-    const isChosen = (copy: Copy): boolean => copy.group !== '' && copy.group === group
+    const isChosen = (copy: Copy): boolean =>
+      copy.group !== '' &&
+      copy.group === group &&
+      (copyId === undefined || offsetIdOf(copy.stored) === copyId)
     // Operators retry a key with another request, which also resets its delivery count.
     const isByKey = isOrderedByKey(this.#broker.topics.find(topic)?.attributes)
     let ended: number

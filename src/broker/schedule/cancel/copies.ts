@@ -28,6 +28,8 @@ export interface Selection {
   readonly isId: boolean
   /** Restricts the messages with an id to those that also have this key. */
   readonly withKey?: string
+  /** Restricts them to the copies of one send. */
+  readonly bornTimestamp?: number
   /** The log position of a message that has only an offset id. */
   readonly position?: number
 }
@@ -60,7 +62,7 @@ export async function findCopies(
   selection: Selection,
   isChosen: (copy: Copy) => boolean = () => true
 ): Promise<Copy[]> {
-  const { withKey, position } = selection
+  const { withKey, bornTimestamp, position } = selection
   const isWaiting = where === SystemTopic.SCHEDULE || where === SystemTopic.TIMER
   const copies: Copy[] = []
   const visit = (bytes: Buffer): boolean => {
@@ -78,6 +80,7 @@ export async function findCopies(
       !properties.get(MessageProperty.KEYS)?.split(' ').includes(withKey)
     )
       return false
+    if (bornTimestamp !== undefined && stored.bornTimestamp !== bornTimestamp) return false
     const copy = { messageId, topic, group, physicalOffset, storeTimestamp, stored }
     if (!isChosen(copy)) return false
     copies.push(copy)

@@ -4,6 +4,7 @@
  */
 import {
   decodeStoredMessage,
+  getBornTimestamp,
   getPhysicalOffset,
   MessageProperty,
   offsetIdOf,
@@ -65,29 +66,37 @@ export async function pageOfDeduplicationKey(
   const markers: Buffer[] = []
   const next = await scan(store, topic, sources, after, marker => markers.push(marker))
   const unique = after === '' ? await lastSent(store, markerName('unique', topic, key), 0) : null
-  const ids = new Set(unique === null ? [] : [unique.key])
+  const named = new Map<string, Selection>()
+  const add = (selection: Selection | null): void => {
+    if (selection !== null) named.set(`${selection.key} ${selection.bornTimestamp}`, selection)
+  }
+  add(unique && { topic, key: unique.key, isId: true })
   for (const marker of markers) {
     const { body, properties } = decodeStoredMessage(marker)
     const isEarlier = properties.get(MessageProperty.KEYS)!.includes(earlier)
-    const id = isEarlier ? body.toString() : await idAfter(store, topic, marker)
-    if (id !== null) ids.add(id)
+    add(
+      isEarlier
+        ? { topic, key: body.toString(), isId: true }
+        : await sendAfter(store, topic, marker)
+    )
   }
   const selections: Selection[] = []
-  for (const id of ids) {
-    const selection = { topic, key: id, isId: true }
+  for (const selection of named.values()) {
     const isNewest = after === '' && selections.length === 0
     if (isNewest || (await isOpen(selection))) selections.push(selection)
   }
   return { selections, next }
 }
 
-async function idAfter(store: Store, topic: string, marker: Buffer): Promise<string | null> {
+async function sendAfter(store: Store, topic: string, marker: Buffer): Promise<Selection | null> {
   const sent = await sendOfMarker(store, marker).catch((error: unknown) => {
     // A message that was still pending when its segment was trimmed has a newer marker.
     if (getPhysicalOffset(marker, 0) < store.runtime().logStartPosition) return null
     throw error
   })
-  return sent?.topic === topic ? sent.key : null
+  if (sent?.topic !== topic) return null
+  // Messages without this deduplication key may have the same id.
+  return { topic, key: sent.key, isId: true, bornTimestamp: getBornTimestamp(sent.bytes, 0) }
 }
 
 /** Visits the records of one page, newest first in each source. Resolves to `Page.next`. */

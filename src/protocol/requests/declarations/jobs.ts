@@ -149,9 +149,9 @@ export const jobRequests = {
     response: changed,
     permission: { ...owner, text: `${ofRetries} delivered` }
   }),
-  /** `action` is RETRY or SKIP. */
+  /** `action` is RETRY or SKIP. `copyId`, an offset message id, selects one pending retry. */
   CHANGE_RETRY: define(710_056, ['leader', 'writes', 'repeatable'], {
-    fields: { topic: text, group: text, messageId: text, action: text },
+    fields: { topic: text, group: text, messageId: text, action: text, copyId: optText },
     response: changed,
     permission: ofGroup
   }),
