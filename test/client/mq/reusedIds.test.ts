@@ -2,7 +2,12 @@
 /** What is done to one message spares the others that have its id. */
 import t from 'tap'
 import { recallHandle } from '../../../src/broker/index.ts'
-import { compareText, parseOffsetMessageId, RequestCode } from '../../../src/protocol/index.ts'
+import {
+  compareText,
+  DEDUPLICATION_KEY,
+  parseOffsetMessageId,
+  RequestCode
+} from '../../../src/protocol/index.ts'
 import { eventually, TestClient } from '../../broker/helpers.ts'
 import { mqadmin } from '../../launch/programs.ts'
 import { Collector } from '../cluster.ts'
@@ -52,9 +57,9 @@ t.test('resendMessage drops only the retry that it resends', async t => {
 
 t.test('a deduplication key cancels only the message that was sent with it', async t => {
   await create('Keyed')
-  const { messageId } = await mq.send('Keyed', 1, { deduplicationKey: 'k' })
-  await raw.send('Keyed', '2', { props: { UNIQ_KEY: messageId } })
-  await mq.cancel('Keyed', { deduplicationKey: 'k' })
+  for (const key of ['1', '2'])
+    await raw.send('Keyed', key, { props: { UNIQ_KEY, [DEDUPLICATION_KEY]: key } })
+  await mq.cancel('Keyed', { deduplicationKey: '1' })
   await mq.send('Keyed', 3)
   const got = new Collector<unknown>()
   await mq.consume('Keyed', { group: 'keyed', concurrency: 1 }, value => got.add(value))

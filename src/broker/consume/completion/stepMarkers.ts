@@ -98,7 +98,7 @@ export class StepMarkers {
       )
     }
     if (marker.bornTimestamp !== message.bornTimestamp) return false
-    // A resent or relocated copy has an origin of its own.
+    // A resent copy has an origin of its own.
     return (
       origin === originIdOf(message) ||
       (await this.#isOnly(step, each => each.bornTimestamp === message.bornTimestamp))

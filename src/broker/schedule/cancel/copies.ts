@@ -19,7 +19,7 @@ import type { ScheduleContext } from '../context.ts'
 export const COPIES_MAX = 1_000
 /** The same for its delayed messages, and the waiting retries of all its groups. */
 const WAITING_MAX = 10_000
-const NO_BODY = Buffer.alloc(0)
+export const NO_BODY = Buffer.alloc(0)
 
 /** Messages of a topic, by their UNIQ_KEY or by one of their keys. */
 export interface Selection {
@@ -28,8 +28,8 @@ export interface Selection {
   readonly isId: boolean
   /** Restricts the messages with an id to those that also have this key. */
   readonly withKey?: string
-  /** Restricts them to the copies of one send. */
-  readonly bornTimestamp?: number
+  /** Restricts them to the copies of this message. */
+  readonly sent?: Omit<StoredMessage, 'body'>
   /** The log position of a message that has only an offset id. */
   readonly position?: number
 }
@@ -62,7 +62,7 @@ export async function findCopies(
   selection: Selection,
   isChosen: (copy: Copy) => boolean = () => true
 ): Promise<Copy[]> {
-  const { withKey, bornTimestamp, position } = selection
+  const { withKey, sent, position } = selection
   const isWaiting = where === SystemTopic.SCHEDULE || where === SystemTopic.TIMER
   const copies: Copy[] = []
   const visit = (bytes: Buffer): boolean => {
@@ -80,7 +80,7 @@ export async function findCopies(
       !properties.get(MessageProperty.KEYS)?.split(' ').includes(withKey)
     )
       return false
-    if (bornTimestamp !== undefined && stored.bornTimestamp !== bornTimestamp) return false
+    if (sent !== undefined && !mayBeCopyOf(sent, stored, isRetry)) return false
     const copy = { messageId, topic, group, physicalOffset, storeTimestamp, stored }
     if (!isChosen(copy)) return false
     copies.push(copy)
@@ -108,6 +108,24 @@ export async function findCopies(
         : `too many messages have the key ${selection.key}: use their ids`
     )
   return copies.reverse()
+}
+
+/** Returns false for a message that only shares its id with the one that was sent. */
+function mayBeCopyOf(
+  sent: Omit<StoredMessage, 'body'>,
+  found: StoredMessage,
+  isRetry: boolean
+): boolean {
+  const isEqual = (name: string): boolean =>
+    found.properties.get(name) === sent.properties.get(name)
+  const isDelayed = sent.topic === SystemTopic.SCHEDULE || sent.topic === SystemTopic.TIMER
+  if (!isRetry && !isDelayed) return found.physicalOffset === sent.physicalOffset
+  return (
+    found.bornTimestamp === sent.bornTimestamp &&
+    [MessageProperty.KEYS, MessageProperty.TAGS].every(isEqual) &&
+    // A consumer may compress its own copy differently, and an operator may correct it.
+    (isRetry || found.bodyCrc === sent.bodyCrc)
+  )
 }
 
 /** Like `findCopies`, for several selections. */

@@ -4,7 +4,6 @@
  */
 import {
   decodeStoredMessage,
-  getBornTimestamp,
   getPhysicalOffset,
   MessageProperty,
   offsetIdOf,
@@ -13,7 +12,7 @@ import {
 import { MARKERS_TOPIC, type Store } from '../../../store/index.ts'
 import { lastSent, sendOfMarker } from '../../produce/jobs/duplicates.ts'
 import { markerName, relocatedName, unreadableError } from '../../produce/jobs/markers.ts'
-import { type Selection, TooManyCopiesError } from './copies.ts'
+import { NO_BODY, type Selection, TooManyCopiesError } from './copies.ts'
 
 /** Maximum number of records that a page inspects. */
 const PAGE_MAX = 500
@@ -68,7 +67,8 @@ export async function pageOfDeduplicationKey(
   const unique = after === '' ? await lastSent(store, markerName('unique', topic, key), 0) : null
   const named = new Map<string, Selection>()
   const add = (selection: Selection | null): void => {
-    if (selection !== null) named.set(`${selection.key} ${selection.bornTimestamp}`, selection)
+    if (selection !== null)
+      named.set(`${selection.key} ${selection.sent?.bornTimestamp}`, selection)
   }
   add(unique && { topic, key: unique.key, isId: true })
   for (const marker of markers) {
@@ -95,8 +95,9 @@ async function sendAfter(store: Store, topic: string, marker: Buffer): Promise<S
     throw error
   })
   if (sent?.topic !== topic) return null
+  const stored = { ...decodeStoredMessage(sent.bytes), body: NO_BODY }
   // Messages without this deduplication key may have the same id.
-  return { topic, key: sent.key, isId: true, bornTimestamp: getBornTimestamp(sent.bytes, 0) }
+  return { topic, key: sent.key, isId: true, sent: stored }
 }
 
 /** Visits the records of one page, newest first in each source. Resolves to `Page.next`. */
