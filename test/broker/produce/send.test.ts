@@ -98,6 +98,30 @@ t.test('sends', async t => {
     t.equal((await client.read('Fresh', 1))[0]?.body.toString(), 'long')
   })
 
+  t.test('the messages of a batch keep their own keys and properties', async t => {
+    const own: Record<string, string>[] = [{ KEYS: 'a', TAGS: 'own' }, { KEYS: 'b' }, {}]
+    const body = encodeBatch(
+      own.map(each => ({
+        flag: 0,
+        body: Buffer.from('m'),
+        properties: encodeProperties(Object.entries(each))
+      }))
+    )
+    const fields = { batch: true, props: { KEYS: 'a b', TAGS: 'all' } }
+    await client.invoke(RequestCode.SEND_BATCH_MESSAGE, client.sendFields('Auto', fields), body)
+    t.strictSame(
+      (await client.read('Auto', 0)).map(({ properties }) => [
+        properties.get('KEYS'),
+        properties.get('TAGS')
+      ]),
+      [
+        ['a', 'own'],
+        ['b', 'all'],
+        [undefined, 'all']
+      ]
+    )
+  })
+
   t.test(
     "a batch is stored whole, with its header's properties after each message's own",
     async t => {

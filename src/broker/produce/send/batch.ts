@@ -86,7 +86,7 @@ export interface BatchSender extends SendOutcome {
 
 /**
  * Stores a batch atomically, as one entry. Each message gets the header's fields, and the header's
- * properties after its own. Returns the same as `SendPath.put`.
+ * properties that it lacks. Returns the same as `SendPath.put`.
  */
 export function putBatch(
   path: BatchSender,
@@ -142,7 +142,8 @@ function readBatch(
   const { topic, bornHost } = target
   let { queueId } = target
   const { properties } = validator
-  const common = commonProperties(validator, header)
+  const defaults = defaultProperties(header)
+  const common = validator.commonPairs(encodeProperties(defaults))
   if (common === null)
     return illegal(`the batch's properties are longer than ${PROPERTIES_BYTES_MAX} bytes`)
   const reader = new BatchReader(body)
@@ -153,7 +154,13 @@ function readBatch(
     if (messages.length >= BATCH_MESSAGES_MAX)
       return illegal(`the batch has more than ${BATCH_MESSAGES_MAX} messages`)
     const length = reader.propertiesEnd - reader.propertiesStart
-    if (!properties.scan(body, reader.propertiesStart, length, true) || !properties.append(common))
+    const added =
+      defaults.size === 0
+        ? common
+        : validator.commonPairs(
+            missingIn(body.subarray(reader.propertiesStart, reader.propertiesEnd), defaults)
+          )!
+    if (!properties.scan(body, reader.propertiesStart, length, true) || !properties.append(added))
       return illegal(
         `message ${messages.length + 1} of the batch has properties longer than ${PROPERTIES_BYTES_MAX} bytes`
       )
@@ -171,6 +178,8 @@ function readBatch(
     if (rejection !== null) return rejection
     const lmqNamesAt = light.name(properties, topic)
     if (typeof lmqNamesAt !== 'number') return lmqNamesAt
+    // Overridden defaults count too: each message has to compare them.
+    bytes += common.length - added.length
     bytes += properties.length + reader.bodyEnd - reader.bodyStart
     if (bytes > BATCH_BYTES_MAX)
       return illegal(
@@ -187,12 +196,19 @@ function illegal(remark: string): SendRejection {
 }
 
 /**
- * Returns the properties that every message of a batch gets: the header's and the broker's. Omits
- * the UNIQ_KEY that 5.x clients give the whole batch: after the message's own one it would be read
- * as the message's id. Only the broker names the sender.
+ * Returns the header's properties without those that describe the whole batch: WAIT, the UNIQ_KEY
+ * of 5.x clients, and the KEYS in which Java's `ProduceAccumulator` joins those of all messages.
+ * Only the broker names the sender.
  */
-function commonProperties(validator: SendValidator, header: SendHeader): Buffer | null {
+function defaultProperties(header: SendHeader): Map<string, string> {
+  const { WAIT, UNIQ_KEY, KEYS } = MessageProperty
   const properties = decodeProperties(header.properties)
-  for (const name of [MessageProperty.UNIQ_KEY, SENT_BY, SENT_FOR]) properties.delete(name)
-  return validator.commonPairs(encodeProperties(properties))
+  for (const name of [WAIT, UNIQ_KEY, KEYS, SENT_BY, SENT_FOR]) properties.delete(name)
+  return properties
+}
+
+/** Encodes the defaults that a message's own properties do not set. */
+function missingIn(own: Buffer, defaults: ReadonlyMap<string, string>): Buffer {
+  const present = decodeProperties(own)
+  return encodeProperties([...defaults].filter(([name]) => !present.has(name)))
 }
