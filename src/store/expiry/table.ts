@@ -27,6 +27,7 @@ export interface Needs extends Own, ValueTables, TopicsView {}
 
 export interface Log {
   readonly nowMs: number
+  firstYounger(ageMs: number): Promise<number>
   readonly lookups: {
     storeTimeAt(topic: string, queueId: number, offset: number): Promise<number>
     earliestStoreTime(topic: string, queueId: number): Promise<number>
@@ -58,9 +59,25 @@ function hides(
   return timeToLiveMs(topics.get(topic)) > 0 ? { reason: 'expired', start: NONE_YET } : undefined
 }
 
-/** Hides the topic's messages that were stored up to a time. */
-async function expireUntil(log: Log, topic: string, untilMs: number): Promise<void> {
+/** Returns the store time up to which the topic's messages have expired; -1 if none has. */
+async function expiredUntil(log: Log, topic: string, liveMs: number): Promise<number> {
   const { lookups } = log
+  let untilMs = log.nowMs - liveMs
+  // A wrong clock may have stamped the messages, or be running now. Log time follows no step.
+  const young = await log.firstYounger(liveMs)
+  if (young === 0) return -1
+  for (const id of Number.isFinite(young) ? [...log.queueIds(topic)] : []) {
+    const offset = await lookups.offsetByPosition(topic, id, young)
+    const storeMs = await lookups.storeTimeAt(topic, id, offset)
+    if (storeMs >= 0) untilMs = Math.min(untilMs, storeMs - 1)
+  }
+  return untilMs
+}
+
+/** Hides the topic's messages that are older than `liveMs`. */
+async function expireTopic(log: Log, topic: string, liveMs: number): Promise<void> {
+  const { lookups } = log
+  const untilMs = await expiredUntil(log, topic, liveMs)
   const isExpired = (timeMs: number): boolean => timeMs >= 0 && timeMs <= untilMs
   const queueIds = [...log.queueIds(topic)]
   // Store times never decrease along the log, so the last expired message divides all queues.
@@ -85,7 +102,7 @@ async function expire(tables: Needs, log: Log): Promise<void> {
     const liveMs = timeToLiveMs(settings)
     if (liveMs === 0) continue
     // A topic that cannot be read must not keep the others from expiring.
-    await expireUntil(log, settings.topicName, log.nowMs - liveMs).catch((error: unknown) => {
+    await expireTopic(log, settings.topicName, liveMs).catch((error: unknown) => {
       failure ??= error
     })
   }

@@ -69,8 +69,13 @@ interface TableLog extends Pick<RetentionHost, 'lookups'> {
   queueIds(topic: string): Iterable<number>
   /** Resolves to the position of a queue's first message from `offset` on; infinite if none. */
   positionFrom(topic: string, queueId: number, offset: number): Promise<number>
-  /** The time of day, less the forward steps that may still turn out to be wrong, ms. */
+  /** The time of day, ms. */
   readonly nowMs: number
+  /**
+   * Resolves to the position from which entries may be younger than `ageMs`, whatever their store
+   * times are; infinite if the time of day can be trusted.
+   */
+  firstYounger(ageMs: number): Promise<number>
   /** Executes a command that hides a topic's messages before `position`, and records the losses. */
   hide(topic: string, position: number, command: Command): Promise<unknown>
 }
@@ -89,8 +94,6 @@ export class Retention {
    * Wall-clock time minus log time, and the monotonic time since which that has been constant, ms.
    */
   #clockOffset = { ms: 0, sinceMs: 0 }
-  /** That difference without the forward steps since the clocks were last stable; null at first. */
-  #trustedOffsetMs: number | null = null
   #expireDueMs = 0
   readonly diskUsage: DiskUsage
   readonly tiered: TieredRetention
@@ -163,9 +166,6 @@ export class Retention {
     const nextMs = node().wallMs() - node().timeMs()
     const stepped = Math.abs(nextMs - ms) > STEP_MS
     this.#clockOffset = { ms: nextMs, sinceMs: stepped ? clock.monotonicMs() : sinceMs }
-    const { storeMs, logMs } = this.#host.tables.stored
-    const trustedMs = this.#trustedOffsetMs ?? (storeMs > 0 ? storeMs - logMs : nextMs)
-    this.#trustedOffsetMs = this.#areClocksStable ? nextMs : Math.min(trustedMs, nextMs)
   }
 
   /**
@@ -342,11 +342,31 @@ export class Retention {
     return position
   }
 
+  /** Returns the end of the last local entry up to a log time; 0 if there is none. */
+  async #positionAfter(timeMs: number): Promise<number> {
+    const { log, appliedIndex } = this.#host.node()
+    let position = 0
+    for (let low = log.firstIndex, high = appliedIndex; low <= high; ) {
+      const middle = Math.floor((low + high) / 2)
+      const [entry] = await log.readEntries(middle, 1)
+      if (entry === undefined || entry.timeMs > timeMs) high = middle - 1
+      else {
+        position = entry.position + entry.bytes.length
+        low = middle + 1
+      }
+    }
+    return position
+  }
+
   #tableLog(segments: readonly SegmentInfo[], manual = false): TableLog {
     const { queues, tables, lookups, losses, node } = this.#host
-    const trustedMs = manual ? Number.POSITIVE_INFINITY : node().timeMs() + this.#trustedOffsetMs!
+    // A clock may have stepped since the last tick.
+    this.#watchClocks()
+    const isTrusted = manual || this.#areClocksStable
     return {
-      nowMs: Math.min(node().wallMs(), trustedMs),
+      nowMs: node().wallMs(),
+      firstYounger: async ageMs =>
+        isTrusted ? Number.POSITIVE_INFINITY : await this.#positionAfter(node().timeMs() - ageMs),
       hide: async (topic, to, command) => {
         const range = { from: tables.keptFrom(0), early: to, to }
         return await losses.execute(command, await lossesOfTrim(this.#host, range, topic))

@@ -10,6 +10,7 @@ import {
 } from '../../../src/protocol/index.ts'
 import {
   eventually,
+  halt,
   leaderOf,
   memberSettings,
   movedPlatform,
@@ -104,6 +105,30 @@ t.test('a step of the clock expires nothing until it has lasted for an hour', as
   t.equal(store.queues.minOffset('T', 0), 0)
   moved.advance(61 * MINUTE_MS)
   await until(() => store.queues.minOffset('T', 0) === 1)
+})
+
+t.test('a restart does not make a wrong clock count', async t => {
+  const platform = movedPlatform()
+  let stepMs = 0
+  const wallMs = platform.clock.wallMs.bind(platform.clock)
+  platform.clock.wallMs = () => wallMs() + stepMs
+  const settings = { ...NEVER_IDLE, storePathRootDir: newDirectory() }
+  const first = await startBroker(t, settings, { platform })
+  await serving(first)
+  const client = new PopClient(t, first.address)
+  await create(client, 'T', '+reserve.time=1')
+  await client.send('T', 'old', { queueId: 0 })
+  platform.advance(50 * MINUTE_MS)
+  await client.send('T', 'fresh', { queueId: 0 })
+  stepMs = 480 * MINUTE_MS
+  await until(() => first.store.storeClock.wallMs() > wallMs() + stepMs / 2)
+  await client.send('T', 'ahead', { queueId: 0 })
+  await halt(first)
+  const broker = await startBroker(t, settings, { platform })
+  await serving(broker)
+  platform.advance(11 * MINUTE_MS)
+  await until(() => broker.store.queues.minOffset('T', 0) > 0)
+  t.strictSame((await pull(broker, 'T')).bodies, ['fresh', 'ahead'])
 })
 
 t.test('the time of a delayed message begins when it is due', async t => {
