@@ -132,21 +132,19 @@ export abstract class QueuePositions {
    * topic or a lost tail (R-F9).
    */
   lowestSeek(topic: string, queueId: number): number {
-    if (this.isUntrimmed(topic, queueId)) return 0
     const first = this.minOffset(topic, queueId)
+    if (this.count(topic, queueId, this.firstOffset(topic, queueId), first) <= 0) return 0
     return this.#tables.gaps.of(topic, queueId).list.find(([, to]) => to === first)?.[0] ?? first
   }
 
-  /** Returns whether the queue still has its first message, or never had any. */
+  /**
+   * Returns whether retention has deleted no live message of the queue. Expired ones do not count:
+   * a new group would skip all that follow them.
+   */
   isUntrimmed(topic: string, queueId: number): boolean {
-    return (
-      this.count(
-        topic,
-        queueId,
-        this.firstOffset(topic, queueId),
-        this.minOffset(topic, queueId)
-      ) <= 0
-    )
+    const expired = this.#tables.visibility(topic).startOffset(queueId)
+    const first = Math.max(expired, this.firstOffset(topic, queueId))
+    return this.count(topic, queueId, first, this.minOffset(topic, queueId)) <= 0
   }
 
   /** Returns the offset of the queue's oldest message of the current epoch, or else its end. */

@@ -200,6 +200,18 @@ t.test('only old messages expire in queues whose offsets have gaps', async t => 
   t.strictSame(new Set(await client.drain('T', { group: 'G' })), new Set(['new 0', 'new 1']))
 })
 
+t.test('a new group starts at the first message that has not expired', async t => {
+  const { client, pass } = await start(t)
+  await client.send('T', 'old', { queueId: 0 })
+  await pass(61)
+  for (const body of ['a', 'b']) await client.send('T', body, { queueId: 0 })
+  const queue = { consumerGroup: 'New', topic: 'T', queueId: 0 }
+  t.has(await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, queue), {
+    code: ResponseCode.SUCCESS,
+    extFields: { offset: '1' }
+  })
+})
+
 t.test('a recreated topic has none of the expiry of its predecessor', async t => {
   const { broker, client, pass } = await start(t)
   await client.send('T', 'old', { queueId: 0 })

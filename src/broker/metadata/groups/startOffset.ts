@@ -10,7 +10,7 @@ export function precedesTopic(store: Store, group: string, topic: string): boole
   return isPreSubscribed(store, group, topic) || store.tables.topicEpochs.hadReader(topic, group)
 }
 
-/** Resolves to whether the queue still has its first message, and has it in memory. */
+/** Resolves to whether the queue still has its first unexpired message, and has it in memory. */
 export async function isHeadInMemory(
   { queues, lookups }: Store,
   { topic, queueId }: Omit<PopQueueRef, 'group'>
@@ -32,7 +32,8 @@ export async function recentForkOffset(
   const dense = tables.denseForks.of(topic, queueId).at(-1)
   const isDense = dense?.epoch === tables.epochs.current.firstOffset
   const baseOffset = isDense ? dense.end : tables.epochs.epochBaseOffset(topic, queueId)
-  if (baseOffset === 0 || baseOffset < queues.minOffset(topic, queueId)) return null
-  if (baseOffset >= queues.maxOffset(topic, queueId)) return null
-  return (await lookups.isInDisk(topic, queueId, baseOffset)) ? null : baseOffset
+  const first = Math.max(baseOffset, queues.minOffset(topic, queueId))
+  if (baseOffset === 0 || first >= queues.maxOffset(topic, queueId)) return null
+  if (first > baseOffset && !queues.isUntrimmed(topic, queueId)) return null
+  return (await lookups.isInDisk(topic, queueId, first)) ? null : first
 }
