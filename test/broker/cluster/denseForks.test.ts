@@ -170,8 +170,12 @@ t.test('with dense offsets, readers without an offset in the backup', async t =>
   const first = await client('first')
   await first.pull(OLD.length, 1, push)
   t.match(await first.pull(OLD.length + 1, 32, push), { messages: { length: 5 } })
+  t.equal((await first.pull(AHEAD, 32, push)).code, 0, 'once per connection')
+  await site.send('T', ['later'])
+  t.match(await (await client('first')).pull(AHEAD, 32, push), moved(OLD.length), 'the same id')
+  t.match(await site.queue('Caches').pull(AHEAD, 32, push), moved(OLD.length), 'the same host')
   await site.restart()
-  t.equal((await (await client('first')).pull(AHEAD, 32, push)).code, 0, 'once per client')
+  t.match(await (await client('first')).pull(AHEAD, 32, push), moved(OLD.length))
   t.match(await (await client('second')).pull(AHEAD, 32, push), moved(OLD.length))
 
   const fresh = site.queue('Fresh')

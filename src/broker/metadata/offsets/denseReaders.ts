@@ -4,7 +4,7 @@ import type { Connection } from '../../../remoting/index.ts'
 import { type ConsumerOffset, type QueueRef, sparkQueriesAt } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { ConsumerTable } from '../clients/consumers.ts'
-import { type PassedForks, UNKNOWN_READERS_MS } from './passedForks.ts'
+import { UNKNOWN_READERS_MS } from './passedForks.ts'
 import { SPARK_PREFIX } from './sparkQueries.ts'
 
 /** Maximum number of tracked queues of groups. An evicted one is read again from the fork. */
@@ -27,6 +27,8 @@ export interface Reader extends ConsumerOffset {
 interface Read {
   /** The offset that it was given last; -1 after a seek. */
   next: number
+  /** The last epoch whose fork it has passed; 0 if none. */
+  passed: number
   /** The fork that it has marked as passed before its first seek; else null. */
   marked: number | null
   /** That fork after the seek, which may have gone to a checkpoint in the lost tail; else null. */
@@ -35,19 +37,18 @@ interface Read {
 
 /**
  * Protects the readers of queues that stayed dense at a fork (R-F10). An offset beyond the fork may
- * be from the lost tail. It counts only if this member has given it to the reader, or if the log
- * shows that the reader has passed the fork: by its group's offset, or else by a mark.
+ * be from the lost tail. It counts only if this member has given it to the reader, or if the reader
+ * has passed the fork: by its group's offset, or else on this connection. A client id or a host
+ * proves nothing, because readers with different offsets may share it.
  */
 export class DenseReaders {
   readonly #broker: Needs
-  readonly #passed: PassedForks
   /** The highest offset that a group was given, whichever connection commits it. */
   readonly #served = new BoundedMap<string, number>(READS_MAX)
   readonly #reads = new WeakMap<Connection, BoundedMap<string, Read>>()
 
-  constructor(broker: Needs, passed: PassedForks) {
+  constructor(broker: Needs) {
     this.#broker = broker
-    this.#passed = passed
   }
 
   /** Returns the offset to which a reader must go back; null if its offset is of this log. */
@@ -79,12 +80,11 @@ export class DenseReaders {
     if (read.doubted !== null && reader.offset <= Math.max(read.doubted, first)) read.doubted = null
     read.next = reader.isLite === true ? next : Math.max(read.next, next)
     const fork = this.#forkAhead(reader)
+    if (fork !== null || read.passed > 0) this.accept(reader, next)
     if (fork === null) return
-    this.accept(reader, next)
     if (reader.offset <= fork || this.#storedOffset(reader) >= 0) return
     read.marked ??= fork
-    // The reader is only moved back again if this fails, as it does on a follower.
-    for (const name of this.#namesOf(reader)) this.#passed.put(reader, name).catch(() => {})
+    read.passed = this.#broker.store.tables.denseForks.lastEpoch
   }
 
   /** Lets the group commit up to the offset, which it has from a pull or a reset. */
@@ -139,7 +139,7 @@ export class DenseReaders {
         null
       )
     if (forks.at(-1)!.timeMs <= recentMs) return null
-    const passed = this.#passed.find(reader, this.#namesOf(reader)[0]).epoch
+    const passed = this.#readOf(reader)?.passed ?? 0
     return forks.find(({ epoch, timeMs }) => epoch > passed && timeMs > recentMs)?.end ?? null
   }
 
@@ -161,20 +161,6 @@ export class DenseReaders {
     return store.tables.consumerOffset(group, topic, queueId)
   }
 
-  /**
-   * Returns the reader's name, followed by those that it may have on another connection. Until its
-   * heartbeat arrives, only its host distinguishes it from other broadcasting clients.
-   */
-  #namesOf({ group, connection }: Reader): [string, ...string[]] {
-    if (connection === undefined) return [group]
-    const byHost = `${group}@${connection.remoteHost}`
-    const known = this.#broker.consumers.find(group)
-    const clientId = known?.members.get(connection.id)?.clientId
-    if (known?.messageModel === 'BROADCASTING')
-      return clientId === undefined ? [byHost] : [`${group}@${clientId}`, byHost]
-    return clientId === undefined ? [byHost, group] : [group, byHost]
-  }
-
   #readOf(reader: Reader): Read | undefined {
     return reader.connection && this.#reads.get(reader.connection)?.get(keyOf(reader))
   }
@@ -182,7 +168,7 @@ export class DenseReaders {
   #obtainRead(connection: Connection, queue: GroupQueue): Read {
     const reads = this.#reads.get(connection) ?? new BoundedMap(READS_PER_CONNECTION_MAX)
     this.#reads.set(connection, reads)
-    const read = reads.get(keyOf(queue)) ?? { next: -1, marked: null, doubted: null }
+    const read = reads.get(keyOf(queue)) ?? { next: -1, passed: 0, marked: null, doubted: null }
     reads.set(keyOf(queue), read)
     return read
   }

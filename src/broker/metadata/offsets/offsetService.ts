@@ -45,9 +45,8 @@ export class OffsetService {
     this.#broker = broker
     this.moved = new MovedReaders(store, platform.clock, logger)
     this.seekers = new Seekers(platform.clock)
-    const passed = new PassedForks(broker)
-    this.dense = new DenseReaders(broker, passed)
-    this.spark = new SparkQueries(broker, passed)
+    this.dense = new DenseReaders(broker)
+    this.spark = new SparkQueries(broker, new PassedForks(broker))
     this.#store = store
     this.order = order
     this.#buffered = buffered

@@ -4,8 +4,6 @@ import type { CoreContext } from '../../core/context.ts'
 
 /** How long after a fork readers that the log did not know are checked, ms. */
 export const UNKNOWN_READERS_MS = 7 * 86_400_000
-/** Maximum number of marks, not counting Spark's. A reader without one is moved back again. */
-const MARKS_MAX = 100_000
 const SWEEP_EVERY_MS = 3_600_000
 /** Prefix of the names of Spark's queries. No group has a colon in its name. */
 export const SPARK_READER = 'spark:'
@@ -17,8 +15,8 @@ type Mark = readonly [epoch: number, backTo: number, timeMs: number]
 const MARKS = new ValueMap('passedForks', numberLists<Mark>())
 
 /**
- * Records in the log which dense forks a reader has passed in a queue (R-F10), for readers that
- * commit no offsets. Otherwise every new leader would move them back again.
+ * Records in the log which dense forks a Spark query has passed in a queue (R-F11). Otherwise every
+ * new leader would move it back again. Marks of other readers are from 0.3.0, and are only swept.
  */
 export class PassedForks {
   readonly #broker: Pick<CoreContext, 'store' | 'term'>
@@ -43,8 +41,6 @@ export class PassedForks {
     const key = keyOf(queue, reader)
     const nowMs = Math.floor(store.storeClock.wallMs())
     if (term.isActive && Math.abs(nowMs - this.#sweptMs) > SWEEP_EVERY_MS) this.#sweep(nowMs)
-    if (MARKS.size(store.tables) >= MARKS_MAX && !reader.startsWith(SPARK_READER))
-      return Promise.resolve()
     const writing =
       this.#writing.get(key) ??
       term
