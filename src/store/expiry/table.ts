@@ -1,6 +1,6 @@
 /**
  * The time to live of a topic's messages (docs/guides/time-to-live.md). The leader decides up to
- * which log position they have expired, and records it as a value. So no reader compares times, and
+ * which log position they have expired, and records it as a value. So no reader reads a clock, and
  * all members hide the same messages.
  */
 import { liteTopicOf, RETRY_PREFIX, timeToLiveMs } from '../../protocol/index.ts'
@@ -11,7 +11,11 @@ import type { HidingRule, Subject } from '../state/visibility.ts'
 import type { ValueTables } from '../values/table.ts'
 import { jsonValues, type PutValue, ValueMap } from '../values/valueMap.ts'
 
-type Start = NonNullable<HidingRule['start']>
+/** 0.3.0 writes none of the optional fields. */
+interface Start extends NonNullable<HidingRule['start']> {
+  /** Store time of the last expired message, ms. */
+  readonly storeMs?: number
+}
 
 const NAMESPACE = 'expired'
 /** The end of the last expired message, by topic. It never moves back. */
@@ -46,8 +50,11 @@ function hides(
   isPending: boolean
 ): HidingRule | undefined {
   if (unexpired.size > 0 && topic.startsWith(RETRY_PREFIX)) {
-    const test = ({ origin, firstPosition }: Subject): boolean =>
-      firstPosition < (unexpired.get(origin)?.position ?? 0)
+    // The original may have been in another log, so only its time can be compared.
+    const test = ({ origin, position, firstStoreMs }: Subject): boolean => {
+      const start = unexpired.get(origin) ?? NONE_YET
+      return position < start.position || firstStoreMs <= (start.storeMs ?? 0)
+    }
     return { reason: 'expired', test }
   }
   // The time of a delayed message begins when it is due.
@@ -82,18 +89,21 @@ async function expireTopic(log: Log, topic: string, liveMs: number): Promise<voi
   const queueIds = [...log.queueIds(topic)]
   // Store times never decrease along the log, so the last expired message divides all queues.
   let position = 0
+  let storeMs = 0
   for (const id of queueIds) {
     if (!isExpired(await lookups.earliestStoreTime(topic, id))) continue
     const last = await lookups.offsetByTime(topic, id, untilMs, 'upper')
     const unit = await lookups.unit(topic, id, last)
+    const lastMs = await lookups.storeTimeAt(topic, id, last)
     // After a trim during the search, it may be the first one that is left.
-    if (unit !== null && isExpired(await lookups.storeTimeAt(topic, id, last)))
-      position = Math.max(position, unit.physicalOffset + unit.size)
+    if (unit === null || !isExpired(lastMs)) continue
+    position = Math.max(position, unit.physicalOffset + unit.size)
+    storeMs = Math.max(storeMs, lastMs)
   }
   if (position === 0) return
   const offsets = Array<number>(Math.max(...queueIds) + 1).fill(0)
   for (const id of queueIds) offsets[id] = await lookups.offsetByPosition(topic, id, position)
-  await log.hide(topic, position, STARTS.put(topic, { position, offsets }))
+  await log.hide(topic, position, STARTS.put(topic, { position, offsets, storeMs }))
 }
 
 async function expire(tables: Needs, log: Log): Promise<void> {

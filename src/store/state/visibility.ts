@@ -36,8 +36,8 @@ export interface Subject {
   /** The topic that it was sent to. It differs from `target` for a retry. */
   readonly origin: string
   readonly position: number
-  /** For a retry, the position of its original if that is recorded. Otherwise `position`. */
-  readonly firstPosition: number
+  /** For a retry, the store time of its original if that is recorded, ms. Otherwise infinite. */
+  readonly firstStoreMs: number
   /** Whether it is a delayed, timer or half message. */
   readonly isPending: boolean
 }
@@ -98,12 +98,12 @@ export function subjectOf({ topic, physicalOffset, properties }: Decoded, group 
   const isPending = isHoldingTopic(topic)
   const target = (isPending ? properties.get(REAL_TOPIC) : null) ?? topic
   let origin = target
-  let firstPosition = physicalOffset
+  let firstStoreMs = Number.POSITIVE_INFINITY
   if (target.startsWith(RETRY_PREFIX)) {
     origin = properties.get(RETRY_TOPIC) || (group === '' ? target : poppedTopicOf(target, group))
-    firstPosition = Number(properties.get(FIRST_POSITION)?.split(' ')[1] ?? physicalOffset)
+    firstStoreMs = Number(properties.get(FIRST_POSITION)?.split(' ')[0]) || firstStoreMs
   }
-  return { group, target, origin, position: physicalOffset, firstPosition, isPending }
+  return { group, target, origin, position: physicalOffset, firstStoreMs, isPending }
 }
 
 /** Like `subjectOf`, for the stored message at `at`. */

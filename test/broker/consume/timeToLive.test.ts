@@ -4,10 +4,12 @@ import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import {
   decodeStoredMessages,
+  FIRST_POSITION,
   RequestCode,
   ResponseCode,
   type StoredMessage
 } from '../../../src/protocol/index.ts'
+import { hiddenReason, subjectOf } from '../../../src/store/index.ts'
 import {
   eventually,
   halt,
@@ -168,6 +170,24 @@ t.test('retries of a pulling group expire with their original, dead letters do n
   await pass(1)
   t.equal(losses.of('expired')?.total, 3)
   t.strictSame((await pull(broker, '%DLQ%G')).bodies, ['dead'])
+})
+
+t.test('a retry does not expire by the position or time of another message', async t => {
+  const { broker, client, pass } = await start(t)
+  const { store } = broker
+  await client.heartbeat('G', { T: {} })
+  await client.send('T', 'old', { queueId: 0 })
+  await pass(61)
+  const fresh = { RETRY_TOPIC: 'T', [FIRST_POSITION]: `${store.storeClock.storeMs()} 1` }
+  await client.send('%RETRY%G', 'of another log', { props: fresh })
+  await client.send('%RETRY%G', 'passed on', { props: { ...fresh, [FIRST_POSITION]: '1 1' } })
+  const { bodies, messages } = await pull(broker, '%RETRY%G')
+  t.strictSame(bodies, ['of another log', 'passed on'])
+  const imported = subjectOf({ ...messages[0]!, properties: new Map(Object.entries(fresh)) })
+  t.equal(hiddenReason(store.tables, imported), null, 'nor does one that an import has stored')
+  await client.send('T', 'later', { queueId: 0 })
+  await pass(61)
+  t.strictSame((await pull(broker, '%RETRY%G')).bodies, [], 'they expire in their own time')
 })
 
 t.test('retries of a popping group expire with their original, at each priority', async t => {

@@ -6,6 +6,7 @@ import {
   encodeHost,
   encodeProperties,
   type Failure,
+  FIRST_POSITION,
   failureIn,
   isGroupTopic,
   keptProperties,
@@ -48,6 +49,7 @@ import {
   IN_CHOSEN_QUEUE,
   type SendValidator
 } from '../../produce/validation/index.ts'
+import { encodePair } from '../../produce/validation/propertyScan.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { earlierFailures, mayExpire, setFirstPosition } from '../delivery/retryMessage.ts'
@@ -248,9 +250,11 @@ async function putBack(
     Math.min(level, broker.config.settings.delayLevelsMs.length),
     back.delayMs
   )
+  const first = dead ? undefined : message.properties.get(FIRST_POSITION)
   const check = (encoded: Buffer) =>
-    // The properties already include those that the broker adds.
-    validator.properties.scan(encoded, 0, encoded.length, true)
+    // The properties already include those that the broker adds. The scan omits FIRST_POSITION.
+    validator.properties.scan(encoded, 0, encoded.length, true) &&
+    (first === undefined || validator.properties.append(encodePair(FIRST_POSITION, first)))
       ? validator.check(target, queueId, false, dead ? IN_BATCH : IN_CHOSEN_QUEUE)
       : ILLEGAL
   let rejection = check(properties)

@@ -1,6 +1,7 @@
 import {
   ByteRange,
   DEDUPLICATION_KEY,
+  FIRST_POSITION,
   MessageProperty,
   PROPERTIES_BYTES_MAX,
   SENT_BY,
@@ -22,6 +23,7 @@ const TRUE = Buffer.from('true')
 const DELAY_NAME = Buffer.from(MessageProperty.DELAY)
 const WAIT_NAME = Buffer.from(MessageProperty.WAIT)
 const POP_NAME = Buffer.from(MessageProperty.POP_CK)
+const POSITION_NAME = Buffer.from(FIRST_POSITION)
 const PRIORITY_NAME = Buffer.from(MessageProperty.PRIORITY)
 const LITE_NAME = Buffer.from(MessageProperty.LITE_TOPIC)
 const DISPATCH_NAME = Buffer.from(MessageProperty.INNER_MULTI_DISPATCH)
@@ -41,6 +43,7 @@ const FIRST_OF_DELAY = DELAY_NAME[0]
 const FIRST_OF_DEDUPLICATION = DEDUPLICATION_NAME[0]
 const FIRST_OF_WAIT = WAIT_NAME[0]
 const FIRST_OF_POP = POP_NAME[0]
+const FIRST_OF_POSITION = POSITION_NAME[0]
 const FIRST_OF_SENDER = SENT_BY_NAME[0]
 const FIRST_OF_DISPATCH = DISPATCH_NAME[0]
 /** First letter of _SYS_MSG_PRIORITY_ and __LITE_TOPIC. */
@@ -157,6 +160,8 @@ export class PropertyScan {
       const keep = !(
         (isWait && !keepsWait) ||
         (first === FIRST_OF_POP && startsWith(source, at, end, POP_NAME)) ||
+        // A sender has it from a message that it received, and this one must not expire with that.
+        (first === FIRST_OF_POSITION && startsWith(source, at, end, POSITION_NAME)) ||
         (first === FIRST_OF_DISPATCH && this.#isDispatch(source, at, end))
       )
       const isRelevant =
