@@ -4,6 +4,7 @@
  * all members hide the same messages.
  */
 import { liteTopicOf, RETRY_PREFIX, timeToLiveMs } from '../../protocol/index.ts'
+import type { OffsetsView } from '../metadata/offsets.ts'
 import type { TopicsView } from '../metadata/topics.ts'
 import type { QueueUnit } from '../queues/consumeQueue.ts'
 import type { Table } from '../state/table.ts'
@@ -11,10 +12,14 @@ import type { HidingRule, Subject } from '../state/visibility.ts'
 import type { ValueTables } from '../values/table.ts'
 import { jsonValues, type PutValue, ValueMap } from '../values/valueMap.ts'
 
+type Range = readonly [from: number, to: number]
+
 /** 0.3.0 writes none of the optional fields. */
 interface Start extends NonNullable<HidingRule['start']> {
   /** Store time of the last expired message, ms. */
   readonly storeMs?: number
+  /** By queue id, a range of offsets with all expired messages that some group had not passed. */
+  readonly unconsumed?: readonly Range[]
 }
 
 const NAMESPACE = 'expired'
@@ -27,7 +32,12 @@ export interface Own {
   readonly unexpired: Map<string, Start>
 }
 
-export interface Needs extends Own, ValueTables, TopicsView {}
+export interface Needs extends Own, ValueTables, TopicsView, OffsetsView {}
+
+export interface View {
+  /** Returns whether a message has expired, unless all groups had certainly passed it. */
+  hasExpiredUnconsumed(topic: string, queueId: number, offset: number): boolean
+}
 
 export interface Log {
   readonly nowMs: number
@@ -66,6 +76,26 @@ function hides(
   return timeToLiveMs(topics.get(topic)) > 0 ? { reason: 'expired', start: NONE_YET } : undefined
 }
 
+function unconsumedOf(start: Start | undefined, queueId: number): Range {
+  return start?.unconsumed?.[queueId] ?? [0, start?.offsets[queueId] ?? 0]
+}
+
+/** Returns a queue's `Start.unconsumed` once the messages before `end` have expired. */
+function unconsumedUntil(
+  tables: Needs,
+  topic: string,
+  groups: readonly string[],
+  queueId: number,
+  end: number
+): Range {
+  const start = tables.unexpired.get(topic)
+  const [from, to] = unconsumedOf(start, queueId)
+  const offsets = groups.map(group => tables.consumerOffset(group, topic, queueId))
+  const passed = offsets.length === 0 ? 0 : Math.min(...offsets)
+  const first = Math.max(passed, start?.offsets[queueId] ?? 0)
+  return first >= end ? [from, to] : [from < to ? from : first, end]
+}
+
 /** Returns the store time up to which the topic's messages have expired; -1 if none has. */
 async function expiredUntil(log: Log, topic: string, liveMs: number): Promise<number> {
   const { lookups } = log
@@ -82,7 +112,7 @@ async function expiredUntil(log: Log, topic: string, liveMs: number): Promise<nu
 }
 
 /** Hides the topic's messages that are older than `liveMs`. */
-async function expireTopic(log: Log, topic: string, liveMs: number): Promise<void> {
+async function expireTopic(tables: Needs, log: Log, topic: string, liveMs: number): Promise<void> {
   const { lookups } = log
   const untilMs = await expiredUntil(log, topic, liveMs)
   const isExpired = (timeMs: number): boolean => timeMs >= 0 && timeMs <= untilMs
@@ -103,7 +133,9 @@ async function expireTopic(log: Log, topic: string, liveMs: number): Promise<voi
   if (position === 0) return
   const offsets = Array<number>(Math.max(...queueIds) + 1).fill(0)
   for (const id of queueIds) offsets[id] = await lookups.offsetByPosition(topic, id, position)
-  await log.hide(topic, position, STARTS.put(topic, { position, offsets, storeMs }))
+  const groups = tables.groupsOf(topic)
+  const unconsumed = offsets.map((end, id) => unconsumedUntil(tables, topic, groups, id, end))
+  await log.hide(topic, position, STARTS.put(topic, { position, offsets, storeMs, unconsumed }))
 }
 
 async function expire(tables: Needs, log: Log): Promise<void> {
@@ -112,7 +144,7 @@ async function expire(tables: Needs, log: Log): Promise<void> {
     const liveMs = timeToLiveMs(settings)
     if (liveMs === 0) continue
     // A topic that cannot be read must not keep the others from expiring.
-    await expireTopic(log, settings.topicName, liveMs).catch((error: unknown) => {
+    await expireTopic(tables, log, settings.topicName, liveMs).catch((error: unknown) => {
       failure ??= error
     })
   }
@@ -130,6 +162,12 @@ export const expiryTable = {
     )
     return { unexpired }
   },
+  view: ({ unexpired }): View => ({
+    hasExpiredUnconsumed(topic, queueId, offset) {
+      const [from, to] = unconsumedOf(unexpired.get(topic), queueId)
+      return offset >= from && offset < to
+    }
+  }),
   topicDeleted: ({ valueTable }, topic) => valueTable.apply(STARTS.put(topic, null)),
   hides,
   expire

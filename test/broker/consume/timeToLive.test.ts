@@ -232,6 +232,30 @@ t.test('a new group starts at the first message that has not expired', async t =
   })
 })
 
+t.test('a message that expires unconsumed frees its deduplication key', async t => {
+  const { broker, client, pass } = await start(t)
+  let id = 0
+  const isStored = async (deduplicationKey: string, DELAY = '0'): Promise<boolean> => {
+    const send = client.sendFields('T', { props: { UNIQ_KEY: `ID${++id}`, DELAY } })
+    const fields = { ...send, deduplicationKey, withinMs: 600 * MINUTE_MS }
+    const { code, extFields } = await client.invoke(RequestCode.SEND_JOB, fields, Buffer.from('m'))
+    t.equal(code, ResponseCode.SUCCESS)
+    return extFields?.['firstId'] === undefined
+  }
+  await isStored('pending', '18')
+  await isStored('consumed')
+  await isStored('unread')
+  await isStored('due', '1')
+  const offset = { consumerGroup: 'G', topic: 'T', queueId: 0, commitOffset: 1 }
+  await client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, offset)
+  await pass(1)
+  await until(() => broker.store.queues.maxOffset('T', 0) === 3)
+  await pass(61)
+  for (const key of ['pending', 'consumed']) t.notOk(await isStored(key), key)
+  for (const key of ['unread', 'due']) t.ok(await isStored(key), key)
+  t.notOk(await isStored('unread'), 'the new message has the key')
+})
+
 t.test('a recreated topic has none of the expiry of its predecessor', async t => {
   const { broker, client, pass } = await start(t)
   await client.send('T', 'old', { queueId: 0 })

@@ -1,5 +1,10 @@
 /** Finds the earlier send with a deduplication key, through its marker. */
-import { getPhysicalOffset } from '../../../protocol/index.ts'
+import {
+  getPhysicalOffset,
+  getQueueId,
+  getQueueOffset,
+  storedTopicOf
+} from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { type StoredSend, storedSend } from '../send/index.ts'
@@ -7,6 +12,9 @@ import { findMarker, relocatedName, unreadableError, wasCancelled } from './mark
 
 /** How long a client may retry its own send, however short its `withinMs` is, in ms. */
 const CLIENT_RETRY_WINDOW_MS = 120_000
+
+/** Maximum number of messages with one id among which a delayed one's delivery is sought. */
+const DELIVERIES_MAX = 32
 
 const MS_PER_HOUR = 3_600_000
 
@@ -70,6 +78,28 @@ export async function lastSent(
     : sent
 }
 
+/** Resolves to whether a send's message has expired before every group got it. */
+async function hasExpiredUnconsumed(
+  { tables, lookups }: Store,
+  sent: EarlierSend
+): Promise<boolean> {
+  const { topic, key, physicalOffset, storeTimestamp } = sent
+  if (physicalOffset >= tables.visibility(topic).start) return false
+  const isLost = (stored: Buffer): boolean =>
+    tables.hasExpiredUnconsumed(topic, getQueueId(stored, 0), getQueueOffset(stored, 0))
+  if (storedTopicOf(sent.bytes, 0) === topic) return isLost(sent.bytes)
+  // A delayed message expires as the copy that was stored when it was due.
+  const { messages, unreadable } = await lookups.query({
+    topic,
+    key,
+    maxMessages: DELIVERIES_MAX,
+    beginTimestamp: storeTimestamp,
+    endTimestamp: Number.MAX_SAFE_INTEGER
+  })
+  if (unreadable > 0) throw unreadableError()
+  return messages.some(isLost)
+}
+
 /** Resolves to the earlier send that makes the one with the id `ownId` a duplicate, or null. */
 export async function duplicateOf(
   store: Store,
@@ -79,6 +109,7 @@ export async function duplicateOf(
   const nowMs = store.storeClock.storeMs()
   const marker = await findMarker(store, name, searchStartMs(store, withinMs))
   const first = marker === null ? null : await sendOfMarker(store, marker)
+  if (first !== null && (await hasExpiredUnconsumed(store, first))) return null
   // Markers remain when their topic is deleted.
   if (first === null || store.tables.topicEpochs.isDeleted(first.topic, first.physicalOffset))
     return null
