@@ -19,6 +19,8 @@ export class StoreCounters {
   getBytes = 0
   /** Pulls that read from the disk. */
   getFromDisk = 0
+  /** Messages that this member has withheld, by reason (docs/internals/durability.md). */
+  readonly withheld = { filter: 0, cancelled: 0, compacted: 0, reset: 0, start: 0 }
   appliedEntries = 0
   appliedCommands = 0
   readonly startedMonotonicMs: number

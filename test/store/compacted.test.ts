@@ -373,3 +373,12 @@ t.test('a pop skips a wide gap before it takes messages', async t => {
   const near = await pull(store, { offset: 3, maxSpan: 3 })
   t.strictSame([bodies(near), near.nextBeginOffset], [['a', 'b'], 8])
 })
+
+t.test('the replaced values that a reader passes are counted', async t => {
+  const leader = await opened(t)
+  const { store } = leader
+  for (const key of ['a', 'b', 'a', 'a']) await put(store, key, 'value')
+  await nextTick(leader)
+  await new Cache().readAll(store)
+  t.has(store.counters.withheld, { compacted: 2, filter: 0 })
+})

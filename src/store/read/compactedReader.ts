@@ -79,10 +79,15 @@ export class CompactedReader {
     const latestMessages = await lastMessages.relocated(queue, offset, start, max)
     if (queue.removed) return await this.pull(request)
     const first = latestMessages[0]?.offset ?? start
-    if (first - offset >= maxSpan)
+    const countUntil = (end: number): number => queue.gaps?.count(offset, end) ?? end - offset
+    if (first - offset >= maxSpan) {
+      counters.withheld.compacted += countUntil(first)
       return withZeroMinOffset(emptyResult(PullStatus.OFFSET_TOO_SMALL, queue, first))
-    if (latestMessages.length === 0 && start > offset && start < queue.maxOffset)
+    }
+    if (latestMessages.length === 0 && start > offset && start < queue.maxOffset) {
+      counters.withheld.compacted += countUntil(start)
       return await this.pull({ ...request, offset: start })
+    }
 
     const bytesMax = Math.min(
       request.maxBytes ?? Number.MAX_SAFE_INTEGER,
@@ -112,6 +117,9 @@ export class CompactedReader {
     if (queue.removed || (chunks.length === 0 && next === latestMessages[0]?.offset))
       return await this.pull(request)
     const empty = withZeroMinOffset(emptyResult(PullStatus.NO_MATCHED_MESSAGE, queue, next))
+    const passed = latestMessages.filter(last => last.offset < next).length
+    counters.withheld.compacted += Math.max(0, countUntil(next) - passed)
+    counters.withheld.filter += passed - chunks.length
     counters.getFromDisk += 1
     if (chunks.length === 0) {
       counters.getMissed += 1

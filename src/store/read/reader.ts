@@ -289,7 +289,7 @@ export class Reader {
     selection: Selection
   ): void {
     const { tagHashes, isPeek = false } = request
-    const { tables } = this.#host
+    const { tables, counters } = this.#host
     const visibility = isPeek ? Visibility.OPEN : tables.visibility(queue.topic, request.group)
     const hides = visibility !== Visibility.OPEN
     const filter = hides ? this.#filterOf(request, queue, visibility) : (request.filter ?? null)
@@ -312,10 +312,9 @@ export class Reader {
         selection.done = true
         return
       }
-      if (
-        (tagHashes !== null && !tagHashes.has(unitTagsLow(span.bytes, at))) ||
-        (hides && visibility.reasonAt(position) !== null)
-      ) {
+      const hasOtherTag = tagHashes !== null && !tagHashes.has(unitTagsLow(span.bytes, at))
+      if (hasOtherTag || (hides && visibility.reasonAt(position) !== null)) {
+        if (hasOtherTag) counters.withheld.filter += 1
         // The filter may have had it read before it was hidden.
         selection.read = null
         selection.skip(position)
@@ -330,6 +329,7 @@ export class Reader {
         const passes = this.#passes(filter, position, size, selection)
         if (passes === null) return
         if (!passes) {
+          if (request.filter) counters.withheld.filter += 1
           selection.skip(position)
           continue
         }

@@ -46,4 +46,9 @@ export function lossMetrics({ store }: ClusterContext, families: MetricFamilies)
       total(cause)
     ])
   )
+  families.counter(
+    'ledgermq_messages_withheld_total',
+    "Messages that this member withheld because of a filter, a cancellation, compaction, a reset or a new group's starting point",
+    Object.entries(store.counters.withheld).map(([reason, messages]) => [{ reason }, messages])
+  )
 }

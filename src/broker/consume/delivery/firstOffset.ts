@@ -1,6 +1,11 @@
 import { RETRY_PREFIX } from '../../../protocol/index.ts'
 import type { PopQueueRef } from '../../../store/index.ts'
-import { isHeadInMemory, precedesTopic, recentForkOffset } from '../../metadata/groups/index.ts'
+import {
+  countSkipped,
+  isHeadInMemory,
+  precedesTopic,
+  recentForkOffset
+} from '../../metadata/groups/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { FromMax } from './fromMax.ts'
 
@@ -22,7 +27,8 @@ export async function firstOffset(
   if (config.values.initPopOffsetByCheckMsgInMem && (await isHeadInMemory(store, queue)))
     return minOffset
   const afterFork = followsFork ? await recentForkOffset(store, queue) : null
-  return (
+  const to =
     afterFork ?? Math.max(minOffset, store.queues.maxOffset(topic, queueId) - (fromNext ? 0 : 1))
-  )
+  countSkipped(store, 'start', topic, { queueId, from: -1, to })
+  return to
 }

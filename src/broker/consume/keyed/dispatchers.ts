@@ -227,7 +227,11 @@ export class KeyDispatcherPool {
         gateway: pop.gateway,
         fromMax: pop.fromMax,
         mayWait: !pop.isOver(platform.clock.monotonicMs()),
-        accepts: stored => passesFilter(stored, pop),
+        accepts: stored => {
+          const passes = passesFilter(stored, pop)
+          if (!passes) this.#broker.store.counters.withheld.filter += 1
+          return passes
+        },
         // A pop that requests no messages would starve the others.
         isGone: () =>
           connection.closed || pop.maxMessages < 1 || 'code' in checkRead(pop, this.#broker, ''),

@@ -265,6 +265,7 @@ export class Revival {
     }
     if (await isReplacedRetry(store, stored, group)) {
       const messageId = decodeStoredMessage(stored).properties.get(MessageProperty.UNIQ_KEY)!
+      store.counters.withheld.cancelled += 1
       return cancelledMarker({ topic: groupRetryTopic(group), messageId }, storeHost)
     }
     if (isLeased(store, checkpoint)) {

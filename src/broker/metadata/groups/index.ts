@@ -9,6 +9,7 @@ export { GroupService } from './groupService.ts'
 export { leasedGroups, mayHaveRun, recordRedelivery } from './leasedGroups.ts'
 export { liteParentOf, liteReadProblem } from './liteReads.ts'
 export {
+  countSkipped,
   type OffsetMove,
   recordSkips,
   removeDeliveryRecords,

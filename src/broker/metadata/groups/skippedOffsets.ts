@@ -62,8 +62,22 @@ export async function withRecordedMove<Rejection>(
   if (!leasedGroups.has(tables, topic, group) || moves.some(({ from, to }) => to < from))
     await recordRedelivery(term, store, group)
   const rejection = await move()
-  if (rejection === null) await recordSkips(term, store, topic, group, moves)
-  return rejection
+  if (rejection !== null) return rejection
+  for (const each of moves) countSkipped(store, 'reset', topic, each)
+  await recordSkips(term, store, topic, group, moves)
+  return null
+}
+
+/** Counts the messages that a move passes, for the metrics. */
+export function countSkipped(
+  { queues, counters }: Store,
+  reason: 'reset' | 'start',
+  topic: string,
+  { queueId, from, to }: OffsetMove
+): void {
+  const first = Math.max(from, queues.minOffset(topic, queueId))
+  const end = Math.min(to, queues.maxOffset(topic, queueId))
+  counters.withheld[reason] += Math.max(0, queues.count(topic, queueId, first, end))
 }
 
 /** Records the ranges that moves have skipped, and drops those that they have rewound. */

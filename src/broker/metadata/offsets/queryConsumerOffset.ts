@@ -3,7 +3,7 @@ import { OffsetsInFlight, ResponseCode, response, responseTo } from '../../../pr
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
-import { isHeadInMemory, precedesTopic, recentForkOffset } from '../groups/index.ts'
+import { countSkipped, isHeadInMemory, precedesTopic, recentForkOffset } from '../groups/index.ts'
 
 /**
  * QUERY_CONSUMER_OFFSET (14). Sends no response without a leader: 4.9 Java clients interpret every
@@ -65,6 +65,10 @@ export const queryConsumerOffset: Handlers<MetadataContext> = {
     if (startsAtFirst || precedesTopic(broker.store, group, topic)) {
       const first = Math.max(0, broker.store.queues.minOffset(topic, queueId))
       return responseTo(request, { offset: first })
+    }
+    if (broker.consumers.find(group)?.consumeFromWhere === 'CONSUME_FROM_LAST_OFFSET') {
+      const to = afterFork ?? broker.store.queues.maxOffset(topic, queueId)
+      countSkipped(broker.store, 'start', topic, { queueId, from: -1, to })
     }
     if (afterFork !== null) return responseTo(request, { offset: afterFork })
     return response(

@@ -91,6 +91,7 @@ export async function deliveryAt(
   if (message !== null) {
     if (isGroupTopic(message.topic) && (await isReplacedRetry(broker.store, stored))) {
       const messageId = storedPropertyOf(stored, UNIQUE_KEY_NAME)!
+      broker.store.counters.withheld.cancelled += 1
       return cancelledMarker({ topic: message.topic, messageId }, broker.storeHost)
     }
     const finished = finish(message, stored)

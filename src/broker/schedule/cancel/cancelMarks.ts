@@ -156,6 +156,7 @@ export class CancelMarks {
     if (fresh.length > 0) {
       await this.admit(fresh)
       await this.#store([markerName('change', topic, '')], this.markOf(fresh), term)
+      store.counters.withheld.cancelled += fresh.length
     }
     const open = copies.filter(copy => isMarked(copy) && !cancelled.has(copy))
     const after = await this.#begun(topic, open, true)

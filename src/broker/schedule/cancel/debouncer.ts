@@ -111,6 +111,7 @@ export class Debouncer {
       const hidden = await this.#admitted(await leftBehind())
       const commands = [...endOf(pending), ...this.#marks.markOf(hidden).commands]
       const response = await write({ markers, commands, queueId })
+      store.counters.withheld.cancelled += pending.length + hidden.length
       this.#revoke(topic, hidden)
       return { response }
     })
@@ -129,6 +130,7 @@ export class Debouncer {
       commands: this.#marks.markOf(hidden).commands,
       queueId
     })
+    store.counters.withheld.cancelled += hidden.length
     this.#revoke(topic, hidden)
     return { response }
   }
@@ -184,6 +186,7 @@ export class Debouncer {
         commands: [...endOf(pending), ...this.#marks.markOf(hidden).commands],
         queueId: isQueued ? queueId : null
       })
+      store.counters.withheld.cancelled += pending.length + hidden.length
       this.#revoke(topic, hidden)
       return { response }
     })

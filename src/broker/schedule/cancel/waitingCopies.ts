@@ -52,8 +52,10 @@ export class WaitingCopies {
       }
       // This also applies to copies that are no longer pending: a relocation in progress must have
       // finished.
-      if (timed.length === 0 || (await this.#timers.claim([...copyOf.keys()], moves, end)))
+      if (timed.length === 0 || (await this.#timers.claim([...copyOf.keys()], moves, end))) {
+        store.counters.withheld.cancelled += ended.size
         return { copies: [...delayed, ...timed], ended }
+      }
     }
   }
 

@@ -64,6 +64,7 @@ export class TimerService {
       if (pending.length === 0)
         return !timers.some(({ dueMs }) => mayHaveBeenDue(store.storeClock, dueMs))
       await this.end(term, pending, [])
+      store.counters.withheld.cancelled += pending.length
       return true
     })
   }
