@@ -343,6 +343,14 @@ export class WritableStore {
     return this.#current.retention.firstUnconsumed(readerOf)
   }
 
+  /**
+   * Resolves to the position from which entries may be younger than `ageMs`, whatever their store
+   * times are; infinite if the clocks have been steady long enough to be trusted.
+   */
+  firstYounger(ageMs: number): Promise<number> {
+    return this.#current.retention.firstYounger(ageMs)
+  }
+
   runtime(): StoreRuntime {
     return this.#current.runtime()
   }

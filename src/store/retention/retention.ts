@@ -71,10 +71,7 @@ interface TableLog extends Pick<RetentionHost, 'lookups'> {
   positionFrom(topic: string, queueId: number, offset: number): Promise<number>
   /** The time of day, ms. */
   readonly nowMs: number
-  /**
-   * Resolves to the position from which entries may be younger than `ageMs`, whatever their store
-   * times are; infinite if the time of day can be trusted.
-   */
+  /** See `Store.firstYounger`. */
   firstYounger(ageMs: number): Promise<number>
   /** Executes a command that hides a topic's messages before `position`, and records the losses. */
   hide(topic: string, position: number, command: Command): Promise<unknown>
@@ -342,8 +339,12 @@ export class Retention {
     return position
   }
 
-  /** Returns the end of the last local entry up to a log time; 0 if there is none. */
-  async #positionAfter(timeMs: number): Promise<number> {
+  /** See `Store.firstYounger`. */
+  async firstYounger(ageMs: number): Promise<number> {
+    // A clock may have stepped since the last tick.
+    this.#watchClocks()
+    if (this.#areClocksStable) return Number.POSITIVE_INFINITY
+    const timeMs = this.#host.node().timeMs() - ageMs
     const { log, appliedIndex } = this.#host.node()
     let position = 0
     for (let low = log.firstIndex, high = appliedIndex; low <= high; ) {
@@ -360,13 +361,10 @@ export class Retention {
 
   #tableLog(segments: readonly SegmentInfo[], manual = false): TableLog {
     const { queues, tables, lookups, losses, node } = this.#host
-    // A clock may have stepped since the last tick.
-    this.#watchClocks()
-    const isTrusted = manual || this.#areClocksStable
     return {
       nowMs: node().wallMs(),
       firstYounger: async ageMs =>
-        isTrusted ? Number.POSITIVE_INFINITY : await this.#positionAfter(node().timeMs() - ageMs),
+        manual ? Number.POSITIVE_INFINITY : await this.firstYounger(ageMs),
       hide: async (topic, to, command) => {
         const range = { from: tables.keptFrom(0), early: to, to }
         return await losses.execute(command, await lossesOfTrim(this.#host, range, topic))

@@ -6,7 +6,7 @@ import { lightQueueOf, RequestCode } from '../../../src/protocol/index.ts'
 import type { Command } from '../../../src/store/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 import { nextTerm } from '../fakeTerm.ts'
-import { halt, platform, serving, startBroker, until } from '../helpers.ts'
+import { halt, movedPlatform, platform, serving, startBroker, until } from '../helpers.ts'
 import { LiteClient } from '../liteClient.ts'
 import { PopClient } from '../popClient.ts'
 import { Group } from '../threeMembers.ts'
@@ -312,6 +312,33 @@ t.test('light message queues support pulls and offsets like topics', async t => 
   const end = await client.must(RequestCode.GET_MAX_OFFSET, { topic: '%LMQ%x', queueId: 0 })
   t.equal(end.extFields?.['offset'], '3')
   t.match(await client.send('%LMQ%x', 'directly'), { code: 13, remark: /name it in INNER_MULTI/ })
+})
+
+t.test('a step of the clock removes no lite topic with a fresh message', async t => {
+  const moved = movedPlatform()
+  let stepMs = 0
+  const wallMs = moved.clock.wallMs.bind(moved.clock)
+  moved.clock.wallMs = () => wallMs() + stepMs
+  // Periodic checks do not follow `advance`.
+  moved.clock.every = (ms, callback) => platform.clock.every(Math.min(ms, 250), callback)
+  const broker = await startBroker(
+    t,
+    { serverChannelMaxIdleTimeSeconds: '1000000' },
+    { platform: moved }
+  )
+  await serving(broker)
+  const { tables, storeClock } = broker.store
+  const has = (name: string): boolean => tables.light.find(lightQueueOf('P', name)) !== undefined
+  const client = new LiteClient(t, broker.address)
+  await client.parent(',+lite.topic.expiration=15')
+  await client.sendLite('old', 'm')
+  moved.advance(10 * 60_000)
+  await client.sendLite('fresh', 'm')
+  stepMs = 480 * 60_000
+  await until(() => storeClock.wallMs() > wallMs() + stepMs / 2)
+  moved.advance(7 * 60_000)
+  await until(() => !has('old'))
+  t.ok(has('fresh'))
 })
 
 t.test('lite topics expire when nobody needs them', async t => {

@@ -73,6 +73,7 @@ export class LiteExpiry {
     const { offloadedMs } = store.lookups
     let drops: { name: string; maxOffset: number }[] = []
     const lost: Loss[] = []
+    const young = new Map<number, number>()
     let scanned = 0
     const flush = async (): Promise<void> => {
       if (drops.length === 0) return
@@ -82,7 +83,9 @@ export class LiteExpiry {
       this.#broker.logger.info('Lite topics removed', { count: dropped.length })
     }
     for (const queue of store.tables.light.all()) {
-      if (this.#isRemovable(queue, lifetimes, offloadedMs)) {
+      const isRemovable = (): boolean => this.#isRemovable(queue, lifetimes, offloadedMs)
+      // A message or a subscriber may arrive during the lookup.
+      if (isRemovable() && !(await this.#mayBeFresh(queue, lifetimes, young)) && isRemovable()) {
         const { name, minOffset, maxOffset, readers } = queue
         drops.push({ name, maxOffset })
         const topic = liteTopicOf(name)?.parent ?? name
@@ -94,6 +97,25 @@ export class LiteExpiry {
       if (!term.isActive) return
     }
     await flush()
+  }
+
+  /**
+   * Resolves to whether unread messages may look expired only because of a wrong clock. `young`
+   * caches `Store.firstYounger` by lifetime.
+   */
+  async #mayBeFresh(
+    queue: LightQueue,
+    lifetimes: ReadonlyMap<string, Lifetime>,
+    young: Map<number, number>
+  ): Promise<boolean> {
+    const { store } = this.#broker
+    const life = lifetimes.get(liteTopicOf(queue.name)?.parent ?? '')
+    if (life === undefined || queue.readers !== null) return false
+    const position = young.get(life.ms) ?? (await store.firstYounger(life.ms))
+    young.set(life.ms, position)
+    if (!Number.isFinite(position)) return false
+    const offset = await store.lookups.offsetByPosition(queue.name, 0, position)
+    return offset < store.queues.maxOffset(queue.name, 0)
   }
 
   async #expireSubscriptions(term: LeaderTerm): Promise<void> {
