@@ -32,8 +32,11 @@ async function sendSlowly(t: Test, stallMs = 0): Promise<void> {
   await near.send('T', 'shows how slow commits are')
   await until(() => leader.store.appendTimeoutMs > slowMs)
 
+  const fields = {
+    ...near.sendFields('T', { queueId: 2, props: { UNIQ_KEY: 'OWN' } }),
+    sendId: '1:0'
+  }
   const sendOwn = () => {
-    const fields = near.sendFields('T', { queueId: 2, props: { UNIQ_KEY: 'OWN' } })
     const command = near.command(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('own'))
     const own = { ...command, language: OWN_LANGUAGE, version: OWN_VERSION }
     return near.remoting.invoke(near.address, own, 60_000)
