@@ -3,7 +3,7 @@ import { gzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import type { ReceivedMessage } from '../../src/client/index.ts'
 import { jumpHash } from '../../src/client/send/queueOfGroup.ts'
-import { RequestCode } from '../../src/protocol/index.ts'
+import { javaHash, RequestCode } from '../../src/protocol/index.ts'
 import {
   ClientType,
   Code,
@@ -209,6 +209,21 @@ t.test('producers behind the proxy', async t => {
       t.equal(own.map(each => each.body.toString()).join(''), '0123')
     }
     t.ok(new Set(stored.map(each => each.queue.queueId)).size > 1, 'groups are spread')
+  })
+
+  t.test('choose the queue, and so the broker group, by a deduplication key', async t => {
+    await topic('Once', 'NORMAL', 8)
+    const keys = ['a', 'b', 'c', 'd', 'e']
+    for (const key of [...keys, ...keys]) {
+      const userProperties = { LMQ_DEDUPLICATION_KEY: key }
+      const sent = await send(message('Once', { body: Buffer.from(key), userProperties }))
+      t.equal(sent.status?.code, Code.OK)
+    }
+    const stored = await contents(t, cluster, 'Once')
+    t.strictSame(
+      stored.map(each => `${each.body} ${each.queue.queueId}`).sort((a, b) => a.localeCompare(b)),
+      keys.map(key => `${key} ${jumpHash(javaHash(key), 8)}`)
+    )
   })
 
   t.test('set a message priority, which old Java clients need not know', async t => {

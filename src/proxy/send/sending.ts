@@ -8,6 +8,7 @@ import {
   roundRobin,
   Sender
 } from '../../client/parts.ts'
+import { DEDUPLICATION_KEY } from '../../protocol/index.ts'
 import { userOf } from '../access.ts'
 import { type Call, leaderTimeoutMs, typeFor } from '../call.ts'
 import type { ProxyContext } from '../context.ts'
@@ -133,7 +134,9 @@ export class Sending {
       const parts = await storedParts(message, topic, call.remoteAddress, nowMs)
       // A lite topic stays at one broker, like a message group in one queue.
       const { messageGroup, liteTopic, keys = [] } = message.systemProperties ?? {}
-      const group = messageGroup || liteTopic || (byKeys ? keys.join(' ') : '')
+      // Only the broker group that has stored a deduplication key recognizes its repeat.
+      const key = byKeys ? keys.join(' ') : (message.userProperties[DEDUPLICATION_KEY] ?? '')
+      const group = messageGroup || liteTopic || key
       const choice = group === '' ? this.#anyQueue : queueOfGroup(group)
       const retryWithinMs = leaderTimeoutMs(call, this.#context.backend.platform.clock)
       const result = await this.#sender.sendFor(userOf(call), parts, choice, { retryWithinMs })
