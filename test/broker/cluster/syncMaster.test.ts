@@ -17,6 +17,10 @@ t.test('a SYNC_MASTER acknowledges what a slave has, as RocketMQ 4.9', async t =
   }
   t.equal(await sent(), ResponseCode.SLAVE_NOT_AVAILABLE)
   t.equal(await sent({ WAIT: 'false' }), ResponseCode.SUCCESS)
+  const keyed = { UNIQ_KEY: 'ID', LMQ_DEDUPLICATION_KEY: 'key' }
+  t.equal(await sent(keyed), ResponseCode.SLAVE_NOT_AVAILABLE)
+  t.equal(await sent(keyed), ResponseCode.SLAVE_NOT_AVAILABLE, 'a repeat adds no copy')
+  t.equal(await sent({ ...keyed, WAIT: 'false' }), ResponseCode.SUCCESS)
   await until(() => master.lacksSlave())
   const status = await client.invoke(RequestCode.RAFT_STATUS)
   t.equal(RaftStatusBody.decode(status.body).trouble, 'SYNC_MASTER without a slave')
@@ -37,9 +41,11 @@ t.test('a SYNC_MASTER acknowledges what a slave has, as RocketMQ 4.9', async t =
     const { copies } = master.store.raft
     master.store.raft.copies = () => [1]
     t.equal(await sent(), ResponseCode.FLUSH_SLAVE_TIMEOUT)
+    t.equal(await sent(keyed), ResponseCode.FLUSH_SLAVE_TIMEOUT, 'also for a repeat')
     master.store.raft.copies = copies
     // A responsive slave may be slow.
     master.config.update([['slaveTimeout', '30000']])
+    t.equal(await sent(keyed), ResponseCode.SUCCESS)
     t.equal(await sent(), ResponseCode.SUCCESS)
   })
 

@@ -15,8 +15,9 @@ export interface ReplicatedSend {
   readonly waits: boolean
 }
 
-interface Waiting<T> {
-  readonly send: T
+interface Waiting {
+  readonly send: ReplicatedSend
+  readonly respond: () => void
   /** Last entry that the slaves must have. */
   readonly index: number
   readonly untilMs: number
@@ -31,7 +32,7 @@ interface Waiting<T> {
 export class SlaveAckWaiter<T extends ReplicatedSend> {
   readonly #broker: Needs
   readonly #response: (send: T) => void
-  readonly #waiting: Waiting<T>[] = []
+  readonly #waiting: Waiting[] = []
   #timer: Timer | null = null
   #pollTimer: Timer | null = null
   /** Whether a connected slave lags by less than `haSlaveFallbehindMax`; null if not known yet. */
@@ -60,11 +61,24 @@ export class SlaveAckWaiter<T extends ReplicatedSend> {
   stop(): void {
     this.#pollTimer?.cancel()
     this.#timer?.cancel()
-    for (const { send } of this.#waiting.splice(0)) this.#timeOut(send)
+    for (const waiting of this.#waiting.splice(0)) this.#timeOut(waiting)
   }
 
   /** Returns true if `respond` is called later; otherwise sets the response code. */
   holds(send: T): boolean {
+    return this.#holds(send, () => this.#response(send))
+  }
+
+  /** Resolves to the response code for a message that an earlier send has stored. */
+  codeOfStored(waits: boolean): Promise<number> {
+    return new Promise(resolve => {
+      const send: ReplicatedSend = { code: ResponseCode.SUCCESS, waits }
+      const respond = (): void => resolve(send.code)
+      if (!this.#holds(send, respond)) respond()
+    })
+  }
+
+  #holds(send: ReplicatedSend, respond: () => void): boolean {
     const { inSyncReplicas, slaveTimeout } = this.#broker.config.values
     if (!send.waits || inSyncReplicas === 1) return false
     const { raft } = this.#broker.store
@@ -78,7 +92,7 @@ export class SlaveAckWaiter<T extends ReplicatedSend> {
     const index = raft.commitIndex
     if (this.#waiting.length === 0 && this.#replicatedIndex(matchIndexes) >= index) return false
     const nowMs = this.#broker.platform.clock.monotonicMs()
-    this.#waiting.push({ send, index, untilMs: nowMs + slaveTimeout })
+    this.#waiting.push({ send, respond, index, untilMs: nowMs + slaveTimeout })
     this.#timer ??= this.#broker.platform.clock.after(slaveTimeout, () => this.#expire())
     return true
   }
@@ -94,22 +108,22 @@ export class SlaveAckWaiter<T extends ReplicatedSend> {
       matchIndexes === null ? Number.POSITIVE_INFINITY : this.#replicatedIndex(matchIndexes)
     const first = this.#waiting.findIndex(({ index }) => index > replicatedIndex)
     const done = this.#waiting.splice(0, first < 0 ? this.#waiting.length : first)
-    for (const { send } of done) this.#response(send)
+    for (const { respond } of done) respond()
   }
 
   #expire(): void {
     this.#timer = null
     const nowMs = this.#broker.platform.clock.monotonicMs()
     while (this.#waiting.length > 0 && this.#waiting[0]!.untilMs <= nowMs)
-      this.#timeOut(this.#waiting.shift()!.send)
+      this.#timeOut(this.#waiting.shift()!)
     const next = this.#waiting[0]
     if (next !== undefined)
       this.#timer = this.#broker.platform.clock.after(next.untilMs - nowMs, () => this.#expire())
   }
 
-  #timeOut(send: T): void {
+  #timeOut({ send, respond }: Waiting): void {
     send.code = ResponseCode.FLUSH_SLAVE_TIMEOUT
-    this.#response(send)
+    respond()
   }
 
   async #checkLag(): Promise<void> {

@@ -82,7 +82,7 @@ export class JobSends {
    * or a consumer that sends the message on would use the key too. Returns null for other sends.
    */
   readonly sendWithKey = (original: RemotingCommand, caller: Caller): HandlerResult => {
-    const field = original.code === RequestCode.SEND_MESSAGE ? 'properties' : 'i'
+    const field = propertiesField(original)
     if (!fieldText(original, field)?.includes(DEDUPLICATION_KEY)) return null
     const header = new SendHeader()
     sendHeaderFromCommand(original, header)
@@ -102,7 +102,7 @@ export class JobSends {
     properties.delete(DEDUPLICATION_WINDOW)
     const extFields = { ...original.extFields, [field]: propertiesText(properties) }
     const key = { name: markerName('sent', topic, deduplicationKey), withinMs }
-    return this.serially(key.name, () =>
+    return this.serially(key.name, original, () =>
       this.#sendOnce({ ...original, extFields }, caller, key, null)
     )
   }
@@ -168,18 +168,27 @@ export class JobSends {
     if (deduplicationKey === null) return sendWith(path, request, caller, this.#broker, null)
     const key = { name: markerName('sent', topic, deduplicationKey), withinMs }
     if (original.header.lookUpOnly === true)
-      return this.serially(key.name, () => this.#lookUp(key, caller))
+      return this.serially(key.name, original, () => this.#lookUp(key, caller))
     const ownId = propertiesOfSend(request).get(MessageProperty.UNIQ_KEY)
     if (ownId === undefined) return this.rejected(NO_ID, request)
-    return this.serially(key.name, () => this.#sendOnce(request, caller, key, ownId))
+    return this.serially(key.name, original, () => this.#sendOnce(request, caller, key, ownId))
   }
 
-  /** Runs a task after the earlier sends with this marker, when their outcomes are known. */
-  serially<T>(name: string, task: () => Promise<T>): Promise<T> {
-    return this.#mutex.run(name, async () => {
+  /** Handles a send after the earlier ones with this marker, when their outcomes are known. */
+  async serially(
+    name: string,
+    request: RemotingCommand,
+    task: () => Promise<RemotingCommand | null>
+  ): Promise<RemotingCommand | null> {
+    const reply = await this.#mutex.run(name, async () => {
       await this.#marked.awaitOutcome(name)
       return await task()
     })
+    const { copies } = this.#path
+    if (copies === null || reply?.code !== ResponseCode.SUCCESS) return reply
+    // The reply acknowledges an earlier message, which no slave of this SYNC_MASTER may have yet.
+    const wait = propertiesOfSend(request).get(MessageProperty.WAIT) ?? 'true'
+    return { ...reply, code: await copies.codeOfStored(wait.toLowerCase() === 'true') }
   }
 
   /**
@@ -259,8 +268,12 @@ export function asSend(
   return withFields(request, { ...(queueId === null ? {} : { e: queueId }), m: false })
 }
 
+function propertiesField({ code }: RemotingCommand): 'properties' | 'i' {
+  return code === RequestCode.SEND_MESSAGE ? 'properties' : 'i'
+}
+
 export function propertiesOfSend(request: RemotingCommand): ReadonlyMap<string, string> {
-  return decodeProperties(Buffer.from(fieldText(request, 'i') ?? ''))
+  return decodeProperties(Buffer.from(fieldText(request, propertiesField(request)) ?? ''))
 }
 
 function tooLong(withinMs: number, config: ProduceContext['config']): SendRejection | null {

@@ -66,7 +66,9 @@ export class UniqueSends {
       if (rejection !== null) return this.#jobs.rejected(rejection, request)
       const name = markerName('unique', topic, deduplicationKey)
       try {
-        return await this.#jobs.serially(name, () => this.#send(request, caller, name, properties))
+        return await this.#jobs.serially(name, request, () =>
+          this.#send(request, caller, name, properties)
+        )
       } catch (error) {
         if (!(error instanceof AuthError)) throw error
         return this.#broker.gate.reject(clientOf(request, caller), error.message)
