@@ -35,7 +35,7 @@ export interface Timing {
  * Rows that can be measured; usage.md describes them. The first ones without `--rows`, the others
  * only when they are asked for.
  */
-const USUAL_ROWS = ['1k', '128', 'single', 'batch', 'consume'] as const
+const USUAL_ROWS = ['services', '1k', '128', 'single', 'batch', 'consume'] as const
 const FURTHER_ROWS = [
   'secured',
   'tls',
@@ -128,6 +128,16 @@ export interface Sizes {
   messages: number
 }
 
+/** Topics and groups of the row `services`. */
+export interface ServiceShape {
+  topics: number
+  groupsPerTopic: number
+  /** Each message has one of so many tags, and each group subscribes to one; 0 for no filter. */
+  tags: number
+}
+
+export const SERVICE_SHAPE: ServiceShape = { topics: 100, groupsPerTopic: 3, tags: 0 }
+
 export interface Options {
   mode: 'table' | 'guard'
   rows: RowName[]
@@ -148,6 +158,9 @@ export interface Options {
   /** `key=value` each, for the configuration of our brokers. */
   settings: string[]
   sizes: Sizes
+  /** `services`: messages a second, ascending. */
+  rates: number[]
+  shape: ServiceShape
   jsonFile: string | null
 }
 
@@ -181,6 +194,9 @@ const BACKLOG_MAX = 1_000_000_000
 const CLIENTS_MAX = 20_000
 const QUEUES_MAX = 1_000_000
 const GROUPS_MAX = 1_000
+const TOPICS_MAX = 10_000
+const TAGS_MAX = 1_000
+const RATE_MAX = 1_000_000
 
 /** @throws Error with a sentence for the user. */
 export function parseOptions(argv: readonly string[]): Options {
@@ -206,6 +222,10 @@ export function parseOptions(argv: readonly string[]): Options {
       clients: { type: 'string' },
       groups: { type: 'string' },
       messages: { type: 'string' },
+      rates: { type: 'string', default: '200,500,1000,2000,4000' },
+      topics: { type: 'string' },
+      'groups-per-topic': { type: 'string' },
+      tags: { type: 'string' },
       json: { type: 'string' }
     }
   })
@@ -248,6 +268,20 @@ export function parseOptions(argv: readonly string[]): Options {
       clients: whole('clients', values.clients, sizes.clients, CLIENTS_MAX),
       groups: whole('groups', values.groups, sizes.groups, GROUPS_MAX),
       messages: whole('messages', values.messages, sizes.messages, BACKLOG_MAX)
+    },
+    rates: values.rates
+      .split(',')
+      .map(rate => whole('rates', rate, 0, RATE_MAX))
+      .sort((a, b) => a - b),
+    shape: {
+      topics: whole('topics', values.topics, SERVICE_SHAPE.topics, TOPICS_MAX),
+      groupsPerTopic: whole(
+        'groups-per-topic',
+        values['groups-per-topic'],
+        SERVICE_SHAPE.groupsPerTopic,
+        GROUPS_MAX
+      ),
+      tags: whole('tags', values.tags, SERVICE_SHAPE.tags, TAGS_MAX)
     },
     jsonFile: values.json ?? null
   }

@@ -3,12 +3,18 @@ import type { Load } from '../harness/options.ts'
 import type { Report } from '../loads/window.ts'
 import { median, medianOf } from './figures.ts'
 import type { Saved } from './results.ts'
+import { serviceMedian, shapeName } from './serviceFigures.ts'
 
 const WIDTH = 900
 const HEIGHT = 480
 /** Without a browser the width of a text is only guessed. */
 const LEGEND_GAP = 28
 const PROCESSES = ['leader', 'follower1', 'follower2', 'load']
+const LATENCY_AXES: EChartsOption = {
+  legend: { bottom: 0, itemGap: LEGEND_GAP },
+  xAxis: { type: 'value', name: 'messages/s', nameLocation: 'middle', nameGap: 28, min: 0 },
+  yAxis: { type: 'log', name: 'p99, ms', nameLocation: 'middle', nameGap: 48 }
+}
 
 /** A standalone image. */
 export interface Chart {
@@ -19,12 +25,42 @@ export interface Chart {
 
 /** Returns all charts of a run: per load, throughput against latency and CPU time per message. */
 export function chartsOf(result: Saved): Chart[] {
-  return result.rows.flatMap(({ load }) => {
+  const ofLoads = result.rows.flatMap(({ load }) => {
     const charts = { latency: latencyOption(result, load), cpu: cpuOption(result, load) }
     return Object.entries(charts).flatMap(([kind, option]) =>
       option === null ? [] : [{ name: `${kind}-${fileName(load)}`, svg: draw(option) }]
     )
   })
+  if (result.services === undefined) return ofLoads
+  return [{ name: 'latency-services', svg: draw(servicesOption(result)) }, ...ofLoads]
+}
+
+function servicesOption(result: Saved): EChartsOption {
+  const { services = [], options } = result
+  const systems = [...new Set(services.map(({ system }) => system))]
+  const lines = [
+    ['consumerP99Ms', 'solid'],
+    ['sendP99Ms', 'dashed']
+  ] as const
+  return {
+    ...frameOf(
+      result,
+      `${shapeName(options.shape)}: latency to the consumer, and of sends (dashed)`
+    ),
+    ...LATENCY_AXES,
+    // Lines of the same name share their colour and their entry in the legend.
+    series: systems.flatMap(name =>
+      lines.map(([figure, type]) => ({
+        type: 'line' as const,
+        name,
+        symbolSize: 8,
+        lineStyle: { type },
+        data: services
+          .filter(({ system }) => system === name)
+          .map(each => [each.rate, serviceMedian(each, figure)])
+      }))
+    )
+  }
 }
 
 function fileName({ row, name }: Load): string {
@@ -67,9 +103,7 @@ function latencyOption(result: Saved, load: Load): EChartsOption | null {
   if (points.size === 0) return null
   return {
     ...frameOf(result, `${load.name}: throughput against latency`),
-    legend: { bottom: 0, itemGap: LEGEND_GAP },
-    xAxis: { type: 'value', name: 'messages/s', nameLocation: 'middle', nameGap: 28, min: 0 },
-    yAxis: { type: 'log', name: 'p99, ms', nameLocation: 'middle', nameGap: 48 },
+    ...LATENCY_AXES,
     series: [...points].map(([name, line]) => ({
       type: 'line' as const,
       name,

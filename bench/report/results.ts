@@ -6,6 +6,7 @@ import type { Start } from '../rows/start.ts'
 import type { Case } from './cases.ts'
 import { medianOf, type Series } from './figures.ts'
 import type { KindSeries } from './kindFigures.ts'
+import type { ServiceSeries } from './serviceFigures.ts'
 
 /** All systems under one load. */
 export interface Row {
@@ -22,6 +23,7 @@ export interface Result {
   rows: Row[]
   cases: Case[]
   starts: Start[]
+  services?: ServiceSeries[]
   kinds?: KindSeries[]
   warmUps: (WarmUp & { load: string; system: string })[]
 }

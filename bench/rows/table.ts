@@ -23,10 +23,12 @@ import {
   tableLine
 } from '../report/figures.ts'
 import { type Result, type Row, save } from '../report/results.ts'
+import { SERVICES_HEAD, serviceLine, shapeName } from '../report/serviceFigures.ts'
 import { fillBacklog, readBacklog, readDuring, sendToGroups } from './consume.ts'
 import { longBacklog, manyClients, manyQueues } from './flat.ts'
 import { ledgerMqSide, measureKinds, printKinds, rocketMqSide } from './kinds.ts'
 import { openLoop } from './openLoop.ts'
+import { measureServices } from './services.ts'
 import { STARTS_HEAD, startLine, startTimes } from './start.ts'
 
 /** RocketMQ rejects sends that have waited 200 ms, and its benchmark producer then sleeps for 3 s. */
@@ -40,13 +42,13 @@ const PEERS: Readonly<Record<PeerName, (options: Options) => System[]>> = {
       ? [new RocketMq({ more: NO_FAST_FAILURE, security: 'accounts' })]
       : [])
   ],
-  rocketmq5: () => [new RocketMq({ version: '5.5.0', mode: 'controller', more: NO_FAST_FAILURE })],
+  rocketmq5: () => [new RocketMq({ version: '5.5.1', mode: 'controller', more: NO_FAST_FAILURE })],
   kafka: kafkaSystems
 }
 
 /** Rows that have clusters of their own. */
 const FLAT_ROWS = ['queues', 'clients', 'backlog'] as const
-const OWN_ROWS: readonly RowName[] = [...FLAT_ROWS, 'start', 'kinds']
+const OWN_ROWS: readonly RowName[] = ['services', ...FLAT_ROWS, 'start', 'kinds']
 
 export function machine(): string {
   const cpus = os.cpus()
@@ -79,6 +81,7 @@ export async function table(options: Options): Promise<void> {
   console.log(`${machine()}; load on the same machine; medians of ${times} of ${options.seconds} s`)
   console.log('Disk: "warm" writes to blocks that were written before, all others into new files')
   console.log(`Load average of the machine before the start: ${loadAverage.toFixed(2)}\n`)
+  if (options.rows.includes('services')) await manyServices(options, result)
   if (options.pairs > 0) await inPairs(options, result)
   else if (options.rows.some(row => !OWN_ROWS.includes(row))) await besidePeers(options, result)
   if (FLAT_ROWS.some(row => options.rows.includes(row))) await flatness(options, result)
@@ -88,6 +91,26 @@ export async function table(options: Options): Promise<void> {
   printMemory(result)
   printWarmUps(result)
   printDoubts(result)
+}
+
+/** Measures in fresh space if both are asked for, because that is a broker's default. */
+async function manyServices(options: Options, result: Result): Promise<void> {
+  const open: Options = { ...options, rows: ['services'], spaces: options.spaces.slice(-1) }
+  const ours = [
+    ...open.spaces.map(space => new LedgerMq(space, space, open.settings)),
+    ...variantsOf(open)
+  ]
+  for (const system of ours) await start(system)
+  const peers = open.peers.flatMap(peer => PEERS[peer](open))
+  const systems = [...ours, ...(await startPeers(peers.filter(peer => peer.target !== undefined)))]
+  if (systems.length === 0) return
+  for await (const services of measureServices(systems, open)) {
+    result.services = services
+    await save(result)
+  }
+  await stop(systems)
+  const lines = result.services!.map(serviceLine)
+  console.log([`Services: ${shapeName(open.shape)}`, '', ...SERVICES_HEAD, ...lines, ''].join('\n'))
 }
 
 /** Rows that compare all systems, and rows that need the same LedgerMQ cluster. */

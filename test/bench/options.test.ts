@@ -7,7 +7,7 @@ t.test('without a word: ours and the floor in both spaces, no peer', async t => 
   t.ok(Object.values(sizes).every(size => size > 0))
   t.same(rest, {
     mode: 'table',
-    rows: ['1k', '128', 'single', 'batch', 'consume'],
+    rows: ['services', '1k', '128', 'single', 'batch', 'consume'],
     seconds: 10,
     warmupSeconds: 2,
     halfSeconds: 10,
@@ -18,6 +18,8 @@ t.test('without a word: ours and the floor in both spaces, no peer', async t => 
     against: [],
     pairs: 0,
     settings: [],
+    rates: [200, 500, 1_000, 2_000, 4_000],
+    shape: { topics: 100, groupsPerTopic: 3, tags: 0 },
     jsonFile: null
   })
 })
@@ -70,8 +72,8 @@ t.test('invalid values are reported with the valid ones', async t => {
     t.throws(() => parseOptions([`--rounds=${bad}`]), /give a whole number from 1 to 100/)
   }
   t.throws(() => parseOptions(['--guard', '--peers', 'nats']), /leave --peers out/)
-  t.throws(() => parseOptions(['--rows', '2k']), /--rows 2k: known are 1k, 128/)
-  t.throws(() => parseOptions(['--rows', 'none']), /--rows: give some of 1k, 128/)
+  t.throws(() => parseOptions(['--rows', '2k']), /--rows 2k: known are services, 1k, 128/)
+  t.throws(() => parseOptions(['--rows', 'none']), /--rows: give some of services, 1k, 128/)
   t.throws(() => parseOptions(['--rows', 'groups', '--space', 'none']), /leaves ours out/)
   t.throws(() => parseOptions(['--clients', '20001']), /from 1 to 20000/)
   t.throws(() => parseOptions(['--bare', 'x']), /--bare/)
