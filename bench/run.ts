@@ -17,13 +17,12 @@ import { LOADS, type Options, parseOptions } from './harness/options.ts'
 import { measureRow, start, stopAll, warmUp } from './harness/running.ts'
 import type { System } from './harness/system.ts'
 import { GUARD_RATIO, guardVerdict, medianOf, ratio } from './report/figures.ts'
-import { guardKinds } from './rows/kinds.ts'
 import { machine, table } from './rows/table.ts'
 
 /** Measurements that must all be too slow: a shared host can spoil one. */
 const GUARD_TRIES = 3
 
-/** Compares ours with the floor, and each kind of message with a plain one. Returns false if ours is below what it must reach. */
+/** Compares ours with the floor. Returns false if ours is below what it must reach. */
 async function guard(options: Options): Promise<boolean> {
   const systems = [new LedgerMq('warm', 'warm', options.settings), new Floor('warm')]
   for (const system of systems) await start(system)
@@ -31,7 +30,7 @@ async function guard(options: Options): Promise<boolean> {
   let isFast = false
   for (let tried = 0; tried < GUARD_TRIES && !isFast; tried++)
     isFast = await isFastEnough(systems, options)
-  return (await guardKinds(systems[0]!, GUARD_TRIES)) && isFast
+  return isFast
 }
 
 async function isFastEnough(systems: readonly System[], options: Options): Promise<boolean> {

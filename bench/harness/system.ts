@@ -40,6 +40,8 @@ export interface Target {
   followerPids: number[]
 }
 
+export type Addresses = Pick<Target, 'nameServer' | 'address'>
+
 const here = dirname(fileURLToPath(import.meta.url))
 const exec = promisify(execFile)
 const STOP_TIMEOUT_MS = 10_000

@@ -1,9 +1,10 @@
 /** The whole life of messages of one kind through the Node.js client: sent, delivered, handled, done. */
 import process from 'node:process'
 import type * as Client from '../../src/client/index.ts'
+import { createRealPlatform, type Platform } from '../../src/platform/index.ts'
 import { retryTopic } from '../../src/protocol/index.ts'
 import { cpuSeconds } from '../harness/processes.ts'
-import type { Target } from '../harness/system.ts'
+import type { Addresses, Target } from '../harness/system.ts'
 
 const OPEN_SENDS = 128
 const HANDLERS = 100
@@ -17,8 +18,6 @@ const HANDLED_WITHIN_MS = 60_000
 
 export interface Kind {
   readonly name: string
-  /** Most CPU time of the leader, as a multiple of a plain message's at commit d32b8586. */
-  readonly goal?: number
   /** Whether this client can use it with RocketMQ's brokers. */
   readonly isInRocketMq?: true
   readonly topic?: Record<string, string>
@@ -34,21 +33,18 @@ export const KINDS: readonly Kind[] = [
   { name: 'plain', isInRocketMq: true },
   {
     name: 'ordered by queue',
-    goal: 2,
     isInRocketMq: true,
     send: i => ({ shardingKey: `k${i % KEYS}` }),
     consume: { orderly: true }
   },
   {
     name: 'ordered by key',
-    goal: 2,
     topic: { '+order.by': 'KEY' },
     send: i => ({ shardingKey: `k${i % KEYS}` }),
     consume: { orderly: true }
   },
   {
     name: 'lite topics',
-    goal: 2,
     topic: { '+message.type': 'LITE' },
     group: topic => ({ '+lite.bind.topic': topic, '+lite.sub.wildcard': 'true' }),
     send: i => ({ liteTopic: `k${i % KEYS}` }),
@@ -56,14 +52,13 @@ export const KINDS: readonly Kind[] = [
   },
   {
     name: 'priorities',
-    goal: 2,
     topic: { '+message.type': 'PRIORITY' },
     send: i => ({ priority: i % QUEUES })
   },
-  { name: 'transactions', goal: 2.5, isInRocketMq: true, isTransaction: true },
-  { name: 'delayed', goal: 2, isInRocketMq: true, send: () => ({ delayMs: DELAY_MS }) },
-  { name: 'retried once', goal: 3.5, isInRocketMq: true, failsOnce: true },
-  { name: 'deduplicated', goal: 1.5, send: (i, topic) => ({ deduplicationKey: `${topic}-${i}` }) },
+  { name: 'transactions', isInRocketMq: true, isTransaction: true },
+  { name: 'delayed', isInRocketMq: true, send: () => ({ delayMs: DELAY_MS }) },
+  { name: 'retried once', isInRocketMq: true, failsOnce: true },
+  { name: 'deduplicated', send: (i, topic) => ({ deduplicationKey: `${topic}-${i}` }) },
   {
     name: 'compacted',
     topic: { '+cleanup.policy': 'COMPACTION' },
@@ -93,40 +88,69 @@ export async function measureKind(
   messages: number
 ): Promise<KindReport> {
   const topic = `BenchKind${process.pid}x${++topics}`
-  await createTopic(client, target, kind, topic)
-  const mq = await client.connect(target.nameServer, { onError: () => {} })
-  let timer: NodeJS.Timeout | undefined
+  const plan = { kind, topic, messages, consume: { concurrency: HANDLERS } }
+  return runKind(client, target, plan, async sendAndHandle => {
+    const pids = [target.leaderPid, target.followerPids[0], process.pid].map(String)
+    const before = pids.map(cpuSeconds)
+    const startMs = performance.now()
+    await sendAndHandle()
+    const messagesPerSecond = Math.round((messages * 1_000) / (performance.now() - startMs))
+    const [leaderUs = 0, followerUs = 0, clientUs = 0] = pids.map(
+      (pid, i) => Math.round(((cpuSeconds(pid) - before[i]!) * 1e7) / messages) / 10
+    )
+    return { messagesPerSecond, leaderUs, followerUs, clientUs }
+  })
+}
+
+export interface KindPlan {
+  readonly kind: Kind
+  readonly topic: string
+  readonly messages: number
+  /** Options of the consumer, besides those of the kind. */
+  readonly consume?: Kind['consume']
+  /** Default: the client's own. */
+  readonly platform?: Platform
+}
+
+/** Creates the topic and its consumer, and resolves to what `measure` finds about the messages' life. */
+export async function runKind<Figures>(
+  client: ClientModule,
+  target: Addresses,
+  plan: KindPlan,
+  measure: (sendAndHandle: () => Promise<void>) => Promise<Figures>
+): Promise<Figures> {
+  const { kind, topic, messages, platform } = plan
+  const { clock } = platform ?? createRealPlatform()
+  await createTopic(client, target, plan)
+  const mq = await client.connect(target.nameServer, {
+    onError: () => {},
+    ...(platform && { platform })
+  })
   try {
     const handled = new Set<number>()
     let end = (): void => {}
     const ended = new Promise<void>(resolve => {
       end = resolve
     })
-    const options = { group: topic, concurrency: HANDLERS, ...kind.consume }
+    const options = { group: topic, ...plan.consume, ...kind.consume }
     await mq.consume(topic, options, (value, { attempt }) => {
       if (kind.failsOnce && attempt === 1) throw new client.RetryLater({ afterMs: DELAY_MS })
       if (handled.add((value as { i: number }).i).size === messages) end()
     })
     const send = senderOf(mq, kind, topic)
-    const pids = [target.leaderPid, target.followerPids[0], process.pid].map(String)
-    const before = pids.map(cpuSeconds)
-    const startMs = performance.now()
     let next = 0
     const sendAll = async (): Promise<void> => {
       while (next < messages) await send(next++)
     }
-    await Promise.all(Array.from({ length: OPEN_SENDS }, sendAll))
-    timer = setTimeout(end, HANDLED_WITHIN_MS)
-    await ended
-    if (handled.size < messages)
-      throw new Error(`${kind.name}: only ${handled.size} of ${messages} messages were handled`)
-    const messagesPerSecond = Math.round((messages * 1_000) / (performance.now() - startMs))
-    const [leaderUs = 0, followerUs = 0, clientUs = 0] = pids.map(
-      (pid, i) => Math.round(((cpuSeconds(pid) - before[i]!) * 1e7) / messages) / 10
-    )
-    return { messagesPerSecond, leaderUs, followerUs, clientUs }
+    return await measure(async () => {
+      await Promise.all(Array.from({ length: OPEN_SENDS }, sendAll))
+      const timer = clock.after(HANDLED_WITHIN_MS, end)
+      await ended
+      timer.cancel()
+      if (handled.size < messages)
+        throw new Error(`${kind.name}: only ${handled.size} of ${messages} messages were handled`)
+    })
   } finally {
-    clearTimeout(timer)
     await mq.close()
   }
 }
@@ -139,11 +163,10 @@ function senderOf(mq: Client.Client, kind: Kind, topic: string): (i: number) => 
 
 async function createTopic(
   client: ClientModule,
-  { nameServer, address }: Target,
-  kind: Kind,
-  topic: string
+  { nameServer, address }: Addresses,
+  { kind, topic, platform }: KindPlan
 ): Promise<void> {
-  const admin = new client.Admin({ nameServers: nameServer })
+  const admin = new client.Admin({ nameServers: nameServer, ...(platform && { platform }) })
   try {
     const [cluster = ''] = (await admin.nameServers.clusters()).clusters.keys()
     await admin.createTopic(cluster, topic, { queues: QUEUES, attributes: kind.topic ?? {} })

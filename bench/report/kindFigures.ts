@@ -1,14 +1,6 @@
 import { KINDS, type KindReport } from '../loads/kindLoad.ts'
 import { median } from './figures.ts'
 
-/** The guard fails if a kind costs this multiple of its goal. */
-const GUARD_FACTOR = 2
-/**
- * Goals are multiples of a plain message at commit d32b8586, which cost the leader this multiple of
- * today's.
- */
-const GOAL_BASE = 2
-
 /** The rounds of one system with one kind of message. */
 export interface KindSeries {
   readonly system: string
@@ -17,8 +9,8 @@ export interface KindSeries {
 }
 
 export const KINDS_HEAD: readonly string[] = [
-  '| kind | system | messages/s | of plain | leader µs | times plain | goal | follower µs | client µs |',
-  '|---|---|---|---|---|---|---|---|---|'
+  '| kind | system | messages/s | of plain | leader µs | times plain | follower µs | client µs |',
+  '|---|---|---|---|---|---|---|---|'
 ]
 
 export function kindMedian({ reports }: KindSeries, figure: keyof KindReport): number {
@@ -31,10 +23,6 @@ function timesPlain(all: readonly KindSeries[], of: KindSeries, figure: keyof Ki
   return kindMedian(of, figure) / kindMedian(plain, figure)
 }
 
-function goalOf({ kind }: KindSeries): number | undefined {
-  return KINDS.find(({ name }) => name === kind)?.goal
-}
-
 export function kindLine(all: readonly KindSeries[], series: KindSeries): string {
   const cells = [
     series.kind,
@@ -43,19 +31,8 @@ export function kindLine(all: readonly KindSeries[], series: KindSeries): string
     timesPlain(all, series, 'messagesPerSecond').toFixed(2),
     kindMedian(series, 'leaderUs').toFixed(0),
     timesPlain(all, series, 'leaderUs').toFixed(1),
-    goalOf(series) ?? '',
     kindMedian(series, 'followerUs').toFixed(0),
     kindMedian(series, 'clientUs').toFixed(0)
   ]
   return `| ${cells.join(' | ')} |`
-}
-
-/** Returns the kinds that cost the leader more than twice their goal. */
-export function tooExpensive(all: readonly KindSeries[]): string[] {
-  return all
-    .filter(
-      each =>
-        timesPlain(all, each, 'leaderUs') > GUARD_FACTOR * GOAL_BASE * (goalOf(each) ?? Infinity)
-    )
-    .map(({ kind }) => kind)
 }

@@ -4,10 +4,7 @@ import * as ownClient from '../../src/client/index.ts'
 import { orderOf } from '../harness/rounds.ts'
 import type { System } from '../harness/system.ts'
 import { type ClientModule, KINDS, type Kind, measureKind } from '../loads/kindLoad.ts'
-import { KINDS_HEAD, type KindSeries, kindLine, tooExpensive } from '../report/kindFigures.ts'
-
-/** Messages of one measurement of the guard. */
-const GUARD_MESSAGES = 8_000
+import { KINDS_HEAD, type KindSeries, kindLine } from '../report/kindFigures.ts'
 
 /** A system with the client that uses it. */
 export interface KindsSide {
@@ -67,27 +64,4 @@ async function measureRound(
 
 export function printKinds(all: readonly KindSeries[]): void {
   console.log(['', ...KINDS_HEAD, ...all.map(series => kindLine(all, series))].join('\n'))
-}
-
-/**
- * Returns whether every kind costs the leader at most twice its goal in one of `tries`
- * measurements. Only kinds that failed are measured again, so the first try is their warm-up.
- */
-export async function guardKinds(system: System, tries: number): Promise<boolean> {
-  const side = await ledgerMqSide(system)
-  const [plain] = KINDS
-  let open = KINDS.filter(({ goal }) => goal !== undefined)
-  // A cold base would hide a kind that has become expensive.
-  await measureRound({ ...side, kinds: [plain!] }, 2 * GUARD_MESSAGES)
-  for (let tried = 0; tried < tries && open.length > 0; tried++) {
-    const round = await measureRound({ ...side, kinds: [plain!, ...open] }, GUARD_MESSAGES)
-    printKinds(round)
-    const names = tooExpensive(round)
-    open = open.filter(({ name }) => names.includes(name))
-  }
-  const failed = open.map(({ name }) => name).join(', ')
-  console.log(
-    `kinds that cost more than twice their goal: ${failed ? `${failed}: FAILED` : 'none'}`
-  )
-  return open.length === 0
 }

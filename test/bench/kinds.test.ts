@@ -1,6 +1,6 @@
 // tier: default
 import t from 'tap'
-import { type KindSeries, kindLine, tooExpensive } from '../../bench/report/kindFigures.ts'
+import { type KindSeries, kindLine } from '../../bench/report/kindFigures.ts'
 
 function series(system: string, kind: string, ...leaderUs: number[]): KindSeries {
   const reports = leaderUs.map(us => ({
@@ -15,11 +15,5 @@ function series(system: string, kind: string, ...leaderUs: number[]): KindSeries
 t.test('a kind is compared with the plain messages of its own system', async t => {
   const delayed = series('ours', 'delayed', 90, 60, 50)
   const all = [series('theirs', 'plain', 100), series('ours', 'plain', 30), delayed]
-  t.equal(kindLine(all, delayed), '| delayed | ours | 10000 | 0.50 | 60 | 2.0 | 2 | 10 | 50 |')
-})
-
-t.test('the guard names the kinds that cost more than twice their goal', async t => {
-  const costs = { plain: 30, delayed: 241, priorities: 239, transactions: 241, compacted: 900 }
-  const all = Object.entries(costs).map(([kind, us]) => series('ours', kind, us))
-  t.same(tooExpensive(all), ['delayed'])
+  t.equal(kindLine(all, delayed), '| delayed | ours | 10000 | 0.50 | 60 | 2.0 | 10 | 50 |')
 })

@@ -335,9 +335,10 @@ const RELEASE: Suite[] = [
   },
   {
     name: 'speed',
-    checks: "throughput, relative to this machine's capacity",
+    checks:
+      "calls, requests and log writes for a message; throughput, relative to this machine's capacity",
     after: 'a hot path',
-    command: 'node build/bench/run.js --guard'
+    command: 'node build/bench/counts/main.js && node build/bench/run.js --guard'
   }
 ]
 

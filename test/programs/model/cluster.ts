@@ -19,6 +19,19 @@ export const SENDS_PER_SECOND = 10
 /** The only account of a cluster with access control. */
 export const ACCOUNT = { accessKey: 'admin', secretKey: 'password-of-admin' }
 
+const MODEL_SETTINGS = {
+  mappedFileSizeCommitLog: String(SEGMENT_BYTES),
+  mappedFileSizeConsumeQueue: '2000',
+  autoCreateTopicEnable: 'false',
+  transactionTimeOut: '1000',
+  transactionCheckInterval: '2000',
+  transactionCheckMax: '1000',
+  shutdownGraceSeconds: '1',
+  cancelReservedTime: '0',
+  // Every sealed segment has expired, but only an operator's command deletes any.
+  deleteWhen: '20'
+}
+
 export interface Layout {
   /** Members of the first broker group. */
   readonly members: number
@@ -26,6 +39,8 @@ export interface Layout {
   readonly hasTwoGroups?: boolean
   /** Whether all clients share an account with a quota for sends. */
   readonly hasQuota?: boolean
+  /** Settings of the brokers, instead of the model's small files and short timeouts. */
+  readonly settings?: Readonly<Record<string, string>>
 }
 
 /** A name server, broker groups and clients, on the simulation's time, disks and network. */
@@ -166,16 +181,7 @@ export class ModelCluster {
       dLegerPeers: group.map(({ name, ip }) => `${name}-${ip}:40911`).join(';'),
       dLegerSelfId: machine.name,
       storePathRootDir: '/store',
-      mappedFileSizeCommitLog: String(SEGMENT_BYTES),
-      mappedFileSizeConsumeQueue: '2000',
-      autoCreateTopicEnable: 'false',
-      transactionTimeOut: '1000',
-      transactionCheckInterval: '2000',
-      transactionCheckMax: '1000',
-      shutdownGraceSeconds: '1',
-      cancelReservedTime: '0',
-      // Every sealed segment has expired, but only an operator's command deletes any.
-      deleteWhen: '20'
+      ...(this.layout.settings ?? MODEL_SETTINGS)
     })
     const { platform } = process
     const logClock: Clock = {
