@@ -16,7 +16,7 @@ import {
 import { ConsumerLink } from './consumerLink.ts'
 import type { GatewayContext } from './context.ts'
 import type { FrameSocket } from './frames.ts'
-import { isJms, sessionOf } from './jms.ts'
+import { hasUniqueIds, sessionOf } from './jms.ts'
 import {
   type AmqpConnection,
   type AmqpSession,
@@ -270,7 +270,7 @@ export class ClientConnection {
       address,
       spread: javaHash(session ?? `${clientId} ${channel}`) & 0x7fff_ffff,
       host: this.#host,
-      hasUniqueIds: isJms(this.#connection),
+      hasUniqueIds: hasUniqueIds(this.#connection),
       permit: destination => this.#permitSending(destination)
     })
     receiver.on('message', ({ delivery, message }: Context) => producer.receive(delivery, message))

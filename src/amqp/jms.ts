@@ -5,11 +5,19 @@ import type { AmqpConnection } from './library.ts'
 const SESSION = /^qpid-jms:sender:(.+?:\d+:\d+):\d+(?::|$)/
 
 /**
- * Returns whether a client's id and its message ids are unique, as JMS requires. The mapping of JMS
+ * Returns whether a client's id is unique, as JMS requires. The mapping of JMS
  * to AMQP 1.0 uses this capability for it.
  */
 export function isJms({ desired_capabilities: desired }: AmqpConnection): boolean {
   return capabilitiesOf(desired ?? null).includes('sole-connection-for-container')
+}
+
+/**
+ * Returns whether the client assigns a new message id to each call, as Qpid JMS does. Other clients
+ * let the application choose it, or send it on with a message.
+ */
+export function hasUniqueIds({ properties }: AmqpConnection): boolean {
+  return properties?.['product'] === 'QpidJMS'
 }
 
 /**

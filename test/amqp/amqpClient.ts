@@ -72,7 +72,10 @@ export async function connect(
 }
 
 /** Options of a connection like those of JMS clients: it is the only one with its id. */
-export const JMS = { desired_capabilities: 'sole-connection-for-container' }
+export const JMS = {
+  desired_capabilities: 'sole-connection-for-container',
+  properties: { product: 'QpidJMS' }
+}
 
 /** Opens a link as clients do to remove a subscription: without a source. */
 export function openUnsubscribing(connection: rhea.Connection, name: string): rhea.Receiver {

@@ -412,7 +412,7 @@ t.test('a JMS message that its client repeats at another gateway is stored once'
     connection.close()
   }
   // Other clients may use the same id for several messages.
-  const plain = (await connect(t, other)).open_sender('Repeated')
+  const plain = (await connect(t, other, { ...JMS, properties: {} })).open_sender('Repeated')
   for (const message of sent) t.equal(await send(plain, message), 'accepted')
   t.equal(await send(plain, { body: 'last' }), 'accepted')
   const bodies = (await got.reach(5)).map(({ body }) => String(body))

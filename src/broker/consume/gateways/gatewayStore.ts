@@ -179,6 +179,7 @@ class GatewayRequest {
     const topics = await this.#topics(messages)
     const isStored = (): boolean => storedRequest(broker.store.tables, gateway).sequence >= sequence
     const stored = await this.#stored(isStored() ? [] : repeated, messages)
+    this.#path.repeats.counts.send_id += isStored() ? messages.length : stored.size
     const possibleDuplicates = new Set(repeated)
     /** Topics and ids of this request's messages, tracked if it may contain duplicates. */
     const ids = new Set<string>()
