@@ -162,6 +162,7 @@ export interface AmqpSession extends EventEmitter {
 export interface AmqpConnection extends EventEmitter {
   readonly container_id: string
   readonly desired_capabilities: string | readonly string[] | null | undefined
+  readonly properties: Readonly<Record<string, unknown>> | undefined
   /** Largest frame that the peer accepts, bytes; null or undefined if it has no limit. */
   readonly max_frame_size: number | null | undefined
   readonly local: {
