@@ -23,6 +23,8 @@ export const Subject = {
 const json = JSONCodec()
 const text = StringCodec()
 const FLUSH_INTERVAL_MS = 50
+/** Keeps a batch below the size limit of a NATS message. */
+const BATCH_LINES_MAX = 2000
 
 type Response = { value: unknown } | { error: string }
 
@@ -124,6 +126,7 @@ export class Recorder {
 
   add(event: HistoryEvent): void {
     this.#lines.push(JSON.stringify(event))
+    if (this.#lines.length >= BATCH_LINES_MAX) this.#send()
   }
 
   /** Resolves to the number of batches when the server has them all. */

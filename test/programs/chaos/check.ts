@@ -1,3 +1,4 @@
+import { type Call, type Copy, lostCalls } from '../sim/calls.ts'
 import { committedBeyondDelivery, orderedDelivery, registers, resolverOf } from './checkGroups.ts'
 import type { HistoryEvent, OffsetEvent, PositionEvent, SendEvent } from './events.ts'
 import { isLeap } from './history.ts'
@@ -52,12 +53,16 @@ export function check(events: readonly HistoryEvent[], rules: Rules): Findings {
   const stored: PositionEvent[] = []
   const delivered: PositionEvent[] = []
   const offsets: OffsetEvent[] = []
+  const calls: Call[] = []
+  const copies: Copy[] = []
   const terms = new Map<number, Set<string>>()
   const faultMs = new Map<number, [startMs: number, endMs: number]>()
   for (const event of events) {
     if (event.op === 'send') sends.push(event)
     else if (event.op === 'stored') stored.push(event)
     else if (event.op === 'deliver') delivered.push(event)
+    else if (event.op === 'call') calls.push(event)
+    else if (event.op === 'copy') copies.push(event)
     else if (event.op === 'fault') {
       if (event.kind === 'start') faultMs.set(event.number, [event.at, Number.POSITIVE_INFINITY])
       else if (event.kind === 'end') faultMs.get(event.number)![1] = event.at
@@ -68,7 +73,10 @@ export function check(events: readonly HistoryEvent[], rules: Rules): Findings {
   const positions = valuesByPosition(stored)
   const report = new Report()
   const punctual = stored.filter(event => !isLate(event))
-  const gone = notWhereAcknowledged(sends, valuesByPosition(punctual))
+  const gone = [
+    ...notWhereAcknowledged(sends, valuesByPosition(punctual)),
+    ...lostCalls(calls, copies)
+  ]
   report.add('lost or changed', gone)
   report.add('invented', invented(sends, stored))
   report.add('hole', holes(stored))
@@ -84,10 +92,12 @@ export function check(events: readonly HistoryEvent[], rules: Rules): Findings {
   report.add('stored twice without a reason', unexplained)
   return {
     violations: report.violations,
-    sent: sends.filter(event => event.kind === 'invoke').length,
-    acknowledged: sends.filter(event => event.kind === 'ok').length,
+    sent: sends.filter(event => event.kind === 'invoke').length + calls.length,
+    acknowledged:
+      sends.filter(event => event.kind === 'ok').length +
+      calls.filter(call => call.position !== null).length,
     lost: gone.length,
-    stored: stored.length,
+    stored: stored.length + copies.length,
     delivered: delivered.length,
     duplicates,
     unexplainedDuplicates: unexplained.length

@@ -1,11 +1,19 @@
 import { readFileSync } from 'node:fs'
 import process from 'node:process'
+import type { Call, Copy } from '../sim/calls.ts'
 
 /**
  * One line of a history (NDJSON). `at` is ms of the machine's monotonic clock, the same for all processes of a run.
  * A send or a commit is an `invoke` line and one with its outcome; `unknown` may have happened or not.
  */
-export type HistoryEvent = SendEvent | PositionEvent | OffsetEvent | FaultEvent | LeaderEvent
+export type HistoryEvent =
+  | SendEvent
+  | PositionEvent
+  | OffsetEvent
+  | FaultEvent
+  | LeaderEvent
+  | CallEvent
+  | CopyEvent
 
 interface Head {
   at: number
@@ -24,6 +32,18 @@ export interface SendEvent extends Head {
   offset?: number
   /** Why the outcome is not known; of `unknown` only. */
   error?: string
+}
+
+/** A call of the resending clients, whose messages have no unique values. */
+export interface CallEvent extends Head, Call {
+  op: 'call'
+  kind: 'ok' | 'unknown'
+}
+
+/** A message in their topic at the end. */
+export interface CopyEvent extends Head, Copy {
+  op: 'copy'
+  kind: 'ok'
 }
 
 /** A message where it lies. */

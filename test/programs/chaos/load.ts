@@ -3,13 +3,15 @@
  * observations as history.
  */
 import process from 'node:process'
+import { RESEND_TOPIC, Resends } from '../sim/resends.ts'
+import { SeededRandom } from '../sim/seededRandom.ts'
 import { Bus, Recorder, Subject } from './bus.ts'
 import { Consumers } from './consumers.ts'
-import type { HistoryEvent } from './events.ts'
+import { type HistoryEvent, sharedNowMs } from './events.ts'
 import { JavaClients } from './javaClients.ts'
 import { Producers } from './producers.ts'
 import { OffsetRegister } from './register.ts'
-import { JAVA_CLIENTS, LOOSE, ORDERED } from './topics.ts'
+import { asApplication, JAVA_CLIENTS, LOOSE, ORDERED } from './topics.ts'
 
 export type LoadRequest =
   | { op: 'open'; nameServers: string; senderMs: number; looseMs: number }
@@ -29,6 +31,8 @@ export interface LoadCounts {
 
 /** The Java clients are secondary: their senders pause this many times as long as ours. */
 const JAVA_PAUSES = 10
+/** Mean pause of the resending clients, ms. */
+const RESEND_PAUSE_MS = 20
 
 const [server = '', withJava] = process.argv.slice(2)
 const bus = await Bus.open(server)
@@ -39,6 +43,7 @@ interface Running {
   producers: Producers
   consumers: Consumers
   register: OffsetRegister
+  resends: Resends
   java: JavaClients[]
 }
 let running: Running | null = null
@@ -46,7 +51,7 @@ let running: Running | null = null
 bus.serve<LoadRequest>(Subject.load, async request => {
   if (request.op === 'open') return open(request)
   if (running === null) throw new Error('the load was not opened')
-  const { recorder, producers, consumers, register, java } = running
+  const { recorder, producers, consumers, register, resends, java } = running
   switch (request.op) {
     case 'counts': {
       const counts: LoadCounts = { ...producers.counts(), delivered: consumers.delivered }
@@ -58,13 +63,15 @@ bus.serve<LoadRequest>(Subject.load, async request => {
     }
     case 'drain':
       await Promise.all([producers, register, ...java].map(each => each.drain()))
+      await resends.finish()
       return null
     case 'finish': {
       await consumers.finish([ORDERED, LOOSE, ...JAVA_CLIENTS.map(({ topic }) => topic)])
       await register.finish()
+      await recordResends(resends, recorder)
       await Promise.all([
         consumers.leave(),
-        ...[producers, register, ...java].map(each => each.close())
+        ...[producers, register, resends, ...java].map(each => each.close())
       ])
       await consumers.close()
       running = null
@@ -72,6 +79,16 @@ bus.serve<LoadRequest>(Subject.load, async request => {
     }
   }
 })
+
+async function recordResends(resends: Resends, recorder: Recorder): Promise<void> {
+  const client = 'resends'
+  for (const call of resends.calls) {
+    const kind = call.position === null ? 'unknown' : 'ok'
+    recorder.add({ at: call.returnMs, client, op: 'call', kind, ...call })
+  }
+  for (const copy of await resends.copies())
+    recorder.add({ at: sharedNowMs(), client, op: 'copy', kind: 'ok', ...copy })
+}
 
 async function open(request: Extract<LoadRequest, { op: 'open' }>): Promise<null> {
   const { nameServers, senderMs, looseMs } = request
@@ -82,6 +99,14 @@ async function open(request: Extract<LoadRequest, { op: 'open' }>): Promise<null
   await producers.open()
   await consumers.open()
   await register.open()
+  const resends = new Resends({
+    client: { nameServers, ...asApplication },
+    topic: RESEND_TOPIC,
+    random: new SeededRandom(1),
+    pauseMs: RESEND_PAUSE_MS,
+    nowMs: sharedNowMs
+  })
+  await resends.start()
   producers.start()
   register.start()
   const java: JavaClients[] = []
@@ -92,6 +117,6 @@ async function open(request: Extract<LoadRequest, { op: 'open' }>): Promise<null
     }
     java.push(await JavaClients.start(client, nameServers, pauseMs, recorder, report))
   }
-  running = { recorder, producers, consumers, register, java }
+  running = { recorder, producers, consumers, register, resends, java }
   return null
 }

@@ -1,4 +1,5 @@
 import { Admin, ClientError, Producer } from '../../../src/client/index.ts'
+import { RESEND_GROUP, RESEND_TOPIC } from '../sim/resends.ts'
 import type { AgentRequest, NodesState, OpenResponse } from './agent.ts'
 import { type Bus, type Recorder, Subject } from './bus.ts'
 import { sharedNowMs } from './events.ts'
@@ -91,7 +92,7 @@ export class Fixture {
     await fixture.leader()
     if (IS_SECURE) await fixture.#makeUser()
     const javaTopics = JAVA_CLIENTS.map(({ topic }) => topic)
-    for (const topic of [ORDERED, LOOSE, ...javaTopics, PROBE])
+    for (const topic of [ORDERED, LOOSE, RESEND_TOPIC, ...javaTopics, PROBE])
       await fixture.makeTopic(topic, QUEUES)
     await fixture.load({ op: 'open', nameServers, ...rate })
     await fixture.until('the first acknowledgements', () => fixture.acknowledging())
@@ -112,10 +113,10 @@ export class Fixture {
       )
     )
     const entries = [
-      ...[ORDERED, LOOSE, PROBE, ...JAVA_CLIENTS.map(({ topic }) => topic)].map(
+      ...[ORDERED, LOOSE, RESEND_TOPIC, PROBE, ...JAVA_CLIENTS.map(({ topic }) => topic)].map(
         topic => `Topic:${topic}`
       ),
-      ...[ORDERLY_GROUP, CONCURRENT_GROUP, REGISTER_GROUP, 'chaos_reader'].map(
+      ...[ORDERLY_GROUP, CONCURRENT_GROUP, REGISTER_GROUP, RESEND_GROUP, 'chaos_reader'].map(
         group => `Group:${group}`
       )
     ].map(resource => ({ resource, actions: ['Pub', 'Sub'], sourceIps: [], decision: 'Allow' }))

@@ -168,6 +168,10 @@ class LedgerMq implements System {
       flushDiskType: this.#flush,
       // A full disk must reject sends, not free space by deleting messages that the checkers need.
       cleanFileForciblyEnable: 'false',
+      // Checks must roll back a half message before its application retries.
+      transactionTimeOut: 1000,
+      transactionCheckInterval: 2000,
+      transactionCheckMax: 1000,
       ...(IS_SECURE ? CHECKS : {}),
       ...(HAS_BUCKET ? HISTORY : {}),
       ...(position.certificates === null ? {} : tlsOf(node, position.certificates))

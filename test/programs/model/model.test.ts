@@ -43,6 +43,15 @@ for (const topic of ['drafts-orderly', 'drafts-byKey'] as const)
       t.equal(violation, null)
     })
 
+t.test('each acknowledged call is stored, although it looks like a retry', thorough(), async t => {
+  const steps = (['kill', 'stop'] as const).flatMap(fault =>
+    [50, 100, 150].map((afterMs): Step => ['sendAgain', { seed: afterMs, fault, afterMs }])
+  )
+  const { violation, counts } = await run({ timing: 1, members: 3, kinds: [], steps })
+  t.equal(violation, null)
+  t.ok(counts.has('resends failed'), 'an application had to retry')
+})
+
 t.test('a chain neither loses nor doubles a step, whatever dies', thorough(), async t => {
   const steps = (['killConsumers', 'kill', 'replay'] as const).flatMap(fault =>
     [1, 7].map((afterMs): Step => ['chain', { habits: [...HABITS], fault, afterMs }])

@@ -1,8 +1,11 @@
 /** Commands of producers. */
 import fc from 'fast-check'
 import type { JobOptions, TransactionalSend } from '../../../src/client/index.ts'
+import { lostCalls } from '../sim/calls.ts'
+import { Resends } from '../sim/resends.ts'
+import { SeededRandom } from '../sim/seededRandom.ts'
 import { HABITS, STEP_TOPICS } from './chains.ts'
-import { SENDS_PER_SECOND } from './cluster.ts'
+import { NAME_SERVER, SENDS_PER_SECOND } from './cluster.ts'
 import { check, command, index, pick, topicAt } from './command.ts'
 import { DRAFT_TOPICS, type DraftTopic } from './debounce.ts'
 import { type Environment, KEYS } from './environment.ts'
@@ -13,6 +16,9 @@ export const LONG_DELAY_MS = 3_600_000
 /** Due times are multiples of this, so that messages share them, ms. */
 const DUE_STEP_MS = 2_000
 const DELAY_LEVEL_2_MS = 5_000
+/** Mean pause of the resending clients, and how long they go on after a fault, ms. */
+const RESEND_PAUSE_MS = 20
+const RESEND_MS = 500
 
 const key = fc.constantFrom(...KEYS)
 const failures = fc.constantFrom(0, 0, 0, 1, 2, RETRIES + 1)
@@ -123,6 +129,35 @@ export const burst = command(
         })
       )
     )
+  }
+)
+
+/** Sends messages that look like retries through a restart. Each acknowledged call is owed a copy. */
+export const sendAgain = command(
+  1,
+  { seed: fc.nat(999), fault: fc.constantFrom('none', 'kill', 'stop'), afterMs: fc.nat(200) },
+  async (environment, { seed, fault, afterMs }) => {
+    const { platform, credentials } = environment.cluster
+    const topic = `resends-${environment.nextName()}`
+    await environment.settle()
+    await environment.updateTopic(topic, 1)
+    const resends = new Resends({
+      client: { nameServers: NAME_SERVER, platform, ...credentials },
+      topic,
+      random: new SeededRandom(seed),
+      pauseMs: RESEND_PAUSE_MS,
+      nowMs: () => environment.nowMs
+    })
+    await resends.start()
+    if (fault !== 'none') await environment.beginRestart(fault, afterMs)
+    await environment.pause(afterMs + RESEND_MS)
+    await resends.finish()
+    await environment.untilUndisturbed()
+    const [lost] = lostCalls(resends.calls, await resends.copies())
+    check(lost === undefined, `lost call: ${lost}`)
+    for (const { position } of resends.calls)
+      environment.count(position === null ? 'resends failed' : 'resends acknowledged')
+    await resends.close()
   }
 )
 

@@ -17,6 +17,7 @@ export interface Archived {
   readonly queueOffset: number
   /** In plain. */
   readonly body: Buffer
+  readonly properties: ReadonlyMap<string, string>
   /** When it is to be delivered, by the log's time; 0: it names no time. */
   readonly dueMs: number
   readonly storeTimestamp: number
@@ -71,5 +72,5 @@ export function archived({
   const body = isPacked ? inflateLimited(packed, BODY_BYTES_MAX) : packed
   const realTopic = properties.get('REAL_TOPIC') ?? topic
   const dueMs = Number(properties.get('TIMER_DELIVER_MS') ?? 0)
-  return { topic, realTopic, queueId, queueOffset, body, dueMs, storeTimestamp }
+  return { topic, realTopic, queueId, queueOffset, body, properties, dueMs, storeTimestamp }
 }

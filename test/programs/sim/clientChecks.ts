@@ -15,7 +15,10 @@ export interface Losses {
 /** A response that was in flight at the power loss arrives a little later. */
 const RESPONSE_MS = 5_000
 
-function mayBeLost({ callMs, returnMs }: TimedAcknowledged, { lossesMs }: Losses): boolean {
+export function mayBeLost(
+  { callMs, returnMs }: Pick<TimedAcknowledged, 'callMs' | 'returnMs'>,
+  { lossesMs }: Losses
+): boolean {
   return lossesMs.some(({ fromMs, toMs }) => returnMs >= fromMs && callMs <= toMs + RESPONSE_MS)
 }
 

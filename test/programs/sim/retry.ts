@@ -2,7 +2,7 @@ import { ClientError } from '../../../src/client/index.ts'
 import type { SimProcess } from './machine.ts'
 
 /** By the clock of the process: never resolves when that was killed. */
-export function pause(process: SimProcess, ms: number): Promise<void> {
+export function pause(process: Pick<SimProcess, 'platform'>, ms: number): Promise<void> {
   return new Promise(resolve => {
     process.platform.clock.after(ms, resolve)
   })
@@ -13,7 +13,7 @@ export function pause(process: SimProcess, ms: number): Promise<void> {
  * anything else is a bug.
  */
 export async function withRetries<T>(
-  process: SimProcess,
+  process: Pick<SimProcess, 'platform'>,
   retryMs: number,
   run: () => Promise<T>,
   failed: (error: ClientError) => void = () => {}

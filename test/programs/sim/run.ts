@@ -7,6 +7,7 @@ import { LastingFaults } from './lastingFaults.ts'
 import { LightQueueWorkload } from './lightMessageQueues.ts'
 import { describePlan, drawPlan, NOTHING_EXPECTED, type Plan, type RunOptions } from './plan.ts'
 import { PopClients } from './pops.ts'
+import { RESEND_SEEDS_FROM, RESEND_TOPIC, Resends } from './resends.ts'
 import { EventSequence } from './scenario.ts'
 import { SeededRandom } from './seededRandom.ts'
 import { Steps } from './steps.ts'
@@ -26,6 +27,8 @@ const LIGHT_SHARE = 0.3
 const KEYS_SHARE = 0.25
 /** In which two members have to go on without the third when the faults are over. */
 const OFFLINE_SHARE = 0.3
+/** Keeps the resending clients from dominating the cost of a busy run. */
+const RESEND_PAUSE_MS_MIN = 20
 
 export interface RunResult {
   readonly seed: number
@@ -99,6 +102,19 @@ export async function runSeed(
   const jobs = hasJobs
     ? new JobClient(cluster, random.fork('jobs'), workload.consumerProcess)
     : null
+  const hasResends = seed >= RESEND_SEEDS_FROM && cut.senders?.has('resends') !== false
+  const resends = hasResends
+    ? new Resends({
+        client: {
+          nameServers: cluster.nameServerAddresses,
+          platform: workload.consumerProcess.platform
+        },
+        topic: RESEND_TOPIC,
+        random: random.fork('resends'),
+        pauseMs: Math.max(RESEND_PAUSE_MS_MIN, plan.pauseMs),
+        nowMs: () => cluster.scheduler.nowMs
+      })
+    : null
   const hasLasting = plan.faults.size > 0 && cut.senders?.has('lasting') !== false
   const lasting = hasLasting
     ? new LastingFaults(cluster, faults, random.fork('lasting'), workload.consumerProcess)
@@ -106,6 +122,7 @@ export async function runSeed(
   const others = [
     hasLasting ? 'lasting' : '',
     hasJobs ? 'jobs' : '',
+    hasResends ? 'resends' : '',
     hasPops ? 'pops' : '',
     hasSteps ? 'steps' : '',
     hasTimed ? 'timed' : '',
@@ -132,7 +149,7 @@ export async function runSeed(
     cluster,
     faults,
     workload,
-    { pops, steps, timed, light, keys, jobs, lasting },
+    { pops, steps, timed, light, keys, jobs, resends, lasting },
     offline
   )
   scheduler.after(0, null, 'sim', () => {

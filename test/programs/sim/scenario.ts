@@ -3,12 +3,14 @@ import { decodeStoredMessage, popRetryTopic } from '../../../src/protocol/index.
 import type { Store } from '../../../src/store/index.ts'
 import type { QueuePositions } from '../../../src/store/read/queuePositions.ts'
 import { type Archived, archived } from './archive.ts'
+import { type Copy, copyOf, lostCalls } from './calls.ts'
 import {
   checkMessages,
   checkQueues,
   checkRegisters,
   checkTransactions,
   type Losses,
+  mayBeLost,
   missingTransactions
 } from './clientChecks.ts'
 import type { SimCluster } from './cluster.ts'
@@ -21,6 +23,7 @@ import type { LightQueueWorkload } from './lightMessageQueues.ts'
 import type { Machine } from './machine.ts'
 import type { FaultKind } from './plan.ts'
 import { POP_GROUP, POP_TOPIC, type PopClients } from './pops.ts'
+import { RESEND_TOPIC, type Resends } from './resends.ts'
 import type { Steps } from './steps.ts'
 import { TieredChecker } from './tiered.ts'
 import { type DelayedMessage, TIMED_TOPIC, type TimedClient } from './timers.ts'
@@ -68,6 +71,7 @@ interface Others {
   readonly light: LightQueueWorkload | null
   readonly keys: KeyClients | null
   readonly jobs: JobClient | null
+  readonly resends: Resends | null
   readonly lasting: LastingFaults | null
 }
 
@@ -93,6 +97,7 @@ export class EventSequence {
   readonly #light: LightQueueWorkload | null
   readonly #keys: KeyClients | null
   readonly #jobs: JobClient | null
+  readonly #resends: Resends | null
   readonly #lasting: LastingFaults | null
   readonly #offline: Machine | null
 
@@ -114,6 +119,7 @@ export class EventSequence {
     this.#light = others.light
     this.#keys = others.keys
     this.#jobs = others.jobs
+    this.#resends = others.resends
     this.#lasting = others.lasting
   }
 
@@ -130,6 +136,10 @@ export class EventSequence {
       await this.#within(START_MS, 'clients of keys start', this.#keys.start())
     if (this.#jobs !== null)
       await this.#within(START_MS, 'the job client starts', this.#jobs.start())
+    if (this.#resends !== null) {
+      await this.#within(START_MS, 'a topic is created', workload.createTopic(RESEND_TOPIC))
+      await this.#within(START_MS, 'the resending clients start', this.#resends.start())
+    }
     this.#steps?.start()
     this.#light?.start()
     // Topics that a power loss of all takes before they are on any disk would be missed by all clients.
@@ -142,6 +152,8 @@ export class EventSequence {
     cluster.log.add('CALM', 'faults', 'everything is whole from here on')
     await this.#until('a leader', () => cluster.leader() !== null)
     await this.#within(CALM_MS, 'every call ends', workload.finish())
+    if (this.#resends !== null)
+      await this.#within(CALM_MS, 'every resend ends', this.#resends.finish())
     if (this.#pops !== null)
       await this.#within(CALM_MS, 'every call of POP ends', this.#pops.finish())
     if (this.#timed !== null)
@@ -205,6 +217,7 @@ export class EventSequence {
       await this.#within(CALM_MS, 'the offset can be read', this.#steps.settle())
     if (this.#timed !== null) await this.#timedMessages(this.#timed, lossless)
     await this.#transactions(losses)
+    if (this.#resends !== null) await this.#checkResends(this.#resends, losses)
     const findings = checkMessages(workload, stored, trimmed, losses)
     this.duplicates = findings.duplicates
     const found = [
@@ -231,6 +244,22 @@ export class EventSequence {
       for (const found of await this.#within(CALM_MS, 'jobs and ticks arrive', jobs.check()))
         this.#cluster.violation(found)
     await this.#within(CALM_MS, 'the recurring job is removed', jobs.close())
+  }
+
+  async #checkResends(resends: Resends, losses: Losses): Promise<void> {
+    const owed = resends.calls.filter(call => !mayBeLost(call, losses))
+    const trimmed = (readable: readonly ReceivedMessage[]): Copy[] =>
+      this.#trimmed(RESEND_TOPIC, readable.map(positionOf)).map(copyOf)
+    const copies = await this.#within(
+      2 * CALM_MS,
+      'resends are read',
+      resends.copies(owed, trimmed)
+    )
+    for (const found of lostCalls(owed, copies)) this.#cluster.violation(`lost call: ${found}`)
+    const failed = resends.calls.filter(({ position }) => position === null).length
+    this.counts.set('resends acknowledged', resends.calls.length - failed)
+    this.counts.set('resends failed', failed)
+    await this.#within(CALM_MS, 'the resending clients close', resends.close())
   }
 
   /** Waits until all members have the group's state, and have indexed its tiered storage. */

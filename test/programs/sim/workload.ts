@@ -164,6 +164,13 @@ export class Workload {
     this.#begin('sample', () => this.#sampleSender(admin))
   }
 
+  /** Creates a topic of one queue for another client. */
+  async createTopic(topic: string): Promise<void> {
+    const admin = new Admin(this.#options)
+    await this.#withRetries(() => admin.createTopic(CLUSTER, topic, { queues: 1 }))
+    await admin.close()
+  }
+
   /**
    * Each client loop has its own random generator, so that omitting one does not affect the others.
    */
