@@ -49,6 +49,10 @@ export class Archive {
   }
 }
 
+export function messagesOf({ kind, bytes, count }: Entry): Archived[] {
+  return kind === EntryKind.messages ? decode(bytes, count) : []
+}
+
 function decode(bytes: Buffer, count: number): Archived[] {
   const all: Archived[] = []
   for (let at = ENTRY_HEADER_BYTES, i = 0; i < count; i++) {

@@ -11,6 +11,7 @@ import {
 import type { Store } from '../../../src/store/index.ts'
 import type { Archive } from './archive.ts'
 import type { Machine } from './machine.ts'
+import { StoredOnce } from './storedOnce.ts'
 
 /** State is compared at each index that is a multiple of this. */
 const STATE_EVERY = 64
@@ -161,12 +162,21 @@ export class Checker {
     member.store = store as unknown as Store
     member.node = null
     const { process } = machine
+    const once = new StoredOnce()
     return {
       apply: entries => {
-        if (process?.alive === true) this.#apply(member, entries, store)
+        if (process?.alive !== true) return
+        this.#apply(member, entries, store)
+        // A retry is stored again if its first copy is damaged or deleted.
+        if (member.harmedMs !== Number.NEGATIVE_INFINITY) return
+        for (const entry of entries) {
+          const found = once.applied(entry, (store as unknown as Store).tables.trim.position)
+          if (found !== null) this.#o.violation(found)
+        }
       },
       roleChanged: status => {
         this.#role(member, status)
+        if (status.role === 'leader') once.ledTerms.add(status.term)
         store.roleChanged(status)
       },
       saveState: path =>

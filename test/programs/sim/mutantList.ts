@@ -4,6 +4,8 @@
  * where the usual mix would rarely produce them; for the fork simulation, it lists the kinds of
  * forks, and for the exhaustive check its scenarios.
  */
+import { RESEND_SEEDS_FROM } from './resends.ts'
+
 export interface Edit {
   /** Below build/src. */
   readonly file: string
@@ -21,6 +23,8 @@ export interface Mutant {
   readonly test?: string
   readonly with?: readonly string[]
   readonly flush?: 'sync' | 'async'
+  /** Is added to each seed, for a bug that only the clients of later seeds can find. */
+  readonly seedsFrom?: number
 }
 
 /** Bugs that are not planted, and why. */
@@ -53,6 +57,48 @@ function exhaustive(id: string, bug: string, scenario: string, edit: Edit): Muta
   const edits = [{ ...edit, file: `${CORE}/${edit.file}` }]
   return { id, bug, by: 'exhaustive', edits, with: [scenario] }
 }
+
+/**
+ * Returns a bug that takes a send without a send id for a retry of the last one with the same
+ * UNIQ_KEY and body, if `condition` holds for that `earlier` send. All simulated brokers share the
+ * list of sends, as if they had read it from the log.
+ */
+function guess(id: string, bug: string, fault: string, condition: string): Mutant {
+  const file = 'broker/produce/send/sendPath.js'
+  const before = (from: string, code: string): Edit => ({ file, from, to: `${code}\n${from}` })
+  const edits = [
+    before('export class SendPath', 'const sends = new Map();'),
+    before(
+      'this.validator = new SendValidator(broker);',
+      `const { clock } = broker.platform;
+      clock.every(250, () => {
+        if (clock.monotonicMs() - this.tickMs > 1000) this.stallMs = clock.monotonicMs();
+        this.tickMs = clock.monotonicMs();
+      });`
+    ),
+    before(
+      'this.arrived(waiter);',
+      `const key = /UNIQ_KEY.(\\w+)/.exec(source.toString('latin1', at, at + bytes));
+      if (key !== null && waiter.sendId === null) {
+        const earlier = sends.get(key[1] + body);
+        sends.delete(key[1] + body);
+        if (earlier !== undefined && ${condition}) {
+          earlier.repeat = () => {
+            const { queueOffset, physicalOffset } = earlier;
+            this.respond(Object.assign(waiter, { queueOffset, physicalOffset }));
+          };
+          if (earlier.isStored) earlier.repeat();
+          return null;
+        }
+        sends.set(key[1] + body, Object.assign(waiter, { path: this }));
+      }`
+    ),
+    { file, from: ' stored(send) {', to: ' stored(send) { send.isStored = true; send.repeat?.();' }
+  ]
+  return { id, bug, by: 'cluster', edits, with: [fault], seedsFrom: RESEND_SEEDS_FROM }
+}
+
+const FIND_SEND = "this.#machine.sends.find(id) ?? (this.appender.sends.find(id) && 'pending')"
 
 const NO_TERM_BEFORE: Edit = {
   file: `${CORE}/follower.js`,
@@ -1076,5 +1122,41 @@ export const MUTANTS: readonly Mutant[] = [
     'backTo ?? store.queues.maxOffset(topic, queueId)',
     'store.queues.maxOffset(topic, queueId)',
     { with: ['restore'] }
+  ),
+  guess(
+    'G1',
+    'a new leader takes a reused message object for a retry',
+    'transfer',
+    'earlier.isStored && earlier.path !== this && waiter.transactionId === null'
+  ),
+  guess(
+    'G2',
+    "an application's retry of a transaction gets the half message of the failed call",
+    'stall',
+    'earlier.isStored && earlier.connection.closed && waiter.transactionId !== null'
+  ),
+  guess(
+    'G3',
+    'after a stall, a message that two services pass on is stored once',
+    'stall',
+    'this.tickMs - this.stallMs < 2000 && earlier.path === this && !earlier.connection.closed && earlier.connection !== waiter.connection'
+  ),
+  one(
+    'G4',
+    'a new leader does not know the send ids of its predecessor',
+    'cluster',
+    'store/openedStore.js',
+    FIND_SEND,
+    "this.appender.sends.find(id) && (this.#machine.sends.find(id) ?? 'pending')",
+    { with: ['killLeader'] }
+  ),
+  one(
+    'G5',
+    'a retry is stored although its first attempt is pending',
+    'cluster',
+    'store/openedStore.js',
+    FIND_SEND,
+    'this.#machine.sends.find(id)',
+    { with: ['cut', 'slowDisk'] }
   )
 ]

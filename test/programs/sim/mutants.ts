@@ -105,6 +105,10 @@ function rowOf(mutant: Mutant, seeds: string, { kind, report, seed }: Verdict): 
   return `| ${id} | ${bug} | ${by} | ${needed} | ${text.slice(0, TEXT_MAX).trim()} |`
 }
 
+function shifted(seeds: string, { seedsFrom = 0 }: Mutant): string {
+  return seeds.replace(/\d+/g, seed => String(Number(seed) + seedsFrom))
+}
+
 const chosen = values.only?.split(',')
 const unknown = chosen?.filter(id => !MUTANTS.some(mutant => mutant.id === id)) ?? []
 if (unknown.length > 0) throw new Error(`There is no planted bug ${unknown.join(', ')}.`)
@@ -112,7 +116,7 @@ const missed: string[] = []
 const rows: string[] = []
 for (const mutant of MUTANTS) {
   if (chosen !== undefined && !chosen.includes(mutant.id)) continue
-  const seeds = mutant.by === 'core' ? values['core-seeds'] : values.seeds
+  const seeds = mutant.by === 'core' ? values['core-seeds'] : shifted(values.seeds, mutant)
   const verdict = await evaluate(mutant, seeds)
   if (verdict.kind !== 'found') missed.push(mutant.id)
   rows.push(rowOf(mutant, seeds, verdict))

@@ -1,5 +1,8 @@
 import type { SeededRandom } from './seededRandom.ts'
 
+/** Topic of the single and batch senders. */
+export const TOPIC = 'Sim'
+
 export const FAULTS = [
   'kill',
   'killAll',

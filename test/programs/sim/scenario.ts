@@ -21,7 +21,7 @@ import { KEY_TOPIC, type KeyClients } from './keys.ts'
 import type { LastingFaults } from './lastingFaults.ts'
 import type { LightQueueWorkload } from './lightMessageQueues.ts'
 import type { Machine } from './machine.ts'
-import type { FaultKind } from './plan.ts'
+import { type FaultKind, TOPIC } from './plan.ts'
 import { POP_GROUP, POP_TOPIC, type PopClients } from './pops.ts'
 import { RESEND_TOPIC, type Resends } from './resends.ts'
 import type { Steps } from './steps.ts'
@@ -31,7 +31,6 @@ import {
   DELAYED_TOPIC,
   nameOf,
   SHARED_RETRY_TOPIC,
-  TOPIC,
   TRANSACTION_TOPIC,
   type Workload
 } from './workload.ts'

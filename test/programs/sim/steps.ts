@@ -2,9 +2,10 @@ import { CommandFlag, RequestCode, ResponseCode, request } from '../../../src/pr
 import { RemotingClient } from '../../../src/remoting/index.ts'
 import { BROKER_PORT, type SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
+import { TOPIC } from './plan.ts'
 import { pause } from './retry.ts'
 import type { SeededRandom } from './seededRandom.ts'
-import { ARBITRARY_OFFSETS_FROM, TOPIC } from './workload.ts'
+import { ARBITRARY_OFFSETS_FROM } from './workload.ts'
 
 const GROUP = 'sim_steps'
 const QUEUE_ID = 1
