@@ -174,9 +174,11 @@ export class Resends {
     let message = messageObject('transaction', '')
     return this.#loop(random, 4, key => {
       if (message.properties.get('KEYS') !== key) message = messageObject('transaction', key)
-      return this.#transact('transaction', key, random, () =>
-        producer.sendInTransaction(message, this.#queue)
-      )
+      return this.#transact('transaction', key, random, () => {
+        // Few faults outlast the default timeout.
+        producer.timeoutMs = random.pick([100, 300, 3_000])
+        return producer.sendInTransaction(message, this.#queue)
+      })
     })
   }
 

@@ -27,6 +27,7 @@ export interface MessageObject {
  * all its properties are sent, nothing identifies the call, and a timeout closes the connection.
  */
 export class UnmarkedProducer {
+  timeoutMs = TIMEOUT_MS
   readonly #instance: ClientInstance
   readonly #group: string
 
@@ -62,7 +63,7 @@ export class UnmarkedProducer {
     routes.watch(queue.topic)
     const address = await this.#instance.leaderOf(queue)
     try {
-      const response = await caller.send(address, command, TIMEOUT_MS)
+      const response = await caller.send(address, command, this.timeoutMs)
       return readSendResponse(address, response, { uniqueKeys }, queue)
     } catch (error) {
       if (error instanceof ClientError && error.code === 'TIMEOUT')
