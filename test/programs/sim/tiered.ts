@@ -1,4 +1,5 @@
 /** Checks the rules R-H1 to R-H7 and R-H9 in runs with a bucket. */
+
 import { crc32 } from 'node:zlib'
 import { decodeStoredMessage, decodeStoredMessages } from '../../../src/protocol/index.ts'
 import { entryHeaderCrc, entrySize, isEntryValid, type Manifest } from '../../../src/raft/index.ts'
@@ -12,6 +13,7 @@ import { type Archived, archived } from './archive.ts'
 import type { SimBucket } from './bucket.ts'
 import type { SimCluster } from './cluster.ts'
 import { VALUES } from './jobs.ts'
+import { RESEND_TOPIC } from './resends.ts'
 
 const CHECK_MS = 250
 /** Messages of each queue that are also looked up by id, key and time. */
@@ -177,6 +179,8 @@ async function checkUp(
 ): Promise<string | null> {
   const { topic, queueId, queueOffset, physicalOffset, storeTimestamp, properties } = message
   const key = properties.get('UNIQ_KEY')
+  // A reused message object has more copies of its id than a query returns.
+  const isShared = topic === RESEND_TOPIC
   const ways = {
     id: (await lookups.messageAt(physicalOffset)) !== null,
     time:
@@ -189,8 +193,8 @@ async function checkUp(
           topic,
           key,
           maxMessages: 64,
-          beginTimestamp: 0,
-          endTimestamp: Number.MAX_SAFE_INTEGER,
+          beginTimestamp: isShared ? storeTimestamp : 0,
+          endTimestamp: isShared ? storeTimestamp : Number.MAX_SAFE_INTEGER,
           includeTiered: true
         })
       ).messages.some(found => decodeStoredMessage(found).physicalOffset === physicalOffset)
