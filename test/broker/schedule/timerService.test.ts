@@ -52,6 +52,7 @@ class Fixture {
 
   constructor() {
     const store = {
+      counters: { withheld: { cancelled: 0 } },
       losses: { report: () => {} },
       isBeingDeleted: () => false,
       tables: createTables(),

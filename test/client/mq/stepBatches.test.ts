@@ -92,7 +92,7 @@ t.test('a batch whose response is lost stores nothing twice', async t => {
   t.equal(await waitingIn('lost-next'), SENT)
 })
 
-t.test('two copies of a message in one batch complete it once', async t => {
+t.test('two sends of a message object in one batch have a step each', async t => {
   for (const each of ['copies', 'copies-next'])
     await admin.createTopic('TestCluster', each, { queues: 1 })
   await mq.send('copies-next', 'makes its route known')
@@ -109,9 +109,9 @@ t.test('two copies of a message in one batch complete it once', async t => {
   })
   await started.reach(3)
   gate.open()
-  t.strictSame(await ended.reach(3), [false, false, true])
+  t.strictSame(await ended.reach(3), [false, false, false])
   t.strictSame(requests, ['batch', 'single'])
-  t.equal(await waitingIn('copies-next'), 3)
+  t.equal(await waitingIn('copies-next'), 4)
 })
 
 t.test('a step that the broker rejects fails alone', async t => {

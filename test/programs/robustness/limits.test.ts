@@ -34,7 +34,7 @@ t.test('a batch does not multiply its properties beyond what a log entry holds',
   await client.send('T', 'x')
   const message = { flag: 0, body: Buffer.from('b'), properties: Buffer.alloc(0) }
   const body = encodeBatch(Array.from({ length: 30_000 }, () => message))
-  const properties = `KEYS\u0001${'k'.repeat(32_000)}`
+  const properties = `common\u0001${'k'.repeat(32_000)}`
   const before = process.memoryUsage().rss
   const fields = client.sendFields('T', { batch: true, properties })
   const response = await client.invoke(RequestCode.SEND_BATCH_MESSAGE, fields, body)
