@@ -245,8 +245,8 @@ export interface GroupAdmin {
    */
   changeMembership(change: MembershipChange): Promise<ChangeResult>
   /**
-   * Notifies followers of commits without delay for a second, because a client that made a request
-   * through a follower may read the result there.
+   * Sends entries and commits to all followers without delay for a second (R-R3), because clients
+   * may read there.
    */
   expediteCommitNotices(): void
   /**
@@ -281,6 +281,8 @@ export interface RaftNode extends GroupAdmin {
   readonly isHandingOver: boolean
   readonly term: number
   readonly leaderId: string | null
+  /** As in `status`, which is too expensive for each forwarded request. */
+  readonly leaderBrokerAddress: string | null
   /**
    * False if the disk of this node or those of most others have no space for messages. Sends must
    * then be rejected; commands continue.

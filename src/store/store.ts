@@ -299,6 +299,7 @@ export class WritableStore {
       | 'readIndex'
       | 'transferLeadership'
       | 'isHandingOver'
+      | 'leaderBrokerAddress'
       | 'snapshotForBackup'
       | 'readForBackup'
     > {

@@ -193,6 +193,8 @@ export class FakeNode implements RaftNode {
     return this.log.term
   }
 
+  readonly leaderBrokerAddress = null
+
   get leaderId(): string | null {
     return this.leading ? 'n0' : null
   }

@@ -474,6 +474,15 @@ export class Raft implements RaftCore {
     return this.#s.membership
   }
 
+  votersBehindCommit(): NodeId[] {
+    const { role, commitIndex } = this.#s
+    const ids: NodeId[] = []
+    if (role.kind !== 'leader' || this.isHandingOver) return ids
+    for (const p of role.progress.values())
+      if (p.voter && p.state === 'replicate' && p.matchIndex < commitIndex) ids.push(p.id)
+    return ids
+  }
+
   peerStatuses(): PeerStatus[] {
     const s = this.#s
     if (s.role.kind !== 'leader') return []

@@ -482,6 +482,8 @@ export interface RaftCore {
   readonly membership: Membership
   /** Members to connect to: those of all configurations that may still take effect, newest last. */
   readonly possibleMembers: readonly Member[]
+  /** The voters that lack the last committed entry; empty during a transfer, and on a follower. */
+  votersBehindCommit(): NodeId[]
   /** One for each other member while this node leads, else empty. */
   peerStatuses(): PeerStatus[]
 }

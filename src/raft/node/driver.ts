@@ -217,6 +217,7 @@ export class Driver {
   /** Appends the pending proposals. Call it before a transfer may begin, which would drop them. */
   flushProposals(): void {
     if (!this.core.ready) return
+    this.outgoing.deferred.releaseAll()
     this.proposer.flush()
     this.run()
   }
@@ -227,7 +228,7 @@ export class Driver {
     this.#ticker.stop()
     this.applier.stop()
     this.catchUp.stop()
-    this.outgoing.stop()
+    this.outgoing.deferred.stop()
     this.reads.failAll(null)
   }
 
@@ -322,6 +323,7 @@ export class Driver {
   }
 
   streamDown(peer: string): void {
+    this.outgoing.deferred.releaseAll()
     this.catchUp.evict(peer)
     this.deliver({ kind: 'linkDown', peer })
   }

@@ -91,11 +91,18 @@ export class Effects {
         this.#parts.outgoing.send(effect)
         return
       case 'readEntries':
+        // The request evicts the entries that a deferred append needs.
+        this.#parts.outgoing.deferred.release(effect.peer)
         this.#parts.catchUp.request(effect)
         return
       case 'committed':
         this.#parts.log.commitTo(effect.index)
         this.#parts.commits.committed(effect.index)
+        this.#parts.outgoing.deferred.committed(
+          effect.index,
+          // A slow commit would only begin later.
+          this.#parts.commits.quick ? this.#parts.core.votersBehindCommit() : []
+        )
         this.#parts.applier.commitTo(effect.index)
         this.#parts.snapshots.committed(effect.index)
         if (this.#parts.proposer.hasPendingProposal || this.mayPropose())
@@ -229,6 +236,7 @@ export class Effects {
     this.#logger[level](`${line}, term ${term}`, { leaderId, group: this.#parts.options.group })
     if (name === 'candidate') this.elections += 1
     if (name !== 'leader') {
+      this.#parts.outgoing.deferred.releaseAll()
       this.#parts.proposer.drop()
       this.#parts.catchUp.clear()
       this.#parts.commits.reset()

@@ -2,7 +2,7 @@ import type { Clock } from '../../platform/index.ts'
 import type { AppendMessage, Effect } from '../core/index.ts'
 import type { Entry, RaftLog } from '../log/index.ts'
 import type { CatchUp } from './catchUp.ts'
-import { CommitNotices } from './commitNotices.ts'
+import { DeferredAppends } from './deferredAppends.ts'
 import type { Transport } from './transport/transport.ts'
 
 const NO_ENTRIES: readonly Entry[] = []
@@ -14,7 +14,7 @@ export class Outgoing {
   readonly #catchUp: CatchUp
   readonly #term: () => number
   readonly #manifestOf: (snapshotId: string) => Buffer | null
-  readonly #notices: CommitNotices
+  readonly deferred: DeferredAppends
 
   /** `term` returns the current term, or -1 if nothing may be sent any more. */
   constructor(
@@ -30,26 +30,29 @@ export class Outgoing {
     this.#catchUp = catchUp
     this.#term = term
     this.#manifestOf = manifestOf
-    this.#notices = new CommitNotices(clock, (to, notice) => {
-      if (term() !== notice.term) return
-      transport.send(to, notice, NO_ENTRIES)
-      transport.flush()
-    })
+    this.deferred = new DeferredAppends(
+      clock,
+      (to, message) => this.#sendAppend(to, message),
+      () => transport.flush()
+    )
   }
 
   /** Sends with the next flush, or a moment later if the message may wait. */
   send({ to, message, mayWait }: Extract<Effect, { kind: 'send' }>): void {
-    if (mayWait && message.type === 'append' && this.#notices.defers(to, message)) return
+    if (message.type === 'append') {
+      this.deferred.submit(to, message, mayWait === true)
+      return
+    }
+    this.deferred.release(to)
     if (message.type === 'snapshotOffer') {
       const manifest = this.#manifestOf(message.snapshotId)
       if (manifest !== null) this.#transport.send(to, message, [{ bytes: manifest }])
-      return
-    }
-    if (message.type === 'append') this.#notices.supersede(to)
-    if (message.type !== 'append' || message.count === 0) {
-      this.#transport.send(to, message, NO_ENTRIES)
-      return
-    }
+    } else this.#transport.send(to, message, NO_ENTRIES)
+  }
+
+  #sendAppend(to: string, message: AppendMessage): void {
+    // In a later term, other entries may have these indexes.
+    if (this.#term() !== message.term) return
     const entries: Entry[] = []
     const first = message.prevIndex + 1
     for (let index = first; index < first + message.count; index += 1) {
@@ -61,14 +64,6 @@ export class Outgoing {
       entries.push(entry)
     }
     this.#transport.send(to, message, entries)
-  }
-
-  expediteNotices(): void {
-    this.#notices.expedite()
-  }
-
-  stop(): void {
-    this.#notices.stop()
   }
 
   /**

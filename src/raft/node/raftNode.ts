@@ -160,6 +160,11 @@ export class Node implements RaftNode {
     return this.#phase === 'stopped' ? null : this.#driver.core.leaderId
   }
 
+  get leaderBrokerAddress(): string | null {
+    const { leaderId } = this
+    return leaderId === null ? null : this.#driver.handshakes.addressOf(leaderId)
+  }
+
   get hasDiskSpace(): boolean {
     return this.#driver.hasDiskSpace
   }
@@ -217,7 +222,7 @@ export class Node implements RaftNode {
       electionTimeoutMs: core.electionTimeoutMs,
       sustainedSyncMs: log.sustainedLatencyMs(),
       leaderless: leaderId === null ? (leaderlessReason(members) ?? bootstrapProblem(peers)) : null,
-      leaderBrokerAddress: leaderId === null ? null : handshakes.addressOf(leaderId),
+      leaderBrokerAddress: this.leaderBrokerAddress,
       commitIndex: core.commitIndex,
       behind: core.behind,
       lastIndex: core.lastIndex,
@@ -260,7 +265,7 @@ export class Node implements RaftNode {
   }
 
   expediteCommitNotices(): void {
-    this.#driver.outgoing.expediteNotices()
+    this.#driver.outgoing.deferred.expedite()
   }
 
   changeMembership(change: MembershipChange): Promise<ChangeResult> {

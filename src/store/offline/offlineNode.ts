@@ -27,6 +27,7 @@ export class OfflineNode implements RaftNode {
   readonly ready = false
   readonly isHandingOver = false
   readonly leaderId = null
+  readonly leaderBrokerAddress = null
   readonly hasDiskSpace = true
   readonly isFreeing = false
   readonly snapshotFloor = Number.POSITIVE_INFINITY

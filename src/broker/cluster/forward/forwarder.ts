@@ -179,9 +179,8 @@ export class Forwarder {
       this.#runLocally(item.handler, item.request, { ...item.caller, heldMs })
       return true
     }
-    const status = this.#broker.store.raft.status()
-    const address = status.leaderBrokerAddress
-    if (status.role === 'leader' || status.leaderId === null || address === null) return false
+    const { leaderId, leaderBrokerAddress: address } = this.#broker.store.raft
+    if (leaderId === this.#broker.config.settings.selfId || address === null) return false
     const link = this.#broker.members.find(address)
     if (link === null || this.#mayBeAbandoned(item)) return false
     const { oldKey, connection } = link
@@ -208,7 +207,7 @@ export class Forwarder {
       return
     }
     const nowMs = this.#broker.platform.clock.monotonicMs()
-    const { leaderBrokerAddress } = this.#broker.store.raft.status()
+    const { leaderBrokerAddress } = this.#broker.store.raft
     for (const item of this.#inFlight) {
       if (item.sentTo === leaderBrokerAddress || item.deadlineMs > nowMs) continue
       this.#inFlight.delete(item)
