@@ -49,6 +49,7 @@ export class SocketConnection implements OwnedConnection {
   localHost: string
   readonly localPort: number | undefined
   closed = false
+  thinkTimeMs = 0
   attachment: unknown = null
   account: string | null = null
   accountedOutputBytes = 0
@@ -65,6 +66,8 @@ export class SocketConnection implements OwnedConnection {
   #remoteHostBytes: Buffer | null = null
   #connected: boolean
   #flushScheduled = false
+  /** Monotonic time of the last output, ms. */
+  #flushedMs: number
   /** Bytes that the socket had not written when last checked. */
   #socketBytes = 0
   #stalledSinceTick: number
@@ -80,6 +83,7 @@ export class SocketConnection implements OwnedConnection {
     this.#socket = socket
     this.id = endpoint.nextConnectionId()
     this.openedMs = endpoint.clock.monotonicMs()
+    this.#flushedMs = this.openedMs
     this.#input = new InputQueue(endpoint.limits.frameBytesMax)
     this.#output = new OutputBuffer(endpoint.pool)
     this.activeTick = endpoint.wheel.now
@@ -254,6 +258,7 @@ export class SocketConnection implements OwnedConnection {
     this.#flushScheduled = false
     if (this.closed || !this.#connected) return
     if (this.#output.pendingBytes > 0) {
+      this.#flushedMs = this.#endpoint.clock.monotonicMs()
       this.activeTick = this.#endpoint.wheel.now
       this.#socket.write(this.#output.take())
     }
@@ -380,6 +385,7 @@ export class SocketConnection implements OwnedConnection {
     if (this.closed) return
     this.activeTick = this.#endpoint.wheel.now
     this.invocations.receivedTick = this.activeTick
+    this.thinkTimeMs = (this.#endpoint.clock.monotonicMs() - this.#flushedMs) | 0
     this.#input.push(this.#endpoint.received.subarray(0, bytes))
     this.#pump()
     this.#input.copyRemainder()

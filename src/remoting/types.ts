@@ -57,6 +57,11 @@ export interface Connection {
   readonly localPort?: number | undefined
   /** Time of its start, monotonic ms. */
   readonly openedMs: number
+  /**
+   * Time from its last output to the read that is being handled, in whole ms. It is about 0 for a
+   * client that sends each request as soon as it has the previous response.
+   */
+  readonly thinkTimeMs: number
   /** Output that the operating system has not taken yet, bytes. */
   readonly bufferedBytes: number
   readonly closed: boolean

@@ -112,7 +112,7 @@ export class Appender implements ProposalSource {
   #pendingCommands = 0
   readonly #timer: Timer
   readonly #linger: Linger
-  #idleListeners: (() => void)[] = []
+  readonly #idleListeners: (() => void)[] = []
 
   /** `entryBytesMax`: size limit of an entry in the log, header included. */
   constructor(host: AppenderHost, entryBytesMax: number) {
@@ -181,7 +181,7 @@ export class Appender implements ProposalSource {
     waiter.physicalOffset = this.#lastBodyOffset
     if (waiter.sendId) this.#addSendId(batch, waiter.sendId, waiter.physicalOffset, 1)
     batch.addWaiter(waiter)
-    this.#accepted(batch, size)
+    this.#accepted(batch, size, waiter)
     return null
   }
 
@@ -238,7 +238,7 @@ export class Appender implements ProposalSource {
     this.#pendingCommands += encoded.length
     if (waiter.sendId) this.#addSendId(batch, waiter.sendId, waiter.physicalOffset, messages.length)
     batch.addBatchWaiter(waiter)
-    this.#accepted(batch, size + commandBytes)
+    this.#accepted(batch, size + commandBytes, waiter)
     return null
   }
 
@@ -257,7 +257,7 @@ export class Appender implements ProposalSource {
     batch.addCommand(encoded, null)
     this.#pendingCommands += 1
     batch.addWaiter(waiter)
-    this.#accepted(batch, size)
+    this.#accepted(batch, size, waiter)
     this.#closeOpen()
     return null
   }
@@ -292,6 +292,7 @@ export class Appender implements ProposalSource {
       this.#opened(batch)
     }
     batch.addCommand(command, waiter)
+    this.#linger.spacing.joined(0)
     batch.bytesHeld += command.length
     this.#pendingBytes += command.length
     this.#pendingCommands += 1
@@ -472,14 +473,14 @@ export class Appender implements ProposalSource {
     this.#host.wake(false)
   }
 
-  #accepted(batch: MessageBatch, bytes: number): void {
+  #accepted(batch: MessageBatch, bytes: number, { lingerMs }: AppendWaiter): void {
     this.#light.accepted(batch)
     const before = batch.bytesHeld
     batch.bytesHeld += bytes
     if (before < ENOUGH_BYTES && batch.bytesHeld >= ENOUGH_BYTES) this.#host.wake(true)
     this.#pendingBytes += bytes
     this.#pendingSends += 1
-    this.#linger.joined(batch.waiting)
+    this.#linger.joined(batch.waiting, lingerMs)
     if (batch.isFull(this.#slab)) this.#closeOpen()
   }
 
@@ -487,6 +488,7 @@ export class Appender implements ProposalSource {
     const batch = this.#open
     if (batch === null) return
     this.#open = null
+    this.#linger.spacing.closed()
     batch.close(this.#slab)
     this.#pending.close(batch)
   }
@@ -504,9 +506,7 @@ export class Appender implements ProposalSource {
 
   #notifyIdle(): void {
     if (this.#idleListeners.length === 0 || !this.#isIdle()) return
-    const listeners = this.#idleListeners
-    this.#idleListeners = []
-    for (const listener of listeners) listener()
+    for (const listener of this.#idleListeners.splice(0)) listener()
   }
 
   #fail(batch: MessageBatch | CommandBatch, reason: AppendFailure): void {

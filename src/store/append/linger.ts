@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../../platform/index.ts'
+import { EntrySpacing } from './entrySpacing.ts'
 
 /** Below this number of senders a batch never waits: an extra entry costs less than the delay. */
 const SENDERS_MIN = 8
@@ -19,6 +20,8 @@ const COMMANDS_BACKOFF_MS = 1_000
  * of entries. They wait for the first send, if the senders have returned in time before.
  */
 export class Linger {
+  /** The delay for the opposite load: many producers that send rarely. */
+  readonly spacing: EntrySpacing
   readonly #clock: Clock
   /** Called when the batch need not wait any more. */
   readonly #complete: () => void
@@ -36,6 +39,7 @@ export class Linger {
   constructor(clock: Clock, complete: () => void) {
     this.#clock = clock
     this.#complete = complete
+    this.spacing = new EntrySpacing(clock, complete)
   }
 
   /** `open` is the number of sends in flight, including those that get their response now. */
@@ -51,7 +55,7 @@ export class Linger {
    * delay is over.
    */
   holds(waiting: number): boolean {
-    if (this.#timer !== null) return true
+    if (this.spacing.holds() || this.#timer !== null) return true
     if (this.#ended || this.#expected < SENDERS_MIN || waiting >= this.#expected) return false
     const nowMs = this.#clock.monotonicMs()
     const mayWaitLong =
@@ -66,8 +70,9 @@ export class Linger {
     return true
   }
 
-  /** Another send has joined the batch. */
-  joined(waiting: number): void {
+  /** Another send has joined the batch. For `lingerMs`, see `AppendWaiter`. */
+  joined(waiting: number, lingerMs = 0): void {
+    this.spacing.joined(lingerMs)
     if (!this.#hasReturned) {
       this.#hasReturned = true
       this.#wasInTime = this.#clock.monotonicMs() - this.#respondedMs < COMMANDS_WAIT_MS
@@ -84,6 +89,7 @@ export class Linger {
   /** Ends the delay, because no more sends will arrive. */
   end(): void {
     this.#ended = true
+    this.spacing.joined(0)
     if (this.#timer !== null) this.#release()
   }
 

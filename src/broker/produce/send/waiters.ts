@@ -3,6 +3,9 @@ import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { AppendFailure, AppendWaiter, BatchAppendWaiter } from '../../../store/index.ts'
 import type { SentTo } from '../../metadata/staticTopics/index.ts'
 
+/** A send may linger for a quarter of its producer's think time, which hardly slows that down. */
+const LINGER_SHIFT = 2
+
 /** Receives the results of appends. */
 export interface SendOutcome {
   stored(send: SendWaiter): void
@@ -39,6 +42,7 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   readonly flag: number
   readonly serializeType: number
   readonly sendId: SendId | null
+  readonly lingerMs: number
   /** Queue that the client chose, also for a delayed message. */
   queueId: number
   /** Topic in which it is stored, for statistics. */
@@ -57,6 +61,7 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   ) {
     this.#outcome = outcome
     this.connection = connection
+    this.lingerMs = connection.thinkTimeMs >> LINGER_SHIFT
     this.opaque = header.opaque
     this.flag = header.commandFlag
     this.serializeType = header.serializeType
