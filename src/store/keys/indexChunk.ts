@@ -1,7 +1,6 @@
 /**
- * The newest part of the key index, in memory. Records are collected in order of arrival and sorted
- * when the chunk is full. The sort by digits of the hash (four passes of 8 bits) is stable, so
- * records of one hash stay in log order.
+ * The newest part of the key index, in memory: a hash table whose slots are the first bits of the
+ * hashes. Reading them in order sorts the records incrementally, so a full chunk stalls nothing.
  *
  * A record of the key index: 16 bytes, big-endian; sorted by hash, then by position.
  *    0  u32  hash            of topic # key
@@ -10,11 +9,13 @@
  */
 import { partitionPoint } from '../../platform/index.ts'
 import { getUint32, getUint48, putInt32, putUint48 } from '../../protocol/index.ts'
-import { BloomFilter } from './bloomFilter.ts'
 
 export const RECORD_BYTES = 16
-/** Takes about 1.5 ms to sort. */
 export const CHUNK_RECORDS = 65_536
+/** Number of records that are sorted at once. */
+const BLOCK_RECORDS = 1_024
+/** A slot has more records only if many messages share a key. */
+const INSERTION_SORT_MAX = 16
 
 export const recordHash = (bytes: Uint8Array, at: number): number => getUint32(bytes, at)
 export const recordPosition = (bytes: Uint8Array, at: number): number => getUint48(bytes, at + 4)
@@ -36,9 +37,8 @@ export class RecordRange {
 }
 
 /** A full chunk. Its records never change again. */
-export interface SortedChunk {
-  readonly bytes: Uint8Array
-  readonly records: number
+export interface SealedChunk {
+  readonly chunk: IndexChunk
   readonly range: RecordRange
   /** All keys of entries up to this index are in this chunk or an earlier one. */
   readonly completeIndex: number
@@ -46,18 +46,17 @@ export interface SortedChunk {
    * Last entry with a record here. The chunk is not written before that entry is durable (R-D5).
    */
   readonly lastIndex: number
-  /** Saves most searches the cache misses of a binary search. Null until it is needed. */
-  filter: BloomFilter | null
 }
 
 export class IndexChunk {
   readonly #hashes: Uint32Array
   readonly #positions: Float64Array
   readonly #times: Float64Array
-  /** Number of the newest record, from 1, by the last bits of its hash; 0 for none. */
+  /** Number of the newest record, from 1, by the first bits of its hash; 0 for none. */
   readonly #newest: Uint32Array
-  /** Number of the previous record with the same last bits. */
+  /** Number of the previous record with the same first bits. */
   readonly #before: Uint32Array
+  readonly #slotShift: number
   readonly range = new RecordRange()
   records = 0
 
@@ -65,7 +64,8 @@ export class IndexChunk {
     this.#hashes = new Uint32Array(capacity)
     this.#positions = new Float64Array(capacity)
     this.#times = new Float64Array(capacity)
-    this.#newest = new Uint32Array(2 ** Math.ceil(Math.log2(capacity)))
+    this.#slotShift = Math.min(31, Math.clz32(capacity - 1))
+    this.#newest = new Uint32Array(2 ** (32 - this.#slotShift))
     this.#before = new Uint32Array(capacity)
   }
 
@@ -78,7 +78,7 @@ export class IndexChunk {
     this.#hashes[at] = hash
     this.#positions[at] = position
     this.#times[at] = time
-    const slot = hash & (this.#newest.length - 1)
+    const slot = hash >>> this.#slotShift
     this.#before[at] = this.#newest[slot]!
     this.#newest[slot] = at + 1
     this.range.add(position, time)
@@ -97,7 +97,7 @@ export class IndexChunk {
     belowPosition = Number.POSITIVE_INFINITY
   ): void {
     let left = max
-    let i = this.#newest[hash & (this.#newest.length - 1)]! - 1
+    let i = this.#newest[hash >>> this.#slotShift]! - 1
     for (; i >= 0 && left > 0; i = this.#before[i]! - 1) {
       if (this.#hashes[i] !== hash || this.#positions[i]! >= belowPosition) continue
       const time = this.#times[i]!
@@ -109,27 +109,48 @@ export class IndexChunk {
     }
   }
 
-  sort(completeIndex: number, lastIndex: number): SortedChunk {
-    const order = sortedOrder(this.#hashes, this.records)
+  /** Yields the encoded records in their order, in blocks that are valid until the next one. */
+  *sortedBlocks(): Generator<Buffer, void> {
     // Any other type of array would slow down the integer codecs, which the whole broker shares.
-    const bytes = Buffer.alloc(this.records * RECORD_BYTES)
-    for (let i = 0; i < this.records; i++) {
-      const from = order[i]!
-      const at = i * RECORD_BYTES
-      putInt32(bytes, at, this.#hashes[from]!)
-      putUint48(bytes, at + 4, this.#positions[from]!)
-      putUint48(bytes, at + 10, this.#times[from]!)
+    const bytes = Buffer.allocUnsafeSlow(BLOCK_RECORDS * RECORD_BYTES)
+    for (let slot = 0; slot < this.#newest.length; ) {
+      const order: number[] = []
+      while (slot < this.#newest.length && order.length < BLOCK_RECORDS / 2)
+        this.#addSlot(slot++, order)
+      for (let from = 0; from < order.length; from += BLOCK_RECORDS)
+        yield this.#encode(order, from, bytes)
     }
-    const { records, range } = this
-    return { bytes, records, range, completeIndex, lastIndex, filter: null }
   }
-}
 
-/** Returns a filter of the chunk's hashes. It takes about 1 ms. */
-export function filterOf({ bytes, records }: SortedChunk): BloomFilter {
-  const filter = new BloomFilter(records)
-  for (let i = 0; i < records; i++) filter.add(recordHash(bytes, i * RECORD_BYTES))
-  return filter
+  /** Appends the numbers of a slot's records, by hash and then in order of arrival. */
+  #addSlot(slot: number, order: number[]): void {
+    const hashes = this.#hashes
+    const first = order.length
+    for (let i = this.#newest[slot]! - 1; i >= 0; i = this.#before[i]! - 1) order.push(i)
+    if (order.length - first > INSERTION_SORT_MAX) {
+      const sorted = order.splice(first).sort((a, b) => hashes[a]! - hashes[b]! || a - b)
+      for (const record of sorted) order.push(record)
+      return
+    }
+    for (let next = first + 1; next < order.length; next++) {
+      const record = order[next]!
+      let at = next
+      for (; at > first && hashes[order[at - 1]!]! >= hashes[record]!; at--)
+        order[at] = order[at - 1]!
+      order[at] = record
+    }
+  }
+
+  #encode(order: readonly number[], from: number, into: Buffer): Buffer {
+    let at = 0
+    for (let i = from; i < order.length && at < into.length; i++, at += RECORD_BYTES) {
+      const record = order[i]!
+      putInt32(into, at, this.#hashes[record]!)
+      putUint48(into, at + 4, this.#positions[record]!)
+      putUint48(into, at + 10, this.#times[record]!)
+    }
+    return into.subarray(0, at)
+  }
 }
 
 /** Like `IndexChunk.search`, for sorted records. */
@@ -155,30 +176,4 @@ export function searchSorted(
     into.push(position)
     left -= 1
   }
-}
-
-function sortedOrder(hashes: Uint32Array, records: number): Uint32Array {
-  let from = new Uint32Array(records)
-  let to = new Uint32Array(records)
-  for (let i = 0; i < records; i++) from[i] = i
-  const starts = new Uint32Array(256)
-  for (let shift = 0; shift < 32; shift += 8) {
-    starts.fill(0)
-    for (let i = 0; i < records; i++) starts[(hashes[i]! >>> shift) & 0xff]!++
-    let sum = 0
-    for (let digit = 0; digit < 256; digit++) {
-      const count = starts[digit]!
-      starts[digit] = sum
-      sum += count
-    }
-    for (let i = 0; i < records; i++) {
-      const record = from[i]!
-      const digit = (hashes[record]! >>> shift) & 0xff
-      to[starts[digit]!++] = record
-    }
-    const swap = from
-    from = to
-    to = swap
-  }
-  return from
 }

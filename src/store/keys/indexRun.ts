@@ -7,6 +7,7 @@ import { crc32 } from 'node:zlib'
 import type { Disk, DiskFile } from '../../platform/index.ts'
 import { getUint32, putInt32 } from '../../protocol/index.ts'
 import {
+  type IndexChunk,
   RECORD_BYTES,
   RecordRange,
   recordHash,
@@ -95,9 +96,18 @@ export async function scanRun(
   visit: (records: Buffer) => void | Promise<void>,
   blockPages = STREAM_BYTES / PAGE_BYTES
 ): Promise<void> {
+  for await (const records of blocksOf(file, run, blockPages)) await visit(records)
+}
+
+/** Yields the verified records in blocks that are valid until the next one. */
+async function* blocksOf(
+  file: DiskFile,
+  run: RunRecord,
+  blockPages: number
+): AsyncGenerator<Buffer, void> {
   const target = Buffer.allocUnsafe(blockPages * PAGE_BYTES)
   for (let page = 0; page * PAGE_RECORDS < run.records; page += blockPages)
-    await visit(target.subarray(0, await readPages(file, run, page, blockPages, target)))
+    yield target.subarray(0, await readPages(file, run, page, blockPages, target))
 }
 
 export function runFileName(sequence: number): string {
@@ -138,43 +148,36 @@ export async function searchRun(
 
 /** Sorted records from memory or from a file. */
 export class RecordStream {
-  bytes: Uint8Array
+  /** Number of all its records. */
+  readonly records: number
+  bytes: Uint8Array = Buffer.alloc(0)
   at = 0
-  end: number
-  readonly #source: { readonly file: DiskFile; readonly run: RunRecord } | null
-  #page = 0
+  end = 0
+  readonly #blocks: Iterator<Buffer, void> | AsyncIterator<Buffer, void>
 
   private constructor(
-    bytes: Uint8Array,
-    end: number,
-    source: { readonly file: DiskFile; readonly run: RunRecord } | null
+    records: number,
+    blocks: Iterator<Buffer, void> | AsyncIterator<Buffer, void>
   ) {
-    this.bytes = bytes
-    this.end = end
-    this.#source = source
+    this.records = records
+    this.#blocks = blocks
   }
 
-  static ofMemory(bytes: Uint8Array): RecordStream {
-    return new RecordStream(bytes, bytes.length, null)
+  static ofMemory(chunk: IndexChunk): RecordStream {
+    return new RecordStream(chunk.records, chunk.sortedBlocks())
   }
 
   static ofFile(file: DiskFile, run: RunRecord): RecordStream {
-    return new RecordStream(Buffer.allocUnsafe(STREAM_BYTES), 0, { file, run })
-  }
-
-  /** Number of all its records. */
-  get records(): number {
-    return this.#source?.run.records ?? this.bytes.length / RECORD_BYTES
+    return new RecordStream(run.records, blocksOf(file, run, STREAM_BYTES / PAGE_BYTES))
   }
 
   /** Returns false at the end. */
   async fill(): Promise<boolean> {
-    const source = this.#source
-    if (source === null || this.#page * PAGE_RECORDS >= source.run.records) return false
-    const pages = STREAM_BYTES / PAGE_BYTES
+    const next = await this.#blocks.next()
+    if (next.done === true) return false
+    this.bytes = next.value
     this.at = 0
-    this.end = await readPages(source.file, source.run, this.#page, pages, this.bytes as Buffer)
-    this.#page += pages
+    this.end = next.value.length
     return true
   }
 }
@@ -202,8 +205,7 @@ export async function mergeRuns(
   let written = 0
   try {
     let live: RecordStream[] = []
-    for (const stream of streams)
-      if (stream.at < stream.end || (await stream.fill())) live.push(stream)
+    for (const stream of streams) if (await stream.fill()) live.push(stream)
     let out = Buffer.allocUnsafe(STREAM_BYTES)
     let outAt = 0
     const last = { hash: -1, position: -1 }

@@ -2,7 +2,7 @@
  * Finds messages by key. It has one record for UNIQ_KEY and one for each word of KEYS, like
  * RocketMQ's `IndexFile`.
  *
- *   apply → chunk (memory, unsorted) → sorted chunks → run on disk → merged runs of higher levels
+ *   apply → chunk (memory, unsorted) → sealed chunks → run on disk → merged runs of higher levels
  *                                    ^ four at a time, when their entries are durable here (R-D5)
  *
  * Summaries in memory (runSummaries.ts) let a search skip the runs that lack its key.
@@ -14,13 +14,7 @@ import { putUint48 } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { encodeNumber, RecordKind } from '../database/tablesCodec.ts'
 import { FileCache } from '../queues/fileCache.ts'
-import {
-  CHUNK_RECORDS,
-  filterOf,
-  IndexChunk,
-  type SortedChunk,
-  searchSorted
-} from './indexChunk.ts'
+import { CHUNK_RECORDS, IndexChunk, type SealedChunk } from './indexChunk.ts'
 import {
   mergeRuns,
   RecordStream,
@@ -48,7 +42,7 @@ const LEVEL_MAX = 3
  */
 const RUN_LOG_BYTES = 256 * 1024 * 1024
 /** Above this limit the disk is too slow, and sends are rejected. */
-const SORTED_CHUNKS_MAX = 64
+const SEALED_CHUNKS_MAX = 64
 const OPEN_RUNS_MAX = 32
 /** Pages that are read at once to build a summary: 1 MiB, or 2 ms of work. */
 const SUMMARY_READ_PAGES = 256
@@ -66,7 +60,7 @@ export class KeyIndex implements KeySink {
   readonly #summaries: RunSummaries
   readonly #chunkRecords: number
   #chunk: IndexChunk
-  #sorted: SortedChunk[] = []
+  #sealed: SealedChunk[] = []
   /** Oldest first. */
   #runs: RunRecord[] = []
   /** Runs whose files were missing or truncated when the index was opened. */
@@ -147,9 +141,14 @@ export class KeyIndex implements KeySink {
     return this.#summaries.bytes
   }
 
+  /** Whether `maintain` is needed soon, to keep unwritten chunks below their limit. */
+  get isUrgent(): boolean {
+    return this.#sealed.length >= SEALED_CHUNKS_MAX / 4
+  }
+
   /** Whether the backlog of unwritten chunks exceeds its limit. */
   get isBehind(): boolean {
-    return this.#sorted.length >= SORTED_CHUNKS_MAX
+    return this.#sealed.length >= SEALED_CHUNKS_MAX
   }
 
   /**
@@ -157,7 +156,7 @@ export class KeyIndex implements KeySink {
    * only.
    */
   completeIndex(appliedIndex: number): number {
-    if (this.#sorted.length === 0 && this.#chunk.records === 0) return appliedIndex
+    if (this.#sealed.length === 0 && this.#chunk.records === 0) return appliedIndex
     return this.#runs.at(-1) === undefined ? 0 : this.#completeOnDisk()
   }
 
@@ -196,7 +195,7 @@ export class KeyIndex implements KeySink {
   async flush(): Promise<void> {
     await this.#mutex.settled()
     if (this.#chunk.records > 0) this.#seal(this.#currentIndex)
-    while (this.#sorted.length > 0) await this.#writeRun(Math.min(RUN_CHUNKS, this.#sorted.length))
+    while (this.#sealed.length > 0) await this.#writeRun(Math.min(RUN_CHUNKS, this.#sealed.length))
   }
 
   /**
@@ -225,9 +224,9 @@ export class KeyIndex implements KeySink {
     if (this.#chunk.range.firstPosition < position) this.#seal(this.#currentIndex)
     const durableIndex = await durable()
     await this.#mutex.run(async () => {
-      while ((this.#sorted[0]?.range.firstPosition ?? position) < position) {
-        const ready = this.#sorted.filter(({ lastIndex }) => lastIndex <= durableIndex).length
-        if (ready === 0) throw new Error(`entry ${this.#sorted[0]!.lastIndex} is not durable yet`)
+      while ((this.#sealed[0]?.range.firstPosition ?? position) < position) {
+        const ready = this.#sealed.filter(({ lastIndex }) => lastIndex <= durableIndex).length
+        if (ready === 0) throw new Error(`entry ${this.#sealed[0]!.lastIndex} is not durable yet`)
         await this.#writeRun(Math.min(RUN_CHUNKS, ready))
       }
       const saved = encodeNumber('keysSaved', firstIndex - 1)
@@ -260,25 +259,8 @@ export class KeyIndex implements KeySink {
   ): number[] {
     const found: number[] = []
     this.#chunk.search(hash, beginTime, endTime, max, found, belowPosition)
-    // One filter for each search, so that none blocks the event loop for long.
-    let mayBuild = this.#summaries.isInUse
-    for (const chunk of this.#sorted) {
-      if (mayBuild && chunk.filter === null) {
-        chunk.filter = filterOf(chunk)
-        mayBuild = false
-      }
-      if (chunk.filter?.mayContain(hash) ?? true)
-        searchSorted(
-          chunk.bytes,
-          chunk.records,
-          hash,
-          beginTime,
-          endTime,
-          max,
-          found,
-          belowPosition
-        )
-    }
+    for (const { chunk } of this.#sealed)
+      chunk.search(hash, beginTime, endTime, max, found, belowPosition)
     return found
   }
 
@@ -367,15 +349,15 @@ export class KeyIndex implements KeySink {
   }
 
   async #fill(damaged: RunRecord | null, runs: RunRecord[], fill: FillKeys): Promise<void> {
-    let sorted: SortedChunk[] = []
+    let sealed: IndexChunk[] = []
     let chunk = new IndexChunk(this.#chunkRecords)
     const seal = (): void => {
-      if (chunk.records > 0) sorted.push(chunk.sort(0, 0))
+      if (chunk.records > 0) sealed.push(chunk)
       chunk = new IndexChunk(this.#chunkRecords)
     }
     const write = async (): Promise<void> => {
-      const streams = sorted.map(({ bytes }) => RecordStream.ofMemory(bytes))
-      sorted = []
+      const streams = sealed.map(RecordStream.ofMemory)
+      sealed = []
       runs.push(await this.#write(streams, 0, damaged?.completeIndex ?? 0))
     }
     const sink: KeySink = {
@@ -385,11 +367,11 @@ export class KeyIndex implements KeySink {
       }
     }
     await fill(sink, async () => {
-      if (sorted.length >= RUN_CHUNKS) await write()
+      if (sealed.length >= RUN_CHUNKS) await write()
     })
     seal()
     // Write at least one run: its record specifies how far the index is complete.
-    if (sorted.length > 0 || (runs.length === 0 && damaged !== null)) await write()
+    if (sealed.length > 0 || (runs.length === 0 && damaged !== null)) await write()
   }
 
   async #put(damaged: RunRecord | null, runs: readonly RunRecord[]): Promise<void> {
@@ -446,12 +428,13 @@ export class KeyIndex implements KeySink {
   }
 
   #seal(completeIndex: number): void {
-    this.#sorted.push(this.#chunk.sort(completeIndex, this.#currentIndex))
+    const chunk = this.#chunk
+    this.#sealed.push({ chunk, range: chunk.range, completeIndex, lastIndex: this.#currentIndex })
     this.#chunk = new IndexChunk(this.#chunkRecords)
   }
 
   async #maintain(durableIndex: number): Promise<void> {
-    const ready = this.#sorted.filter(chunk => chunk.lastIndex <= durableIndex)
+    const ready = this.#sealed.filter(chunk => chunk.lastIndex <= durableIndex)
     const spanBytes =
       ready.length === 0 ? 0 : ready.at(-1)!.range.lastPosition - ready[0]!.range.firstPosition
     if (ready.length >= RUN_CHUNKS || spanBytes >= RUN_LOG_BYTES) {
@@ -466,11 +449,11 @@ export class KeyIndex implements KeySink {
   }
 
   async #writeRun(count: number): Promise<void> {
-    const chunks = this.#sorted.slice(0, count)
-    const streams = chunks.map(chunk => RecordStream.ofMemory(chunk.bytes))
+    const chunks = this.#sealed.slice(0, count)
+    const streams = chunks.map(({ chunk }) => RecordStream.ofMemory(chunk))
     const run = await this.#write(streams, 0, chunks.at(-1)!.completeIndex)
     await this.#state.write([runChange(run)], { sync: false })
-    this.#sorted = this.#sorted.slice(count)
+    this.#sealed = this.#sealed.slice(count)
     this.#runs.push(run)
     this.#summaries.shrink()
   }
