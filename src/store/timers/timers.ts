@@ -83,6 +83,11 @@ export class TimerTable {
   flushes = 0
   #earliestMs = Number.POSITIVE_INFINITY
 
+  /** Whether a checkpoint is needed soon, to keep unwritten changes below their limit. */
+  get isUrgent(): boolean {
+    return this.#recent.size > UNWRITTEN_MAX / 4
+  }
+
   /** Whether the backlog of unwritten changes exceeds its limit. */
   get isBehind(): boolean {
     return this.#recent.size + (this.#capturing?.size ?? 0) > UNWRITTEN_MAX
@@ -150,18 +155,20 @@ export class TimerTable {
    * all, in order.
    */
   mergeUnflushed(timers: TimerRef[], from: TimerRef, untilMs: number, max: number): void {
-    let lastMs = untilMs
+    let last: TimerRef = { dueMs: untilMs, position: Number.POSITIVE_INFINITY }
     for (const changes of [this.#capturing, this.#recent]) {
       if (changes === null) continue
       for (const [position, dueMs] of changes.added) {
-        if (dueMs > lastMs || dueMs < from.dueMs) continue
+        if (dueMs > last.dueMs || dueMs < from.dueMs) continue
+        // Otherwise, of many timers with one due time, all would be sorted.
+        if (dueMs === last.dueMs && position > last.position) continue
         if (dueMs === from.dueMs && position < from.position) continue
         if (changes !== this.#recent && this.#recent.removed.has(position)) continue
         timers.push({ dueMs, position })
         if (timers.length < 2 * max + MERGE_SLACK) continue
         timers.sort(compareTimers)
         timers.length = max
-        lastMs = timers[max - 1]!.dueMs
+        last = timers[max - 1]!
       }
     }
     timers.sort(compareTimers)

@@ -1,4 +1,4 @@
-import { reasonOf } from '../../../platform/index.ts'
+import { endOfTick, reasonOf } from '../../../platform/index.ts'
 import type { AppendRejection, MessageInput } from '../../../store/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import { DueAlarm } from './alarm.ts'
@@ -10,6 +10,8 @@ const ENTRY_BYTES_MAX = 1_048_576
  * The same limit if messages are only relocated, so that sends and deliveries continue meanwhile.
  */
 const MOVE_BYTES_MAX = 262_144
+/** Number of items that are read in one event loop tick. They take about a millisecond. */
+const ITEMS_PER_TICK = 128
 /** Backoff after a failure, in ms. */
 export const RETRY_MS = 100
 /** Maximum number of tasks that wait until no entry is in flight. */
@@ -196,6 +198,9 @@ export class DueWork<T> {
     const messages: (MessageInput | null)[] = []
     let bytes = 0
     for (let taken = 0; taken < items.length; ) {
+      // Reads from memory resolve at once, so a backlog would block all clients.
+      if (taken > 0 && taken % ITEMS_PER_TICK < readsMax)
+        await endOfTick(this.#broker.platform.clock)
       const some = items.slice(taken, taken + readsMax)
       const prepared = await Promise.all(some.map(item => job.messageOf(item)))
       this.signal.throwIfAborted()
