@@ -143,7 +143,11 @@ class Life {
     if (store.runtime().checkpointIndex === node.appliedIndex) return
     // Once: time that passes during the work would make the next rest longer.
     this.clock.advance(ms)
-    while (this.state.writes === writes) await turn()
+    while (this.state.writes === writes) {
+      await turn()
+      // A checkpoint of many queues pauses between files.
+      if (ms > INTERVAL_MS) this.clock.advance(1)
+    }
     for (let i = 0; i < 5; i++) await turn()
   }
 }

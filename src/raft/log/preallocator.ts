@@ -16,6 +16,9 @@ const PAUSE_AFTER_SHORTAGE_MS = 5000
 /** The log is busy if it grows faster than this fraction of `bytesPerSecond`. */
 const BUSY_FRACTION = 1 / 16
 const BUSY_PAUSE_MS = 250
+/** Fraction of `bytesPerSecond`, and size of the writes, for zeros that are not needed soon. */
+const TOP_UP_FRACTION = 1 / 64
+const TOP_UP_BYTES = 256 * 1024
 /** With `warm`, a log that grows faster than this fraction is preallocated just in time. */
 const WARM_GROWTH_FRACTION = 1 / 128
 /**
@@ -219,6 +222,9 @@ export class Preallocator {
   /** Returns the preallocation rate in bytes per second. */
   #rate(): number {
     const { warm, bytesPerSecond } = this.#options
+    // Topping up at full speed would delay the log's own writes for a quarter of a second.
+    if (this.#isToppingUp())
+      return Math.min(bytesPerSecond, Math.max(bytesPerSecond * TOP_UP_FRACTION, 2 * this.#growth))
     const isGrowing = this.#growth > bytesPerSecond * WARM_GROWTH_FRACTION
     return warm && isGrowing
       ? Math.min(bytesPerSecond, this.#growth * this.#zeroFillRatio())
@@ -250,6 +256,11 @@ export class Preallocator {
     return grownBytes > this.#options.bytesPerSecond * BUSY_FRACTION * seconds
   }
 
+  /** Whether the spare exists, and the log has enough zeros ahead for a while. */
+  #isToppingUp(): boolean {
+    return this.#spareReady && this.#ahead().preallocated * 4 > this.#aheadBytes
+  }
+
   #needsZeros(): boolean {
     const { last, preallocated } = this.#ahead()
     const isPrepared = last.preparedBytes >= this.#segments.segmentBytes
@@ -267,8 +278,11 @@ export class Preallocator {
       Math.min(this.#aheadBytes, this.#bytesMax) - preallocated,
       segmentBytes - from
     )
-    const length = Math.min(needed, this.#zeros.length)
-    if (length <= 0) return 0
+    const chunkBytes = this.#isToppingUp() ? TOP_UP_BYTES : CHUNK_BYTES
+    const length = Math.min(needed, chunkBytes, this.#zeros.length)
+    // The log grows during each pause, so the last bytes would never be reached.
+    const isNearlyDone = preallocated + TOP_UP_BYTES > this.#aheadBytes && !this.#needsZeros()
+    if (length <= 0 || (this.#isToppingUp() && isNearlyDone)) return 0
     last.zeroingFrom = from
     last.zeroing = this.#zero(last, from, length)
     try {

@@ -174,7 +174,7 @@ export interface LogOptions {
   readonly bootId: string
   /** Default: 64 MiB ahead at 128 MiB/s, with a spare. */
   readonly prepare?: Partial<PrepareOptions>
-  /** Time that index units wait to be written together. Default 10. */
+  /** Time that index units wait to be written together. Default 50. */
   readonly indexDelayMs?: number
   /** Minimum time between two saves of the watermark (R-D3). Default 100. */
   readonly watermarkIntervalMs?: number

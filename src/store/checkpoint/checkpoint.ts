@@ -39,6 +39,17 @@ const DURABLE_POLL_MS = 10
  */
 const PAUSE_FACTOR = 19
 const PAUSE_MAX_MS = 30_000
+/**
+ * Each changed queue costs a write and a sync. A checkpoint of many queues therefore waits until
+ * they have enough new messages. It also pauses after each file, because a burst of syncs would
+ * delay those of the log.
+ */
+const SPARSE_QUEUES_MIN = 64
+const SPARSE_MESSAGES_PER_QUEUE = 256
+const SPARSE_INTERVAL_MS = 60_000
+const FILE_PAUSE_MS = 4
+/** Time after which a checkpoint stops pausing. */
+const THROTTLED_MS_MAX = 20_000
 /** For rebuilt queues, which grow as fast as the log is read, and for busy compacted topics. */
 const SHORT_PAUSE_MS = 100
 const LOG_INTERVAL_MS = 30_000
@@ -104,6 +115,8 @@ export class Checkpoints {
   /** Queues with more units in memory than an idle queue should have. */
   #warm = new Set<ConsumeQueue>()
   #syncDueMs: number
+  /** Monotonic time at which the last scheduled checkpoint began, ms. */
+  #startedMs: number
   readonly #failureLog: LogThrottle
   #syncedIndex: number
   #flushedMessages = 0
@@ -128,6 +141,7 @@ export class Checkpoints {
       this.#unsynced.add(queue)
       host.files.notSynced(queue, queue.syncedOffset, queue.flushedOffset)
     }
+    this.#startedMs = host.clock.monotonicMs()
     this.#syncDueMs = host.clock.monotonicMs() + SYNC_INTERVAL_MS
     this.#flushedMessages = host.counters.putMessages
   }
@@ -199,21 +213,53 @@ export class Checkpoints {
     if (this.#stopped) return
     const waitMs = Math.min(restMs, this.#intervalMs)
     this.#timer = this.#host.clock.after(waitMs, () => {
-      const isOver =
-        restMs === waitMs ||
-        this.#unflushedMessages >= UNFLUSHED_MESSAGES_URGENT ||
-        this.#host.tables.compacted.isUrgent ||
-        this.#host.tables.light.changes >= LIGHT_CHANGES_URGENT
-      if (isOver) this.#runScheduled()
-      else this.#schedule(restMs - waitMs)
+      if (this.#isUrgent) this.#runScheduled()
+      else if (restMs > waitMs) this.#schedule(restMs - waitMs)
+      else if (this.#awaitsMessages) this.#schedule(this.#intervalMs)
+      else this.#runScheduled()
     })
+  }
+
+  /** Whether unwritten state takes much memory. */
+  get #isUrgent(): boolean {
+    const { tables, index } = this.#host
+    return (
+      this.#unflushedMessages >= UNFLUSHED_MESSAGES_URGENT ||
+      tables.compacted.isUrgent ||
+      tables.light.changes >= LIGHT_CHANGES_URGENT ||
+      tables.timers.isUrgent ||
+      index?.isUrgent === true
+    )
+  }
+
+  get #awaitsMessages(): boolean {
+    const { machine, clock } = this.#host
+    const queues = machine.changedQueues.length
+    return (
+      queues >= SPARSE_QUEUES_MIN &&
+      this.#unflushedMessages < queues * SPARSE_MESSAGES_PER_QUEUE &&
+      clock.monotonicMs() - this.#startedMs < SPARSE_INTERVAL_MS &&
+      this.#capture === null &&
+      this.#removed.length + this.#amended.length === 0
+    )
+  }
+
+  /** Pauses between two files of a scheduled checkpoint, unless something waits for it. */
+  readonly #throttle = async (factor = 1): Promise<void> => {
+    const { clock, machine } = this.#host
+    const isAwaited = this.#mutex.pending > 1 || this.#stopped || machine.isRebuilding
+    if (isAwaited || this.#isUrgent || clock.monotonicMs() - this.#startedMs > THROTTLED_MS_MAX)
+      return
+    await pause(clock, factor * FILE_PAUSE_MS)
   }
 
   #runScheduled(): void {
     const { clock, machine, tables } = this.#host
     const startedMs = clock.monotonicMs()
     const sync = startedMs >= this.#syncDueMs
-    this.#enqueue(sync, false)
+    this.#startedMs = startedMs
+    this.#mutex
+      .run(() => this.#run(sync, false, true))
       .catch((error: unknown) => this.#failed(error))
       .finally(() => {
         const tookMs = clock.monotonicMs() - startedMs
@@ -236,7 +282,7 @@ export class Checkpoints {
     return this.#mutex.run(() => this.#run(sync, clean))
   }
 
-  async #run(sync: boolean, clean: boolean): Promise<void> {
+  async #run(sync: boolean, clean: boolean, isScheduled = false): Promise<void> {
     const capture = this.#capture ?? this.#take(sync, clean)
     if (capture === null) return
     capture.sync ||= sync
@@ -247,7 +293,7 @@ export class Checkpoints {
       // these entries.
       if (this.#stopped && this.#host.durableIndex() < capture.index) return
     }
-    await this.#write(capture)
+    await this.#write(capture, isScheduled && capture.queues.length >= SPARSE_QUEUES_MIN)
     this.#capture = null
     this.checkpointIndex = capture.index
     this.#flushedMessages = capture.putMessages
@@ -313,7 +359,7 @@ export class Checkpoints {
     }
   }
 
-  async #write(capture: Capture): Promise<void> {
+  async #write(capture: Capture, isThrottled: boolean): Promise<void> {
     const { files, state, clock } = this.#host
     for (const queue of capture.removed) {
       await files.remove(queue.topic, queue.queueId)
@@ -335,9 +381,10 @@ export class Checkpoints {
       await files.write(queue, queue.flushedOffset, bytes)
       files.checks.flushed(queue, bytes, capture.checks)
       this.#unsynced.add(queue)
+      if (isThrottled) await this.#throttle()
     }
     if (capture.sync) {
-      await files.syncAll()
+      await files.syncAll(isThrottled ? this.#throttle : undefined)
       capture.meta.syncedIndex = capture.index
     }
     const records = new Set(capture.queues)

@@ -117,10 +117,14 @@ export class QueueFiles {
     }
   }
 
-  /** Resolves when everything written so far is fdatasynced. */
-  async syncAll(): Promise<void> {
+  /**
+   * Resolves when everything written so far is fdatasynced. Before each sync it awaits `throttle`,
+   * with the number of those that run concurrently.
+   */
+  async syncAll(throttle?: (concurrency: number) => Promise<void>): Promise<void> {
     const directories = new Set<string>()
     const syncFile = async (path: string): Promise<void> => {
+      await throttle?.(SYNCS_AT_ONCE)
       const found = await this.#syncFile(path)
       this.#unsynced.delete(path)
       if (!found || this.#dirSynced.has(path)) return
@@ -130,7 +134,11 @@ export class QueueFiles {
       directories.add(queue).add(topic).add(dirname(topic))
     }
     await forEachConcurrently([...this.#unsynced], syncFile, SYNCS_AT_ONCE)
-    await forEachConcurrently(directories, path => this.#disk.syncDirectory(path), SYNCS_AT_ONCE)
+    const syncDirectory = async (path: string): Promise<void> => {
+      await throttle?.(SYNCS_AT_ONCE)
+      await this.#disk.syncDirectory(path)
+    }
+    await forEachConcurrently(directories, syncDirectory, SYNCS_AT_ONCE)
   }
 
   /** Returns false if an earlier process removed the file with its topic. */

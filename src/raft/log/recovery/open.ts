@@ -66,7 +66,7 @@ export async function openLog(options: LogOptions): Promise<RaftLog> {
       clock: options.clock,
       directory: indexDirectory,
       unitsPerFile: options.unitsPerIndexFile ?? UNITS_PER_INDEX_FILE,
-      delayMs: options.indexDelayMs ?? 10
+      delayMs: options.indexDelayMs ?? 50
     },
     0
   )
