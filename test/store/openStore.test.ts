@@ -71,6 +71,34 @@ t.test('messages and state are there after a restart, each once', async t => {
   await again.stop()
 })
 
+t.test('a backlog that is scattered over the log is read without the bytes in between', async t => {
+  const directory = t.testdir()
+  const store = await open(directory)
+  const sent = Array.from({ length: 12 }, (_, i) => `m${i}`)
+  for (const body of sent) {
+    await send(store, message('Other', 0, 'x'.repeat(300_000)))
+    await send(store, message('T', 0, body))
+  }
+  await store.stop()
+  const real = createRealPlatform()
+  let readBytes = 0
+  const openCounted: typeof real.disk.open = async (path, options) => {
+    const file = await real.disk.open(path, options)
+    const read = file.read.bind(file)
+    file.read = (target, offset, length, position) => {
+      readBytes += length
+      return read(target, offset, length, position)
+    }
+    return file
+  }
+  const disk = { ...real.disk, open: openCounted }
+  const again = await open(directory, { platform: { ...real, disk } })
+  t.teardown(() => again.stop())
+  readBytes = 0
+  t.strictSame(bodies(await pull(again, { offset: 0 })), sent)
+  t.ok(readBytes > 0 && readBytes < 500_000, `${readBytes} bytes were read`)
+})
+
 t.test('a large message, old ones from the disk, and the time of each', async t => {
   const directory = t.testdir()
   const store = await open(directory, {

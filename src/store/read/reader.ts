@@ -44,7 +44,7 @@ export const DEFAULT_PULL_LIMITS: PullLimits = {
 }
 
 /**
- * Maximum number of messages that one pull reads from disk for its filter. Each read loads a block
+ * Maximum number of messages that one pull reads from disk for its filter. A read may load a block
  * of 1 MiB.
  */
 const FILTER_READS_MAX = 8
@@ -233,7 +233,7 @@ export class Reader {
     try {
       const timeoutMs = isFirst ? (request.repairTimeoutMs ?? 0) : 0
       selection.read = await log.awaitingRepair(
-        () => this.#load(request, position, size, true),
+        () => this.#load(request, position, size, selection.isLackedScattered, true),
         timeoutMs
       )
       return null
@@ -246,8 +246,16 @@ export class Reader {
     }
   }
 
-  #load(request: PullRequest, position: number, length: number, hold?: boolean): Promise<Buffer> {
-    const wait = this.#host.whole.isRemote(position) ? request.bucketWait : undefined
+  #load(
+    request: PullRequest,
+    position: number,
+    length: number,
+    isScattered: boolean,
+    hold?: boolean
+  ): Promise<Buffer> {
+    const { whole } = this.#host
+    if (isScattered && !whole.isRemote(position)) return whole.readScattered(position, length)
+    const wait = whole.isRemote(position) ? request.bucketWait : undefined
     return limited(this.#host.log().read(position, length, hold), wait)
   }
 
@@ -451,8 +459,9 @@ export class Reader {
       try {
         // Messages already in memory do not wait for a repair.
         const timeoutMs = chunks.length === 0 ? (request.repairTimeoutMs ?? 0) : 0
-        const read = (): Promise<Buffer> => this.#load(request, position, length, hold)
-        const chunk = log.peek(position, length, hold)
+        const isScattered = selection.isScattered && !whole.isRemote(position)
+        const read = (): Promise<Buffer> => this.#load(request, position, length, isScattered, hold)
+        const chunk = isScattered ? null : log.peek(position, length, hold)
         // A pull waits for the bucket once at most.
         if (chunk === null && chunks.length > 0 && whole.isRemote(position)) break
         chunks.push(chunk ?? (await log.awaitingRepair(read, timeoutMs)))

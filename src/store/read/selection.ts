@@ -1,10 +1,15 @@
+/** Mean distance between a queue's messages from which read-ahead is wasted, in bytes. */
+const SCATTERED_GAP_BYTES = 64 * 1024
+/** A single run below this size is no sign of a sequential reader. */
+const SHORT_RUN_BYTES = 4 * 1024
+
 /** Messages selected by a pull, as runs of adjacent ones. */
 export class Selection {
-  readonly positions: number[] = []
-  readonly lengths: number[] = []
+  positions: number[] = []
+  lengths: number[] = []
   /** For each run: number of messages up to its end, and the queue offset after its last. */
-  readonly counts: number[] = []
-  readonly nexts: number[] = []
+  counts: number[] = []
+  nexts: number[] = []
   messages = 0
   bytes = 0
   readonly first: number
@@ -33,6 +38,19 @@ export class Selection {
     this.next = offset
   }
 
+  /** Whether the messages lie far apart in the log, as when many queues are written in turn. */
+  get isScattered(): boolean {
+    if (this.positions.length === 1) return this.bytes < SHORT_RUN_BYTES
+    const gapBytes = this.lastPosition - this.positions[0]! - this.bytes
+    return gapBytes > SCATTERED_GAP_BYTES * (this.messages - 1)
+  }
+
+  /** The same for the message that the filter needs, by its distance from the one before. */
+  get isLackedScattered(): boolean {
+    const passed = Number.isFinite(this.passedPosition) ? this.passedPosition : 0
+    return this.lackedPosition - Math.max(passed, this.lastPosition) > SCATTERED_GAP_BYTES
+  }
+
   /** Adds the message of the next unit. */
   add(position: number, size: number): void {
     const run = this.positions.length - 1
@@ -41,7 +59,13 @@ export class Selection {
     this.messages += 1
     this.bytes += size
     this.lastPosition = position
-    if (run >= 0 && this.positions[run]! + this.lengths[run]! === position) {
+    if (run < 0) {
+      // Most pulls have one run, and a first `push` allocates space for seventeen.
+      this.positions = [position]
+      this.lengths = [size]
+      this.counts = [1]
+      this.nexts = [this.next]
+    } else if (this.positions[run]! + this.lengths[run]! === position) {
       this.lengths[run]! += size
       this.counts[run] = this.messages
       this.nexts[run] = this.next

@@ -2,6 +2,7 @@
  * Reads the log by position: from disk, or from the group's bucket for positions before the local
  * start.
  */
+import { Mutex } from '../../platform/index.ts'
 import type { Entry, LogReader } from '../../raft/index.ts'
 import type { StoreTables } from '../tables/tables.ts'
 
@@ -39,7 +40,13 @@ export interface WholeLogHost {
 
 export const NO_BUCKET = 'the group uses tiered storage, but this member has no objectStoreBucket'
 
+/** Number of scattered reads at a time. More would take the threads of the log's writes. */
+const SCATTERED_READS_MAX = 4
+/** Scattered reads within so many bytes run in turn, so that they can share a cached block. */
+const REGION_BYTES = 64 * 1024
+
 export class WholeLog implements MessageLog {
+  readonly #scatteredReads = Array.from({ length: SCATTERED_READS_MAX }, () => new Mutex())
   readonly #host: WholeLogHost
 
   constructor(host: WholeLogHost) {
@@ -80,6 +87,22 @@ export class WholeLog implements MessageLog {
 
   read(position: number, length: number, hold?: boolean): Promise<Buffer> {
     return this.#read(position, length, 'consume', hold)
+  }
+
+  /**
+   * Reads local bytes whose neighbours the caller does not need, without read-ahead. Resolves to a
+   * copy, because views would keep a block in memory for each message.
+   */
+  async readScattered(position: number, length: number): Promise<Buffer> {
+    const log = this.#host.log()
+    const mutex = this.#scatteredReads[Math.floor(position / REGION_BYTES) % SCATTERED_READS_MAX]!
+    const read = (): Promise<Buffer> => log.readSized(position, length, () => length)
+    try {
+      return Buffer.from(log.peek(position, length) ?? (await mutex.run(read)))
+    } catch (error) {
+      if (!this.isRemote(position)) throw error
+      return await this.read(position, length)
+    }
   }
 
   /** Reads for a lookup, which is queued for the bucket separately from consumers. */
