@@ -5,10 +5,11 @@
  *             · send ids
  *   record    O topic@group → (u32 queueId · i64 offset) …
  */
-import { getInt64, getUint32, putInt32, putInt64 } from '../../protocol/index.ts'
+import { getInt64, getUint32, InternTable, putInt32, putInt64 } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../state/types.ts'
 
 const OFFSET_BYTES = 12
+const names = new InternTable(4096)
 
 export function encodeOffsets(offsets: readonly ConsumerOffset[], sendIds?: Buffer): Buffer {
   let size = 4 + (sendIds?.length ?? 0)
@@ -35,10 +36,10 @@ export function decodeOffsets(bytes: Buffer): { offsets: ConsumerOffset[]; sendI
   let at = 4
   for (let i = 0; i < count; i++) {
     const groupBytes = bytes.readUInt16BE(at)
-    const group = bytes.toString('utf8', at + 2, at + 2 + groupBytes)
+    const group = names.text(bytes, at + 2, groupBytes)
     at += 2 + groupBytes
     const topicBytes = bytes.readUInt16BE(at)
-    const topic = bytes.toString('utf8', at + 2, at + 2 + topicBytes)
+    const topic = names.text(bytes, at + 2, topicBytes)
     at += 2 + topicBytes
     const queueId = getUint32(bytes, at)
     offsets.push({ group, topic, queueId, offset: getInt64(bytes, at + 4) })

@@ -22,7 +22,7 @@ export const consumptionAdminHandlers: Handlers<AdminContext> = {
     const { consumerGroup: group, topic = '' } = request.header
     const topicList = (request.header.topicList ?? '').split(';').filter(name => name !== '')
     // Includes offsets that this node received but has not proposed yet.
-    if (broker.term.isActive) await broker.store.offsets.awaitApplied()
+    if (broker.term.isActive) await broker.store.offsets.awaitApplied(group)
     const topics: TopicSettings[] = []
     for (const name of topicsToShow(group, topic, topicList, broker)) {
       const settings = broker.topics.find(name)
