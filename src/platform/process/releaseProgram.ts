@@ -1,17 +1,27 @@
 import { readFileSync } from 'node:fs'
+import { performance } from 'node:perf_hooks'
 import { systemFunction } from './systemFunction.ts'
 
 /** Linux: MADV_DONTNEED. */
 const DONT_NEED = 4
 /** Time after which startup is complete, including the first election and V8's collections, ms. */
 const SETTLED_MS = 50_000
+/** Utilization of the event loop up to which the process is idle. */
+const IDLE_UTILIZATION = 0.1
 
 /**
  * After startup, releases the pages into which Linux has loaded the Node.js executable, about 30
  * MB. Most were needed only for startup; the rest are paged in again from the page cache when used.
+ * That stalls the process for tens of milliseconds, so it waits for an idle period.
  */
 export function releaseExecutablePagesLater(): void {
-  if (process.platform === 'linux') setTimeout(() => void release(), SETTLED_MS).unref()
+  if (process.platform !== 'linux') return
+  const before = performance.eventLoopUtilization()
+  setTimeout(() => {
+    if (performance.eventLoopUtilization(before).utilization > IDLE_UTILIZATION)
+      releaseExecutablePagesLater()
+    else void release()
+  }, SETTLED_MS).unref()
 }
 
 async function release(): Promise<void> {
