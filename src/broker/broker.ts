@@ -127,7 +127,7 @@ export class Broker implements AdminContext {
       store.storeClock,
       config.values.metricsExporterType === 'PROM'
     )
-    this.rates = new RuntimeRates(platform.clock, store.counters)
+    this.rates = new RuntimeRates(platform.clock, store.counters, platform.host.busyMs)
     this.filters = new FilterCache(logger)
     this.holds = new PullHolds(platform, config, store, this.limits)
     const clients = clientTables(this)

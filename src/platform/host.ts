@@ -11,6 +11,8 @@ export interface Host {
   memoryBytes(): number
   /** Maximum number of open files and connections of the process. */
   openFilesMax(): number
+  /** Time for which the event loop has not been idle since the start of the process, ms. */
+  busyMs(): number
 }
 
 /**

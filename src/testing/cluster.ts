@@ -32,6 +32,7 @@ const MACHINE: Platform['host'] = {
   name: () => 'test',
   bootId: async () => 'test',
   memoryBytes: () => 2 ** 33,
+  busyMs: () => 0,
   openFilesMax: () => 16_384
 }
 /** Settings of a broker with a small footprint. */

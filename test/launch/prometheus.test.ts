@@ -49,7 +49,7 @@ t.test('all metrics of the alert rules and of the board exist', async t => {
     )
   )
   t.ok(names.length > 40, 'there is something to compare')
-  for (const name of new Set(names)) t.ok(known.has(name.replace(/_count$/, '')), name)
+  for (const name of new Set(names)) t.ok(known.has(name.replace(/_(?:count|bucket)$/, '')), name)
 })
 
 t.test(

@@ -259,5 +259,10 @@ export const conditionsCodes: LogCodes = {
       'The preferred leader keeps failing, so another member leads (`preferredLeaderFails`).',
     remedy:
       'Its log shows why it lost leadership. Check its disk, and the MTU of its links if only large messages fail.'
+  },
+  LMQ4043: {
+    level: 'warn',
+    summary: 'The leader is saturated (`leaderSaturated`).',
+    remedy: 'Set slaveReadEnable=true so that followers serve the consumers, or add a broker group.'
   }
 }

@@ -1,7 +1,6 @@
 import type { ClusterContext } from '../cluster/context.ts'
 import type { ConsumeContext, LightUse } from '../consume/context.ts'
 import type { LargeResponses } from '../core/largeResponses.ts'
-import type { RuntimeRates } from '../core/stats/index.ts'
 
 /**
  * The whole broker. Only code that needs several layers depends on it; other code uses the lowest
@@ -9,8 +8,6 @@ import type { RuntimeRates } from '../core/stats/index.ts'
  */
 export interface AdminContext extends ClusterContext, ConsumeContext {
   readonly lite: LightUse
-  /** Messages stored and pulled per second. */
-  readonly rates: RuntimeRates
   readonly largeResponses: LargeResponses
   /** Wall clock time of the start, ms. */
   readonly startedMs: number

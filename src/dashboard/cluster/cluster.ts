@@ -14,6 +14,16 @@ const statsSchema = z.object({
   putYesterday: z.number().nullable(),
   getToday: z.number().nullable().describe('messages read since midnight'),
   getYesterday: z.number().nullable(),
+  utilization: z
+    .number()
+    .nullable()
+    .describe("busy fraction of the broker's thread, over the last ten seconds"),
+  deliveryP99Ms: z
+    .number()
+    .nullable()
+    .describe(
+      'upper bound of the time from store to delivery for 99 % of the messages, over ten seconds'
+    ),
   diskUsed: z.number().nullable().describe("used fraction of the log's disk, 0 to 1")
 })
 type BrokerStats = z.output<typeof statsSchema>
@@ -168,6 +178,8 @@ function statsOf(info: ReadonlyMap<string, string>): BrokerStats {
     putTps: number('putTps'),
     // 4.9 spells the key with one r.
     getTps: number('getTransferredTps') ?? number('getTransferedTps'),
+    utilization: number('eventLoopUtilization'),
+    deliveryP99Ms: number('deliveryLatency99') || null,
     diskUsed: number('commitLogDiskRatio')
   }
 }

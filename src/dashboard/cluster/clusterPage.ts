@@ -73,6 +73,8 @@ ${table<Member>(
       of: ({ stats: f }) => days(f?.getToday, f?.getYesterday, view),
       isNumber: true
     },
+    { title: 'Delivery p99, ms', of: ({ stats }) => number(stats?.deliveryP99Ms), isNumber: true },
+    { title: 'Busy', of: ({ stats }) => percent(stats?.utilization), isNumber: true },
     { title: 'Disk', of: ({ stats }) => percent(stats?.diskUsed), isNumber: true },
     ...(mayChange
       ? [{ title: 'Actions' as const, of: (member: Member) => memberLinks(member, group, view) }]

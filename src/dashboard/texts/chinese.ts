@@ -93,6 +93,8 @@ export const CHINESE = {
   Addresses: '地址',
   'Broker id': 'Broker ID',
   'Entries behind': '落后条目',
+  'Delivery p99, ms': '投递 p99（毫秒）',
+  Busy: '繁忙度',
   'In/s': '写入/秒',
   'Out/s': '消费/秒',
   Disk: '磁盘',

@@ -1,5 +1,6 @@
 import fs from 'node:fs'
 import os from 'node:os'
+import { performance } from 'node:perf_hooks'
 import type { Host } from '../host.ts'
 
 /** Linux: a new uuid at each boot. */
@@ -15,6 +16,8 @@ const BOOT_ID_VARIABLE = 'LEDGERMQ_BOOT_ID'
 
 export const realHost: Host = {
   name: os.hostname,
+
+  busyMs: () => performance.eventLoopUtilization().active,
 
   async bootId(): Promise<string> {
     const override = process.env[BOOT_ID_VARIABLE]

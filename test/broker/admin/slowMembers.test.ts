@@ -24,6 +24,7 @@ class Machine {
   /** Delay of the data to each port, ms. */
   readonly delaysMs = new Map<number, number>()
   stalledMs = 0
+  busyMs = 0
   readonly platform: Mortal
 
   constructor() {
@@ -31,6 +32,7 @@ class Machine {
     const slow = {
       ...platform,
       clock: { ...clock, monotonicMs: () => clock.monotonicMs() + this.stalledMs },
+      host: { ...platform.host, busyMs: () => this.busyMs },
       network: { ...network, connect: (options: ConnectOptions) => this.#connect(options) }
     }
     this.platform = new Mortal(slow, 'boot')
@@ -147,4 +149,22 @@ t.test('recurring stalls are reported for a minute', async t => {
   t.match(await mqadmin('check'), /LMQ4041.*n0 stalled \d times in a minute, for up to 2\d\.\d s/)
   stall(60_000)
   t.equal(broker.member.stalls.recentMs().length, 1)
+})
+
+t.test('a leader whose thread is busy for a minute is reported as saturated', async t => {
+  const { machines, brokers, mqadmin } = await startGroup(t, 1)
+  const [machine, broker] = [machines[0]!, brokers[0]!]
+  await serving(broker)
+  await eventually(async () => !(await mqadmin('check')).includes('no broker'))
+  broker.rates.stop()
+  const checkAfter = (utilization: number): Promise<string> => {
+    for (let second = 0; second <= 60; second++) {
+      machine.stalledMs += 1_000
+      machine.busyMs += 1_000 * utilization
+      broker.rates.sample()
+    }
+    return mqadmin('check')
+  }
+  t.match(await checkAfter(0.97), /LMQ4043.*n0 was busy for 9\d %/)
+  t.notMatch(await checkAfter(0.8), /LMQ4043/)
 })

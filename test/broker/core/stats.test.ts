@@ -67,3 +67,17 @@ t.test('the sizes of an idle topic are evicted too, even if samples were skipped
   t.strictSame([...stats.sizes.keys()], ['Busy'])
   stats.stop()
 })
+
+t.test('the delivery latency is reported for the time between two samples', async t => {
+  const clock = new FakeClock()
+  const stats = new BrokerStats(clock, 'C')
+  const p99After = (...deliveries: [messages: number, ageMs: number][]): number => {
+    for (const [messages, ageMs] of deliveries) {
+      const read = { messages, bytes: 1, tookMs: 0, behindBytes: 0 }
+      stats.recordGet('G', 'T', 0, { ...read, lastStoreMs: clock.wallMs() - ageMs })
+    }
+    stats.sample()
+    return stats.deliveryLatency99Ms
+  }
+  t.strictSame([p99After([98, 3], [2, 150]), p99After([199, 3], [1, 150]), p99After()], [200, 5, 0])
+})

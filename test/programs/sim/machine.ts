@@ -184,6 +184,7 @@ export class SimProcess implements Owner {
         name: () => machine.name,
         bootId: () => Promise.resolve(machine.bootId),
         memoryBytes: () => 4_294_967_296,
+        busyMs: () => 0,
         openFilesMax: () => 2_048
       }
     }

@@ -12,7 +12,13 @@ import {
   memberCertificates,
   unreadable
 } from './certificates.ts'
-import { failingPreferredLeader, recurringStalls, slowDisk, slowLinks } from './slowMembers.ts'
+import {
+  failingPreferredLeader,
+  recurringStalls,
+  saturatedLeader,
+  slowDisk,
+  slowLinks
+} from './slowMembers.ts'
 import { bucketProblem, indexingLeft, uploadLag } from './tieredStorage.ts'
 
 /**
@@ -409,6 +415,13 @@ export const conditions: readonly Condition[] = [
     says: 'The preferred leader keeps failing, so another member leads',
     ofGroup: true,
     find: failingPreferredLeader
+  },
+  {
+    code: 'LMQ4043',
+    name: 'leaderSaturated',
+    severity: 'warning',
+    says: 'The leader is saturated',
+    find: saturatedLeader
   }
 ]
 

@@ -5,6 +5,8 @@ import type { ClusterContext } from '../../cluster/context.ts'
 
 /** Fewer stalls in a minute are not reported. */
 const STALLS_MIN = 3
+/** Utilization of the event loop over a minute from which requests queue up. */
+const SATURATED_UTILIZATION = 0.9
 
 export function slowDisk({ store }: ClusterContext): string | null {
   const { selfId, sustainedSyncMs } = store.raft.status()
@@ -37,4 +39,10 @@ export function failingPreferredLeader({ store, config }: ClusterContext): strin
     .filter(({ id, backoffMs }) => id !== selfId && backoffMs > 0)
     .map(({ id, backoffMs }) => `${id} may lead again in ${Math.ceil(backoffMs / 1000)} s`)
   return texts.join('; ') || null
+}
+
+export function saturatedLeader({ store, term, rates }: ClusterContext): string | null {
+  const [, utilization] = rates.utilization()
+  if (!term.isActive || !rates.coversMinute || utilization < SATURATED_UTILIZATION) return null
+  return `${store.raft.status().selfId} was busy for ${Math.round(utilization * 100)} % of the last minute`
 }

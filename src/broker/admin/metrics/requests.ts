@@ -6,8 +6,8 @@ import type { Histogram } from '../../core/stats/index.ts'
 const requestNames = namesOf(RequestCode)
 const responseNames = namesOf(ResponseCode)
 
-/** Adds response times. One-way requests have none. */
-export function requestMetrics({ stats }: CoreContext, families: MetricFamilies): void {
+/** Adds latencies and the load that causes them. One-way requests have no response time. */
+export function requestMetrics({ stats, rates }: CoreContext, families: MetricFamilies): void {
   const histograms: [Labels, Histogram][] = []
   for (const { requestCode, responseCode, polled, histogram } of stats.latencies?.values() ?? [])
     histograms.push([
@@ -21,6 +21,14 @@ export function requestMetrics({ stats }: CoreContext, families: MetricFamilies)
       histogram
     ])
   families.histogram('rocketmq_rpc_latency_milliseconds', 'Response time', histograms)
+  families.histogram('ledgermq_delivery_latency_milliseconds', 'Time from store to delivery', [
+    [{}, stats.deliveryLatency]
+  ])
+  families.gauge(
+    'ledgermq_event_loop_utilization_ratio',
+    "Busy fraction of the broker's thread in the last 10 s",
+    rates.utilization()[0]
+  )
 }
 
 function namesOf(codes: Readonly<Record<string, number>>): Map<number, string> {

@@ -90,6 +90,7 @@ function puts({ store, stats }: AdminContext): Part {
     putMessageDistributeTime: distributionText(buckets),
     putLatency99: latencyAt(0.99, buckets, longestMs).toFixed(2),
     putLatency999: latencyAt(0.999, buckets, longestMs).toFixed(2),
+    deliveryLatency99: stats.deliveryLatency99Ms,
     getMessageEntireTimeMax: Math.round(stats.getTookMaxMs)
   }
 }
@@ -103,6 +104,7 @@ function rates({ rates }: AdminContext): Part {
       .join(' ')
   const transferred = text('getMessages')
   return {
+    eventLoopUtilization: rates.utilization().map(javaDouble).join(' '),
     putTps: text('putMessages'),
     getFoundTps: text('getFound'),
     getMissTps: text('getMissed'),

@@ -100,6 +100,7 @@ class GetStats {
 const DAY_CHECK_MS = 60_000
 /** Bounds of 5.3's rocketmq_message_size, bytes. */
 const SIZE_BOUNDS = [1_024, 4_096, 524_288, 1_048_576, 2_097_152, 4_194_304]
+const DELIVERY_BOUNDS_MS = [2, 5, 10, 20, 50, 100, 200, 500, 1_000, 10_000, 60_000, 3_600_000]
 
 /**
  * End of the keys of SNDBCK2DLQ_TIMES, which have RocketMQ's form for billing:
@@ -128,6 +129,11 @@ export class BrokerStats {
   readonly latencies: RpcLatencies | null
   /** Message sizes by topic, bytes; empty without metrics. */
   readonly sizes = new Map<string, Histogram>()
+  /** Time from store to delivery, ms. All messages of a response count with that of its last. */
+  readonly deliveryLatency = new Histogram(DELIVERY_BOUNDS_MS)
+  /** Upper bound of its 99th percentile between the last two samples; 0 without deliveries. */
+  deliveryLatency99Ms = 0
+  #sampledDeliveries = this.deliveryLatency.counts.slice()
   readonly #clock: Clock
   readonly #storeClock: { wallMs(): number }
   readonly #cluster: string
@@ -197,6 +203,8 @@ export class BrokerStats {
   /** Samples all items. Called by the timer. */
   sample(): void {
     this.#round++
+    this.deliveryLatency99Ms = this.deliveryLatency.boundOf(0.99, this.#sampledDeliveries)
+    this.#sampledDeliveries = this.deliveryLatency.counts.slice()
     const nowMs = this.#storeClock.wallMs()
     const elapsedMs = this.#clock.monotonicMs() - this.#sampledMs
     this.#sampledMs += elapsedMs
@@ -317,6 +325,7 @@ export class BrokerStats {
     stats.fallBytes = result.behindBytes
     if (result.nextOffset !== undefined) stats.nextOffset = result.nextOffset
     stats.fallMs = Math.max(0, this.#storeClock.wallMs() - result.lastStoreMs)
+    this.deliveryLatency.add(stats.fallMs, result.messages)
     this.#brokerGet.add(result.messages, 1)
     this.getTotal += result.messages
     if (result.tookMs > this.getTookMaxMs) this.getTookMaxMs = result.tookMs

@@ -13,23 +13,26 @@ const SAMPLE_PERIOD_MS = 1_000
 const SPANS_SECONDS = [10, 60, 600] as const
 const SAMPLES_KEPT = 601
 const COUNTER_NAMES = ['putMessages', 'getFound', 'getMissed', 'getMessages'] as const
-/** A time and the counters. */
-const CELLS_PER_SAMPLE = COUNTER_NAMES.length + 1
+/** A time, the counters, and the busy time of the event loop. */
+const CELLS_PER_SAMPLE = COUNTER_NAMES.length + 2
+const BUSY_CELL = CELLS_PER_SAMPLE - 1
 
 /**
  * Rates over the last 10, 60 and 600 s, from a sample each second. The samples are in a ring:
  *
- *   cells: [t0 p0 f0 m0 g0 | t1 p1 f1 m1 g1 | … ]   newest at (count - 1) % 601
+ *   cells: [t0 p0 f0 m0 g0 b0 | t1 p1 f1 m1 g1 b1 | … ]   newest at (count - 1) % 601
  */
 export class RuntimeRates {
   readonly #clock: Clock
   readonly #counters: RateCounters
+  readonly #busyMs: () => number
   readonly #cells = new Float64Array(SAMPLES_KEPT * CELLS_PER_SAMPLE)
   #count = 0
   #timer: Timer | null = null
 
-  /** Reads `counters` at each sample. */
-  constructor(clock: Clock, counters: RateCounters) {
+  /** Reads `counters` and `Host.busyMs` at each sample. */
+  constructor(clock: Clock, counters: RateCounters, busyMs: () => number = () => 0) {
+    this.#busyMs = busyMs
     this.#clock = clock
     this.#counters = counters
   }
@@ -49,6 +52,7 @@ export class RuntimeRates {
     this.#cells[at] = this.#clock.monotonicMs()
     for (let i = 0; i < COUNTER_NAMES.length; i++)
       this.#cells[at + 1 + i] = this.#counters[COUNTER_NAMES[i]!]
+    this.#cells[at + BUSY_CELL] = this.#busyMs()
     this.#count++
   }
 
@@ -57,6 +61,23 @@ export class RuntimeRates {
    * spans after a start, so that there are always three numbers: tools fail on an empty one.
    */
   perSecond(...names: (keyof RateCounters)[]): [number, number, number] {
+    return this.#growth(
+      names.map(name => 1 + COUNTER_NAMES.indexOf(name)),
+      1_000
+    )
+  }
+
+  /** Returns the busy fraction of the event loop's time, 0 to 1, over the same spans. */
+  utilization(): [number, number, number] {
+    return this.#growth([BUSY_CELL], 1)
+  }
+
+  /** Whether the span of 60 s is complete. */
+  get coversMinute(): boolean {
+    return this.#count > SPANS_SECONDS[1]
+  }
+
+  #growth(cells: readonly number[], perMs: number): [number, number, number] {
     const rates = SPANS_SECONDS.map(span => {
       const reach = Math.min(span, this.#count - 1, SAMPLES_KEPT - 1)
       if (reach < 1) return 0
@@ -64,11 +85,9 @@ export class RuntimeRates {
       const oldest = this.#at(this.#count - 1 - reach)
       const elapsedMs = this.#cells[newest]! - this.#cells[oldest]!
       let difference = 0
-      for (const name of names) {
-        const cell = 1 + COUNTER_NAMES.indexOf(name)
+      for (const cell of cells)
         difference += this.#cells[newest + cell]! - this.#cells[oldest + cell]!
-      }
-      return elapsedMs > 0 ? (difference * 1_000) / elapsedMs : 0
+      return elapsedMs > 0 ? (difference * perMs) / elapsedMs : 0
     })
     return rates as [number, number, number]
   }
