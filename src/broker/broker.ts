@@ -129,7 +129,7 @@ export class Broker implements AdminContext {
     )
     this.rates = new RuntimeRates(platform.clock, store.counters, platform.host.busyMs)
     this.filters = new FilterCache(logger)
-    this.holds = new PullHolds(platform, config, store, this.limits)
+    this.holds = new PullHolds(platform, config, store, this.limits, () => this.server.flush())
     const clients = clientTables(this)
     this.producers = clients.producers
     this.consumers = clients.consumers

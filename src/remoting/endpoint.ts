@@ -120,7 +120,7 @@ export class Endpoint {
 
   /** Registers a connection with output, to be flushed at the end of this tick. */
   scheduleFlush(connection: OwnedConnection): void {
-    if (this.#dirty.push(connection) === 1) this.clock.atTickEnd(this.#flushAll)
+    if (this.#dirty.push(connection) === 1) this.clock.atTickEnd(this.flushAll)
   }
 
   outputChanged(byBytes: number): void {
@@ -143,7 +143,7 @@ export class Endpoint {
     }
   }
 
-  readonly #flushAll = (): void => {
+  readonly flushAll = (): void => {
     const dirty = this.#dirty
     this.#dirty = this.#spare
     for (const connection of dirty) connection.flush()

@@ -92,6 +92,11 @@ export class RemotingServer {
     return this.#endpoint.connections
   }
 
+  /** Writes all output now. Output that is added at the end of a tick would wait for the next. */
+  flush(): void {
+    this.#endpoint.flushAll()
+  }
+
   /** Records that a connection's client has authenticated with an account, or needs none (''). */
   identify(connection: Connection, account: string): void {
     connection.account = account

@@ -110,7 +110,11 @@ export const brokerKeys = {
     'Interval between registrations, ms; clamped to 10000 to 60000.',
     1
   ),
-  slaveReadEnable: booleanKey(false, 'now', 'Slow readers are sent to a follower.'),
+  slaveReadEnable: booleanKey(
+    false,
+    'now',
+    'Slow readers are sent to a follower, and so are all pulling groups while the leader is busy.'
+  ),
   waitTimeMillsInTransactionQueue: longKey(
     3_000,
     'now',

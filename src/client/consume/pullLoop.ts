@@ -202,6 +202,8 @@ export class PullLoop {
     }
     const fields = { group: options.group, ...this.#queue.queue }
     instance.outages.failed(this, 'LMQ5011: A pull failed, retrying', error, fields)
+    // The suggested follower may be dead, and still in the route.
+    this.#queue.suggestedBrokerId = 0
     instance.routes.refreshSoon(this.#queue.queue.topic)
     const step = Math.min(this.#failures++, FAILURE_PAUSES_MS.length - 1)
     return FAILURE_PAUSES_MS[step]!

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { Pull } from '../../../src/broker/consume/pull/pull.ts'
 import { PullScheduler } from '../../../src/broker/consume/pull/scheduler.ts'
-import { GATEWAY_GROUP, PullHeader } from '../../../src/protocol/index.ts'
+import { PullHeader } from '../../../src/protocol/index.ts'
 import type { Connection } from '../../../src/remoting/index.ts'
 import { HandClock } from '../../helpers/manualClock.ts'
 
@@ -10,7 +10,7 @@ import { HandClock } from '../../helpers/manualClock.ts'
 function turnsOf(tookMs: number) {
   const clock = new HandClock()
   const done: number[] = []
-  const turns = new PullScheduler(clock, pull => {
+  const turns = new PullScheduler(clock, 0.05, pull => {
     done.push(pull.offset)
     clock.pass(tookMs)
   })
@@ -79,14 +79,4 @@ t.test('pending pulls are bounded by count and by size', async t => {
     while (which.endTick() > 0);
     t.equal(which === clock ? done.length : long.done.length, count)
   }
-})
-
-t.test("a gateway's pulls have a larger share, but overtake nobody", async t => {
-  const { clock, done, take } = turnsOf(0.15)
-  for (let offset = 0; offset < 8; offset++) take(offset, '*', offset === 6 ? 'g' : GATEWAY_GROUP)
-  t.strictSame(done, [0, 1, 2, 3])
-  clock.endTick()
-  t.strictSame(done, [0, 1, 2, 3, 4, 5])
-  clock.endTick()
-  t.strictSame(done, [0, 1, 2, 3, 4, 5, 6, 7])
 })

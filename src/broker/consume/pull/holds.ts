@@ -31,7 +31,14 @@ export class PullHolds {
   #rerun: RerunPull = () => {}
   #accepts: boolean = false
 
-  constructor({ clock }: Platform, config: LiveConfig, store: Store, limits: FairLimits) {
+  /** `flush` writes the responses to woken pulls. */
+  constructor(
+    { clock }: Platform,
+    config: LiveConfig,
+    store: Store,
+    limits: FairLimits,
+    flush: () => void
+  ) {
     this.#config = config
     this.#store = store
     const quota = new PollQuota(
@@ -45,7 +52,8 @@ export class PullHolds {
       checkIntervalMs: CHECK_INTERVAL_MS,
       isOver: (pull, nowMs) => pull.deadlineMs <= nowMs || pull.unchecked,
       onRemoved: pull => this.#remove(pull),
-      rerun: pull => this.#rerun(pull)
+      rerun: pull => this.#rerun(pull),
+      flush
     })
   }
 

@@ -25,6 +25,7 @@ export function pulling(
           stats.clearPulled(group, topic, queueId)
       })
     },
+    lead: term => path.followerReads.lead(term),
     stop() {
       path.lag.stop()
       holds.stop()

@@ -35,12 +35,13 @@ import {
 } from '../../metadata/staticTopics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullChecks } from './checks.ts'
+import { FollowerReads } from './followerReads.ts'
 import { forkRedirect } from './forkRedirects.ts'
 import { countsOffsets, hideGaps, numbering, spansGapsUntil, unalias } from './gaps.ts'
 import { MemberLag } from './lag.ts'
 import { Pull } from './pull.ts'
 import { QueriedSubscriptions } from './queriedSubscriptions.ts'
-import { PullScheduler } from './scheduler.ts'
+import { BACKLOG_BUDGET_MS, PullScheduler, TAIL_BUDGET_MS } from './scheduler.ts'
 
 type Needs = Pick<
   ConsumeContext,
@@ -57,6 +58,7 @@ type Needs = Pick<
   | 'holds'
   | 'filters'
   | 'stats'
+  | 'rates'
   | 'otherGroups'
   | 'gate'
   | 'limits'
@@ -70,6 +72,8 @@ type Needs = Pick<
  * backpressure for queued pulls, which do not know what was written before them.
  */
 const UNREAD_BYTES_MAX = 8_388_608
+/** A consumer with more unread messages in a queue reads a backlog. One pull returns as many. */
+const TAIL_MESSAGES_MAX = 32
 
 /** Reused for each response. */
 interface HeadFields {
@@ -115,10 +119,12 @@ function pullCode(status: PullStatus, offset: number): number {
  */
 export class PullPath {
   readonly lag: MemberLag
+  readonly followerReads: FollowerReads
   readonly #broker: Needs
   readonly #queried: QueriedSubscriptions
   readonly #checks: PullChecks
-  readonly #scheduler: PullScheduler
+  readonly #tail: PullScheduler
+  readonly #backlog: PullScheduler
   readonly #header = new PullHeader()
   readonly #signed = new SignedValues()
   readonly #writer = new PullResponseWriter({ version: OWN_VERSION, language: OWN_LANGUAGE })
@@ -138,11 +144,13 @@ export class PullPath {
   constructor(broker: Needs) {
     this.#broker = broker
     this.lag = new MemberLag(broker)
+    this.followerReads = new FollowerReads(broker)
     this.#queried = new QueriedSubscriptions(broker.limits)
     this.#checks = new PullChecks(broker, this.#queried)
-    this.#scheduler = new PullScheduler(broker.platform.clock, this.#evaluate)
+    this.#tail = new PullScheduler(broker.platform.clock, TAIL_BUDGET_MS, this.#evaluate)
+    this.#backlog = new PullScheduler(broker.platform.clock, BACKLOG_BUDGET_MS, this.#evaluate)
     this.#static = new StaticPulls(broker, (header, caller, part) =>
-      this.#scheduler.submit(this.#newPull(header, caller.connection, caller.account, part), true)
+      this.#submit(this.#newPull(header, caller.connection, caller.account, part), true)
     )
   }
 
@@ -158,7 +166,7 @@ export class PullPath {
     if (this.#broker.topics.find(header.topic)?.mapping !== undefined) return false
     const account = this.#broker.gate.isOn ? this.#admit(frame, header, connection) : ''
     if (account === null) return false
-    this.#scheduler.submit(this.#newPull(header, connection, account), true)
+    this.#submit(this.#newPull(header, connection, account), true)
     return true
   }
 
@@ -182,18 +190,25 @@ export class PullPath {
       pullHeaderFromCommand(request, header)
       const topic = this.#broker.topics.find(header.topic)
       if (isLogical(topic, request)) return this.#static.take(topic, request, header, caller)
-      this.#scheduler.submit(this.#newPull(header, caller.connection, caller.account), true)
+      this.#submit(this.#newPull(header, caller.connection, caller.account), true)
       return null
     }
     return { PULL_MESSAGE: pull, LITE_PULL_MESSAGE: pull }
   }
 
   /** Re-evaluates a pull that was held. It always gets a response. */
-  readonly rerun = (pull: Pull): void => this.#scheduler.submit(pull, false)
+  readonly rerun = (pull: Pull): void => this.#tail.submit(pull, false)
 
   /** Responds to all waiting pulls, and to later ones immediately. */
   end(): void {
-    this.#scheduler.end()
+    this.#tail.end()
+    this.#backlog.end()
+  }
+
+  #submit(pull: Pull, first: boolean): void {
+    const unread = this.#broker.store.queues.maxOffset(pull.topic, pull.queueId) - pull.offset
+    const scheduler = unread > TAIL_MESSAGES_MAX ? this.#backlog : this.#tail
+    scheduler.submit(pull, first)
   }
 
   #newPull(
@@ -226,7 +241,8 @@ export class PullPath {
     }
     // Before the checks, whose tables may be outdated, and the read, whose disk may hang.
     const mayWait = (pull.sysFlag & PullSysFlag.suspend) !== 0
-    if (this.lag.isBehindLeader && mayWait && first && !this.lag.hasReturned(pull)) {
+    const isForLeader = (this.lag.isBehindLeader && first) || this.followerReads.awaitsReset(pull)
+    if (isForLeader && mayWait && !this.lag.hasReturned(pull)) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, MEMBER_LAGS, pull.offset)
       return
     }
@@ -234,11 +250,7 @@ export class PullPath {
     const overQuota = usage === null ? null : quotas.claim(usage, 'groups', pull.group)
     const rejected = overQuota === null ? this.#checks.check(pull) : quotaResponse(overQuota)
     if (rejected !== null) {
-      if (
-        pull.lacksHeartbeat &&
-        this.#queried.query(pull, () => this.#scheduler.submit(pull, first))
-      )
-        return
+      if (pull.lacksHeartbeat && this.#queried.query(pull, () => this.#submit(pull, first))) return
       pull.connection.respond(pull, rejected)
       return
     }
@@ -253,7 +265,7 @@ export class PullPath {
     if (usage !== null && !pull.wasSlowed && usage.readWaitMs(flowOf(pull)) > 0) {
       pull.wasSlowed = true
       usage.slowRead(flowOf(pull), rejection => {
-        if (rejection === null) this.#scheduler.submit(pull, first)
+        if (rejection === null) this.#submit(pull, first)
         else pull.connection.respond(pull, quotaResponse(rejection))
       })
       return
@@ -303,7 +315,7 @@ export class PullPath {
     const redirect = forkRedirect(pull, this.#broker)
     if (redirect instanceof Promise)
       redirect.then(
-        () => this.#scheduler.submit(pull, first),
+        () => this.#submit(pull, first),
         (error: unknown) => this.#failed(pull, error)
       )
     else if (redirect !== null) {
@@ -478,7 +490,7 @@ export class PullPath {
       head.suggestWhichBrokerId =
         result.behindBytes > settings.hotDataBytes
           ? group.whichBrokerWhenConsumeSlowly
-          : group.brokerId
+          : group.brokerId || this.followerReads.brokerIdFor(pull)
     if (!behind) return
     head.code = ResponseCode.PULL_RETRY_IMMEDIATELY
     head.nextBeginOffset = pull.offset

@@ -1,14 +1,16 @@
 import type { Clock } from '../../../platform/index.ts'
-import { GATEWAY_GROUP } from '../../../protocol/index.ts'
 import type { Pull } from './pull.ts'
 
-/** Time budget for pulls in one event loop tick, before the sockets are read again, in ms. */
-const BUDGET_MS = 0.05
 /**
- * The budget for a gateway's pulls. One entry wakes the pulls of all its queues. If they complete
- * in one tick, they cost one socket write here, and one per subscriber at the gateway.
+ * Time budget of an event loop tick for consumers that are up to date, in ms. Their work follows
+ * from the sends, so it comes before further sends: overload then slows down the producers. The
+ * limit only matters for a client that pulls in a busy loop.
  */
-const GATEWAY_BUDGET_MS = 0.5
+export const TAIL_BUDGET_MS = 8
+/** The same for consumers that read a backlog, and would take all the time there is. */
+export const BACKLOG_BUDGET_MS = 0.5
+/** Fraction of the budget below which its renewal is not worth a callback at the tick's end. */
+const NEGLIGIBLE_SHARE = 1 / 8
 /**
  * Maximum number of queued pulls, and of characters in their names and expressions. Beyond that a
  * pull is evaluated immediately.
@@ -32,14 +34,14 @@ interface AccountQueue {
 }
 
 /**
- * Gives sends precedence over pulls: messages in the log can be read later, but a producer has
- * nowhere else to store its messages. Pulls get a time budget in each event loop tick, in order of
- * arrival; the rest wait for the next tick, which follows immediately if there is no other work.
+ * Gives one class of pulls a time budget in each event loop tick, in order of arrival. The rest
+ * wait for the next tick, which follows immediately if there is no other work.
  * Accounts are served round robin, so that a flood from one does not delay the others.
  */
 export class PullScheduler {
   readonly #clock: Clock
   readonly #run: RunPull
+  readonly #budgetMs: number
   /** By account, in round-robin order. */
   readonly #accountQueues = new Map<string, AccountQueue>()
   #waiting = 0
@@ -49,14 +51,14 @@ export class PullScheduler {
   #isTickEndScheduled = false
   #ended = false
 
-  constructor(clock: Clock, run: RunPull) {
+  constructor(clock: Clock, budgetMs: number, run: RunPull) {
+    this.#budgetMs = budgetMs
     this.#clock = clock
     this.#run = run
   }
 
   submit(pull: Pull, first: boolean): void {
-    this.#scheduleTickEnd()
-    if (this.#mustWait(pull) && this.#hasCapacity()) {
+    if (this.#mustWait() && this.#hasCapacity()) {
       const waiting = { pull, first, next: null }
       const line = this.#accountQueues.get(pull.account)
       if (line === undefined)
@@ -76,8 +78,8 @@ export class PullScheduler {
     this.#runWaiting()
   }
 
-  #mustWait(pull: Pull): boolean {
-    return !this.#ended && (this.#waiting > 0 || this.#usedMs >= budgetOf(pull))
+  #mustWait(): boolean {
+    return !this.#ended && (this.#waiting > 0 || this.#usedMs >= this.#budgetMs)
   }
 
   #hasCapacity(): boolean {
@@ -94,15 +96,13 @@ export class PullScheduler {
     this.#isTickEndScheduled = false
     this.#usedMs = 0
     this.#runWaiting()
-    // The time just used counts until the next tick has ended, even if no pull arrives.
-    if (this.#usedMs > 0 || this.#waiting > 0) this.#scheduleTickEnd()
   }
 
   #runWaiting(): void {
     // An account that is added again comes last, in this loop too.
     for (const [account, line] of this.#accountQueues) {
       const { pull, first, next } = line.head
-      if (this.#usedMs >= budgetOf(pull) && !this.#ended) return
+      if (this.#usedMs >= this.#budgetMs && !this.#ended) return
       this.#accountQueues.delete(account)
       if (next !== null) {
         line.head = next
@@ -118,11 +118,8 @@ export class PullScheduler {
     const beganMs = this.#clock.monotonicMs()
     this.#run(pull, first)
     this.#usedMs += this.#clock.monotonicMs() - beganMs
+    if (this.#usedMs > this.#budgetMs * NEGLIGIBLE_SHARE) this.#scheduleTickEnd()
   }
-}
-
-function budgetOf({ group }: Pull): number {
-  return group === GATEWAY_GROUP ? GATEWAY_BUDGET_MS : BUDGET_MS
 }
 
 function charactersOf(pull: Pull): number {

@@ -22,6 +22,8 @@ export interface LongPollsOptions<T> {
   readonly onRemoved: (poll: T) => void
   /** Reruns a poll. */
   readonly rerun: (poll: T) => void
+  /** Called after the reruns of a tick. */
+  readonly flush?: () => void
 }
 
 /**
@@ -77,7 +79,8 @@ export class LongPolls<T extends LongPoll> {
     if (this.#waiting.size === 0) return
     this.#workLeft = ARRIVAL_WORK_MAX
     for (const arrival of arrivals) {
-      this.#filterResults.clear()
+      // Clearing a map allocates a new table.
+      if (this.#filterResults.size !== 0) this.#filterResults.clear()
       onArrival(arrival)
     }
   }
@@ -125,5 +128,6 @@ export class LongPolls<T extends LongPoll> {
     const woken = this.#woken
     this.#woken = []
     for (const poll of woken) if (!poll.connection.closed) this.#options.rerun(poll)
+    this.#options.flush?.()
   }
 }

@@ -32,6 +32,12 @@ export class PendingResets {
     return offset === undefined || this.#ending.has(key) ? null : offset
   }
 
+  /** Returns whether a reset is pending. Unlike `find`, it also works on a follower. */
+  isPending(group: string, topic: string, queueId: number): boolean {
+    const { tables } = this.#broker.store
+    return RESETS.size(tables) > 0 && RESETS.has(tables, keyOf(group, topic, queueId))
+  }
+
   /**
    * Stores resets and the group's new offsets. Resolves when they are committed. Rejects as
    * `LeaderTerm.execute`.

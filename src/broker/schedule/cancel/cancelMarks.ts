@@ -150,9 +150,11 @@ export class CancelMarks {
     const possible = copies.filter(copy => !isMarked(copy) && this.obstacleOf(copy) === null)
     const before = await this.#begun(topic, possible, false)
     const canRevoke = this.#canRevoke(topic)
-    const fresh = possible.filter(
-      (copy, at) => !(before[at] ?? (!canRevoke && this.#mayBeDelivered(copy)))
-    )
+    const asksFollowers = !canRevoke && this.#broker.config.values.slaveReadEnable
+    const followers = asksFollowers ? await this.#readByOthers(topic, '') : []
+    const isDelivered = (copy: Copy): boolean =>
+      this.#mayBeDelivered(copy) || followers.some(offsets => isRead(copy, offsets))
+    const fresh = possible.filter((copy, at) => !(before[at] ?? (!canRevoke && isDelivered(copy))))
     if (fresh.length > 0) {
       await this.admit(fresh)
       await this.#store([markerName('change', topic, '')], this.markOf(fresh), term)
@@ -257,10 +259,8 @@ export class CancelMarks {
       .map(({ physicalOffset }) => physicalOffset)
       .filter(position => hasMark(store, topic, position))
       .join(' ')
-    const query = requestOf(RequestCode.GET_READ_OFFSETS, { topic, positions })
     const own = readOffsets(store, topic)
-    const responses = await queryOtherMembers(this.#broker, query)
-    const others = responses.map(({ body }) => ReadOffsets.decode(body))
+    const others = await this.#readByOthers(topic, positions)
     const { members, selfId } = store.raft.status()
     if (!term.isActive || others.length < members.filter(({ id }) => id !== selfId).length)
       return []
@@ -273,6 +273,13 @@ export class CancelMarks {
         ![own, ...others].some(offsets => isRead(copy, offsets))
       )
     })
+  }
+
+  /** Resolves to how far the other members have delivered, once they hide these positions. */
+  async #readByOthers(topic: string, positions: string): Promise<ReadOffsets[]> {
+    const query = requestOf(RequestCode.GET_READ_OFFSETS, { topic, positions })
+    const responses = await queryOtherMembers(this.#broker, query)
+    return responses.map(({ body }) => ReadOffsets.decode(body))
   }
 
   /**
