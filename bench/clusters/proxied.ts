@@ -41,10 +41,14 @@ export async function ours(checkout?: string): Promise<Cluster> {
 }
 
 /** Its proxy writes logs into `directory`. */
-export async function theirs(version: string, directory: string): Promise<Cluster> {
+export async function theirs(
+  version: string,
+  directory: string,
+  mode: 'dledger' | 'controller' = 'dledger'
+): Promise<Cluster> {
   // It rejects what waits for 200 ms, which happens on a busy machine.
   const more = ['waitTimeMillsInSendQueue=10000']
-  const system = new RocketMq({ version, heap: '768m', more })
+  const system = new RocketMq({ version, mode, heap: '768m', more })
   const reason = await system.start()
   const classPath = await resolveClassPath(version)
   if (reason !== null || 'reason' in classPath) throw new Error(reason ?? 'no class path')

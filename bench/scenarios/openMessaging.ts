@@ -3,9 +3,11 @@
  *
  *   node build/bench/scenarios/openMessaging.js CHECKOUT [--driver rocketmq|rocketmq5]
  *     [--workload 1-topic-16-partitions-1kb] [--rate N] [--minutes N] [--warm-up MINUTES]
+ *     [--topics N] [--queues N] [--groups-per-topic N] [--rocketmq VERSION]
  *
  * Only the addresses and the cluster's name in the driver file are replaced. `rocketmq5` uses gRPC, through our
- * proxy. bench/results/kinds.md says how to build the checkout.
+ * proxy. bench/results/kinds.md says how to build the checkout. With `--rocketmq`, its controller mode
+ * and its proxy replace ours.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,7 +15,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
-import { ours, startProxy } from '../clusters/proxied.ts'
+import { ours, startProxy, theirs } from '../clusters/proxied.ts'
 import { Children, makeDirectory } from '../harness/system.ts'
 
 const { values: options, positionals } = parseArgs({
@@ -22,6 +24,10 @@ const { values: options, positionals } = parseArgs({
     driver: { type: 'string', default: 'rocketmq' },
     workload: { type: 'string', default: '1-topic-16-partitions-1kb' },
     rate: { type: 'string' },
+    topics: { type: 'string' },
+    queues: { type: 'string' },
+    'groups-per-topic': { type: 'string' },
+    rocketmq: { type: 'string' },
     minutes: { type: 'string' },
     'warm-up': { type: 'string' }
   }
@@ -45,7 +51,9 @@ async function copyWith(file: string, keys: Record<string, string | undefined>):
 }
 
 const children = new Children()
-const cluster = await ours()
+const cluster = await (options.rocketmq === undefined
+  ? ours()
+  : theirs(options.rocketmq, directory, 'controller'))
 try {
   const keys: Record<string, string> = {
     namesrvAddr: cluster.nameServer,
@@ -56,6 +64,9 @@ try {
   }
   const driver = await copyWith(`driver-${options.driver}/rocketmq.yaml`, keys)
   const workload = await copyWith(`workloads/${options.workload}.yaml`, {
+    topics: options.topics,
+    partitionsPerTopic: options.queues,
+    subscriptionsPerTopic: options['groups-per-topic'],
     producerRate: options.rate,
     testDurationMinutes: options.minutes,
     warmupDurationMinutes: options['warm-up']
