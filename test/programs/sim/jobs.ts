@@ -185,7 +185,7 @@ export class JobClient {
       at > 0 && ms <= times[at - 1]! ? [`the tick of ${ms} follows that of ${times[at - 1]}`] : []
     )
     // The group's time is the median of its clocks. Each time that goes back, the leader
-    // reschedules the job and logs it, unless it dies first, and the ticks may go back once.
+    // reschedules the job and logs it, and the ticks may go back once.
     const { brokers, log } = this.#cluster
     const jumped = brokers.filter(({ hasClockJumped }) => hasClockJumped).length
     const allowed = 2 * jumped > brokers.length ? (log.warnings.get('LMQ3072') ?? 1) : 0

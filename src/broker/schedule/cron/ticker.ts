@@ -270,14 +270,15 @@ export class Ticker {
       const nextMs = this.#correctedMs(name, nowMs)
       return nextMs === null ? [] : [{ name, commands: [putTime(name, nextMs)] }]
     })
-    await this.#work.deliverAll(this.#changeJob, changes)
-    this.#jobsToReschedule.length -= names.length
     const { store, logger } = this.#broker
-    for (const { name } of changes) this.#due.add(tickMsOf(store.tables, name), name)
+    // Before the write, which may be committed after this leader has died.
     if (changes.length > 0)
       logger.warn('LMQ3072: Recurring jobs rescheduled: the clocks were set back', {
         jobs: changes.length
       })
+    await this.#work.deliverAll(this.#changeJob, changes)
+    this.#jobsToReschedule.length -= names.length
+    for (const { name } of changes) this.#due.add(tickMsOf(store.tables, name), name)
   }
 
   /** Returns a job's next tick by the present clock; null if the planned one stays. */
