@@ -5,7 +5,8 @@
 export interface KeyValueStore {
   /**
    * Returns all pairs with `from` <= key < `to` in ascending order, in blocks. `blockPairs` is a
-   * hint for callers that may stop early: the maximum size of a block.
+   * hint for callers that may stop early: the maximum size of a block. An iteration does not see
+   * writes that follow its start.
    */
   entries(
     from: Buffer,

@@ -78,16 +78,15 @@ class Handle implements KeyValueStore {
   async *entries(from: Buffer, to: Buffer): AsyncGenerator<[Buffer, Buffer][]> {
     const low = from.toString('latin1')
     const high = to.toString('latin1')
-    const keys = [...this.#database.cached.keys()]
+    const snapshot = new Map(this.#database.cached)
+    const keys = [...snapshot.keys()]
       .filter(key => key >= low && key < high)
       .sort((a, b) => (a < b ? -1 : 1))
     for (let at = 0; at < keys.length; at += BLOCK_PAIRS) {
       await this.#delay()
       const block: [Buffer, Buffer][] = []
-      for (const key of keys.slice(at, at + BLOCK_PAIRS)) {
-        const value = this.#database.cached.get(key)
-        if (value !== undefined) block.push([Buffer.from(key, 'latin1'), Buffer.from(value)])
-      }
+      for (const key of keys.slice(at, at + BLOCK_PAIRS))
+        block.push([Buffer.from(key, 'latin1'), Buffer.from(snapshot.get(key)!)])
       yield block
     }
   }
