@@ -61,6 +61,9 @@ t.test('three machines, step by step', RECIPE, async t => {
   t.match(plain.output, /TLS/, 'TLS is enforced')
   await run(new Page('monitoring').line('mqadmin check'))
   await run(new Page('upgrades').line('mqadmin raftStatus'))
+  const followerReads = scaling.line('-k slaveReadEnable')
+  t.match(await run(followerReads), /success/)
+  await run(followerReads.replace('-v true', '-v false'))
 })
 
 t.test('a deleted topic is recovered from a backup', RECIPE, async t => {
