@@ -256,6 +256,7 @@ export class Environment {
     }
     this.#restart = (async () => {
       await this.pause(afterMs)
+      for (const group of this.groups) group.leaderStops(this.nowMs)
       await this.cluster.restartLeader(how)
       await this.pause(AFTERMATH_MS)
       this.#restart = null

@@ -55,6 +55,8 @@ export interface Expectation {
   lostAttempts: number
   /** Whether a closing consumer may have returned it, so that it waits among the retries. */
   mayBeReturned: boolean
+  /** An attempt that a stopping leader may have leased without responding. */
+  unseenAttempt?: number
 }
 
 export function allowRepeats(expectation: Expectation): void {
@@ -141,6 +143,13 @@ export class Group {
     }
   }
 
+  /** Records that the leader stops now, perhaps between the commit of a lease and its response. */
+  leaderStops(nowMs: number): void {
+    if (this.startedMs === null) return
+    for (const [{ fromMs }, each] of this.expected)
+      if (fromMs <= nowMs) each.unseenAttempt = each.attempt
+  }
+
   /** Returns the messages that it must still receive. */
   required(): Message[] {
     return [...this.expected].flatMap(([message, { delivery }]) =>
@@ -159,7 +168,9 @@ export class Group {
     if (delivery === 'forbidden' && !mayRepeat) throw violation(`which was ${expectation.reason}`)
     if (nowMs < message.fromMs) throw violation(`${message.fromMs - nowMs} ms early`)
     if (message.state === 'open') throw violation('before its transaction was committed')
-    if (attempt !== expectation.attempt && !mayRepeat)
+    const followsUnseen =
+      expectation.unseenAttempt === expectation.attempt && attempt === expectation.attempt + 1
+    if (attempt !== expectation.attempt && !mayRepeat && !followsUnseen)
       throw violation(`instead of attempt ${expectation.attempt}`)
     const overtaken = delivery === 'forbidden' || isResent ? undefined : this.#overtaken(message)
     if (overtaken !== undefined) throw violation(`before ${overtaken.name}`)
