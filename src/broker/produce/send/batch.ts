@@ -35,6 +35,7 @@ import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
 import type { SendResponses } from './responses.ts'
 import { BatchSendWaiter, type SendOutcome, type SendWaiter } from './waiters.ts'
 
+const PAIR_END = 0x02
 /**
  * Maximum number of messages in a batch; clients' batches have a few hundred. A body of 4 MiB could
  * contain 190 000 empty ones.
@@ -146,6 +147,8 @@ function readBatch(
   const common = validator.commonPairs(encodeProperties(defaults))
   if (common === null)
     return illegal(`the batch's properties are longer than ${PROPERTIES_BYTES_MAX} bytes`)
+  const names = [...defaults.keys()].map(name => Buffer.from(`${name}\u0001`))
+  const brokerPairs = names.length === 0 ? common : validator.commonPairs(Buffer.alloc(0))!
   const reader = new BatchReader(body)
   const { sysFlag, bornTimestamp, reconsumeTimes } = header
   const messages: MessageInput[] = []
@@ -154,12 +157,12 @@ function readBatch(
     if (messages.length >= BATCH_MESSAGES_MAX)
       return illegal(`the batch has more than ${BATCH_MESSAGES_MAX} messages`)
     const length = reader.propertiesEnd - reader.propertiesStart
-    const added =
-      defaults.size === 0
-        ? common
-        : validator.commonPairs(
-            missingIn(body.subarray(reader.propertiesStart, reader.propertiesEnd), defaults)
-          )!
+    // The messages of Java's automatic batches repeat the header's tag, and need no decoding.
+    const added = names.every(name => hasProperty(body, reader, name))
+      ? brokerPairs
+      : validator.commonPairs(
+          missingIn(body.subarray(reader.propertiesStart, reader.propertiesEnd), defaults)
+        )!
     if (!properties.scan(body, reader.propertiesStart, length, true) || !properties.append(added))
       return illegal(
         `message ${messages.length + 1} of the batch has properties longer than ${PROPERTIES_BYTES_MAX} bytes`
@@ -205,6 +208,18 @@ function defaultProperties(header: SendHeader): Map<string, string> {
   const properties = decodeProperties(header.properties)
   for (const name of [WAIT, UNIQ_KEY, KEYS, SENT_BY, SENT_FOR]) properties.delete(name)
   return properties
+}
+
+/** Returns whether the reader's message has a value for `name`, which includes its separator. */
+function hasProperty(body: Buffer, reader: BatchReader, name: Buffer): boolean {
+  const { propertiesStart: start, propertiesEnd: end } = reader
+  for (let at = start; at + name.length < end; at++) {
+    if (at > start && body[at - 1] !== PAIR_END) continue
+    let equal = 0
+    while (equal < name.length && body[at + equal] === name[equal]) equal++
+    if (equal === name.length) return body[at + equal] !== PAIR_END
+  }
+  return false
 }
 
 /** Encodes the defaults that a message's own properties do not set. */
