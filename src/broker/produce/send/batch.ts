@@ -36,6 +36,8 @@ import type { SendResponses } from './responses.ts'
 import { BatchSendWaiter, type SendOutcome, type SendWaiter } from './waiters.ts'
 
 const PAIR_END = 0x02
+/** Each name is one pass over a message's properties. For more names, decoding them is cheaper. */
+const SEARCHED_NAMES_MAX = 4
 /**
  * Maximum number of messages in a batch; clients' batches have a few hundred. A body of 4 MiB could
  * contain 190 000 empty ones.
@@ -158,7 +160,9 @@ function readBatch(
       return illegal(`the batch has more than ${BATCH_MESSAGES_MAX} messages`)
     const length = reader.propertiesEnd - reader.propertiesStart
     // The messages of Java's automatic batches repeat the header's tag, and need no decoding.
-    const added = names.every(name => hasProperty(body, reader, name))
+    const setsAll =
+      names.length <= SEARCHED_NAMES_MAX && names.every(name => hasProperty(body, reader, name))
+    const added = setsAll
       ? brokerPairs
       : validator.commonPairs(
           missingIn(body.subarray(reader.propertiesStart, reader.propertiesEnd), defaults)
