@@ -1,5 +1,5 @@
 // tier: default
-/** What is done to one message spares the others that have its id. */
+/** An operation on one message does not affect others with the same id. */
 import t from 'tap'
 import { recallHandle } from '../../../src/broker/index.ts'
 import {
