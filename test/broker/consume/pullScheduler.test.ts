@@ -48,6 +48,21 @@ t.test('a pull that takes longer than the share does not keep the next ones for 
   t.equal(done.length, 3)
 })
 
+t.test('a scheduler that yields pauses after its next budgets, and then no more', async t => {
+  const { clock, done, turns, take } = turnsOf(5)
+  const timers: (() => void)[] = []
+  Object.assign(clock, { after: (_ms: number, fire: () => void) => timers.push(fire) })
+  turns.yieldCpu()
+  for (let offset = 0; offset < 9; offset++) take(offset)
+  for (const count of [1, 2, 3, 4]) {
+    while (clock.endTick() > 0);
+    t.equal(done.length, count)
+    timers.pop()!()
+  }
+  while (clock.endTick() > 0);
+  t.same([done.length, timers], [9, []])
+})
+
 t.test('accounts take turns', async t => {
   const { clock, done, take } = turnsOf(5)
   for (let offset = 0; offset < 5; offset++) take(offset, '*', 'g', 'flooding')

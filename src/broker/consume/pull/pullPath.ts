@@ -197,7 +197,10 @@ export class PullPath {
   }
 
   /** Re-evaluates a pull that was held. It always gets a response. */
-  readonly rerun = (pull: Pull): void => this.#tail.submit(pull, false)
+  readonly rerun = (pull: Pull): void => {
+    this.#backlog.yieldCpu()
+    this.#tail.submit(pull, false)
+  }
 
   /** Responds to all waiting pulls, and to later ones immediately. */
   end(): void {

@@ -9,6 +9,9 @@ import type { Pull } from './pull.ts'
 export const TAIL_BUDGET_MS = 8
 /** The same for consumers that read a backlog, and would take all the time there is. */
 export const BACKLOG_BUDGET_MS = 0.5
+/** Pause after a budget is used up, and the number of pauses that one `yieldCpu` causes. */
+const PAUSE_MS = 1
+const PAUSES_PER_YIELD = 4
 /** Fraction of the budget below which its renewal is not worth a callback at the tick's end. */
 const NEGLIGIBLE_SHARE = 1 / 8
 /**
@@ -49,6 +52,7 @@ export class PullScheduler {
   /** Time used in this tick, in ms. */
   #usedMs = 0
   #isTickEndScheduled = false
+  #pausesLeft = 0
   #ended = false
 
   constructor(clock: Clock, budgetMs: number, run: RunPull) {
@@ -72,6 +76,14 @@ export class PullScheduler {
     } else this.#runNow(pull, first)
   }
 
+  /**
+   * Pauses after each of the next few budgets, because more urgent work is going on. The operating
+   * system preempts a thread that never sleeps for whole time slices, which delays that work too.
+   */
+  yieldCpu(): void {
+    this.#pausesLeft = PAUSES_PER_YIELD
+  }
+
   /** Evaluates all pulls immediately from now on, because the broker is stopping. */
   end(): void {
     this.#ended = true
@@ -93,6 +105,15 @@ export class PullScheduler {
   }
 
   readonly #tickEnded = (): void => {
+    if (this.#pausesLeft === 0) this.#renewBudget()
+    else if (this.#usedMs < this.#budgetMs) this.#isTickEndScheduled = false
+    else {
+      this.#pausesLeft--
+      this.#clock.after(PAUSE_MS, this.#renewBudget)
+    }
+  }
+
+  readonly #renewBudget = (): void => {
     this.#isTickEndScheduled = false
     this.#usedMs = 0
     this.#runWaiting()
