@@ -202,13 +202,17 @@ export class SocketConnection implements OwnedConnection {
     this.writeChunks(parts)
   }
 
-  mute(ms: number): void {
+  mute(ms: number, isOver?: () => boolean): void {
     if (this.#isMuted) return
     this.#isMuted = true
     this.#hold()
-    this.#endpoint.clock.after(ms, () => {
+    const { clock } = this.#endpoint
+    const endMs = clock.monotonicMs() + ms
+    clock.after(isOver === undefined ? ms : 1, () => {
       this.#isMuted = false
-      this.#resumeIfPossible()
+      const leftMs = endMs - clock.monotonicMs()
+      if (leftMs > 0 && isOver?.() === false) this.mute(leftMs, isOver)
+      else this.#resumeIfPossible()
     })
   }
 

@@ -112,8 +112,11 @@ export interface Connection {
    * limit.
    */
   oneway(command: RemotingCommand): void
-  /** Handles no further frame for this time, ms. Output continues. Does nothing while muted. */
-  mute(ms: number): void
+  /**
+   * Handles no further frame for this time, ms, or until `isOver`, which is polled, returns true.
+   * Output continues. Does nothing while muted.
+   */
+  mute(ms: number, isOver?: () => boolean): void
   /**
    * Closes at once and discards waiting output. `reason` is for the log and the close listeners.
    */

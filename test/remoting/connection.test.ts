@@ -190,6 +190,33 @@ t.test(
   }
 )
 
+t.test('a muted connection resumes when its condition holds, or its time is over', async t => {
+  const clock = new FakeClock()
+  const server = await startServer(t, { clock })
+  let handled = 0
+  let isOver = false
+  const first = new Promise<void>(resolve =>
+    server.handleFrame(HOT, (_, connection) => {
+      handled++
+      connection.mute(20, () => isOver)
+      resolve()
+      return true
+    })
+  )
+  const peer = await connect(t, server)
+  peer.write(Buffer.concat([1, 2, 3].map(opaque => bytesOf(numbered(request(HOT), opaque)))))
+  await first
+  clock.advance(19)
+  t.equal(handled, 1)
+  clock.advance(1)
+  t.equal(handled, 2)
+  isOver = true
+  clock.advance(1)
+  t.equal(handled, 3)
+  // A muted connection would not notice that the peer closes it.
+  clock.advance(1)
+})
+
 t.test('one-way requests get no response, whatever happens to them', async t => {
   const server = await startServer(t)
   let handled = 0

@@ -23,6 +23,7 @@ import { isHalf } from '../transaction/half.ts'
 import { AT_ONCE, LMQ_DISABLED, LmqNamer, SENT, SendValidator } from '../validation/index.ts'
 import { type Append, type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
 import { Congestion } from './congestion.ts'
+import { LargeSends } from './largeSends.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
 import { RepeatedSends } from './repeatedSends.ts'
 import { compactedDiskRemark, SendResponses } from './responses.ts'
@@ -57,6 +58,7 @@ export class SendPath implements BatchSender {
   readonly repeats: RepeatedSends
   readonly light: LmqNamer
   readonly congestion: Congestion
+  readonly #largeSends: LargeSends
   readonly #broker: Needs
   readonly #acceptsNewWrites: () => boolean
   /**
@@ -73,6 +75,7 @@ export class SendPath implements BatchSender {
     this.validator = new SendValidator(broker)
     this.light = new LmqNamer(broker.store, broker.config, broker.limits)
     this.congestion = new Congestion(broker.store, broker.limits)
+    this.#largeSends = new LargeSends(broker.platform.clock, broker.store)
     this.#acceptsNewWrites = acceptsNewWrites
     const isSync =
       broker.config.settings.part === 'master' && broker.config.values.brokerRole === 'SYNC_MASTER'
@@ -213,8 +216,9 @@ export class SendPath implements BatchSender {
     return rejected === 'notLeader' ? rejected : this.responses.rejected(rejected, header.version)
   }
 
-  /** Starts to measure the response time if metrics are on. */
+  /** Applies backpressure, and starts to measure the response time if metrics are on. */
   arrived(send: SendWaiter): void {
+    this.#largeSends.arrived(send.connection, send.bytes)
     const { stats, platform } = this.#broker
     if (stats.latencies !== null) send.arrivedMs = platform.clock.monotonicMs()
   }
