@@ -54,6 +54,7 @@ export {
   type Supervisor
 } from './process/supervision.ts'
 export type { Random } from './random.ts'
+export { AddressCache } from './sockets/addressCache.ts'
 export { AnonymousConnections } from './sockets/anonymousConnections.ts'
 export {
   addressList,

@@ -90,7 +90,8 @@ export interface Network {
   hostAddresses(): string[]
   /**
    * Resolves a host name to an IP address, IPv4 first. Rejects with the system error (ENOTFOUND,
-   * EAI_AGAIN …).
+   * EAI_AGAIN …) if the name never had one. Later calls and connections use the last address while
+   * lookups are slow or fail.
    */
   addressOf(host: string): Promise<string>
 }

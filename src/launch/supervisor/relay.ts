@@ -1,5 +1,6 @@
-import net from 'node:net'
+import type net from 'node:net'
 import type { FallbackBrokers } from '../../platform/process/supervision.ts'
+import { connectTo } from '../../platform/real/realLookup.ts'
 import { isLoadBalancer } from '../../platform/sockets/connectionsByAddress.ts'
 import { parseProxyHeader, setClient } from '../../platform/sockets/proxyProtocol.ts'
 import type { TlsSettings } from '../../platform/tls/tls.ts'
@@ -119,7 +120,7 @@ export class SupervisorRelay {
       return
     }
     const { address: host, port } = parseHostText(address)!
-    const member = net.connect({ host, port, noDelay: true })
+    const member = connectTo(host, port)
     this.#member = member
     member.on('error', () => {})
     const next = (): void => {

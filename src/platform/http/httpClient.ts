@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises'
 import http from 'node:http'
 import { Readable } from 'node:stream'
 import { buffersDropped } from '../process/garbage.ts'
+import { cachedLookup } from '../real/realLookup.ts'
 
 /** Idle timeout of a connection, ms. */
 const IDLE_TIMEOUT_MS = 15_000
@@ -123,7 +124,7 @@ export class HttpClient {
           ? (await import('https-proxy-agent')).HttpsProxyAgent
           : (await import('http-proxy-agent')).HttpProxyAgent
     const key = `${url.protocol} ${proxy}`
-    const options = { keepAlive: true, ca: this.#ca }
+    const options = { keepAlive: true, ca: this.#ca, lookup: cachedLookup() }
     const agent =
       this.#agents.get(key) ??
       (Proxied === null ? new Direct(options) : new Proxied(proxy, options))

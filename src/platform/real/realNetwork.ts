@@ -1,4 +1,3 @@
-import { lookup } from 'node:dns/promises'
 import { existsSync } from 'node:fs'
 import net from 'node:net'
 import os from 'node:os'
@@ -14,6 +13,7 @@ import { pause } from '../time/pause.ts'
 import { Encryption } from '../tls/encryption.ts'
 import { TLS_DEFAULTS, type TlsSettings } from '../tls/tls.ts'
 import { realClock } from './realClock.ts'
+import { addressOf, connectTo } from './realLookup.ts'
 import { RealSocket } from './realSocket.ts'
 
 const LISTEN_RETRY_MS = 100
@@ -123,7 +123,7 @@ export function createRealNetwork(
     },
 
     connect(options: ConnectOptions): Socket {
-      const raw = net.connect({ host: options.host, port: options.port, noDelay: true })
+      const raw = connectTo(options.host, options.port)
       if (isBackground) raw.unref()
       const server = `${options.host}:${options.port}`
       const encryption = encryptionOf(options.tls)
@@ -158,11 +158,7 @@ export function createRealNetwork(
     },
 
     hostAddresses,
-
-    async addressOf(host: string): Promise<string> {
-      const found = await lookup(host, { all: true })
-      return (found.find(({ family }) => family === 4) ?? found[0]!).address
-    }
+    addressOf
   }
 }
 

@@ -1,4 +1,5 @@
 import {
+  AddressCache,
   type ConnectOptions,
   fill,
   type Listener,
@@ -15,6 +16,13 @@ import type { SeededRandom } from './seededRandom.ts'
 const FIRST_PORT = 40_000
 /** A connection request without a response is retransmitted after this time. */
 const SYN_RETRY_MS = 1_000
+
+const DOMAIN = '.sim.test'
+
+/** Returns a name that resolves to the machine's address, after `SimNetwork.lookupMs`. */
+export function hostNameOf({ name }: Pick<Machine, 'name'>): string {
+  return name + DOMAIN
+}
 
 /** One direction between two machines. */
 export interface Link {
@@ -55,6 +63,10 @@ export class SimNetwork {
   readonly scheduler: Scheduler
   readonly random: SeededRandom
   readonly settings: NetworkSettings
+  /** Duration of the lookups that begin now, ms. */
+  lookupMs = 1
+  /** Whether lookups end with an error. */
+  lookupsFail = false
   readonly #machines = new Map<string, Machine>()
   readonly #links = new Map<string, Link>()
   readonly #ports = new Map<string, Port>()
@@ -104,12 +116,25 @@ export class SimNetwork {
   /** Returns the network as a process sees it. */
   of(process: SimProcess): Network {
     process.died = () => this.#died(process)
+    let cache: AddressCache | undefined
+    const addressOf = async (host: string): Promise<string> => {
+      if (!host.endsWith(DOMAIN)) return host
+      cache ??= new AddressCache(process.platform.clock, name => this.#lookUp(process, name))
+      return (await cache.resolve(host))[0]!
+    }
     return {
       listen: (options, onConnection) => this.#listen(process, options, onConnection),
-      connect: options => this.#connect(process, options),
+      connect: options => this.#connect(process, options, addressOf),
       hostAddresses: () => [process.machine.ip, '127.0.0.1'],
-      addressOf: async host => host
+      addressOf
     }
+  }
+
+  async #lookUp(process: SimProcess, host: string): Promise<string[]> {
+    await new Promise<void>(resolve => this.scheduler.after(this.lookupMs, process, 'net', resolve))
+    const machine = [...this.#machines.values()].find(each => hostNameOf(each) === host)
+    if (machine !== undefined && !this.lookupsFail) return [machine.ip]
+    throw Object.assign(new Error(`getaddrinfo EAI_AGAIN ${host}`), { code: 'EAI_AGAIN' })
   }
 
   isConnected(a: string, b: string): boolean {
@@ -175,7 +200,7 @@ export class SimNetwork {
     })
   }
 
-  #connect(process: SimProcess, options: ConnectOptions): Socket {
+  #connect(process: SimProcess, options: ConnectOptions, addressOf: Network['addressOf']): Socket {
     const from = process.machine
     const host =
       options.host === '127.0.0.1' || options.host === 'localhost' ? from.ip : options.host
@@ -187,7 +212,12 @@ export class SimNetwork {
       client.destroy(Object.assign(error, { code: 'ETIMEDOUT' }))
     })
     client.connecting = timeout
-    this.#sendSyn(client, host, options.port)
+    const open = (address: string): void => {
+      client.remoteAddress = address
+      this.#sendSyn(client, address, options.port)
+    }
+    if (host.endsWith(DOMAIN)) addressOf(host).then(open, (error: Error) => client.destroy(error))
+    else open(host)
     return client
   }
 
