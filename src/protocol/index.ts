@@ -23,6 +23,7 @@ export { withLongNames } from './config/optionNames.ts'
 export * from './config/propertiesFile.ts'
 export { renamedProblem } from './config/renamed.ts'
 export { loadYaml, type Yaml, YamlError } from './config/yaml.ts'
+export * from './dialects.ts'
 export { ProtocolError } from './errors.ts'
 export * from './frames/command.ts'
 export * from './frames/commandCodec.ts'
@@ -60,6 +61,7 @@ export { MEMBER_LAGS, pullAgain } from './pullAgain.ts'
 export * from './queueGaps.ts'
 export * from './raftMembers.ts'
 export * from './requests/commands.ts'
+export * from './requests/deferral.ts'
 export type { Declaration } from './requests/define.ts'
 export { textsOf } from './requests/fields.ts'
 export * from './requests/permission.ts'
@@ -93,6 +95,7 @@ export {
   PHYSICAL_OFFSET_AT,
   putPhysicalOffset,
   putQueueOffset,
+  putReconsumeTimes,
   QUEUE_ID_AT,
   QUEUE_OFFSET_AT,
   RESENT_MARK,

@@ -8,7 +8,10 @@ import { ResponseCode } from './responseCodes.ts'
 export const MEMBER_LAGS = 'MEMBER_LAGS'
 
 /** Returns the response that makes a client immediately pull again from the same offset. */
-export function pullAgain({ opaque, extFields }: RemotingCommand): RemotingCommand {
+export function pullAgain({
+  opaque,
+  extFields
+}: Pick<RemotingCommand, 'opaque' | 'extFields'>): RemotingCommand {
   const offset = extFields?.['queueOffset'] ?? '0'
   const fields = {
     suggestWhichBrokerId: '0',

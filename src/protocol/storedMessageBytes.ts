@@ -140,6 +140,10 @@ export function getPropertiesRange(bytes: Uint8Array, at: number, into: ByteRang
   into.end = into.start + getUint16(bytes, lengthAt)
 }
 
+export function putReconsumeTimes(bytes: Buffer, at: number, times: number): void {
+  bytes.writeInt32BE(times, at + reconsumeTimesAt(getSysFlag(bytes, at)))
+}
+
 export function putQueueOffset(bytes: Uint8Array, at: number, queueOffset: number): void {
   putInt64(bytes, at + QUEUE_OFFSET_AT, queueOffset)
 }

@@ -7,7 +7,8 @@ import {
   OWN_VERSION,
   type RemotingCommand,
   ResponseCode,
-  response
+  response,
+  safeResponse
 } from '../protocol/index.ts'
 import { TICK_MS } from './deadlines.ts'
 import { dispatch } from './dispatch.ts'
@@ -26,6 +27,10 @@ import type {
 
 /** Shortest request timeout whose expiry indicates a dead connection, ms. */
 const SILENCE_MIN_MS = 1_000
+/** Delay of an empty result that replaces a rejection, ms. Clients repeat the request at once. */
+const DEFERRAL_MS = 250
+/** Maximum number of such results that one connection delays. */
+const DEFERRED_MAX = 1_024
 
 /**
  * A socket with its incoming and outgoing frames. Both sides send requests. The flag's lowest bit
@@ -76,6 +81,7 @@ export class SocketConnection implements OwnedConnection {
   #pumping = false
   /** Pending promises of handlers. */
   #handling = 0
+  #deferred = 0
   #closeReason: string | null = null
 
   constructor(endpoint: Endpoint, socket: Socket, connectedTo: string | null) {
@@ -128,6 +134,28 @@ export class SocketConnection implements OwnedConnection {
 
   respond(request: RequestHead, reply: RemotingCommand): void {
     if (this.closed || (request.flag & CommandFlag.oneway) !== 0) return
+    const safe = safeResponse(request, reply)
+    if (safe === reply) this.#respond(request, reply)
+    else if (safe !== null) this.#respondLater(request, safe)
+    else
+      this.#endpoint.rateLimitedLog.warn(
+        this.#endpoint.clock.monotonicMs(),
+        'LMQ7060: A rejection is not sent, because the client would misread it',
+        { code: request.code, remote: this.remoteAddress, reason: reply.remark }
+      )
+  }
+
+  #respondLater({ opaque, flag, serializeType }: RequestHead, reply: RemotingCommand): void {
+    const respond = (): void => {
+      this.#deferred -= 1
+      this.#respond({ opaque, flag, serializeType }, reply)
+    }
+    this.#deferred += 1
+    if (this.#deferred > DEFERRED_MAX) respond()
+    else this.#endpoint.clock.after(DEFERRAL_MS, respond)
+  }
+
+  #respond(request: RequestHead, reply: RemotingCommand): void {
     reply.opaque = request.opaque
     reply.serializeType = request.serializeType
     reply.flag = CommandFlag.response

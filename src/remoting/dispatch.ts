@@ -90,8 +90,10 @@ function respondWithError(
       error: error instanceof Error ? (error.stack ?? message) : message
     })
   }
+  const { opaque, flag, serializeType } = request
   connection.respond(
-    request,
+    // A malformed request is not deferred: no retry can succeed.
+    error instanceof ProtocolError ? { opaque, flag, serializeType } : request,
     response(ResponseCode.SYSTEM_ERROR, message.slice(0, REMARK_CHARACTERS_MAX))
   )
 }

@@ -1,8 +1,8 @@
 import type { Blocks } from '../platform/index.ts'
-import type { Frame, RemotingCommand } from '../protocol/index.ts'
+import type { Deferrable, Frame, RemotingCommand } from '../protocol/index.ts'
 
 /** Fields of a request that its response needs. Every RemotingCommand has them. */
-export interface RequestHead {
+export interface RequestHead extends Deferrable {
   readonly opaque: number
   readonly flag: number
   /** Header encoding; the response uses the same. */
@@ -82,7 +82,8 @@ export interface Connection {
   actFor(host: string, port: number, isRelayed?: boolean): void
   /**
    * Sends `response` with opaque, flag, language, version and serialize type filled in. Does
-   * nothing for a one-way request or a closed connection.
+   * nothing for a one-way request or a closed connection. A rejection that the client would misread
+   * is replaced or withheld (`safeResponse`).
    */
   respond(request: RequestHead, response: RemotingCommand): void
   /**

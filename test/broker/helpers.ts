@@ -7,6 +7,7 @@ import { type Logger, type Platform, pause, silentLogger } from '../../src/platf
 import {
   decodeStoredMessages,
   HeartbeatData,
+  OWN_LANGUAGE,
   propertiesText,
   type RemotingCommand,
   RequestCode,
@@ -214,6 +215,7 @@ export class TestClient {
   readonly id: string
   address: string
   version = 409
+  language: number = OWN_LANGUAGE
   serializeType = 0
 
   constructor(t: Test, address: string, id = 'client-1') {
@@ -238,6 +240,7 @@ export class TestClient {
         : Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, String(value)]))
     const command = request(code, ext, body)
     command.version = this.version
+    command.language = this.language
     command.serializeType = this.serializeType
     return followsChecklist ? signed(command, SERVERS) : command
   }

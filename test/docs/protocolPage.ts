@@ -3,7 +3,13 @@ import { readdirSync, readFileSync } from 'node:fs'
 import * as protocol from '../../src/protocol/index.ts'
 import { type Declaration, declarations, requestName } from '../../src/protocol/index.ts'
 import { UNSUPPORTED_CODES } from '../../src/protocol/requests/declarations/rocketMQ.ts'
-import { commonFields, EFFECTS, RECEIVERS, TRAITS } from '../../src/protocol/requests/define.ts'
+import {
+  commonFields,
+  DEFERRALS,
+  EFFECTS,
+  RECEIVERS,
+  TRAITS
+} from '../../src/protocol/requests/define.ts'
 import { code, page, table, text } from './markdown.ts'
 
 const FOLDER = 'src/protocol/requests/declarations'
@@ -36,7 +42,7 @@ function bodyName(codec: unknown): string {
 
 function blocksOf(declaration: Declaration, description: string | undefined): string[] {
   const { receiver, effect, fields, body, response, responseBody } = declaration
-  const traits = Object.keys(TRAITS).filter(trait => trait in declaration)
+  const traits = Object.keys({ ...DEFERRALS, ...TRAITS }).filter(trait => trait in declaration)
   const own = Object.entries(fields).filter(([name]) => !(name in commonFields))
   const lines = [
     ['Code', String(declaration.code)],
@@ -71,6 +77,7 @@ Named bodies are JSON (\`src/protocol/bodies\`), except for settings; messages a
     '## Traits',
     meanings('Receiver', RECEIVERS),
     meanings('Effect', EFFECTS),
+    meanings('Deferral', DEFERRALS),
     meanings('Trait', TRAITS),
     '## Requests',
     ...sorted.flatMap(each => blocksOf(each, described.get(requestName(each.code)))),

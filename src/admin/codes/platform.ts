@@ -223,5 +223,11 @@ export const platformCodes: LogCodes = {
     summary: 'A connection was rejected because the server has reached its connection limit.',
     remedy:
       'Check clients for leaked connections, or raise the open files and memory limits from which the limit is derived.'
+  },
+  LMQ7060: {
+    level: 'warn',
+    summary: 'A rejection is not sent, because the client would misread it.',
+    remedy:
+      'The client times out and tries again. If the line repeats while the group has a leader, remove the cause in `reason`.'
   }
 }

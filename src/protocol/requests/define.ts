@@ -30,11 +30,20 @@ export const EFFECTS = {
   polls: 'A long poll whose response must not be lost.'
 } as const
 
+/**
+ * What a client gets if a broker can neither handle nor hold its request now. Choose by what
+ * RocketMQ's clients do with an error. `safeResponse` applies it.
+ */
+export const DEFERRALS = {
+  errorCode: 'An error, after which clients retry or report the failure.',
+  silence: 'No response, because clients would take an error for a result.',
+  silenceForGo: 'An error, but no response to the Go client, which ignores the response code.',
+  emptyPull: 'A delayed empty result at the same offset. After an error, clients forget a seek.'
+} as const
+
 /** Further traits, which most requests lack. */
 export const TRAITS = {
   repeatable: 'It is idempotent: if its leader fails, it is sent to the next one.',
-  silentWithoutLeader:
-    'Gets no response instead of an error, which clients would read as "no offset".',
   needsKnownConsumers:
     "It is forwarded to the leader until the member knows the group's consumers.",
   servedWithoutMaster: 'A slave handles it itself while its master is down.',
@@ -50,11 +59,15 @@ export const TRAITS = {
   countsAsRead: 'The response, or the message that it reads, counts against the read quota.',
   countsAsStored: 'Its content is copied into the log, and counts against the storage quota.',
   countsAsCommand: 'A flood of them counts against the storage quota.',
+  preservesWork: 'A command that may exceed the storage quota, which slows reads instead.',
   claimsNothing: 'Creates no topic or group for the quotas, or claims them itself.'
 } as const
 
 type Receiver = keyof typeof RECEIVERS
 type Effect = keyof typeof EFFECTS
+type Deferral = keyof typeof DEFERRALS
+/** Requests to brokers must declare their deferral. */
+type DeferralOf<By> = By extends 'leader' | 'member' ? [Deferral] : []
 type Trait = keyof typeof TRAITS
 
 /** Fields that any request may have, besides those of its signature. */
@@ -80,7 +93,7 @@ export interface Declaration<
   Body = unknown,
   R extends Fields = Fields,
   ResponseBody = unknown
-> extends Readonly<Partial<Record<Trait, true>>> {
+> extends Readonly<Partial<Record<Deferral | Trait, true>>> {
   readonly code: Code
   readonly receiver: Receiver
   readonly effect: Effect
@@ -101,7 +114,7 @@ type PermissionOf<By, R> = By extends 'client' | 'peer' | 'rocketMQ'
   : { permission: R }
 type None = Record<never, never>
 
-/** Declares a request: its code, who handles it, what it does, further traits, and its content. */
+/** Declares a request: its code, who handles it, what it does, its traits, and its content. */
 export function define<
   const Code extends number,
   By extends Receiver,
@@ -111,7 +124,8 @@ export function define<
   ResponseBody = never
 >(
   code: Code,
-  [receiver, effect, ...traits]: readonly [By, Effect, ...Trait[]],
+  [receiver, effect, ...traits]: readonly [By, Effect, ...(Deferral | Trait)[]] &
+    NoInfer<readonly [By, Effect, ...DeferralOf<By>, ...Trait[]]>,
   content: {
     fields?: F
     body?: BodyCodec<Body>

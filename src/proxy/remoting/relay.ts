@@ -5,6 +5,7 @@ import {
   HeartbeatData,
   hostText,
   isOneway,
+  mayGetNoResponse,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -18,6 +19,8 @@ import type { Brokers } from './brokers.ts'
 
 /** Longest time that a client may long-poll a broker, plus a margin, ms. */
 const RESPONSE_TIMEOUT_MS = 120_000
+/** Timeout if the broker may not respond, ms. Pending requests count against their connection. */
+const SILENCE_TIMEOUT_MS = 25_000
 /** Timeout for requests from brokers to clients, ms. */
 const CLIENT_TIMEOUT_MS = 10_000
 
@@ -58,7 +61,7 @@ export class BrokerRelay {
     this.#brokers = brokers
   }
 
-  /** Resolves to null if there is no response, or only one that would mislead the client. */
+  /** Resolves to null if there is no response. */
   async toBroker(original: RemotingCommand): Promise<RemotingCommand | null> {
     const enforcementFields = this.#enforcementFields
     const request =
@@ -72,8 +75,6 @@ export class BrokerRelay {
       if (declaration?.everyGroup) return await this.#toAll(request)
       return await this.#send(await this.#brokers.nameFor(request), request)
     } catch (error) {
-      // A Java client treats any error as "no offset" and starts from its default position.
-      if (declaration?.silentWithoutLeader) return null
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, reasonOf(error))
     }
   }
@@ -100,8 +101,9 @@ export class BrokerRelay {
   async #send(brokerName: string, request: RemotingCommand): Promise<RemotingCommand | null> {
     const { connection, ready } = await this.#upstream(brokerName)
     await ready
+    const timeoutMs = mayGetNoResponse(request) ? SILENCE_TIMEOUT_MS : RESPONSE_TIMEOUT_MS
     // Each connection assigns its own request numbers.
-    if (!isOneway(request)) return connection.invoke({ ...request }, RESPONSE_TIMEOUT_MS)
+    if (!isOneway(request)) return connection.invoke({ ...request }, timeoutMs)
     connection.oneway({ ...request })
     return null
   }

@@ -7,6 +7,7 @@ import type { CoreContext } from '../../core/context.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { isNotLeaderResponse, wrapForwarded } from '../../core/members/mark.ts'
+import { offsetWithoutLeader } from '../../metadata/offsets/index.ts'
 
 type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'members' | 'limits'>
 
@@ -81,7 +82,7 @@ const REQUEST_OVERHEAD_BYTES = 512
  *   arrived ── leader known ──▶ in flight ──▶ response ──▶ the client
  *      └─ no leader, not the leader, or unreachable ──▶ held ── leader known ──▶ in flight
  *                                                        └─ this node leads ──▶ run here
- *                                                        └─ timeout ──▶ code 14, or nothing
+ *                                                        └─ timeout ──▶ its declared deferral
  */
 export class Forwarder {
   readonly #broker: Needs
@@ -292,8 +293,7 @@ export class Forwarder {
   #retryOrReject(item: ForwardedRequest, error: Error): void {
     const mayHaveRun = !(error instanceof RemotingError) || error.mayHaveRun
     // Only queries are retried. A send may have been stored, so its client decides.
-    const { repeatable, silentWithoutLeader } = item.handler
-    if (!mayHaveRun || repeatable === true || silentWithoutLeader === true) {
+    if (!mayHaveRun || item.handler.repeatable === true) {
       this.#hold(item)
       return
     }
@@ -305,8 +305,9 @@ export class Forwarder {
   }
 
   #reject(item: ForwardedRequest): void {
-    if (item.handler.silentWithoutLeader) return
-    const reply = response(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
+    const reply =
+      offsetWithoutLeader(item.request, this.#broker.store) ??
+      response(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
     item.caller.connection.respond(item.request, reply)
   }
 }

@@ -1,4 +1,10 @@
-import { type PullHeader, PullSysFlag, RequestCode } from '../../../protocol/index.ts'
+import {
+  logicalOffset,
+  type PullHeader,
+  PullSysFlag,
+  RequestCode,
+  subscriptionVersionMs
+} from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
 import type { QueuePart } from '../../metadata/staticTopics/queuePart.ts'
@@ -83,10 +89,16 @@ export class Pull implements RequestHead {
     this.commitOffset = header.commitOffset
     this.suspendMs = header.suspendTimeoutMillis
     this.subscription = header.subscription
-    this.subVersion = header.subVersion
+    this.subVersion = subscriptionVersionMs(header.subVersion, header.language)
     this.expressionType = header.expressionType
     this.arrivedMs = arrivedMs
     this.part = part
+  }
+
+  /** The offset as the client numbers it, for the empty result that defers the pull. */
+  get extFields(): Record<string, string> {
+    const { part, requestedOffset: offset } = this
+    return { queueOffset: String(part === null ? offset : logicalOffset(part.segment, offset)) }
   }
 
   /** Whether it comes from a `DefaultLitePullConsumer`. */

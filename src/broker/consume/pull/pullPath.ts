@@ -366,10 +366,9 @@ export class PullPath {
       offset: pull.offset,
       reason
     })
-    pull.connection.respond(
-      pull,
-      response(ResponseCode.SYSTEM_ERROR, `store getMessage failed, try again: ${reason}`)
-    )
+    // A lite pull must be deferred to keep its seek. Other clients get RocketMQ's code.
+    const code = pull.isLite ? ResponseCode.SERVICE_NOT_AVAILABLE : ResponseCode.SYSTEM_ERROR
+    pull.connection.respond(pull, response(code, `store getMessage failed, try again: ${reason}`))
   }
 
   /**
@@ -408,7 +407,7 @@ export class PullPath {
       const outcome = this.#broker.holds.hold(pull)
       if (outcome === 'held') return
       if (outcome === 'full') {
-        // Clients retry an empty pull immediately, and a busy one after 3 s.
+        // Clients retry an empty pull immediately, and a deferred one after a pause.
         pull.connection.respond(pull, tooManyHeld)
         return
       }

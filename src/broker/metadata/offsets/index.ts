@@ -19,3 +19,4 @@ export const offsetHandlers: Handlers<MetadataContext> = {
   ...getMinOffset,
   ...getEarliestStoreTime
 }
+export { offsetWithoutLeader } from './queryConsumerOffset.ts'

@@ -1,5 +1,14 @@
 import { reasonOf } from '../../../platform/index.ts'
-import { OffsetsInFlight, ResponseCode, response, responseTo } from '../../../protocol/index.ts'
+import {
+  fieldText,
+  LanguageCode,
+  OffsetsInFlight,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  response,
+  responseTo
+} from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
@@ -76,4 +85,22 @@ export const queryConsumerOffset: Handlers<MetadataContext> = {
       'Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first'
     )
   }
+}
+
+/**
+ * Returns this member's offset in response to the C++ client's query, or null for other requests.
+ * That client takes even a timeout for "no offset" (`RemoteBrokerOffsetStore`), and skips its
+ * backlog. An outdated offset only repeats messages.
+ */
+export function offsetWithoutLeader(
+  request: RemotingCommand,
+  { tables, queues }: MetadataContext['store']
+): RemotingCommand | null {
+  const code = RequestCode.QUERY_CONSUMER_OFFSET
+  if (request.code !== code || request.language !== LanguageCode.CPP) return null
+  const topic = fieldText(request, 'topic') ?? ''
+  const queueId = Number(fieldText(request, 'queueId'))
+  const stored = tables.consumerOffset(fieldText(request, 'consumerGroup') ?? '', topic, queueId)
+  if (!(stored >= 0) || tables.topics.get(topic)?.mapping !== undefined) return null
+  return responseTo(code, { offset: queues.resolve(topic, queueId, stored) })
 }

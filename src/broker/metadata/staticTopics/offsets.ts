@@ -1,5 +1,4 @@
 import {
-  declarations,
   hasLogicalOffset,
   logicalOffset,
   type RemotingCommand,
@@ -49,20 +48,9 @@ export function withStaticTopics(handlers: Handlers<MetadataContext>): Handlers<
   return wrapped(handlers, handle => (request, caller, broker) => {
     const topic = broker.topics.find(topicIn(request) ?? '')
     if (!isLogical(topic, request)) return handle(request, caller, broker)
-    const response = handleLogically(handle, topic, request as OffsetRequest, caller, broker)
-    if (!declarations.get(request.code)?.silentWithoutLeader) return response
-    return response.then(
-      sent => (sent !== null && transientCodes.includes(sent.code) ? null : sent),
-      () => null
-    )
+    return handleLogically(handle, topic, request as OffsetRequest, caller, broker)
   })
 }
-
-/** Codes of a group that is temporarily unavailable. Clients would mistake them for a result. */
-const transientCodes: readonly number[] = [
-  ResponseCode.SYSTEM_ERROR,
-  ResponseCode.SERVICE_NOT_AVAILABLE
-]
 
 async function handleLogically(
   handle: Handle<RemotingCommand, MetadataContext>,

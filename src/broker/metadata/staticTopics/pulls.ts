@@ -1,3 +1,4 @@
+import { reasonOf } from '../../../platform/index.ts'
 import {
   hasLogicalOffset,
   logicalOffset,
@@ -8,6 +9,7 @@ import {
   RequestCode,
   ResponseCode,
   type ResponseTexts,
+  response,
   responseHeader,
   type Segment,
   segmentAt,
@@ -70,7 +72,10 @@ export class StaticPulls {
     const isLocalCommit =
       segmentAt(segments, header.commitOffset) === segment &&
       this.#broker.offsets.known(header.consumerGroup, header.topic, segment.queueId) >= 0
-    if (segment.bname !== brokerName) return this.#readRemote(request, header, caller, part, offset)
+    if (segment.bname !== brokerName)
+      return this.#readRemote(request, header, caller, part, offset).catch(error =>
+        response(ResponseCode.SERVICE_NOT_AVAILABLE, reasonOf(error))
+      )
     if (nextOffset !== null) header.sysFlag &= ~PullSysFlag.suspend
     if (isLocalCommit) header.commitOffset = segmentOffset(segment, header.commitOffset)
     else header.sysFlag &= ~PullSysFlag.commitOffset

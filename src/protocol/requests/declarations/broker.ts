@@ -5,8 +5,8 @@ import { define } from '../define.ts'
 import { decimal, flag, long, optInt, optLong, optText, text } from '../fields.ts'
 import { clusterGet, operators, servers } from '../permission.ts'
 
-const status = ['member', 'reads', 'aboutThisMember'] as const
-const write = ['leader', 'writes'] as const
+const status = ['member', 'reads', 'errorCode', 'aboutThisMember'] as const
+const write = ['leader', 'writes', 'errorCode'] as const
 const forOperators = { permission: operators }
 /** `keepOldSeconds`: how long the replaced password stays valid. */
 const user = {
@@ -29,10 +29,14 @@ export const brokerRequests = {
     responseBody: ConfigBody,
     permission: clusterGet
   }),
-  UPDATE_BROKER_CONFIG: define(25, ['member', 'writes', 'aboutThisMember', 'auditsBody'], {
-    body: SettingsBody,
-    permission: { ...operators, text: 'a super user for access control, paths and endpoints' }
-  }),
+  UPDATE_BROKER_CONFIG: define(
+    25,
+    ['member', 'writes', 'errorCode', 'aboutThisMember', 'auditsBody'],
+    {
+      body: SettingsBody,
+      permission: { ...operators, text: 'a super user for access control, paths and endpoints' }
+    }
+  ),
   GET_BROKER_RUNTIME_INFO: define(28, status, {
     responseBody: bodies.KVTable,
     permission: clusterGet
@@ -53,7 +57,7 @@ export const brokerRequests = {
   CLEAN_EXPIRED_CONSUMEQUEUE: define(306, status, forOperators),
   CLEAN_UNUSED_TOPIC: define(316, [...write, 'aboutThisMember'], forOperators),
   DELETE_EXPIRED_COMMITLOG: define(329, [...write, 'aboutThisMember'], forOperators),
-  SWITCH_TIMER_ENGINE: define(5001, ['member', 'reads'], {
+  SWITCH_TIMER_ENGINE: define(5001, ['member', 'reads', 'errorCode'], {
     ...forOperators,
     fields: { E_T: optText }
   }),
@@ -69,13 +73,13 @@ export const brokerRequests = {
   AUTH_CREATE_USER: define(3001, [...write, 'auditsBody'], user),
   AUTH_UPDATE_USER: define(3002, [...write, 'auditsBody'], user),
   AUTH_DELETE_USER: define(3003, write, { ...forOperators, fields: { username: optText } }),
-  AUTH_GET_USER: define(3004, ['member', 'reads'], {
+  AUTH_GET_USER: define(3004, ['member', 'reads', 'errorCode'], {
     fields: { username: optText },
     responseBody: bodies.UserInfo,
     permission: { ...clusterGet, audit: 'always' }
   }),
   /** If `withPasswords` is false, no secret is read. */
-  AUTH_LIST_USER: define(3005, ['member', 'reads'], {
+  AUTH_LIST_USER: define(3005, ['member', 'reads', 'errorCode'], {
     fields: { filter: optText, withPasswords: flag },
     responseBody: bodies.UserInfos,
     permission: {
@@ -89,12 +93,12 @@ export const brokerRequests = {
     ...forOperators,
     fields: { subject: optText, policyType: optText, resource: optText }
   }),
-  AUTH_GET_ACL: define(3009, ['member', 'reads'], {
+  AUTH_GET_ACL: define(3009, ['member', 'reads', 'errorCode'], {
     fields: { subject: optText },
     responseBody: bodies.AclInfo,
     permission: clusterGet
   }),
-  AUTH_LIST_ACL: define(3010, ['member', 'reads'], {
+  AUTH_LIST_ACL: define(3010, ['member', 'reads', 'errorCode'], {
     fields: { subjectFilter: optText, resourceFilter: optText },
     responseBody: bodies.AclInfos,
     permission: clusterGet
@@ -108,7 +112,7 @@ export const brokerRequests = {
     permission: operators
   }),
   DELETE_ACL_CONFIG: define(51, write, { ...forOperators, fields: { accessKey: text } }),
-  GET_BROKER_CLUSTER_ACL_INFO: define(52, ['member', 'reads'], {
+  GET_BROKER_CLUSTER_ACL_INFO: define(52, ['member', 'reads', 'errorCode'], {
     response: {
       clusterName: text,
       brokerName: text,
@@ -127,7 +131,7 @@ export const brokerRequests = {
    * Without a body, it only fetches the users that changed `since` a count. `client` names the
    * address for which the connection acts, and `demands` announces requests that require checks.
    */
-  CHECK_ACCESS: define(710_005, ['member', 'reads'], {
+  CHECK_ACCESS: define(710_005, ['member', 'reads', 'errorCode'], {
     fields: { since: optInt, client: optText, demands: flag },
     body: bodies.AccessQuery,
     response: { refusal: optText, quotas: optText },
@@ -143,13 +147,13 @@ export const brokerRequests = {
   /**
    * Returns the group's changes, or this member's `denials`, that contain `filter`, newest first.
    */
-  GET_AUDIT_TRAIL: define(710_080, ['member', 'reads'], {
+  GET_AUDIT_TRAIL: define(710_080, ['member', 'reads', 'errorCode'], {
     fields: { denials: flag, filter: optText, limit: optInt },
     responseBody: bodies.AuditEvents,
     permission: clusterGet
   }),
   /** Sent by a member to its leader, which replicates the events. */
-  REPORT_AUDIT_EVENTS: define(710_081, ['member', 'writes', 'sentByMembers'], {
+  REPORT_AUDIT_EVENTS: define(710_081, ['member', 'writes', 'errorCode', 'sentByMembers'], {
     fields: { stream: optText },
     body: bodies.AuditEvents,
     permission: servers
@@ -160,7 +164,7 @@ export const brokerRequests = {
     body: bodies.QuotaChange,
     permission: operators
   }),
-  GET_QUOTAS: define(710_071, ['leader', 'reads', 'repeatable'], {
+  GET_QUOTAS: define(710_071, ['leader', 'reads', 'errorCode', 'repeatable'], {
     fields: { account: optText },
     responseBody: bodies.QuotaListBean,
     permission: clusterGet
@@ -177,12 +181,12 @@ export const brokerRequests = {
     permission: { ...operators, text: 'a super user to set an address' }
   }),
   /** Without an `id`, the best follower becomes the leader. */
-  RAFT_TRANSFER_LEADER: define(710_003, ['leader', 'changes', 'aboutThisMember'], {
+  RAFT_TRANSFER_LEADER: define(710_003, ['leader', 'changes', 'errorCode', 'aboutThisMember'], {
     ...groupChange,
     fields: { id: optText }
   }),
   /** `ids` are the permanently lost voters, separated by commas. */
-  RAFT_FORCE_RECOVER: define(710_004, ['member', 'changes', 'aboutThisMember'], {
+  RAFT_FORCE_RECOVER: define(710_004, ['member', 'changes', 'errorCode', 'aboutThisMember'], {
     ...groupChange,
     fields: { ids: optText }
   }),
@@ -190,7 +194,7 @@ export const brokerRequests = {
    * Takes a snapshot for a backup, and responds with its manifest. None of its messages was stored
    * after `storeTime`, ms since 1970.
    */
-  RAFT_MAKE_BACKUP: define(710_006, ['member', 'changes', 'aboutThisMember'], {
+  RAFT_MAKE_BACKUP: define(710_006, ['member', 'changes', 'errorCode', 'aboutThisMember'], {
     response: { storeTime: optLong },
     permission: backup
   }),
@@ -209,7 +213,7 @@ export const brokerRequests = {
    */
   RAFT_TAKE_OVER: define(
     710_010,
-    ['member', 'changes', 'aboutThisMember', 'servedAfterRemoval'],
+    ['member', 'changes', 'errorCode', 'aboutThisMember', 'servedAfterRemoval'],
     step
   ),
   /**
@@ -218,7 +222,7 @@ export const brokerRequests = {
    */
   MIGRATION_STEP: define(
     710_017,
-    ['member', 'changes', 'aboutThisMember', 'servedAfterRemoval'],
+    ['member', 'changes', 'errorCode', 'aboutThisMember', 'servedAfterRemoval'],
     step
   ),
   /** Returns the member's view of a live migration: a `MigrationStatus` in JSON. */
@@ -230,7 +234,7 @@ export const brokerRequests = {
     permission: clusterGet
   }),
   /** Turns a slave without a leader into a group of its own. It responds, and then restarts. */
-  SITE_TAKE_OVER: define(710_012, ['member', 'changes', 'aboutThisMember'], {
+  SITE_TAKE_OVER: define(710_012, ['member', 'changes', 'errorCode', 'aboutThisMember'], {
     ...groupChange,
     fields: { dense: flag }
   })

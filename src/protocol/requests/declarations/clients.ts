@@ -26,10 +26,18 @@ const locking = {
     { group: groupOfLock(consumerGroup).group, topics: mqSet.map(({ topic }) => topic) }
   ]
 }
-const lock = ['leader', 'writes', 'servedWithoutMaster', 'tracksClient', 'countsAsCommand'] as const
+const lock = [
+  'leader',
+  'writes',
+  'errorCode',
+  'servedWithoutMaster',
+  'tracksClient',
+  'countsAsCommand',
+  'preservesWork'
+] as const
 
 export const clientRequests = {
-  HEART_BEAT: define(34, ['member', 'changes', 'everyGroup', 'claimsNothing'], {
+  HEART_BEAT: define(34, ['member', 'changes', 'errorCode', 'everyGroup', 'claimsNothing'], {
     body: bodies.HeartbeatData,
     permission: {
       actions: SUB,
@@ -43,20 +51,28 @@ export const clientRequests = {
   }),
   UNREGISTER_CLIENT: define(
     35,
-    ['member', 'changes', 'everyGroup', 'tracksClient', 'claimsNothing'],
+    ['member', 'changes', 'errorCode', 'everyGroup', 'tracksClient', 'claimsNothing'],
     {
       fields: { clientID: optText, producerGroup: optText, consumerGroup: optText },
       permission: { actions: SUB, group: 'consumerGroup?' }
     }
   ),
-  CHECK_CLIENT_CONFIG: define(46, ['member', 'reads', 'anyGroup'], {
+  CHECK_CLIENT_CONFIG: define(46, ['member', 'reads', 'errorCode', 'anyGroup'], {
     body: bodies.CheckClientRequestBody,
     permission: anyAccount
   }),
   /** With `__LMQ_OWN`, another member asks only for the consumers that are connected here. */
   GET_CONSUMER_LIST_BY_GROUP: define(
     38,
-    ['member', 'reads', 'needsKnownConsumers', 'servedWithoutMaster', 'sentByMembers', 'anyGroup'],
+    [
+      'member',
+      'reads',
+      'silenceForGo',
+      'needsKnownConsumers',
+      'servedWithoutMaster',
+      'sentByMembers',
+      'anyGroup'
+    ],
     {
       fields: { ...ofGroup, __LMQ_OWN: flag },
       responseBody: bodies.GetConsumerListByGroupResponseBody,
@@ -65,7 +81,7 @@ export const clientRequests = {
   ),
   NOTIFY_CONSUMER_IDS_CHANGED: define(40, ['client', 'changes'], { fields: ofGroup }),
   /** Asks another member of the group which user is connected to it with this client id. */
-  CLIENT_OWNER: define(710_030, ['member', 'reads', 'sentByMembers'], {
+  CLIENT_OWNER: define(710_030, ['member', 'reads', 'errorCode', 'sentByMembers'], {
     fields: { clientId: text },
     response: { user: optText },
     permission: servers
@@ -84,7 +100,7 @@ export const clientRequests = {
    * With `orderOnly`, it assigns nothing, and the response's fields describe the topic. `leases` is
    * whether the group's workers should pop with leases; brokers up to 0.2.0 omit it.
    */
-  QUERY_ASSIGNMENT: define(400, ['member', 'reads', 'anyGroup'], {
+  QUERY_ASSIGNMENT: define(400, ['member', 'reads', 'errorCode', 'anyGroup'], {
     fields: { orderOnly: flag },
     body: bodies.QueryAssignmentRequestBody,
     response: { orderBy: optText, priorities: flag, retryMaxTimes: optInt, leases: flag },
@@ -97,29 +113,29 @@ export const clientRequests = {
   }),
   SET_MESSAGE_REQUEST_MODE: define(
     401,
-    ['leader', 'writes', 'repeatable', 'auditsBody', 'countsAsCommand'],
+    ['leader', 'writes', 'errorCode', 'repeatable', 'auditsBody', 'countsAsCommand'],
     { body: bodies.SetMessageRequestModeRequestBody, permission: operators }
   ),
-  GET_ALL_MESSAGE_REQUEST_MODE: define(402, ['member', 'reads'], {
+  GET_ALL_MESSAGE_REQUEST_MODE: define(402, ['member', 'reads', 'errorCode'], {
     responseBody: bodies.MessageRequestModeSerializeWrapper,
     permission: { actions: LIST, all: 'Group' }
   }),
-  GET_CONSUMER_CONNECTION_LIST: define(203, ['member', 'reads'], {
+  GET_CONSUMER_CONNECTION_LIST: define(203, ['member', 'reads', 'errorCode'], {
     fields: ofGroup,
     responseBody: bodies.ConsumerConnection,
     permission: inspects
   }),
-  GET_PRODUCER_CONNECTION_LIST: define(204, ['member', 'reads'], {
+  GET_PRODUCER_CONNECTION_LIST: define(204, ['member', 'reads', 'errorCode'], {
     fields: { producerGroup: text },
     responseBody: bodies.ProducerConnection,
     permission: clusterGet
   }),
-  GET_ALL_PRODUCER_INFO: define(328, ['member', 'reads'], {
+  GET_ALL_PRODUCER_INFO: define(328, ['member', 'reads', 'errorCode'], {
     responseBody: bodies.ProducerTableInfo,
     permission: clusterGet
   }),
   /** The broker passes it on to the client. */
-  GET_CONSUMER_RUNNING_INFO: define(307, ['member', 'reads'], {
+  GET_CONSUMER_RUNNING_INFO: define(307, ['member', 'reads', 'errorCode'], {
     fields: { ...ofGroup, clientId: text, jstackEnable: flag },
     responseBody: bodies.ConsumerRunningInfo,
     permission: inspects
@@ -127,48 +143,52 @@ export const clientRequests = {
   /**
    * The broker passes it on to the client, with `brokerName` and the stored message as its body.
    */
-  CONSUME_MESSAGE_DIRECTLY: define(309, ['member', 'changes', 'countsAsRead'], {
+  CONSUME_MESSAGE_DIRECTLY: define(309, ['member', 'changes', 'errorCode', 'countsAsRead'], {
     fields: { ...ofGroup, clientId: text, msgId: text, topic: optText, brokerName: optText },
     responseBody: bodies.ConsumeMessageDirectlyResult,
     permission: { ...consuming, topic: 'topic?', text: 'topic of the message', audit: 'always' }
   }),
-  LITE_SUBSCRIPTION_CTL: define(200_071, ['leader', 'writes', 'repeatable', 'countsAsCommand'], {
-    body: bodies.LiteSubscriptionCtlRequestBody,
-    permission: {
-      actions: SUB,
-      text: 'groups and topics in the body',
-      more: (_, body) =>
-        body.subscriptionSet.map(({ group, topic }) => ({ group, topics: [topic] }))
+  LITE_SUBSCRIPTION_CTL: define(
+    200_071,
+    ['leader', 'writes', 'errorCode', 'repeatable', 'countsAsCommand'],
+    {
+      body: bodies.LiteSubscriptionCtlRequestBody,
+      permission: {
+        actions: SUB,
+        text: 'groups and topics in the body',
+        more: (_, body) =>
+          body.subscriptionSet.map(({ group, topic }) => ({ group, topics: [topic] }))
+      }
     }
-  }),
+  ),
   NOTIFY_UNSUBSCRIBE_LITE: define(200_073, ['client', 'changes'], {
     fields: { ...ofGroup, clientId: text, liteTopic: optText }
   }),
-  GET_BROKER_LITE_INFO: define(200_074, ['leader', 'reads'], {
+  GET_BROKER_LITE_INFO: define(200_074, ['leader', 'reads', 'errorCode'], {
     responseBody: bodies.BrokerLiteInfo,
     permission: clusterGet
   }),
-  GET_PARENT_TOPIC_INFO: define(200_075, ['leader', 'reads'], {
+  GET_PARENT_TOPIC_INFO: define(200_075, ['leader', 'reads', 'errorCode'], {
     fields: { topic: text },
     responseBody: bodies.ParentTopicInfo,
     permission: { actions: GET, topic: 'topic' }
   }),
-  GET_LITE_TOPIC_INFO: define(200_076, ['leader', 'reads'], {
+  GET_LITE_TOPIC_INFO: define(200_076, ['leader', 'reads', 'errorCode'], {
     fields: { parentTopic: text, liteTopic: text },
     responseBody: bodies.LiteTopicInfo,
     permission: { actions: GET, topic: 'parentTopic' }
   }),
-  GET_LITE_CLIENT_INFO: define(200_077, ['leader', 'reads'], {
+  GET_LITE_CLIENT_INFO: define(200_077, ['leader', 'reads', 'errorCode'], {
     fields: { parentTopic: text, group: text, clientId: text, maxCount: optInt },
     responseBody: bodies.LiteClientInfo,
     permission: { actions: GET, topic: 'parentTopic', group: 'group' }
   }),
-  GET_LITE_GROUP_INFO: define(200_078, ['leader', 'reads'], {
+  GET_LITE_GROUP_INFO: define(200_078, ['leader', 'reads', 'errorCode'], {
     fields: { group: text, liteTopic: optText, topK: optInt },
     responseBody: bodies.LiteGroupInfo,
     permission: { actions: GET, group: 'group', text: 'topic of the group' }
   }),
-  TRIGGER_LITE_DISPATCH: define(200_079, ['leader', 'changes'], {
+  TRIGGER_LITE_DISPATCH: define(200_079, ['leader', 'changes', 'errorCode'], {
     fields: { group: text, clientId: optText },
     permission: { actions: UPDATE, group: 'group' }
   })

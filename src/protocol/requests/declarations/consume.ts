@@ -45,14 +45,14 @@ const byHandle = {
 }
 
 export const consumeRequests = {
-  PULL_MESSAGE: define(11, ['member', 'pulls', 'claimsNothing'], pull),
-  LITE_PULL_MESSAGE: define(361, ['member', 'pulls', 'claimsNothing'], pull),
+  PULL_MESSAGE: define(11, ['member', 'pulls', 'emptyPull', 'claimsNothing'], pull),
+  LITE_PULL_MESSAGE: define(361, ['member', 'pulls', 'emptyPull', 'claimsNothing'], pull),
   /**
    * With `leases`, the pop is that of a worker: it also reads %RETRY%group, and skips the queues
    * that other members pull. Its first pop (`joins`) fixes where a new group starts, and its last
    * one (`leaves`) ends its long polls. `isRepeated` asks for the messages of a lost response.
    */
-  POP_MESSAGE: define(200_050, ['leader', 'polls'], {
+  POP_MESSAGE: define(200_050, ['leader', 'polls', 'errorCode'], {
     fields: { ...queuePoll, maxMsgNums: int, invisibleTime: long, initMode: int },
     response: {
       ...lease,
@@ -64,49 +64,65 @@ export const consumeRequests = {
     permission: consuming
   }),
   /** `subscribed` is false if the broker has no subscription of the client. */
-  POP_LITE_MESSAGE: define(200_070, ['leader', 'polls'], {
+  POP_LITE_MESSAGE: define(200_070, ['leader', 'polls', 'errorCode'], {
     fields: { ...poll, clientId: text, maxMsgNum: int, invisibleTime: long },
     response: { ...lease, orderCountInfo: text, subscribed: flag },
     permission: consuming
   }),
-  NOTIFICATION: define(200_054, ['leader', 'polls', 'repeatable'], {
+  NOTIFICATION: define(200_054, ['leader', 'polls', 'errorCode', 'repeatable'], {
     fields: { ...queuePoll, isLiteConsumer: flag },
     response: { hasMsg: flag, pollingFull: flag },
     permission: consuming
   }),
-  PEEK_MESSAGE: define(200_052, ['leader', 'reads', 'repeatable', 'countsAsRead'], {
+  PEEK_MESSAGE: define(200_052, ['leader', 'reads', 'errorCode', 'repeatable', 'countsAsRead'], {
     fields: { ...ofQueue, maxMsgNums: int },
     response: { restNum: long },
     permission: consuming
   }),
-  POLLING_INFO: define(200_055, ['leader', 'reads', 'repeatable'], {
+  POLLING_INFO: define(200_055, ['leader', 'reads', 'errorCode', 'repeatable'], {
     fields: ofQueue,
     response: { pollingNum: int },
     permission: { ...consuming, actions: READ }
   }),
-  ACK_MESSAGE: define(200_051, ['leader', 'writes', 'repeatable', 'claimsNothing'], {
+  ACK_MESSAGE: define(200_051, ['leader', 'writes', 'errorCode', 'repeatable', 'claimsNothing'], {
     fields: receipt,
     permission: byHandle
   }),
-  BATCH_ACK_MESSAGE: define(200_151, ['leader', 'writes', 'repeatable', 'claimsNothing'], {
-    body: bodies.BatchAckMessageRequestBody,
-    permission: {
-      actions: SUB,
-      text: 'groups and topics in the body',
-      more: (_, { acks }) => acks.flatMap(byHandle.more)
+  BATCH_ACK_MESSAGE: define(
+    200_151,
+    ['leader', 'writes', 'errorCode', 'repeatable', 'claimsNothing'],
+    {
+      body: bodies.BatchAckMessageRequestBody,
+      permission: {
+        actions: SUB,
+        text: 'groups and topics in the body',
+        more: (_, { acks }) => acks.flatMap(byHandle.more)
+      }
     }
-  }),
+  ),
   /**
    * Acknowledges messages of many lite topics, which BATCH_ACK_MESSAGE cannot name. `topic` is
    * their parent, and the body that of `encodeLiteAcks`.
    */
-  ACK_LITE_MESSAGES: define(710_100, ['leader', 'writes', 'repeatable', 'claimsNothing'], {
-    fields: ofTopic,
-    permission: consuming
-  }),
+  ACK_LITE_MESSAGES: define(
+    710_100,
+    ['leader', 'writes', 'errorCode', 'repeatable', 'claimsNothing'],
+    {
+      fields: ofTopic,
+      permission: consuming
+    }
+  ),
   CHANGE_MESSAGE_INVISIBLETIME: define(
     200_053,
-    ['leader', 'writes', 'repeatable', 'claimsNothing', 'countsAsCommand'],
+    [
+      'leader',
+      'writes',
+      'errorCode',
+      'repeatable',
+      'claimsNothing',
+      'countsAsCommand',
+      'preservesWork'
+    ],
     {
       fields: {
         ...{ ...receipt, ...failure, invisibleTime: long, suspend: flag },
@@ -123,7 +139,7 @@ export const consumeRequests = {
    * entry of the copy also ends the lease (`acknowledged`), and nothing is stored if that has
    * ended.
    */
-  CONSUMER_SEND_MSG_BACK: define(36, ['leader', 'writes', 'countsAsRead'], {
+  CONSUMER_SEND_MSG_BACK: define(36, ['leader', 'writes', 'silenceForGo'], {
     fields: {
       ...{ offset: long, group: text, delayLevel: int, originMsgId: optText, originTopic: optText },
       ...{ unitMode: flag, maxReconsumeTimes: optInt, Owner: optText },
@@ -139,7 +155,7 @@ export const consumeRequests = {
    * long-polls. With a body, for per-key limits: `waits` has a number for each key, 0 for a permit,
    * otherwise the ms after which to retry. `inLine` staggers the times of one key's messages.
    */
-  TAKE_PERMITS: define(710_060, ['leader', 'polls', 'repeatable'], {
+  TAKE_PERMITS: define(710_060, ['leader', 'polls', 'errorCode', 'repeatable'], {
     fields: { consumerGroup: text, rate: decimal, count: optInt, waitedMs: optInt, inLine: flag },
     body: bodies.PermitKeys,
     response: { permits: optInt, waits: optText },
@@ -150,7 +166,7 @@ export const consumeRequests = {
    * `sequence` grows with each request; `pending` is that of a request whose grant `held` does not
    * include yet. With `waits` it long-polls; `leaves` frees all slots.
    */
-  TAKE_SLOTS: define(710_099, ['leader', 'polls', 'repeatable'], {
+  TAKE_SLOTS: define(710_099, ['leader', 'polls', 'errorCode', 'repeatable'], {
     fields: {
       ...{ consumerGroup: text, clientId: text, limit: int, held: int, count: int },
       ...{ sequence: long, pending: optLong, waits: flag, leaves: flag }
@@ -159,25 +175,25 @@ export const consumeRequests = {
     permission: { actions: SUB, group: 'consumerGroup' }
   }),
   /** Reports the progress of handlers. */
-  PUT_REPORTS: define(710_061, ['leader', 'changes', 'repeatable'], {
+  PUT_REPORTS: define(710_061, ['leader', 'changes', 'errorCode', 'repeatable'], {
     fields: { ...ofTopic, clientId: text },
     body: bodies.CallReports,
     permission: consuming
   }),
   /** Returns each group's last report about a message. */
-  GET_REPORTS: define(710_062, ['leader', 'reads', 'repeatable', 'countsAsRead'], {
+  GET_REPORTS: define(710_062, ['leader', 'reads', 'errorCode', 'repeatable', 'countsAsRead'], {
     fields: { topic: text, messageId: text },
     responseBody: bodies.HandlerReports,
     permission: { actions: [...PUB, ...READ], topic: 'topic' }
   }),
   /** Returns the progress of a group in a topic that is ordered by key. */
-  GET_KEY_PROGRESS: define(710_040, ['leader', 'reads', 'repeatable'], {
+  GET_KEY_PROGRESS: define(710_040, ['leader', 'reads', 'errorCode', 'repeatable'], {
     fields: { ...ofTopic, key: optText, limit: optInt },
     responseBody: bodies.KeyProgress,
     permission: { ...consuming, actions: GET }
   }),
   /** `action` is SKIP, RETRY, or REWIND with a `timestamp`. */
-  CHANGE_KEY: define(710_041, ['leader', 'writes'], {
+  CHANGE_KEY: define(710_041, ['leader', 'writes', 'errorCode'], {
     fields: { ...ofTopic, key: text, action: text, timestamp: optLong },
     response: { changed: flag },
     permission: { ...consuming, actions: UPDATE }

@@ -39,7 +39,7 @@ export const jobRequests = {
    * `firstId` is the original's UNIQ_KEY. With `lookUpOnly`, nothing is stored. Like those of all
    * sends, the code fits into a binary header, which costs both sides less than JSON.
    */
-  SEND_JOB: define(31_050, ['leader', 'writes'], {
+  SEND_JOB: define(31_050, ['leader', 'writes', 'errorCode'], {
     fields: { ...job, lookUpOnly: flag },
     response: sent,
     permission: { ...sending, topic: 'b' }
@@ -51,7 +51,7 @@ export const jobRequests = {
    * `lookUpOnly`, DEBOUNCE stores no message, and names the last one if it may still run. A client
    * that has stored the next value in another broker group then passes that id as `ends`.
    */
-  SEND_UNIQUE: define(31_051, ['leader', 'writes'], {
+  SEND_UNIQUE: define(31_051, ['leader', 'writes', 'errorCode'], {
     fields: {
       ...job,
       deduplicationKey: text,
@@ -71,7 +71,7 @@ export const jobRequests = {
    * `newTopicQueues`. `extraInfo` is the receipt handle of a leased message; the response says
    * whether the entry has also `acknowledged` it.
    */
-  COMPLETE_MESSAGE: define(710_096, ['leader', 'writes', 'repeatable'], {
+  COMPLETE_MESSAGE: define(710_096, ['leader', 'writes', 'errorCode', 'repeatable'], {
     fields: {
       ...{ consumerGroup: text, topic: text, messageId: text, offset: long, attemptId: text },
       ...{ topics: optText, queueIds: optText, newTopicQueues: optInt, digest: optText },
@@ -87,13 +87,13 @@ export const jobRequests = {
    * stored and acknowledged. The client repeats the others, or all after an error, with
    * COMPLETE_MESSAGE.
    */
-  COMPLETE_MESSAGES: define(710_123, ['leader', 'writes', 'repeatable'], {
+  COMPLETE_MESSAGES: define(710_123, ['leader', 'writes', 'errorCode', 'repeatable'], {
     fields: { consumerGroup: text, topic: text, steps: text, topics: optText, queueIds: optText },
     response: { completed: text },
     permission: completing
   }),
   /** Describes a topic. With a `kind` (a TopicKind), it creates the topic if that is missing. */
-  DECLARE_TOPIC: define(710_098, ['leader', 'writes', 'repeatable'], {
+  DECLARE_TOPIC: define(710_098, ['leader', 'writes', 'errorCode', 'repeatable'], {
     fields: { topic: text, kind: optText, queues: optInt, newTopicQueues: optInt },
     response: { kind: text, readQueues: int, writeQueues: int },
     permission: {
@@ -104,53 +104,65 @@ export const jobRequests = {
     }
   }),
   /** `cron` may be an interval, such as `@every 1500ms`. The body is that of each tick. */
-  PUT_REPEATING_JOB: define(710_051, ['leader', 'writes', 'repeatable', 'countsAsStored'], {
-    fields: {
-      ...{ topic: text, key: text, cron: text, timeZone: text, properties: optText },
-      ...{ queueId: optInt, newTopicQueues: optInt },
-      ...{ startAtMs: optLong, endAtMs: optLong, missedTicks: optText }
-    },
-    response: { nextAtMs: long, account: optText },
-    permission: { actions: PUB, topic: 'topic', text: OTHER_ACCOUNTS }
-  }),
-  LIST_REPEATING_JOBS: define(710_052, ['leader', 'reads', 'repeatable', 'countsAsRead'], {
-    fields: { topic: optText, key: optText, after: optText },
-    responseBody: bodies.RepeatingJobList,
-    permission: {
-      actions: ['Pub', 'Sub', 'Get'],
-      topic: 'topic?',
-      text: 'without a topic, `List` on all topics; the topic of each job that is listed, and `Sub` or `Get` for those of other accounts',
-      more: ({ topic }) => (topic ? [] : [{ topics: ['*'], actions: LIST }])
+  PUT_REPEATING_JOB: define(
+    710_051,
+    ['leader', 'writes', 'errorCode', 'repeatable', 'countsAsStored'],
+    {
+      fields: {
+        ...{ topic: text, key: text, cron: text, timeZone: text, properties: optText },
+        ...{ queueId: optInt, newTopicQueues: optInt },
+        ...{ startAtMs: optLong, endAtMs: optLong, missedTicks: optText }
+      },
+      response: { nextAtMs: long, account: optText },
+      permission: { actions: PUB, topic: 'topic', text: OTHER_ACCOUNTS }
     }
-  }),
-  REMOVE_REPEATING_JOB: define(710_053, ['leader', 'writes', 'repeatable'], {
+  ),
+  LIST_REPEATING_JOBS: define(
+    710_052,
+    ['leader', 'reads', 'errorCode', 'repeatable', 'countsAsRead'],
+    {
+      fields: { topic: optText, key: optText, after: optText },
+      responseBody: bodies.RepeatingJobList,
+      permission: {
+        actions: ['Pub', 'Sub', 'Get'],
+        topic: 'topic?',
+        text: 'without a topic, `List` on all topics; the topic of each job that is listed, and `Sub` or `Get` for those of other accounts',
+        more: ({ topic }) => (topic ? [] : [{ topics: ['*'], actions: LIST }])
+      }
+    }
+  ),
+  REMOVE_REPEATING_JOB: define(710_053, ['leader', 'writes', 'errorCode', 'repeatable'], {
     fields: { topic: text, key: text },
     response: changed,
     permission: { ...owner, text: OTHER_ACCOUNTS }
   }),
-  LIST_WAITING_MESSAGES: define(710_054, ['leader', 'reads', 'repeatable', 'countsAsRead'], {
-    fields: selector,
-    responseBody: bodies.WaitingList,
-    permission: {
-      actions: ['Pub', 'Sub', 'Get'],
-      topic: 'topic',
-      text: '`Sub` or `Get` for messages of other accounts, and on each group whose retry is listed'
+  LIST_WAITING_MESSAGES: define(
+    710_054,
+    ['leader', 'reads', 'errorCode', 'repeatable', 'countsAsRead'],
+    {
+      fields: selector,
+      responseBody: bodies.WaitingList,
+      permission: {
+        actions: ['Pub', 'Sub', 'Get'],
+        topic: 'topic',
+        text: '`Sub` or `Get` for messages of other accounts, and on each group whose retry is listed'
+      }
     }
-  }),
-  CANCEL_MESSAGES: define(710_055, ['leader', 'writes', 'repeatable', 'searches'], {
+  ),
+  CANCEL_MESSAGES: define(710_055, ['leader', 'writes', 'errorCode', 'repeatable', 'searches'], {
     // With `isPaged`, it cancels a part of many messages, and continues from `after`.
     fields: { ...selector, isPaged: flag, after: optText },
     responseBody: bodies.CancelList,
     permission: { ...owner, text: `${ofRetries} cancelled` }
   }),
   /** Delivers delayed messages and pending retries now. */
-  DELIVER_NOW: define(710_094, ['leader', 'writes', 'repeatable'], {
+  DELIVER_NOW: define(710_094, ['leader', 'writes', 'errorCode', 'repeatable'], {
     fields: selector,
     response: changed,
     permission: { ...owner, text: `${ofRetries} delivered` }
   }),
   /** `action` is RETRY or SKIP. `copyId`, an offset message id, selects one pending retry. */
-  CHANGE_RETRY: define(710_056, ['leader', 'writes', 'repeatable'], {
+  CHANGE_RETRY: define(710_056, ['leader', 'writes', 'errorCode', 'repeatable'], {
     fields: { topic: text, group: text, messageId: text, action: text, copyId: optText },
     response: changed,
     permission: ofGroup
@@ -159,7 +171,7 @@ export const jobRequests = {
    * Stores a copy of a dead letter. `originId` is the offset message id of the original. Unless
    * `resent` is true, the client sends the copy to the retry topic.
    */
-  RESEND_MESSAGE: define(710_059, ['leader', 'writes'], {
+  RESEND_MESSAGE: define(710_059, ['leader', 'writes', 'errorCode'], {
     fields: {
       ...{ topic: text, group: text, originId: optText },
       ...{ properties: text, flag: int, sysFlag: int, bornTimestamp: long }
@@ -168,43 +180,55 @@ export const jobRequests = {
     permission: ofGroup
   }),
   /** Hides dead letters from their readers. Their log `positions` are separated by spaces. */
-  DISCARD_DEAD_LETTERS: define(710_110, ['leader', 'writes', 'repeatable', 'searches'], {
-    fields: { group: text, positions: text },
-    permission: { actions: ['Sub', 'Update'], group: 'group' }
-  }),
+  DISCARD_DEAD_LETTERS: define(
+    710_110,
+    ['leader', 'writes', 'errorCode', 'repeatable', 'searches'],
+    {
+      fields: { group: text, positions: text },
+      permission: { actions: ['Sub', 'Update'], group: 'group' }
+    }
+  ),
   /**
    * Counts the topic's messages by state, and lists up to `limit` retries of the group, or delayed
    * messages if there is no group. Those due at `dueFromMs` begin after the log position
    * `afterPosition`.
    */
-  GET_JOB_SUMMARY: define(710_093, ['leader', 'reads', 'repeatable', 'searches', 'countsAsRead'], {
-    fields: {
-      topic: text,
-      group: optText,
-      limit: optInt,
-      dueFromMs: optLong,
-      afterPosition: optLong
-    },
-    responseBody: bodies.JobSummary,
-    permission: { ...readsTopic, group: 'group?' }
-  }),
+  GET_JOB_SUMMARY: define(
+    710_093,
+    ['leader', 'reads', 'errorCode', 'repeatable', 'searches', 'countsAsRead'],
+    {
+      fields: {
+        topic: text,
+        group: optText,
+        limit: optInt,
+        dueFromMs: optLong,
+        afterPosition: optLong
+      },
+      responseBody: bodies.JobSummary,
+      permission: { ...readsTopic, group: 'group?' }
+    }
+  ),
   /**
    * Lists up to `limit` messages that wait in the group, or that run with `isRunning`, from the log
    * position `afterPosition` on. With `isPartial`, it lists them even if some are `unread`.
    */
-  LIST_QUEUED_JOBS: define(710_120, ['leader', 'reads', 'repeatable', 'searches', 'countsAsRead'], {
-    fields: {
-      ...{ topic: text, group: text, limit: int },
-      ...{ isRunning: flag, afterPosition: optLong, isPartial: flag }
-    },
-    responseBody: bodies.QueuedList,
-    permission: { ...readsTopic, group: 'group' }
-  }),
+  LIST_QUEUED_JOBS: define(
+    710_120,
+    ['leader', 'reads', 'errorCode', 'repeatable', 'searches', 'countsAsRead'],
+    {
+      fields: {
+        ...{ topic: text, group: text, limit: int },
+        ...{ isRunning: flag, afterPosition: optLong, isPartial: flag }
+      },
+      responseBody: bodies.QueuedList,
+      permission: { ...readsTopic, group: 'group' }
+    }
+  ),
   /**
    * Has the group's member that runs a message abort it. `isUnconfirmed` means that a member which
    * may run it has not responded or is not connected. The leader then repeats the abort.
    */
-  ABORT_JOB: define(710_121, ['leader', 'changes', 'repeatable', 'searches'], {
+  ABORT_JOB: define(710_121, ['leader', 'changes', 'errorCode', 'repeatable', 'searches'], {
     fields: { topic: text, group: text, messageId: text, reason: optText },
     response: { ...changed, isUnconfirmed: flag },
     permission: ofGroup
@@ -224,12 +248,12 @@ export const jobRequests = {
     response: changed
   }),
   /** Counts the unacknowledged messages that the lag omits. */
-  GET_OPEN_MESSAGES: define(710_092, ['member', 'reads'], {
+  GET_OPEN_MESSAGES: define(710_092, ['member', 'reads', 'errorCode'], {
     responseBody: bodies.OpenMessages,
     permission: clusterGet
   }),
   /** Responds once the member hides the cancelled messages at the space-separated `positions`. */
-  GET_READ_OFFSETS: define(710_057, ['member', 'reads', 'aboutThisMember'], {
+  GET_READ_OFFSETS: define(710_057, ['member', 'reads', 'errorCode', 'aboutThisMember'], {
     fields: { topic: text, positions: optText },
     responseBody: bodies.ReadOffsets,
     permission: servers

@@ -23,7 +23,7 @@ export const offsetRequests = {
   /** With `inFlight`, the body lists the popped messages that are not acknowledged. */
   QUERY_CONSUMER_OFFSET: define(
     14,
-    ['leader', 'reads', 'servedWithoutMaster', 'silentWithoutLeader'],
+    ['leader', 'reads', 'silence', 'repeatable', 'servedWithoutMaster'],
     {
       fields: {
         consumerGroup: text,
@@ -39,35 +39,43 @@ export const offsetRequests = {
   ),
   UPDATE_CONSUMER_OFFSET: define(
     15,
-    ['leader', 'writes', 'servedWithoutMaster', 'sentByMembers', 'countsAsCommand'],
+    [
+      'leader',
+      'writes',
+      'errorCode',
+      'servedWithoutMaster',
+      'sentByMembers',
+      'countsAsCommand',
+      'preservesWork'
+    ],
     {
       fields: { consumerGroup: text, ...queue, commitOffset: long },
       permission: { ...consuming, actions: ['Sub', 'Update'], audit: 'always' }
     }
   ),
-  SEARCH_OFFSET_BY_TIMESTAMP: define(29, ['leader', 'reads', 'servedWithoutMaster'], {
+  SEARCH_OFFSET_BY_TIMESTAMP: define(29, ['leader', 'reads', 'errorCode', 'servedWithoutMaster'], {
     ...boundary,
     fields: { ...queue, timestamp: long, boundaryType: optText, leaps: flag }
   }),
   /** With `leaps`, as in request 29, the offset is numbered as gateways see it after a fork. */
-  GET_MAX_OFFSET: define(30, ['leader', 'reads', 'servedWithoutMaster'], {
+  GET_MAX_OFFSET: define(30, ['leader', 'reads', 'errorCode', 'servedWithoutMaster'], {
     ...boundary,
     fields: { ...queue, leaps: flag }
   }),
-  GET_MIN_OFFSET: define(31, ['member', 'reads'], boundary),
-  GET_EARLIEST_MSG_STORETIME: define(32, ['member', 'reads'], {
+  GET_MIN_OFFSET: define(31, ['member', 'reads', 'errorCode'], boundary),
+  GET_EARLIEST_MSG_STORETIME: define(32, ['member', 'reads', 'errorCode'], {
     ...boundary,
     response: { timestamp: long }
   }),
-  GET_ALL_CONSUMER_OFFSET: define(43, ['member', 'reads'], {
+  GET_ALL_CONSUMER_OFFSET: define(43, ['member', 'reads', 'errorCode'], {
     responseBody: bodies.ConsumerOffsetSerializeWrapper,
     permission: { actions: LIST, all: 'Group' }
   }),
-  GET_ALL_DELAY_OFFSET: define(45, ['member', 'reads'], {
+  GET_ALL_DELAY_OFFSET: define(45, ['member', 'reads', 'errorCode'], {
     responseBody: bodies.DelayOffsetSerializeWrapper,
     permission: clusterGet
   }),
-  GET_CONSUME_STATS: define(208, ['member', 'reads'], {
+  GET_CONSUME_STATS: define(208, ['member', 'reads', 'errorCode'], {
     fields: { consumerGroup: text, topic: optText, topicList: optText },
     responseBody: bodies.ConsumeStats,
     permission: {
@@ -79,17 +87,17 @@ export const offsetRequests = {
     }
   }),
   /** With `sums`, each topic has one entry for all its queues. */
-  GET_BROKER_CONSUME_STATS: define(317, ['member', 'reads'], {
+  GET_BROKER_CONSUME_STATS: define(317, ['member', 'reads', 'errorCode'], {
     fields: { isOrder: flag, sums: flag },
     responseBody: bodies.ConsumeStatsList,
     permission: clusterGet
   }),
-  QUERY_CONSUME_TIME_SPAN: define(303, ['member', 'reads'], {
+  QUERY_CONSUME_TIME_SPAN: define(303, ['member', 'reads', 'errorCode'], {
     fields: ofGroup,
     responseBody: bodies.QueryConsumeTimeSpanBody,
     permission: inspects
   }),
-  QUERY_CORRECTION_OFFSET: define(308, ['member', 'reads'], {
+  QUERY_CORRECTION_OFFSET: define(308, ['member', 'reads', 'errorCode'], {
     fields: { topic: text, compareGroup: text, filterGroups: optText },
     responseBody: bodies.QueryCorrectionOffsetBody,
     permission: {
@@ -99,7 +107,7 @@ export const offsetRequests = {
       more: ({ filterGroups }) => namesIn(filterGroups, ',').map(group => ({ group }))
     }
   }),
-  INVOKE_BROKER_TO_GET_CONSUMER_STATUS: define(223, ['member', 'reads'], {
+  INVOKE_BROKER_TO_GET_CONSUMER_STATUS: define(223, ['member', 'reads', 'errorCode'], {
     fields: { ...ofGroup, clientAddr: optText },
     responseBody: bodies.GetConsumerStatusBody,
     permission: inspects
@@ -108,7 +116,7 @@ export const offsetRequests = {
     fields: ofGroup,
     responseBody: bodies.GetConsumerStatusBody
   }),
-  INVOKE_BROKER_TO_RESET_OFFSET: define(222, ['leader', 'writes', 'countsAsCommand'], {
+  INVOKE_BROKER_TO_RESET_OFFSET: define(222, ['leader', 'writes', 'errorCode', 'countsAsCommand'], {
     fields: { ...reset, queueId: optInt, offset: optLong },
     responseBody: bodies.ResetOffsetBody,
     permission: { ...inspects, actions: UPDATE }
@@ -117,7 +125,7 @@ export const offsetRequests = {
     fields: reset,
     body: bodies.ResetOffsetBody
   }),
-  CLONE_GROUP_OFFSET: define(314, ['leader', 'writes', 'countsAsCommand'], {
+  CLONE_GROUP_OFFSET: define(314, ['leader', 'writes', 'errorCode', 'countsAsCommand'], {
     fields: { srcGroup: text, destGroup: text, topic: optText, offline: flag },
     permission: {
       actions: UPDATE,

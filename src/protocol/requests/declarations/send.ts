@@ -58,19 +58,19 @@ const half = {
 }
 
 export const sendRequests = {
-  SEND_MESSAGE: define(10, ['leader', 'writes'], send),
-  SEND_MESSAGE_V2: define(310, ['leader', 'writes'], sendV2),
-  SEND_BATCH_MESSAGE: define(320, ['leader', 'writes'], sendV2),
-  SEND_REPLY_MESSAGE: define(324, ['leader', 'writes'], {
+  SEND_MESSAGE: define(10, ['leader', 'writes', 'errorCode'], send),
+  SEND_MESSAGE_V2: define(310, ['leader', 'writes', 'errorCode'], sendV2),
+  SEND_BATCH_MESSAGE: define(320, ['leader', 'writes', 'errorCode'], sendV2),
+  SEND_REPLY_MESSAGE: define(324, ['leader', 'writes', 'errorCode'], {
     ...send,
     permission: { ...send.permission, replies: true }
   }),
-  SEND_REPLY_MESSAGE_V2: define(325, ['leader', 'writes'], {
+  SEND_REPLY_MESSAGE_V2: define(325, ['leader', 'writes', 'errorCode'], {
     ...sendV2,
     permission: { ...sendV2.permission, replies: true }
   }),
   /** Sent to the client that waits for a reply. With `replyToClient`, a member passes it on. */
-  PUSH_REPLY_MESSAGE_TO_CLIENT: define(326, ['member', 'changes', 'sentByMembers'], {
+  PUSH_REPLY_MESSAGE_TO_CLIENT: define(326, ['member', 'changes', 'errorCode', 'sentByMembers'], {
     fields: {
       ...longSend,
       bornHost: optText,
@@ -81,12 +81,12 @@ export const sendRequests = {
     response: { outcome: optText },
     permission: servers
   }),
-  RECALL_MESSAGE: define(370, ['leader', 'writes'], {
+  RECALL_MESSAGE: define(370, ['leader', 'writes', 'errorCode'], {
     fields: { producerGroup: optText, topic: text, recallHandle: text },
     response: { msgId: text, MSG_REGION: optText },
     permission: { actions: PUB, topic: 'topic', text: OTHER_ACCOUNTS }
   }),
-  END_TRANSACTION: define(37, ['leader', 'writes', 'repeatable'], {
+  END_TRANSACTION: define(37, ['leader', 'writes', 'errorCode', 'repeatable'], {
     fields: {
       ...half,
       topic: optText,
@@ -100,11 +100,11 @@ export const sendRequests = {
   CHECK_TRANSACTION_STATE: define(39, ['client', 'reads'], {
     fields: { ...half, topic: optText, offsetMsgId: optText }
   }),
-  RESUME_CHECK_HALF_MESSAGE: define(323, ['leader', 'writes'], {
+  RESUME_CHECK_HALF_MESSAGE: define(323, ['leader', 'writes', 'errorCode'], {
     fields: { topic: optText, msgId: text },
     permission: { actions: UPDATE, topic: 'topic?', text: 'topic of the message, and `Pub` on it' }
   }),
-  QUERY_MESSAGE: define(12, ['member', 'reads', 'countsAsRead'], {
+  QUERY_MESSAGE: define(12, ['member', 'reads', 'errorCode', 'countsAsRead'], {
     fields: {
       topic: text,
       key: text,
@@ -117,17 +117,17 @@ export const sendRequests = {
     response: { indexLastUpdateTimestamp: long, indexLastUpdatePhyoffset: long },
     permission: readsTopic
   }),
-  VIEW_MESSAGE_BY_ID: define(33, ['member', 'reads', 'countsAsRead'], {
+  VIEW_MESSAGE_BY_ID: define(33, ['member', 'reads', 'errorCode', 'countsAsRead'], {
     fields: { topic: optText, offset: long },
     permission: { actions: READ, topic: 'topic?', text: 'topic of the message' }
   }),
-  QUERY_CONSUME_QUEUE: define(321, ['member', 'reads'], {
+  QUERY_CONSUME_QUEUE: define(321, ['member', 'reads', 'errorCode'], {
     fields: { topic: text, queueId: int, index: long, count: int, consumerGroup: optText },
     responseBody: bodies.QueryConsumeQueueResponseBody,
     permission: { actions: GET, topic: 'topic', group: 'consumerGroup?' }
   }),
   /** Searches all topics that the sender may read for a key or a producer's id. */
-  FIND_MESSAGES: define(710_090, ['member', 'reads', 'searches', 'countsAsRead'], {
+  FIND_MESSAGES: define(710_090, ['member', 'reads', 'errorCode', 'searches', 'countsAsRead'], {
     fields: { key: text, after: optText },
     responseBody: bodies.FoundMessages,
     permission: { actions: READ, text: 'any topic; it searches only those' }
@@ -136,22 +136,26 @@ export const sendRequests = {
    * Reports the copies of a message, named by the log position of one (`offset`), or by `topic` and
    * `uniqueKey`. `groups` are additional ones to report, separated by commas.
    */
-  TRACK_MESSAGE: define(710_091, ['leader', 'reads', 'repeatable', 'searches', 'countsAsRead'], {
-    fields: { offset: optLong, topic: optText, uniqueKey: optText, groups: optText },
-    responseBody: bodies.TrackedMessage,
-    permission: {
-      actions: READ,
-      topic: 'topic?',
-      text: 'topic of the message; it leaves out other groups'
+  TRACK_MESSAGE: define(
+    710_091,
+    ['leader', 'reads', 'errorCode', 'repeatable', 'searches', 'countsAsRead'],
+    {
+      fields: { offset: optLong, topic: optText, uniqueKey: optText, groups: optText },
+      responseBody: bodies.TrackedMessage,
+      permission: {
+        actions: READ,
+        topic: 'topic?',
+        text: 'topic of the message; it leaves out other groups'
+      }
     }
-  }),
+  ),
   /** Stores a gateway's messages and values. It is idempotent for a given `sequence`. */
-  GATEWAY_STORE: define(710_020, ['leader', 'writes', 'repeatable'], {
+  GATEWAY_STORE: define(710_020, ['leader', 'writes', 'errorCode', 'repeatable'], {
     responseBody: bodies.GatewayStored,
     permission: servers
   }),
   /** Reads the values that gateways keep in the log. */
-  GATEWAY_READ: define(710_021, ['leader', 'reads', 'repeatable'], {
+  GATEWAY_READ: define(710_021, ['leader', 'reads', 'errorCode', 'repeatable'], {
     body: bodies.GatewayQuery,
     responseBody: bodies.GatewayValues,
     permission: servers

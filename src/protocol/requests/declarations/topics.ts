@@ -11,16 +11,16 @@ const settings = {
 const ofTopic = { fields: { topic: text }, permission: { actions: GET, topic: 'topic' } } as const
 const ofGroup = { fields: { group: text }, permission: { actions: GET, group: 'group' } } as const
 const allTopics = { actions: LIST, all: 'Topic' } as const
-const creation = ['leader', 'writes', 'auditsBody', 'countsAsStored'] as const
+const creation = ['leader', 'writes', 'errorCode', 'auditsBody', 'countsAsStored'] as const
 
 export const topicRequests = {
-  UPDATE_AND_CREATE_TOPIC: define(17, ['leader', 'writes', 'countsAsStored'], {
+  UPDATE_AND_CREATE_TOPIC: define(17, ['leader', 'writes', 'errorCode', 'countsAsStored'], {
     fields: settings,
     permission: { actions: CREATE, topic: 'topic' }
   }),
   UPDATE_AND_CREATE_STATIC_TOPIC: define(
     513,
-    ['leader', 'writes', 'repeatable', 'countsAsStored'],
+    ['leader', 'writes', 'errorCode', 'repeatable', 'countsAsStored'],
     {
       fields: { ...settings, force: flag },
       body: bodies.TopicQueueMappingDetail,
@@ -36,11 +36,11 @@ export const topicRequests = {
       more: (_, body) => [{ topics: body.topicConfigList.map(({ topicName }) => topicName) }]
     }
   }),
-  DELETE_TOPIC_IN_BROKER: define(215, ['leader', 'writes'], {
+  DELETE_TOPIC_IN_BROKER: define(215, ['leader', 'writes', 'errorCode'], {
     ...ofTopic,
     permission: { actions: DELETE, topic: 'topic' }
   }),
-  DELETE_TOPIC_IN_BROKER_LIST: define(5002, ['leader', 'writes'], {
+  DELETE_TOPIC_IN_BROKER_LIST: define(5002, ['leader', 'writes', 'errorCode'], {
     body: bodies.TopicList,
     permission: {
       actions: DELETE,
@@ -48,23 +48,23 @@ export const topicRequests = {
       more: (_, { topicList }) => [{ topics: topicList }]
     }
   }),
-  GET_TOPIC_CONFIG: define(351, ['member', 'reads'], {
+  GET_TOPIC_CONFIG: define(351, ['member', 'reads', 'errorCode'], {
     ...ofTopic,
     responseBody: bodies.TopicConfigAndQueueMapping
   }),
-  GET_TOPIC_STATS_INFO: define(202, ['member', 'reads'], {
+  GET_TOPIC_STATS_INFO: define(202, ['member', 'reads', 'errorCode'], {
     ...ofTopic,
     responseBody: bodies.TopicStatsTable
   }),
-  QUERY_TOPIC_CONSUME_BY_WHO: define(300, ['member', 'reads'], {
+  QUERY_TOPIC_CONSUME_BY_WHO: define(300, ['member', 'reads', 'errorCode'], {
     ...ofTopic,
     responseBody: bodies.GroupList
   }),
-  GET_ALL_TOPIC_CONFIG: define(21, ['member', 'reads'], {
+  GET_ALL_TOPIC_CONFIG: define(21, ['member', 'reads', 'errorCode'], {
     responseBody: bodies.TopicConfigSerializeWrapper,
     permission: allTopics
   }),
-  GET_SYSTEM_TOPIC_LIST_FROM_BROKER: define(305, ['member', 'reads'], {
+  GET_SYSTEM_TOPIC_LIST_FROM_BROKER: define(305, ['member', 'reads', 'errorCode'], {
     responseBody: bodies.TopicList,
     permission: allTopics
   }),
@@ -84,11 +84,11 @@ export const topicRequests = {
       more: (_, body) => body.groupConfigList.map(({ groupName }) => ({ group: groupName }))
     }
   }),
-  DELETE_SUBSCRIPTIONGROUP: define(207, ['leader', 'writes'], {
+  DELETE_SUBSCRIPTIONGROUP: define(207, ['leader', 'writes', 'errorCode'], {
     fields: { groupName: text, removeOffset: flag, cleanOffset: flag },
     permission: { actions: DELETE, group: 'groupName' }
   }),
-  DELETE_SUBSCRIPTION_GROUP_LIST: define(5003, ['leader', 'writes'], {
+  DELETE_SUBSCRIPTION_GROUP_LIST: define(5003, ['leader', 'writes', 'errorCode'], {
     body: bodies.DeleteSubscriptionGroupListRequestBody,
     permission: {
       actions: DELETE,
@@ -96,25 +96,29 @@ export const topicRequests = {
       more: (_, { groupNameList }) => groupNameList.map(group => ({ group }))
     }
   }),
-  GET_SUBSCRIPTIONGROUP_CONFIG: define(352, ['member', 'reads'], {
+  GET_SUBSCRIPTIONGROUP_CONFIG: define(352, ['member', 'reads', 'errorCode'], {
     ...ofGroup,
     responseBody: bodies.SubscriptionGroupConfig
   }),
-  QUERY_TOPICS_BY_CONSUMER: define(343, ['member', 'reads'], {
+  QUERY_TOPICS_BY_CONSUMER: define(343, ['member', 'reads', 'errorCode'], {
     ...ofGroup,
     responseBody: bodies.TopicList
   }),
-  QUERY_SUBSCRIPTION_BY_CONSUMER: define(345, ['member', 'reads'], {
+  QUERY_SUBSCRIPTION_BY_CONSUMER: define(345, ['member', 'reads', 'errorCode'], {
     fields: { group: text, topic: optText },
     responseBody: bodies.QuerySubscriptionResponseBody,
     permission: { actions: GET, topic: 'topic', group: 'group' }
   }),
-  UPDATE_AND_GET_GROUP_FORBIDDEN: define(353, ['leader', 'writes', 'countsAsCommand'], {
-    fields: { group: text, topic: text, readable: flag },
-    responseBody: bodies.GroupForbidden,
-    permission: { actions: UPDATE, topic: 'topic', group: 'group' }
-  }),
-  GET_ALL_SUBSCRIPTIONGROUP_CONFIG: define(201, ['member', 'reads'], {
+  UPDATE_AND_GET_GROUP_FORBIDDEN: define(
+    353,
+    ['leader', 'writes', 'errorCode', 'countsAsCommand'],
+    {
+      fields: { group: text, topic: text, readable: flag },
+      responseBody: bodies.GroupForbidden,
+      permission: { actions: UPDATE, topic: 'topic', group: 'group' }
+    }
+  ),
+  GET_ALL_SUBSCRIPTIONGROUP_CONFIG: define(201, ['member', 'reads', 'errorCode'], {
     responseBody: bodies.SubscriptionGroupWrapper,
     permission: { actions: LIST, all: 'Group' }
   })

@@ -1,0 +1,35 @@
+/** Replaces the rejections that a client would misread, as its request declares. */
+import { OWN_LANGUAGE, type RemotingCommand } from '../frames/command.ts'
+import { LanguageCode } from '../frames/languageCodes.ts'
+import { pullAgain } from '../pullAgain.ts'
+import { ResponseCode } from '../responseCodes.ts'
+import { declarations } from './registry.ts'
+
+/** What decides how a request is deferred. Without a code, every response is sent as it is. */
+export type Deferrable = Readonly<Partial<Pick<RemotingCommand, 'code' | 'language' | 'extFields'>>>
+
+const TEMPORARY: readonly number[] = [
+  ResponseCode.SYSTEM_BUSY,
+  ResponseCode.SERVICE_NOT_AVAILABLE,
+  ResponseCode.FLOW_CONTROL
+]
+
+/** Returns whether a broker may send no response in place of an error. */
+export function mayGetNoResponse({ code = -1, language }: Deferrable): boolean {
+  const { silence, silenceForGo } = declarations.get(code) ?? {}
+  return silence === true || (silenceForGo === true && language === LanguageCode.GO)
+}
+
+/** Returns `reply` if the client understands it, else its replacement, or null for no response. */
+export function safeResponse(request: Deferrable, reply: RemotingCommand): RemotingCommand | null {
+  if (reply.code === ResponseCode.SUCCESS) return reply
+  const { silence, emptyPull } = declarations.get(request.code ?? -1) ?? {}
+  const isTemporary = TEMPORARY.includes(reply.code)
+  // Failures of the store are SYSTEM_ERROR.
+  if (silence) return isTemporary || reply.code === ResponseCode.SYSTEM_ERROR ? null : reply
+  // Go takes a permanent rejection for success, too.
+  if (mayGetNoResponse(request)) return null
+  // Our client keeps its offset, and reports the reason to the application.
+  if (!emptyPull || !isTemporary || request.language === OWN_LANGUAGE) return reply
+  return { ...pullAgain({ opaque: 0, extFields: request.extFields ?? null }), remark: reply.remark }
+}
