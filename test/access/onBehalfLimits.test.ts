@@ -153,12 +153,12 @@ t.test("a JMS consumer's backlog leaves the others of its connection their turns
   t.ok(backlog.items.length < 55, `after ${backlog.items.length} of 60`)
 })
 
-t.test("servers renew their user's leases up to twice its quota", async t => {
+t.test("servers renew their user's leases up to twice its quota, even in a flood", async t => {
   const client = await team('leases', { storedBytes: 10_000 })
   await client.put('leases', 'm')
   const { popTime } = (await client.popOne('leases', 'leases')).extFields!
   const usage = broker.quotas.of('leases')!
-  usage.writesFreely = () => false
+  usage.writesFreely = usage.overdraws = () => false
   const queue = { consumerGroup: 'leases', topic: 'leases', queueId: 0, offset: 0 }
   const extraInfo = `0 ${popTime} 60000 0 0 b 0 0`
   const lease = { ...queue, extraInfo, invisibleTime: 60_000, keepHandle: true }

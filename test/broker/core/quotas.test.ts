@@ -5,6 +5,7 @@ import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
 import {
+  LanguageCode,
   ON_BEHALF_OF,
   type QuotaLimits,
   type RemotingCommand,
@@ -121,6 +122,14 @@ t.test('quotas of one broker', async t => {
       await Promise.all(reads.map(codeOf)),
       reads.map(() => FLOW_CONTROL)
     )
+    client.language = LanguageCode.JAVA
+    t.match(
+      await client.pull(name, 0, 0, { group: name }),
+      { code: ResponseCode.PULL_RETRY_IMMEDIATELY, extFields: { nextBeginOffset: '0' } },
+      'a Java client keeps its seek'
+    )
+    const back = { offset, group: name, delayLevel: 0 }
+    t.equal(await codeOf(client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, back)), SUCCESS)
   })
 
   await t.test('no kind of send gets around the storage quota', async t => {
@@ -199,6 +208,29 @@ t.test('quotas of one broker', async t => {
     }
   )
 
+  await t.test('work is preserved beyond the storage quota, and reads wait for it', async t => {
+    const [client, name] = await team({})
+    const { offset } = await client.put(name, Buffer.alloc(2_000 * KB))
+    const [popped] = await popper(t, client).popped(name, { group: name })
+    await limit(name, { storedBytes: KB })
+    broker.quotas.of(name)!.writesFreely = () => false
+    await popper(t, client).change(popped!, 600_000, name)
+    const queue = { consumerGroup: name, topic: name, queueId: 0 }
+    const locks = { consumerGroup: name, clientId: 'c', mqSet: [{ ...queue, brokerName: 'b' }] }
+    for (const request of [
+      client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset: 1 }),
+      client.invoke(RequestCode.LOCK_BATCH_MQ, null, Buffer.from(JSON.stringify(locks))),
+      client.send(`%RETRY%${name}`, 'dead', { reconsumeTimes: 2, maxReconsumeTimes: 1 }),
+      client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, { offset, group: name, delayLevel: -1 })
+    ])
+      t.equal(await codeOf(request), SUCCESS)
+    t.equal(broker.store.queues.maxOffset(`%DLQ%${name}`, 0), 2)
+    const pull = () => client.pull(name, 0, 0, { group: name })
+    t.match(await pull(), { code: FLOW_CONTROL, remark: /storedBytes/ })
+    await limit(name, {})
+    t.equal(await codeOf(pull()), SUCCESS)
+  })
+
   await t.test('commands cannot fill the log instead of messages', async t => {
     const [client, name] = await team({ storedBytes: 10 * KB })
     const { brokerName } = broker.config.settings
@@ -212,7 +244,7 @@ t.test('quotas of one broker', async t => {
       return codeOf(client.invoke(RequestCode.LOCK_BATCH_MQ, null, body))
     }
     t.same([await lock(1), storedBy(broker, name)], [SUCCESS, 0])
-    t.same([await lock(6_000), await lock(1)], [FLOW_CONTROL, SUCCESS])
+    t.same([await lock(30_000), await lock(1)], [FLOW_CONTROL, SUCCESS])
   })
 
   await t.test('nor can resent messages or concurrency slots', async t => {

@@ -141,7 +141,7 @@ export class CompletionService implements Feature<ConsumeContext> {
   /** Locks and meters a step of a batch. Returns false if it would have to wait, or be rejected. */
   #take({ name, attemptId }: Step, { account }: Caller): boolean {
     if (this.#mutex.pending(name) > 0) return false
-    const overQuota = meterCommand(account, name.length + attemptId.length, this.#broker)
+    const overQuota = meterCommand(account, name.length + attemptId.length, this.#broker, true)
     return overQuota === null && this.#mutex.tryLock(name)
   }
 
@@ -194,7 +194,7 @@ export class CompletionService implements Feature<ConsumeContext> {
     term.throwIfEnded()
     const found = this.#markers.mayExist(step) ? await this.#markers.find(step) : null
     if (found?.marker) return responseOf(found.marker.body.toString())
-    const overQuota = meterCommand(caller.account, name.length + attemptId.length, broker)
+    const overQuota = meterCommand(caller.account, name.length + attemptId.length, broker, true)
     if (overQuota !== null) return quotaResponse(overQuota)
     const next = new NextMessages(this.#path, broker, request, caller)
     const inputs = await next.inputs()

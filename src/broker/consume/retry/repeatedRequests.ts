@@ -17,9 +17,29 @@ interface Attempt {
 export class RepeatedRequests {
   readonly #clock: Clock
   readonly #attempts = new BoundedMap<string, Attempt>(ATTEMPTS_MAX)
+  /** Messages that were sent back recently, by group and log position. */
+  readonly #sentBack = new BoundedMap<string, true>(ATTEMPTS_MAX)
 
   constructor(clock: Clock) {
     this.#clock = clock
+  }
+
+  /** Runs a send-back, and passes on whether the group has no other copy of that message. */
+  async tracked(
+    group: string,
+    position: number,
+    run: (isFirst: boolean) => Promise<RemotingCommand>
+  ): Promise<RemotingCommand> {
+    const key = `${group} ${position}`
+    if (this.#sentBack.get(key)) return await run(false)
+    this.#sentBack.set(key, true)
+    let result: RemotingCommand | undefined
+    try {
+      result = await run(true)
+      return result
+    } finally {
+      if (result?.code !== ResponseCode.SUCCESS) this.#sentBack.delete(key)
+    }
   }
 
   /** Resolves to the code and remark of the attempt's first run. A failed one may run again. */

@@ -39,7 +39,7 @@ import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { originIdOf } from '../../core/originId.ts'
-import { quotaResponse } from '../../core/quotas/index.ts'
+import { quotaResponse, untilReadable } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { abortFailure } from '../../metadata/groups/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
@@ -60,6 +60,9 @@ const RECONSUME_TIMES_MAX = 2 ** 31 - 2
 
 /** The delay level of the first retry, 10 s (RocketMQ's `AbstractSendMessageProcessor`). */
 const FIRST_RETRY_LEVEL = 3
+
+/** Retries of a message that may exceed a storage quota: as many as groups have by default. */
+const OVERDRAFT_RETRIES_MAX = 16
 
 /** Interval for polling an entry whose outcome is unknown, ms. */
 const OUTCOME_POLL_MS = 100
@@ -123,7 +126,8 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
       const needsOf = (topic: string) => redeliveryNeeds(groupName, topic)
       const rejection = await messageRejection(bytes, sender, broker, needsOf)
       if (rejection !== null) return rejection
-      broker.quotas.of(caller.account)?.read(groupName, bytes.length)
+      const usage = broker.quotas.of(caller.account)
+      usage?.read(groupName, bytes.length)
       // Its worker may not have learned of the abort.
       const abort = abortFailure(broker.store.tables, groupName, offset)
       const failure = abort ?? failureIn(header)
@@ -156,7 +160,13 @@ export function consumerSendBack(validator: SendValidator): Handlers<ConsumeCont
       if (await keyOrder?.holdsKey({ group: groupName, message, handle, failure }))
         return responseTo(request, { held: true })
       const { term } = broker
-      const run = () => putBack(broker, term, validator, back)
+      const run = () =>
+        term.get(RepeatedRequests).tracked(groupName, offset, async isFirst => {
+          // Only the first copy preserves work, so quotas apply to further ones.
+          const isSlowed = !isFirst && usage !== null && usage.readWaitMs(groupName) > 0
+          const overQuota = isSlowed ? await untilReadable(usage, groupName) : null
+          return overQuota ?? (await putBack(broker, term, validator, back, isFirst))
+        })
       const result = await (header.attemptId === undefined
         ? run()
         : term.get(RepeatedRequests).once(groupName, header.attemptId, run))
@@ -206,10 +216,16 @@ async function putBack(
   broker: ConsumeContext,
   term: LeaderTerm,
   validator: SendValidator,
-  back: SendBack
+  back: SendBack,
+  isFirst: boolean
 ): Promise<RemotingCommand> {
   const { group, message } = back
-  const overQuota = broker.quotas.retryRejection(group.groupName, back.bytes.length)
+  const mayOverdraw = isFirst && !back.isDeferred && message.reconsumeTimes <= OVERDRAFT_RETRIES_MAX
+  const overQuota = broker.quotas.retryRejection(
+    group.groupName,
+    back.bytes.length,
+    mayOverdraw ? 'retry' : undefined
+  )
   if (overQuota !== null) return quotaResponse(overQuota)
   const retry = await broker.topics.ensureRetry(
     group.groupName,

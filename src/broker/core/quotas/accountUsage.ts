@@ -1,6 +1,7 @@
 import {
   type Clock,
   FairRate,
+  getOrInsert,
   type Logger,
   type LogThrottle,
   Rate
@@ -23,6 +24,13 @@ const DEFERRED_MAX = 2_048
 /** Commands of an account's consumers that do not count as stored: a rate, and a burst in ms. */
 const FREE_BYTES_PER_SECOND = 4_096
 const FREE_BURST_MS = 60_000
+
+/** What consumers store beyond the storage quota, to preserve their work. */
+export type Overdraft = 'retry' | 'command'
+/** Rates to which the account's reads then slow them. */
+const OVERDRAFT_BYTES_PER_SECOND = { retry: 262_144, command: 16_384 }
+/** Commands are a flood if they go on although reads must wait this long, ms. */
+const COMMAND_DEBT_MS_MAX = 60_000
 
 /** A quota, or the share of the disk that applies without one. */
 export type RejectedBy = QuotaKind | 'disk'
@@ -71,6 +79,7 @@ export class AccountUsage {
   #isSlowed: boolean = false
   #deferred = 0
   readonly #freeBytes = new Rate()
+  readonly #overdrafts = new Map<Overdraft, Rate>()
 
   constructor(name: string, limits: QuotaValues, host: UsageHost) {
     this.name = name
@@ -82,6 +91,7 @@ export class AccountUsage {
 
   limit(limits: QuotaValues): void {
     const { sendBytesPerSecond, sendMessagesPerSecond } = limits
+    if (limits.storedBytes > this.limits.storedBytes) this.#overdrafts.clear()
     this.limits = limits
     this.sentBytes.limit(sendBytesPerSecond)
     this.sentMessages.limit(sendMessagesPerSecond)
@@ -131,6 +141,24 @@ export class AccountUsage {
     return debtMs <= FREE_BURST_MS
   }
 
+  /** Counts bytes beyond its storage quota, which delay its reads. Returns false for a flood. */
+  overdraws(kind: Overdraft, bytes: number): boolean {
+    const nowMs = this.#host.clock.monotonicMs()
+    const perSecond = OVERDRAFT_BYTES_PER_SECOND[kind]
+    const rate = getOrInsert(this.#overdrafts, kind, () => new Rate())
+    rate.limit(perSecond)
+    const debtMs = rate.debtMs(nowMs) + (bytes * 1_000) / perSecond
+    if (kind === 'command' && debtMs > COMMAND_DEBT_MS_MAX) return false
+    rate.use(bytes, nowMs)
+    return true
+  }
+
+  #overdraftMs(): number {
+    if (this.#overdrafts.size === 0) return 0
+    const nowMs = this.#host.clock.monotonicMs()
+    return Math.max(...Array.from(this.#overdrafts.values(), rate => rate.debtMs(nowMs)))
+  }
+
   /** Counts bytes that it has read. */
   read(flow: string, bytes: number): void {
     this.readBytes.useFor(flow, bytes, this.#host.clock.monotonicMs())
@@ -138,8 +166,9 @@ export class AccountUsage {
 
   /** Returns the time until the flow may read again without delay, ms. */
   readWaitMs(flow: string): number {
-    if (this.limits.readBytesPerSecond === Number.POSITIVE_INFINITY) return 0
-    return this.readBytes.waitMs(flow, this.#host.clock.monotonicMs())
+    const overdraftMs = this.#overdraftMs()
+    if (this.limits.readBytesPerSecond === Number.POSITIVE_INFINITY) return overdraftMs
+    return Math.max(overdraftMs, this.readBytes.waitMs(flow, this.#host.clock.monotonicMs()))
   }
 
   /**
@@ -148,11 +177,12 @@ export class AccountUsage {
    */
   slowRead(flow: string, proceed: (rejection: QuotaRejection | null) => void): void {
     const waitMs = this.readWaitMs(flow)
+    const quota = this.#overdraftMs() > 0 ? 'storedBytes' : 'readBytesPerSecond'
     const decide = (): void =>
-      proceed(this.readWaitMs(flow) > AHEAD_MS_MAX ? this.reject('readBytesPerSecond') : null)
+      proceed(this.readWaitMs(flow) > AHEAD_MS_MAX ? this.reject(quota) : null)
     this.delays += 1
     if (!this.#defer(waitMs > AHEAD_MS_MAX ? REJECTION_DELAY_MS : waitMs, decide))
-      proceed(this.reject('readBytesPerSecond'))
+      proceed(this.reject(quota))
   }
 
   /** Calls back after a delay. Returns false instead if too many callbacks are waiting. */

@@ -1,6 +1,6 @@
 /** Applies quotas to the requests that need no code of their own for it. */
 import { brokerRules, needsOf } from '../../../access/index.ts'
-import { fieldText, type RemotingCommand, RequestCode, response } from '../../../protocol/index.ts'
+import { fieldText, type RemotingCommand, response } from '../../../protocol/index.ts'
 import type { CoreContext } from '../context.ts'
 import type { Handler, HandlerResult } from '../handler.ts'
 import type { AccountUsage, QuotaRejection } from './accountUsage.ts'
@@ -42,12 +42,10 @@ export function metered(handler: Handler): Handler {
       const rejection =
         (claims.groups ? claim(request, usage, claims.topics, broker) : null) ??
         (handler.countsAsStored ? store(sizeOf(request), usage, broker) : null) ??
-        (isCommand ? countCommand(request, usage, broker) : null)
+        (isCommand ? countCommand(handler, request, usage, broker) : null)
       if (rejection !== null) return quotaResponse(rejection)
       const run = (): HandlerResult => handler.handle(request, caller, broker)
-      // A server does not retry the dead letter of its user, who would get the message again.
-      const isDeadLetter = request.code === RequestCode.CONSUMER_SEND_MSG_BACK
-      if (!reads || (isDeadLetter && isForUser(request, usage, broker))) return run()
+      if (!reads) return run()
       return read(usage, `${request.code} ${fieldText(request, 'topic') ?? ''}`, run)
     }
   }
@@ -94,6 +92,7 @@ function sizeOf({ body, extFields }: RemotingCommand): number {
 }
 
 function countCommand(
+  { preservesWork }: Handler,
   request: RemotingCommand,
   usage: AccountUsage,
   broker: CoreContext
@@ -106,7 +105,8 @@ function countCommand(
   if (offset !== undefined && broker.store.tables.consumerOffset(group, topic, queueId) === +offset)
     return null
   const bytes = group.length + topic.length + (request.body?.length ?? 0)
-  if (!keepsLease(request, usage, broker)) return meterCommand(usage.name, bytes, broker)
+  if (!keepsLease(request, usage, broker))
+    return meterCommand(usage.name, bytes, broker, preservesWork)
   chargeCommand(usage.name, bytes, broker)
   return null
 }
@@ -128,11 +128,14 @@ function keepsLease(request: RemotingCommand, usage: AccountUsage, broker: CoreC
 export function meterCommand(
   account: string,
   contentBytes: number,
-  broker: Pick<CoreContext, 'quotas'>
+  broker: Pick<CoreContext, 'quotas'>,
+  preservesWork = false
 ): QuotaRejection | null {
   const usage = broker.quotas.of(account)
   const bytes = COMMAND_BYTES + contentBytes
-  return usage === null || usage.writesFreely(bytes) ? null : store(bytes, usage, broker)
+  return usage === null || usage.writesFreely(bytes)
+    ? null
+    : store(bytes, usage, broker, preservesWork)
 }
 
 /** Counts a command like `meterCommand`, for one that cannot be rejected. */
@@ -164,9 +167,11 @@ export function commandRejection(
 function store(
   bytes: number,
   usage: AccountUsage,
-  { quotas: { storage } }: Pick<CoreContext, 'quotas'>
+  { quotas: { storage } }: Pick<CoreContext, 'quotas'>,
+  preservesWork = false
 ): QuotaRejection | null {
-  const rejection = storage?.rejection(usage, bytes, true) ?? null
+  const rejection =
+    storage?.rejection(usage, bytes, true, preservesWork ? 'command' : undefined) ?? null
   if (rejection === null) storage?.add(usage, bytes)
   return rejection
 }

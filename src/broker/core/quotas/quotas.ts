@@ -1,6 +1,7 @@
 import type { AccessGate } from '../../../access/index.ts'
 import { type Logger, LogThrottle, Mutex, type Timer } from '../../../platform/index.ts'
 import {
+  DLQ_PREFIX,
   GATEWAY_GROUP,
   isGatewayTopic,
   isGroupTopic,
@@ -189,15 +190,18 @@ export class Quotas {
       this.claim(usage, 'topics', topic.topicName)
       usage.lastTopic = topic
     }
+    // Java's orderly consumer sends its dead letters itself, and its queue waits until that succeeds.
+    if (topic.topicName.startsWith(DLQ_PREFIX))
+      return storage.rejection(usage, bytes, true, 'command')
     return storage.rejection(usage, bytes, false)
   }
 
   /** Returns why a group may store no more retries; null if it may. */
-  retryRejection(group: string, bytes: number): QuotaRejection | null {
+  retryRejection(group: string, bytes: number, overdraft?: 'retry'): QuotaRejection | null {
     const storage = this.#storage
     if (storage === null) return null
     const usage = this.of(storage.groups.of(group) ?? '')
-    return usage === null ? null : storage.rejection(usage, bytes, true)
+    return usage === null ? null : storage.rejection(usage, bytes, true, overdraft)
   }
 
   /**

@@ -17,7 +17,7 @@ import { type MessageInput, QuotaUsage, type Store } from '../../../store/index.
 import type { LiveConfig } from '../../config/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import type { OwnersView } from '../limits/index.ts'
-import type { AccountUsage, QuotaRejection } from './accountUsage.ts'
+import type { AccountUsage, Overdraft, QuotaRejection } from './accountUsage.ts'
 import { DiskShare, SHARE_FACTOR } from './diskShare.ts'
 import { Ledger } from './ledger.ts'
 import { Owners, ownerOfTopic } from './owners.ts'
@@ -86,10 +86,19 @@ export class AccountStorage {
     void term.periodic(REVIEW_MS, () => this.#disk.review().catch(() => {})).run()
   }
 
-  /** Returns why the account may not store this many more bytes; null if it may. */
-  rejection(usage: AccountUsage, more: number, isRetry: boolean): QuotaRejection | null {
+  /**
+   * Returns why the account may not store this many more bytes; null if it may. An `overdraft` may
+   * exceed its quota, but not its share of the disk, which protects other accounts' messages.
+   */
+  rejection(
+    usage: AccountUsage,
+    more: number,
+    isRetry: boolean,
+    overdraft?: Overdraft
+  ): QuotaRejection | null {
     const bytes = this.ledger.of(usage.name) + more
-    if (bytes > usage.limits.storedBytes * (isRetry ? RETRY_QUOTA_FACTOR : 1)) {
+    const isOver = bytes > usage.limits.storedBytes * (isRetry ? RETRY_QUOTA_FACTOR : 1)
+    if (isOver && (overdraft === undefined || !usage.overdraws(overdraft, more))) {
       // The next leader must reject it too.
       this.ledger.save(usage.name)
       return usage.reject('storedBytes')
