@@ -11,3 +11,15 @@ export function pause(clock: Clock, delayMs: number): Promise<void> {
 export function endOfTick(clock: Pick<Clock, 'atTickEnd'>): Promise<void> {
   return new Promise(resolve => clock.atTickEnd(resolve))
 }
+
+/** Resolves to whether the work resolves or rejects in time. It continues either way. */
+export function settlesWithin(clock: Clock, ms: number, work: Promise<unknown>): Promise<boolean> {
+  return new Promise(resolve => {
+    const timer = clock.after(ms, () => resolve(false))
+    const settled = (): void => {
+      timer.cancel()
+      resolve(true)
+    }
+    work.then(settled, settled)
+  })
+}

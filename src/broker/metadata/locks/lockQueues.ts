@@ -1,9 +1,14 @@
+import { settlesWithin } from '../../../platform/index.ts'
 import {
   groupOfLock,
+  hasShortTimeouts,
   type LockBatchRequestBody,
   type LockBatchResponseBody,
   type MessageQueue,
+  type RemotingCommand,
+  RequestCode,
   ResponseCode,
+  requestOf,
   response,
   responseTo
 } from '../../../protocol/index.ts'
@@ -16,12 +21,18 @@ import type { MetadataContext } from '../context.ts'
 import { leasedGroups } from '../groups/index.ts'
 import { writableSegmentOf } from '../staticTopics/index.ts'
 import { queueCount } from '../topics/index.ts'
+import { PendingUnlocks } from './pendingUnlocks.ts'
 
 /**
  * Maximum number of queues in one request. A consumer sends those that it subscribes to on one
  * broker.
  */
 const queuesMax = 65_536
+
+/** RocketMQ's clients wait a second for a lock, so a response waits this long for its commit, ms. */
+const COMMIT_WAIT_MS = 500
+/** They rely on a lock for 30 s after the response (`ProcessQueue`). This adds a margin, ms. */
+const TRUSTED_MS = 35_000
 
 const nothing: LockBatchResponseBody = { lockOKMQSet: [] }
 
@@ -63,30 +74,74 @@ function queuesOf(body: Pick<LockBatchRequestBody, 'mqSet'>, broker: MetadataCon
  */
 export const lockQueues: Handlers<MetadataContext> = {
   async LOCK_BATCH_MQ(request, caller, broker) {
-    const { term, store } = broker
+    const { term } = broker
     const body = request.decodeBody()
     const rejection = idRejection(body.clientId, clientOf(request, caller), broker)
     if (rejection !== null) return rejection
-    const { group, isHandover } = groupOfLock(body.consumerGroup)
-    // Locks stay in the table until their group's next request, so only known groups may hold any.
-    if (broker.actingLocks === null && broker.groups.find(group) === undefined) {
-      if (!broker.groups.mayBeCreated(group)) return responseTo(request, {}, nothing)
-      await broker.groups.ensure(group)
+    const committed = commitLocks(term, body, broker)
+    const mayWait = !hasShortTimeouts(request.language)
+    if (mayWait || (await settlesWithin(broker.platform.clock, COMMIT_WAIT_MS, committed)))
+      return await committed
+    const held = heldQueues(term, body, broker)
+    if (held === null) return await committed
+    const notify = (): void => {
+      const { consumerGroup, clientId } = body
+      if ((heldQueues(term, body, broker)?.length ?? 0) <= held.length) return
+      // The client would ask again only at its next rebalance, up to 20 s later.
+      const notice = requestOf(RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, { consumerGroup })
+      broker.consumers.findMember(consumerGroup, clientId)?.connection.oneway(notice)
     }
-    const onlyFromMembers = isHandover && broker.actingLocks === null
-    if (broker.actingLocks === null)
-      for (const topic of new Set(queuesOf(body, broker).map(queue => queue.topic)))
-        await leasedGroups.end(term, store.tables, topic, group)
-    if (onlyFromMembers) await unlockDeparted(term, body, group, broker)
-    const requested = requestedOf(body, broker)
-    const granted = new Set((await lock(term, body, broker)).map(keyOf))
-    const lockOKMQSet = requested
-      .filter(({ queue }) => granted.has(keyOf(queue)))
-      .map(({ named }) => named)
-    const isHeld = lockOKMQSet.length < requested.length
-    const head = { heldByMember: onlyFromMembers ? isHeld : null }
-    return responseTo(request, head, { lockOKMQSet })
+    // After a failure, the client's next request proposes the locks again.
+    committed.then(notify).catch(() => {})
+    return responseTo(request, {}, { lockOKMQSet: held })
   }
+}
+
+/**
+ * Returns the requested queues whose committed locks outlast the client's trust in a response, even
+ * if this renewal is lost. Returns null if only the commit can decide about one of its locks.
+ */
+function heldQueues(
+  term: LeaderTerm,
+  body: LockBatchRequestBody,
+  broker: MetadataContext
+): MessageQueue[] | null {
+  if (!term.isActive) return null
+  const { consumerGroup: group, clientId } = body
+  const { tables, raft } = broker.store
+  const owns = (queue: QueueRef, inMs: number): boolean =>
+    tables.lockOwner(group, queue, raft.timeMs() + inMs) === clientId
+  const unlocks = PendingUnlocks.of(term)
+  const own = requestedOf(body, broker).filter(({ queue }) => owns(queue, 0))
+  const isCertain = own.every(({ queue }) => owns(queue, TRUSTED_MS) && !unlocks.has(group, queue))
+  return isCertain ? own.map(({ named }) => named) : null
+}
+
+async function commitLocks(
+  term: LeaderTerm,
+  body: LockBatchRequestBody,
+  broker: MetadataContext
+): Promise<RemotingCommand> {
+  const { group, isHandover } = groupOfLock(body.consumerGroup)
+  // Locks stay in the table until their group's next request, so only known groups may hold any.
+  if (broker.actingLocks === null && broker.groups.find(group) === undefined) {
+    if (!broker.groups.mayBeCreated(group))
+      return responseTo(RequestCode.LOCK_BATCH_MQ, {}, nothing)
+    await broker.groups.ensure(group)
+  }
+  const onlyFromMembers = isHandover && broker.actingLocks === null
+  if (broker.actingLocks === null)
+    for (const topic of new Set(queuesOf(body, broker).map(queue => queue.topic)))
+      await leasedGroups.end(term, broker.store.tables, topic, group)
+  if (onlyFromMembers) await unlockDeparted(term, body, group, broker)
+  const requested = requestedOf(body, broker)
+  const granted = new Set((await lock(term, body, broker)).map(keyOf))
+  const lockOKMQSet = requested
+    .filter(({ queue }) => granted.has(keyOf(queue)))
+    .map(({ named }) => named)
+  const isHeld = lockOKMQSet.length < requested.length
+  const head = { heldByMember: onlyFromMembers ? isHeld : null }
+  return responseTo(RequestCode.LOCK_BATCH_MQ, head, { lockOKMQSet })
 }
 
 function keyOf({ topic, queueId }: QueueRef): string {
@@ -114,7 +169,7 @@ async function unlockDeparted(
       queuesOfDeparted.set(owner, [queue])
   }
   for (const [owner, queues] of queuesOfDeparted)
-    await term.execute({ type: 'unlockQueues', group: name, clientId: owner, queues })
+    await unlock(term, { group: name, clientId: owner, queues }, broker)
 }
 
 async function lock(
@@ -125,7 +180,18 @@ async function lock(
   const { consumerGroup: group, clientId } = body
   const queues = queuesOf(body, broker)
   if (broker.actingLocks !== null) return broker.actingLocks.lock(group, clientId, queues)
-  return (await term.execute({ type: 'lockQueues', group, clientId, queues })).granted
+  const command = term.execute({ type: 'lockQueues', group, clientId, queues })
+  return (await PendingUnlocks.of(term).clearAfter(command)).granted
+}
+
+async function unlock(
+  term: LeaderTerm,
+  locks: { group: string; clientId: string; queues: readonly QueueRef[] },
+  { groups }: MetadataContext
+): Promise<void> {
+  const unlocks = PendingUnlocks.of(term)
+  if (groups.find(groupOfLock(locks.group).group)) unlocks.add(locks.group, locks.queues)
+  await unlocks.clearAfter(term.execute({ type: 'unlockQueues', ...locks }))
 }
 
 /** UNLOCK_BATCH_MQ (42): releases the queues that the client owns. Often one-way. */
@@ -138,7 +204,7 @@ export const unlockQueues: Handlers<MetadataContext> = {
     const { consumerGroup: group, clientId } = body
     const queues = queuesOf(body, broker)
     if (broker.actingLocks !== null) broker.actingLocks.unlock(group, clientId, queues)
-    else await term.execute({ type: 'unlockQueues', group, clientId, queues })
+    else await unlock(term, { group, clientId, queues }, broker)
     return response(ResponseCode.SUCCESS)
   }
 }
