@@ -167,7 +167,11 @@ function readBatch(
       : validator.commonPairs(
           missingIn(body.subarray(reader.propertiesStart, reader.propertiesEnd), defaults)
         )!
-    if (!properties.scan(body, reader.propertiesStart, length, true) || !properties.append(added))
+    if (
+      !properties.scan(body, reader.propertiesStart, length, true) ||
+      !properties.append(added) ||
+      !validator.translate(header.language)
+    )
       return illegal(
         `message ${messages.length + 1} of the batch has properties longer than ${PROPERTIES_BYTES_MAX} bytes`
       )

@@ -180,6 +180,7 @@ export class SendPath implements BatchSender {
     const { propertiesSource: source, propertiesAt: at, propertiesBytes: bytes } = header
     const deletes = body.length === 0 && isCompacted(topic.attributes)
     if (!validator.scan(source, at, bytes, body.length, deletes)) return this.responses.illegal()
+    if (!validator.translate(header.language)) return this.responses.illegal()
     const rules = target.atOnce ? AT_ONCE : SENT
     const queueId = hasLowestPriority(header, topic, properties) ? 0 : target.queueId
     const rejection =

@@ -1,8 +1,12 @@
+import type { Clock } from '../../../platform/index.ts'
 import {
   ByteRange,
   DEDUPLICATION_KEY,
   FIRST_POSITION,
+  findProperty,
+  hasTtlInSeconds,
   MessageProperty,
+  ONS_DELIVERY_TIME,
   PROPERTIES_BYTES_MAX,
   SENT_BY,
   SENT_FOR
@@ -32,6 +36,9 @@ const TRANSACTION_NAME = Buffer.from(MessageProperty.TRAN_MSG)
 const DEDUPLICATION_NAME = Buffer.from(DEDUPLICATION_KEY)
 const SENT_BY_NAME = Buffer.from(SENT_BY)
 const SENT_FOR_NAME = Buffer.from(SENT_FOR)
+const TTL_NAME = Buffer.from(MessageProperty.TTL)
+const REQUESTER_NAME = Buffer.from(MessageProperty.REPLY_TO_CLIENT)
+const ONS_TIME_NAME = Buffer.from(ONS_DELIVERY_TIME)
 const TIMER_NAMES = [
   MessageProperty.TIMER_DELAY_SEC,
   MessageProperty.TIMER_DELAY_MS,
@@ -126,6 +133,9 @@ export class PropertyScan {
 
   /** Whether a pair may be SENT_BY or SENT_FOR. */
   #mayNameSender: boolean = false
+  /** Value of ONS_DELIVERY_TIME; empty if absent. */
+  #onsTime = ''
+  readonly #range = new ByteRange()
 
   /** Whether the message is deferred before it reaches its queue, for any reason. */
   get isDelayedOrHalf(): boolean {
@@ -144,6 +154,7 @@ export class PropertyScan {
     this.dispatch = ''
     this.timers = null
     this.#mayNameSender = false
+    this.#onsTime = ''
     if (length > PROPERTIES_BYTES_MAX) return false
     const end = from + length
     const target = this.bytes
@@ -177,6 +188,28 @@ export class PropertyScan {
     return to <= PROPERTIES_BYTES_MAX
   }
 
+  /**
+   * Translates the scanned properties from the dialect of a client with this language. Returns
+   * false if they become too long.
+   */
+  translate(language: number, clock: Pick<Clock, 'wallMs'>): boolean {
+    // A message that is sent on still has the time that it has waited for.
+    const hasOnsTime = this.#onsTime !== '' && Number(this.#onsTime) > clock.wallMs()
+    if (hasOnsTime && !this.isTimer && this.delayLevel === 0)
+      this.timers = new Map([[MessageProperty.TIMER_DELIVER_MS, this.#onsTime]])
+    if (!hasTtlInSeconds(language) || !this.#find(REQUESTER_NAME) || !this.#find(TTL_NAME))
+      return true
+    const { start, end } = this.#range
+    const seconds = parseLevel(this.bytes, start, end)
+    if (!(seconds > 0)) return true
+    this.#remove(start - TTL_NAME.length - 1, end + 1)
+    return this.appendPairs(pairText(MessageProperty.TTL, seconds * 1_000))
+  }
+
+  #find(name: Buffer): boolean {
+    return findProperty(this.bytes, 0, this.length, name, this.#range)
+  }
+
   #isDispatch(source: Buffer, start: number, end: number): boolean {
     if (!startsWith(source, start, end, DISPATCH_NAME))
       return startsWith(source, start, end, DISPATCH_OFFSETS_NAME)
@@ -198,7 +231,9 @@ export class PropertyScan {
     } else if (startsWith(source, start, end, LITE_NAME)) {
       this.lite.start = copiedTo + LITE_NAME.length + 1
       this.lite.end = copiedTo + end - start
-    } else
+    } else if (startsWith(source, start, end, ONS_TIME_NAME))
+      this.#onsTime = textTo(source, start + ONS_TIME_NAME.length + 1, end)
+    else
       for (const { name, bytes } of TIMER_NAMES) {
         if (!startsWith(source, start, end, bytes)) continue
         this.timers ??= new Map()

@@ -241,6 +241,11 @@ export class SendValidator {
     )
   }
 
+  /** Translates the scanned message from its client's dialect. Returns false if it gets too long. */
+  translate(language: number): boolean {
+    return this.properties.translate(language, this.#broker.store.storeClock)
+  }
+
   /** Returns the properties that all messages of a batch share; null if they are too long. */
   commonPairs(source: Buffer): Buffer | null {
     const { properties } = this
