@@ -24,6 +24,8 @@ export class PopRequest implements RequestHead {
   readonly opaque: number
   readonly flag: number
   readonly serializeType: number
+  readonly language: number
+  readonly isForwarded: boolean
   readonly group: string
   readonly topic: string
   /** Negative for all queues. */
@@ -99,6 +101,8 @@ export class PopRequest implements RequestHead {
     this.opaque = request.opaque
     this.flag = request.flag
     this.serializeType = request.serializeType
+    this.language = request.language
+    this.isForwarded = caller.forwarded
     this.group = header.consumerGroup
     this.topic = header.topic
     this.queueId = header.queueId

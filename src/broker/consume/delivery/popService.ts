@@ -1,5 +1,6 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
+  LanguageCode,
   type RemotingCommand,
   RequestCode,
   type RequestOf,
@@ -21,6 +22,7 @@ import { peekMessage, pollingInfo } from './peek.ts'
 import { PopPolls } from './polls.ts'
 import { type PollRequest, PopRequest, pollMsOf, requirePopFields } from './popRequest.ts'
 import { emptyResponse } from './responses.ts'
+import { RetryLimits } from './retryLimits.ts'
 
 /** Time after the end of its last poll for which a group counts as popping, ms. */
 const POPPING_MS = 10_000
@@ -34,12 +36,14 @@ export class PopService implements Feature<ConsumeContext> {
   readonly #broker: ConsumeContext
   /** Running pops by group. */
   readonly #running = new QuotaUsage()
+  readonly #retryLimits: RetryLimits
   readonly polls: PopPolls
   /** Gateways that have messages in flight. */
   readonly gateways: Gateways
 
   constructor(broker: ConsumeContext) {
     this.#broker = broker
+    this.#retryLimits = new RetryLimits(broker)
     this.polls = new PopPolls(broker, pop => this.#resume(pop))
     this.gateways = new Gateways(broker, gateway => {
       for (const mode of broker.modes.all) mode.gatewayLeases?.release(gateway)
@@ -136,7 +140,10 @@ export class PopService implements Feature<ConsumeContext> {
     try {
       // A pop's commands apply only to groups in the table.
       await this.#broker.groups.ensure(pop.group)
-      return await mode.take(pop, topic)
+      const result = await mode.take(pop, topic)
+      if (pop.language === LanguageCode.JAVA && result?.body)
+        await this.#retryLimits.cap(pop, result.body)
+      return result
     } finally {
       this.#running.remove(pop.group)
     }

@@ -134,7 +134,7 @@ export class PullChecks {
         `the consumer group[${pull.group}] is forbidden for topic[${pull.topic}]`
       )
     const subscription = consumers?.subscriptions.get(pull.topic)
-    if (subscription !== undefined && subscription.version >= pull.subVersion)
+    if (subscription !== undefined && appliesTo(pull, subscription, consumers!))
       return this.#groupFilter(pull, subscription)
     return this.#withoutHeartbeat(pull, consumers, subscription)
   }
@@ -232,6 +232,17 @@ export class PullChecks {
     pull.filter = filter
     return null
   }
+}
+
+/**
+ * Returns whether the group's subscription may filter a pull. That of a member that has left, or
+ * another member's tags, would skip messages to which this consumer subscribes.
+ */
+function appliesTo(pull: Pull, subscription: Subscription, group: ConsumerGroup): boolean {
+  const ids = group.subscribers.get(pull.topic)!
+  if (ids.size === 0 || subscription.version < pull.subVersion) return false
+  const { id } = pull.connection
+  return ids.has(id) || subscription.codes === null || !group.members.has(id)
 }
 
 const CLASS_FILTER = 'class'

@@ -1,19 +1,12 @@
 import { BoundedMap, getOrInsert } from '../../../platform/index.ts'
-import {
-  ConsumerRunningInfo,
-  RequestCode,
-  ResponseCode,
-  requestOf,
-  type SubscriptionData
-} from '../../../protocol/index.ts'
+import type { SubscriptionData } from '../../../protocol/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
+import { queryRunningInfo } from '../../metadata/clients/index.ts'
 import type { Pull } from './pull.ts'
 
 /** Timeout for a consumer's response, in ms. Its pulls wait meanwhile. */
 const RESPONSE_TIMEOUT_MS = 5_000
-/** Maximum response size in bytes. Each queue of the consumer takes about 400. */
-const RESPONSE_BYTES_MAX = 524_288
 /** Maximum number of pulls that wait for responses. */
 const WAITING_MAX = 4_096
 /** Maximum number of cached subscriptions. Each is needed until the consumer's next heartbeat. */
@@ -69,21 +62,8 @@ export class QueriedSubscriptions {
 
   async #query(pull: Pull, key: string): Promise<void> {
     try {
-      const response = await pull.connection.invoke(
-        requestOf(RequestCode.GET_CONSUMER_RUNNING_INFO, {
-          consumerGroup: pull.group,
-          clientId: pull.connection.remoteAddress,
-          jstackEnable: false
-        }),
-        RESPONSE_TIMEOUT_MS
-      )
-      if (
-        response.code !== ResponseCode.SUCCESS ||
-        (response.body?.length ?? 0) > RESPONSE_BYTES_MAX
-      )
-        return
-      const { subscriptionSet } = ConsumerRunningInfo.decode(response.body)
-      const subscription = subscriptionSet.find(({ topic }) => topic === pull.topic)
+      const info = await queryRunningInfo(pull.connection, pull.group, RESPONSE_TIMEOUT_MS)
+      const subscription = info?.subscriptionSet.find(({ topic }) => topic === pull.topic)
       if (subscription !== undefined) this.#keep(key, subscription)
     } catch {
       // Without a response the pull is rejected, which RocketMQ does immediately.

@@ -24,6 +24,8 @@ export interface ClientInfo {
   lastHeartbeatMs: number
   /** Wall clock, ms since 1970; shown in lists. */
   lastHeartbeatWallMs: number
+  /** Whether it pops, and has reported a `maxReconsumeTimes` of 0. */
+  popsWithoutRetries?: boolean
 }
 
 /** Returns whether a member, or the sender of a request, is LedgerMQ's client. */

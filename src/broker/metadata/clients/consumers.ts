@@ -1,4 +1,4 @@
-import type { Clock } from '../../../platform/index.ts'
+import { type Clock, getOrInsert } from '../../../platform/index.ts'
 import { DLQ_PREFIX } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { QuotaUsage } from '../../../store/index.ts'
@@ -13,7 +13,7 @@ import {
   ownerOf,
   type Registrant
 } from './clientInfo.ts'
-import type { Subscription } from './subscription.ts'
+import { isSameFilter, type Subscription } from './subscription.ts'
 
 /**
  * Maximum total characters in the topics, expressions and tags of all groups. A subscription
@@ -35,6 +35,8 @@ export interface ConsumerGroup {
   messageModel: string
   consumeFromWhere: string
   readonly subscriptions: Map<string, Subscription>
+  /** By topic, the connection ids of the members whose own filter is that in `subscriptions`. */
+  readonly subscribers: Map<string, Set<number>>
   readonly members: Map<number, ClientInfo>
   /** Characters of its subscriptions. */
   characters: number
@@ -179,6 +181,7 @@ export class ConsumerTable {
         messageModel: registration.messageModel,
         consumeFromWhere: registration.consumeFromWhere,
         subscriptions: new Map(),
+        subscribers: new Map(),
         members: new Map(),
         characters: 0
       }
@@ -192,7 +195,7 @@ export class ConsumerTable {
     group.consumeType = registration.consumeType
     group.messageModel = registration.messageModel
     group.consumeFromWhere = registration.consumeFromWhere
-    const resubscribed = this.#subscribe(group, registration.subscriptions)
+    const resubscribed = this.#subscribe(group, registration.subscriptions, connection)
     if (isNew || resubscribed) this.#listener(group, 'register')
   }
 
@@ -219,21 +222,34 @@ export class ConsumerTable {
       )
   }
 
-  #subscribe(group: ConsumerGroup, subscriptions: readonly Subscription[]): boolean {
+  #subscribe(
+    group: ConsumerGroup,
+    subscriptions: readonly Subscription[],
+    { id }: Connection
+  ): boolean {
     let changed = false
     let newer = false
     const requested = new Set<string>()
     for (const subscription of subscriptions) {
       requested.add(subscription.topic)
       const present = group.subscriptions.get(subscription.topic)
+      const ids = getOrInsert(group.subscribers, subscription.topic, () => new Set<number>())
+      const isSame = present !== undefined && isSameFilter(present, subscription)
+      // The version of a member that has left no longer counts.
+      const replaces =
+        present === undefined || ids.size === 0 || subscription.version > present.version
+      if (replaces && !isSame) ids.clear()
+      if (replaces || isSame) ids.add(id)
+      else ids.delete(id)
+      if (!replaces) continue
       if (present === undefined) changed = true
-      else if (subscription.version <= present.version) continue
       group.subscriptions.set(subscription.topic, subscription)
       newer = true
     }
     for (const topic of [...group.subscriptions.keys()]) {
       if (requested.has(topic)) continue
       group.subscriptions.delete(topic)
+      group.subscribers.delete(topic)
       changed = true
     }
     if (changed || newer) this.#count(group, charactersOf(group.subscriptions.values()))
@@ -272,6 +288,7 @@ export class ConsumerTable {
     const member = group?.members.get(connection.id)
     if (group === undefined || member === undefined) return
     group.members.delete(connection.id)
+    for (const ids of group.subscribers.values()) ids.delete(connection.id)
     this.#clients.remove(member)
     clientsOf(connection).consumerGroups.delete(groupName)
     if (group.members.size > 0) this.#listener(group, reason)

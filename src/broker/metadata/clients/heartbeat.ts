@@ -1,9 +1,11 @@
-import { reasonOf } from '../../../platform/index.ts'
+import { reasonOf, settlesWithin } from '../../../platform/index.ts'
 import {
   type ConsumerData,
+  hasShortTimeouts,
   ResponseCode,
   response,
-  type SubscriptionData
+  type SubscriptionData,
+  subscriptionVersionMs
 } from '../../../protocol/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
@@ -26,6 +28,8 @@ import {
  * kept while it is connected.
  */
 const bodyBytesMax = 2_097_152
+/** Longest wait for new groups, ms. After 3 s, Java closes the connection and so leaves them. */
+const CREATION_WAIT_MS = 2_000
 
 /**
  * HEART_BEAT (34), like RocketMQ's `ClientManageProcessor`: responds with 0, or with 1 if a limit
@@ -83,7 +87,10 @@ export const heartbeat: Handlers<MetadataContext> = {
         tryRegister(() => registerConsumer(consumer, data.withoutSub, client, caller, broker))
       )
         accepted.push(consumer)
-    await Promise.all(accepted.map(consumer => createGroup(consumer, broker)))
+    const created = Promise.all(accepted.map(consumer => createGroup(consumer, broker)))
+    if (hasShortTimeouts(language))
+      await settlesWithin(broker.platform.clock, CREATION_WAIT_MS, created)
+    else await created
     if (rejected > 0) {
       broker.logger.warn('LMQ3052: Heartbeat rejected: a limit is reached', {
         clientId,
@@ -117,7 +124,9 @@ function registerConsumer(
       consumeType: consumer.consumeType,
       messageModel: consumer.messageModel,
       consumeFromWhere: consumer.consumeFromWhere,
-      subscriptions: consumer.subscriptionDataSet.map(data => subscriptionOf(data, broker.filters))
+      subscriptions: consumer.subscriptionDataSet.map(data =>
+        subscriptionOf(data, client, broker.filters)
+      )
     },
     client,
     caller.connection
@@ -128,12 +137,16 @@ function registerConsumer(
  * Converts a client's subscription. Tag hashes are computed here, so that they are right for
  * clients in any language.
  */
-function subscriptionOf(data: SubscriptionData, filters: FilterCache): Subscription {
+function subscriptionOf(
+  data: SubscriptionData,
+  { language }: Registrant,
+  filters: FilterCache
+): Subscription {
   const kept = {
     topic: data.topic,
     expression: data.subString,
     expressionType: data.expressionType,
-    version: data.subVersion,
+    version: subscriptionVersionMs(data.subVersion, language),
     classFilterMode: data.classFilterMode
   }
   if (data.classFilterMode) return { ...kept, tags: data.tagsSet, codes: null, filter: null }
@@ -142,7 +155,7 @@ function subscriptionOf(data: SubscriptionData, filters: FilterCache): Subscript
     return { ...kept, tags: [], codes: null, filter: filter instanceof SqlFilter ? filter : null }
   }
   try {
-    return tagSubscription(data.topic, data.subString, data.subVersion)
+    return tagSubscription(data.topic, data.subString, kept.version)
   } catch (error) {
     if (!(error instanceof SubscriptionSyntaxError)) throw error
     // The expression has separators only, which match no tag.

@@ -22,3 +22,4 @@ export const clientHandlers: Handlers<MetadataContext> = {
   ...clientOwner
 }
 export { isCommitOfMember } from './consumers.ts'
+export { queryRunningInfo } from './runningInfo.ts'

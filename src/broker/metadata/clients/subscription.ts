@@ -36,6 +36,13 @@ export function isTagType(expressionType: string | null | undefined): boolean {
   )
 }
 
+/** Returns whether two subscriptions have the same expression, apart from the order of tags. */
+export function isSameFilter(a: Subscription, b: Subscription): boolean {
+  if (a.expressionType !== b.expressionType) return false
+  if (a.codes === null || b.codes === null) return a.expression === b.expression
+  return a.codes.size === b.codes.size && [...a.codes].every(code => b.codes!.has(code))
+}
+
 const tagsMax = 1_000
 /** Maximum length of a tag expression, in characters. */
 const expressionCharactersMax = 65_535
