@@ -264,5 +264,10 @@ export const conditionsCodes: LogCodes = {
     level: 'warn',
     summary: 'The leader is saturated (`leaderSaturated`).',
     remedy: 'Set slaveReadEnable=true so that followers serve the consumers, or add a broker group.'
+  },
+  LMQ4050: {
+    level: 'warn',
+    summary: 'Connected clients can lose messages (`clientsAtRisk`).',
+    remedy: 'No broker can prevent it. Change the named clients as the details specify.'
   }
 }

@@ -12,6 +12,7 @@ import {
   memberCertificates,
   unreadable
 } from './certificates.ts'
+import { clientsAtRisk } from './clientsAtRisk.ts'
 import {
   failingPreferredLeader,
   recurringStalls,
@@ -422,6 +423,14 @@ export const conditions: readonly Condition[] = [
     severity: 'warning',
     says: 'The leader is saturated',
     find: saturatedLeader
+  },
+  {
+    code: 'LMQ4050',
+    name: 'clientsAtRisk',
+    severity: 'warning',
+    says: 'Connected clients can lose messages',
+    ofGroup: true,
+    find: clientsAtRisk
   }
 ]
 

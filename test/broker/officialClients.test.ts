@@ -1,0 +1,195 @@
+// tier: fast
+/** What RocketMQ's clients would misread, and their dialects. */
+import t, { type Test } from 'tap'
+import { findings } from '../../src/broker/admin/conditions/index.ts'
+import {
+  ConsumerRunningInfo,
+  decodeStoredMessages,
+  LanguageCode,
+  LockBatchResponseBody,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  response,
+  safeResponse
+} from '../../src/protocol/index.ts'
+import type { WritableStore } from '../../src/store/index.ts'
+import { RecordingLogger } from '../helpers/recordingLogger.ts'
+import { eventually, movedPlatform, serving, startBroker, until } from './helpers.ts'
+import { PopClient } from './popClient.ts'
+import { Group } from './threeMembers.ts'
+
+const { CPP, GO, JAVA, OTHER } = LanguageCode
+const machine = movedPlatform()
+const broker = await startBroker(t, {}, { platform: machine })
+await serving(broker)
+
+function clientOf(t: Test, language: number, id = `client${language}`, { address } = broker) {
+  return Object.assign(new PopClient(t, address, id), { language })
+}
+
+const risks = async (): Promise<string> =>
+  (await findings(broker)).find(({ condition }) => condition.name === 'clientsAtRisk')?.details ??
+  ''
+
+t.test('each client gets only the rejections that it understands', async t => {
+  const outcomes = (code: number, language: number) =>
+    [0, 1, 2, 14, 16, 215]
+      .map(each => safeResponse({ code, language }, response(each))?.code ?? '-')
+      .join(' ')
+  for (const code of [RequestCode.CONSUMER_SEND_MSG_BACK, RequestCode.GET_CONSUMER_LIST_BY_GROUP]) {
+    t.equal(outcomes(code, GO), '0 - - - - -')
+    t.equal(outcomes(code, JAVA), '0 1 2 14 16 215')
+  }
+  t.equal(outcomes(RequestCode.QUERY_CONSUMER_OFFSET, JAVA), '0 - - - 16 -')
+  t.equal(outcomes(RequestCode.LITE_PULL_MESSAGE, JAVA), '0 1 20 20 16 20')
+  t.equal(outcomes(RequestCode.PULL_MESSAGE, OTHER), '0 1 2 14 16 215')
+})
+
+t.test("without a leader, Go's send-back gets no response, and C++ gets its offset", async t => {
+  const logger = new RecordingLogger()
+  const group = await Group.start(t, {}, { logger })
+  const { leader, followers } = await group.settled()
+  const last = followers[0]!
+  const [go, cpp] = [clientOf(t, GO, 'go', last), clientOf(t, CPP, 'cpp', last)]
+  const queue = { consumerGroup: 'G', topic: 'T', queueId: 0 }
+  await cpp.send('T', 'm')
+  await cpp.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset: 1 })
+  await until(() => last.store.tables.consumerOffset('G', 'T', 0) === 1)
+  last.config.update([['forwardHoldMillis', '0']])
+  await Promise.all([group.kill(leader), group.kill(followers[1]!)])
+  const responses: RemotingCommand[] = []
+  go.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, { offset: 0, group: 'G', delayLevel: 0 }).then(
+    each => responses.push(each),
+    () => {}
+  )
+  await until(() => logger.messages('warn').some(text => text.startsWith('LMQ7060')))
+  t.equal((await go.send('T', 'm')).code, ResponseCode.SERVICE_NOT_AVAILABLE)
+  t.strictSame(responses, [])
+  t.match(await cpp.invoke(RequestCode.QUERY_CONSUMER_OFFSET, queue), {
+    extFields: { offset: '1' }
+  })
+})
+
+t.test('a member is filtered neither by the tags of another, nor of one that has left', async t => {
+  const [go, java] = [clientOf(t, GO), clientOf(t, JAVA)]
+  for (const tags of ['paid', 'refunded', 'other']) await java.send('Tags', tags, { tags })
+  const read = async (client: PopClient) => {
+    const { body } = await client.pull('Tags', 0, 0, { group: 'tags', subscription: null })
+    return decodeStoredMessages(body!).map(each => String(each.body))
+  }
+  const subscribe = () =>
+    java.heartbeat('tags', { Tags: { expression: 'paid || refunded', version: 1 } })
+  await go.heartbeat('tags', { Tags: { expression: 'paid', version: 2_000_000 } })
+  t.equal(broker.consumers.find('tags')?.subscriptions.get('Tags')?.version, 2)
+  await subscribe()
+  t.strictSame(await read(go), ['paid'])
+  t.ok((await read(java)).includes('refunded'))
+  t.match(await risks(), '"client0" of tags: its subscription differs')
+  await go.invoke(RequestCode.UNREGISTER_CLIENT, { clientID: go.id, consumerGroup: 'tags' })
+  t.ok((await read(java)).includes('refunded'))
+  await subscribe()
+  t.strictSame(await read(java), ['paid', 'refunded'])
+  t.equal(await risks(), '')
+})
+
+t.test('clients that no broker can protect are named, with the remedy', async t => {
+  for (const id of ['host@123', 'host@fixed'])
+    await clientOf(t, GO, id).heartbeat('all', { T: {} }, { messageModel: 'BROADCASTING' })
+  await clientOf(t, CPP).heartbeat('last', { T: {} })
+  t.match(await risks(), /^"host@123" of all: .*WithInstance.*"client1" of last: .*FIRST_OFFSET/)
+})
+
+t.test("the TTL of Go's requests is stored in ms", async t => {
+  const props = { TTL: '15', REPLY_TO_CLIENT: 'c' }
+  const go = clientOf(t, GO)
+  await go.send('Ttl', 'm', { props })
+  await go.send('Ttl', 'no request', { props: { TTL: '15' } })
+  await clientOf(t, JAVA).send('Ttl', 'm', { props })
+  t.strictSame(
+    (await go.read('Ttl', 0)).map(each => each.properties.get('TTL')),
+    ['15000', '15', '15']
+  )
+})
+
+t.test('a message of ons-client waits for its delivery time', async t => {
+  const client = clientOf(t, JAVA)
+  const at = (ms: number) => ({ props: { __STARTDELIVERTIME: String(ms) } })
+  await client.send('Ons', 'later', at(machine.clock.wallMs() + 30_000))
+  await client.send('Ons', 'now', at(1))
+  machine.advance(30_000)
+  await until(() => broker.store.queues.maxOffset('Ons', 0) === 2)
+  t.strictSame(
+    (await client.read('Ons', 0)).map(each => String(each.body)),
+    ['now', 'later']
+  )
+})
+
+t.test('a Java POP consumer sees no retry count at which it drops a message', async t => {
+  const client = clientOf(t, JAVA)
+  const properties = new Map([['maxReconsumeTimes', '2']])
+  client.remoting.onRequest(RequestCode.GET_CONSUMER_RUNNING_INFO, ({ extFields }) =>
+    extFields?.['consumerGroup'] === 'push'
+      ? response(0, null, null, ConsumerRunningInfo.encode(ConsumerRunningInfo.of({ properties })))
+      : response(ResponseCode.SYSTEM_ERROR)
+  )
+  for (const reconsumeTimes of [1, 5])
+    await client.send('Pop', 'new', { reconsumeTimes, bornTimestamp: machine.clock.wallMs() })
+  await client.send('Pop', 'old', { reconsumeTimes: 5 })
+  const counts = async (group: string) =>
+    (await client.popped('Pop', { group })).map(({ message }) => message.reconsumeTimes)
+  t.strictSame(await counts('push'), [1, 2, 1])
+  t.strictSame(await counts('proxy'), [1, 5, 5])
+})
+
+t.test('locks and heartbeats do not wait for a slow commit, if that is safe', async t => {
+  const client = clientOf(t, JAVA)
+  let notices = 0
+  client.remoting.onRequest(RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, ({ extFields }) => {
+    if (extFields?.['consumerGroup'] === 'locks') notices += 1
+    return null
+  })
+  await client.send('Locks', 'm')
+  await client.heartbeat('locks', { Locks: {} })
+  await until(() => notices === 1)
+  const invoke = (code: number, ids: number[], clientId = client.id) => {
+    const mqSet = ids.map(queueId => ({ topic: 'Locks', brokerName: 'b', queueId }))
+    return client.invoke(
+      code,
+      null,
+      Buffer.from(JSON.stringify({ consumerGroup: 'locks', clientId, mqSet }))
+    )
+  }
+  const lock = async (ids: number[], clientId?: string) => {
+    const { body } = await invoke(RequestCode.LOCK_BATCH_MQ, ids, clientId)
+    return LockBatchResponseBody.decode(body).lockOKMQSet.map(({ queueId }) => queueId)
+  }
+  await eventually(async () => (await lock([3])).length === 1)
+  machine.advance(30_000)
+  await eventually(async () => (await lock([0, 2])).length === 2)
+
+  const store = broker.store as WritableStore
+  const execute = store.execute.bind(store)
+  const commits: (() => void)[] = []
+  store.execute = command => new Promise(resolve => commits.push(() => resolve(execute(command))))
+  const heartbeat = client.heartbeat('new', { Locks: {} })
+  const unlocked = invoke(RequestCode.UNLOCK_BATCH_MQ, [2])
+  const [successor, released, old, renewed] = [
+    lock([2], 'other'),
+    lock([2]),
+    lock([3]),
+    lock([0, 1])
+  ]
+  await until(() => commits.length >= 6)
+  machine.advance(2_000)
+  t.strictSame([await renewed, await successor], [[0], []], 'only committed locks are granted')
+  t.equal((await heartbeat).code, ResponseCode.SUCCESS)
+  t.equal(await Promise.race([released, old, 'pending']), 'pending')
+  const before = notices
+  store.execute = execute
+  for (const commit of commits) commit()
+  await unlocked
+  t.strictSame([await released, await old], [[], [3]])
+  await until(() => notices > before)
+  t.strictSame(await lock([0, 1]), [0, 1])
+})
