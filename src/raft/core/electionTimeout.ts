@@ -1,8 +1,8 @@
-/** The timeout grows to this multiple of the configured one at most. */
-const FACTOR_MAX = 60
+/** A gap of more configured timeouts is an outage: waiting for its end would help no client. */
+const OUTAGE_TIMEOUTS = 5
 /** Number of configured timeouts for which a gap is remembered, besides four times its length. */
 const MEMORY_TIMEOUTS = 60
-/** A longer gap counts as this multiple of the current timeout, so one outage has little effect. */
+/** A longer gap counts as this multiple of the current timeout, so one stall has little effect. */
 const GAP_FACTOR_MAX = 4
 /** An interrupted gap adds at most this many configured timeouts. */
 const STEP_TIMEOUTS = 3
@@ -15,18 +15,23 @@ interface Gap {
 /**
  * The adaptive election timeout (R-E14). It measures gaps in contact: with the leader or, on the
  * leader, with a majority. A single gap changes nothing. While gaps recur, the timeout is twice the
- * longest recent one. All values are in ticks.
+ * longest recent one; after a calm period it is the configured one, until the next gap.
+ * All values are in ticks.
  */
 export class ElectionTimeout {
   /** The current timeout; at least the configured one. */
   ticks: number
   readonly #configuredTicks: number
+  readonly #calmTicks: number
   #gaps: Gap[] = []
+  /** The end of the calm period that began with the last gap's end; null once contact reached it. */
+  #calmTick: number | null = null
   /** Length of the current gap; null if it is not measured. */
   #gapTicks: number | null = null
   #isInterrupted = false
 
-  constructor(configuredTicks: number) {
+  constructor(configuredTicks: number, calmTicks: number) {
+    this.#calmTicks = calmTicks
     this.#configuredTicks = configuredTicks
     this.ticks = configuredTicks
   }
@@ -41,14 +46,20 @@ export class ElectionTimeout {
   contact(ticksAgo: number, nowTick: number): void {
     const gapTicks = (this.#gapTicks ?? 0) - ticksAgo
     this.#gapTicks = ticksAgo
+    if (this.#calmTick !== null && nowTick - ticksAgo >= this.#calmTick) {
+      this.#calmTick = null
+      this.ticks = this.#configuredTicks
+    }
     if (gapTicks <= 0 && ticksAgo > 0) return
     const ticksMax = this.#isInterrupted
       ? (this.ticks + STEP_TIMEOUTS * this.#configuredTicks) / 2
       : GAP_FACTOR_MAX * this.ticks
     this.#isInterrupted = false
-    if (2 * gapTicks <= this.#configuredTicks) return
+    const configured = this.#configuredTicks
+    if (2 * gapTicks <= configured || gapTicks > OUTAGE_TIMEOUTS * configured) return
+    this.#calmTick = nowTick + this.#calmTicks
     const ticks = Math.min(gapTicks, Math.ceil(ticksMax))
-    const expiryTick = nowTick + MEMORY_TIMEOUTS * this.#configuredTicks + 4 * ticks
+    const expiryTick = nowTick + MEMORY_TIMEOUTS * configured + 4 * ticks
     this.#gaps.push({ ticks, expiryTick })
     this.#update(nowTick)
   }
@@ -69,7 +80,6 @@ export class ElectionTimeout {
   #update(nowTick: number): void {
     this.#gaps = this.#gaps.filter(({ expiryTick }) => expiryTick > nowTick)
     const longest = this.#gaps.length < 2 ? 0 : Math.max(...this.#gaps.map(({ ticks }) => ticks))
-    const configured = this.#configuredTicks
-    this.ticks = Math.min(Math.max(configured, 2 * longest), FACTOR_MAX * configured)
+    if (this.#calmTick !== null) this.ticks = Math.max(this.#configuredTicks, 2 * longest)
   }
 }

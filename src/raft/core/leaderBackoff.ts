@@ -9,6 +9,8 @@ const RESTART_DIVISOR = 12
 
 interface Failures {
   readonly count: number
+  /** Those of `count` that were terms which ended without a transfer. */
+  readonly outages: number
   readonly lastTick: number
   untilTick: number
 }
@@ -36,7 +38,7 @@ export class LeaderBackoff {
    */
   elected(id: NodeId, term: number, nowTick: number): void {
     if (this.#leader?.term === term) return
-    if (this.#leader !== null) this.failed(this.#leader.id, nowTick)
+    if (this.#leader !== null) this.failed(this.#leader.id, nowTick, this.#successor === null)
     if (this.#successor !== null && this.#successor !== id) this.failed(this.#successor, nowTick)
     this.#successor = null
     this.#leader = { id, term }
@@ -48,12 +50,13 @@ export class LeaderBackoff {
     if (!isDegraded) this.#leader = null
   }
 
-  failed(id: NodeId, nowTick: number): void {
+  failed(id: NodeId, nowTick: number, isOutage = false): void {
     const count = this.failuresOf(id, nowTick) + 1
+    const outages = (count === 1 ? 0 : this.#failures.get(id)!.outages) + Number(isOutage)
     const ticks = count < 2 ? 0 : this.#initialTicks * 2 ** Math.min(count - 2, DOUBLINGS_MAX)
     for (const known of this.#failures.keys())
       if (this.failuresOf(known, nowTick) === 0) this.#failures.delete(known)
-    this.#failures.set(id, { count, lastTick: nowTick, untilTick: nowTick + ticks })
+    this.#failures.set(id, { count, outages, lastTick: nowTick, untilTick: nowTick + ticks })
   }
 
   restarted(id: NodeId, nowTick: number): void {
@@ -78,11 +81,14 @@ export class LeaderBackoff {
     return Math.max(0, (this.#failures.get(id)?.untilTick ?? 0) - nowTick)
   }
 
-  /** Counts the failures of all members whose last one is less than an initial backoff ago. */
+  /**
+   * Counts the failures of all members whose last one is less than an initial backoff ago. Omits
+   * outages, which do not show whether a transfer helps.
+   */
   recentFailures(nowTick: number): number {
     let sum = 0
-    for (const { count, lastTick } of this.#failures.values())
-      if (nowTick - lastTick < this.#initialTicks) sum += count
+    for (const { count, outages, lastTick } of this.#failures.values())
+      if (nowTick - lastTick < this.#initialTicks) sum += count - outages
     return sum
   }
 }

@@ -120,6 +120,7 @@ export class Raft implements RaftCore {
         fatal(s, `storage failed: ${event.reason}`, true)
         return
       case 'storageLatency':
+        if (event.ms !== s.syncMs) s.syncChangedTick = s.nowTick
         s.syncMs = event.ms
         return
       case 'contact':

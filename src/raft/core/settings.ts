@@ -75,7 +75,12 @@ export interface TickTimings {
   readonly offerRetry: number
   /** Time after which a join request expires. */
   readonly joinRequest: number
+  /** Time without a fault after which earlier ones no longer delay an election (R-E14). */
+  readonly calm: number
 }
+
+/** Leaves members three seconds to reconnect, of the ten after which a failover is fast again. */
+const CALM_MS = 7_000
 
 export function toTicks(t: Timings): TickTimings {
   const ticks = (ms: number): number => Math.max(1, Math.ceil(ms / t.tickMs))
@@ -99,6 +104,7 @@ export function toTicks(t: Timings): TickTimings {
     repair: ticks(t.repairIntervalMs),
     offer: ticks(t.offerIntervalMs),
     offerRetry: ticks(t.offerRetryMs),
-    joinRequest: 10 * election
+    joinRequest: 10 * election,
+    calm: ticks(CALM_MS)
   }
 }

@@ -301,6 +301,8 @@ export class RaftState {
 
   /** Latency of the disk, by the last `storageLatency`. */
   syncMs = 0
+  /** When `syncMs` last changed. An idle disk keeps its last value, although it may have recovered. */
+  syncChangedTick = 0
   diskLevel: 'ok' | 'reject' | 'full' = 'ok'
   freePermille = 1000
   trimTo = 0
@@ -315,7 +317,7 @@ export class RaftState {
     this.ticks = toTicks(timings)
     this.tickMs = timings.tickMs
     this.slowDiskMs = timings.slowDiskMs
-    this.electionTimeout = new ElectionTimeout(this.ticks.election)
+    this.electionTimeout = new ElectionTimeout(this.ticks.election, this.ticks.calm)
     this.backoff = new LeaderBackoff(this.ticks.leaderBackoff)
     this.selfId = options.selfId
     this.random = new Generator(options.seed)
@@ -549,7 +551,8 @@ export class RaftState {
     const rank =
       preferredLeaderId !== null && preferredLeaderId !== this.selfId ? this.ticks.priorityDelay : 0
     const share = Math.min(1, this.applyLagBytes / this.limits.applyLagLimitBytes)
-    const disk = Math.min(Math.floor(this.syncMs / this.tickMs), this.ticks.election)
+    const syncMs = this.nowTick - this.syncChangedTick < this.ticks.calm ? this.syncMs : 0
+    const disk = Math.min(Math.floor(syncMs / this.tickMs), this.ticks.election)
     return rank + Math.ceil(share * this.ticks.applyLagDelay) + disk
   }
 

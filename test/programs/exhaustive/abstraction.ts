@@ -14,7 +14,7 @@ const OMITTED: ReadonlySet<string> = new Set([
   // Constant, or output.
   ...['options', 'limits', 'ticks', 'tickMs', 'slowDiskMs', 'effects', 'waitedFor'],
   // They only decide when a timeout expires.
-  ...['random', 'electionTimeout', 'backoff', 'timeoutTicks', 'paddedTerm'],
+  ...['random', 'electionTimeout', 'backoff', 'timeoutTicks', 'paddedTerm', 'syncChangedTick'],
   // The log's entries, which the key of the disk identifies.
   ...['index', 'terms', 'locations', 'faults'],
   // Only for addresses, status pages and snapshots.
