@@ -63,7 +63,13 @@ export const namesrvKeys = {
   enableAllTopicList: booleanKey(true, 'now', 'The list of all topics may be queried.'),
   enableTopicList: booleanKey(true, 'now', 'Other lists of topics may be queried.'),
   needWaitForService: booleanKey(false, 'now', 'Routes are served only after a startup delay.'),
-  waitSecondsForService: intKey(45, 'now', 'That delay, s.', 0, 3_600),
+  waitSecondsForService: intKey(
+    45,
+    'now',
+    'That delay, s. Also the longest wait for a first broker before topics are reported as missing.',
+    0,
+    3_600
+  ),
   deleteTopicWithBrokerRegistration: booleanKey(
     false,
     'now',

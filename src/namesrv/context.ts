@@ -5,6 +5,7 @@ import type { NamesrvConfig } from './config.ts'
 import type { KvTable } from './kvTable.ts'
 import type { LogClaims } from './logClaims.ts'
 import type { RouteTable } from './routeTable.ts'
+import type { WarmUp } from './warmUp.ts'
 
 /** State that the handlers of one name server share. */
 export interface NameServerContext {
@@ -12,6 +13,7 @@ export interface NameServerContext {
   readonly table: RouteTable
   readonly claims: LogClaims
   readonly kv: KvTable
+  readonly warmUp: WarmUp
   readonly log: Logger
   /** Monotonic time, ms. */
   nowMs(): number

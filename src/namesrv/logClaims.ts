@@ -118,6 +118,6 @@ export class LogClaims {
 }
 
 /** Asks a broker to register now. */
-function requestRegistration({ connection }: Claim): void {
-  connection.oneway(requestOf(RequestCode.REGISTER_BROKER))
+export function requestRegistration({ connection }: { connection: Connection | null }): void {
+  connection?.oneway(requestOf(RequestCode.REGISTER_BROKER))
 }

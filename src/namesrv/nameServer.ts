@@ -13,10 +13,12 @@ import { configHandlers } from './configHandlers.ts'
 import type { NameServerContext } from './context.ts'
 import { kvHandlers } from './kvHandlers.ts'
 import { KvTable } from './kvTable.ts'
-import { LogClaims } from './logClaims.ts'
+import { LogClaims, requestRegistration } from './logClaims.ts'
 import { registrationHandlers } from './registrationHandlers.ts'
 import { routeHandlers } from './routeHandlers.ts'
 import { RouteTable } from './routeTable.ts'
+import { LEADER_ID } from './routeTypes.ts'
+import { WarmUp } from './warmUp.ts'
 
 /**
  * A RocketMQ name server: brokers register with it, and clients query it for routes. Name servers
@@ -98,6 +100,7 @@ export class NameServer {
       const lost = this.#table.connectionLost(connection)
       if (this.#server === null) return
       for (const { brokerName, brokerId, brokerAddr } of lost) {
+        if (brokerId === LEADER_ID) this.#askForLeader(brokerName)
         this.#log.warn('LMQ7022: Broker channel destroyed', {
           brokerName,
           brokerId,
@@ -132,6 +135,7 @@ export class NameServer {
       table: this.#table,
       claims: new LogClaims(this.#log),
       kv,
+      warmUp: new WarmUp(clock, this.#config),
       log: this.#log,
       nowMs: () => clock.monotonicMs(),
       ready: () => clock.monotonicMs() - this.#startedMs >= this.#config.serviceDelayMs,
@@ -176,6 +180,14 @@ export class NameServer {
       const { brokerName, brokerId, brokerAddr } = member
       this.#log.warn('LMQ7023: Broker expired', { brokerName, brokerId, brokerAddr, silentMs })
       connection?.close(`broker ${brokerAddr} expired`)
+      if (brokerId === LEADER_ID) this.#askForLeader(brokerName)
     }
+  }
+
+  /** Lets the followers of a LedgerMQ group register its leader, if that is alive (R-E17). */
+  #askForLeader(brokerName: string): void {
+    const group = this.#table.groups.get(brokerName)
+    if (group?.topicChanges === undefined) return
+    for (const member of group.members.values()) requestRegistration(member)
   }
 }

@@ -14,6 +14,7 @@ import {
 import type { NameServerContext, NameServerHandlers } from './context.ts'
 import { kvBody } from './kvHandlers.ts'
 import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
+import { requestRegistration } from './logClaims.ts'
 import { NameHolders } from './nameHolders.ts'
 import { LEADER_ID, NO_VERSION, type Registration, type TopicQueues } from './routeTypes.ts'
 
@@ -65,8 +66,13 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
           })
         return responseTo(request, { nameHeldBy: conflict.address })
       }
+      const { isRelayed } = registration
+      const replaced = isRelayed && leader?.brokerAddr === brokerAddr ? leader.connection : null
       const result = table.register(registration, connection, context.nowMs())
-      const otherLog = claims.register(registration, connection, context.nowMs())
+      // A leader that was only late takes its registration back.
+      if (replaced !== connection && result.outcome !== 'refused')
+        requestRegistration({ connection: replaced })
+      const otherLog = isRelayed ? null : claims.register(registration, connection, context.nowMs())
       let nameTakenFrom: string | undefined
       const fields = {
         clusterName,
@@ -85,6 +91,7 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
         if (result.outcome === 'changed') log.info('Broker registration changed', fields)
         reportSkippedTopics(registration, result.overLimit)
         holders.accepted(registration)
+        if (brokerId === LEADER_ID) context.warmUp.leaderRegistered(request.header.uptimeMs)
         if (conflict !== null && brokerId === LEADER_ID) {
           const before = conflict.address
           nameTakenFrom = before
@@ -99,7 +106,12 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
       const body = config.values.returnOrderTopicConfigToBroker
         ? kvBody(context, ORDER_TOPIC_CONFIG)
         : null
-      const sent = responseTo(request, { otherLog, nameTakenFrom, haServerAddr, masterAddr }, body)
+      const topicChanges = table.topicChangesOf(brokerName, context.nowMs())
+      const sent = responseTo(
+        request,
+        { otherLog, nameTakenFrom, haServerAddr, masterAddr, topicChanges },
+        body
+      )
       // This response has a header even if it has no fields.
       return { ...sent, extFields: sent.extFields ?? {} }
     },
@@ -172,6 +184,8 @@ function readRegistration(
     brokerId,
     haServerAddr: optionalName('haServerAddr') ?? '',
     leaderAddress: optionalName('leaderAddress'),
+    isRelayed: header.relayed === true,
+    topicChanges: header.topicChanges,
     zoneName: optionalName('__ZONE_NAME'),
     enableActingMaster: header.enableActingMaster ?? null,
     heartbeatTimeoutMs: timeoutMs !== null && timeoutMs > 0 ? timeoutMs : null,

@@ -23,6 +23,7 @@ import {
 /** Clients and tools match on this text. */
 const NO_ROUTE = 'No topic route info in name server for the topic: '
 const NO_ROUTE_HINT = '\nSee http://rocketmq.apache.org/docs/faq/ for further details.'
+const NOT_READY = 'name server not ready'
 
 /** Longest topic name; a broker's limit is half of it. */
 const TOPIC_CHARACTERS_MAX = 255
@@ -30,7 +31,7 @@ const ALL_PERMISSIONS = TopicPerm.read | TopicPerm.write
 
 /** Handles requests for routes and topics, and changes by tools. */
 export function routeHandlers(context: NameServerContext): NameServerHandlers {
-  const { table, config, log } = context
+  const { table, config, log, warmUp } = context
 
   const changePermissions = (
     brokerName: string,
@@ -49,18 +50,25 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
 
   const listsEnabled = (): boolean => config.values.enableTopicList
 
+  const route = (topic: string): RemotingCommand => {
+    const body = routeOf(table, topic, {
+      orderTopicConf: config.values.orderMessageEnable
+        ? context.kv.get(ORDER_TOPIC_CONFIG, topic)
+        : null,
+      supportActingMaster: config.values.supportActingMaster
+    })
+    if (body !== null) return responseTo(RequestCode.GET_ROUTEINFO_BY_TOPIC, {}, body)
+    if (!warmUp.isOver) return response(ResponseCode.SYSTEM_ERROR, NOT_READY)
+    return response(ResponseCode.TOPIC_NOT_EXIST, `${NO_ROUTE}${topic}${NO_ROUTE_HINT}`)
+  }
+
   return {
     GET_ROUTEINFO_BY_TOPIC(request) {
       const { topic } = request.header
-      if (!context.ready()) return response(ResponseCode.SYSTEM_ERROR, 'name server not ready')
-      const body = routeOf(table, topic, {
-        orderTopicConf: config.values.orderMessageEnable
-          ? context.kv.get(ORDER_TOPIC_CONFIG, topic)
-          : null,
-        supportActingMaster: config.values.supportActingMaster
-      })
-      if (body !== null) return responseTo(request, {}, body)
-      return response(ResponseCode.TOPIC_NOT_EXIST, `${NO_ROUTE}${topic}${NO_ROUTE_HINT}`)
+      if (!context.ready()) return response(ResponseCode.SYSTEM_ERROR, NOT_READY)
+      const isKnown = (): boolean => table.topics.has(topic)
+      if (isKnown() || warmUp.isOver) return route(topic)
+      return warmUp.hold(isKnown).then(() => route(topic))
     },
 
     GET_BROKER_MEMBER_GROUP(request) {
@@ -88,7 +96,7 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       }
       const { queueDatas } = request.decodeBody()
       if (queueDatas.length === 0) return response(ResponseCode.SUCCESS)
-      const added = table.addTopic(topic, queueDatas)
+      const added = table.addTopic(topic, queueDatas, request.header.topicChanges)
       log.info(added ? 'topic registered' : 'topic rejected: unknown broker, or too many topics', {
         topic
       })

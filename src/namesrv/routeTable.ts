@@ -64,7 +64,8 @@ export class RouteTable {
     if (rejection !== null) {
       // It may have registered as a follower before it became leader, and clients would read
       // another log there.
-      this.unregister(registration.brokerName, registration.brokerAddr)
+      if (registration.isRelayed !== true)
+        this.unregister(registration.brokerName, registration.brokerAddr)
       return { outcome: 'refused', note: rejection, overLimit: 0, ...leaderOf(known) }
     }
     const group = known ?? this.#addGroup(registration)
@@ -81,6 +82,7 @@ export class RouteTable {
     if (leads || !group.members.has(LEADER_ID)) group.leaderAddress = registration.leaderAddress
     if (leads) {
       group.leaderTerm = registration.version.stateVersion
+      group.topicChanges = registration.topicChanges
       if (group.clusterName !== registration.clusterName) {
         changes.push(`cluster ${group.clusterName} to ${registration.clusterName}`)
         this.#leaveCluster(group)
@@ -180,13 +182,23 @@ export class RouteTable {
   }
 
   /** REGISTER_TOPIC_IN_NAMESRV. Returns false if a broker is unknown or the table is full. */
-  addTopic(topic: string, offers: readonly TopicQueues[]): boolean {
+  addTopic(topic: string, offers: readonly TopicQueues[], topicChanges?: number): boolean {
     if (!this.#hasCapacity(topic, offers.length)) return false
     for (const { brokerName } of offers) if (!this.groups.has(brokerName)) return false
     // The request contains no mapping, so a static topic keeps its own.
     for (const queues of offers)
       this.#putQueues(topic, { ...this.topics.get(topic)?.get(queues.brokerName), ...queues })
+    if (topicChanges !== undefined)
+      for (const { brokerName } of offers) this.groups.get(brokerName)!.topicChanges = topicChanges
     return true
+  }
+
+  /** Returns a leader's `topicChanges`; -1 if a follower should renew its registration (R-E17). */
+  topicChangesOf(brokerName: string, nowMs: number): number | undefined {
+    const group = this.groups.get(brokerName)
+    const leader = group?.members.get(LEADER_ID)
+    if (leader === undefined || group?.topicChanges === undefined) return undefined
+    return nowMs - leader.seenMs > leader.heartbeatTimeoutMs / 2 ? -1 : group.topicChanges
   }
 
   #hasCapacity(topic: string, offers: number): boolean {
@@ -205,8 +217,12 @@ export class RouteTable {
         return `the limit of ${MEMBERS_MAX} brokers of one name is reached`
       }
       const leader = group.members.get(LEADER_ID)
-      if (brokerId !== LEADER_ID || leader?.brokerAddr === brokerAddr) return null
       const term = version.stateVersion
+      const isBehind =
+        term < group.leaderTerm ||
+        (term === group.leaderTerm && (registration.topicChanges ?? 0) < (group.topicChanges ?? 0))
+      if (registration.isRelayed === true && isBehind) return 'the member that relays it is behind'
+      if (brokerId !== LEADER_ID || leader?.brokerAddr === brokerAddr) return null
       if (term < group.leaderTerm)
         return `it claims id 0 for term ${term}, but term ${group.leaderTerm} has a leader`
       // A term has one leader, so this is a second broker of the same name. Brokers without terms

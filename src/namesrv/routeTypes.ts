@@ -29,6 +29,10 @@ export interface Registration {
    * of another broker (`enableControllerMode`), so it never replaces one.
    */
   readonly empty?: 'new' | 'replica' | undefined
+  /** Whether a follower sent it for its leader. */
+  readonly isRelayed?: boolean
+  /** Version of a LedgerMQ group's topics, the same on all members. */
+  readonly topicChanges?: number | undefined
   readonly zoneName: string | null
   /** null if the field was missing (4.9 brokers). */
   readonly enableActingMaster: boolean | null
@@ -70,6 +74,8 @@ export interface BrokerGroup {
   readonly topics: Set<string>
   /** Highest term that claimed id 0. Another address with a lower term is rejected. */
   leaderTerm: number
+  /** `topicChanges` of the leader's last registration or topic. */
+  topicChanges?: number | undefined
   /** Broker whose table was applied last, and its version. */
   appliedFrom: string | null
   appliedVersion: DataVersion

@@ -51,6 +51,7 @@ export async function startNameServer(
       listenPort: '0',
       bindAddress: '127.0.0.1',
       kvConfigPath: `${directory}/kv/kvConfig.json`,
+      waitSecondsForService: '0',
       ...serverAccounts,
       ...options.settings
     })

@@ -13,6 +13,7 @@ import {
   typedRequest
 } from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
+import { LeaderRelay } from './leaderRelay.ts'
 import type { RegistrationRequests } from './requests.ts'
 
 const UNREGISTER_TIMEOUT_MS = 3_000
@@ -49,6 +50,7 @@ export class NameServerLink {
   /** Address of a broker that registers there under this name with another log; null if none. */
   otherLog: string | null = null
   readonly #host: NameServerHost
+  readonly #relay: LeaderRelay
   #isOpen: boolean = true
   #isBusy: boolean = false
   /** Whether this broker is, or is about to be, in the routes. */
@@ -81,6 +83,9 @@ export class NameServerLink {
   constructor(address: string, host: NameServerHost) {
     this.address = address
     this.#host = host
+    this.#relay = new LeaderRelay(host.clock, () => {
+      if (this.#isOpen && host.isMember()) this.register()
+    })
   }
 
   get conflictingAddress(): string | null {
@@ -148,6 +153,7 @@ export class NameServerLink {
   close(): void {
     this.#isOpen = false
     this.#retry?.cancel()
+    this.#relay.close()
     this.#clearPending()
   }
 
@@ -214,6 +220,9 @@ export class NameServerLink {
     this.#tableTerm = isLeader && this.#conflictingAddress === null ? sent.term : null
     this.#host.logger.debug('Registered', { nameServer: this.address, ...sent })
     if (body !== null && body.length > 0) this.#host.onResponse(body)
+    const { requests } = this.#host
+    const leader = this.#isOpen && this.#isRegistered ? requests.knownLeader : null
+    if (this.#relay.isDue(leader, header)) await this.#invoke(requests.relayed(leader!))
   }
 
   /** Warns once if another broker is the leader for clients. `leader` is missing if this one is. */

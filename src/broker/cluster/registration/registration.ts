@@ -46,6 +46,8 @@ export class Registration {
   #timer: Timer | null = null
   #checkTimer: Timer | null = null
   #debounce: Timer | null = null
+  /** The leader's term and topics at the last check. */
+  #leaderState = ''
   #running: boolean = false
   /**
    * The broker in whose favor a name server rejected this empty one. This one stays unlisted until
@@ -76,7 +78,9 @@ export class Registration {
     this.#store = o.store
     this.#term = o.term
     this.#isMember = () => this.#rejectedFor === null && o.isMember()
-    this.#requests = new RegistrationRequests(o)
+    const startedMs = o.clock.monotonicMs()
+    const uptimeMs = (): number => Math.floor(o.clock.monotonicMs() - startedMs)
+    this.#requests = new RegistrationRequests({ ...o, uptimeMs })
     this.#host = {
       clock: o.clock,
       logger: o.logger,
@@ -90,7 +94,8 @@ export class Registration {
     this.#nameServers = o.config.settings.nameServers.map(
       address => new NameServerLink(address, this.#host)
     )
-    // Name servers request a registration when another log appears or disappears under this name.
+    // Name servers request a registration when another log appears or disappears under this name,
+    // and when they lose the leader.
     o.client.onRequest(RequestCode.REGISTER_BROKER, (_request, { remoteAddress }) => {
       if (this.#running && this.#isMember())
         this.#nameServers.find(({ address }) => address === remoteAddress)?.register()
@@ -107,7 +112,10 @@ export class Registration {
     this.#timer = this.#clock.every(this.#config.settings.registerPeriodMs, () =>
       this.registerNow()
     )
-    this.#checkTimer = this.#clock.every(CHECK_INTERVAL_MS, () => this.#checkListed())
+    this.#checkTimer = this.#clock.every(CHECK_INTERVAL_MS, () => {
+      this.#checkListed()
+      this.#checkLeader()
+    })
     this.registerNow()
   }
 
@@ -166,6 +174,14 @@ export class Registration {
     const freshMs = isLeaderUnlisted ? LOST_MS : Number.POSITIVE_INFINITY
     const listed = this.#nameServers.map(nameServer => nameServer.lists(freshMs))
     raft.listed(listed.includes(true) ? true : listed.includes(null) ? null : false)
+  }
+
+  /** Registers after a change of leader or topics: the responses show who missed it (R-E17). */
+  #checkLeader(): void {
+    const leader = this.#requests.knownLeader
+    const state = leader === null ? '' : `${leader.term} ${leader.topicChanges}`
+    if (state !== this.#leaderState && leader !== null) this.registerNow()
+    this.#leaderState = state
   }
 
   /**

@@ -23,6 +23,7 @@ import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../s
 import type { LiveConfig } from '../../config/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { mappingInfoOf } from '../../metadata/staticTopics/mapping.ts'
+import type { KnownLeader } from './leaderRelay.ts'
 
 const LEADER_ID = 0
 
@@ -52,6 +53,7 @@ export class RegistrationRequests {
   readonly #brokerId: () => number
   readonly #texts = new WeakMap<TopicSettings, { perm: number; text: string }>()
   readonly #isProvisional: () => boolean
+  readonly #uptimeMs: (() => number) | undefined
   /** See `Registration.advertiseLeaderAddress`. */
   advertisesLeaderAddress: boolean = true
   #lastTable: Table | null = null
@@ -64,7 +66,9 @@ export class RegistrationRequests {
     address: string
     brokerId: () => number
     isProvisional?: () => boolean
+    uptimeMs?: () => number
   }) {
+    this.#uptimeMs = o.uptimeMs
     this.#isProvisional = o.isProvisional ?? (() => false)
     this.#config = o.config
     this.#store = o.store
@@ -94,6 +98,27 @@ export class RegistrationRequests {
     // A restored log is many terms ahead, and must not displace the leader of a live group.
     const { body, compressed, topics } = this.#table(this.#isProvisional() ? 1 : term)
     return { command: this.#register(brokerId, body, compressed), brokerId, term, topics }
+  }
+
+  /** The leader for which this broker can speak; null unless it is a voter that follows one. */
+  get knownLeader(): KnownLeader | null {
+    const { term, role, membership, leaderId, members } = this.#store.raft.status()
+    const leader = members.find(({ id }) => id === leaderId)
+    if (role !== 'follower' || membership !== 'voter' || this.#isProvisional()) return null
+    if (leader?.connected !== true || leader.brokerAddress === '') return null
+    return {
+      term,
+      brokerAddr: leader.brokerAddress,
+      haServerAddr: leader.raftAddress,
+      topicChanges: this.#store.tables.topicsVersion.counter,
+      members: members.map(({ brokerAddress }) => brokerAddress)
+    }
+  }
+
+  /** Returns the leader's registration, with the topics as this follower has them. */
+  relayed({ term, brokerAddr, haServerAddr }: KnownLeader): RemotingCommand {
+    const { body, compressed } = this.#table(term)
+    return this.#register(LEADER_ID, body, compressed, { brokerAddr, haServerAddr, relayed: true })
   }
 
   /**
@@ -140,7 +165,12 @@ export class RegistrationRequests {
     return { brokerName, brokerAddr: this.#address, clusterName, brokerId }
   }
 
-  #register(brokerId: number, body: Buffer, compressed: boolean): RemotingCommand {
+  #register(
+    brokerId: number,
+    body: Buffer,
+    compressed: boolean,
+    relay?: { brokerAddr: string; haServerAddr: string; relayed: true }
+  ): RemotingCommand {
     const { peers, selfId, leaderAddress } = this.#config.settings
     const self = peers.find(({ id }) => id === selfId)!
     const header = {
@@ -150,7 +180,10 @@ export class RegistrationRequests {
       ...(leaderAddress === null || !this.advertisesLeaderAddress ? {} : { leaderAddress }),
       haServerAddr: `${self.host}:${self.port}`,
       compressed,
-      bodyCrc32: crc32(body) & 0x7fffffff
+      bodyCrc32: crc32(body) & 0x7fffffff,
+      topicChanges: this.#store.tables.topicsVersion.counter,
+      uptimeMs: this.#uptimeMs?.(),
+      ...relay
     }
     return signed(
       requestOf(RequestCode.REGISTER_BROKER, header, body),
@@ -174,8 +207,9 @@ export class RegistrationRequests {
     const perm = this.#permOf(topic)
     const queues = { brokerName, perm, readQueueNums, writeQueueNums, topicSysFlag }
     const body = TopicRouteData.encode(TopicRouteData.of({ queueDatas: [queues] }))
+    const topicChanges = this.#store.tables.topicsVersion.counter
     return signed(
-      requestOf(RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: topicName }, body),
+      requestOf(RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: topicName, topicChanges }, body),
       this.#config.settings.innerCredentials
     )
   }
@@ -240,7 +274,8 @@ export class RegistrationRequests {
   /** Returns `brokerPermission`. Topics of a slave that acts as master can be read only. */
   get #permission(): number {
     const { permission } = this.#config.settings
-    return this.#term().isActive ? permission : permission & TopicPerm.read
+    const isActing = this.#brokerId() === LEADER_ID && !this.#term().isActive
+    return isActing ? permission & TopicPerm.read : permission
   }
 
   /** Returns a topic's permissions, masked by `brokerPermission`. */

@@ -70,18 +70,19 @@ export class SubscribeRoutes {
   /** Returns null if no name server is reachable. */
   async #fromNameServers(topic: string): Promise<readonly MessageQueue[] | 'unknown' | null> {
     const { client, config } = this.#broker
+    let isUnknown = false
     for (const address of config.settings.nameServers) {
       try {
         const command = requestOf(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
         const response = await client.invoke(address, command, timeoutMs)
-        if (response.code === ResponseCode.TOPIC_NOT_EXIST) return 'unknown'
+        isUnknown ||= response.code === ResponseCode.TOPIC_NOT_EXIST
         if (response.code !== ResponseCode.SUCCESS) continue
         return queuesIn(topic, TopicRouteData.decode(response.body))
       } catch {
         // The next name server may respond.
       }
     }
-    return null
+    return isUnknown ? 'unknown' : null
   }
 
   #own(topic: string): readonly MessageQueue[] | null {

@@ -48,18 +48,21 @@ export const nameServerRequests = {
   }),
   DELETE_KV_CONFIG: define(102, change, { fields: entry, permission: operators }),
   /**
-   * `logId`, `empty` and `leaderAddress` are extensions, as are the response's fields from
+   * The fields from `logId` on are extensions, as are the response's fields from
    * `otherLog` on. A name server sends it without fields to make a broker register again.
+   * `relayed`: a follower sends it for its leader. `topicChanges`: the version of the leader's
+   * topics; -1 in a response if the leader's registration is overdue.
    */
   REGISTER_BROKER: define(103, change, {
     fields: {
       ...{ ...broker, haServerAddr: optText, compressed: flag, bodyCrc32: optInt },
       ...{ heartbeatTimeoutMillis: optLong, enableActingMaster: flag, __ZONE_NAME: optText },
-      ...{ logId: optText, empty: optText, leaderAddress: optText }
+      ...{ logId: optText, empty: optText, leaderAddress: optText },
+      ...{ relayed: flag, topicChanges: optLong, uptimeMs: optLong }
     },
     response: {
       ...{ haServerAddr: optText, masterAddr: optText },
-      ...{ otherLog: optText, nameHeldBy: optText, nameTakenFrom: optText }
+      ...{ otherLog: optText, nameHeldBy: optText, nameTakenFrom: optText, topicChanges: optLong }
     },
     permission: { ...operators, audit: 'once' }
   }),
@@ -82,7 +85,7 @@ export const nameServerRequests = {
     permission: operators
   }),
   REGISTER_TOPIC_IN_NAMESRV: define(217, change, {
-    fields: { topic: text },
+    fields: { topic: text, topicChanges: optLong },
     body: bodies.TopicRouteData,
     permission: operators
   }),
