@@ -102,6 +102,8 @@ export interface ResolvedOptions {
   readonly callTimeoutMs: number
   /** Timeout of the requests that wait for a commit, ms; null if they have no longer one. */
   readonly writeTimeoutMs: number | null
+  /** Whether a request's timeout begins after the first lookup of its host, as it has no retry. */
+  readonly awaitsLookups?: boolean
   readonly routePollIntervalMs: number
   readonly heartbeatIntervalMs: number
 }

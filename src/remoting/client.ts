@@ -1,4 +1,10 @@
-import type { Clock, Logger, Network } from '../platform/index.ts'
+import {
+  BoundedMap,
+  type Clock,
+  getOrInsert,
+  type Logger,
+  type Network
+} from '../platform/index.ts'
 import { parseHostText, type RemotingCommand } from '../protocol/index.ts'
 import { SocketConnection } from './connection.ts'
 import { Endpoint } from './endpoint.ts'
@@ -24,6 +30,9 @@ export interface RemotingClientOptions {
 }
 
 const CONNECT_TIMEOUT_MS = 3_000
+/** Time for which `hasFailed` remembers the end of a connection, ms. */
+const FAILURE_MS = 5_000
+const ADDRESSES_MAX = 1_000
 const DONE = Promise.resolve()
 
 interface Connecting {
@@ -43,6 +52,10 @@ export class RemotingClient {
   readonly #links = new Map<string, SocketConnection>()
   /** One-way requests that wait for their connection. */
   readonly #connecting = new Map<SocketConnection, Connecting>()
+  /** Monotonic time at which a connection last ended, by address, ms. */
+  readonly #endedMs = new BoundedMap<string, number>(ADDRESSES_MAX)
+  /** The first lookup of each host. */
+  readonly #lookups = new BoundedMap<string, Promise<unknown>>(ADDRESSES_MAX)
   #closed = false
 
   constructor(options: RemotingClientOptions) {
@@ -60,6 +73,30 @@ export class RemotingClient {
 
   get connections(): ReadonlySet<Connection> {
     return this.#endpoint.connections
+  }
+
+  /** Returns how long one of `connections` has received nothing while a request waited, ms. */
+  silentMs(connection: Connection): number {
+    return (connection as SocketConnection).invocations.silentMs
+  }
+
+  /** Whether a connection to this address was lost or could not be made in the last 5 s. */
+  hasFailed(address: string): boolean {
+    const endedMs = this.#endedMs.get(address)
+    return endedMs !== undefined && this.#options.clock.monotonicMs() - endedMs < FAILURE_MS
+  }
+
+  /**
+   * Looks up the host names of addresses that are new, so that a later connection does not wait for
+   * a DNS server. One at a time leaves threads for urgent lookups. Never rejects.
+   */
+  async lookUp(addresses: Iterable<string>): Promise<void> {
+    for (const address of addresses) {
+      const host = parseHostText(address)?.address
+      if (host === undefined || this.#closed) continue
+      const { network } = this.#options
+      await getOrInsert(this.#lookups, host, () => network.addressOf(host).catch(() => {}))
+    }
   }
 
   /**
@@ -203,6 +240,7 @@ export class RemotingClient {
   }
 
   #ended(link: SocketConnection, reason: string): void {
+    this.#endedMs.set(link.remoteAddress, this.#options.clock.monotonicMs())
     this.#connecting
       .get(link)
       ?.reject(new RemotingError('LMQ_CONNECT_FAILED', `${link.remoteAddress}: ${reason}`))

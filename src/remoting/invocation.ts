@@ -52,6 +52,13 @@ export class Invocations {
     return this.#waiting.size
   }
 
+  /** Time for which a request has been pending while nothing arrived, ms. */
+  get silentMs(): number {
+    const [oldest] = this.#waiting.values()
+    if (oldest === undefined) return 0
+    return (this.#wheel.now - Math.max(oldest.sinceTick, this.receivedTick)) * TICK_MS
+  }
+
   has(opaque: number): boolean {
     return this.#waiting.has(opaque)
   }

@@ -230,6 +230,7 @@ export class Member {
       if (raftTerm !== null) this.term = new LeaderTerm(this.#store, platform.clock)
       this.#raftTerm = raftTerm
     }
+    void this.#broker.client.lookUp(status.members.map(({ brokerAddress }) => brokerAddress))
     this.#forwarder.roleChanged()
     for (const feature of this.#features) feature.roleChanged?.(status)
     this.#membershipChanged(status)

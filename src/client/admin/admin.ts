@@ -296,6 +296,7 @@ export class Admin {
 function clientOf(options: ClientOptions): ClientInstance {
   const resolved = {
     ...resolveOptions({ callTimeoutMs: ADMIN_TIMEOUT_MS, ...options }),
+    awaitsLookups: options.callTimeoutMs === undefined,
     writeTimeoutMs: options.callTimeoutMs === undefined ? WRITE_TIMEOUT_MS : null
   }
   // An admin client belongs to no group: it sends no heartbeats, and no tool lists it as a member.

@@ -176,6 +176,7 @@ export class Caller {
     command: RemotingCommand,
     timeoutMs: number
   ): Promise<RemotingCommand> {
+    if (this.#options.awaitsLookups === true) await this.remoting.lookUp([address])
     try {
       return await this.remoting.invoke(address, command, timeoutMs)
     } catch (error) {

@@ -2,6 +2,7 @@ import { RequestCode, ResponseCode, SystemTopic } from '../../protocol/index.ts'
 import { asError, ClientError } from '../errors.ts'
 import { pause } from '../sleeper.ts'
 import type { Backend } from './requester.ts'
+import { nullIfNotReady } from './routeCache.ts'
 
 const RETRY_PAUSE_MS = 100
 /** How long sends and other calls wait for a leader by default, ms. */
@@ -40,7 +41,7 @@ export async function reachNameServer(instance: Backend, withinMs: number): Prom
   let isFirst = true
   await withFailoverRetries(instance, SystemTopic.AUTO_CREATE, withinMs, async () => {
     try {
-      await instance.routes.get(SystemTopic.AUTO_CREATE)
+      await instance.routes.get(SystemTopic.AUTO_CREATE).catch(nullIfNotReady)
     } catch (error) {
       if (isFirst && isFailoverError(error))
         instance.logger.warn('LMQ5007: Waiting for a name server', {

@@ -50,6 +50,8 @@ export class ClientInstance extends Requester {
   readonly #registering = new Map<string, { done: Promise<void>; next: Promise<void> | null }>()
   /** The instance whose routes this one shares, or null if it has its own. */
   readonly #host: Backend | null
+  /** Brokers whose next heartbeat has `queuesChanged`. */
+  readonly #unannounced = new Set<string>()
   readonly #unwatchRoutes: () => void
 
   /**
@@ -64,6 +66,7 @@ export class ClientInstance extends Requester {
     this.#membership = membership
     this.#heartbeat = platform.clock.every(options.heartbeatIntervalMs, () => this.heartbeatAll())
     this.#host = host ?? null
+    this.routes.leaderWatch.clients.add(this.caller.remoting)
     this.#unwatchRoutes = this.routes.onChange((route, before) => this.#routeChanged(route, before))
     if (host === undefined)
       this.routes.onLeader(({ brokerName, addresses }) =>
@@ -83,6 +86,12 @@ export class ClientInstance extends Requester {
   /** Sends a heartbeat to every broker of the known routes. Logs failures. */
   heartbeatAll(): void {
     this.registerAll().catch(() => {})
+  }
+
+  /** Lets the brokers notify the consumer group, whose other members may have an older route. */
+  announceQueues(): void {
+    for (const address of this.#addresses()) this.#unannounced.add(address)
+    this.heartbeatAll()
   }
 
   /** Sends heartbeats and resolves when each broker has responded or failed. */
@@ -108,6 +117,7 @@ export class ClientInstance extends Requester {
     this.#shared.isClosed = true
     this.#heartbeat.cancel()
     this.#unwatchRoutes()
+    this.routes.leaderWatch.clients.delete(this.caller.remoting)
     if (this.#host === null) this.routes.close()
     await this.unregisterAll()
     await this.caller.close()
@@ -198,7 +208,8 @@ export class ClientInstance extends Requester {
       withoutSub: false
     })
     try {
-      const response = await this.caller.request(address, RequestCode.HEART_BEAT, {}, { body })
+      const fields = { queuesChanged: this.#unannounced.delete(address) || null }
+      const response = await this.caller.request(address, RequestCode.HEART_BEAT, fields, { body })
       this.outages.ended(address)
       const isNew = !this.#registered.has(address)
       this.#registered.set(address, response.version)
@@ -245,6 +256,8 @@ export class ClientInstance extends Requester {
         void this.#register(address)
       }
     }
+    if (this.#host === null)
+      void this.caller.remoting.lookUp(route.brokers.flatMap(b => [...b.addresses.values()]))
     if (before !== null && this.#host === null) {
       this.logger.info('A route changed', {
         topic: route.topic,

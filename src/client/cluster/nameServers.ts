@@ -1,37 +1,128 @@
-import { isConnectionReset } from '../../platform/index.ts'
-import type { Checked, FieldsOf, RemotingCommand, RequestCode } from '../../protocol/index.ts'
+import { type Clock, isConnectionReset, withUptimeTimeout } from '../../platform/index.ts'
+import {
+  type Checked,
+  ClusterInfo,
+  type FieldsOf,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  TopicRouteData
+} from '../../protocol/index.ts'
 import { ClientError } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
+import { readBody } from './bodies.ts'
 import type { Caller, CallOptions, ResponseOf } from './caller.ts'
+import { LEADER_ID } from './route.ts'
+
+/** Time for which a usable response waits for a better one from another name server, ms. */
+const COMPARE_MS = 300
+
+/** What the caller knows about a route, to recognize a name server that is behind. */
+export interface Expected {
+  readonly brokerNames: readonly string[]
+  hasFailed(address: string): boolean
+}
+
+interface Rating {
+  /** Higher if the response says more; not positive if it has no data. */
+  readonly score: number
+  /** Whether nothing suggests that another name server knows more. */
+  readonly isComplete: boolean
+}
+
+function rate(code: number, { address, command }: NameServerResponse, expected?: Expected): Rating {
+  if (command.code !== ResponseCode.SUCCESS)
+    return { score: command.code === ResponseCode.SYSTEM_ERROR ? -1 : 0, isComplete: false }
+  const groups =
+    code === RequestCode.GET_ROUTEINFO_BY_TOPIC
+      ? readBody(TopicRouteData, command.body, address).brokerDatas
+      : code === RequestCode.GET_BROKER_CLUSTER_INFO
+        ? [...readBody(ClusterInfo, command.body, address).brokerAddrTable.values()]
+        : null
+  if (groups === null) return { score: 1, isComplete: true }
+  const absent = new Set(expected?.brokerNames)
+  let leaders = 0
+  for (const { brokerName, brokerAddrs } of groups) {
+    absent.delete(brokerName)
+    const leader = brokerAddrs.get(LEADER_ID)
+    if (leader !== undefined && expected?.hasFailed(leader) !== true) leaders += 1
+  }
+  const isComplete = leaders > 0 && leaders === groups.length && absent.size === 0
+  return { score: groups.length + leaders, isComplete }
+}
 
 /**
- * The configured name servers. Reads stick to one of them until it fails. Changes go to all,
- * because name servers do not replicate.
+ * The configured name servers. Reads stick to one of them until it fails or another one knows more.
+ * Changes go to all, because name servers do not replicate.
  */
 export class NameServers {
   readonly addresses: readonly string[]
   readonly #caller: Caller
+  readonly #clock: Clock
+  /** Name servers whose last request failed or was late, and whether a request to each is pending. */
+  readonly #late = new Map<string, boolean>()
   #current: number
   #hasResponded: boolean = false
 
   constructor(options: ResolvedOptions, caller: Caller) {
     this.addresses = options.nameServers
     this.#caller = caller
+    this.#clock = options.platform.clock
     this.#current = options.platform.random.below(options.nameServers.length)
   }
 
-  /** Calls one name server, falling back to the next if it is unreachable. Rejects if all are. */
+  /** Calls one name server, and the next if it fails or lacks data. Rejects if none is reachable. */
   call<C extends RequestCode, F extends FieldsOf<C>>(
     code: C,
     fields?: Checked<C, F>,
-    options?: CallOptions<C>
+    options?: CallOptions<C> & { expected?: Expected }
   ): Promise<NameServerResponse<ResponseOf<C>>> {
-    return this.#any(address => this.#caller.call<C, F>(address, code, fields, options))
+    return this.#best(
+      code,
+      address => this.#caller.call<C, F>(address, code, fields, options),
+      options?.expected
+    )
   }
 
   /** Forwards another client's request unchanged. */
   forward(request: RemotingCommand, timeoutMs: number): Promise<NameServerResponse> {
-    return this.#any(address => this.#caller.forward(address, { ...request }, timeoutMs))
+    return this.#best(request.code, address =>
+      this.#caller.forward(address, { ...request }, timeoutMs)
+    )
+  }
+
+  async #best<T extends RemotingCommand>(
+    code: number,
+    send: (address: string) => Promise<T>,
+    expected?: Expected
+  ): Promise<NameServerResponse<T>> {
+    let best = await this.#any(send)
+    const others = this.addresses.filter(address => address !== best.address)
+    if (others.length === 0) return best
+    void this.#caller.remoting.lookUp(others)
+    let rating = rate(code, best, expected)
+    const compare = async (address: string): Promise<void> => {
+      try {
+        const other = { address, command: await send(address) }
+        this.#late.delete(address)
+        const otherRating = rate(code, other, expected)
+        if (otherRating.score <= rating.score) return
+        best = other
+        rating = otherRating
+        this.#current = this.addresses.indexOf(address)
+      } catch {
+        this.#late.set(address, false)
+      }
+    }
+    for (const address of others) {
+      if (rating.isComplete || this.#late.get(address) === true) continue
+      const comparing = compare(address)
+      // A hung name server must not delay every call. A late response still decides the next one.
+      if (rating.score <= 0 && !this.#late.has(address)) await comparing
+      else if (!(await withUptimeTimeout(this.#clock, COMPARE_MS, comparing)))
+        this.#late.set(address, true)
+    }
+    return best
   }
 
   async #any<T>(send: (address: string) => Promise<T>): Promise<NameServerResponse<T>> {
@@ -46,6 +137,7 @@ export class NameServers {
       } catch (error) {
         if (!(error instanceof ClientError) || !error.retryable) throw error
         last = error
+        this.#late.set(address, false)
         // Another call may have switched already; in that case, keep its choice.
         if (this.#current === index) this.#current = (index + 1) % this.addresses.length
       }

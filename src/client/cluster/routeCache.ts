@@ -2,6 +2,7 @@ import type { Clock, Timer } from '../../platform/index.ts'
 import { isLogicalBrokerName, RequestCode, ResponseCode } from '../../protocol/index.ts'
 import { ClientError } from '../errors.ts'
 import { readTopicRoute } from './bodies.ts'
+import { LeaderWatch } from './leaderWatch.ts'
 import type { NameServers } from './nameServers.ts'
 import type { Outages } from './outages.ts'
 import type { MessageQueue } from './queue.ts'
@@ -32,6 +33,7 @@ interface CachedRoute {
  * name server no longer knows the topic.
  */
 export class RouteCache {
+  readonly leaderWatch: LeaderWatch
   readonly #nameServers: NameServers
   readonly #clock: Clock
   readonly #outages: Outages
@@ -53,6 +55,7 @@ export class RouteCache {
     this.#nameServers = nameServers
     this.#clock = clock
     this.#outages = outages
+    this.leaderWatch = new LeaderWatch(this, clock)
     this.#poll = clock.every(pollIntervalMs, () => this.refreshAll())
   }
 
@@ -92,7 +95,7 @@ export class RouteCache {
 
   /**
    * Returns the cached route, else queries a name server. Resolves to null if the topic does not
-   * exist. Rejects if no name server is reachable.
+   * exist. Rejects if no name server is reachable, or with NO_LEADER if none is ready.
    */
   async get(topic: string): Promise<TopicRoute | null> {
     return this.known(topic) ?? (await this.refresh(topic))
@@ -162,21 +165,35 @@ export class RouteCache {
   close(): void {
     this.#closed = true
     this.#poll.cancel()
+    this.leaderWatch.close()
     this.#listeners.clear()
     this.#leaderListeners.length = 0
   }
 
   async #fetch(topic: string): Promise<TopicRoute | null> {
-    const { address, command } = await this.#nameServers.call(RequestCode.GET_ROUTEINFO_BY_TOPIC, {
-      topic,
-      acceptStandardJsonOnly: true
-    })
+    const expected = {
+      brokerNames: this.#known.get(topic)?.route.brokers.map(({ brokerName }) => brokerName) ?? [],
+      hasFailed: (address: string) => this.leaderWatch.hasFailed(address)
+    }
+    const { address, command } = await this.#nameServers.call(
+      RequestCode.GET_ROUTEINFO_BY_TOPIC,
+      {
+        topic,
+        acceptStandardJsonOnly: true
+      },
+      { expected }
+    )
     this.#outages.ended(this)
     const known = this.#known.get(topic)
     const before = known?.route ?? null
     if (command.code === ResponseCode.TOPIC_NOT_EXIST) {
       this.#missing(topic, known)
       return before
+    }
+    if (command.code === ResponseCode.SYSTEM_ERROR) {
+      if (before !== null) return before
+      const message = `no broker with the topic ${topic} is known yet: ${command.remark}`
+      throw new ClientError('NO_LEADER', message, { responseCode: command.code, address })
     }
     this.#missingSinceMs.delete(topic)
     if (command.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
@@ -196,6 +213,7 @@ export class RouteCache {
       const isUsed = known?.isUsed ?? false
       this.#known.set(topic, { route, fetchedMs: this.#clock.monotonicMs(), isUsed })
     }
+    this.leaderWatch.record(route)
     for (const broker of route.brokers) this.#updateBroker(broker)
     if (before === null || !sameRoute(before, route)) {
       for (const listener of this.#listeners) listener(route, before)
@@ -241,5 +259,12 @@ export class RouteCache {
     this.#brokers.set(broker.brokerName, broker)
     if (before === undefined || leaderAddress(before) === leaderAddress(broker)) return
     for (const listener of this.#leaderListeners) listener(broker)
+    this.leaderWatch.check()
   }
+}
+
+/** Returns null for the error of name servers that still wait for brokers. Throws any other. */
+export function nullIfNotReady(error: unknown): null {
+  if (error instanceof ClientError && error.code === 'NO_LEADER') return null
+  throw error
 }

@@ -11,6 +11,7 @@ import { reachNameServer } from '../cluster/failoverRetries.ts'
 import { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
 import { leaderAddress, subscribeQueues, type TopicRoute } from '../cluster/route.ts'
+import { nullIfNotReady } from '../cluster/routeCache.ts'
 import { asError, badArgument, ClientError } from '../errors.ts'
 import { type Subscription, sqlSubscription, tagSubscription } from '../message/subscription.ts'
 import { checkOptions, checkTopic, resolveOptions } from '../options.ts'
@@ -80,6 +81,8 @@ export class PushConsumer {
    */
   readonly #releasing = new Map<string, Promise<void>>()
   readonly #timers: Timer[] = []
+  /** Number of notifications that are being handled. The other members have received them too. */
+  #notifications = 0
   #rebalancer: Rebalancer | null = null
   readonly #assignmentListeners: AssignmentListener[] = []
   #paused: boolean = false
@@ -147,7 +150,7 @@ export class PushConsumer {
       this.#release(process)
     })
     serveBrokerRequests(this.#group, {
-      rebalance: () => this.rebalance(),
+      rebalance: () => void this.#groupChanged(),
       isPaused: () => this.#paused,
       keyBatches: () => this.#keyService.keyBatches,
       resetOffsets: offsetsByQueue => this.#resetOffsets(offsetsByQueue)
@@ -269,7 +272,7 @@ export class PushConsumer {
     if (subscriptions.size === 0) throw badArgument('subscribe to a topic before start()')
     await reachNameServer(instance, options.retryWithinMs)
     const topics = [...subscriptions.keys()]
-    await Promise.all(topics.map(topic => instance.routes.refresh(topic)))
+    await Promise.all(topics.map(topic => instance.routes.refresh(topic).catch(nullIfNotReady)))
     await this.#group.rateLimit?.check()
     await this.#startLite()
     await this.#checkFilters()
@@ -572,7 +575,21 @@ export class PushConsumer {
       }
     }
     if (route.brokers.length > leaders.size && before !== null) this.#lite?.resync()
-    if (this.#group.subscriptions.has(route.topic)) this.rebalance()
+    if (!this.#group.subscriptions.has(route.topic)) return
+    this.rebalance()
+    // Members that divide different lists of queues leave some of them unread.
+    if (before === null || this.#notifications > 0 || this.#state !== 'started') return
+    const { added, removed } = difference(subscribeQueues(before), subscribeQueues(route))
+    if (added.length + removed.length > 0) this.#group.instance.announceQueues()
+  }
+
+  /** Rebalances, and again if the routes have changed: another member may have newer ones. */
+  async #groupChanged(): Promise<void> {
+    const { instance, subscriptions } = this.#group
+    this.rebalance()
+    this.#notifications += 1
+    await Promise.allSettled([...subscriptions.keys()].map(topic => instance.routes.refresh(topic)))
+    this.#notifications -= 1
   }
 
   /** Returns the full name of a topic. */

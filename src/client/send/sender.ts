@@ -1,5 +1,6 @@
 import { LinkedSet, type Timer } from '../../platform/index.ts'
 import { NOT_COMMITTED_REMARK, ResponseCode } from '../../protocol/index.ts'
+import { SLOW_MS, WATCH_INTERVAL_MS } from '../cluster/leaderWatch.ts'
 import type { Namespace } from '../cluster/namespace.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import { type Backend, ITSELF, type Requester } from '../cluster/requester.ts'
@@ -13,9 +14,6 @@ import { type SendParts, type SendResult, sendCommand, TEMPLATE_TOPIC } from './
 
 /** Pauses between attempts while a broker group has no leader, ms. The last one repeats. */
 const PAUSES_MS = [10, 20, 50, 100, 200] as const
-/** Time after which a pending send triggers a route refresh, because the leader may be hung, ms. */
-const SLOW_MS = 700
-const WATCH_INTERVAL_MS = 250
 
 export interface SenderOptions {
   readonly group: string

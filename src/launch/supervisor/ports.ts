@@ -7,11 +7,13 @@ import type {
   FromBroker,
   FromSupervisor
 } from '../../platform/process/supervision.ts'
+import { addressOf } from '../../platform/real/realLookup.ts'
 import {
   ConnectionsByAddress,
   limitConnectionsByAddress,
   trustLoadBalancers
 } from '../../platform/sockets/connectionsByAddress.ts'
+import { parseHostText } from '../../protocol/hosts.ts'
 import { SupervisorRelay } from './relay.ts'
 
 const BACKLOG = 4096
@@ -91,6 +93,11 @@ export class Ports {
         break
       case 'standIns':
         this.#fallbacks = message.standIns
+        // A relay must not wait for a DNS server.
+        for (const member of message.standIns.members) {
+          const host = parseHostText(member)?.address
+          if (host !== undefined) addressOf(host).catch(() => {})
+        }
         break
       case 'addressLimit':
         limitConnectionsByAddress(message.max, this.#logger, message.exempt)

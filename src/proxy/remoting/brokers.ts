@@ -5,6 +5,7 @@ import {
   fieldText,
   LockBatchRequestBody,
   type RemotingCommand,
+  SystemTopic,
   topicIn
 } from '../../protocol/index.ts'
 import type { Connection, RemotingClient } from '../../remoting/index.ts'
@@ -22,6 +23,7 @@ export class Brokers {
   constructor(backend: Backend, client: RemotingClient, cluster: string | undefined) {
     this.#backend = backend
     this.#client = client
+    backend.routes.leaderWatch.clients.add(client)
     const admin = new NameServerAdmin(backend.actingFor(ITSELF))
     this.#clusters = new TtlCache(backend.platform.clock, TTL_MS, async () =>
       onlyCluster(await admin.clusters(), cluster)
@@ -71,6 +73,8 @@ export class Brokers {
 
   /** Opens a dedicated connection, which the caller must close. */
   open(address: string): Connection {
+    // All groups have this topic, so its route lets the `LeaderWatch` recognize their leaders.
+    this.#backend.routes.refreshSoon(SystemTopic.SELF_TEST)
     return this.#client.open(address)
   }
 }

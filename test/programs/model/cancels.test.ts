@@ -79,8 +79,7 @@ for (const hasTwoGroups of [false, true])
       check(JSON.stringify(queue) !== JSON.stringify(first.queue), 'the key has not moved')
       await mq.consume('Drafts', { group: 'drafts', orderly: true }, value => ran.push(value))
       await mq.send('Drafts', 3, { ...options, debounceMs: 0 })
-      // Until both members have polled the new route, a queue may be assigned to neither.
-      await environment.pause(40_000)
+      await environment.pause(12_000)
       expect(ran, hasTwoGroups ? '3' : '1,3')
     }
     t.equal(await violationOf(script, { hasTwoGroups }), null)

@@ -3,7 +3,7 @@ import { NameServer, NamesrvConfig } from '../../../src/namesrv/index.ts'
 import type { Clock, Platform } from '../../../src/platform/index.ts'
 import { openRaft } from '../../../src/raft/index.ts'
 import { Machine, type SimProcess } from '../sim/machine.ts'
-import { SimNetwork } from '../sim/network.ts'
+import { hostNameOf, SimNetwork } from '../sim/network.ts'
 import { Scheduler } from '../sim/scheduler.ts'
 import type { SeededRandom } from '../sim/seededRandom.ts'
 import { LogRecorder } from '../sim/simLogger.ts'
@@ -39,6 +39,8 @@ export interface Layout {
   readonly hasTwoGroups?: boolean
   /** Whether all clients share an account with a quota for sends. */
   readonly hasQuota?: boolean
+  /** Whether the brokers know each other, and clients know them, by host names. */
+  readonly hasHostNames?: boolean
   /** Settings of the brokers, instead of the model's small files and short timeouts. */
   readonly settings?: Readonly<Record<string, string>>
 }
@@ -94,11 +96,21 @@ export class ModelCluster {
     return this.platform.clock.wallMs()
   }
 
-  /** Resolves when each group has a leader. */
-  async start(): Promise<void> {
-    const process = this.#spawn(this.#nameServer)
+  get network(): SimNetwork {
+    return this.#network
+  }
+
+  /** Starts a name server, or restarts it. */
+  async startNameServer(machine = this.#nameServer): Promise<void> {
+    if (machine.process !== null) machine.kill()
+    const process = this.#spawn(machine)
     const config = NamesrvConfig.parse(new Map(), { userHome: '/ns', rocketmqHome: '/ns' })
     await new NameServer(config, process.platform, this.#logger(process)).start()
+  }
+
+  /** Resolves when each group has a leader. */
+  async start(): Promise<void> {
+    await this.startNameServer()
     await Promise.all([...this.#members, ...this.#second].map(each => this.#startBroker(each)))
     for (const group of this.#second.length > 0 ? [this.#members, this.#second] : [this.#members]) {
       const [, leader] = await this.#elected(group)
@@ -119,6 +131,15 @@ export class ModelCluster {
     machine.kill()
     await this.scheduler.delay(DOWN_MS)
     await this.#startBroker(machine)
+    await this.#elected()
+  }
+
+  /** Cuts the power of the first group's leader. Resolves when another member leads. */
+  async powerOffLeader(): Promise<void> {
+    const [machine] = await this.#elected()
+    this.#running.delete(machine)
+    this.#network.powerLost(machine)
+    machine.powerLoss()
     await this.#elected()
   }
 
@@ -169,16 +190,18 @@ export class ModelCluster {
       authorizationEnabled: 'true',
       initAuthenticationUser: user
     }
+    const hostOf = (each: Machine): string =>
+      this.layout.hasHostNames ? hostNameOf(each) : each.ip
     const entries = Object.entries({
       ...(this.layout.hasQuota ? accounts : {}),
       brokerClusterName: CLUSTER,
       brokerName: group === this.#members ? 'b' : 'c',
-      brokerIP1: machine.ip,
+      brokerIP1: hostOf(machine),
       listenPort: '10911',
       namesrvAddr: NAME_SERVER,
       enableDLegerCommitLog: 'true',
       dLegerGroup: 'g',
-      dLegerPeers: group.map(({ name, ip }) => `${name}-${ip}:40911`).join(';'),
+      dLegerPeers: group.map(each => `${each.name}-${hostOf(each)}:40911`).join(';'),
       dLegerSelfId: machine.name,
       storePathRootDir: '/store',
       ...(this.layout.settings ?? MODEL_SETTINGS)

@@ -157,6 +157,12 @@ export class ConsumerTable {
     return names
   }
 
+  /** Makes the members of a group rebalance. */
+  notify(name: string): void {
+    const group = this.#groups.get(name)
+    if (group !== undefined) this.#listener(group, 'register')
+  }
+
   /**
    * Registers one consumer of a heartbeat. Members are notified of a new connection and of an added
    * or removed topic, but not of a newer subscription to a known topic. Throws LimitReachedError;

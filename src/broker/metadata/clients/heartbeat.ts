@@ -91,6 +91,8 @@ export const heartbeat: Handlers<MetadataContext> = {
     if (hasShortTimeouts(language))
       await settlesWithin(broker.platform.clock, CREATION_WAIT_MS, created)
     else await created
+    if (request.header.queuesChanged === true)
+      for (const { groupName } of accepted) broker.consumers.notify(groupName)
     if (rejected > 0) {
       broker.logger.warn('LMQ3052: Heartbeat rejected: a limit is reached', {
         clientId,

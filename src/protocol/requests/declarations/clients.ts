@@ -38,6 +38,8 @@ const lock = [
 
 export const clientRequests = {
   HEART_BEAT: define(34, ['member', 'changes', 'errorCode', 'everyGroup', 'claimsNothing'], {
+    // An extension: the consumer has found other queues in a route, so its group is notified.
+    fields: { queuesChanged: flag },
     body: bodies.HeartbeatData,
     permission: {
       actions: SUB,
