@@ -48,7 +48,7 @@ function differs(id: number, { subscribers }: ConsumerGroup): boolean {
   return false
 }
 
-/** Names the connected consumers that can lose messages, with the remedy; null if there are none. */
+/** Names the connected consumers that can lose messages, with the remedy; else null. */
 export function clientsAtRisk({ consumers }: ClusterContext): string | null {
   const groups = consumers.groups()
   const texts = RISKS.flatMap(({ text, affects }) => {

@@ -18,7 +18,7 @@ const KEPT_MAX = 16_384
 const KEPT_MS = 30_000
 /** What a `maxReconsumeTimes` of -1 means. */
 const DEFAULT_LIMIT = 16
-/** The client drops a message that fails at its limit after four hours. This leaves a margin, ms. */
+/** The client drops a message that fails at its limit after four hours. With a margin, ms. */
 const OLD_MS = 3 * 3_600_000
 
 type Needs = Pick<ConsumeContext, 'platform' | 'consumers'>

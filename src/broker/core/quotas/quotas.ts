@@ -190,7 +190,7 @@ export class Quotas {
       this.claim(usage, 'topics', topic.topicName)
       usage.lastTopic = topic
     }
-    // Java's orderly consumer sends its dead letters itself, and its queue waits until that succeeds.
+    // Java's orderly consumer sends its dead letters itself, and its queue waits meanwhile.
     if (topic.topicName.startsWith(DLQ_PREFIX))
       return storage.rejection(usage, bytes, true, 'command')
     return storage.rejection(usage, bytes, false)

@@ -29,7 +29,7 @@ import { PendingUnlocks } from './pendingUnlocks.ts'
  */
 const queuesMax = 65_536
 
-/** RocketMQ's clients wait a second for a lock, so a response waits this long for its commit, ms. */
+/** RocketMQ's clients wait a second for a lock, so its commit is awaited this long, ms. */
 const COMMIT_WAIT_MS = 500
 /** They rely on a lock for 30 s after the response (`ProcessQueue`). This adds a margin, ms. */
 const TRUSTED_MS = 35_000

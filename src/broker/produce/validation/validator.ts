@@ -241,7 +241,7 @@ export class SendValidator {
     )
   }
 
-  /** Translates the scanned message from its client's dialect. Returns false if it gets too long. */
+  /** Translates the scanned message from its dialect. Returns false if it gets too long. */
   translate(language: number): boolean {
     return this.properties.translate(language, this.#broker.store.storeClock)
   }
