@@ -1,8 +1,7 @@
 import { BoundedMap, type Clock, type Timer } from '../../platform/index.ts'
 import { RequestCode, requestOf } from '../../protocol/index.ts'
 import type { Connection, RemotingClient } from '../../remoting/index.ts'
-import { leaderAddress, type TopicRoute } from './route.ts'
-import type { RouteCache } from './routeCache.ts'
+import { type BrokerData, leaderAddress, type TopicRoute } from './route.ts'
 
 /** Time after which a pending request triggers a route refresh: the leader may be hung, ms. */
 export const SLOW_MS = 700
@@ -10,6 +9,11 @@ export const WATCH_INTERVAL_MS = 250
 /** Time in which a former leader must show that it is alive, ms. */
 const PROBE_MS = 300
 const LEADERS_MAX = 10_000
+
+interface Routes {
+  broker(brokerName: string): BrokerData | undefined
+  refresh(topic: string): Promise<unknown>
+}
 
 interface Leader {
   readonly brokerName: string
@@ -26,13 +30,13 @@ interface Leader {
 export class LeaderWatch {
   /** The clients whose connections are watched. */
   readonly clients = new Set<RemotingClient>()
-  readonly #routes: Pick<RouteCache, 'broker' | 'refresh'>
+  readonly #routes: Routes
   readonly #clock: Clock
   /** Present and former leaders, by address. */
   readonly #leaders = new BoundedMap<string, Leader>(LEADERS_MAX)
   readonly #timer: Timer
 
-  constructor(routes: Pick<RouteCache, 'broker' | 'refresh'>, clock: Clock) {
+  constructor(routes: Routes, clock: Clock) {
     this.#routes = routes
     this.#clock = clock
     this.#timer = clock.every(WATCH_INTERVAL_MS, () => this.check())

@@ -59,7 +59,9 @@ export class NameServers {
   readonly addresses: readonly string[]
   readonly #caller: Caller
   readonly #clock: Clock
-  /** Name servers whose last request failed or was late, and whether a request to each is pending. */
+  /**
+   * Name servers whose last request failed or was late, and whether a request to each is pending.
+   */
   readonly #late = new Map<string, boolean>()
   #current: number
   #hasResponded: boolean = false
@@ -71,7 +73,9 @@ export class NameServers {
     this.#current = options.platform.random.below(options.nameServers.length)
   }
 
-  /** Calls one name server, and the next if it fails or lacks data. Rejects if none is reachable. */
+  /**
+   * Calls one name server, and the next if it fails or lacks data. Rejects if none is reachable.
+   */
   call<C extends RequestCode, F extends FieldsOf<C>>(
     code: C,
     fields?: Checked<C, F>,

@@ -24,7 +24,9 @@ export class ElectionTimeout {
   readonly #configuredTicks: number
   readonly #calmTicks: number
   #gaps: Gap[] = []
-  /** The end of the calm period that began with the last gap's end; null once contact reached it. */
+  /**
+   * The end of the calm period that began with the last gap's end; null once contact reached it.
+   */
   #calmTick: number | null = null
   /** Length of the current gap; null if it is not measured. */
   #gapTicks: number | null = null

@@ -301,7 +301,9 @@ export class RaftState {
 
   /** Latency of the disk, by the last `storageLatency`. */
   syncMs = 0
-  /** When `syncMs` last changed. An idle disk keeps its last value, although it may have recovered. */
+  /**
+   * When `syncMs` last changed. An idle disk keeps its last value, although it may have recovered.
+   */
   syncChangedTick = 0
   diskLevel: 'ok' | 'reject' | 'full' = 'ok'
   freePermille = 1000
