@@ -63,23 +63,34 @@ export function publishQueues(route: TopicRoute, all = false): MessageQueue[] {
   const eligibleGroups = new Set(
     route.brokers.filter(b => all || b.addresses.has(LEADER_ID)).map(broker => broker.brokerName)
   )
-  if (route.orderConf !== null && route.orderConf !== '') {
-    return route.orderConf
-      .split(';')
-      .map(part => part.split(':'))
-      .filter(([brokerName]) => brokerName !== undefined && eligibleGroups.has(brokerName))
-      .flatMap(([brokerName, count]) => numbered(topic, brokerName!, Number(count)))
-  }
+  // A fixed list also keeps the groups that are down, which routes omit.
+  if (route.orderConf)
+    return orderedGroups(route.orderConf)
+      .filter(({ brokerName }) => all || eligibleGroups.has(brokerName))
+      .flatMap(({ brokerName, count }) => numbered(topic, brokerName, count))
   return [...route.queues]
     .sort((a, b) => compareText(a.brokerName, b.brokerName))
     .filter(data => (data.perm & TopicPerm.write) !== 0 && eligibleGroups.has(data.brokerName))
     .flatMap(data => numbered(topic, data.brokerName, data.writeQueueNums))
 }
 
+/** Parses the fixed list of an ordered topic's queues. */
+export function orderedGroups(orderConf: string): { brokerName: string; count: number }[] {
+  return orderConf
+    .split(';')
+    .map(part => part.split(':'))
+    .map(([brokerName = '', count]) => ({ brokerName, count: Number(count) }))
+    .filter(({ count }) => count > 0)
+}
+
 /**
  * Returns the names of the writable broker groups in alphabetical order, with or without a leader.
  */
-export function publishGroups({ queues, logical }: TopicRoute): string[] {
+export function publishGroups({ queues, logical, orderConf }: TopicRoute): string[] {
+  if (orderConf && !logical)
+    return orderedGroups(orderConf)
+      .map(({ brokerName }) => brokerName)
+      .sort()
   const names = logical
     ? logical.groups.flatMap(group => group ?? [])
     : queues

@@ -167,7 +167,11 @@ export class Producer {
     const { namespace } = this.#instance
     const full = namespace.full(topic)
     const { retryWithinMs } = this.#options
-    const find = (): Promise<readonly MessageQueue[]> => this.#sender.queues(full)
+    const find = async (): Promise<readonly MessageQueue[]> => {
+      // Applications map keys to these queues, so the fixed list of an ordered topic stays whole.
+      const route = await this.#instance.routes.get(full)
+      return await this.#sender.queues(full, Boolean(route?.orderConf))
+    }
     const queues = await withFailoverRetries(this.#instance, full, retryWithinMs, find)
     return queues.map(queue => namespace.plainQueue(queue))
   }
