@@ -7,6 +7,7 @@ import { adminHandlers } from './admin/requests/index.ts'
 import { Aborts, trackingHandlers } from './admin/tracking/index.ts'
 import { initialState } from './cluster/initialState.ts'
 import type { FastPaths, Member } from './cluster/member.ts'
+import { clusterGroups } from './cluster/registration/clusterGroups.ts'
 import { routeUpdates } from './cluster/registration/routeUpdates.ts'
 import type { Sites } from './cluster/sites/index.ts'
 import { CompletionService } from './consume/completion/index.ts'
@@ -104,6 +105,7 @@ export function createFeatures(
     secretRenewals(broker),
     // cluster
     routeUpdates(broker),
+    clusterGroups(broker),
     requests(broker.sites.handlers()),
     // produce
     sending(sends, jobs.sendWithKey),

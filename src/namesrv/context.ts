@@ -17,6 +17,8 @@ export interface NameServerContext {
   readonly log: Logger
   /** Monotonic time, ms. */
   nowMs(): number
+  /** Time since 1970, ms. */
+  wallMs(): number
   /** Whether routes are being served yet (`needWaitForService`). */
   ready(): boolean
   /** Writes the configuration file. */

@@ -1,5 +1,13 @@
-import { KVTable, ResponseCode, response, responseTo } from '../protocol/index.ts'
+import {
+  GROUP_RECORDS,
+  KVTable,
+  parseGroupRecord,
+  ResponseCode,
+  response,
+  responseTo
+} from '../protocol/index.ts'
 import type { NameServerContext, NameServerHandlers } from './context.ts'
+import { putGroupRecord } from './groupRecords.ts'
 
 /** Handles KV configuration requests. A change is acknowledged once it is durable. */
 export function kvHandlers(context: NameServerContext): NameServerHandlers {
@@ -11,7 +19,9 @@ export function kvHandlers(context: NameServerContext): NameServerHandlers {
       if (namespace === null || key === null) {
         return response(ResponseCode.SYSTEM_ERROR, 'namespace or key is null')
       }
-      await kv.put(namespace, key, request.header.value)
+      const { value } = request.header
+      const record = namespace === GROUP_RECORDS ? parseGroupRecord(value) : undefined
+      await (record ? putGroupRecord(context, key, record) : kv.put(namespace, key, value))
       log.info('KV entry written', { namespace, key })
       return response(ResponseCode.SUCCESS)
     },

@@ -137,6 +137,7 @@ export class NameServer {
       kv,
       warmUp: new WarmUp(clock, this.#config),
       log: this.#log,
+      wallMs: () => clock.wallMs(),
       nowMs: () => clock.monotonicMs(),
       ready: () => clock.monotonicMs() - this.#startedMs >= this.#config.serviceDelayMs,
       saveConfig: () => this.#saveSoon()

@@ -8,6 +8,7 @@ import {
   TopicPerm
 } from '../protocol/index.ts'
 import type { NameServerContext, NameServerHandlers } from './context.ts'
+import { groupRecord, setGroupState } from './groupRecords.ts'
 import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
 import {
   allTopics,
@@ -55,6 +56,7 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       orderTopicConf: config.values.orderMessageEnable
         ? context.kv.get(ORDER_TOPIC_CONFIG, topic)
         : null,
+      isDrained: brokerName => groupRecord(context, brokerName)?.state === 'drained',
       supportActingMaster: config.values.supportActingMaster
     })
     if (body !== null) return responseTo(RequestCode.GET_ROUTEINFO_BY_TOPIC, {}, body)
@@ -103,17 +105,19 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       return response(ResponseCode.SUCCESS)
     },
 
-    WIPE_WRITE_PERM_OF_BROKER({ code, header }) {
+    async WIPE_WRITE_PERM_OF_BROKER({ code, header }) {
       const count = changePermissions(
         header.brokerName,
         'wipeTopicCount',
         perm => perm & ~TopicPerm.write
       )
+      await setGroupState(context, header.brokerName, 'drained')
       return responseTo(code, { wipeTopicCount: count })
     },
 
-    ADD_WRITE_PERM_OF_BROKER({ code, header }) {
+    async ADD_WRITE_PERM_OF_BROKER({ code, header }) {
       const count = changePermissions(header.brokerName, 'addTopicCount', () => ALL_PERMISSIONS)
+      await setGroupState(context, header.brokerName, 'active')
       return responseTo(code, { addTopicCount: count })
     },
 

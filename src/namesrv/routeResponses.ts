@@ -15,7 +15,11 @@ import { type BrokerGroup, LEADER_ID, type TopicQueues } from './routeTypes.ts'
 export function routeOf(
   table: RouteTable,
   topic: string,
-  options: { orderTopicConf: string | null; supportActingMaster: boolean }
+  options: {
+    orderTopicConf: string | null
+    supportActingMaster: boolean
+    isDrained(brokerName: string): boolean
+  }
 ): TopicRouteData | null {
   const byBroker = table.topics.get(topic)
   if (byBroker === undefined) return null
@@ -26,7 +30,9 @@ export function routeOf(
     const data = brokerData(group, group.leaderAddress)
     if (options.supportActingMaster) putActingMaster(group, queues, data)
     route.brokerDatas.push(data)
-    route.queueDatas.push(queues)
+    // A group that was drained while it was down registers before it learns of that.
+    const isDrained = options.isDrained(brokerName)
+    route.queueDatas.push(isDrained ? { ...queues, perm: queues.perm & ~TopicPerm.write } : queues)
     if (queues.mapping !== undefined) {
       route.topicQueueMappingByBroker ??= new Map()
       route.topicQueueMappingByBroker.set(brokerName, queues.mapping)

@@ -466,5 +466,12 @@ export const brokerCodes: LogCodes = {
     summary: 'An account has reached a quota, or its share of the disk; its requests are rejected.',
     remedy:
       'Compare its usage and limits with `mqadmin listQuota`. Raise the quota with `updateQuota`; for `disk`, let the lagging consumers catch up, or add disk space.'
+  },
+  LMQ3590: {
+    level: 'warn',
+    summary:
+      "A leader failed to record the cluster's broker groups in its log or at a name server.",
+    remedy:
+      'It retries every 5 s. If the reason names a file, let the name server write to its `kvConfigPath`.'
   }
 }

@@ -269,5 +269,11 @@ export const conditionsCodes: LogCodes = {
     level: 'warn',
     summary: 'Connected clients can lose messages (`clientsAtRisk`).',
     remedy: 'No broker can prevent it. Change the named clients as the details specify.'
+  },
+  LMQ4055: {
+    level: 'error',
+    summary: 'A broker group of the cluster is missing (`groupMissing`).',
+    remedy:
+      'Start its brokers, or restore their connection to the name servers. If it is gone for good, run `mqadmin removeBrokerGroup`.'
   }
 }

@@ -2,6 +2,7 @@ import { quarantinedText } from '../../../protocol/index.ts'
 import type { MemberStatus } from '../../../raft/index.ts'
 import type { LossCause } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
+import { missingGroups } from '../../cluster/registration/clusterGroups.ts'
 import { topRetainedUsage, topSessionUsage } from '../../consume/gateways/index.ts'
 import { compactedBytesFree, compactedBytesMax } from '../../produce/validation/index.ts'
 import { backupAgeMs } from './backups.ts'
@@ -431,6 +432,14 @@ export const conditions: readonly Condition[] = [
     says: 'Connected clients can lose messages',
     ofGroup: true,
     find: clientsAtRisk
+  },
+  {
+    code: 'LMQ4055',
+    name: 'groupMissing',
+    severity: 'critical',
+    says: 'A broker group of the cluster is missing',
+    ofGroup: true,
+    find: broker => missingGroups(broker).join(', ') || null
   }
 ]
 

@@ -37,6 +37,8 @@ export interface NameServerHost {
   isMember(): boolean
   /** Called with the response body of a full registration. */
   onResponse(body: Buffer): void
+  /** Called when the name server has accepted this broker as its group's leader. */
+  onRegistered?(address: string): void
   /** Called if this broker is empty, and the one at `address` has or had its name. */
   nameConflict(address: string, isRejected: boolean): void
 }
@@ -220,6 +222,7 @@ export class NameServerLink {
     this.#tableTerm = isLeader && this.#conflictingAddress === null ? sent.term : null
     this.#host.logger.debug('Registered', { nameServer: this.address, ...sent })
     if (body !== null && body.length > 0) this.#host.onResponse(body)
+    if (this.#tableTerm !== null) this.#host.onRegistered?.(this.address)
     const { requests } = this.#host
     const leader = this.#isOpen && this.#isRegistered ? requests.knownLeader : null
     if (this.#relay.isDue(leader, header)) await this.#invoke(requests.relayed(leader!))

@@ -56,6 +56,8 @@ export class Registration {
   #rejectedFor: string | null = null
   /** Broker whose name this one took while it was empty, and the monotonic time, ms. */
   replaced: { readonly address: string; readonly atMs: number } | null = null
+  /** Called when a name server has accepted this broker as its group's leader. */
+  onRegistered: (nameServer: string) => void = () => {}
 
   constructor(o: {
     clock: Clock
@@ -88,6 +90,7 @@ export class Registration {
       requests: this.#requests,
       timeoutMs: () => o.config.settings.registerTimeoutMs,
       isMember: this.#isMember,
+      onRegistered: address => this.onRegistered(address),
       nameConflict: (address, isRejected) => this.#nameConflict(address, isRejected),
       onResponse: body => this.#orderTopics(body)
     }

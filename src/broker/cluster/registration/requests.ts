@@ -4,6 +4,7 @@ import {
   encodePackedRegisterBrokerBody,
   encodeRegistration,
   type FieldsOf,
+  type GroupRecord,
   OWN_VERSION,
   REGISTER_FRAME_BYTES_MAX,
   RegisterBrokerBody,
@@ -24,6 +25,7 @@ import type { LiveConfig } from '../../config/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { mappingInfoOf } from '../../metadata/staticTopics/mapping.ts'
 import type { KnownLeader } from './leaderRelay.ts'
+import { STORED_GROUPS } from './storedGroups.ts'
 
 const LEADER_ID = 0
 
@@ -220,7 +222,7 @@ export class RegistrationRequests {
     const { version } = this.#config
     const dataVersion = {
       // A changed permission changes the table that is sent, not the one in the log.
-      counter: topicsVersion.counter + version.counter,
+      counter: topicsVersion.counter + version.counter + (this.#record?.version ?? 0),
       timestamp: Math.max(topicsVersion.timestamp, version.counter > 0 ? version.timestampMs : 0),
       stateVersion: term
     }
@@ -271,6 +273,10 @@ export class RegistrationRequests {
     return encodePackedRegisterBrokerBody(body, OWN_VERSION)
   }
 
+  get #record(): GroupRecord | undefined {
+    return STORED_GROUPS.get(this.#store.tables, this.#config.settings.brokerName)
+  }
+
   /** Returns `brokerPermission`. Topics of a slave that acts as master can be read only. */
   get #permission(): number {
     const { permission } = this.#config.settings
@@ -278,11 +284,12 @@ export class RegistrationRequests {
     return isActing ? permission & TopicPerm.read : permission
   }
 
-  /** Returns a topic's permissions, masked by `brokerPermission`. */
+  /** Returns a topic's permissions, masked by `brokerPermission` and by `wipeWritePerm`. */
   #permOf({ perm }: TopicSettings): number {
     const permission = this.#permission
     const isFull = (permission & TopicPerm.read) !== 0 && (permission & TopicPerm.write) !== 0
-    return isFull ? perm : perm & permission
+    const allowed = isFull ? perm : perm & permission
+    return this.#record?.state === 'drained' ? allowed & ~TopicPerm.write : allowed
   }
 
   /** Returns a topic as JSON. Changed settings are a new object, so each is encoded once. */

@@ -203,6 +203,11 @@ export const brokerRequests = {
     fields: { snapshotId: optText, name: optText, offset: decimal, length: decimal },
     permission: { ...backup, audit: 'once' }
   }),
+  /** Drains, restores or removes a broker group. `record` is `<version> <state> <cluster>`. */
+  UPDATE_BROKER_GROUP: define(710_140, [...write, 'repeatable'], {
+    ...forOperators,
+    fields: { brokerName: text, record: text }
+  }),
   /** Reports a complete backup, by the `storeTime` of RAFT_MAKE_BACKUP. */
   RAFT_BACKUP_DONE: define(710_008, [...write, 'repeatable'], {
     fields: { storeTime: decimal },

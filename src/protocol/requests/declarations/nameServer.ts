@@ -42,6 +42,7 @@ export const nameServerRequests = {
     fields: { namespace: text },
     responseBody: bodies.KVTable
   }),
+  /** A name server sends it without fields to leaders when a broker group's record changes. */
   PUT_KV_CONFIG: define(100, change, {
     fields: { namespace: optText, key: optText, value: text },
     permission: operators

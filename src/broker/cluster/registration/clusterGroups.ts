@@ -1,0 +1,218 @@
+import { Mutex, reasonOf } from '../../../platform/index.ts'
+import {
+  ClusterInfo,
+  compareText,
+  GROUP_RECORDS,
+  type GroupRecord,
+  groupRecordText,
+  KVTable,
+  nextGroupRecord,
+  parseGroupRecord,
+  parseGroupRecords,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  requestOf,
+  response,
+  signed,
+  supersedes
+} from '../../../protocol/index.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { ClusterContext } from '../context.ts'
+import { recordedGroups, STORED_GROUPS } from './storedGroups.ts'
+
+/** Interval at which a leader compares its records with each name server, ms. */
+const SYNC_MS = 5_000
+/** Maximum number of records in a log, as many as a name server has broker names. */
+const RECORDS_MAX = 10_000
+const NAME_CHARACTERS_MAX = 255
+
+/** Keeps the records of the cluster's broker groups (src/protocol/groupRecords.ts) in the log. */
+export function clusterGroups(broker: ClusterContext): Feature {
+  const sync = (address: string): void => void broker.term.find(GroupSync)?.sync(address)
+  broker.registration.onRegistered = sync
+  broker.client.onRequest(RequestCode.PUT_KV_CONFIG, (_request, { remoteAddress }) => {
+    sync(remoteAddress)
+    return null
+  })
+  return {
+    lead(term) {
+      const groups = term.hold(new GroupSync(broker, term))
+      term.every(SYNC_MS, () => groups.syncAll())
+    },
+    handlers: () => ({
+      async UPDATE_BROKER_GROUP({ header: { brokerName, record: text } }) {
+        const record = parseGroupRecord(text)
+        if (record === undefined || brokerName.length > NAME_CHARACTERS_MAX)
+          return response(ResponseCode.SYSTEM_ERROR, 'this is not the record of a broker group')
+        await broker.term.get(GroupSync).change(brokerName, record)
+        return response(ResponseCode.SUCCESS)
+      }
+    }),
+    metrics(families) {
+      const groups = broker.term.isActive ? [...recordedGroups(broker)] : []
+      const members = groups.filter(([, { state }]) => state !== 'removed')
+      const missing = missingGroups(broker)
+      families.gauge(
+        'ledgermq_broker_group_missing',
+        '1 for a broker group of the cluster that no name server lists, else 0; from the leaders',
+        members.map(([name]) => [{ broker_name: name }, Number(missing.includes(name))])
+      )
+      families.gauge(
+        'ledgermq_broker_group_drained',
+        '1 for a broker group of the cluster after wipeWritePerm, else 0; from the leaders',
+        members.map(([name, { state }]) => [{ broker_name: name }, Number(state === 'drained')])
+      )
+    }
+  }
+}
+
+/** Returns the cluster's groups that no responding name server lists; none on a follower. */
+export function missingGroups({ term }: ClusterContext): string[] {
+  return term.find(GroupSync)?.missing() ?? []
+}
+
+interface NameServerState {
+  /** The broker names that it lists; null if it did not respond. */
+  listed: ReadonlySet<string> | null
+  isBusy: boolean
+  isDue: boolean
+  hasFailed: boolean
+}
+
+/** Exchanges records with each name server independently, so that a slow one delays no other. */
+class GroupSync {
+  readonly #broker: ClusterContext
+  readonly #term: LeaderTerm
+  /** The name servers with which this leader has registered. */
+  readonly #nameServers = new Map<string, NameServerState>()
+  readonly #writing = new Mutex()
+
+  constructor(broker: ClusterContext, term: LeaderTerm) {
+    this.#broker = broker
+    this.#term = term
+  }
+
+  missing(): string[] {
+    const lists = [...this.#nameServers.values()].flatMap(({ listed }) => listed ?? [])
+    if (lists.length === 0) return []
+    return [...recordedGroups(this.#broker)]
+      .filter(([name, { state }]) => state !== 'removed' && !lists.some(list => list.has(name)))
+      .map(([name]) => name)
+      .filter(name => name !== this.#broker.config.settings.brokerName)
+      .sort(compareText)
+  }
+
+  /** Commits an operator's change, which also replaces a record that the operator has not seen. */
+  async change(brokerName: string, record: GroupRecord): Promise<void> {
+    await this.#writing.run(() => {
+      const known = STORED_GROUPS.get(this.#broker.store.tables, brokerName)
+      const version = Math.max(record.version, (known?.version ?? 0) + 1)
+      return this.#merge(new Map([[brokerName, { ...record, version }]]))
+    })
+  }
+
+  syncAll(): void {
+    for (const address of this.#nameServers.keys()) void this.sync(address)
+  }
+
+  /** Exchanges records now, or after the running exchange. Never rejects. */
+  async sync(address: string): Promise<void> {
+    const { config, logger, registration } = this.#broker
+    // A broker that clients do not see must not change the record of the one that has its name.
+    if (!config.settings.nameServers.includes(address) || registration.conflictingAddress !== null)
+      return void this.#nameServers.delete(address)
+    const fresh = { listed: null, isBusy: false, isDue: false, hasFailed: false }
+    const state: NameServerState = this.#nameServers.get(address) ?? fresh
+    this.#nameServers.set(address, state)
+    state.isDue = true
+    if (state.isBusy) return
+    state.isBusy = true
+    while (state.isDue && this.#term.isActive) {
+      state.isDue = false
+      try {
+        await this.#exchange(address, state)
+        state.hasFailed = false
+      } catch (error) {
+        // The registration reports a name server that does not respond.
+        if (state.listed !== null && !state.hasFailed && this.#term.isActive)
+          logger.warn("LMQ3590: Failed to record the cluster's broker groups; retrying", {
+            nameServer: address,
+            reason: reasonOf(error)
+          })
+        state.hasFailed = true
+      }
+    }
+    state.isBusy = false
+  }
+
+  async #exchange(address: string, state: NameServerState): Promise<void> {
+    const namespace = GROUP_RECORDS
+    let theirs: Map<string, GroupRecord>
+    try {
+      const list = requestOf(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
+      const body = await this.#invoke(address, list)
+      theirs = parseGroupRecords(body === null ? [] : KVTable.decode(body).table)
+      const info = await this.#invoke(address, requestOf(RequestCode.GET_BROKER_CLUSTER_INFO))
+      state.listed = new Set(ClusterInfo.decode(info).brokerAddrTable.keys())
+    } catch (error) {
+      state.listed = null
+      throw error
+    }
+    await this.#writing.run(() => this.#merge(theirs))
+    const newer = [...recordedGroups(this.#broker)].filter(([name, record]) =>
+      supersedes(record, theirs.get(name))
+    )
+    for (const [key, record] of newer) {
+      const value = groupRecordText(record)
+      await this.#invoke(address, requestOf(RequestCode.PUT_KV_CONFIG, { namespace, key, value }))
+    }
+  }
+
+  /** Commits the records that are newer than those in the log, and makes this group a member. */
+  async #merge(records: ReadonlyMap<string, GroupRecord>): Promise<void> {
+    const { store, config, registration, logger } = this.#broker
+    const { brokerName, clusterName } = config.settings
+    const { tables } = store
+    // A store that was restored under another name knows the groups of another installation.
+    if (!STORED_GROUPS.has(tables, brokerName))
+      for (const name of [...STORED_GROUPS.keys(tables)])
+        await this.#term.execute(STORED_GROUPS.put(name, null))
+    const own = [brokerName, this.#ownRecord(records.get(brokerName))] as const
+    for (const [name, record] of [own, ...records]) {
+      const known = STORED_GROUPS.get(tables, name)
+      const fits = STORED_GROUPS.size(tables) < RECORDS_MAX && name.length <= NAME_CHARACTERS_MAX
+      if (known === undefined && (record.cluster !== clusterName || !fits)) continue
+      if (!supersedes(record, known)) continue
+      await this.#term.execute(STORED_GROUPS.put(name, record))
+      if (record.state !== known?.state)
+        logger.info('Broker group recorded', { brokerName: name, state: record.state })
+      if (name === brokerName && record.version > 0) registration.tableChanged()
+      this.syncAll()
+    }
+  }
+
+  /** Returns this group's newest record. A removed group that runs joins again, as it was. */
+  #ownRecord(offered: GroupRecord | undefined): GroupRecord {
+    const { store, config, platform } = this.#broker
+    const { brokerName, clusterName: cluster } = config.settings
+    const first: GroupRecord = { version: 0, state: 'active', cluster }
+    const stored = STORED_GROUPS.get(store.tables, brokerName) ?? first
+    const newest = offered !== undefined && supersedes(offered, stored) ? offered : stored
+    if (newest.state !== 'removed' && newest.cluster === cluster) return newest
+    const { state } = [newest, stored].find(each => each.state !== 'removed') ?? first
+    return nextGroupRecord({ ...newest, cluster }, state, platform.clock.wallMs())
+  }
+
+  /** Resolves to the response's body; null if the namespace does not exist. */
+  async #invoke(address: string, command: RemotingCommand): Promise<Buffer | null> {
+    const { client, config } = this.#broker
+    const { innerCredentials, registerTimeoutMs } = config.settings
+    const request = signed(command, innerCredentials)
+    const { code, remark, body } = await client.invoke(address, request, registerTimeoutMs)
+    if (code === ResponseCode.SUCCESS) return body
+    if (code === ResponseCode.QUERY_NOT_FOUND) return null
+    throw new Error(`code ${code}: ${remark ?? ''}`)
+  }
+}

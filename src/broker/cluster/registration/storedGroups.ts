@@ -1,0 +1,15 @@
+import type { GroupRecord } from '../../../protocol/index.ts'
+import { jsonValues, ValueMap } from '../../../store/index.ts'
+import type { CoreContext } from '../../core/context.ts'
+
+/** The records of broker groups in this group's log, by broker name. */
+export const STORED_GROUPS = new ValueMap('brokerGroups', jsonValues<GroupRecord>())
+
+/** Returns the records of this broker's cluster; none before its own group has joined. */
+export function recordedGroups({
+  store: { tables },
+  config: { settings }
+}: Pick<CoreContext, 'store' | 'config'>): Map<string, GroupRecord> {
+  const all = STORED_GROUPS.has(tables, settings.brokerName) ? STORED_GROUPS.entries(tables) : []
+  return new Map([...all].filter(([, { cluster }]) => cluster === settings.clusterName))
+}

@@ -1,0 +1,51 @@
+/** The name server's copy of the records of broker groups (src/protocol/groupRecords.ts). */
+import {
+  GROUP_RECORDS,
+  type GroupRecord,
+  type GroupState,
+  groupRecordText,
+  nextGroupRecord,
+  parseGroupRecord,
+  RequestCode,
+  requestOf,
+  supersedes
+} from '../protocol/index.ts'
+import type { NameServerContext } from './context.ts'
+import { LEADER_ID } from './routeTypes.ts'
+
+export function groupRecord(
+  { kv }: NameServerContext,
+  brokerName: string
+): GroupRecord | undefined {
+  return parseGroupRecord(kv.get(GROUP_RECORDS, brokerName))
+}
+
+/** Stores a record unless it is outdated, and notifies the leaders, which copy it to their logs. */
+export async function putGroupRecord(
+  context: NameServerContext,
+  brokerName: string,
+  record: GroupRecord
+): Promise<void> {
+  const { kv, table } = context
+  const known = groupRecord(context, brokerName)
+  if (known !== undefined && supersedes(known, record)) return
+  const saved = kv.put(GROUP_RECORDS, brokerName, groupRecordText(record))
+  for (const name of table.clusters.get(record.cluster) ?? []) {
+    // RocketMQ's brokers have no record, and do not know the notification.
+    if (groupRecord(context, name) === undefined) continue
+    const leader = table.groups.get(name)?.members.get(LEADER_ID)
+    leader?.connection?.oneway(requestOf(RequestCode.PUT_KV_CONFIG))
+  }
+  await saved
+}
+
+/** Changes the state of a group that has a record, so that RocketMQ's tools drain it durably. */
+export async function setGroupState(
+  context: NameServerContext,
+  brokerName: string,
+  state: GroupState
+): Promise<void> {
+  const known = groupRecord(context, brokerName)
+  if (known === undefined || known.state === 'removed') return
+  await putGroupRecord(context, brokerName, nextGroupRecord(known, state, context.wallMs()))
+}
