@@ -174,6 +174,7 @@ export const COMMANDS: readonly Command[] = [
   discardDeadLetters,
   copyMessages,
   spreadTopics,
+  nameServers.removeBrokerGroup,
   check,
   report,
   explainCode,
@@ -238,7 +239,9 @@ export async function runCommand(
     return context.status
   } catch (error) {
     const mistake = context === null ? null : await brokerAsNameServer(error, context)
-    throw new CommandError(mistake ?? sentence(error), { cause: error })
+    const text = mistake ?? sentence(error)
+    const omitted = context?.omissions.take().filter(each => !text.includes(each)) ?? []
+    throw new CommandError([text, ...omitted].join('; '), { cause: error })
   } finally {
     await context?.close()
   }

@@ -100,6 +100,16 @@ export function rejectionError(
   return new ClientError('REFUSED', text + hint, { responseCode, address })
 }
 
+/** Throws if there are errors: the only one, or one like the first with the messages of all. */
+export function throwAll(errors: readonly unknown[]): void {
+  if (errors.length === 0) return
+  const [first] = errors
+  const messages = new Set(errors.map(error => asError(error).message))
+  if (messages.size === 1 || !(first instanceof ClientError)) throw first
+  const details = first.responseCode === null ? {} : { responseCode: first.responseCode }
+  throw new ClientError(first.code, [...messages].join('; '), { ...details, cause: first })
+}
+
 export function badArgument(message: string): ClientError {
   return new ClientError('BAD_ARGUMENT', message)
 }

@@ -35,6 +35,7 @@ export type {
   PendingMessage,
   PendingOptions
 } from './admin/jobStates.ts'
+export { absenceText, groupsIn, isMissing, type Membership } from './admin/membership.ts'
 export type { QueuedMessage, QueuedOptions } from './admin/queuedJobs.ts'
 export {
   type AllocationStrategy,
@@ -60,6 +61,7 @@ export {
   type BrokerData,
   type LogicalQueues,
   leaderAddress,
+  orderedGroups,
   publishQueues,
   type QueueData,
   subscribeGroups,

@@ -5,7 +5,9 @@ import {
   type ClientOptions,
   type Clusters,
   type ConsumeStatsList,
+  isMissing,
   leaderAddress,
+  type Membership,
   type SubscriptionGroupConfig,
   type TopicConfig
 } from '../client/index.ts'
@@ -118,7 +120,18 @@ export class ClusterSource {
     await before.close()
   }
 
-  clusters(): Promise<Clusters> {
+  /** Returns the broker groups that are registered. */
+  async clusters(): Promise<Clusters> {
+    const all = await this.membership()
+    const brokers = new Map([...all.brokers].filter(([, group]) => !isMissing(group)))
+    const clusters = [...all.clusters]
+      .map(([cluster, names]) => [cluster, names.filter(name => brokers.has(name))] as const)
+      .filter(([, names]) => names.length > 0)
+    return { clusters: new Map(clusters), brokers }
+  }
+
+  /** Returns all broker groups, including missing ones. */
+  membership(): Promise<Membership> {
     return this.#shared.cached.clusters.get('')
   }
 
@@ -201,7 +214,7 @@ export class ClusterSource {
   }
 
   async #probe(): Promise<ProbedGroup[]> {
-    const { brokers } = await this.clusters()
+    const { brokers } = await this.membership()
     return Promise.all(
       [...brokers.values()].map(async data => ({ data, address: await this.#responding(data) }))
     )
@@ -228,7 +241,7 @@ interface ProbedGroup {
 }
 
 interface Cached {
-  readonly clusters: TtlCache<Clusters>
+  readonly clusters: TtlCache<Membership>
   readonly runtimeStats: TtlCache<ReadonlyMap<string, string>>
   readonly topics: TtlCache<ReadonlyMap<string, TopicConfig>>
   readonly groups: TtlCache<ReadonlyMap<string, SubscriptionGroupConfig>>
@@ -249,7 +262,7 @@ function cachedOf(admin: Admin, clock: Clock): Cached {
   const table = <T>(find: (key: string) => Promise<T>): TtlCache<T> =>
     new TtlCache(clock, ttlOf, find)
   return {
-    clusters: cached(() => admin.nameServers.clusters()),
+    clusters: cached(() => admin.nameServers.membership()),
     runtimeStats: cached(address => admin.brokers.runtimeInfo(address)),
     topics: table(address => admin.topics.all(address)),
     groups: table(address => admin.topics.groups(address)),

@@ -62,6 +62,9 @@ async function startGroups(
       enableActingMaster: false
     }))
   const nameServer = servers[0]!
+  nameServer.handle(RequestCode.GET_KVLIST_BY_NAMESPACE, () =>
+    response(ResponseCode.QUERY_NOT_FOUND)
+  )
   nameServer.handle(RequestCode.GET_BROKER_CLUSTER_INFO, () => {
     const info = {
       brokerAddrTable: new Map(data().map(group => [group.brokerName, group])),

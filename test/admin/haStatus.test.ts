@@ -142,10 +142,7 @@ t.test('a broker that cannot report its status does not hide the others', async 
   const { status, out, err } = await run('getBrokerEpoch -c RaftCluster', server.platform)
   t.equal(status, 1)
   t.equal(out.split('#clusterName').length, 3)
-  t.match(
-    err,
-    /^mqadmin getBrokerEpoch: no response from [\d.:]+ \(this request only for controllerMode/
-  )
+  t.match(err, /^mqadmin getBrokerEpoch: failed at [\d.:]+ \(this request only for controllerMode/)
 })
 
 /** Its pauses of seven seconds are over at once, until so many rounds were seen. */
@@ -178,7 +175,7 @@ t.test('a broker that is silent from the start ends no watch, a wrong name does'
   server.on(RequestCode.GET_BROKER_RUNTIME_INFO, () => response(1, 'not now'))
   const { out, err } = await run('clusterList -i 7', hasty(server.platform, 2))
   t.equal(out.split('#Cluster Name').length, 3)
-  t.match(err, /^(no response from .*\(not now\)\n){2}mqadmin clusterList: seen enough\n$/)
+  t.match(err, /^(failed at .*\(not now\) of RaftNode00\n){2}mqadmin clusterList: seen enough\n$/)
   const wrong = await run('haStatus -c Nowhere -i 7', server.platform)
   t.match(wrong, { status: 1, err: /the cluster Nowhere is unknown/ })
 })

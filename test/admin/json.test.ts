@@ -15,7 +15,7 @@ const NOT_RUN = {
   'several members':
     'raftAddMember raftPromote raftUpdateMember raftRemoveMember raftTransferLeader raftForceRecover siteTakeOver',
   aclEnable: 'updateAclConfig deleteAclConfig clusterAclConfigVersion updateGlobalWhiteAddr',
-  'a stopped broker': 'restore checkStore raftRestore importStore exportStore',
+  'a stopped broker': 'restore checkStore raftRestore importStore exportStore removeBrokerGroup',
   'another server': 'addBroker removeBroker checkBucket migrate switchTimerEngine',
   seconds: 'bench startMonitoring'
 }

@@ -88,8 +88,8 @@ const EXACT: Record<string, (server: RecordedServer) => void> = {
   deleteKvConfig: server => {
     server.on(RequestCode.GET_KV_CONFIG, () => response(0, null, { value: 'v' }))
   },
-  wipeWritePerm: () => {},
-  addWritePerm: () => {},
+  wipeWritePerm: server => server.on(RequestCode.UPDATE_BROKER_GROUP, () => response(0)),
+  addWritePerm: server => server.on(RequestCode.UPDATE_BROKER_GROUP, () => response(3)),
   cleanExpiredCQ: () => {},
   cleanUnusedTopic: () => {},
   updateOrderConf: () => {},

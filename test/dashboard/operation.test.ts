@@ -55,6 +55,7 @@ t.test('without a majority, the dead members are shown, and the messages', async
   // Nobody must think that the topics are gone.
   for (const path of ['/topics', '/topics/Orders'])
     while (!(await console.text(path)).includes('No broker is registered')) await pause(100)
+  t.match(await console.text('/'), 'The broker group b is missing.')
 })
 
 t.test('the state of the proxies is shown', async t => {

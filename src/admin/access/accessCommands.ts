@@ -1,6 +1,7 @@
 import { command } from '../cli/command.ts'
 import { readSecret } from '../cli/input.ts'
 import { boolean, integer, required, TARGET, value } from '../cli/options.ts'
+import { atEach } from '../cli/reach.ts'
 import { table, timeText } from '../text/format.ts'
 import { applyToEachGroup, successText } from './groupChange.ts'
 
@@ -78,7 +79,7 @@ export const clusterAclConfigVersion = command({
   description: 'Show the versions of the access control files',
   options: TARGET,
   async *run(context, options) {
-    for (const address of await context.members(options)) {
+    yield* atEach(context, await context.members(options), async function* (address) {
       const {
         files,
         brokerAddress: brokerAddr,
@@ -86,7 +87,7 @@ export const clusterAclConfigVersion = command({
       } = await context.admin.access.versions(address)
       for (const [path, { counter, timestamp }] of files)
         yield { ...names, brokerAddr, path, counter, timestamp }
-    }
+    })
   },
   head: ({ brokerAddr }) => (brokerAddr === null ? VERSIONS.head() : ''),
   text: ({ clusterName, brokerName, brokerAddr, path, counter, timestamp }) =>

@@ -2,7 +2,16 @@ import type { AuthAcl, AuthUser } from '../../client/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { readSecret } from '../cli/input.ts'
-import { integer, nameList, required, TARGET, type Values, value } from '../cli/options.ts'
+import {
+  integer,
+  nameList,
+  required,
+  TARGET,
+  type Target,
+  type Values,
+  value
+} from '../cli/options.ts'
+import { atEach } from '../cli/reach.ts'
 import { listText, table } from '../text/format.ts'
 import { applyToEachGroup, successText } from './groupChange.ts'
 
@@ -80,12 +89,16 @@ export const deleteUser = command({
   name: 'deleteUser',
   description: 'Delete a user with its policies',
   options: { ...TARGET, ...USERNAME },
-  run: (context, { username, ...target }) =>
-    applyToEachGroup(context, target, async address => {
-      if ((await context.admin.auth.user(address, username)) === null)
-        throw new CommandError(`there is no user ${username}`)
-      await context.admin.auth.deleteUser(address, username)
-    }),
+  async *run(context, { username, ...target }) {
+    let isFound = false
+    yield* applyToEachGroup(context, target, async address => {
+      // An earlier run may have reached only some of the groups.
+      if ((await context.admin.auth.user(address, username)) === null) return false
+      isFound = true
+      return await context.admin.auth.deleteUser(address, username)
+    })
+    if (!isFound) throw new CommandError(`there is no user ${username}`)
+  },
   text: successText('delete user to')
 })
 
@@ -98,13 +111,26 @@ export const renewMemberKey = command({
   text: successText('renew member key to')
 })
 
+/** Yields each leader's response and address. Reports missing groups even if the caller stops. */
+async function* readEach<T>(
+  context: CommandContext,
+  target: Target,
+  read: (address: string) => Promise<T>
+): AsyncGenerator<readonly [T, string]> {
+  if (target.brokerAddr === null) await context.groups(target.clusterName)
+  yield* atEach(context, context.targets(target), async function* (address) {
+    yield [await read(address), address] as const
+  })
+}
+
 export const getUser = command({
   name: 'getUser',
   description: 'Show a user',
   options: { ...TARGET, ...USERNAME },
   async *run(context, { username, ...target }) {
-    for await (const address of context.targets(target)) {
-      const user = await context.admin.auth.user(address, username)
+    for await (const [user, address] of readEach(context, target, at =>
+      context.admin.auth.user(at, username)
+    )) {
       if (user !== null) return yield [userValue(address, user)]
     }
     throw new CommandError(`there is no user ${username}`)
@@ -117,8 +143,9 @@ export const listUser = command({
   description: 'Show the users',
   options: { ...TARGET, filter: value('f', 'only names that contain this') },
   async *run(context, { filter, ...target }) {
-    for await (const address of context.targets(target)) {
-      const users = await context.admin.auth.users(address, filter ?? '')
+    for await (const [users, address] of readEach(context, target, at =>
+      context.admin.auth.users(at, filter ?? '')
+    )) {
       if (users.length > 0) return yield users.map(user => userValue(address, user))
     }
   },
@@ -210,8 +237,9 @@ export const getAcl = command({
   description: 'Show the access policies of a user',
   options: { ...TARGET, ...SUBJECT },
   async *run(context, { subject, ...target }) {
-    for await (const address of context.targets(target)) {
-      const acl = await context.admin.auth.acl(address, subject)
+    for await (const [acl] of readEach(context, target, at =>
+      context.admin.auth.acl(at, subject)
+    )) {
       if (acl !== null) return yield entriesOf(acl)
     }
     throw new CommandError(`${subject} has no policies`)
@@ -228,8 +256,9 @@ export const listAcl = command({
     resource: value('r', 'only resources whose names contain this')
   },
   async *run(context, { subject, resource, ...target }) {
-    for await (const address of context.targets(target)) {
-      const acls = await context.admin.auth.acls(address, subject ?? '', resource ?? '')
+    for await (const [acls] of readEach(context, target, at =>
+      context.admin.auth.acls(at, subject ?? '', resource ?? '')
+    )) {
       if (acls.length > 0) return yield acls.flatMap(entriesOf)
     }
   },

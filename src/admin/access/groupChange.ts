@@ -1,31 +1,27 @@
 import { anyAddress } from '../../client/index.ts'
 import type { CommandContext } from '../cli/command.ts'
-import { CommandError } from '../cli/errors.ts'
 import type { Target } from '../cli/options.ts'
+import { atEach } from '../cli/reach.ts'
 
 /**
  * Applies a change on one broker of each group, from where it replicates to all members. Repeating
  * it on the others would fail after a user changed their own secret key. Yields the affected
- * brokers.
+ * brokers: none of a group for which `change` resolves to false.
  */
 export async function* applyToEachGroup(
-  { admin }: CommandContext,
+  context: CommandContext,
   { brokerAddr, clusterName }: Target,
-  change: (address: string) => Promise<void>
+  change: (address: string) => Promise<unknown>
 ): AsyncGenerator<{ brokerAddr: string }> {
   if (brokerAddr !== null) {
-    await change(brokerAddr)
-    return yield { brokerAddr }
+    if ((await change(brokerAddr)) !== false) yield { brokerAddr }
+    return
   }
-  const reached: string[] = []
-  for (const group of await admin.nameServers.clusterBrokers(clusterName)) {
-    const address = anyAddress(group)
-    if (address === null) continue
-    await change(address)
-    reached.push(...group.addresses.values())
-  }
-  if (reached.length === 0) throw new CommandError(`the cluster ${clusterName} has no broker`)
-  for (const brokerAddr of reached) yield { brokerAddr }
+  const groups = new Map((await context.groups(clusterName)).map(each => [anyAddress(each)!, each]))
+  yield* atEach(context, groups.keys(), async function* (address) {
+    if ((await change(address)) === false) return
+    for (const brokerAddr of groups.get(address)!.addresses.values()) yield { brokerAddr }
+  })
 }
 
 /** Returns the text of a command that yields the results of `applyToEachGroup`. */

@@ -2,6 +2,7 @@ import { QUOTA_KINDS, type QuotaKind, type QuotaLimits, UNLIMITED } from '../../
 import { command } from '../cli/command.ts'
 import { UsageError } from '../cli/errors.ts'
 import { flag, type Option, TARGET, type Values, value } from '../cli/options.ts'
+import { atEach } from '../cli/reach.ts'
 import { table } from '../text/format.ts'
 import { parseLimit } from '../text/quotaText.ts'
 import { applyToEachGroup, successText } from './groupChange.ts'
@@ -84,9 +85,9 @@ export const listQuota = command({
   name: 'listQuota',
   description: 'Show the quotas of accounts and their usage',
   options: { ...TARGET, username: value('u', 'only this account') },
-  async *run(context, { brokerAddr: only, clusterName, username }) {
+  async *run(context, { username, ...target }) {
     const { admin } = context
-    for (const brokerAddr of only === null ? await admin.leaders(clusterName!) : [only]) {
+    yield* atEach(context, context.targets(target), async function* (brokerAddr) {
       const list = await admin.quotas.list(brokerAddr, username ?? undefined)
       if (!list.isEnforced)
         context.warn(`${brokerAddr} has no access control: no quota is in effect`)
@@ -101,7 +102,7 @@ export const listQuota = command({
           const setFor = own[quota] !== undefined ? 'account' : limit === null ? null : 'default'
           yield { brokerAddr, account, quota, used: usage[quota] ?? 0, limit, setFor }
         }
-    }
+    })
   },
   head: QUOTAS.head,
   text: ({ brokerAddr, account, quota, used, limit, setFor }) =>

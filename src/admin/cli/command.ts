@@ -1,10 +1,21 @@
 import { join } from 'node:path'
-import { Admin, type Client, connect, Producer, parseNameServers } from '../../client/index.ts'
+import {
+  Admin,
+  absenceText,
+  type BrokerData,
+  type Client,
+  connect,
+  groupsIn,
+  leaderAddress,
+  Producer,
+  parseNameServers
+} from '../../client/index.ts'
 import type { Platform } from '../../platform/index.ts'
 import { type Cell, format } from '../text/format.ts'
 import { CommandError } from './errors.ts'
 import type { CommandIo, ToolCredentials } from './io.ts'
 import type { Options, Target, Values } from './options.ts'
+import { Omissions } from './reach.ts'
 
 const PROGRESS_MS = 1_000
 /** Progress interval on a terminal, where a single line is redrawn. */
@@ -19,6 +30,11 @@ interface Definition<R, V> {
   readonly description: string
   /** Exit status if the command fails or its arguments are invalid. Default 1. */
   readonly failureStatus?: number
+  /**
+   * Returns the topic by whose route the command finds its brokers: null for all topics, undefined
+   * for none. Routes omit a group that is down, so the runner reports it.
+   */
+  routedBy?(options: V): string | null | undefined
   /**
    * Yields results as they become known; those before a failure are printed too. They are the
    * output of `--format json`, where an array counts as its elements.
@@ -80,8 +96,7 @@ export interface Invocation {
   readonly commands: readonly Command[]
 }
 
-/** The admin client of a running command, for functions that only send requests. */
-export type WithAdmin = Pick<CommandContext, 'admin'>
+export type { WithAdmin } from './reach.ts'
 
 /** Connections and diagnostics of a running command. */
 export class CommandContext {
@@ -89,6 +104,8 @@ export class CommandContext {
   readonly invocation: Invocation
   /** Exit status after a success. */
   status = 0
+  /** If it has entries, the command ends with an error that names them. */
+  readonly omissions = new Omissions()
   #admin: Admin | null = null
   #progressMs: number
   #hasBar = false
@@ -211,16 +228,31 @@ export class CommandContext {
 
   /**
    * Yields the address of `-b`, or the leader of each broker group of the cluster of `-c`, as
-   * `Admin.eachLeader` does.
+   * `Admin.eachLeader` does. Groups without a leader become omissions.
    */
   async *targets({ brokerAddr, clusterName }: Target, timeoutMs?: number): AsyncGenerator<string> {
-    if (brokerAddr === null) yield* this.admin.eachLeader(clusterName!, timeoutMs)
-    else yield brokerAddr
+    if (brokerAddr !== null) return yield brokerAddr
+    let others = ''
+    for await (const group of this.admin.eachGroup(clusterName!, timeoutMs)) {
+      const address = leaderAddress(group)
+      this.omissions.learn(group)
+      if (address === null) this.omissions.add(group.brokerName, absenceText(group) + others)
+      else {
+        others = '; the other broker groups were reached'
+        yield address
+      }
+    }
   }
 
-  /** Returns the address of `-b`, or all brokers of the cluster of `-c`. */
+  /** Returns the registered groups of a cluster, or of all. Missing ones become omissions. */
+  async groups(cluster: string | null): Promise<BrokerData[]> {
+    return this.omissions.present(groupsIn(await this.admin.nameServers.membership(), cluster))
+  }
+
+  /** Returns the address of `-b`, or all brokers of `groups`. */
   async members({ brokerAddr, clusterName }: Target): Promise<readonly string[]> {
-    return brokerAddr === null ? await this.admin.addresses(clusterName!) : [brokerAddr]
+    if (brokerAddr !== null) return [brokerAddr]
+    return (await this.groups(clusterName)).flatMap(({ addresses }) => [...addresses.values()])
   }
 
   async close(): Promise<void> {

@@ -1,8 +1,17 @@
 /** Prints the results of a command as they come, as text or as JSON. */
 import type { Command, CommandContext } from './command.ts'
+import { omitUnrouted } from './reach.ts'
 
 /** Receives each result with its text. */
 export type ResultListener = (result: unknown, text: string) => void
+
+/** Runs a command, and fails after its last result if it has left out a group or a server. */
+async function* resultsOf(context: CommandContext, command: Command, options: unknown) {
+  const topic = command.routedBy?.(options)
+  if (topic !== undefined) await omitUnrouted(context, topic)
+  yield* command.run(context, options)
+  context.omissions.assertNone()
+}
 
 export async function printText(
   context: CommandContext,
@@ -13,7 +22,7 @@ export async function printText(
   let head = command.head?.(options) ?? ''
   let first: unknown
   let index = 0
-  for await (const result of command.run(context, options)) {
+  for await (const result of resultsOf(context, command, options)) {
     const text = command.text(result, options, index++)
     context.write(head + text)
     onResult?.(result, text)
@@ -32,7 +41,7 @@ export async function printJson(
   const isEndless = command.isEndless?.(options) ?? false
   let count = 0
   try {
-    for await (const result of command.run(context, options))
+    for await (const result of resultsOf(context, command, options))
       for (const each of Array.isArray(result) ? result : [result]) {
         const json = JSON.stringify(each, jsonValue)
         context.write(isEndless ? `${json}\n` : `${count++ === 0 ? '[' : ','}\n${json}`)

@@ -1,17 +1,7 @@
 import { ClientError } from '../../client/index.ts'
 import { pause, reasonOf } from '../../platform/index.ts'
 import type { CommandContext } from './command.ts'
-import { CommandError } from './errors.ts'
-
-/**
- * Some brokers did not respond; the data of the others was shown. `failures` contains the reason
- * for each.
- */
-export class PartialResultError extends CommandError {
-  constructor(failures: readonly string[]) {
-    super(`no response from ${failures.join(', ')}`)
-  }
-}
+import { PartialResultError } from './reach.ts'
 
 /**
  * Runs `round` once, or repeatedly if `seconds` is above 0. A failed round is reported and the loop
@@ -27,10 +17,11 @@ export async function* inRounds<R>(
   for (let isFirst = true; ; isFirst = false) {
     try {
       yield* round()
+      context.omissions.assertNone()
     } catch (error) {
       const isElection = error instanceof ClientError && error.code === 'NO_LEADER'
       if (isFirst && !isElection && !(error instanceof PartialResultError)) throw error
-      context.warn(reasonOf(error))
+      context.warn([reasonOf(error), ...context.omissions.take()].join('; '))
     }
     await pause(context.platform.clock, seconds * 1_000)
   }

@@ -2,6 +2,7 @@ import { type Admin, compareQueues, compareText } from '../../client/index.ts'
 import { command } from '../cli/command.ts'
 import { UsageError } from '../cli/errors.ts'
 import { BROKER_OR_CLUSTER, boolean, integer, required, TARGET, value } from '../cli/options.ts'
+import { atEach } from '../cli/reach.ts'
 import { format, table, textOf, timeOr } from '../text/format.ts'
 import { progressValue, SOURCE, serverValue, settingsText } from '../text/values.ts'
 
@@ -10,11 +11,11 @@ export const brokerStatus = command({
   description: "Show a broker's runtime statistics",
   options: TARGET,
   async *run(context, target) {
-    for (const brokerAddr of await context.members(target)) {
+    yield* atEach(context, await context.members(target), async function* (brokerAddr) {
       const info = [...(await context.admin.brokers.runtimeInfo(brokerAddr))]
       info.sort(([a], [b]) => compareText(a, b))
       yield serverValue({ brokerAddr }, info)
-    }
+    })
   },
   text(status, { clusterName }) {
     const address = clusterName === null ? '' : format('%-24s ', status.brokerAddr)
@@ -34,12 +35,11 @@ export const updateBrokerConfig = command({
   async *run(context, options) {
     const { key, value, clusterName } = options
     const all = clusterName !== null && options.updateAllBroker
-    for await (const brokerAddr of all
-      ? await context.members(options)
-      : context.targets(options)) {
+    const brokers = all ? await context.members(options) : context.targets(options)
+    yield* atEach(context, brokers, async function* (brokerAddr) {
       const remark = await context.admin.brokers.updateConfig(brokerAddr, key, value)
       yield { brokerAddr, key, remark }
-    }
+    })
   },
   text: ({ brokerAddr, remark }) =>
     `update broker config success, ${brokerAddr}\n${remark === null ? '' : `${remark}\n`}`
@@ -50,21 +50,25 @@ export const getBrokerConfig = command({
   description: "Show a broker's settings",
   options: TARGET,
   async *run(context, { brokerAddr: only, clusterName }) {
-    const { brokers, nameServers } = context.admin
+    const { brokers } = context.admin
     const read = async (brokerAddr: string) =>
       serverValue({ brokerAddr }, await brokers.config(brokerAddr))
     if (only !== null) return yield await read(only)
-    for (const { addresses } of await nameServers.clusterBrokers(clusterName)) {
+    const titles = new Map<string, string>()
+    for (const { addresses } of await context.groups(clusterName)) {
       const leader = addresses.get(0) ?? 'NO_MASTER'
       for (const [id, address] of [...addresses].sort(
         ([a], [b]) => Number(b === 0) - Number(a === 0)
       )) {
-        // The title comes first, so that it also names a broker that does not respond.
         const title = id === 0 ? `Master: ${leader}` : `My Master: ${leader}=====Slave: ${address}`
-        context.note('============%s============%n', title)
-        yield await read(address)
+        titles.set(address, title)
       }
     }
+    yield* atEach(context, titles.keys(), async function* (address) {
+      // The title comes first, so that it also names a broker that does not respond.
+      context.note('============%s============%n', titles.get(address)!)
+      yield await read(address)
+    })
   },
   head: ({ brokerAddr }) => (brokerAddr === null ? '' : `============${brokerAddr}============\n`),
   text: config =>
@@ -114,13 +118,10 @@ function cleanup(
     description,
     options: BROKER_OR_CLUSTER,
     async *run(context, target) {
-      const isAll = target.brokerAddr === null && target.clusterName === null
-      const groups = isAll ? await context.admin.nameServers.clusterBrokers(null) : []
-      const all = groups.flatMap(({ addresses }) => [...addresses.values()])
-      for (const brokerAddr of isAll ? all : await context.members(target)) {
+      yield* atEach(context, await context.members(target), async function* (brokerAddr) {
         await clean(context.admin, brokerAddr)
         yield { brokerAddr }
-      }
+      })
     },
     text: () => '',
     foot: () => 'success'

@@ -1,4 +1,12 @@
-import { type BrokerData, ClientError, isRejection, type RaftStatus } from '../../client/index.ts'
+import {
+  absenceText,
+  type BrokerData,
+  ClientError,
+  groupsIn,
+  isMissing,
+  isRejection,
+  type RaftStatus
+} from '../../client/index.ts'
 import { isConnectionReset, pause, reasonOf } from '../../platform/index.ts'
 import { isSlave, ResponseCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
@@ -49,13 +57,22 @@ async function findingsOf(context: CommandContext, cluster: string | null): Prom
   const findings: Finding[] = []
   const listings = await queryNameServers(context, cluster, findings)
   if (listings.size === 0) return findings
+  const membership = await context.admin.nameServers.membership([...listings.keys()])
+  // An unknown cluster is a usage error.
+  for (const group of groupsIn(membership, cluster)) {
+    const { brokerName } = group
+    const remedy = `. Start it, or if it is gone for good: mqadmin removeBrokerGroup -b ${brokerName}`
+    if (isMissing(group)) findings.push({ level: 2, text: absenceText(group) + remedy })
+    else if (membership.records.get(brokerName)?.state === 'drained')
+      findings.push({ level: 0, text: `${brokerName} is drained` })
+  }
   const groups = new Map<string, BrokerData>()
   for (const listed of listings.values())
     for (const [name, group] of listed) {
       const addresses = new Map([...group.addresses, ...(groups.get(name)?.addresses ?? [])])
       groups.set(name, { ...group, addresses })
     }
-  if (groups.size === 0) return [...findings, { level: 2, text: 'no broker is registered' }]
+  if (groups.size === 0) return [{ level: 2, text: 'no broker is registered' }, ...findings]
   const checks = [...groups.values()].map(group => checkGroup(context, group, listings, cluster))
   return [...findings, ...(await Promise.all(checks)).flat()]
 }
@@ -75,7 +92,8 @@ async function queryNameServers(
   await Promise.all(
     nameServers.addresses.map(async address => {
       try {
-        const groups = await nameServers.clusterBrokers(cluster, address)
+        const all = await nameServers.clusterBrokers(null, address)
+        const groups = all.filter(group => cluster === null || group.cluster === cluster)
         listings.set(address, new Map(groups.map(group => [group.brokerName, group])))
       } catch (error) {
         if (error instanceof ClientError && error.retryable)
@@ -84,7 +102,6 @@ async function queryNameServers(
       }
     })
   )
-  // An unknown cluster is a usage error.
   if (listings.size === 0 && unknown !== null) throw unknown
   if (listings.size === 0) {
     const reasons = findings.splice(0).map(({ text }) => text.replace('the name server ', ''))
@@ -225,6 +242,8 @@ async function checkBroker(context: CommandContext, address: string): Promise<Fi
   for (const [key, text] of info) {
     const [severity, name] = key.split('.')
     if (name === undefined || (severity !== 'warning' && severity !== 'critical')) continue
+    // The name servers are more recent, and each leader would repeat the finding.
+    if (name === 'groupMissing') continue
     findings.push({ level: severity === 'critical' ? 2 : 1, text: `${address}: ${text}` })
   }
   if (info.has('ledgermqVersion')) return findings

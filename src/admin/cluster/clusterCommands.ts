@@ -1,9 +1,8 @@
-import { compareText } from '../../client/index.ts'
-import { reasonOf } from '../../platform/index.ts'
+import { compareText, groupsIn } from '../../client/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { flag, integer, value } from '../cli/options.ts'
-import { inRounds, PartialResultError } from '../cli/rounds.ts'
+import { inRounds } from '../cli/rounds.ts'
 import { format, table } from '../text/format.ts'
 
 const HOUR_MS = 3_600_000
@@ -39,14 +38,17 @@ export const clusterList = command({
     (moreStats ? countsText(rows) : statesText(rows)) + (interval > 0 ? '\n' : '')
 })
 
-/** Yields all brokers, and then throws if some did not respond. */
-async function* brokersOf({ admin, platform }: CommandContext, requested: string | null) {
-  const { clusters, brokers } = await admin.nameServers.clusters()
+/** Yields all registered brokers. A missing group has no row, because scripts parse the rows. */
+async function* brokersOf(
+  { admin, platform, omissions }: CommandContext,
+  requested: string | null
+) {
+  const { clusters, brokers } = await admin.nameServers.membership()
   if (requested !== null && !clusters.has(requested))
     throw new CommandError(
       `there is no cluster ${requested} (known: ${[...clusters.keys()].join(', ')})`
     )
-  const failed: string[] = []
+  omissions.present(groupsIn({ clusters, brokers }, requested))
   const rows: Row[] = []
   for (const [clusterName, names] of clusters) {
     if (requested !== null && clusterName !== requested) continue
@@ -55,14 +57,13 @@ async function* brokersOf({ admin, platform }: CommandContext, requested: string
       for (const [brokerId, brokerAddr] of addresses) {
         const info = await admin.brokers
           .runtimeInfo(brokerAddr)
-          .catch(error => void failed.push(`${brokerAddr} (${reasonOf(error)})`))
+          .catch(error => void omissions.failed(brokerAddr, error))
         const stats = info === undefined ? null : statsOf(info, platform.clock.wallMs())
         rows.push({ clusterName, brokerName, brokerId, brokerAddr, stats })
       }
     }
   }
   yield rows
-  if (failed.length > 0) throw new PartialResultError(failed)
 }
 
 function statsOf(info: ReadonlyMap<string, string>, nowMs: number) {

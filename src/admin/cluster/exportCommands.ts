@@ -1,4 +1,6 @@
 /** Commands that export a cluster's metadata, settings and metrics as JSON files. */
+
+import type { BrokerData } from '../../client/index.ts'
 import {
   isGroupTopic,
   isSystemGroup,
@@ -13,6 +15,7 @@ import {
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { flag, required, TARGET, type Values, value } from '../cli/options.ts'
+import { fromEach } from '../cli/reach.ts'
 import { connectionOf } from '../groups/groupCommands.ts'
 import { longestWindowSum } from './statisticsCommands.ts'
 
@@ -52,7 +55,7 @@ export const exportMetadata = command({
     const withGroups = !options.topic
     const topics = new Map<string, TopicConfig>()
     const groups = new Map<string, SubscriptionGroupConfig>()
-    for await (const address of context.targets(options)) {
+    await fromEach(context, context.targets(options), async address => {
       // A topic's queue count is the sum over all broker groups.
       for (const topic of withTopics
         ? await userTopics(context, address, options.specialTopic)
@@ -66,7 +69,7 @@ export const exportMetadata = command({
         group.retryQueueNums += groups.get(group.groupName)?.retryQueueNums ?? 0
         groups.set(group.groupName, group)
       }
-    }
+    })
     const topicConfigTable = plain(topics, config => TopicConfig.write(config))
     const subscriptionGroupTable = plain(groups, config => SubscriptionGroupConfig.write(config))
     const name = !withGroups ? 'topic' : !withTopics ? 'subscriptionGroup' : 'metadata'
@@ -85,19 +88,15 @@ export const exportConfigs = command({
   options: { clusterName: required('c', 'name of the cluster'), ...FILE_PATH },
   async *run(context, options) {
     const { admin } = context
-    const groups = await admin.nameServers.clusterBrokers(options.clusterName)
+    const groups = await context.groups(options.clusterName)
     const brokerConfigs: Record<string, Record<string, string>> = {}
-    for (const { brokerName, addresses } of groups) {
-      const leader = addresses.get(0)
-      if (leader === undefined) {
-        warnOmitted(context, brokerName)
-        continue
-      }
+    const leaders = leadersOf(context, groups)
+    await fromEach(context, leaders.keys(), async leader => {
       const config = await admin.brokers.config(leader)
-      brokerConfigs[brokerName] = Object.fromEntries(
+      brokerConfigs[leaders.get(leader)!] = Object.fromEntries(
         CONFIG_KEYS.map(key => [key, config.get(key) ?? ''])
       )
-    }
+    })
     const ids = groups.flatMap(({ addresses }) => [...addresses.keys()])
     const clusterScale = {
       namesrvSize: context.nameServers.length,
@@ -123,21 +122,15 @@ export const exportMetrics = command({
       transOneDayInNum: 0,
       scheduleOneDayInNum: 0
     }
-    for (const { brokerName, addresses } of await admin.nameServers.clusterBrokers(
-      options.clusterName
-    )) {
-      const address = addresses.get(0)
-      if (address === undefined) {
-        warnOmitted(context, brokerName)
-        continue
-      }
+    const leaders = leadersOf(context, await context.groups(options.clusterName))
+    await fromEach(context, leaders.keys(), async address => {
       const info = await admin.brokers.runtimeInfo(address)
       const groups = await userGroups(context, address)
       const { tps, oneDayNum } = await traffic(context, address, info)
       addTo(totalTps, tps)
       addTo(totalOneDayNum, oneDayNum)
       const config = await admin.brokers.config(address)
-      evaluateReport[brokerName] = {
+      evaluateReport[leaders.get(address)!] = {
         runtimeEnv: {
           cpuNum: config.get('clientCallbackExecutorThreads'),
           totalMemKBytes: info.get('totalMemKBytes')
@@ -158,7 +151,7 @@ export const exportMetrics = command({
           clientInfo: await clientVersions(context, groups)
         }
       }
-    }
+    })
     const { normalInTps, normalOutTps, transInTps, scheduleInTps } = totalTps
     yield await write(context, options, 'metrics.json', {
       evaluateReport,
@@ -177,9 +170,15 @@ export const exportMetrics = command({
 })
 
 /** Warns that a broker group is missing from the export, and sets a failure status. */
-function warnOmitted(context: CommandContext, brokerName: string): void {
-  context.warn(`${brokerName} has no leader at present, and is left out`)
-  context.status = 1
+/** Returns the broker names by the address of their leader. Other groups become omissions. */
+function leadersOf({ omissions }: CommandContext, groups: BrokerData[]): Map<string, string> {
+  const leaders = new Map<string, string>()
+  for (const { brokerName, addresses } of groups) {
+    const leader = addresses.get(0)
+    if (leader !== undefined) leaders.set(leader, brokerName)
+    else omissions.add(brokerName, `${brokerName} has no leader at present, and is left out`)
+  }
+  return leaders
 }
 
 async function traffic(

@@ -1,8 +1,8 @@
 import type { HARuntimeInfo } from '../../client/index.ts'
-import { reasonOf } from '../../platform/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { integer, oneOf, TARGET, value } from '../cli/options.ts'
-import { inRounds, PartialResultError } from '../cli/rounds.ts'
+import { atEach } from '../cli/reach.ts'
+import { inRounds } from '../cli/rounds.ts'
 import { fieldsText, table, textOf, timeWithMillis } from '../text/format.ts'
 import { brokersNamed } from './brokerNames.ts'
 
@@ -23,7 +23,7 @@ export const haStatus = command({
   options: { ...TARGET, ...INTERVAL },
   run: (context, options) =>
     inRounds(context, options.interval, () =>
-      queryEach(context.targets(options, 0), async function* (address) {
+      atEach(context, context.targets(options, 0), async function* (address) {
         const info = await statusOf(context, address)
         yield statusValue(address, info)
         if (info.master && info.inSyncSlaveNums === 0) await warnOfOnlyCopy(context, address)
@@ -105,9 +105,9 @@ export const getBrokerEpoch = command({
     inRounds(context, interval, async function* () {
       const addresses =
         brokerName === null
-          ? await context.admin.addresses(clusterName!)
+          ? await context.members({ brokerAddr: null, clusterName })
           : (await brokersNamed(context, brokerName)).addresses.values()
-      yield* queryEach(addresses, address => epochsOf(context, address))
+      yield* atEach(context, addresses, address => epochsOf(context, address))
     }),
   isEndless: ({ interval }) => interval > 0,
   text: ({ clusterName, brokerName, brokerAddr, brokerId, epochs }) =>
@@ -127,26 +127,4 @@ async function* epochsOf(context: CommandContext, address: string) {
     endOffset: at === epochList.length - 1 ? maxOffset : endOffset
   }))
   yield { clusterName, brokerName, brokerAddr: address, brokerId, epochs }
-}
-
-/** Queries each broker. Those that do not respond are listed at the end. */
-async function* queryEach<R>(
-  addresses: AsyncIterable<string> | Iterable<string>,
-  query: (address: string) => AsyncIterable<R>
-): AsyncGenerator<R> {
-  const failed: { address: string; error: unknown }[] = []
-  let queried = 0
-  for await (const address of addresses) {
-    queried += 1
-    try {
-      yield* query(address)
-    } catch (error) {
-      failed.push({ address, error })
-    }
-  }
-  if (failed.length === 0) return
-  if (queried === 1) throw failed[0]!.error
-  throw new PartialResultError(
-    failed.map(({ address, error }) => `${address} (${reasonOf(error)})`)
-  )
 }

@@ -10,6 +10,7 @@ import {
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { required, TARGET } from '../cli/options.ts'
+import { atEach } from '../cli/reach.ts'
 
 const FILE_NAME = { filename: required('f', 'file with a JSON list of their settings') }
 
@@ -22,7 +23,7 @@ export const updateTopicList = command({
       await listAs('topicConfigList', context, filename)
     )
     const body = CreateTopicListRequestBody.encode(list)
-    for await (const brokerAddr of context.targets(target)) {
+    yield* atEach(context, context.targets(target), async function* (brokerAddr) {
       await context.admin.caller.request(
         brokerAddr,
         RequestCode.UPDATE_AND_CREATE_TOPIC_LIST,
@@ -30,7 +31,7 @@ export const updateTopicList = command({
         { body }
       )
       yield { brokerAddr, topics: list.topicConfigList.map(({ topicName }) => topicName) }
-    }
+    })
   },
   text: ({ brokerAddr }) => submittedText('topic', brokerAddr)
 })
@@ -42,7 +43,7 @@ export const updateSubGroupList = command({
   async *run(context, { filename, ...target }) {
     const list = SubscriptionGroupList.decode(await listAs('groupConfigList', context, filename))
     const body = SubscriptionGroupList.encode(list)
-    for await (const brokerAddr of context.targets(target)) {
+    yield* atEach(context, context.targets(target), async function* (brokerAddr) {
       await context.admin.caller.request(
         brokerAddr,
         RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST,
@@ -50,7 +51,7 @@ export const updateSubGroupList = command({
         { body }
       )
       yield { brokerAddr, groups: list.groupConfigList.map(({ groupName }) => groupName) }
-    }
+    })
   },
   text: ({ brokerAddr }, { clusterName }) =>
     submittedText(clusterName === null ? 'group' : 'subscription group', brokerAddr)

@@ -1,5 +1,5 @@
 /** Commands that change the members of a broker's Raft group (docs/operating/raft.md). */
-import { type Admin, ClientError, type RaftResponse } from '../../client/index.ts'
+import { type Admin, ClientError, groupsIn, type RaftResponse } from '../../client/index.ts'
 import { LogOnce, pause, reasonOf } from '../../platform/index.ts'
 import { RequestCode, TRANSIENT_REJECTIONS } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
@@ -50,7 +50,8 @@ async function groupNode(
   { brokerAddr, clusterName: cluster }: Target
 ): Promise<string> {
   if (brokerAddr !== null) return brokerAddr
-  const groups = await context.admin.nameServers.clusterBrokers(cluster)
+  // A missing group counts, or a change that is meant for it would hit the other one.
+  const groups = groupsIn(await context.admin.nameServers.membership(), cluster)
   if (groups.length > 1) {
     const names = groups.map(group => group.brokerName).join(', ')
     throw new UsageError(`${cluster} has several groups (${names}): name a broker of one with -b`)

@@ -1,12 +1,29 @@
-import { ClientError } from '../../client/index.ts'
+import {
+  anyAddress,
+  ClientError,
+  isMissing,
+  isRejection,
+  leaderAddress,
+  orderedGroups
+} from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
-import { RepeatingJobList, RequestCode } from '../../protocol/index.ts'
+import {
+  GROUP_RECORDS,
+  groupRecordText,
+  nextGroupRecord,
+  RepeatingJobList,
+  RequestCode,
+  ResponseCode
+} from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { flag, required } from '../cli/options.ts'
+import { atEach, fromEach } from '../cli/reach.ts'
 import { SOURCE, serverValue, settingsText } from '../text/values.ts'
+import { ORDER_NAMESPACE } from '../topics/topicCommands.ts'
 import { brokersNamed } from './brokerNames.ts'
-import { callAnyMember } from './leaders.ts'
+import { deleteEntry } from './kvEntries.ts'
+import { callAnyMember, callLeader } from './leaders.ts'
 
 const ENTRY = {
   namespace: required('s', 'namespace of the entry'),
@@ -29,10 +46,9 @@ export const deleteKvConfig = command({
   name: 'deleteKvConfig',
   description: 'Delete a key from the name servers',
   options: ENTRY,
-  async *run({ admin }, { namespace, key }) {
-    if ((await admin.nameServers.kv(namespace, key)) === null)
+  async *run(context, { namespace, key }) {
+    if ((await deleteEntry(context, namespace, key)) === null)
       throw new CommandError(`the namespace ${namespace} has no key ${key}`)
-    await admin.nameServers.deleteKv(namespace, key)
     yield { namespace, key }
   },
   text: () => 'delete kv config from namespace success.\n'
@@ -40,11 +56,12 @@ export const deleteKvConfig = command({
 
 export const wipeWritePerm = command({
   name: 'wipeWritePerm',
-  description: "Revoke a broker group's write permission in the name servers",
+  description: "Revoke a broker group's write permission in the routes, until addWritePerm",
   options: { ...BROKER_NAME, force: flag('f', 'proceed even if the group has recurring jobs') },
   async *run(context, { brokerName, force }) {
     if (!force) await checkNoRecurringJobs(context, brokerName)
     yield* changeWritePerm(context, brokerName, 'wipeWritePerm')
+    await warnOfOrderedTopics(context, brokerName)
   },
   text: result => `wipe ${writePermText(result)}`
 })
@@ -54,7 +71,7 @@ export const wipeWritePerm = command({
  * is stopped.
  */
 async function checkNoRecurringJobs(context: CommandContext, name: string): Promise<void> {
-  await brokersNamed(context, name)
+  if (isMissing(await brokersNamed(context, name))) return
   const response = await callAnyMember(context, name, address =>
     context.admin.caller.request(address, RequestCode.LIST_REPEATING_JOBS)
   ).catch((error: unknown) => {
@@ -72,32 +89,111 @@ async function checkNoRecurringJobs(context: CommandContext, name: string): Prom
 
 export const addWritePerm = command({
   name: 'addWritePerm',
-  description: "Restore a broker group's write permission in the name servers",
+  description: "Restore a broker group's write permission in the routes",
   options: BROKER_NAME,
   run: (context, { brokerName }) => changeWritePerm(context, brokerName, 'addWritePerm'),
   text: result => `add ${writePermText(result)}`
 })
 
-/** Changes all name servers, even after a failure. The first failure is reported at the end. */
+/** Changes the routes at all name servers, and then the record in the group's log. */
 async function* changeWritePerm(
   context: CommandContext,
   brokerName: string,
   method: 'wipeWritePerm' | 'addWritePerm'
 ): AsyncGenerator<WritePermChange> {
   const { nameServers } = context.admin
-  await brokersNamed(context, brokerName)
-  let failure: unknown = null
+  const group = await brokersNamed(context, brokerName)
   for (const namesrvAddr of nameServers.addresses) {
     try {
       const topics = await nameServers[method](namesrvAddr, brokerName)
       yield { brokerName, namesrvAddr, topics, error: null }
     } catch (error) {
       yield { brokerName, namesrvAddr, topics: null, error: reasonOf(error) }
-      failure ??= error
+      context.omissions.failed(namesrvAddr, error)
     }
   }
-  if (failure !== null) throw failure
+  if (isMissing(group)) return
+  const state = method === 'wipeWritePerm' ? 'drained' : 'active'
+  const known = (await nameServers.membership()).records.get(brokerName)
+  const before = known ?? ({ version: 0, state, cluster: group.cluster } as const)
+  const record = groupRecordText(nextGroupRecord(before, state, context.platform.clock.wallMs()))
+  try {
+    const isStored = await callLeader(context, brokerName, at =>
+      storeRecord(context, at, brokerName, record)
+    )
+    if (!isStored && state === 'drained')
+      context.warn(
+        `${brokerName} cannot store this, and may become writable when it registers again. To prevent that, set its brokerPermission to 4`
+      )
+  } catch (error) {
+    throw new CommandError(`${brokerName} has not stored the change: ${reasonOf(error)}`, {
+      cause: error
+    })
+  }
 }
+
+/** Commits a group's record to a log. Returns false for brokers of RocketMQ, and up to 0.3.0. */
+async function storeRecord(
+  { admin }: CommandContext,
+  address: string,
+  brokerName: string,
+  record: string
+): Promise<boolean> {
+  try {
+    await admin.caller.request(address, RequestCode.UPDATE_BROKER_GROUP, { brokerName, record })
+    return true
+  } catch (error) {
+    if (isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) return false
+    // The caller would retry a ClientError with this code.
+    if (isRejection(error, ResponseCode.NO_PERMISSION))
+      throw new CommandError(reasonOf(error), { cause: error })
+    throw error
+  }
+}
+
+/** Warns of fixed lists of queues that name the group: producers follow them regardless. */
+async function warnOfOrderedTopics(context: CommandContext, name: string): Promise<void> {
+  const lists = await context.admin.nameServers.kvList(ORDER_NAMESPACE).catch(() => [])
+  const topics = [...lists]
+    .filter(([, list]) => orderedGroups(list).some(({ brokerName }) => brokerName === name))
+    .map(([topic]) => topic)
+  if (topics.length > 0)
+    context.warn(
+      `Producers of these ordered topics use ${name} until you change their queues with updateOrderConf: ${topics.join(', ')}`
+    )
+}
+
+export const removeBrokerGroup = command({
+  name: 'removeBrokerGroup',
+  description: 'Remove a stopped broker group from its cluster, so that it is no longer missing',
+  options: BROKER_NAME,
+  async *run(context, { brokerName }) {
+    const { nameServers, caller } = context.admin
+    const { brokers, records } = await nameServers.membership()
+    const address = anyAddress(brokers.get(brokerName))
+    if (address !== null)
+      throw new CommandError(
+        `${brokerName} is registered at ${address}: stop its brokers first. Name servers list a lost machine for two minutes`
+      )
+    const known = records.get(brokerName)
+    if (known === undefined) throw new CommandError(`there is no broker group ${brokerName}`)
+    const value = groupRecordText(
+      nextGroupRecord(known, 'removed', context.platform.clock.wallMs())
+    )
+    const entry = { namespace: GROUP_RECORDS, key: brokerName, value }
+    await fromEach(context, nameServers.addresses, at =>
+      caller.request(at, RequestCode.PUT_KV_CONFIG, entry)
+    )
+    // Groups that are down copy the record from the name servers when they return.
+    const leaders = [...brokers.values()]
+      .filter(group => records.get(group.brokerName)?.cluster === known.cluster)
+      .flatMap(group => leaderAddress(group) ?? [])
+    await fromEach(context, leaders, at => storeRecord(context, at, brokerName, value))
+    yield { brokerName, clusterName: known.cluster }
+    await warnOfOrderedTopics(context, brokerName)
+  },
+  text: ({ brokerName, clusterName }) => `${brokerName} is removed from ${clusterName}\n`
+})
 
 interface WritePermChange {
   readonly brokerName: string
@@ -114,10 +210,10 @@ export const getNamesrvConfig = command({
   name: 'getNamesrvConfig',
   description: "Show the name servers' settings",
   options: {},
-  async *run({ admin: { nameServers } }) {
-    for (const namesrvAddr of nameServers.addresses)
-      yield serverValue({ namesrvAddr }, await nameServers.config(namesrvAddr))
-  },
+  run: context =>
+    atEach(context, context.admin.nameServers.addresses, async function* (namesrvAddr) {
+      yield serverValue({ namesrvAddr }, await context.admin.nameServers.config(namesrvAddr))
+    }),
   text: config => `============${config.namesrvAddr}============\n${settingsText(config[SOURCE])}`
 })
 

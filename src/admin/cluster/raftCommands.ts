@@ -23,10 +23,14 @@ export const raftStatus = command({
   options: { ...TARGET, interval: value('r', 'repeat at this interval, seconds', integer, 0) },
   run: (context, { brokerAddr, clusterName, interval }) =>
     inRounds(context, interval, async function* () {
-      const { brokers, nameServers } = context.admin
+      const { brokers } = context.admin
       const statuses = brokerAddr === null ? [] : [await brokers.raftStatus(brokerAddr)]
-      for (const group of brokerAddr === null ? await nameServers.clusterBrokers(clusterName) : [])
-        statuses.push(await statusOfGroup(context, group))
+      for (const group of brokerAddr === null ? await context.groups(clusterName) : [])
+        await statusOfGroup(context, group).then(
+          status => statuses.push(status),
+          error => context.omissions.add(group.brokerName, reasonOf(error))
+        )
+      if (statuses.length === 0) context.omissions.assertNone()
       yield statuses.map(groupValue)
     }),
   isEndless: ({ interval }) => interval > 0,

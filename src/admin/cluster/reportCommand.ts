@@ -51,7 +51,7 @@ async function addCluster(
     files.set(name, Buffer.from(`${JSON.stringify(response, plain, 2)}\n`))
   }
   const { nameServers, brokers } = admin
-  await add('clusters.json', () => nameServers.clusters())
+  await add('clusters.json', () => nameServers.membership())
   for (const address of nameServers.addresses)
     await add(`${fileOf(address)}/nameServer.json`, () => nameServers.config(address))
   const known = await (only === null

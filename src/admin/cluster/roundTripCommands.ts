@@ -105,6 +105,7 @@ export const clusterRT = command({
       const { clusters } = await context.admin.nameServers.clusters()
       if (requested !== null && !clusters.has(requested))
         throw new CommandError(`cluster [${requested}] not exist`)
+      await context.groups(requested)
       for (let round = 1; ; round++) {
         for (const [clusterName, brokerNames] of clusters) {
           if (requested !== null && clusterName !== requested) continue

@@ -120,7 +120,7 @@ async function inEachGroup(
   }
   if (brokerAddr !== null) return await runAt(async () => brokerAddr)
   if (nodeId === null) throw new UsageError('-c needs -i: specify both')
-  const groups = await admin.nameServers.clusterBrokers(clusterName)
+  const groups = await context.groups(clusterName)
   let failures = 0
   await Promise.all(
     groups.map(group =>

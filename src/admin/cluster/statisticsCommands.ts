@@ -3,6 +3,7 @@ import { type BrokerStatsData, isGroupTopic } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { flag, integer, required, value } from '../cli/options.ts'
+import { fromEach } from '../cli/reach.ts'
 import { fieldsText, table, textOf } from '../text/format.ts'
 import { consumerGroupsOf, routeOrNull } from '../topics/topicQueries.ts'
 
@@ -24,6 +25,7 @@ export const statsAll = command({
     activeTopic: flag('a', 'only topics that have traffic'),
     topic: value('t', 'only this topic')
   },
+  routedBy: ({ topic }) => topic,
   async *run(context, { topic: only, activeTopic }) {
     const topics = await context.admin.nameServers.topics()
     if (only !== null && !topics.includes(only)) throw new CommandError(`there is no topic ${only}`)
@@ -71,13 +73,13 @@ async function traffic(
 ): Promise<Traffic> {
   let tps = 0
   let dayCount = 0
-  for (const broker of route.brokers) {
-    const address = leaderAddress(broker)
-    const stats = address === null ? null : await context.admin.brokers.stats(address, name, key)
-    if (stats === null) continue
+  const leaders = route.brokers.flatMap(broker => leaderAddress(broker) ?? [])
+  await fromEach(context, leaders, async address => {
+    const stats = await context.admin.brokers.stats(address, name, key)
+    if (stats === null) return
     tps += stats.statsMinute.tps
     dayCount += longestWindowSum(stats)
-  }
+  })
   return { tps, dayCount }
 }
 
@@ -92,12 +94,11 @@ async function accumulation(
   group: string
 ): Promise<number> {
   let total = 0
-  for (const broker of route.brokers) {
-    const address = anyAddress(broker)
-    if (address === null) continue
+  const addresses = route.brokers.flatMap(broker => anyAddress(broker) ?? [])
+  await fromEach(context, addresses, async address => {
     const { offsetTable } = await context.admin.offsets.consumeStats(address, group, route.topic)
     for (const [, offset] of offsetTable) total += offset.brokerOffset - offset.consumerOffset
-  }
+  })
   return Math.max(0, total)
 }
 

@@ -1,6 +1,7 @@
 import { command } from '../cli/command.ts'
 import { UsageError } from '../cli/errors.ts'
 import { integer, required, TARGET, value } from '../cli/options.ts'
+import { atEach } from '../cli/reach.ts'
 
 /** Sets how clients of 5.x read a topic (SET_MESSAGE_REQUEST_MODE). */
 export const setConsumeMode = command({
@@ -25,10 +26,10 @@ export const setConsumeMode = command({
       throw new UsageError(`the mode is PULL or POP, not ${mode}`)
     await context.admin.route(topic)
     const setting = { topic, consumerGroup, mode, popShareQueueNum } as const
-    for await (const brokerAddr of context.targets(options)) {
+    yield* atEach(context, context.targets(options), async function* (brokerAddr) {
       await context.admin.brokers.setRequestMode(brokerAddr, setting)
       yield { brokerAddr, ...setting }
-    }
+    })
   },
   text: ({ brokerAddr }) => `set consume mode to ${brokerAddr} success.\n`,
   foot: ({ topicName, groupName, mode, popShareQueueNum }) =>

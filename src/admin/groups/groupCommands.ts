@@ -11,6 +11,7 @@ import {
 import { type CommandContext, command, type WithAdmin } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { boolean, integer, required, TARGET, value } from '../cli/options.ts'
+import { atEach, fromEach } from '../cli/reach.ts'
 import { fieldsText, format, table, textOf } from '../text/format.ts'
 import { deletedTopicText, hasTopic, parseAttributes } from '../topics/topicCommands.ts'
 import { routeOrNull } from '../topics/topicQueries.ts'
@@ -57,10 +58,10 @@ export const updateSubGroup = command({
       attributes: parseAttributes(attributes),
       ...(groupRetryPolicy === null ? {} : { groupRetryPolicy })
     })
-    for await (const address of context.targets({ brokerAddr, clusterName })) {
+    yield* atEach(context, context.targets({ brokerAddr, clusterName }), async function* (address) {
       await context.admin.topics.putGroup(address, config)
       yield { brokerAddr: address, ...config }
-    }
+    })
   },
   text: ({ brokerAddr }) => `create subscription group to ${brokerAddr} success.\n`,
   foot: (_, first) =>
@@ -88,18 +89,23 @@ export const deleteSubGroup = command({
     const { groupName: group, clusterName } = options
     const topics = clusterName === null ? [] : [retryTopic(group), `${DLQ_PREFIX}${group}`]
     let isKnown = false
-    for await (const brokerAddr of context.targets(options)) {
-      if (!(await hasGroupState(context, brokerAddr, group))) continue
+    yield* atEach(context, context.targets(options), async function* (brokerAddr) {
+      if (!(await hasGroupState(context, brokerAddr, group))) return
       isKnown = true
       await context.admin.topics.deleteGroup(brokerAddr, group, options.removeOffset)
       yield { type: 'group' as const, group, brokerAddr }
-    }
+    })
     for (const topic of topics) isKnown ||= await hasTopic(context, clusterName!, topic)
     if (!isKnown) throw new CommandError(`there is no consumer group ${group}`)
-    for (const topic of topics) {
-      await context.admin.deleteTopic(clusterName!, topic)
-      yield { type: 'topic' as const, topic }
-    }
+    const errors: unknown[] = []
+    for (const topic of topics)
+      try {
+        await context.admin.deleteTopic(clusterName!, topic)
+        yield { type: 'topic' as const, topic }
+      } catch (error) {
+        errors.push(error)
+      }
+    if (errors.length > 0) throw errors[0]
   },
   text(row, { clusterName }) {
     if (row.type === 'topic') return deletedTopicText(row.topic, clusterName!)
@@ -122,17 +128,16 @@ export const getConsumerConfig = command({
   name: 'getConsumerConfig',
   description: "Show a consumer group's settings on every broker",
   options: { groupName: required('g', 'name of the consumer group') },
-  async *run({ admin }, { groupName }) {
-    const { clusters, brokers } = await admin.nameServers.clusters()
+  async *run(context, { groupName }) {
+    const groups = new Map((await context.groups(null)).map(each => [anyAddress(each)!, each]))
     let found = false
-    for (const [clusterName, names] of clusters)
-      for (const brokerName of names) {
-        const address = anyAddress(brokers.get(brokerName))
-        const config = address === null ? null : (await admin.topics.groups(address)).get(groupName)
-        if (config === null || config === undefined) continue
-        found = true
-        yield { clusterName, brokerName, ...config }
-      }
+    yield* atEach(context, groups.keys(), async function* (address) {
+      const config = (await context.admin.topics.groups(address)).get(groupName)
+      if (config === undefined) return
+      found = true
+      const { cluster: clusterName, brokerName } = groups.get(address)!
+      yield { clusterName, brokerName, ...config }
+    })
     if (!found) throw new CommandError(`no broker knows the consumer group ${groupName}`)
   },
   text: config =>
@@ -152,7 +157,8 @@ export async function connectionOf(
 
 /** Returns a broker that members of the group are connected to. */
 export async function brokerOf(context: WithAdmin, group: string): Promise<string> {
-  const [address] = await groupBrokers(context, group)
+  const all = await groupBrokers(context, group)
+  const address = all.find(each => !context.omissions?.silent.has(each)) ?? all[0]
   if (address === undefined) throw new CommandError(`no broker of the group ${group} is registered`)
   return address
 }
@@ -167,8 +173,14 @@ export async function groupBrokers(context: WithAdmin, group: string): Promise<r
   if (route !== null) return route.brokers.map(anyAddress).filter(address => address !== null)
   // The retry topic is created when the first member connects.
   const found: string[] = []
-  for (const address of (await admin.nameServers.clusterBrokers(null)).map(anyAddress))
-    if (address !== null && (await admin.topics.groups(address)).has(group)) found.push(address)
+  const groups = await admin.nameServers.clusterBrokers(null)
+  await fromEach(
+    context,
+    groups.flatMap(each => anyAddress(each) ?? []),
+    async address => {
+      if ((await admin.topics.groups(address)).has(group)) found.push(address)
+    }
+  )
   if (found.length === 0) throw new CommandError(`there is no consumer group ${group}`)
   return found
 }

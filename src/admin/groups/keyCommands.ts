@@ -4,6 +4,7 @@ import { isGroupTopic, ResponseCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { required, timestamp } from '../cli/options.ts'
+import { fromEach } from '../cli/reach.ts'
 import { printable, TIME_FORMATS, table, timeOr, timeText } from '../text/format.ts'
 import { timeOrNull } from '../text/values.ts'
 
@@ -29,7 +30,8 @@ export async function keyProgressOf(
   admin: Admin,
   group: string,
   topic: string,
-  key: string | null = null
+  key: string | null = null,
+  silent: ReadonlyMap<string, unknown> = new Map()
 ): Promise<KeyProgress | null> {
   if (isGroupTopic(topic)) return null
   const query = { group, topic, limit: KEYS_LISTED, ...(key === null ? {} : { key }) }
@@ -42,9 +44,9 @@ export async function keyProgressOf(
   // Followers would hold the request, which would block a report that otherwise needs no leader.
   if (!brokers.every(address => address !== null)) return null
   const responses = await Promise.all(
-    brokers.map(at =>
-      admin.offsets.keyProgress(at, query).catch(error => fallbackIfNoKeys(error, null))
-    )
+    brokers
+      .filter(at => !silent.has(at))
+      .map(at => admin.offsets.keyProgress(at, query).catch(error => fallbackIfNoKeys(error, null)))
   )
   const parts = responses.filter(part => part !== null)
   if (parts.length === 0) return null
@@ -130,6 +132,7 @@ export const skipKey = command({
   name: 'skipKey',
   description: 'Dead-letter the first unacknowledged message of a key',
   options: KEY_OPTIONS,
+  routedBy: ({ topic }) => topic,
   run: (context, key) => changeKey(context, { ...key, action: 'SKIP' }),
   text: ({ key }) => `Key ${key}: its first unacknowledged message was dead-lettered\n`
 })
@@ -138,6 +141,7 @@ export const retryKey = command({
   name: 'retryKey',
   description: 'Redeliver the first unacknowledged message of a key now, and reset its retry count',
   options: KEY_OPTIONS,
+  routedBy: ({ topic }) => topic,
   run: (context, key) => changeKey(context, { ...key, action: 'RETRY' }),
   text: ({ key }) => `Key ${key}: its first unacknowledged message is redelivered\n`
 })
@@ -146,6 +150,7 @@ export const rewindKey = command({
   name: 'rewindKey',
   description: 'Redeliver the messages of a key, starting at a timestamp',
   options: { ...KEY_OPTIONS, timestamp: required('s', TIME_FORMATS, timestamp) },
+  routedBy: ({ topic }) => topic,
   run: (context, key) => changeKey(context, { ...key, action: 'REWIND' }),
   text: ({ key, timestamp }) =>
     `Key ${key}: its messages since ${timeText(timestamp)} are delivered again\n`
@@ -153,11 +158,11 @@ export const rewindKey = command({
 
 type KeyChange = Parameters<Admin['offsets']['changeKey']>[1]
 
-async function* changeKey<const C extends KeyChange>({ admin }: CommandContext, change: C) {
-  let isChanged = false
-  for (const address of await admin.topicBrokers(change.topic))
-    isChanged = (await admin.offsets.changeKey(address, change)) || isChanged
-  if (!isChanged)
+async function* changeKey<const C extends KeyChange>(context: CommandContext, change: C) {
+  const { admin } = context
+  const brokers = await admin.topicBrokers(change.topic)
+  const changed = await fromEach(context, brokers, at => admin.offsets.changeKey(at, change))
+  if (!changed.includes(true))
     throw new CommandError(
       `nothing to do for the key ${change.key}: see consumerProgress -g ${change.group} -k KEY`
     )

@@ -10,6 +10,7 @@ import {
   SystemTopic
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
+import { omitUnrouted } from '../cli/reach.ts'
 import { inRounds } from '../cli/rounds.ts'
 import { pullsOf } from '../messages/printCommands.ts'
 import { fieldsText, textOf, timeWithMillis } from '../text/format.ts'
@@ -69,6 +70,7 @@ function findingText(finding: Finding): string {
 }
 
 async function* round(context: CommandContext, read: Map<string, number>): AsyncGenerator<Finding> {
+  await omitUnrouted(context, null)
   const topics = await context.admin.nameServers.topics()
   yield { type: 'beginRound' }
   yield* attempt(context, SystemTopic.OFFSET_MOVED, movedOffsets(context, read))

@@ -3,6 +3,7 @@ import { type OffsetWrapper, type QueueTable, ResponseCode } from '../../protoco
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { boolean, flag, integer, ROUTE, required, value } from '../cli/options.ts'
+import { atEach, fromEach } from '../cli/reach.ts'
 import { parseTime, TIME_FORMATS, table } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
 import { groupBrokers } from './groupCommands.ts'
@@ -56,6 +57,7 @@ export const resetOffsetByTime = command({
     cluster: { ...ROUTE.cluster, takesValue: 'optional' },
     cplus: flag('', 'ignored')
   },
+  routedBy: ({ topic, cluster, broker }) => (broker === null ? (cluster ?? topic) : undefined),
   async *run(context, options): AsyncGenerator<NewOffset> {
     const { admin } = context
     const { group, topic, timestamp: time, broker: address, cluster, queue: queueId } = options
@@ -104,6 +106,7 @@ export const skipAccumulatedMessage = command({
   name: 'skipAccumulatedMessage',
   description: 'Skip the backlog of a consumer group',
   options: { ...RESET_OPTIONS, ...ROUTE },
+  routedBy: ({ topic, cluster }) => cluster ?? topic,
   async *run(context, { group, topic, force: isForce, cluster }) {
     const brokers = await context.admin.topicBrokers(cluster ?? topic)
     yield* resetOffsets(context, { group, topic, timestamp: NOW, isForce }, brokers)
@@ -122,13 +125,18 @@ async function* resetOffsets(
   announce?: (name: string) => void
 ): AsyncGenerator<NewOffset> {
   const rows: QueueTable<number> = []
-  try {
-    for (const address of brokers) rows.push(...(await context.admin.offsets.reset(address, reset)))
-  } catch (error) {
-    if (!isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)) throw error
+  const offline: string[] = []
+  await fromEach(context, brokers, async address => {
+    try {
+      rows.push(...(await context.admin.offsets.reset(address, reset)))
+    } catch (error) {
+      if (!isRejection(error, ResponseCode.CONSUMER_NOT_ONLINE)) throw error
+      offline.push(address)
+    }
+  })
+  if (offline.length > 0) {
     announce?.('consumerGroup')
-    for (const address of brokers) yield* resetOffline(context, reset, address)
-    return
+    return yield* atEach(context, brokers, address => resetOffline(context, reset, address))
   }
   announce?.('group')
   if (rows.length === 0) context.note(ONLINE.head())
@@ -178,24 +186,25 @@ export const cloneGroupOffset = command({
     topic: required('t', 'a topic whose route has the brokers'),
     offline: value('o', 'ignored')
   },
+  routedBy: ({ topic }) => topic,
   async *run(context, { srcGroup: source, destGroup: target, topic }) {
     const { admin } = context
     const offsets = new Map<string, [MessageQueue, number]>()
     let isLite = false
-    for (const address of await groupBrokers(context, source)) {
+    await fromEach(context, await groupBrokers(context, source), async address => {
       // Only the broker knows the offsets in lite topics.
       const settings = (await admin.topics.groups(address)).get(source)
       const parent = settings?.attributes.get('lite.bind.topic')
       if (parent) {
         await admin.offsets.clone(address, source, target, parent)
         isLite = true
-        continue
+        return
       }
       const { offsetTable } = await admin.offsets.consumeStats(address, source)
       for (const [queue, { consumerOffset }] of offsetTable) {
         offsets.set(queueKey(queue), [queue, consumerOffset])
       }
-    }
+    })
     if (offsets.size === 0 && !isLite) throw new CommandError(`the group ${source} has no offsets`)
     const route = await admin.route(topic)
     for (const [queue, offset] of offsets.values()) {

@@ -17,12 +17,13 @@ import {
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { boolean, ROUTE, value } from '../cli/options.ts'
+import { fromEach } from '../cli/reach.ts'
 import { format, table, textOf, timeOr } from '../text/format.ts'
 import { progressValue } from '../text/values.ts'
 import { logicalProgress } from '../topics/logicalRows.ts'
 import { configsOf } from '../topics/staticTopicCommands.ts'
 import { routeOrNull } from '../topics/topicQueries.ts'
-import { connectionOf, groupBrokers } from './groupCommands.ts'
+import { brokerOf, connectionOf, groupBrokers } from './groupCommands.ts'
 import { keyProgressOf, keysText, keysValue } from './keyCommands.ts'
 
 const GROUPS = table(
@@ -52,6 +53,7 @@ export const consumerProgress = command({
     key: value('k', 'with -g: show this key of topics that are ordered by key, not the stuck ones'),
     ...ROUTE
   },
+  routedBy: ({ groupName, cluster }) => cluster ?? (groupName && RETRY_PREFIX + groupName),
   async *run(context, options) {
     const { groupName: group, topicName, cluster, key } = options
     if (group === null) return yield* allProgress(context, key)
@@ -112,11 +114,11 @@ export async function progressOf(
 ): Promise<Progress> {
   const table: QueueTable<OffsetWrapper> = []
   let tps = 0
-  for (const address of brokers ?? (await groupBrokers(context, group))) {
+  await fromEach(context, brokers ?? (await groupBrokers(context, group)), async address => {
     const stats = await context.admin.offsets.consumeStats(address, group, topic)
     table.push(...stats.offsetTable)
     tps += stats.consumeTps
-  }
+  })
   return { table, tps }
 }
 
@@ -130,14 +132,14 @@ export function diffOf(offset: OffsetWrapper): number {
  * key.
  */
 async function lagOf(
-  { admin }: CommandContext,
+  { admin, omissions }: CommandContext,
   group: string,
   table: QueueTable<OffsetWrapper>,
   key: string | null
 ): Promise<{ total: number; keyed: Map<string, KeyProgress> }> {
   const keyed = new Map<string, KeyProgress>()
   for (const topic of new Set(table.map(([queue]) => queue.topic))) {
-    const keys = await keyProgressOf(admin, group, topic, key)
+    const keys = await keyProgressOf(admin, group, topic, key, omissions.silent)
     if (keys !== null) keyed.set(topic, keys)
   }
   // The offset stays at the oldest unacknowledged message even when other keys have advanced.
@@ -164,8 +166,8 @@ async function withLogicalQueues(
 async function ownersOf(context: CommandContext, group: string): Promise<Map<string, string>> {
   const owners = new Map<string, string>()
   const connection = await connectionOrNull(context, group)
-  const [address] = await groupBrokers(context, group)
-  if (connection === null || address === undefined) return owners
+  if (connection === null) return owners
+  const address = await brokerOf(context, group)
   for (const topic of connection.subscriptionTable.keys()) {
     const status = await context.admin.offsets.consumerStatus(address, topic, group)
     for (const [clientId, table] of status) {

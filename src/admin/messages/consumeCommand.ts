@@ -31,6 +31,7 @@ export const consumeMessage = command({
   name: 'consumeMessage',
   description: 'Read some messages of a topic',
   options: OPTIONS,
+  routedBy: ({ topic, brokerName }) => (brokerName === null ? topic : undefined),
   async *run(context, options) {
     const { topic, brokerName, queueId } = options
     checkOptions(options, context.platform.clock.wallMs())

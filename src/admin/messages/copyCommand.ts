@@ -18,6 +18,7 @@ export const copyMessages = command({
     ),
     ...SELECTION
   },
+  routedBy: ({ topic }) => topic,
   async *run(context, options) {
     const { topic, destination: nameServers } = options
     const queues = subscribeQueues(await context.admin.route(topic))

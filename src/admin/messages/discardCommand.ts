@@ -16,6 +16,7 @@ export const discardDeadLetters = command({
       end: value('e', 'all stored before this time: now, ms since 1970, or yyyy-MM-dd#HH:mm:ss:SSS')
     })
   },
+  routedBy: ({ groupName }) => dlqTopic(groupName),
   async *run(context, { groupName: group, msgId, end }) {
     const ids = msgId?.split(',')
     if (ids === undefined) await discardBefore(context.admin, group, end!)

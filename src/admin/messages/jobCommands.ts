@@ -27,6 +27,7 @@ export const listRepeatingJobs = command({
   name: 'listRepeatingJobs',
   description: 'List recurring jobs with their next ticks',
   options: { topic: value('t', 'topic (default: all)') },
+  routedBy: ({ topic }) => topic,
   async *run({ admin }, options) {
     for (const job of await admin.jobs.repeating(options.topic ?? undefined)) {
       const { topic, name, cron, timeZone, brokerName, isSuspended } = job
@@ -51,6 +52,7 @@ export const removeRepeatingJob = command({
       key: value('k', 'deprecated: the same as --name')
     })
   },
+  routedBy: ({ topic }) => topic,
   async *run({ admin }, options) {
     const [topic, name] = [options.topic, options.name ?? options.key!]
     if (!(await admin.jobs.removeRepeating(topic, name)))
@@ -64,6 +66,7 @@ export const cancelMessage = command({
   name: 'cancelMessage',
   description: 'Cancel messages that are delayed, waiting for a retry or still queued',
   options: MESSAGE,
+  routedBy: ({ topic }) => topic,
   async *run({ admin }, options) {
     const { inTime, messages } = await admin.jobs.cancel(options.topic, selectorOf(options))
     if (messages.length === 0) throw new CommandError(`${options.topic} has no such message`)
@@ -79,6 +82,7 @@ export const deliverMessageNow = command({
   name: 'deliverMessageNow',
   description: 'Deliver messages that are delayed or waiting for a retry now',
   options: MESSAGE,
+  routedBy: ({ topic }) => topic,
   async *run({ admin }, options) {
     if (!(await admin.jobs.deliverNow(options.topic, selectorOf(options))))
       throw new CommandError(`${options.topic} has no such pending message`)

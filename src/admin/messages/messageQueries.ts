@@ -123,6 +123,7 @@ export const queryMsgByKey = command({
     keyType: value('p', 'K: -k is a key (default); T: -k is a tag'),
     ...ROUTE
   },
+  routedBy: ({ topic, cluster }) => cluster ?? topic,
   async *run({ admin }, options) {
     const { topic, msgKey: key } = options
     const type = options.keyType ?? 'K'
@@ -158,6 +159,7 @@ export const queryMsgByUniqueKey = command({
     showAll: flag('a', 'all messages with this id, not only the first'),
     ...ROUTE
   },
+  routedBy: ({ topic, cluster }) => cluster ?? topic,
   async *run(context, { topic, msgId, cluster, consumerGroup, clientId, showAll }) {
     const found = await context.admin.messages.byUniqueKey(topic, msgId, cluster ?? undefined)
     const first = found[0]

@@ -67,6 +67,7 @@ export const printMsg = command({
     printBody: value('d', 'print the bodies, true or false (default true)', boolean, true),
     lmqParentTopic: value('l', 'if -t is a light message queue: its parent topic')
   },
+  routedBy: ({ topic }) => topic,
   async *run(context, options) {
     const decode = bodyDecoder(options.charsetName)
     const { topic, lmqParentTopic, printBody, subExpression } = options

@@ -28,6 +28,7 @@ export const retryMessage = command({
   name: 'retryMessage',
   description: 'Deliver a message that waits for its next retry now',
   options: OPTIONS,
+  routedBy: ({ topic }) => topic,
   async *run({ admin }, { topic, group, msgId: uniqueKey }) {
     if (!(await admin.jobs.retryNow(topic, group, uniqueKey))) {
       const copy = await nonDelayedCopy(admin, { topic, group, uniqueKey }, 'retry')
@@ -43,6 +44,7 @@ export const skipMessage = command({
   name: 'skipMessage',
   description: 'Drop the pending retry of a message, or dead-letter a stuck message',
   options: OPTIONS,
+  routedBy: ({ topic }) => topic,
   async *run({ admin }, { topic, group, msgId: uniqueKey }) {
     const named = { topic, group, uniqueKey }
     const isDeadLetter = !(await admin.jobs.skipRetry(topic, group, uniqueKey))

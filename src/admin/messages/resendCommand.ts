@@ -1,3 +1,4 @@
+import { dlqTopic } from '../../protocol/index.ts'
 import { command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { required, value } from '../cli/options.ts'
@@ -10,6 +11,7 @@ export const resendDeadLetters = command({
     groupName: required('g', 'consumer group'),
     msgId: value('i', 'offset message ids, separated by commas (default: all not resent yet)')
   },
+  routedBy: ({ groupName }) => dlqTopic(groupName),
   async *run(context, { groupName: group, msgId: ids }) {
     const isSingle = ids !== null
     const requestedIds = new Set(ids?.split(',').map(id => id.trim().toUpperCase()))

@@ -20,6 +20,7 @@ export const queryMsgTraceById = command({
     endTimestamp: value('e', 'up to this time, likewise', timestamp),
     maxNum: value('c', 'maximum number of trace messages (default 64)', integer, MESSAGES_MAX)
   },
+  routedBy: () => null,
   async *run(
     { admin },
     { msgId, traceTopic, beginTimestamp: beginMs, endTimestamp: endMs, maxNum }

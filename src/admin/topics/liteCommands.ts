@@ -9,6 +9,7 @@ import {
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { flag, integer, required, TARGET, value } from '../cli/options.ts'
+import { atEach } from '../cli/reach.ts'
 import { format, listText, table, timeOr, timeWithMillis } from '../text/format.ts'
 import { progressValue, timeOrNull } from '../text/values.ts'
 
@@ -57,12 +58,12 @@ export const getBrokerLiteInfo = command({
   description: 'Show how many lite topics and subscriptions a broker has',
   options: { ...TARGET, showDetail: flag('d', 'show parent topics and groups too') },
   async *run(context, options) {
-    for await (const brokerAddr of context.targets(options)) {
+    yield* atEach(context, context.targets(options), async function* (brokerAddr) {
       yield {
         brokerAddr,
         ...(await context.admin.caller.query(brokerAddr, RequestCode.GET_BROKER_LITE_INFO))
       }
-    }
+    })
   },
   head: BROKERS.head,
   text(info, { showDetail }) {
@@ -92,6 +93,7 @@ export const getParentTopicInfo = command({
   name: 'getParentTopicInfo',
   description: 'Show the lite topics and groups of a parent topic',
   options: PARENT,
+  routedBy: ({ parentTopic }) => parentTopic,
   run: (context, { parentTopic: topic }) =>
     requestEach(context, topic, async address => {
       return await context.admin.caller.query(address, RequestCode.GET_PARENT_TOPIC_INFO, { topic })
@@ -116,6 +118,7 @@ export const getLiteTopicInfo = command({
     liteTopic: required('l', 'lite topic'),
     showClientId: flag('s', 'show the subscribers')
   },
+  routedBy: ({ parentTopic }) => parentTopic,
   run: (context, { parentTopic, liteTopic }) =>
     requestEach(context, parentTopic, async address => {
       const fields = { parentTopic, liteTopic }
@@ -166,6 +169,7 @@ export const getLiteClientInfo = command({
     clientId: required('c', 'client'),
     showDetail: flag('s', 'show the names of the lite topics')
   },
+  routedBy: ({ parentTopic }) => parentTopic,
   run: (context, { parentTopic, group, clientId }) =>
     requestEach(context, parentTopic, async address => {
       const fields = { parentTopic, group, clientId, maxCount: 1_000 }
@@ -206,6 +210,7 @@ export const getLiteGroupInfo = command({
     liteTopic: value('l', 'only this lite topic'),
     topK: value('k', `how many of the longest lags to show, default ${TOP}`, integer, TOP)
   },
+  routedBy: ({ parentTopic }) => parentTopic,
   async *run(context, { parentTopic, group, liteTopic, topK }) {
     const nowMs = context.platform.clock.wallMs()
     const fields = { group, topK, ...(liteTopic ? { liteTopic } : {}) }
@@ -273,6 +278,7 @@ export const triggerLiteDispatch = command({
     clientId: value('c', 'only this client'),
     brokerName: value('b', 'only this broker group')
   },
+  routedBy: ({ parentTopic, brokerName }) => (brokerName === null ? parentTopic : undefined),
   async *run({ admin }, { parentTopic, group, clientId, brokerName: only }) {
     const { brokers } = await admin.route(parentTopic)
     const selected = brokers.filter(({ brokerName }) => only === null || only === brokerName)
@@ -302,12 +308,12 @@ export const switchTimerEngine = command({
   async *run(context, options) {
     const engine = ENGINES.get(options.engineType)
     if (engine === undefined) throw new UsageError('-e needs R or F')
-    for await (const brokerAddr of context.targets(options)) {
+    yield* atEach(context, context.targets(options), async function* (brokerAddr) {
       await context.admin.caller.request(brokerAddr, RequestCode.SWITCH_TIMER_ENGINE, {
         E_T: options.engineType
       })
       yield { brokerAddr, engine }
-    }
+    })
   },
   text: ({ brokerAddr, engine }) => `switchTimerEngine to ${engine} success, ${brokerAddr}\n`
 })

@@ -25,6 +25,7 @@ export const spreadTopics = command({
   description:
     "Copy a cluster's users, policies, consumer groups and topics to a new broker group, and rebalance the queues of static topics",
   options: { brokerName: required('b', 'name of the new broker group') },
+  routedBy: ({ brokerName }) => brokerName,
   run: (context, { brokerName }) => spreadTo(context, brokerName),
   text: topicChangeText
 })

@@ -54,6 +54,7 @@ export const updateStaticTopic = command({
   name: 'updateStaticTopic',
   description: 'Create a static topic, which has a fixed number of queues, or add queues to it',
   options: { ...OPTIONS, totalQueueNum: required('qn', 'total number of queues', integer) },
+  routedBy: ({ topic }) => topic,
   async *run(context, options) {
     const { topic, totalQueueNum: queues, mapFile, forceReplace } = options
     if (queues < 1) throw new CommandError(`-qn needs 1 or more, not ${queues}`)
@@ -70,6 +71,7 @@ export const remappingStaticTopic = command({
   name: 'remappingStaticTopic',
   description: 'Move queues of a static topic, so that these broker groups share them evenly',
   options: OPTIONS,
+  routedBy: ({ topic }) => topic,
   async *run(context, options) {
     const { topic, mapFile, forceReplace } = options
     yield* mapFile === null

@@ -1,13 +1,14 @@
-import { isRejection, leaderAddress } from '../../client/index.ts'
-import { ResponseCode, TopicConfig, TopicSysFlag } from '../../protocol/index.ts'
+import { groupsIn, isRejection, leaderAddress } from '../../client/index.ts'
+import { RequestCode, ResponseCode, TopicConfig, TopicSysFlag } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { boolean, integer, required, TARGET, type Target, value } from '../cli/options.ts'
+import { atEach, fromEach } from '../cli/reach.ts'
+import { deleteEntry } from '../cluster/kvEntries.ts'
 import { permText } from '../text/format.ts'
-import { routeOrNull } from './topicQueries.ts'
 
 /** Name server namespace with the table of ordered topics. */
-const ORDER_NAMESPACE = 'ORDER_TOPIC_CONFIG'
+export const ORDER_NAMESPACE = 'ORDER_TOPIC_CONFIG'
 
 const TOPIC = { topic: required('t', 'name of the topic') }
 
@@ -44,10 +45,10 @@ export const updateTopic = command({
         (options.unit ? TopicSysFlag.unit : 0) | (options.hasUnitSub ? TopicSysFlag.unitSub : 0),
       attributes: parseAttributes(options.attributes)
     })
-    for await (const brokerAddr of context.targets(options)) {
+    yield* atEach(context, context.targets(options), async function* (brokerAddr) {
       await context.admin.topics.put(brokerAddr, config)
       yield { type: 'topic' as const, brokerAddr, ...config }
-    }
+    })
     if (order)
       yield {
         type: 'orderConf' as const,
@@ -83,10 +84,12 @@ async function storeOrderConf(
   { brokerAddr: broker, clusterName }: Target,
   config: TopicConfig
 ): Promise<string> {
-  const { brokers } = await admin.nameServers.clusters()
+  // The list includes missing groups, or the keys of all groups would move.
+  const membership = await admin.nameServers.membership()
+  const { brokers } = membership
   const names =
     broker === null
-      ? (await admin.nameServers.clusterBrokers(clusterName)).map(data => data.brokerName)
+      ? groupsIn(membership, clusterName).map(data => data.brokerName)
       : [...brokers.values()]
           .filter(data => [...data.addresses.values()].includes(broker))
           .map(data => data.brokerName)
@@ -122,16 +125,26 @@ export async function hasTopic(
   name: string
 ): Promise<boolean> {
   const { admin } = context
-  for (const address of await admin.leaders(cluster)) {
+  const leaders = (await context.groups(cluster)).flatMap(group => leaderAddress(group) ?? [])
+  const found = await fromEach(context, leaders, async address => {
     try {
       await admin.topics.stats(address, name)
       return true
     } catch (error) {
       if (!isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) throw error
+      return false
     }
-  }
-  const route = await routeOrNull(context, name)
-  return route?.brokers.some(broker => broker.cluster === cluster) ?? false
+  })
+  if (found.includes(true)) return true
+  // An earlier deletion may have missed a name server.
+  const routed = await fromEach(context, admin.nameServers.addresses, async address => {
+    const route = await admin.caller.call(address, RequestCode.GET_ROUTEINFO_BY_TOPIC, {
+      topic: name
+    })
+    const groups = route.code === ResponseCode.SUCCESS ? route.decodeBody().brokerDatas : []
+    return groups.some(group => group.cluster === cluster)
+  })
+  return routed.includes(true)
 }
 
 export function deletedTopicText(topic: string, cluster: string): string {
@@ -149,18 +162,18 @@ export const updateTopicPerm = command({
   async *run(context, options) {
     const { topic: topicName, perm, brokerAddr: only } = options
     let isFound = false
-    for await (const brokerAddr of context.targets(options)) {
+    yield* atEach(context, context.targets(options), async function* (brokerAddr) {
       const route = await context.admin.route(topicName)
       const group = route.brokers.find(data => leaderAddress(data) === brokerAddr)
       const before = route.queues.find(data => data.brokerName === group?.brokerName)
-      if (before === undefined) continue
+      if (before === undefined) return
       isFound = true
       const { readQueueNums, writeQueueNums, topicSysFlag, perm: oldPerm } = before
       const settings = { topicName, readQueueNums, writeQueueNums, topicSysFlag, perm }
       const isSkipped = only !== null && oldPerm === perm
       const config = isSkipped ? null : await context.admin.topics.put(brokerAddr, settings)
       yield { brokerAddr, oldPerm, perm, config }
-    }
+    })
     if (isFound) return
     throw new CommandError(
       only === null
@@ -184,7 +197,8 @@ export const updateOrderConf = command({
     method: required('m', 'put, get or delete'),
     orderConf: value('v', 'for put: brokerName1:queues;brokerName2:queues')
   },
-  async *run({ admin: { nameServers } }, { topic, method, orderConf }) {
+  async *run(context, { topic, method, orderConf }) {
+    const { nameServers } = context.admin
     if (method === 'put') {
       if (orderConf === null) throw new UsageError('the option -v is missing')
       await nameServers.putKv(ORDER_NAMESPACE, topic, orderConf)
@@ -192,9 +206,10 @@ export const updateOrderConf = command({
     }
     if (method !== 'get' && method !== 'delete')
       throw new CommandError(`-m needs put, get or delete, not "${method}"`)
-    const stored = await nameServers.kv(ORDER_NAMESPACE, topic)
+    const stored = await (method === 'get'
+      ? nameServers.kv(ORDER_NAMESPACE, topic)
+      : deleteEntry(context, ORDER_NAMESPACE, topic))
     if (stored === null) throw new CommandError(`the topic ${topic} has no order configuration`)
-    if (method === 'delete') await nameServers.deleteKv(ORDER_NAMESPACE, topic)
     yield { topic, orderConf: method === 'get' ? stored : null }
   },
   text({ topic, orderConf }, { method }) {

@@ -16,6 +16,7 @@ import {
 import { command, type WithAdmin } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { flag, nameList, ROUTE, required } from '../cli/options.ts'
+import { fromEach } from '../cli/reach.ts'
 import { table, timeOr, timeWithMillis } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
 import { type RouteValue, routeText, routeValue } from '../text/routeText.ts'
@@ -65,10 +66,12 @@ export const topicStatus = command({
   name: 'topicStatus',
   description: "Show the offsets of a topic's queues",
   options: { ...TOPIC, ...ROUTE },
+  routedBy: ({ topic, cluster }) => cluster ?? topic,
   async *run(context, { topic, cluster }) {
     const rows: QueueTable<TopicOffset> = []
-    for (const address of await context.admin.topicBrokers(cluster ?? topic))
+    await fromEach(context, await context.admin.topicBrokers(cluster ?? topic), async address =>
       rows.push(...(await context.admin.topics.stats(address, topic)).offsetTable)
+    )
     if (rows.length === 0) throw new CommandError(`no broker has offsets of the topic ${topic}`)
     if ((await routeOrNull(context, topic))?.logical)
       rows.push(...logicalStats(topic, await configsOf(context, topic), rows))
@@ -97,6 +100,7 @@ export const topicList = command({
   name: 'topicList',
   description: 'Show all topics',
   options: { clusterModel: flag('c', 'with the cluster and the consumer groups of each topic') },
+  routedBy: () => null,
   async *run(context, { clusterModel }) {
     const topics = await context.admin.nameServers.topics()
     if (!clusterModel) return yield* topics
@@ -120,15 +124,11 @@ export async function consumerGroupsOf(
   context: WithAdmin,
   route: TopicRoute
 ): Promise<readonly string[]> {
-  const groups = new Set<string>()
-  for (const broker of route.brokers) {
-    const address = anyAddress(broker)
-    if (address === null) continue
-    for (const group of await context.admin.topics.consumerGroups(address, route.topic)) {
-      groups.add(group)
-    }
-  }
-  return [...groups]
+  const addresses = route.brokers.flatMap(broker => anyAddress(broker) ?? [])
+  const groups = await fromEach(context, addresses, address =>
+    context.admin.topics.consumerGroups(address, route.topic)
+  )
+  return [...new Set(groups.flat())]
 }
 
 export async function routeOrNull(context: WithAdmin, name: string): Promise<TopicRoute | null> {

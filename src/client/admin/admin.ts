@@ -2,8 +2,14 @@ import { request, textsOf } from '../../protocol/index.ts'
 import { type Caller, succeeded } from '../cluster/caller.ts'
 import { ClientInstance } from '../cluster/instance.ts'
 import type { Requester } from '../cluster/requester.ts'
-import { anyAddress, leaderAddress, type TopicRoute, withoutReplaced } from '../cluster/route.ts'
-import { ClientError } from '../errors.ts'
+import {
+  anyAddress,
+  type BrokerData,
+  leaderAddress,
+  type TopicRoute,
+  withoutReplaced
+} from '../cluster/route.ts'
+import { ClientError, throwAll } from '../errors.ts'
 import { type ClientOptions, resolveOptions } from '../options.ts'
 import { pause } from '../sleeper.ts'
 import { AccessAdmin } from './adminAccess.ts'
@@ -16,6 +22,7 @@ import { OffsetAdmin } from './adminOffsets.ts'
 import { QuotaAdmin } from './adminQuotas.ts'
 import { TopicAdmin } from './adminTopics.ts'
 import { TrackingAdmin } from './adminTracking.ts'
+import { absenceText, groupsIn, isMissing } from './membership.ts'
 
 /** Longer than the minute after which a broker gives up on a commit and says so, ms. */
 const WRITE_TIMEOUT_MS = 65_000
@@ -25,6 +32,8 @@ const ADMIN_TIMEOUT_MS = 5_000
 const ROUTE_POLL_MS = 20
 /** Time to wait for a broker group to elect a leader, ms. */
 const ELECTION_MS = 15_000
+/** Time to wait for a missing group: brokers register with a restarted name server in 1 s, ms. */
+const MISSING_MS = 1_500
 const ELECTION_POLL_MS = 200
 
 const SHARED = Symbol('shared client')
@@ -133,9 +142,9 @@ export class Admin {
    * Yields the leader of each broker group of a cluster, for changes that must reach all of them.
    * Groups that are electing a leader come last.
    *
-   * @throws {@link ClientError} `NO_LEADER`, after all other groups were yielded, if a group has no
-   *   leader for `timeoutMs` (default 15 s); `BAD_ARGUMENT` if the cluster is unknown;
-   *   `NO_NAME_SERVER` if no name server is reachable.
+   * @throws {@link ClientError} `NO_LEADER`, after all other groups were yielded, if a group is
+   *   down or has no leader for `timeoutMs` (default 15 s); `BAD_ARGUMENT` if the cluster is
+   *   unknown; `NO_NAME_SERVER` if no name server is reachable.
    *
    * @example
    * ```ts
@@ -147,29 +156,57 @@ export class Admin {
     cluster: string,
     timeoutMs: number = ELECTION_MS
   ): AsyncGenerator<string, void> {
-    const { clock } = this.#instance.platform
-    const reached = new Set<string>()
-    const deadlineMs = clock.monotonicMs() + timeoutMs
-    for (;;) {
-      const without: string[] = []
-      for (const group of await this.nameServers.clusterBrokers(cluster)) {
-        const { brokerName } = group
-        const address = leaderAddress(group)
-        if (reached.has(brokerName)) continue
-        if (address === null) {
-          without.push(brokerName)
-          continue
-        }
-        reached.add(brokerName)
+    const absent: string[] = []
+    let others = ''
+    for await (const group of this.eachGroup(cluster, timeoutMs)) {
+      const address = leaderAddress(group)
+      if (address === null) absent.push(absenceText(group))
+      else {
+        others = '; the other broker groups were reached'
         yield address
       }
-      if (without.length === 0) return
-      if (clock.monotonicMs() >= deadlineMs) {
-        const others = reached.size === 0 ? '' : '; the other broker groups were reached'
-        throw new ClientError('NO_LEADER', `${without.join(', ')}: no leader${others}`)
+    }
+    if (absent.length > 0) throw new ClientError('NO_LEADER', absent.join('; ') + others)
+  }
+
+  /**
+   * Yields each group of a cluster as soon as it has a leader, and finally those that have none.
+   * @internal
+   */
+  async *eachGroup(cluster: string, timeoutMs = ELECTION_MS): AsyncGenerator<BrokerData, void> {
+    const { clock } = this.#instance.platform
+    const reached = new Set<string>()
+    const startMs = clock.monotonicMs()
+    for (;;) {
+      const without: BrokerData[] = []
+      for (const group of groupsIn(await this.nameServers.membership(), cluster)) {
+        if (reached.has(group.brokerName)) continue
+        if (leaderAddress(group) === null) without.push(group)
+        else {
+          reached.add(group.brokerName)
+          yield group
+        }
       }
+      const waitMs = without.every(isMissing) ? Math.min(timeoutMs, MISSING_MS) : timeoutMs
+      if (without.length === 0 || clock.monotonicMs() - startMs >= waitMs) return yield* without
       await pause(clock, ELECTION_POLL_MS)
     }
+  }
+
+  /** Makes a change at every leader, even after a failure. Resolves to the errors. */
+  async #atLeaders(
+    cluster: string,
+    change: (address: string) => Promise<unknown>
+  ): Promise<unknown[]> {
+    const errors: unknown[] = []
+    try {
+      for await (const address of this.eachLeader(cluster))
+        await change(address).catch(error => errors.push(error))
+    } catch (error) {
+      if (!(error instanceof ClientError && error.code === 'NO_LEADER')) throw error
+      errors.push(error)
+    }
+    return errors
   }
 
   /**
@@ -216,15 +253,16 @@ export class Admin {
     } = {}
   ): Promise<void> {
     const queues = settings.queues ?? 8
-    for await (const address of this.eachLeader(cluster)) {
-      await this.topics.put(address, {
+    const errors = await this.#atLeaders(cluster, address =>
+      this.topics.put(address, {
         topicName: topic,
         readQueueNums: queues,
         writeQueueNums: queues,
         perm: settings.perm ?? 6,
         attributes: new Map(Object.entries((settings.attributes ?? {}) as Record<string, string>))
       })
-    }
+    )
+    throwAll(errors)
     await this.#waitForRoute(topic)
   }
 
@@ -249,15 +287,11 @@ export class Admin {
    * @throws {@link ClientError} as for `eachLeader` and `topics.delete`.
    */
   async deleteTopic(cluster: string, topic: string): Promise<void> {
-    let missed: ClientError | null = null
-    try {
-      for await (const address of this.eachLeader(cluster)) await this.topics.delete(address, topic)
-    } catch (error) {
-      if (!(error instanceof ClientError && error.code === 'NO_LEADER')) throw error
-      missed = error
-    }
-    await this.nameServers.deleteTopic(topic, cluster)
-    if (missed !== null) throw missed
+    const errors = await this.#atLeaders(cluster, address => this.topics.delete(address, topic))
+    // A broker that rejects the deletion keeps the topic, which then still needs its route.
+    if (!errors.some(error => error instanceof ClientError && error.code === 'REFUSED'))
+      await this.nameServers.deleteTopic(topic, cluster).catch(error => errors.push(error))
+    throwAll(errors)
   }
 
   /**

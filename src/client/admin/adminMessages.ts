@@ -5,10 +5,11 @@ import {
   ResponseCode,
   TOOLS_GROUP
 } from '../../protocol/index.ts'
+import { isFailoverError } from '../cluster/failoverRetries.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
 import type { Requester } from '../cluster/requester.ts'
 import { anyAddress, type BrokerData, type TopicRoute } from '../cluster/route.ts'
-import { badArgument, ClientError } from '../errors.ts'
+import { asError, badArgument, ClientError } from '../errors.ts'
 import { type ReceivedMessage, readMessages } from '../message/received.ts'
 import { tagSubscription } from '../message/subscription.ts'
 import { offsetByTime, queryBoundaryOffset, queueFields } from '../read/offsets.ts'
@@ -290,7 +291,13 @@ export class MessageAdmin {
       }
       return readMessages(response.body, broker.brokerName)
     })
-    const found = (await Promise.all(queries)).flat()
+    const tolerate = (error: unknown): ReceivedMessage[] => {
+      if (query.onIncomplete === undefined || queries.length < 2 || !isFailoverError(error))
+        throw error
+      query.onIncomplete(asError(error).message)
+      return []
+    }
+    const found = (await Promise.all(queries.map(each => each.catch(tolerate)))).flat()
     return found.sort((a, b) => a.storeTimestamp - b.storeTimestamp)
   }
 

@@ -1,8 +1,9 @@
-import { compareText, RequestCode, ResponseCode } from '../../protocol/index.ts'
+import { RequestCode, ResponseCode } from '../../protocol/index.ts'
 import { brokerDataOf, readTopicRoute } from '../cluster/bodies.ts'
 import type { Requester } from '../cluster/requester.ts'
-import { type BrokerData, type TopicRoute, withoutReplaced } from '../cluster/route.ts'
-import { badArgument, ClientError } from '../errors.ts'
+import type { BrokerData, TopicRoute } from '../cluster/route.ts'
+import { ClientError } from '../errors.ts'
+import { groupsIn, type Membership, readMembership } from './membership.ts'
 
 /** Clusters and broker groups that a name server knows. */
 export interface Clusters {
@@ -81,14 +82,16 @@ export class NameServerAdmin {
     cluster: string | null,
     nameServer: string | null = null
   ): Promise<BrokerData[]> {
-    const { clusters, brokers } = await this.clusters(nameServer)
-    const names = cluster === null ? brokers.keys() : clusters.get(cluster)
-    if (names === undefined) {
-      const known = [...clusters.keys()].join(', ') || 'none'
-      throw badArgument(`the cluster ${cluster} is unknown to the name server (known: ${known})`)
-    }
-    const groups = [...names].sort(compareText).map(name => brokers.get(name))
-    return withoutReplaced(groups.filter(data => data !== undefined))
+    return groupsIn(await this.clusters(nameServer), cluster)
+  }
+
+  /**
+   * Like `clusters`, but includes the groups that only other name servers list, and missing ones.
+   * With `from`, queries exactly these name servers.
+   * @internal
+   */
+  membership(from?: readonly string[]): Promise<Membership> {
+    return readMembership(this.#instance, from)
   }
 
   /**

@@ -8,7 +8,7 @@ import {
   ResponseCode,
   TopicRouteData
 } from '../../protocol/index.ts'
-import { ClientError } from '../errors.ts'
+import { ClientError, throwAll } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
 import { readBody } from './bodies.ts'
 import type { Caller, CallOptions, ResponseOf } from './caller.ts'
@@ -174,20 +174,25 @@ export class NameServers {
     return response
   }
 
-  /** Calls every name server sequentially. Stops at the first rejection or failure. */
+  /** Sends further reads to this name server. */
+  prefer(address: string): void {
+    this.#current = Math.max(0, this.addresses.indexOf(address))
+  }
+
+  /** Calls every name server. Rejects afterwards if any has failed or rejected the request. */
   async requestEach<C extends RequestCode, F extends FieldsOf<C>>(
     code: C,
     fields?: Checked<C, F>,
     options?: CallOptions<C>
   ): Promise<NameServerResponse<ResponseOf<C>>[]> {
-    const responses: NameServerResponse<ResponseOf<C>>[] = []
-    for (const address of this.addresses) {
-      responses.push({
+    const results = await Promise.allSettled(
+      this.addresses.map(async address => ({
         address,
         command: await this.#caller.request<C, F>(address, code, fields, options)
-      })
-    }
-    return responses
+      }))
+    )
+    throwAll(results.flatMap(result => (result.status === 'rejected' ? [result.reason] : [])))
+    return results.flatMap(result => (result.status === 'fulfilled' ? [result.value] : []))
   }
 }
 

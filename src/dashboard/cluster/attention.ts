@@ -69,6 +69,8 @@ async function conditionsOf(source: ClusterSource, findings: Finding[]): Promise
   const requests = addresses.map(async subject => {
     for (const [key, detail] of await source.runtimeStats(subject)) {
       const [kind, name] = key.split('.')
+      // The page lists each missing group once, from the name servers.
+      if (name === 'groupMissing') continue
       if (name !== undefined && (kind === 'warning' || kind === 'critical'))
         findings.push({ kind, subject, detail, count: 0 })
     }

@@ -54,7 +54,8 @@ const brokerGroup = z.object({
   leaderless: z.string().describe('why there is no leader, if a member knows'),
   term: z.int().nullable(),
   hasNoSpareVoter: z.boolean().describe('whether the loss of one more voter stops the group'),
-  members: z.array(member)
+  isDrained: z.boolean().describe('whether wipeWritePerm has made it read-only in the routes'),
+  members: z.array(member).describe('empty if the group is missing: no name server lists it')
 })
 export type BrokerGroup = z.output<typeof brokerGroup>
 
@@ -65,8 +66,11 @@ export const clusterResponse = z.object({
 export type Cluster = z.output<typeof clusterResponse>
 
 export async function loadCluster(source: ClusterSource): Promise<Cluster> {
-  const { brokers } = await source.clusters()
-  const groups = [...brokers.values()].map(broker => groupOf(source, broker))
+  const { brokers, records } = await source.membership()
+  const groups = [...brokers.values()].map(async broker => ({
+    ...(await groupOf(source, broker)),
+    isDrained: records.get(broker.brokerName)?.state === 'drained'
+  }))
   return { groups: await Promise.all(groups), proxies: await loadProxies(source) }
 }
 
@@ -74,7 +78,10 @@ interface QueriedMember extends Member {
   readonly raft: RaftStatus | null
 }
 
-async function groupOf(source: ClusterSource, broker: BrokerData): Promise<BrokerGroup> {
+async function groupOf(
+  source: ClusterSource,
+  broker: BrokerData
+): Promise<Omit<BrokerGroup, 'isDrained'>> {
   const queried = await Promise.all(
     [...broker.addresses].map(([brokerId, address]) => queryMember(source, brokerId, address))
   )

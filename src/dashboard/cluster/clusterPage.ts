@@ -35,7 +35,8 @@ function outages({ groups, proxies }: Cluster, { translate }: View): string[] {
   const texts =
     groups.length > 0 ? [] : [translate('No broker is registered with the name servers.')]
   for (const { name, leader, members, hasNoSpareVoter } of groups) {
-    if (leader === null) texts.push(translate('{0} has no leader.', name))
+    if (members.length === 0) texts.push(translate('The broker group {0} is missing.', name))
+    else if (leader === null) texts.push(translate('{0} has no leader.', name))
     for (const { nodeId, address, state } of members)
       if (state !== 'up')
         texts.push(translate('{0} of {1} is {2}.', nodeId ?? address, name, translate(state)))
@@ -54,6 +55,7 @@ function brokerGroup(group: BrokerGroup, view: View): Html {
   return html`<section><div class="title"><h2>${cluster} / ${name}</h2>
 <div class="links">${mayChange ? actionLink(view, 'addMember', 'Add member', { broker: name }) : ''}</div></div>
 <p>${leader === null ? html`<strong class="bad">${translate('No leader')}</strong>` : translate('Led by {0}', leader)}${term === null ? '' : html`, ${translate('term {0}', term)}`}${leaderless === '' ? '' : `: ${leaderless}`}</p>
+${group.isDrained ? html`<p>${translate('Drained: producers send to the other groups.')}</p>` : ''}
 ${table<Member>(
   view,
   [

@@ -27,6 +27,8 @@ export const CHINESE_JOBS = {
   'They wait for earlier messages of their key or queue.': '正在等待同一消息组或队列中更早的消息。',
   '{0} more have other reasons.': '另有 {0} 条为其他原因。',
   'Sent by its step': '其原子步骤发送的消息',
+  'The broker group {0} is missing.': 'Broker 组 {0} 已失联。',
+  'Drained: producers send to the other groups.': '已禁写：生产者会发送到其他 Broker 组。',
   '{0} has no leader.': '{0} 没有 Leader。',
   '{0} of {1} is {2}.': '{1} 的 {0}：{2}。',
   '{0} stops if one more voter is lost.': '再有一个投票成员故障，{0} 就会停止服务。',

@@ -99,7 +99,7 @@ export const backup = command({
         yield await backUp(context, broker, directory, how)
       } catch (error) {
         if (brokers.length === 1) throw error
-        context.warn(`${broker}: ${reasonOf(error)}`)
+        context.omissions.failed(broker, error)
         failures += 1
       }
     }
@@ -114,11 +114,11 @@ export const backup = command({
 
 /** Returns the leader of each group, or else a follower, which has all committed entries. */
 async function sourcesOf(
-  { admin }: CommandContext,
+  context: CommandContext,
   { brokerAddr, clusterName }: Target
 ): Promise<string[]> {
   if (brokerAddr !== null) return [brokerAddr]
-  const groups = await admin.nameServers.clusterBrokers(clusterName)
+  const groups = await context.groups(clusterName)
   return groups.map(({ addresses }) => addresses.get(Math.min(...addresses.keys()))!)
 }
 

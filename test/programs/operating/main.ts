@@ -197,6 +197,7 @@ t.test('a group is added, and gets queues of a static topic', RECIPE, async t =>
   await run(scaling.block('updateStaticTopic -c', groups))
   await t.resolves(run(scaling.line('wipeWritePerm -b', values)))
   await wipe(spare)
+  await until('its removal', () => run(scaling.line('removeBrokerGroup -b', values)))
 })
 
 t.test('a machine is replaced by one with another address', RECIPE, async t => {

@@ -26,7 +26,10 @@ export class Site {
     const [port, ...ports] = await freePorts(7)
     this.#ports = ports
     this.nameServer = `127.0.0.1:${port}`
-    const file = this.#write('namesrv', [`listenPort=${port}`])
+    const file = this.#write('namesrv', [
+      `listenPort=${port}`,
+      `kvConfigPath=${this.#write('kv', [])}`
+    ])
     await new Program(this.#t, bin('mqnamesrv'), ['-c', file]).says(/boot success/)
     await Promise.all([0, 1, 2].map(at => this.#startMember(at, this.#configure(at, 3))))
   }
