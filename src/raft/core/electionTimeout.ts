@@ -1,5 +1,7 @@
 /** A gap of more configured timeouts is an outage: waiting for its end would help no client. */
 const OUTAGE_TIMEOUTS = 5
+/** Such a gap was a slow election instead, unless all members were silent for this many. */
+const SILENCE_TIMEOUTS = 3
 /** Number of configured timeouts for which a gap is remembered, besides four times its length. */
 const MEMORY_TIMEOUTS = 60
 /** A longer gap counts as this multiple of the current timeout, so one stall has little effect. */
@@ -31,6 +33,9 @@ export class ElectionTimeout {
   /** Length of the current gap; null if it is not measured. */
   #gapTicks: number | null = null
   #isInterrupted = false
+  /** Time since the last `activity`, and the longest such time in the current gap. */
+  #silentTicks = 0
+  #silentTicksMax = 0
 
   constructor(configuredTicks: number, calmTicks: number) {
     this.#calmTicks = calmTicks
@@ -41,7 +46,14 @@ export class ElectionTimeout {
   /** Extends the current gap, and forgets old ones. */
   tick(count: number, nowTick: number): void {
     if (this.#gapTicks !== null) this.#gapTicks += count
+    this.#silentTicks += count
+    this.#silentTicksMax = Math.max(this.#silentTicksMax, this.#silentTicks)
     if (this.#gaps.some(({ expiryTick }) => expiryTick <= nowTick)) this.#update(nowTick)
+  }
+
+  /** Records that an election can proceed: a message has arrived, or a vote is being saved. */
+  activity(): void {
+    this.#silentTicks = 0
   }
 
   /** Records a contact `ticksAgo` ticks ago, which ends the current gap if it is the latest. */
@@ -58,9 +70,12 @@ export class ElectionTimeout {
       : GAP_FACTOR_MAX * this.ticks
     this.#isInterrupted = false
     const configured = this.#configuredTicks
-    if (2 * gapTicks <= configured || gapTicks > OUTAGE_TIMEOUTS * configured) return
+    const outageTicks = OUTAGE_TIMEOUTS * configured
+    const isOutage = gapTicks > outageTicks && this.#silentTicksMax > SILENCE_TIMEOUTS * configured
+    this.#silentTicksMax = 0
+    if (2 * gapTicks <= configured || isOutage) return
     this.#calmTick = nowTick + this.#calmTicks
-    const ticks = Math.min(gapTicks, Math.ceil(ticksMax))
+    const ticks = Math.min(gapTicks, Math.ceil(ticksMax), outageTicks)
     const expiryTick = nowTick + MEMORY_TIMEOUTS * configured + 4 * ticks
     this.#gaps.push({ ticks, expiryTick })
     this.#update(nowTick)

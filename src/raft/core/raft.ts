@@ -239,6 +239,7 @@ export class Raft implements RaftCore {
     const s = this.#s
     const role = s.role
     s.nowTick += count
+    if (s.isSaving) s.electionTimeout.activity()
     s.electionTimeout.tick(count, s.nowTick)
     ageVoterReports(s, count)
     ageJoinRequests(s, count)
@@ -267,6 +268,7 @@ export class Raft implements RaftCore {
 
   #receive(from: NodeId, message: Message, entries: readonly EntrySummary[]): void {
     const s = this.#s
+    s.electionTimeout.activity()
     switch (message.type) {
       case 'append':
         receiveAppend(s, from, message, entries)
