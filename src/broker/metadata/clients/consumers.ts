@@ -246,7 +246,8 @@ export class ConsumerTable {
         present === undefined || ids.size === 0 || subscription.version > present.version
       if (replaces && !isSame) ids.clear()
       if (replaces || isSame) ids.add(id)
-      else ids.delete(id)
+      // An older heartbeat of the only subscriber was overtaken by its newer one.
+      else if (ids.size > 1) ids.delete(id)
       if (!replaces) continue
       if (present === undefined) changed = true
       group.subscriptions.set(subscription.topic, subscription)
