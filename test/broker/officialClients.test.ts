@@ -42,6 +42,7 @@ t.test('each client gets only the rejections that it understands', async t => {
     t.equal(outcomes(code, JAVA), '0 1 2 14 16 215')
   }
   t.equal(outcomes(RequestCode.QUERY_CONSUMER_OFFSET, JAVA), '0 - - - 16 -')
+  t.equal(outcomes(RequestCode.QUERY_CONSUMER_OFFSET, OTHER), '0 1 - - 16 -')
   t.equal(outcomes(RequestCode.LITE_PULL_MESSAGE, JAVA), '0 1 20 20 16 20')
   t.equal(outcomes(RequestCode.PULL_MESSAGE, OTHER), '0 1 2 14 16 215')
 })

@@ -25,11 +25,13 @@ export function safeResponse(request: Deferrable, reply: RemotingCommand): Remot
   if (reply.code === ResponseCode.SUCCESS) return reply
   const { silence, emptyPull } = declarations.get(request.code ?? -1) ?? {}
   const isTemporary = TEMPORARY.includes(reply.code)
-  // Failures of the store are SYSTEM_ERROR.
-  if (silence) return isTemporary || reply.code === ResponseCode.SYSTEM_ERROR ? null : reply
+  const isOwn = request.language === OWN_LANGUAGE
+  // SYSTEM_ERROR is a failure of the store, or a denial of a 4.x account, which our client reports.
+  if (silence)
+    return isTemporary || (reply.code === ResponseCode.SYSTEM_ERROR && !isOwn) ? null : reply
   // Go takes a permanent rejection for success, too.
   if (mayGetNoResponse(request)) return null
   // Our client keeps its offset, and reports the reason to the application.
-  if (!emptyPull || !isTemporary || request.language === OWN_LANGUAGE) return reply
+  if (!emptyPull || !isTemporary || isOwn) return reply
   return { ...pullAgain({ opaque: 0, extFields: request.extFields ?? null }), remark: reply.remark }
 }
