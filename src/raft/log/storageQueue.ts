@@ -295,6 +295,7 @@ export class StorageQueue {
     if (this.#hasShortage === (shortage !== null)) return
     this.#hasShortage = shortage !== null
     this.#events.short(shortage)
+    this.#notifyDrained()
   }
 
   #waitForSpace(): Promise<void> {
