@@ -1,4 +1,4 @@
-import type { Disk } from '../../../platform/index.ts'
+import { type Disk, Mutex } from '../../../platform/index.ts'
 import { getUint64, putUint64 } from '../entry.ts'
 import { payloadBytesMax, SlotFile, type SlotFormat } from './slotFile.ts'
 
@@ -62,12 +62,16 @@ export class ConfigurationFile {
    */
   readonly found: 'items' | 'nothing' | 'damage'
   readonly #file: SlotFile
+  readonly #saves = new Mutex()
+  /** What the file holds, which may include truncated entries. */
+  #saved: readonly StoredConfiguration[]
   #dirty = false
 
   private constructor(file: SlotFile, found: ConfigurationFile['found']) {
     this.#file = file
     this.found = found
     this.items = file.payload === null ? [] : decode(file.payload)
+    this.#saved = [...this.items]
   }
 
   static async open(disk: Disk, directory: string): Promise<ConfigurationFile> {
@@ -118,15 +122,29 @@ export class ConfigurationFile {
     return this.#dirty
   }
 
-  /** Resolves when it is on disk. One call at a time. */
+  /** Resolves when it is on disk. */
   async save(): Promise<void> {
     this.#dirty = false
     try {
-      await this.#file.save(encode(this.items))
+      await this.#saves.run(() => this.#write([...this.items]))
     } catch (error) {
       this.#dirty = true
       throw error
     }
+  }
+
+  /** Removes entries from memory and from the file, without saving other changes. */
+  async drop(isObsolete: (item: StoredConfiguration) => boolean): Promise<void> {
+    this.items = this.items.filter(item => !isObsolete(item))
+    await this.#saves.run(async () => {
+      if (this.#saved.some(isObsolete))
+        await this.#write(this.#saved.filter(item => !isObsolete(item)))
+    })
+  }
+
+  async #write(items: readonly StoredConfiguration[]): Promise<void> {
+    await this.#file.save(encode(items))
+    this.#saved = items
   }
 
   close(): Promise<void> {
