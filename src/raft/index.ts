@@ -17,6 +17,7 @@ export {
   entrySize,
   FLAG_DENSE,
   FLAG_FORK,
+  finishDiscard,
   isEntryValid,
   isHeaderValid,
   type Manifest,

@@ -11,6 +11,18 @@ export interface SnapshotProgress {
   readonly totalBytes: number
 }
 
+/** Progress of a member that cannot take part in commits yet, or lacks its state. */
+export interface CatchUpStatus {
+  /** The part of its greatest lag that it has made up, 0 to 99. */
+  readonly percent: number
+  /** Bytes of the log that it lacks; null if unknown. */
+  readonly remainingBytes: number | null
+  /** Estimate by its recent speed and the log's growth; null unless the lag shrinks. */
+  readonly remainingMs: number | null
+  /** Why its last snapshot failed, if the lag does not shrink; otherwise null. */
+  readonly problem: string | null
+}
+
 export type RaftRole = 'leader' | 'follower' | 'candidate' | 'preCandidate' | 'stopped'
 
 /**
@@ -41,6 +53,8 @@ export interface MemberStatus {
    */
   readonly matchIndex: number
   readonly lagEntries: number
+  /** null if it keeps up or is not connected. Known to the leader, and to each node about itself. */
+  readonly catchUp: CatchUpStatus | null
   /**
    * Whether it responded to the leader within the last election timeout; false if this node is not
    * the leader.

@@ -76,6 +76,10 @@ export interface StateMachine {
    * can lead (R-H8). Polled with each tick.
    */
   isIndexing?(): boolean
+  /** Returns true while an applied entry's trim has not freed its space yet (R-S4). */
+  isTrimming?(): boolean
+  /** Resolves to the disk space that discarding the state would free (R-S2). */
+  derivedBytes?(): Promise<number>
   /** Replies of other members were handled: `copies` may have changed. */
   repliesHandled?(): void
 }
@@ -170,7 +174,8 @@ export interface RaftOptions {
   snapshotBytesPerSecond?: number
   /**
    * The node has closed itself because a snapshot replaces its log (R-S): load the state that
-   * `pendingInstall` names, then open the node again.
+   * `pendingInstall` names, or discard the state if `finishDiscard` says so (R-S2), then open the
+   * node again.
    */
   onInstall?: () => void
   /**

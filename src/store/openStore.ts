@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import {
   entryBytesMax,
+  finishDiscard,
   openRaft,
   pendingInstall,
   type RaftOptions,
@@ -125,8 +126,11 @@ async function openLocked(
     lock === null ? null : await readHardState({ disk, clock, directory: join(directory, 'raft') })
   const options = existing === null ? requested : withSegmentsOf(existing.segmentBytes, requested)
   const bootId = await platform.host.bootId()
+  // This comes first, because the database cannot be opened on a full disk.
+  const isDiscarded = await finishDiscard(disk, clock, join(directory, 'raft'))
   const state = await openState(options)
   try {
+    if (isDiscarded) await discard(state, disk, directory)
     await installState(options, state, bootId)
     return await openWithState(options, persistent, state, bootId, lock)
   } catch (error) {

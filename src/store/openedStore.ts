@@ -1,5 +1,6 @@
 /** The parts of the store, wired together. They live from one opening to the next. */
 
+import { directoryBytes } from '../platform/index.ts'
 import type { SendId } from '../protocol/index.ts'
 import type { RaftNode, RaftStatus, SavedState, StateMachine, StopOptions } from '../raft/index.ts'
 import type { AppendRejection } from './append/append.ts'
@@ -9,6 +10,7 @@ import { ForkStart } from './append/forkStart.ts'
 import { OffsetCommits } from './append/offsetCommits.ts'
 import type { SendPosition } from './append/sendIds.ts'
 import { Checkpoints } from './checkpoint/checkpoint.ts'
+import { DERIVED_NAMES } from './checkpoint/restore.ts'
 import { dumpState } from './checkpoint/stateDump.ts'
 import type { StoreCounters } from './counters.ts'
 import { FeatureLevel } from './featureLevel.ts'
@@ -183,7 +185,7 @@ export class OpenedStore implements StateMachine {
       markDirty: queue => machine.markDirty(queue)
     })
     this.#scrubber = new Scrubber(shared, parts.scrub, restored.scrub)
-    const mustTrim = (): boolean => this.retention.diskUsage.mustTrim
+    const mustTrim = (): boolean => this.retention.diskUsage.mustTrimAtOnce
     this.#trimmer = new Trimmer({ ...shared, lookups, checkpoints, mustTrim })
     const losses = new Losses({
       logger,
@@ -292,6 +294,14 @@ export class OpenedStore implements StateMachine {
     return this.#wholeLog.indexedPosition > this.#wholeLog.keptFrom(0)
   }
 
+  isTrimming(): boolean {
+    return this.#trimmer.isPending
+  }
+
+  derivedBytes(): Promise<number> {
+    return directoryBytes(this.#parts.platform.disk, this.#parts.directory, DERIVED_NAMES)
+  }
+
   repliesHandled(): void {
     this.#parts.events.replies.emit()
   }
@@ -374,6 +384,8 @@ export class OpenedStore implements StateMachine {
       })
     })
     if (this.appender.ready) await grace
+    // The log is closed. A trim's checkpoint would wait forever for entries that found no space.
+    if (!checkpoint) await this.#checkpoints.stop(false)
     await retentionStopped
     await this.#scrubber.stop()
     await this.#repair.stop()

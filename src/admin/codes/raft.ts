@@ -329,5 +329,11 @@ export const raftCodes: LogCodes = {
       'After a power loss, only a learner has the most up-to-date log, so no leader is elected.',
     remedy:
       'If this lasts, stop that learner, keep its directory, and run `mqadmin raftForceRecover`.'
+  },
+  LMQ1060: {
+    level: 'warn',
+    summary:
+      'A follower deletes its state, and the entries that its leader has trimmed, to make space for a snapshot.',
+    remedy: 'Keep the other members running until `mqadmin raftStatus` shows it as `up`.'
   }
 }

@@ -181,7 +181,7 @@ export const ownKeys = {
   snapshotBytesPerSecond: longKey(
     67_108_864,
     'start',
-    'Total rate limit for snapshots sent to members that fell behind the start of the log, bytes/s; a quarter of it while commits are slow.',
+    'Total rate limit for snapshots sent to members that fell behind the start of the log, bytes/s on top of the growth of the log; a quarter of it while commits are slow.',
     65_536,
     10_737_418_240
   ),

@@ -53,8 +53,8 @@ export function receiveAppend(
     replyTo(s, role, result, m)
     return
   }
-  if (m.count > 0 && s.diskLevel === 'full') {
-    replyTo(s, role, AppendResult.diskFull, m)
+  if (m.count > 0 && diskResult(s) !== AppendResult.ok) {
+    replyTo(s, role, diskResult(s), m)
     return
   }
   const acceptResult = acceptEntries(s, role, m.prevIndex, m.count, entries)
@@ -79,6 +79,11 @@ function isForThisProcess(
   { toIncarnation, toUid }: AppendMessage
 ): boolean {
   return toIncarnation === options.incarnation && toUid === options.selfUid
+}
+
+function diskResult({ diskLevel }: RaftState): AppendResult {
+  if (diskLevel === 'full') return AppendResult.diskFull
+  return diskLevel === 'freeing' ? AppendResult.busy : AppendResult.ok
 }
 
 function isWellFormed(m: AppendMessage, entries: readonly EntrySummary[]): boolean {
@@ -332,7 +337,7 @@ function append(s: RaftState, entries: readonly EntrySummary[], from: number): b
 function replyToAppend(s: RaftState, role: FollowerRole, m: AppendMessage): void {
   const durable = s.log.countedIndex >= Math.min(s.provedIndex, s.log.validIndex)
   if (m.count === 0 || durable || role.sinceReplyTicks >= s.ticks.heartbeat) {
-    replyTo(s, role, s.diskLevel === 'full' ? AppendResult.diskFull : AppendResult.ok, m)
+    replyTo(s, role, diskResult(s), m)
   }
   role.replyPending = !durable
 }

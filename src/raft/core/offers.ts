@@ -32,6 +32,7 @@ export function snapshotFailed(s: RaftState, peer: NodeId, reason: string): void
   const p = awaitingSnapshot(s, peer)
   if (p === null) return
   s.report('warn', `LMQ1010: no snapshot for ${peer} yet: ${reason}`)
+  p.snapshotProblem = `the leader has no snapshot, because ${reason}`
   p.snapshot = null
   p.offerTicks = s.ticks.offerRetry
 }
@@ -53,11 +54,24 @@ export function updateLacksState(s: RaftState, p: Progress, lacksState: boolean)
   s.emit({ kind: 'offerSnapshot', peer: p.id })
 }
 
+/**
+ * Handles a follower that has no space for the entry that would trim its log, or for that trim's
+ * checkpoint. An offer tells it what it may delete (R-S2).
+ */
+export function updateLacksSpace(s: RaftState, p: Progress, lacksSpace: boolean): void {
+  if (lacksSpace && !p.awaitsSnapshot) {
+    p.snapshot = null
+    // A trim that is under way is cheaper.
+    p.offerTicks = s.ticks.offerRetry
+  }
+  p.lacksSpace = lacksSpace
+}
+
 /** Returns the peer's progress if it waits for a snapshot from this leader. */
 export function awaitingSnapshot(s: RaftState, peer: NodeId): Progress | null {
   if (s.role.kind !== 'leader') return null
   const p = progressOf(s, s.role, peer)
-  return p !== undefined && (p.state === 'snapshot' || p.lacksState) ? p : null
+  return p?.awaitsSnapshot === true ? p : null
 }
 
 function sendOffer(s: RaftState, p: Progress): void {
@@ -82,7 +96,7 @@ export function snapshotTick(s: RaftState, p: Progress, count: number): void {
     return
   }
   p.stuckTicks = 0
-  if (!(p.state === 'snapshot' || p.lacksState) || !p.linked || p.offerTicks <= 0) return
+  if (!p.awaitsSnapshot || !p.linked || p.offerTicks <= 0) return
   p.offerTicks -= count
   if (p.offerTicks > 0) return
   // The driver knows whether the earlier snapshot is still usable.

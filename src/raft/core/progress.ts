@@ -58,6 +58,10 @@ export class Progress {
   offerTicks = 0
   /** Its state ends before its log starts. */
   lacksState: boolean = false
+  /** Its disk is full, and holds entries that are trimmed here (R-S2). */
+  lacksSpace: boolean = false
+  /** See `PeerStatus`. */
+  snapshotProblem: string | null = null
   /** Ticks for which it has accepted appends without its match reaching the start of the log. */
   stuckTicks = 0
   result: AppendResult = AppendResult.ok
@@ -89,6 +93,8 @@ export class Progress {
     this.matchIndex = 0
     this.result = AppendResult.ok
     this.lacksState = false
+    this.lacksSpace = false
+    this.snapshotProblem = null
     this.becomeProbe(nextIndex)
   }
 
@@ -127,6 +133,10 @@ export class Progress {
     this.validFromSeq = this.streamSeq + 1
   }
 
+  get awaitsSnapshot(): boolean {
+    return this.state === 'snapshot' || this.lacksState || this.lacksSpace
+  }
+
   get framesInFlight(): number {
     return this.#frames.length
   }
@@ -161,6 +171,7 @@ export class Progress {
     this.releaseInFlight(index)
     if (index <= this.matchIndex) return false
     this.matchIndex = index
+    this.snapshotProblem = null
     if (index > this.#highestMatch) {
       this.#highestMatch = index
       this.failedConnections = 0
@@ -177,6 +188,9 @@ export class Progress {
       state: this.linked ? this.state : 'down',
       matchIndex: this.matchIndex,
       nextIndex: this.nextIndex,
+      intactIndex: Math.min(this.matchIndex, this.lastMatch),
+      lacksState: this.lacksState,
+      snapshotProblem: this.snapshotProblem,
       inFlightBytes: this.inFlightBytes,
       active: this.sinceContactTicks < electionTicks,
       applied: this.applied,

@@ -21,6 +21,7 @@ import {
 import { receiveAppendReply } from './replies.ts'
 import { becomeStopped, fatal } from './roles.ts'
 import {
+  isNeeded,
   receiveSnapshotDone,
   receiveSnapshotOffer,
   snapshotAbandoned,
@@ -50,7 +51,8 @@ import type {
   PeerStatus,
   RaftCore,
   RaftCoreOptions,
-  RoleName
+  RoleName,
+  SnapshotFacts
 } from './types.ts'
 import {
   campaign,
@@ -450,6 +452,10 @@ export class Raft implements RaftCore {
 
   get lacksState(): boolean {
     return this.#s.lacksState
+  }
+
+  needsSnapshot(snapshot: SnapshotFacts): boolean {
+    return this.#s.role.kind !== 'stopped' && isNeeded(this.#s, snapshot)
   }
 
   get configuration(): Configuration | null {

@@ -1,6 +1,6 @@
 import { advanceLeaderCommit } from './commit.ts'
 import { sendCommitTo, sendPending } from './leaderSend.ts'
-import { becomeSnapshot, updateLacksState } from './offers.ts'
+import { becomeSnapshot, updateLacksSpace, updateLacksState } from './offers.ts'
 import type { Progress } from './progress.ts'
 import { confirmReads } from './reads.ts'
 import { becomeFollower } from './roles.ts'
@@ -29,6 +29,7 @@ export function receiveAppendReply(s: RaftState, from: NodeId, m: AppendReplyMes
   p.listing = m.listing
   p.indexing = m.indexing
   updateLacksState(s, p, m.applied < m.logStart - 1)
+  updateLacksSpace(s, p, m.result === AppendResult.diskFull && m.logStart < s.log.firstIndex)
   if (m.readSeq > p.readSeqAcked && m.readSeq <= role.readSeq) {
     p.readSeqAcked = m.readSeq
     confirmReads(s, role)
@@ -107,6 +108,7 @@ function pauseFollower(s: RaftState, role: LeaderRole, p: Progress, m: AppendRep
   if (p.result !== m.result)
     s.report('warn', `LMQ1016: ${p.id} is not accepting entries: ${RESULT_TEXTS[m.result]}`)
   const moved = p.acknowledged(m.match)
+  p.lastMatch = m.match
   // A corrupt entry does not move the stream back (R-L2). Otherwise start again from what is known
   // to match.
   p.becomeProbe(m.result === AppendResult.corrupt ? p.nextIndex : p.matchIndex + 1)

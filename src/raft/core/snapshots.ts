@@ -21,6 +21,7 @@ export function receiveSnapshotDone(s: RaftState, from: NodeId, m: SnapshotDoneM
     return
   }
   if (!m.ok) s.report('warn', `LMQ1018: ${from} rejected snapshot ${m.snapshotId}: ${m.remark}`)
+  p.snapshotProblem = m.ok ? null : m.remark
   p.snapshot = null
   p.offerTicks = s.ticks.offerRetry
 }
@@ -40,7 +41,7 @@ export function receiveSnapshotOffer(s: RaftState, from: NodeId, m: SnapshotOffe
  * (R-S). A node that lacks its state takes it from a snapshot of any entry, and keeps its log
  * entries after that one.
  */
-function isNeeded(s: RaftState, { index, indexTerm }: SnapshotFacts): boolean {
+export function isNeeded(s: RaftState, { index, indexTerm }: SnapshotFacts): boolean {
   if (s.lacksState && index >= s.log.firstIndex - 1) return true
   if (index <= s.commitIndex) return false
   return index > s.log.validIndex || s.log.terms.termAt(index) !== indexTerm

@@ -7,6 +7,7 @@ import { DEFAULT_LIMITS, DEFAULT_TIMINGS, type TickTimings, toTicks } from './se
 import {
   type AppendReplyMessage,
   type Configuration,
+  type DiskLevel,
   type Effect,
   type HelloFacts,
   type Limits,
@@ -305,7 +306,7 @@ export class RaftState {
    * When `syncMs` last changed. An idle disk keeps its last value, although it may have recovered.
    */
   syncChangedTick = 0
-  diskLevel: 'ok' | 'reject' | 'full' = 'ok'
+  diskLevel: DiskLevel = 'ok'
   freePermille = 1000
   trimTo = 0
   listing: Listing = Listing.unknown

@@ -71,13 +71,9 @@ export type Event =
    * request (R-E15).
    */
   | { readonly kind: 'contact'; readonly peer: NodeId }
-  /**
-   * `ok`: everything is accepted. `reject`: only commands. `full`: the reserve is used up, and
-   * nothing is accepted.
-   */
   | {
       readonly kind: 'diskPressure'
-      readonly level: 'ok' | 'reject' | 'full'
+      readonly level: DiskLevel
       readonly freePermille: number
       /**
        * Position to which this node's log would have to be trimmed to free enough disk space;
@@ -403,6 +399,13 @@ export type Effect =
    */
   | { readonly kind: 'fatal'; readonly reason: string; readonly storage: boolean }
 
+/**
+ * `ok`: everything is accepted. `reject`: only commands. `freeing`: a follower accepts nothing until
+ * it has applied and trimmed what it has (R-S4). `full`: the reserve is used up, and nothing is
+ * accepted.
+ */
+export type DiskLevel = 'ok' | 'reject' | 'freeing' | 'full'
+
 /** The leader's view of a peer, for status pages. */
 export interface PeerStatus {
   readonly id: NodeId
@@ -411,6 +414,11 @@ export interface PeerStatus {
   readonly state: 'down' | 'probe' | 'replicate' | 'snapshot'
   readonly matchIndex: number
   readonly nextIndex: number
+  /** As `matchIndex`, but lower if it has found a damaged entry since. */
+  readonly intactIndex: number
+  readonly lacksState: boolean
+  /** Why the last snapshot for it failed; null if none has since it last acknowledged an entry. */
+  readonly snapshotProblem: string | null
   readonly inFlightBytes: number
   readonly active: boolean
   readonly applied: number
@@ -467,6 +475,8 @@ export interface RaftCore {
    * switch to a snapshot.
    */
   readonly lacksState: boolean
+  /** Whether this node lacks the snapshot's last entry, an intact log up to it, or its state. */
+  needsSnapshot(snapshot: SnapshotFacts): boolean
   /**
    * The current configuration: the newest in the log, committed or not (R-M3). null if this node
    * belongs to no group yet.

@@ -28,6 +28,7 @@ export type { RaftLog } from './raftLog.ts'
 export { openLog, UNITS_PER_INDEX_FILE } from './recovery/open.ts'
 export { isShortage } from './shortage.ts'
 export {
+  COPY_NAME,
   CopyDamagedError,
   LogCopy,
   type MissingPart,
@@ -36,10 +37,14 @@ export {
 } from './snapshots/copy.ts'
 export * from './snapshots/manifest.ts'
 export {
+  discardBefore,
+  finishDiscard,
   type OldTail,
   type PendingInstall,
   pendingInstall,
-  switchToCopy
+  type SwitchOptions,
+  switchToCopy,
+  switchToState
 } from './snapshots/switchLog.ts'
 export { ENTRY_OVERHEAD_BYTES } from './tailCache.ts'
 export type {

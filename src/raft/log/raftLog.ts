@@ -66,6 +66,7 @@ export interface RaftLog {
   /** Index of the first entry in the log, or of the next one if it is empty. */
   readonly firstIndex: number
   readonly startPosition: number
+  readonly commitIndex: number
   /** End of the last committed entry. */
   readonly committedPosition: number
   /** Last entry that is durable under the flush mode. */

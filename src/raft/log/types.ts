@@ -54,7 +54,10 @@ export interface HardState {
    * Identity of the first hard state file at the time of the save (`Disk.identity`); '' if unknown.
    */
   readonly fileIdentity: string
-  /** Id of the snapshot whose copy replaces the log (switchLog.ts); '' if none. */
+  /**
+   * Id of the snapshot whose copy replaces the log, or the kind of an unfinished discard
+   * (switchLog.ts); '' if none.
+   */
   readonly install: string
 }
 

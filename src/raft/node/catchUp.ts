@@ -6,8 +6,9 @@ import {
   type RaftLog,
   TrimmedError
 } from '../log/index.ts'
+import { GrowthCredit } from './growthCredit.ts'
 
-/** Rate limit per follower. */
+/** Rate limit per follower, in addition to the log's growth. */
 const BYTES_PER_SECOND = 100 * 1024 * 1024
 /** Fraction of that rate used while commits are slow, so that live traffic has priority. */
 const SLOW_FRACTION = 0.5
@@ -38,6 +39,7 @@ export class CatchUp {
   readonly #log: RaftLog
   readonly #clock: Clock
   readonly #host: CatchUpHost
+  readonly #growth: GrowthCredit
   readonly #batches = new Map<string, Entry[]>()
   /** Earliest time of each peer's next read. */
   readonly #nextMs = new Map<string, number>()
@@ -47,6 +49,7 @@ export class CatchUp {
 
   constructor(log: RaftLog, clock: Clock, host: CatchUpHost) {
     this.#log = log
+    this.#growth = new GrowthCredit(log)
     this.#clock = clock
     this.#host = host
   }
@@ -97,7 +100,7 @@ export class CatchUp {
         let bytes = 0
         for (const entry of entries) bytes += entry.bytes.length
         const fraction = this.#host.commitsAreSlow() ? SLOW_FRACTION : 1
-        const pauseMs = (bytes * 1000) / (BYTES_PER_SECOND * fraction)
+        const pauseMs = (this.#growth.uncovered(bytes) * 1000) / (BYTES_PER_SECOND * fraction)
         this.#nextMs.set(request.peer, this.#clock.monotonicMs() + pauseMs)
         if (entries.length > 0) this.#batches.set(request.peer, entries)
         this.#host.entriesRead(request, entries)

@@ -19,6 +19,7 @@ import { CommitLatencyTracker } from './commitWatch.ts'
 import type { DriverHost, DriverParts } from './driverHost.ts'
 import { Effects } from './effects.ts'
 import { entriesOf } from './entries.ts'
+import { Lags } from './lags.ts'
 import { Outgoing } from './outgoing.ts'
 import { Proposer } from './proposer.ts'
 import { Reads } from './reads.ts'
@@ -49,6 +50,7 @@ export class Driver {
   readonly commits: CommitLatencyTracker
   readonly handshakes: Handshakes
   readonly snapshots: Snapshots
+  readonly lags: Lags
   readonly outgoing: Outgoing
   readonly options: RaftOptions
   readonly host: DriverHost
@@ -126,8 +128,11 @@ export class Driver {
       deliver: event => this.deliver(event),
       transport: this.transport,
       commitsAreSlow: () => this.commits.slow,
+      discard: host.discard,
+      derivedBytes: host.derivedBytes,
       saveState: host.saveState
     })
+    this.lags = new Lags(platform.clock, core, log, this.snapshots)
     this.outgoing = new Outgoing(
       platform.clock,
       log,
@@ -139,6 +144,7 @@ export class Driver {
     let indexing = false
     this.#ticker = new Ticker(platform.clock, timings.tickMs, count => {
       this.watch.tick(core.peerStatuses())
+      this.lags.tick()
       if (indexing !== host.isIndexing()) {
         indexing = !indexing
         this.deliver({ kind: 'indexing', indexing })
@@ -156,6 +162,8 @@ export class Driver {
       options.directory,
       options.diskRejectRatio ?? (() => DISK_REJECT_RATIO),
       {
+        mayFreeSpace: () => this.#mayFreeSpace(),
+        awaitsState: () => core.lacksState && core.behind > 0,
         storageLatency: ms => this.deliver({ kind: 'storageLatency', ms }),
         diskPressure: (level, freePermille, trimTo) => {
           if (level === 'reject') this.flushProposals()
@@ -280,6 +288,15 @@ export class Driver {
     if (offer === null) return false
     this.push({ kind: 'propose', ...offer })
     return true
+  }
+
+  #mayFreeSpace(): boolean {
+    const { core, applier, log, host } = this
+    if (core.role !== 'follower' || core.leaderId === null) return false
+    // Such a node applies nothing until it gets more from the leader.
+    if (core.lacksState || core.damaged) return false
+    if (applier.appliedIndex < core.commitIndex) return true
+    return core.behind > 0 && (log.isFreeing || host.isTrimming())
   }
 
   #apply(entries: readonly Entry[]): void {

@@ -1,5 +1,5 @@
 import type { Effect, RaftCore, SnapshotFacts } from '../core/index.ts'
-import type { Entry, RaftLog } from '../log/index.ts'
+import type { Entry, Manifest, RaftLog } from '../log/index.ts'
 import type { ProposalSource, RaftOptions, RaftTimings, SavedState } from '../types.ts'
 
 /** Log lines for role changes. */
@@ -28,6 +28,10 @@ export interface DriverHost {
   peerAddressChanged(peerId: string): void
   /** The core has stopped: replace the log with the copy, and reopen everything. */
   switchLog(snapshot: SnapshotFacts): void
+  /** Delete what precedes the snapshot, and reopen everything (R-S2). */
+  discard(manifest: Manifest): void
+  derivedBytes(): Promise<number>
+  isTrimming(): boolean
   mustWait(): boolean
   isIndexing(): boolean
   repliesHandled(): void

@@ -1,10 +1,13 @@
 import type { Clock, DiskSpace } from '../../platform/index.ts'
 import { Listing, type SnapshotFacts } from '../core/index.ts'
 import {
+  discardBefore,
   type Manifest,
   type RaftLog,
   type SegmentInfo,
+  type SwitchOptions,
   switchToCopy,
+  switchToState,
   UNITS_PER_INDEX_FILE,
   type VerifiedRange
 } from '../log/index.ts'
@@ -31,6 +34,7 @@ import type { DriverHost, DriverParts, TransferEnd } from './driverHost.ts'
 import { forceRecoveryRejection } from './forceRecovery.ts'
 import { bootstrapProblem, impairmentOf, leaderlessReason } from './leaderless.ts'
 import { replicationOf, termPositionsOf } from './replication.ts'
+import { continuesFrom } from './snapshots/installPlan.ts'
 import { memberStatuses, peerStatuses } from './statuses.ts'
 
 /** How long a clean shutdown waits for pending entries to be committed (R-T). */
@@ -96,6 +100,14 @@ export class Node implements RaftNode {
         if (this.#phase === 'running') machine.roleChanged(this.status())
       },
       switchLog: snapshot => this.#switchLog(snapshot),
+      discard: manifest => {
+        // An offer may be outdated by now. A member that could lead keeps its state.
+        if (this.#driver.core.needsSnapshot(manifest))
+          this.#reopenAfter(this.#discardBefore(manifest), manifest)
+        else this.#driver.snapshots.drop(manifest.snapshotId)
+      },
+      derivedBytes: async () => (await machine.derivedBytes?.()) ?? 0,
+      isTrimming: () => machine.isTrimming?.() === true,
       mustWait: () => machine.mustWait?.() === true,
       isIndexing: () => machine.isIndexing?.() === true,
       repliesHandled: () => machine.repliesHandled?.(),
@@ -436,39 +448,63 @@ export class Node implements RaftNode {
       this.#fatal(`the copy of snapshot ${snapshotId} is missing`)
       return
     }
-    this.#switchTo(manifest, log).then(
+    this.#reopenAfter(this.#switchTo(manifest, log), manifest)
+  }
+
+  #reopenAfter(change: Promise<void>, { snapshotId }: Manifest): void {
+    change.then(
       () => this.#options.onInstall?.(),
       (error: Error) => this.#fatal(`switching to snapshot ${snapshotId} failed: ${error.message}`)
     )
   }
 
   async #switchTo(manifest: Manifest, log: RaftLog): Promise<void> {
-    const { platform, logger, directory } = this.#options
+    const { logger } = this.#options
+    const { isStateOnly } = this.#driver.snapshots
     const { index, headerCrc, snapshotId, endPosition } = manifest
     logger.info(`Switching to snapshot ${snapshotId}`, { index, position: endPosition })
     const hasMore = log.lastIndex > index
-    const ownCrc = hasMore ? await log.headerCrcAt(index) : null
+    const ownCrc = hasMore || isStateOnly ? await log.headerCrcAt(index) : null
     // The entry has lost its header, so it is unknown whether later ones are the group's.
     const mayLose = hasMore && ownCrc === null
-    if (this.commitIndex > index && ownCrc !== headerCrc)
+    if ((this.commitIndex > index || isStateOnly) && ownCrc !== headerCrc)
       throw new Error(`it does not contain the entry ${index} that is committed here`)
     await this.#close(`a snapshot up to entry ${index} replaces the log`, true)
+    if (isStateOnly) return await switchToState(this.#switchOptions(manifest), manifest)
     const tail =
       hasMore && ownCrc === headerCrc
         ? { lastIndex: log.lastIndex, endPosition: log.endPosition }
         : null
-    await switchToCopy(
-      {
-        disk: platform.disk,
-        clock: platform.clock,
-        directory,
-        unitsPerIndexFile: UNITS_PER_INDEX_FILE,
-        configurationBody: Buffer.from(encodeConfiguration(manifest.configuration))
-      },
-      manifest,
-      tail,
-      mayLose
+    await switchToCopy(this.#switchOptions(manifest), manifest, tail, mayLose)
+  }
+
+  /** R-S2: closes the log, then moves its start to that of the snapshot. */
+  async #discardBefore(manifest: Manifest): Promise<void> {
+    const { log } = this.#driver
+    const { snapshotId, start } = manifest
+    // No entry may be acknowledged between the comparison and the deletion.
+    this.#driver.deliver({ kind: 'stop' })
+    const continues = await continuesFrom(log, manifest)
+    await this.#close(`snapshot ${snapshotId} needs the space of the log`, true)
+    if (continues === null || start.index < log.firstIndex) return
+    this.#options.logger.warn(
+      'LMQ1060: No space for a snapshot; deleting the state, and the entries that the leader has trimmed',
+      { snapshotId, firstIndex: start.index + 1, lastIndex: log.lastIndex }
     )
+    // Entries that found no space were never acknowledged.
+    const keepsRest = continues && log.writtenIndex >= start.index
+    await discardBefore(this.#switchOptions(manifest), manifest, keepsRest)
+  }
+
+  #switchOptions({ configuration }: Manifest): SwitchOptions {
+    const { platform, directory } = this.#options
+    return {
+      disk: platform.disk,
+      clock: platform.clock,
+      directory,
+      unitsPerIndexFile: UNITS_PER_INDEX_FILE,
+      configurationBody: Buffer.from(encodeConfiguration(configuration))
+    }
   }
 
   /**

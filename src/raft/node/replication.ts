@@ -37,7 +37,7 @@ export async function replicationOf(
 }
 
 /** Returns the end of an entry; null if it is not in the log or cannot be located. */
-async function endOf(log: RaftLog, index: number): Promise<number | null> {
+export async function endOf(log: RaftLog, index: number): Promise<number | null> {
   if (index > log.lastIndex) return null
   if (index === log.firstIndex - 1) return log.startPosition
   try {

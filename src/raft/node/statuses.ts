@@ -27,7 +27,7 @@ export function peerStatuses(driver: Driver, options: RaftOptions): PeerStatus[]
 
 /** Returns all members of the current configuration. */
 export function memberStatuses(driver: Driver, options: RaftOptions): MemberStatus[] {
-  const { core, transport, handshakes, watch, entryClock } = driver
+  const { core, transport, handshakes, watch, entryClock, lags } = driver
   const { selfId, brokerAddress } = options
   const peers = new Map(core.peerStatuses().map(peer => [peer.uid, peer]))
   const isLeader = core.role === 'leader'
@@ -52,6 +52,7 @@ export function memberStatuses(driver: Driver, options: RaftOptions): MemberStat
         isSelf || (peer === undefined ? transport.connected(id, uid) : peer.state !== 'down'),
       matchIndex,
       lagEntries: isLeader ? Math.max(0, core.lastIndex - matchIndex) : 0,
+      catchUp: isSelf ? lags.ofSelf() : peer === undefined ? null : lags.of(peer),
       active: isLeader && (isSelf || peer?.active === true),
       diskFull: isSelf
         ? watch.level !== 'ok'

@@ -1,12 +1,25 @@
 import type { DiskSpace, Platform } from '../../platform/index.ts'
-import { FREE_PERMILLE_MIN, type PeerStatus } from '../core/index.ts'
+import { type DiskLevel, FREE_PERMILLE_MIN, type PeerStatus } from '../core/index.ts'
 import type { RaftLog } from '../log/index.ts'
 
 const SPACE_PERIOD_MS = 10_000
+/** Free space is also read when the log has grown by this fraction of the disk. */
+const SPACE_GROWTH_FRACTION = 0.01
+const RESERVE_FRACTION = 0.02
+const RESERVE_BYTES_MAX = 256 * 1024 * 1024
+
+/** Returns the space that catching up leaves free, because checkpoints and restarts need some. */
+export function reserveBytesOf(diskBytes: number): number {
+  return Math.min(RESERVE_BYTES_MAX, diskBytes * RESERVE_FRACTION)
+}
 
 export interface WatchHost {
+  /** Whether this node follows, and has entries that may still free space (R-S4). */
+  mayFreeSpace(): boolean
+  /** Whether this node is catching up without a state, and so trims nothing. */
+  awaitsState(): boolean
   storageLatency(ms: number): void
-  diskPressure(level: 'ok' | 'reject' | 'full', freePermille: number, trimTo: number): void
+  diskPressure(level: DiskLevel, freePermille: number, trimTo: number): void
 }
 
 /** Watches the disk with each tick: the duration of its operations, and its free space. */
@@ -18,11 +31,13 @@ export class DiskWatch {
   readonly #host: WatchHost
   #latencyMs = 0
   #full = false
-  #level: 'ok' | 'reject' | 'full' = 'ok'
+  #level: DiskLevel = 'ok'
   #hasSpace = true
   #freePermille = 1000
+  #hasReserve = true
   #trimTo = 0
   #nextSpaceMs = 0
+  #nextSpacePosition = Number.POSITIVE_INFINITY
 
   constructor(
     platform: Platform,
@@ -38,7 +53,7 @@ export class DiskWatch {
     this.#host = host
   }
 
-  get level(): 'ok' | 'reject' | 'full' {
+  get level(): DiskLevel {
     return this.#level
   }
 
@@ -68,7 +83,9 @@ export class DiskWatch {
       this.#host.storageLatency(latencyMs)
     }
     const nowMs = this.#platform.clock.monotonicMs()
-    if (nowMs < this.#nextSpaceMs) return
+    if (this.#currentLevel() !== this.#level) this.#evaluate()
+    if (nowMs < this.#nextSpaceMs && this.#log.endPosition < this.#nextSpacePosition) return
+    this.#nextSpacePosition = Number.POSITIVE_INFINITY
     this.#nextSpaceMs = nowMs + SPACE_PERIOD_MS
     this.#platform.disk.space(this.#directory).then(
       space => this.updateSpace(space),
@@ -85,7 +102,11 @@ export class DiskWatch {
     this.#trimTo = trimTo
     // Some file systems do not report their size. Then only a failed write shows that the disk is
     // full.
-    if (totalBytes > 0) this.#freePermille = Math.floor((freeBytes * 1000) / totalBytes)
+    if (totalBytes > 0) {
+      this.#freePermille = Math.floor((freeBytes * 1000) / totalBytes)
+      this.#hasReserve = freeBytes >= reserveBytesOf(totalBytes)
+      this.#nextSpacePosition = this.#log.endPosition + totalBytes * SPACE_GROWTH_FRACTION
+    }
     this.#evaluate(isNew)
   }
 
@@ -95,9 +116,15 @@ export class DiskWatch {
     this.#evaluate()
   }
 
+  #currentLevel(): DiskLevel {
+    if (this.#full) return 'full'
+    if (1 - this.#freePermille / 1000 <= this.#rejectRatio()) return 'ok'
+    if (this.#host.mayFreeSpace()) return this.#hasReserve ? 'freeing' : 'full'
+    return !this.#hasReserve && this.#host.awaitsState() ? 'full' : 'reject'
+  }
+
   #evaluate(mustNotify = false): void {
-    const used = 1 - this.#freePermille / 1000
-    const level = this.#full ? 'full' : used > this.#rejectRatio() ? 'reject' : 'ok'
+    const level = this.#currentLevel()
     if (level === this.#level && level === 'ok' && !mustNotify) return
     this.#level = level
     // Peers compare with a fixed threshold and this node with its configured one, so the reported

@@ -17,6 +17,8 @@ import type { RecordType } from '../state/table.ts'
 import { RECORD_TYPES, type Tables } from '../tables/tables.ts'
 import type { MetaRecord } from './metaRecord.ts'
 
+/** Directories of the files that are derived from the log. */
+export const DERIVED_NAMES: ReadonlySet<string> = new Set(['consumequeue', 'index'])
 export const FIRST_KEY = Buffer.from([0])
 export const LAST_KEY = Buffer.from([255])
 /**
@@ -193,6 +195,5 @@ export async function discard(state: KeyValueStore, disk: Disk, directory: strin
     const changes: KeyValueChange[] = block.map(([key]) => ({ key, value: null }))
     await state.write(changes, { sync: true })
   }
-  await disk.remove(join(directory, 'consumequeue'))
-  await disk.remove(join(directory, 'index'))
+  for (const name of DERIVED_NAMES) await disk.remove(join(directory, name))
 }

@@ -5,7 +5,13 @@
  * exist.
  */
 import { join } from 'node:path'
-import type { Clock, Disk, DiskSpace, Logger } from '../../platform/index.ts'
+import {
+  type Clock,
+  type Disk,
+  type DiskSpace,
+  directoryBytes,
+  type Logger
+} from '../../platform/index.ts'
 import type { RaftNode, RaftStatus } from '../../raft/index.ts'
 import { OTHER_FILES, OWN_NAMES } from '../storeOwner.ts'
 import type { Tables } from '../tables/tables.ts'
@@ -98,6 +104,15 @@ export class DiskUsage implements DiskUsageView {
   get mustTrim(): boolean {
     // Uploaded segments can be deleted without data loss.
     return this.#isLowOnSpace && (this.#settings.cleanFileForcibly || this.#host.tables.tiered.isOn)
+  }
+
+  /**
+   * Whether a trim can no longer wait for a snapshot's receiver. A log that fills its disk is always
+   * about to lose its first segment, so the receiver gets half of the way to `diskFullPercent`.
+   */
+  get mustTrimAtOnce(): boolean {
+    const { diskForcePercent, diskFullPercent } = this.#settings
+    return this.mustTrim && this.usedPercent > (diskForcePercent + diskFullPercent) / 2
   }
 
   get #isLowOnSpace(): boolean {
@@ -227,19 +242,4 @@ export function majorityValue(
   const values = peers.filter(({ voter }) => voter).map(valueAt)
   if (membership === 'voter') values.push(own)
   return values.sort((a, b) => b - a)[Math.floor(values.length / 2)] ?? 0
-}
-
-/** Sums the space used by the entries of a directory, or only by those in `names`. */
-async function directoryBytes(
-  disk: Disk,
-  path: string,
-  names?: ReadonlySet<string>
-): Promise<number> {
-  let sum = 0
-  for (const { name, isDirectory, bytes, takenBytes } of await disk.list(path)) {
-    if (names?.has(name) === false) continue
-    sum += takenBytes ?? bytes
-    if (isDirectory) sum += await directoryBytes(disk, join(path, name))
-  }
-  return sum
 }

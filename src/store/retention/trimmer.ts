@@ -72,6 +72,11 @@ export class Trimmer {
     )
   }
 
+  /** Whether a trim is running, or is about to. */
+  get isPending(): boolean {
+    return this.#running !== null || this.#isDue()
+  }
+
   async stop(): Promise<void> {
     this.#stopped = true
     await this.#running

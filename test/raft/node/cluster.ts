@@ -8,6 +8,7 @@ import {
   ENTRY_HEADER_BYTES,
   type Entry,
   EntryKind,
+  finishDiscard,
   openRaft,
   type Proposal,
   pendingInstall,
@@ -112,6 +113,10 @@ export class TestNode {
   #textIndexes: number[] = []
   /** Number of times that a snapshot replaced its log. */
   installs = 0
+  /** Its status right after each time that it made space for a snapshot, before it started again. */
+  readonly discards: RaftStatus[] = []
+  /** See `Mortal`. */
+  diskBytes: number | null = null
   #installing: Promise<void> = Promise.resolve()
   readonly #options: () => RaftOptions
 
@@ -147,6 +152,7 @@ export class TestNode {
     }
     this.dead = false
     this.platform = new Mortal(this.#real, this.bootId)
+    this.platform.diskBytes = this.diskBytes
     const appliedIndex = changes.appliedIndex ?? Math.min(this.#nextIndex - 1, this.#keptIndex)
     this.#keptIndex = Number.POSITIVE_INFINITY
     this.applied.length = Math.min(this.applied.length, appliedIndex)
@@ -200,6 +206,11 @@ export class TestNode {
     if (this.dead) return
     const { disk, clock } = this.platform
     const { directory } = this.#options()
+    if (await finishDiscard(disk, clock, directory)) {
+      await this.open({ ...changes, appliedIndex: 0 })
+      this.discards.push(this.raft.status())
+      return await this.raft.start()
+    }
     const pending = await pendingInstall(disk, clock, directory)
     if (pending === null) throw new Error('nothing is pending')
     const { texts, indexes } = JSON.parse(String(await disk.readFile(pending.statePath))) as {

@@ -8,6 +8,7 @@ import type {
   Socket,
   Timer
 } from '../../../src/platform/index.ts'
+import { directoryBytes } from '../../../src/platform/index.ts'
 import { spoiltBlocks } from '../../helpers/poisonedBlocks.ts'
 
 const never = new Promise<never>(() => {})
@@ -33,6 +34,8 @@ export class Mortal implements Platform {
    * Called before each write and sync: waits for the result, and fails with it unless it is null.
    */
   trouble: (operation: 'write' | 'sync', path: string) => Promise<Error | null> = async () => null
+  /** The size that the disk reports, as if it held only the directory asked about; null: its own. */
+  diskBytes: number | null = null
   #dead = false
   readonly #sockets = new Set<Socket>()
   readonly #timers = new Set<Timer>()
@@ -122,7 +125,15 @@ export class Mortal implements Platform {
       rename: (from, to) => guard(() => real.rename(from, to)),
       remove: path => guard(() => real.remove(path)),
       syncDirectory: path => guard(() => real.syncDirectory(path)),
-      space: path => guard(() => real.space(path)),
+      space: path =>
+        guard(async () => {
+          const { diskBytes: totalBytes } = this
+          if (totalBytes === null) return await real.space(path)
+          return {
+            totalBytes,
+            freeBytes: Math.max(0, totalBytes - (await directoryBytes(real, path)))
+          }
+        }),
       identity: path => guard(() => real.identity(path))
     }
   }

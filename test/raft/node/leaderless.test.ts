@@ -16,6 +16,7 @@ function member(id: string, changes: Partial<MemberStatus> = {}): MemberStatus {
     connected: true,
     matchIndex: 0,
     lagEntries: 0,
+    catchUp: null,
     active: false,
     diskFull: false,
     paused: false,

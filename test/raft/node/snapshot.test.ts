@@ -2,6 +2,7 @@
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { directoryBytes } from '../../../src/platform/index.ts'
 import { thorough } from '../../helpers/needs.ts'
 import { Cluster, type ClusterOptions, type TestNode, TIMINGS, until } from './cluster.ts'
 
@@ -161,6 +162,76 @@ t.test(
     await until(() => away.installs === 1, 'it is opened again')
   }
 )
+
+/** Returns a group whose follower `away` has stopped after 300 entries, with its disk 85 % full. */
+async function withFullFollower(t: Test): Promise<Three> {
+  const timings = { ...TIMINGS, offerIntervalMs: 100, offerRetryMs: 100 }
+  const three = await threeOf(t, { timings })
+  const { cluster, texts, leader, away } = three
+  await propose(leader, texts, 300)
+  await cluster.agreeOn(texts)
+  await away.raft.stop()
+  away.diskBytes = (await directoryBytes(away.platform.disk, away.directory)) / 0.85
+  return three
+}
+
+t.test('a follower deletes its old log for a snapshot, but only if that makes it fit', async t => {
+  const { cluster, texts, leader, away, other } = await withFullFollower(t)
+  await propose(leader, texts, 300)
+  await cluster.agreeOn(texts, [leader, other])
+  for (const node of [leader, other]) await node.trimTo(-16)
+  await away.open(away.kept())
+  // Other programs leave it no space, and its own files are smaller than the snapshot.
+  const { disk } = away.platform
+  const { space, list } = disk
+  disk.space = async () => ({ totalBytes: away.diskBytes!, freeBytes: 0 })
+  disk.list = async () => []
+  await away.raft.start()
+  const catchUp = () => leader.raft.status().members.find(({ id }) => id === away.id)!.catchUp
+  await until(() => /the disk has 0 left/.test(`${catchUp()?.problem}`), 'the leader knows why')
+  t.equal(away.raft.log.firstIndex, 1)
+  Object.assign(disk, { space, list })
+  await until(() => away.installs === 1 && catchUp() === null, 'it has caught up')
+  t.match(away.discards, [{ lastIndex: leader.raft.log.firstIndex - 1, lacksState: true }])
+  await other.raft.stop()
+  await propose(leader, texts, 1)
+  await cluster.agreeOn(texts, [leader, away])
+})
+
+t.test('a follower that makes space keeps every entry that the leader has not trimmed', async t => {
+  const { cluster, texts, leader, away, other } = await withFullFollower(t)
+  const { lastIndex } = away.raft.status()
+  await propose(leader, texts, 200)
+  await cluster.agreeOn(texts, [leader, other])
+  for (const node of [leader, other]) await node.trimTo(-16)
+  await away.open(away.kept())
+  away.platform.trouble = async (operation, path) =>
+    operation === 'write' && path.includes('/data/')
+      ? Object.assign(new Error('ENOSPC: planted'), { code: 'ENOSPC' })
+      : null
+  away.platform.disk.space = async () => ({ totalBytes: away.diskBytes!, freeBytes: 0 })
+  await away.raft.start()
+  await until(() => leader.logged('its disk is full'), 'it is paused')
+  await propose(leader, texts, 1)
+  await until(() => away.installs === 1, 'it has a state again')
+  t.ok(away.raft.log.firstIndex > 1 && away.raft.log.firstIndex < lastIndex)
+  t.match(away.discards, [{ lastIndex }])
+  await cluster.agreeOn(texts)
+})
+
+t.test('a follower that has lost its state needs no space for a second log', async t => {
+  const { cluster, texts, leader, away } = await threeOf(t)
+  await propose(leader, texts, 200)
+  await cluster.agreeOn(texts)
+  for (const node of cluster.nodes) await node.trimTo(node === away ? 2 : 1)
+  await away.raft.stop()
+  away.diskBytes = (await directoryBytes(away.platform.disk, away.directory)) / 0.85
+  await away.start({ appliedIndex: 0 })
+  await until(() => away.installs === 1, 'it has a state again')
+  t.strictSame([away.discards, away.raft.status().trouble], [[], null])
+  await propose(leader, texts, 1)
+  await cluster.agreeOn(texts)
+})
 
 /** Flips a byte of an entry on a node's disk; 12 lies in its header. */
 async function flip({ directory }: TestNode, position: number, byte: number): Promise<void> {

@@ -35,6 +35,9 @@ async function offered(change: Partial<Manifest> = {}, disk = new MemoryDisk()) 
     logger,
     { directory: DIRECTORY, segmentBytes: SEGMENT_BYTES },
     {
+      plan: async () => 'copy',
+      discard: () => outcomes.push('discard'),
+      hasEntry: () => false,
       requestChunk: (_, range) => requests.push(range),
       copied: () => outcomes.push('copied'),
       abandoned: (_, reason) => outcomes.push(reason)
@@ -59,9 +62,6 @@ async function offered(change: Partial<Manifest> = {}, disk = new MemoryDisk()) 
 t.test('a snapshot that cannot be used is abandoned before anything is fetched', async t => {
   t.match(await (await offered({ snapshotId: 's2' })).outcome(), /cannot be understood/)
   t.match(await (await offered({ segmentBytes: 4096 })).outcome(), /segments have 4096 bytes/)
-  const full = new MemoryDisk()
-  full.shownBytes = full.foreignBytes = 1_000_000
-  t.match(await (await offered({}, full)).outcome(), /173 bytes are missing, the disk has 0 left/)
 })
 
 t.test('a chunk that is damaged, or not the requested one, is requested again', async t => {

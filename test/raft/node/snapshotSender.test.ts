@@ -130,6 +130,27 @@ t.test('a snapshot is reused until the log that it needs is trimmed', async t =>
   t.strictSame(await request('n2'), ['s-2'])
 })
 
+t.test(
+  'a follower that took only the state gets a new snapshot if a trim overtakes it',
+  async t => {
+    const { source, request, pull, trimTo } = await sending()
+    await pull((await request('n1'))[0]!)
+    await source.wait(trimTo(1))
+    t.strictSame(await request('n1'), ['s-2'])
+  }
+)
+
+t.test("the rate limit applies on top of the log's growth", async t => {
+  const { source, sender, replies, request, pull } = await sending()
+  const [snapshotId] = (await request('n1')) as [string]
+  await pull(snapshotId)
+  source.append(5_000)
+  const beganMs = source.clock.monotonicMs()
+  for (let i = 0; i < 2; i++) sender.pull('n1', { snapshotId, name: '0', offset: 0, length: 5_000 })
+  await source.until('both are served', () => replies.length === 2)
+  t.ok(source.clock.monotonicMs() - beganMs < 5_000)
+})
+
 t.test("a backup's state is never older than the start of its log", async t => {
   const { source, sender, host, trimTo, states } = await sending()
   const { saveState } = host

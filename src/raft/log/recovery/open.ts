@@ -17,7 +17,7 @@ import { fileName, fileNumber, joinPath } from '../names.ts'
 import type { RaftLog } from '../raftLog.ts'
 import { Segment, Segments, SPARE_NAME } from '../segments.ts'
 import { removeCopy } from '../snapshots/copy.ts'
-import { installCopy, removeStaleCopy } from '../snapshots/switchLog.ts'
+import { installCopy, removeDiscarded, removeStaleCopy } from '../snapshots/switchLog.ts'
 import type { LogOptions, Recovery } from '../types.ts'
 import { isOtherFile } from './fileIdentity.ts'
 import { findLeftovers, wipe } from './leftovers.ts'
@@ -45,7 +45,8 @@ export async function openLog(options: LogOptions): Promise<RaftLog> {
   try {
     const { install = '', commit = 0 } = hardState.state ?? {}
     if (install === '') await removeStaleCopy(options.disk, options.directory, commit)
-    else await installCopy(options.disk, options.directory)
+    else if (!(await removeDiscarded(options.disk, options.directory, hardState.state)))
+      await installCopy(options.disk, options.directory)
   } catch (error) {
     await hardState.close()
     throw error

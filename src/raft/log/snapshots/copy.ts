@@ -80,19 +80,24 @@ export class LogCopy {
     this.#verified = verified
   }
 
-  /** Begins the copy below `logDirectory`, or resumes one of the same log. */
+  /**
+   * Begins the copy below `logDirectory`, or resumes one of the same log. With `stateOnly`, it has
+   * no segments, so installing it keeps the log's.
+   */
   static async open(
     disk: Disk,
     clock: Clock,
     logDirectory: string,
     manifest: Manifest,
-    unitsPerIndexFile: number
+    unitsPerIndexFile: number,
+    stateOnly = false
   ): Promise<LogCopy> {
     const directory = joinPath(logDirectory, COPY_NAME)
     const before = await readCopiedManifest(disk, logDirectory)
-    if (before === null || before.segmentBytes !== manifest.segmentBytes)
+    if (stateOnly || before === null || before.segmentBytes !== manifest.segmentBytes)
       await disk.remove(directory)
-    for (const name of ['data', 'index']) await disk.makeDirectory(joinPath(directory, name))
+    if (stateOnly) await disk.makeDirectory(directory)
+    else for (const name of ['data', 'index']) await disk.makeDirectory(joinPath(directory, name))
     // The derived state belongs to one snapshot, the segments to every snapshot of this log.
     if (before?.snapshotId !== manifest.snapshotId)
       await disk.remove(joinPath(directory, STATE_NAME))
@@ -108,6 +113,8 @@ export class LogCopy {
       },
       0
     )
+    if (stateOnly)
+      return new LogCopy(disk, directory, { ...manifest, segments: [] }, index, new Map())
     const verified = await readVerified(disk, directory)
     const copy = new LogCopy(disk, directory, manifest, index, verified)
     // An earlier, longer copy may have left units after the end.

@@ -1,8 +1,9 @@
 import type { Clock, Disk } from '../../../platform/index.ts'
+import { UnusableLogError } from '../errors.ts'
 import { IndexFile, UNIT_BYTES } from '../indexFile.ts'
 import { ConfigurationFile } from '../metadata/configurationFile.ts'
 import { HardStateFile, type StoredState } from '../metadata/hardState.ts'
-import { fileName, joinPath } from '../names.ts'
+import { fileName, fileNumber, joinPath } from '../names.ts'
 import { COPY_NAME, readCopiedManifest, removeCopy, STATE_NAME } from './copy.ts'
 import type { Manifest } from './manifest.ts'
 
@@ -18,6 +19,9 @@ import type { Manifest } from './manifest.ts'
  *      → hard state without `install` → copy/ removed (openLog)
  */
 
+/** Values of `install` while the log, or only its prefix, is discarded with the state (R-S2). */
+const DISCARDS_LOG = 'discard log'
+const DISCARDS_PREFIX = 'discard prefix'
 const CHUNK_BYTES = 1024 * 1024
 const UNITS_PER_CHUNK = CHUNK_BYTES / UNIT_BYTES
 
@@ -47,37 +51,133 @@ export async function switchToCopy(
   tail: OldTail | null,
   mayLose = false
 ): Promise<void> {
-  const { disk, clock, directory } = options
   if (tail !== null) await keepTail(options, manifest, tail)
-  await adoptConfiguration(options, manifest)
+  await adoptConfiguration(options, manifest.configurationIndex, manifest.index)
+  await updateHardState(options, state => ({
+    install: manifest.snapshotId,
+    start: manifest.start,
+    commit: Math.max(manifest.index, Math.min(state.commit, tail?.lastIndex ?? 0)),
+    watermark: tail?.lastIndex ?? manifest.index,
+    clean: false,
+    ...(mayLose ? { recovering: true, bootId: '' } : {}),
+    ...groupOf(manifest)
+  }))
+}
+
+/** As `switchToCopy`, for a copy of the state only. The log has the snapshot's entries (R-S3). */
+export async function switchToState(options: SwitchOptions, manifest: Manifest): Promise<void> {
+  await adoptConfiguration(options, manifest.configurationIndex, manifest.index)
+  await updateHardState(options, ({ start, commit }) => ({
+    install: manifest.snapshotId,
+    start: manifest.start.index > start.index ? manifest.start : start,
+    commit: Math.max(manifest.index, commit)
+  }))
+}
+
+/**
+ * Makes the closed log begin where the snapshot's does, and marks the state as obsolete (R-S2).
+ * Later entries stay if the log `continues` from there. The next opening deletes the files.
+ */
+export async function discardBefore(
+  options: SwitchOptions,
+  manifest: Manifest,
+  continues: boolean
+): Promise<void> {
+  const { start, configurationIndex } = manifest
+  if (continues) {
+    await updateHardState(options, ({ commit }) => ({
+      install: DISCARDS_PREFIX,
+      start,
+      commit: Math.max(start.index, commit)
+    }))
+    return
+  }
+  const index = Math.min(configurationIndex, start.index)
+  await adoptConfiguration(options, index, Number.POSITIVE_INFINITY)
+  await updateHardState(options, () => ({
+    install: DISCARDS_LOG,
+    start,
+    commit: start.index,
+    watermark: start.index,
+    ...groupOf(manifest)
+  }))
+}
+
+/**
+ * Deletes the files that `discardBefore` has given up. Resolves to true if the derived state must be
+ * discarded too, before the log is opened.
+ */
+export async function finishDiscard(disk: Disk, clock: Clock, directory: string): Promise<boolean> {
+  return await removeDiscarded(disk, directory, await savedState(disk, clock, directory))
+}
+
+/** As `finishDiscard`, with a known hard state. Idempotent, and needs no free space. */
+export async function removeDiscarded(
+  disk: Disk,
+  directory: string,
+  state: StoredState | null
+): Promise<boolean> {
+  if (state === null || !isDiscarding(state)) return false
+  const data = joinPath(directory, 'data')
+  const keptFrom = state.install === DISCARDS_LOG ? Number.POSITIVE_INFINITY : state.start.position
+  for (const { name } of await disk.list(data))
+    if ((fileNumber(name) ?? 0) < keptFrom) await disk.remove(joinPath(data, name))
+  if (state.install === DISCARDS_LOG) await disk.remove(joinPath(directory, 'index'))
+  await removeCopy(disk, directory)
+  return true
+}
+
+function isDiscarding({ install }: StoredState): boolean {
+  return install === DISCARDS_LOG || install === DISCARDS_PREFIX
+}
+
+function groupOf({ configuration: { clusterId, members } }: Manifest): Partial<StoredState> {
+  return { clusterId, founders: members.map(({ id, uid }) => ({ id, uid })) }
+}
+
+async function updateHardState(
+  { disk, clock, directory }: SwitchOptions,
+  patchOf: (state: StoredState) => Partial<StoredState>
+): Promise<void> {
   const file = await HardStateFile.open(disk, clock, directory)
   try {
-    const state = file.state as StoredState
-    const { clusterId, members } = manifest.configuration
-    await file.update({
-      install: manifest.snapshotId,
-      start: manifest.start,
-      commit: Math.max(manifest.index, Math.min(state.commit, tail?.lastIndex ?? 0)),
-      watermark: tail?.lastIndex ?? manifest.index,
-      clean: false,
-      ...(mayLose ? { recovering: true, bootId: '' } : {}),
-      clusterId,
-      founders: members.map(({ id, uid }) => ({ id, uid }))
-    })
+    await file.update(patchOf(file.state as StoredState))
   } finally {
     await file.close()
   }
 }
 
+/** Resolves to null if there is no hard state, or if it is unusable, which `openLog` reports. */
+async function savedState(
+  disk: Disk,
+  clock: Clock,
+  directory: string
+): Promise<StoredState | null> {
+  if (!(await disk.exists(joinPath(directory, 'hardstate')))) return null
+  try {
+    const file = await HardStateFile.open(disk, clock, directory)
+    await file.close()
+    return file.state
+  } catch (error) {
+    // After any other error `openLog` may succeed, and would finish the switch with the old state.
+    if (error instanceof UnusableLogError) return null
+    throw error
+  }
+}
+
 /**
  * Adds the snapshot's configuration to the known ones, because the old log stays in effect until
- * the hard state refers to the copy.
+ * the hard state refers to the copy. Drops later ones up to `lastIndex`: they were never committed,
+ * and would count as committed before the log's start.
  */
-async function adoptConfiguration(options: SwitchOptions, manifest: Manifest): Promise<void> {
+async function adoptConfiguration(
+  options: SwitchOptions,
+  index: number,
+  lastIndex: number
+): Promise<void> {
   const file = await ConfigurationFile.open(options.disk, options.directory)
   try {
-    const index = manifest.configurationIndex
-    const others = file.items.filter(item => item.index !== index)
+    const others = file.items.filter(item => item.index < index || item.index > lastIndex)
     const item = { index, term: 0, body: options.configurationBody }
     file.replace([...others, item].sort((a, b) => a.index - b.index))
     await file.save()
@@ -186,23 +286,16 @@ export async function pendingInstall(
   clock: Clock,
   directory: string
 ): Promise<PendingInstall | null> {
-  if (!(await disk.exists(joinPath(directory, 'hardstate')))) return null
-  let install: string
-  try {
-    const file = await HardStateFile.open(disk, clock, directory)
-    install = file.state?.install ?? ''
-    await file.close()
-  } catch {
-    return null // `openLog` reports what is wrong with it.
-  }
-  if (install === '') return null
+  const state = await savedState(disk, clock, directory)
+  if (state === null || state.install === '' || isDiscarding(state)) return null
+  const { install, start } = state
   const manifest = await readCopiedManifest(disk, directory)
   if (manifest?.snapshotId !== install) {
     throw new Error(
       `${directory} was about to switch to snapshot ${install}, and the copy is no longer readable: move the directory away and let the node rejoin as a new member`
     )
   }
-  const { index, stateIndex, start } = manifest
+  const { index, stateIndex } = manifest
   const statePath = joinPath(joinPath(directory, COPY_NAME), STATE_NAME)
   const firstIndex = start.index + 1
   return {

@@ -1,5 +1,12 @@
 import { crc32 } from 'node:zlib'
-import type { Clock, Disk, Logger, Platform, Timer } from '../../../platform/index.ts'
+import {
+  type Clock,
+  type Disk,
+  type Logger,
+  type Platform,
+  pause,
+  type Timer
+} from '../../../platform/index.ts'
 import type { Member, SnapshotFacts } from '../../core/index.ts'
 import {
   CopyDamagedError,
@@ -13,6 +20,7 @@ import {
 } from '../../log/index.ts'
 import type { SnapshotProgress } from '../../types.ts'
 import type { FileRange, FileRangeReply } from '../../wire/index.ts'
+import type { InstallPlan } from './installPlan.ts'
 
 /** Size of a request, and the part of a copy that is in memory. */
 const CHUNK_BYTES = 1024 * 1024
@@ -26,11 +34,17 @@ const CHUNK_TIMEOUT_MAX_MS = 24_000
 const PROGRESS_MS = 10_000
 /** Maximum attempts to fetch a file that fails verification. */
 const VERIFY_FAILURES_MAX = 3
-/** Space left free on disk beside the copy. */
-const RESERVE_BYTES = 256 * 1024 * 1024
+/** Interval at which a complete state checks whether the log has reached it. */
+const LOG_POLL_MS = 20
 const ABANDONED = Symbol('abandoned')
 
 export interface ReceiverHost {
+  /** Rejects with the reason if the snapshot cannot be taken. */
+  plan(manifest: Manifest): Promise<InstallPlan>
+  /** Stops this node to delete what precedes the snapshot (R-S2). */
+  discard(manifest: Manifest): void
+  /** Whether the entry is committed and synced in this node's log. */
+  hasEntry(index: number): boolean
   /** Requests a chunk from the source. The request may be lost. */
   requestChunk(source: string, range: FileRange): void
   copied(snapshot: SnapshotFacts): void
@@ -40,6 +54,7 @@ export interface ReceiverHost {
 interface Fetch {
   readonly manifest: Manifest
   source: string
+  plan: InstallPlan | null
   copy: LogCopy | null
 }
 
@@ -101,7 +116,7 @@ export class SnapshotReceiver {
       return
     }
     this.#cancel()
-    const current: Fetch = { manifest, source, copy: null }
+    const current: Fetch = { manifest, source, plan: null, copy: null }
     this.#current = current
     this.#run = this.#run.then(() => this.#fetch(current)).catch(() => {})
   }
@@ -111,7 +126,7 @@ export class SnapshotReceiver {
     const { manifest, source, copy } = this.#current
     const { snapshotId, index } = manifest
     const doneBytes = copy?.doneBytes ?? 0
-    const totalBytes = manifestBytes(manifest)
+    const totalBytes = copy?.totalBytes ?? manifestBytes(manifest)
     return [{ direction: 'receiving', peerId: source, snapshotId, index, doneBytes, totalBytes }]
   }
 
@@ -126,13 +141,19 @@ export class SnapshotReceiver {
     return this.#current?.manifest ?? null
   }
 
+  /** Whether that copy consists of the state only. */
+  get isStateOnly(): boolean {
+    return this.#current?.plan === 'state'
+  }
+
   async #fetch(current: Fetch): Promise<void> {
     if (this.#current !== current) return
     const { manifest } = current
     const { snapshotId, indexTerm, index, headerCrc } = manifest
     let reason: string | null = null
     try {
-      reason = await this.#fetchAll(current)
+      current.plan = await this.#host.plan(manifest)
+      if (current.plan !== 'discard') reason = await this.#fetchAll(current)
     } catch (error) {
       reason = (error as Error).message
     } finally {
@@ -140,7 +161,8 @@ export class SnapshotReceiver {
     }
     if (this.#current !== current || this.#stopped) return
     if (reason === null) {
-      this.#host.copied({ snapshotId, index, indexTerm, headerCrc })
+      if (current.plan === 'discard') this.#host.discard(manifest)
+      else this.#host.copied({ snapshotId, index, indexTerm, headerCrc })
       return
     }
     this.#current = null
@@ -157,13 +179,10 @@ export class SnapshotReceiver {
       this.#clock,
       this.#directory,
       manifest,
-      UNITS_PER_INDEX_FILE
+      UNITS_PER_INDEX_FILE,
+      current.plan === 'state'
     )
     current.copy = copy
-    const missingBytes = copy.totalBytes - copy.doneBytes
-    const { totalBytes, freeBytes } = await this.#disk.space(this.#directory)
-    if (totalBytes > 0 && freeBytes < missingBytes + Math.min(RESERVE_BYTES, totalBytes / 20))
-      return `${missingBytes} bytes are missing, the disk has ${freeBytes} left`
     this.#logger.info(
       copy.doneBytes === 0
         ? `Started copying snapshot ${snapshotId} from ${current.source}`
@@ -186,6 +205,10 @@ export class SnapshotReceiver {
           cause: error.message
         })
         if (verifyFailures >= VERIFY_FAILURES_MAX) return error.message
+        continue
+      }
+      if (part === null && current.plan === 'state' && !this.#host.hasEntry(index)) {
+        await pause(this.#clock, LOG_POLL_MS)
         continue
       }
       if (part === null) {

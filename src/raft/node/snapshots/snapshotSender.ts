@@ -18,6 +18,7 @@ import {
 } from '../../log/index.ts'
 import type { SavedState, SnapshotProgress } from '../../types.ts'
 import type { FileRange } from '../../wire/index.ts'
+import { GrowthCredit } from '../growthCredit.ts'
 
 /** Subdirectory of the log directory with the derived states being offered. */
 const OFFERS_NAME = 'offers'
@@ -64,10 +65,10 @@ interface Offer {
   /** Time of the last request, or of the offer itself. */
   usedMs: number
   /**
-   * Progress of each follower: the first byte of the log that it may still request, and the bytes
-   * sent.
+   * Progress of each follower: the first byte of the log that it may still request, the bytes
+   * sent, and whether it has requested segments.
    */
-  readonly pullers: Map<string, { position: number; doneBytes: number }>
+  readonly pullers: Map<string, { position: number; doneBytes: number; copiesLog: boolean }>
 }
 
 /**
@@ -98,6 +99,7 @@ export class SnapshotSender {
   #sequence = 0
   #leftoversRemoved: Promise<void> | null = null
   #nextMs = 0
+  readonly #growth: GrowthCredit
   #timer: Timer | null = null
   #stopped = false
 
@@ -112,6 +114,7 @@ export class SnapshotSender {
     this.#disk = platform.disk
     this.#logger = logger
     this.#log = log
+    this.#growth = new GrowthCredit(log)
     this.#directory = `${options.directory}/${OFFERS_NAME}`
     this.#segmentBytes = options.segmentBytes
     this.#bytesPerSecond = options.bytesPerSecond
@@ -120,8 +123,8 @@ export class SnapshotSender {
   }
 
   /** Prepares a snapshot for this peer, or reuses a recent one. */
-  request(peer: string): void {
-    const offer = this.#offers.findLast(known => this.#isUsable(known, peer))
+  request(peer: string, getsAppends = false): void {
+    const offer = this.#offers.findLast(known => this.#isUsable(known, peer, getsAppends))
     if (offer !== undefined) {
       this.#host.ready(peer, offer.manifest)
       return
@@ -174,10 +177,12 @@ export class SnapshotSender {
     return bytes
   }
 
-  #isUsable(offer: Offer, peer: string): boolean {
+  #isUsable(offer: Offer, peer: string, getsAppends: boolean): boolean {
     if (offer.forBackup) return false
     const progress = offer.pullers.get(peer)
-    const needed = progress?.position ?? offer.manifest.start.position
+    // A follower that took only the state needs all segments after all if a trim has overtaken it.
+    const isResumed = progress !== undefined && (progress.copiesLog || getsAppends)
+    const needed = isResumed ? progress.position : offer.manifest.start.position
     if (needed < this.#log.startPosition) return false
     return progress !== undefined || this.#clock.monotonicMs() - offer.createdMs < REUSE_MAX_AGE_MS
   }
@@ -288,6 +293,14 @@ export class SnapshotSender {
     )
   }
 
+  /** Returns the position up to which a follower has copied the log; null if it copies none. */
+  positionOf(peer: string): number | null {
+    const offer = this.#offers.findLast(({ pullers }) => pullers.get(peer)?.copiesLog)
+    if (offer === undefined) return null
+    const { start, endPosition } = offer.manifest
+    return Math.min(endPosition, start.position + offer.pullers.get(peer)!.doneBytes)
+  }
+
   /** Responds to a follower's request as soon as the rate limit allows. */
   pull(peer: string, range: FileRange): void {
     void this.#readThrottled(peer, range).then(bytes => {
@@ -308,7 +321,8 @@ export class SnapshotSender {
     const atMs = Math.max(nowMs, this.#nextMs)
     const fraction = this.#host.commitsAreSlow() ? SLOW_FRACTION : 1
     const length = Math.min(range.length, RANGE_BYTES_MAX)
-    this.#nextMs = atMs + (length * 1000) / (this.#bytesPerSecond * fraction)
+    const countedBytes = peer === BACKUP ? length : this.#growth.uncovered(length)
+    this.#nextMs = atMs + (countedBytes * 1000) / (this.#bytesPerSecond * fraction)
     try {
       if (atMs - nowMs > 1) await pause(this.#clock, atMs - nowMs)
       return await this.#chunk(peer, range, length)
@@ -363,7 +377,8 @@ export class SnapshotSender {
       if (isState || firstPosition < position) before += size
     offer.pullers.set(peer, {
       position: isState ? manifest.endPosition : position,
-      doneBytes: before + range.offset + bytes.length
+      doneBytes: before + range.offset + bytes.length,
+      copiesLog: !isState || offer.pullers.get(peer)?.copiesLog === true
     })
     return bytes
   }

@@ -10,6 +10,7 @@ import {
   fileRangeReplyCodec
 } from '../../wire/index.ts'
 import type { Transport } from '../transport/transport.ts'
+import { planInstall } from './installPlan.ts'
 import { SnapshotReceiver } from './snapshotReceiver.ts'
 import { SnapshotSender } from './snapshotSender.ts'
 
@@ -20,6 +21,8 @@ export interface SnapshotsHost {
   deliver(event: Event): void
   readonly transport: Pick<Transport, 'sendRequest' | 'sendResponse' | 'flush'>
   commitsAreSlow(): boolean
+  discard(manifest: Manifest): void
+  readonly derivedBytes: () => Promise<number>
   /** null if the state machine cannot provide its state. */
   readonly saveState: ((path: string) => Promise<SavedState>) | null
 }
@@ -39,7 +42,7 @@ export class Snapshots {
     log: RaftLog,
     host: SnapshotsHost
   ) {
-    const { transport } = host
+    const { transport, derivedBytes } = host
     this.#core = core
     const { platform, directory, segmentBytes, selfId } = options
     const bytesPerSecond = options.snapshotBytesPerSecond ?? BYTES_PER_SECOND
@@ -74,6 +77,10 @@ export class Snapshots {
       logger,
       { directory, segmentBytes },
       {
+        plan: manifest =>
+          planInstall({ disk: platform.disk, directory, log, core, derivedBytes }, manifest),
+        discard: manifest => host.discard(manifest),
+        hasEntry: index => Math.min(core.commitIndex, log.syncedIndex) >= index,
         requestChunk: (source, range: FileRange) => {
           transport.sendRequest(source, FrameType.fileRange, fileRangeCodec.encode(range))
           transport.flush()
@@ -86,7 +93,10 @@ export class Snapshots {
   }
 
   request(peer: string): void {
-    this.#sender.request(peer)
+    const getsAppends = this.#core
+      .peerStatuses()
+      .some(({ id, state }) => id === peer && (state === 'replicate' || state === 'probe'))
+    this.#sender.request(peer, getsAppends)
   }
 
   /** See RaftNode. */
@@ -137,6 +147,16 @@ export class Snapshots {
   /** Manifest of the copy that the core is switching to. */
   get copied(): Manifest | null {
     return this.#receiver.manifest
+  }
+
+  /** Whether that copy consists of the state only (R-S3). */
+  get isStateOnly(): boolean {
+    return this.#receiver.isStateOnly
+  }
+
+  /** See SnapshotSender. */
+  positionOf(peer: string): number | null {
+    return this.#sender.positionOf(peer)
   }
 
   /** The member whose snapshot is being copied, by its configuration; null if there is none. */
