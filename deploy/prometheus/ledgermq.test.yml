@@ -46,7 +46,7 @@ tests:
         alertname: LedgerMQMemberDown
         exp_alerts:
           - exp_labels: { severity: warning, cluster: C, node_id: b, instance: n0, member: n2 }
-            exp_annotations: { summary: 'Member n2 of b does not respond to its leader' }
+            exp_annotations: { summary: 'Member n2 of b does not respond to its leader, or lags too far to commit' }
       - { eval_time: 6m, alertname: LedgerMQNoLeader, exp_alerts: [] }
       - eval_time: 11m
         alertname: LedgerMQNoLeader

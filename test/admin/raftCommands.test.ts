@@ -32,7 +32,11 @@ const status = {
 }
 
 /** A member that returns these responses to changes, in order; null closes the connection. */
-async function member(t: Test, responses: ({ refusal: string; text: string } | null)[]) {
+async function member(
+  t: Test,
+  responses: ({ refusal: string; text: string } | null)[],
+  progress = {}
+) {
   const server = new RemotingServer({
     ...platform,
     logger: silentLogger,
@@ -51,7 +55,7 @@ async function member(t: Test, responses: ({ refusal: string; text: string } | n
     problem: ''
   }
   server.handle(RequestCode.RAFT_STATUS, () => {
-    const body = RaftStatusBody.encode({ ...status, members: [{ ...voter, ...rest }] })
+    const body = RaftStatusBody.encode({ ...status, members: [{ ...voter, ...rest, ...progress }] })
     return response(ResponseCode.SUCCESS, null, {}, Buffer.from(body))
   })
   server.handle(RequestCode.RAFT_CHANGE_MEMBER, (_request, connection) => {
@@ -97,4 +101,17 @@ t.test('one that was a member before anybody asked is rejected', async t => {
   const { code, err } = await mqadmin('raftAddMember -i n3')
   t.equal(code, 1)
   t.match(err, /n3 is a learner of the group already/)
+})
+
+t.test('a member that could not commit is not up, and its progress is shown', async t => {
+  const figures = { catchUpPercent: 42, catchUpBytes: 3 * 2 ** 20 }
+  for (const [more, text] of [
+    [{ catchUpMs: 34_500 }, 'about 35 s'],
+    [{ catchUpProblem: 'no space' }, 'no space'],
+    [{}, 'the lag is not shrinking']
+  ] as const) {
+    const { out } = await (await member(t, [], { ...figures, ...more }))('raftStatus')
+    t.match(out, /^n3 +voter +catching up /m)
+    t.match(out, `n3 is catching up: 42 %, 3 MiB left, ${text}`)
+  }
 })

@@ -11,7 +11,13 @@ import { isConnectionReset, pause, reasonOf } from '../../platform/index.ts'
 import { isSlave, ResponseCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { value } from '../cli/options.ts'
-import { hasNoSpareVoter, memberState, NoStatusError, statusOfGroup } from './raftCommands.ts'
+import {
+  catchUpText,
+  hasNoSpareVoter,
+  memberState,
+  NoStatusError,
+  statusOfGroup
+} from './raftCommands.ts'
 import { siteStatus } from './siteCommands.ts'
 
 /** Disk usage in percent. RocketMQ deletes old messages at 85 and rejects sends at 90. */
@@ -146,7 +152,7 @@ async function checkGroup(
   }
   if (trouble !== '') findings.push({ level: 1, text: `${brokerName}: ${selfId} ${trouble}` })
   for (const member of members) {
-    const state = memberState(member, status)
+    const state = [memberState(member, status), catchUpText(member)].filter(Boolean).join(': ')
     if (state !== 'up') findings.push({ level: 1, text: `${brokerName}: ${member.id} is ${state}` })
   }
   if (hasNoSpareVoter(status))

@@ -108,13 +108,16 @@ function groupText(status: Group): string {
     `#Feature level ${featureLevel}, members support ${supportedFeatureLevel}`,
     `#Log           last ${status.lastIndex}, committed ${status.commitIndex}, applied here ${status.appliedIndex}`
   ]
+  const knowsProgress = ({ id }: { id: string }): boolean =>
+    status.role === 'leader' || id === status.selfId || id === status.leader
   const rows = MEMBERS.of(members, each => {
     const state = memberState({ ...each, problem: '' }, status)
     const figures = [each.matchIndex ?? '-', each.lagEntries ?? '-', each.priority]
     return [
       each.id,
       each.role,
-      state,
+      // Only the leader knows whether another member could commit.
+      state === 'up' && !knowsProgress(each) ? 'connected' : state,
       each.raftAddr,
       each.brokerAddr,
       ...figures,
@@ -138,6 +141,8 @@ function secondsText(aheadMs: number): string {
 function memberProblems(member: Group['members'][number]): string[] {
   const { unlisted, problem, clockAheadMs = 0, syncMs = 0, roundTripMs = 0, backoffMs = 0 } = member
   const found = problem === null ? [] : [`is not connected: ${problem}`]
+  const progress = catchUpText(member)
+  if (progress !== '') found.push(`is catching up: ${progress}`)
   if (unlisted) found.push('is not listed by any name server, so clients cannot find it')
   if (Math.abs(clockAheadMs) >= CLOCK_SKEW_MS)
     found.push(`has a clock that is ${secondsText(clockAheadMs)} that of most members`)
@@ -148,6 +153,18 @@ function memberProblems(member: Group['members'][number]): string[] {
   return found
 }
 
+/** Describes the progress of a member that is catching up; '' if nothing is known. */
+export function catchUpText(
+  member: Pick<Member, 'catchUpPercent' | 'catchUpBytes' | 'catchUpMs' | 'catchUpProblem'>
+): string {
+  const { catchUpPercent, catchUpBytes, catchUpMs, catchUpProblem } = member
+  if (catchUpBytes === undefined) return catchUpProblem ?? ''
+  const figures = `${catchUpPercent} %, ${Math.ceil(catchUpBytes / 2 ** 20)} MiB left`
+  if (catchUpMs === undefined) return `${figures}, ${catchUpProblem ?? 'the lag is not shrinking'}`
+  const seconds = Math.ceil(catchUpMs / 1000)
+  return `${figures}, about ${seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`}`
+}
+
 /** Returns the role; a learner that never becomes a voter is a slave. */
 export function roleOf(member: Member): string {
   return isSlave(member) ? 'slave' : member.role
@@ -155,7 +172,10 @@ export function roleOf(member: Member): string {
 
 /** Returns the state of a member in a few words, `up` if all is well. */
 export function memberState(
-  member: Pick<Member, 'id' | 'connected' | 'problem' | 'active' | 'paused' | 'diskFull'>,
+  member: Pick<
+    Member,
+    'id' | 'connected' | 'problem' | 'active' | 'paused' | 'diskFull' | 'catchUpPercent'
+  >,
   { role, selfId }: Pick<RaftStatus, 'role' | 'selfId'>
 ): string {
   const isSelf = member.id === selfId
@@ -163,6 +183,7 @@ export function memberState(
     return member.problem === '' ? 'not connected' : `not connected: ${member.problem}`
   if (!isSelf && role === 'leader' && !member.active) return 'silent'
   if (member.paused) return 'paused, disk full'
+  if (member.catchUpPercent !== undefined) return 'catching up'
   return member.diskFull ? 'up, disk full' : 'up'
 }
 

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { hasNoSpareVoter } from '../../admin/index.ts'
+import { catchUpText, hasNoSpareVoter } from '../../admin/index.ts'
 import { type BrokerData, ClientError, compareText, type RaftStatus } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import type { ClusterSource } from '../source.ts'
@@ -28,7 +28,7 @@ const statsSchema = z.object({
 })
 type BrokerStats = z.output<typeof statsSchema>
 
-const MEMBER_STATES = ['up', 'impaired', 'unregistered', 'unreachable'] as const
+const MEMBER_STATES = ['up', 'catching up', 'impaired', 'unregistered', 'unreachable'] as const
 
 const member = z.object({
   address: z.string().describe('host:port'),
@@ -40,9 +40,9 @@ const member = z.object({
   state: z
     .enum(MEMBER_STATES)
     .describe(
-      'impaired: responds, but does not participate fully. unregistered: no client finds it'
+      'catching up: cannot take part in commits yet. impaired: responds, but does not participate fully. unregistered: no client finds it'
     ),
-  problem: z.string().describe('reason, if it is known; else empty')
+  problem: z.string().describe('reason or progress, if it is known; else empty')
 })
 /** A broker of a group. Unknown values are null. */
 export type Member = z.output<typeof member>
@@ -98,7 +98,7 @@ async function groupOf(
       }
     }),
     ...missing(queried, known)
-  ]
+  ].map(member => withProgress(member, known))
   return {
     cluster: broker.cluster,
     name: broker.brokerName,
@@ -108,6 +108,14 @@ async function groupOf(
     hasNoSpareVoter: known !== null && hasNoSpareVoter(known),
     members: members.sort((a, b) => compareText(a.nodeId ?? a.address, b.nodeId ?? b.address))
   }
+}
+
+/** Corrects the state of a member that responds, but that the leader cannot count for commits. */
+function withProgress(member: Member, known: RaftStatus | null): Member {
+  const reported = known?.members.find(({ id, connected }) => id === member.nodeId && connected)
+  if (reported?.catchUpPercent === undefined || member.state === 'unreachable') return member
+  const problem = [member.problem, catchUpText(reported)].filter(Boolean).join('; ')
+  return { ...member, state: 'catching up', problem }
 }
 
 /** Only the leader knows the progress of the others. */

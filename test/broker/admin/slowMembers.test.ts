@@ -136,6 +136,25 @@ t.test('check reports that one more loss stops the group', async t => {
   t.match(text, 'stops if one more voter is lost')
 })
 
+t.test('a member that responds but stores nothing is not up', thorough(), async t => {
+  const { machines, brokers, mqadmin } = await startGroup(t, 3)
+  const leader = await leaderOf(brokers)
+  const stuck = (brokers.indexOf(leader) + 1) % 3
+  let resume = (_: null): void => {}
+  const resumed = new Promise<null>(resolve => {
+    resume = resolve
+  })
+  machines[stuck]!.platform.trouble = () => resumed
+  await new TestClient(t, leader.address).send('T', 'x')
+  let text = ''
+  await eventually(async () => {
+    text = await mqadmin('check')
+    return text.includes(`n${stuck} is catching up: 0 %, 1 MiB left, the lag is not shrinking`)
+  }).finally(() => resume(null))
+  t.match(text, 'stops if one more voter is lost')
+  await eventually(async () => (await metric(leader, 'member_up', `n${stuck}`)) === 1)
+})
+
 t.test('recurring stalls are reported for a minute', async t => {
   const { machines, brokers, mqadmin } = await startGroup(t, 1)
   const [machine, broker] = [machines[0]!, brokers[0]!]

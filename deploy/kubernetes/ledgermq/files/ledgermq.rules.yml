@@ -72,7 +72,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: 'Member {{ $labels.member }} of {{ $labels.node_id }} does not respond to its leader'
+          summary: 'Member {{ $labels.member }} of {{ $labels.node_id }} does not respond to its leader, or lags too far to commit'
 
       - alert: LedgerMQMemberLag
         expr: ledgermq_raft_member_lag_bytes > 256 * 1024 * 1024

@@ -39,8 +39,8 @@ export async function raftMetrics({ store }: CoreContext, families: MetricFamili
     others.map(member => [{ member: member.id }, value(member)])
   families.gauge(
     'ledgermq_raft_member_up',
-    '1 for each other member that responds to the leader',
-    ofMembers(({ active }) => (active ? 1 : 0))
+    '1 for each other member that responds to the leader and could take part in a commit',
+    ofMembers(({ active, paused, catchUp }) => (active && !paused && catchUp === null ? 1 : 0))
   )
   families.gauge(
     'ledgermq_raft_member_disk_full',

@@ -35,9 +35,21 @@ function raftResponse({ refusal, text, leaderId }: RaftResult): RemotingCommand 
   return success(RaftResponseBody.encode(body))
 }
 
-function memberInfo(member: MemberStatus): RaftMemberInfo {
+function catchUpInfo(catchUp: MemberStatus['catchUp']): Partial<RaftMemberInfo> {
+  if (catchUp === null) return {}
+  const { percent, remainingBytes, remainingMs, problem } = catchUp
+  return {
+    catchUpPercent: percent,
+    ...(remainingBytes === null ? {} : { catchUpBytes: remainingBytes }),
+    ...(remainingMs === null ? {} : { catchUpMs: remainingMs }),
+    ...(problem === null ? {} : { catchUpProblem: problem })
+  }
+}
+
+function memberInfo({ catchUp, ...member }: MemberStatus): RaftMemberInfo {
   const { raftAddress, brokerAddress, clockAheadMs, syncMs, roundTripMs, problem, ...rest } = member
   return {
+    ...catchUpInfo(catchUp),
     ...rest,
     ...(clockAheadMs === null ? {} : { clockAheadMs }),
     ...(syncMs === null ? {} : { syncMs }),

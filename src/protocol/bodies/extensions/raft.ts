@@ -39,6 +39,14 @@ const raftMemberInfoFields = {
   matchIndex: integer(),
   /** Replication lag in entries. Known to the leader only. */
   lagEntries: integer(),
+  /** Its progress, 0 to 99, while it lags too far to take part in commits; otherwise missing. */
+  catchUpPercent: optional(integer()),
+  /** Bytes of the log that it then lacks. Known to the leader only. */
+  catchUpBytes: optional(integer()),
+  /** Estimated time until it has caught up, ms; missing unless its lag shrinks. */
+  catchUpMs: optional(integer()),
+  /** The reason why its last snapshot failed; missing if its lag shrinks. */
+  catchUpProblem: optional(text()),
   /** Unique id of its directory. */
   uid: text()
 }
