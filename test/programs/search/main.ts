@@ -12,7 +12,7 @@ import { type Searched, search } from './search.ts'
 import { TARGETS, type Target, targetOf } from './targets.ts'
 
 /** From here on, seeds use every feature of their simulation. The end leaves room in 31 bits. */
-const FRESH_SEEDS = [1_500_000_000, 2_000_000_000] as const
+const FRESH_SEEDS = [2_000_000_000, 2_140_000_000] as const
 const VIOLATION_MAX = 600
 const TITLE_MAX = 100
 

@@ -7,7 +7,7 @@ import { Archive } from './archive.ts'
 import { SimBucket } from './bucket.ts'
 import { Checker } from './invariants.ts'
 import { Machine, type SimProcess } from './machine.ts'
-import { SimNetwork } from './network.ts'
+import { hostNameOf, SimNetwork } from './network.ts'
 import { mayTrim, type Plan } from './plan.ts'
 import { Scheduler } from './scheduler.ts'
 import type { SeededRandom } from './seededRandom.ts'
@@ -93,7 +93,11 @@ export class SimCluster {
   }
 
   get nameServerAddresses(): string {
-    return this.nameServers.map(({ ip }) => `${ip}:${NAME_SERVER_PORT}`).join(';')
+    return this.nameServers.map(machine => `${this.#hostOf(machine)}:${NAME_SERVER_PORT}`).join(';')
+  }
+
+  #hostOf(machine: Machine): string {
+    return this.plan.faults.has('slowLookups') ? hostNameOf(machine) : machine.ip
   }
 
   violation(text: string): void {
@@ -214,7 +218,7 @@ export class SimCluster {
     const { plan } = this
     const isBootstrapMember = this.brokers.indexOf(machine) < FOUNDERS
     const known = isBootstrapMember ? this.brokers.slice(0, FOUNDERS) : this.brokers
-    const peers = known.map(({ name, ip }) => `${name}-${ip}:${RAFT_PORT}`).join(';')
+    const peers = known.map(peer => `${peer.name}-${this.#hostOf(peer)}:${RAFT_PORT}`).join(';')
     const entries = Object.entries({
       brokerClusterName: CLUSTER,
       brokerName: 'b',

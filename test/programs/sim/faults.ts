@@ -12,6 +12,7 @@ const IN_ELECTION = /^(Started an election|Became leader|Leader is ready)/
 const WAS_OPENED = /^Opened the log$/
 /** Faults that are triggered by such a line, not by a timer. */
 const BY_LINES: readonly FaultKind[] = ['killInElection', 'rotAtStart']
+const LOOKUP_MS = 1
 const HOUR_MS = 3_600_000
 const LOG_DATA = '/raft/data/'
 /** Share of full disks on which written blocks can be overwritten. */
@@ -52,7 +53,8 @@ export class Faults {
   start(): void {
     const { plan, log } = this.#cluster
     for (const [kind, meanMs] of plan.faults) {
-      if (!BY_LINES.includes(kind)) this.#plan(kind, meanMs)
+      // Nearly full disks have a phase of their own (redundancy.ts).
+      if (!BY_LINES.includes(kind) && kind !== 'nearlyFull') this.#plan(kind, meanMs)
     }
     if (!BY_LINES.some(kind => plan.faults.has(kind))) return
     const rots = plan.faults.has('rotAtStart')
@@ -107,6 +109,8 @@ export class Faults {
       a.disk.capacityBytes = Number.MAX_SAFE_INTEGER
       a.disk.failNoMore()
     }
+    network.lookupMs = LOOKUP_MS
+    network.lookupsFail = false
     this.disks.heal()
     this.#cluster.bucket?.faults.clear()
   }
@@ -391,6 +395,42 @@ export class Faults {
         this.#kill(machine)
         break
       }
+      case 'restartNameServers':
+        this.#count(kind, null)
+        for (const machine of cluster.nameServers) {
+          if (random.chance(0.3)) cluster.powerLoss(machine)
+          else cluster.kill(machine)
+          this.#later(random.skewed(20, 2_000), () => cluster.start(machine))
+        }
+        break
+      case 'stallNameServer': {
+        const machine = random.pick(cluster.nameServers)
+        if (machine.process === null) break
+        this.#count(kind, machine)
+        cluster.scheduler.stall(machine.process, random.skewed(500, 10_000))
+        break
+      }
+      case 'isolateNameServer': {
+        const machine = random.pick(cluster.nameServers)
+        const { brokers, clients } = cluster
+        const others = random.pick([
+          [cluster.leader() ?? broker],
+          brokers,
+          [...brokers, ...clients]
+        ])
+        this.#count(kind, machine, `from ${others.map(({ name }) => name)}`)
+        this.#partition([machine], others, true)
+        break
+      }
+      case 'slowLookups':
+        this.#count(kind, null)
+        cluster.network.lookupMs = random.skewed(500, 10_000)
+        cluster.network.lookupsFail = random.chance(0.3)
+        this.#later(random.between(1_000, 15_000), () => {
+          cluster.network.lookupMs = LOOKUP_MS
+          cluster.network.lookupsFail = false
+        })
+        break
       case 'killInElection':
         this.#killInElection()
         break

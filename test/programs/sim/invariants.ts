@@ -46,6 +46,8 @@ interface Member {
   harmedMs: number
   /** Last index that its last process had synced. */
   syncedIndex: number
+  /** Last committed entry on its disk before it reopened its store; 0 after a restart. */
+  keptIndex: number
   /** It may have lost what it acknowledged, and has not got it back yet (R-D6). */
   recovering: boolean
 }
@@ -97,6 +99,7 @@ export class Checker {
       highestLedTerm: 0,
       harmedMs: Number.NEGATIVE_INFINITY,
       syncedIndex: 0,
+      keptIndex: 0,
       recovering: false
     })
   }
@@ -160,6 +163,10 @@ export class Checker {
   watched(machine: Machine, store: StateMachine): StateMachine {
     const member = this.#member(machine)
     member.store = store as unknown as Store
+    // The same process reopens its store for a snapshot.
+    const before = member.node?.status()
+    member.keptIndex = Math.min(before?.commitIndex ?? 0, before?.durableIndex ?? 0)
+    if (before !== undefined) member.recovering = before.trouble === 'recovering'
     member.node = null
     const { process } = machine
     const once = new StoredOnce()
@@ -198,6 +205,11 @@ export class Checker {
     if (lastIndex < member.syncedIndex && trouble === null) {
       this.#o.violation(
         `no silent cut: ${machine.name} had entries up to ${member.syncedIndex} on its disk and starts with ${lastIndex}`
+      )
+    }
+    if (lastIndex < member.keptIndex && member.harmedMs === Number.NEGATIVE_INFINITY) {
+      this.#o.violation(
+        `${machine.name} gave up committed entries ${lastIndex + 1} to ${member.keptIndex} for a snapshot (R-S2)`
       )
     }
     // It may truncate from now on; its progress is queried again before it exits.

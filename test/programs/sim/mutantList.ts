@@ -554,6 +554,42 @@ export const MUTANTS: readonly Mutant[] = [
     'if (snapshot === null) {'
   ),
   one(
+    'R-S2',
+    'a follower makes no space for a snapshot',
+    'cluster',
+    'raft/node/snapshots/installPlan.js',
+    'freeBytes + ownBytes >=',
+    'freeBytes >=',
+    { with: ['nearlyFull'] }
+  ),
+  one(
+    'R-S2a',
+    'a follower that makes space also deletes entries that the leader has not trimmed',
+    'cluster',
+    'raft/node/raftNode.js',
+    'continues && log.writtenIndex >= start.index',
+    'false',
+    { with: ['nearlyFull'] }
+  ),
+  one(
+    'R-S2b',
+    'a follower that has deleted its log votes as if it never had one',
+    'test',
+    'raft/log/snapshots/switchLog.js',
+    'watermark: start.index,',
+    'watermark: start.index, start: { ...start, term: 0 },',
+    { test: 'raft/log/discard.test.js' }
+  ),
+  one(
+    'R-S2c',
+    'entries of another branch stay after the start of a discarded log',
+    'test',
+    'raft/log/snapshots/switchLog.js',
+    'install: DISCARDS_LOG,',
+    'install: DISCARDS_PREFIX,',
+    { test: 'raft/log/discard.test.js' }
+  ),
+  one(
     'R-D5',
     'derived state is written ahead of the own durable log',
     'cluster',

@@ -3,6 +3,17 @@ import type { SeededRandom } from './seededRandom.ts'
 /** Topic of the single and batch senders. */
 export const TOPIC = 'Sim'
 
+/** Runs from this seed on draw `SURROUNDING_FAULTS`, so that all earlier seeds keep their meaning. */
+export const SURROUNDING_SEEDS_FROM = 2_000_000_000
+const SURROUNDING_FAULTS = [
+  'restartNameServers',
+  'stallNameServer',
+  'isolateNameServer',
+  'slowLookups',
+  'nearlyFull'
+] as const
+const SURROUNDING_SHARE = 0.4
+
 export const FAULTS = [
   'kill',
   'killAll',
@@ -39,7 +50,8 @@ export const FAULTS = [
   'smallDisk',
   'foreignFile',
   'noNameServer',
-  'bucket'
+  'bucket',
+  ...SURROUNDING_FAULTS
 ] as const
 export type FaultKind = (typeof FAULTS)[number]
 
@@ -98,7 +110,8 @@ const LATER_FAULTS: readonly FaultKind[] = [
   'smallDisk',
   'foreignFile',
   'noNameServer',
-  'bucket'
+  'bucket',
+  ...SURROUNDING_FAULTS
 ]
 /** Faults that remove acknowledged entries from a disk. */
 const DAMAGE_KINDS: readonly FaultKind[] = [
@@ -145,6 +158,12 @@ export function drawPlan(
   draw('members', later)
   draw('clocksJump', random.fork('clocksJump'))
   draw('noNameServer', random.fork('noNameServer'))
+  for (const kind of SURROUNDING_FAULTS) {
+    const own = random.fork(kind)
+    const isDrawn = own.chance(SURROUNDING_SHARE) && seed >= SURROUNDING_SEEDS_FROM
+    if (isDrawn || expected.faults.includes(kind))
+      faults.set(kind, kind === 'nearlyFull' ? 0 : own.skewed(1_500, 20_000))
+  }
   const disks = random.fork('disks')
   const hasDisks = disks.chance(DISKS_SHARE)
   for (const kind of ['smallDisk', 'foreignFile'] as const)
@@ -205,6 +224,7 @@ function withTieredStorage(plan: Plan, faults: Map<FaultKind, number>, random: S
   // them.
   faults.delete('smallDisk')
   faults.delete('foreignFile')
+  faults.delete('nearlyFull')
   faults.set('bucket', random.skewed(1_000, 10_000))
   faults.set('trim', random.skewed(1_000, 5_000))
   const reservedMs = random.chance(0.3) ? random.skewed(2_000, 20_000) : null
@@ -217,7 +237,12 @@ function withTieredStorage(plan: Plan, faults: Map<FaultKind, number>, random: S
 
 /** Whether the log may lose its beginning in this run. */
 export function mayTrim({ reservedMs, faults }: Plan): boolean {
-  return reservedMs !== null || faults.has('smallDisk') || faults.has('foreignFile')
+  return (
+    reservedMs !== null ||
+    faults.has('smallDisk') ||
+    faults.has('foreignFile') ||
+    faults.has('nearlyFull')
+  )
 }
 
 /** Where the log's beginning goes there must be several segments, made of few messages. */

@@ -7,6 +7,7 @@ import { LastingFaults } from './lastingFaults.ts'
 import { LightQueueWorkload } from './lightMessageQueues.ts'
 import { describePlan, drawPlan, NOTHING_EXPECTED, type Plan, type RunOptions } from './plan.ts'
 import { PopClients } from './pops.ts'
+import { Redundancy } from './redundancy.ts'
 import { RESEND_SEEDS_FROM, RESEND_TOPIC, Resends } from './resends.ts'
 import { EventSequence } from './scenario.ts'
 import { SeededRandom } from './seededRandom.ts'
@@ -119,6 +120,7 @@ export async function runSeed(
   const lasting = hasLasting
     ? new LastingFaults(cluster, faults, random.fork('lasting'), workload.consumerProcess)
     : null
+  const redundancy = new Redundancy(cluster, random.fork('redundancy'), workload.consumerProcess)
   const others = [
     hasLasting ? 'lasting' : '',
     hasJobs ? 'jobs' : '',
@@ -149,7 +151,7 @@ export async function runSeed(
     cluster,
     faults,
     workload,
-    { pops, steps, timed, light, keys, jobs, resends, lasting },
+    { pops, steps, timed, light, keys, jobs, resends, lasting, redundancy },
     offline
   )
   scheduler.after(0, null, 'sim', () => {
@@ -180,6 +182,7 @@ export async function runSeed(
       ...(light?.counts ?? []),
       ...(jobs?.counts ?? []),
       ...(lasting?.counts ?? []),
+      ...redundancy.counts,
       ...story.counts
     ]),
     happened: faults.happened,

@@ -23,6 +23,7 @@ import type { LightQueueWorkload } from './lightMessageQueues.ts'
 import type { Machine } from './machine.ts'
 import { type FaultKind, TOPIC } from './plan.ts'
 import { POP_GROUP, POP_TOPIC, type PopClients } from './pops.ts'
+import type { Redundancy } from './redundancy.ts'
 import { RESEND_TOPIC, type Resends } from './resends.ts'
 import type { Steps } from './steps.ts'
 import { TieredChecker } from './tiered.ts'
@@ -72,6 +73,7 @@ interface Others {
   readonly jobs: JobClient | null
   readonly resends: Resends | null
   readonly lasting: LastingFaults | null
+  readonly redundancy: Redundancy
 }
 
 interface Position {
@@ -98,6 +100,7 @@ export class EventSequence {
   readonly #jobs: JobClient | null
   readonly #resends: Resends | null
   readonly #lasting: LastingFaults | null
+  readonly #redundancy: Redundancy
   readonly #offline: Machine | null
 
   /** `aside` is the member that stays down for a while after the faults end. */
@@ -120,6 +123,7 @@ export class EventSequence {
     this.#jobs = others.jobs
     this.#resends = others.resends
     this.#lasting = others.lasting
+    this.#redundancy = others.redundancy
   }
 
   async tell(): Promise<void> {
@@ -231,11 +235,17 @@ export class EventSequence {
     await this.#faults.disks.checker(this.gone)
     await this.#compareUnits()
     if (history !== null) await this.#checkTieredStorage(history)
-    if (this.#lasting === null || this.#lasting.hasRun) return
+    await this.#redundancy.restored()
+    const lasting = this.#lasting?.hasRun === false ? this.#lasting : null
+    if (lasting === null && !this.#redundancy.hasPhase) return
     await this.#within(CALM_MS, 'the clients close', workload.close())
     await this.#until('all members are equal', () => this.#equal())
-    await this.#lasting.runHealed()
+    await lasting?.runHealed()
     await this.#until('all members are equal after lasting faults', () => this.#equal())
+    if (!this.#redundancy.hasPhase) return
+    await this.#redundancy.run()
+    await this.#until('all members are equal after the last failover', () => this.#equal())
+    await this.#compareUnits()
   }
 
   async #checkJobs(jobs: JobClient, lossless: boolean): Promise<void> {
