@@ -8,7 +8,7 @@ export interface KnownLeader {
   readonly term: number
   readonly brokerAddr: string
   readonly haServerAddr: string
-  /** Number of topic changes that the follower has applied. */
+  /** Grows with each change of the routes that the follower has applied. */
   readonly topicChanges: number
   /** Client addresses of all members. */
   readonly members: readonly string[]

@@ -112,7 +112,7 @@ export class RegistrationRequests {
       term,
       brokerAddr: leader.brokerAddress,
       haServerAddr: leader.raftAddress,
-      topicChanges: this.#store.tables.topicsVersion.counter,
+      topicChanges: this.#topicChanges,
       members: members.map(({ brokerAddress }) => brokerAddress)
     }
   }
@@ -183,7 +183,7 @@ export class RegistrationRequests {
       haServerAddr: `${self.host}:${self.port}`,
       compressed,
       bodyCrc32: crc32(body) & 0x7fffffff,
-      topicChanges: this.#store.tables.topicsVersion.counter,
+      topicChanges: this.#topicChanges,
       uptimeMs: this.#uptimeMs?.(),
       ...relay
     }
@@ -209,7 +209,7 @@ export class RegistrationRequests {
     const perm = this.#permOf(topic)
     const queues = { brokerName, perm, readQueueNums, writeQueueNums, topicSysFlag }
     const body = TopicRouteData.encode(TopicRouteData.of({ queueDatas: [queues] }))
-    const topicChanges = this.#store.tables.topicsVersion.counter
+    const topicChanges = this.#topicChanges
     return signed(
       requestOf(RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: topicName, topicChanges }, body),
       this.#config.settings.innerCredentials
@@ -222,7 +222,7 @@ export class RegistrationRequests {
     const { version } = this.#config
     const dataVersion = {
       // A changed permission changes the table that is sent, not the one in the log.
-      counter: topicsVersion.counter + version.counter + (this.#record?.version ?? 0),
+      counter: this.#topicChanges + version.counter,
       timestamp: Math.max(topicsVersion.timestamp, version.counter > 0 ? version.timestampMs : 0),
       stateVersion: term
     }
@@ -271,6 +271,11 @@ export class RegistrationRequests {
     })
     const body = RegisterBrokerBody.of({ topicConfigSerializeWrapper: wrapper })
     return encodePackedRegisterBrokerBody(body, OWN_VERSION)
+  }
+
+  /** Grows with each change of a topic, and of the group's record, which can mask them all. */
+  get #topicChanges(): number {
+    return this.#store.tables.topicsVersion.counter + (this.#record?.version ?? 0)
   }
 
   get #record(): GroupRecord | undefined {
