@@ -51,7 +51,7 @@ export class ElectionTimeout {
     if (this.#gaps.some(({ expiryTick }) => expiryTick <= nowTick)) this.#update(nowTick)
   }
 
-  /** Records that an election can proceed: a message has arrived, or a vote is being saved. */
+  /** Ends a silence: a message has arrived, or this node has its own reason to ask nobody. */
   activity(): void {
     this.#silentTicks = 0
   }

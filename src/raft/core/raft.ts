@@ -241,7 +241,7 @@ export class Raft implements RaftCore {
     const s = this.#s
     const role = s.role
     s.nowTick += count
-    if (s.isSaving) s.electionTimeout.activity()
+    if (s.isSaving || s.nowTick < s.campaignBackoffTick) s.electionTimeout.activity()
     s.electionTimeout.tick(count, s.nowTick)
     ageVoterReports(s, count)
     ageJoinRequests(s, count)
