@@ -39,8 +39,8 @@ export class LargeSends {
       this.#sharedUntilMs = nowMs + SHARED_MS
     this.#smallSenderId = null
     if (nowMs < this.#sharedUntilMs && this.#store.pendingBytes + bytes > WINDOW_BYTES)
-      connection.mute(bytes / BYTES_PER_MS_MIN, this.#hasRoom)
+      connection.mute(bytes / BYTES_PER_MS_MIN, this.#hasCapacity)
   }
 
-  readonly #hasRoom = (): boolean => this.#store.pendingBytes <= WINDOW_BYTES
+  readonly #hasCapacity = (): boolean => this.#store.pendingBytes <= WINDOW_BYTES
 }
