@@ -159,12 +159,14 @@ t.test('quotas apply to the clients of gateways and proxies', thorough(), async 
     t.same([first[0]?.status?.code, second[0]?.status?.code], [Code.OK, Code.TOO_MANY_REQUESTS])
     await broker.quotas.change(name, () => ({ storedBytes: 0 }))
     broker.quotas.of(name)!.writesFreely = () => false
+    const before = broker.quotas.storage!.ledger.of(name)
     const { status } = await client.call('ChangeInvisibleDuration', {
       group: { name },
       topic,
       receiptHandle: first[1]!.message!.systemProperties!.receiptHandle!,
       invisibleDuration: { seconds: 20, nanos: 0 }
     })
-    t.equal(status?.code, Code.TOO_MANY_REQUESTS, 'lease renewals count for the client')
+    t.equal(status?.code, Code.OK, 'a lease is renewed beyond the quota')
+    t.ok(broker.quotas.storage!.ledger.of(name) > before, 'lease renewals count for the client')
   })
 })
