@@ -108,11 +108,12 @@ export class DiskUsage implements DiskUsageView {
 
   /**
    * Whether a trim can no longer wait for a snapshot's receiver. A log that fills its disk is always
-   * about to lose its first segment, so the receiver gets half of the way to `diskFullPercent`.
+   * about to lose its first segment, so the receiver gets a quarter of the way to `diskFullPercent`.
+   * Deleting takes time, and needs the rest.
    */
   get mustTrimAtOnce(): boolean {
     const { diskForcePercent, diskFullPercent } = this.#settings
-    return this.mustTrim && this.usedPercent > (diskForcePercent + diskFullPercent) / 2
+    return this.mustTrim && this.usedPercent > (3 * diskForcePercent + diskFullPercent) / 4
   }
 
   get #isLowOnSpace(): boolean {
