@@ -50,6 +50,7 @@ export class Handover {
 
   async run(): Promise<HandoverOutcome> {
     const { store, term, logger } = this.#broker
+    this.#forwarder.shortenPolls()
     const { members, selfId } = store.raft.status()
     if (!members.some(({ id, role }) => role === 'voter' && id !== selfId)) {
       await this.#drain()
@@ -97,12 +98,12 @@ export class Handover {
   }
 
   /**
-   * Waits for the responses to forwarded requests before connections are closed, up to
-   * forwardTimeoutMillis.
+   * Waits for the responses to forwarded requests, and to pops that await their commit, before
+   * connections are closed, up to forwardTimeoutMillis.
    */
   async drain(): Promise<void> {
     await this.#waitWhile(
-      () => this.#hasForwarded(),
+      () => this.#hasForwarded() || this.#isCommitting(),
       this.#broker.config.values.forwardTimeoutMillis
     )
   }
@@ -113,6 +114,11 @@ export class Handover {
     const untilMs = clock.monotonicMs() + timeoutMs
     while (condition() && !this.#isExpedited && clock.monotonicMs() < untilMs)
       await pause(clock, DRAIN_POLL_MS)
+  }
+
+  #isCommitting(): boolean {
+    const { lastIndex, appliedIndex } = this.#broker.store.raft.status()
+    return this.#broker.term.isActive && appliedIndex < lastIndex
   }
 
   #hasForwarded(): boolean {

@@ -175,6 +175,18 @@ t.test('a poll of a member that leads no more ends, and asked again waits at the
   t.strictSame(bodies(await again), ['x'])
 })
 
+t.test('a stopping leader leaves no poll behind that could take a message', async t => {
+  const group = await Group.start(t, { shutdownGraceSeconds: '600' })
+  const { leader, followers } = await group.settled()
+  const client = new PopClient(t, leader.address)
+  await topic(client, 'Poll', 1)
+  await client.heartbeat('Staying', { Poll: {} })
+  const stopped = leader.stop()
+  await nextLeader(followers)
+  t.equal((await client.pop('Poll', { pollMs: 500_000 })).code, ResponseCode.POLLING_TIMEOUT)
+  await Promise.all([stopped, leader.stop()])
+})
+
 t.test(
   'pops and acknowledgements under way when their leader goes lose nothing and double nothing',
   thorough(),

@@ -256,7 +256,7 @@ export class Environment {
     }
     this.#restart = (async () => {
       await this.pause(afterMs)
-      for (const group of this.groups) group.leaderStops(this.nowMs)
+      if (how === 'kill') for (const group of this.groups) group.leaderStops(this.nowMs)
       await this.cluster.restartLeader(how)
       await this.pause(AFTERMATH_MS)
       this.#restart = null

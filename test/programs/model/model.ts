@@ -55,7 +55,7 @@ export interface Expectation {
   lostAttempts: number
   /** Whether a closing consumer may have returned it, so that it waits among the retries. */
   mayBeReturned: boolean
-  /** An attempt that a stopping leader may have leased without responding. */
+  /** An attempt that a killed leader may have leased without responding. */
   unseenAttempt?: number
 }
 
@@ -143,7 +143,7 @@ export class Group {
     }
   }
 
-  /** Records that the leader stops now, perhaps between the commit of a lease and its response. */
+  /** Records that the leader is killed now, perhaps between the commit of a lease and its response. */
   leaderStops(nowMs: number): void {
     if (this.startedMs === null) return
     for (const [{ fromMs }, each] of this.expected)

@@ -17,6 +17,8 @@ const RETRY_PERIOD_MS = 50
 const AFTER_STALL_MS = 250
 /** Interval for checking the timeouts of requests in flight, in ms. */
 const TIMEOUT_CHECK_MS = 100
+/** Time for which the leader may hold a poll that a stopping member forwards, in ms. */
+const LAST_POLL_MS = 1_000
 const UNAVAILABLE_REMARK =
   'service not available now. This broker does not lead its group and knows no leader that accepts the request, try again.'
 
@@ -100,6 +102,7 @@ export class Forwarder {
   #timer: Timer | null = null
   #isPumpScheduled: boolean = false
   #stopped: boolean = false
+  #pollMsMax = Number.POSITIVE_INFINITY
 
   constructor(
     broker: Needs,
@@ -164,6 +167,14 @@ export class Forwarder {
     })
   }
 
+  /**
+   * Makes further polls end before this member stops. The leader would otherwise lease messages to
+   * them whose responses reach no client.
+   */
+  shortenPolls(): void {
+    this.#pollMsMax = LAST_POLL_MS
+  }
+
   /** Rejects held requests and stops forwarding. */
   stop(): void {
     this.#stopped = true
@@ -185,9 +196,13 @@ export class Forwarder {
     const link = this.#broker.members.find(address)
     if (link === null || this.#mayBeAbandoned(item)) return false
     const { oldKey, connection } = link
-    const command = wrapForwarded(item.request, { oldKey, address: item.caller.address, heldMs })
-    this.#inFlight.add(item)
     const longPollMs = item.handler.heldMs?.(item.request) ?? 0
+    const command = wrapForwarded(item.request, {
+      oldKey,
+      address: item.caller.address,
+      heldMs: Math.max(heldMs, longPollMs - this.#pollMsMax)
+    })
+    this.#inFlight.add(item)
     const timeoutMs = this.#broker.config.values.forwardTimeoutMillis + longPollMs
     const { clock } = this.#broker.platform
     item.sentTo = address

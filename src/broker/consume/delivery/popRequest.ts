@@ -134,7 +134,7 @@ export class PopRequest implements RequestHead {
     this.isRepeated = header.isRepeated === true
     this.startTimestamp = header.startTimestamp ?? null
     this.arrivedMs = nowMs
-    const ageMs = Math.max(0, wallMs - this.bornMs)
+    const ageMs = Math.max(caller.heldMs, wallMs - this.bornMs)
     this.deadlineMs = nowMs + Math.min(this.pollMs - ageMs, POLL_MS_MAX)
   }
 
