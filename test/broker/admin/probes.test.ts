@@ -51,25 +51,26 @@ t.test('keepalived hears of changes when they happen', async t => {
   t.strictSame((await Promise.all(changes)).sort(), [200, 503])
 })
 
-t.test('consumers hear that another member leads at leaderAddress', async t => {
-  const group = await Group.start(t, { leaderAddress: '127.0.0.1:9' })
-  const { leader, followers } = await group.settled()
-  const notices: string[] = []
-  for (const { address } of followers) {
-    const client = new TestClient(t, address)
-    client.remoting.onRequest(RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, () => {
-      notices.push(address)
-      return null
-    })
-    await client.heartbeat('CG', { T: {} })
-  }
-  // A notice of each heartbeat.
-  await until(() => notices.length === 2)
-  await group.kill(leader)
-  await until(() => notices.length === 4)
-  const members = new Set(followers.map(({ address }) => address))
-  t.strictSame(new Set(notices.slice(2)), members, 'from all that live')
-})
+for (const settings of [{}, { leaderAddress: '127.0.0.1:9' }])
+  t.test(`consumers hear that the leader is lost, with ${JSON.stringify(settings)}`, async t => {
+    const group = await Group.start(t, settings)
+    const { leader, followers } = await group.settled()
+    const notices: string[] = []
+    for (const { address } of followers) {
+      const client = new TestClient(t, address)
+      client.remoting.onRequest(RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, () => {
+        notices.push(address)
+        return null
+      })
+      await client.heartbeat('CG', { T: {} })
+    }
+    // A notice of each heartbeat.
+    await until(() => notices.length === 2)
+    await group.kill(leader)
+    await until(() => notices.length === 4)
+    const members = new Set(followers.map(({ address }) => address))
+    t.strictSame(new Set(notices.slice(2)), members, 'from all that live')
+  })
 
 t.test('a broker that is still starting lives, and is not ready', async t => {
   const paths = ['/live', '/ready', '/leader']

@@ -19,7 +19,6 @@ export class ChangeNotifier {
   readonly #groups: GroupService
   readonly #changed = new Set<string>()
   #timer: Timer | null = null
-  /** The last leader that was known. */
   #leaderId: string | null = null
 
   constructor(clock: Clock, config: LiveConfig, groups: GroupService) {
@@ -45,21 +44,28 @@ export class ChangeNotifier {
   }
 
   /**
-   * Makes consumers detect that another member leads at `leaderAddress`. Their connection to the
-   * dead leader is half open, and a consumer that waits for a pull response sends nothing on it. A
-   * notification makes it send one request there. When the address has moved, its new owner
-   * responds with RST, and the consumer pulls again. Every member sends notifications: the new
-   * leader may have been down, and not know all consumers.
+   * Makes consumers detect that the leader's machine is lost. Their connection to it is half open,
+   * and a consumer that waits for a pull response sends nothing on it. A notification makes it send
+   * one request there. Java's client closes the connection when that times out, and pulls again.
+   * The request must precede its next route poll, so it is triggered before the election. Every
+   * member sends notifications: the new leader may have been down, and not know all consumers.
    *
-   * The request must be in flight before the address moves. If the first data to reach the new
-   * owner are the offsets that RocketMQ's client writes every 5 s, one request per queue, the RST
-   * hits a write: the client then does not fail its pulls, and waits for 30 s.
+   * The new owner of a `leaderAddress` responds with RST, which is faster. The request must be in
+   * flight when the address moves. If the first data to reach the new owner are the offsets that
+   * RocketMQ's client writes every 5 s, one request per queue, the RST hits a write: the client
+   * then does not fail its pulls, and waits for 30 s.
    */
   onLeaderChanged(leaderId: string | null, consumers: ConsumerTable): void {
-    if (leaderId === null || leaderId === this.#leaderId) return
+    const before = this.#leaderId
+    if (leaderId === before) return
     this.#leaderId = leaderId
-    if (this.#config.settings.leaderAddress === null) return
+    const { leaderAddress, selfId } = this.#config.settings
+    const hasLostLeader = before !== null && before !== selfId
+    if (leaderAddress === null ? !hasLostLeader : leaderId === null) return
     for (const group of consumers.groups()) this.changed(group, 'leaderMoved', () => consumers)
+    // An election may take less than the debounce window.
+    this.#timer?.cancel()
+    this.#send(consumers)
   }
 
   #send(consumers: ConsumerTable): void {
