@@ -57,6 +57,7 @@ export {
 export type { Random } from './random.ts'
 export { AddressCache } from './sockets/addressCache.ts'
 export { AnonymousConnections } from './sockets/anonymousConnections.ts'
+export type { ConnectionRecord } from './sockets/connectionRecord.ts'
 export {
   addressList,
   limitConnectionsByAddress,

@@ -1,3 +1,4 @@
+import type { ConnectionRecord } from './sockets/connectionRecord.ts'
 import type { ReceiveBuffer } from './sockets/receiveBuffer.ts'
 import type { TlsSettings } from './tls/tls.ts'
 
@@ -28,6 +29,12 @@ export interface Socket {
   end(): void
   /** Closes at once. */
   destroy(error?: Error): void
+  /**
+   * Lets the supervisor continue the connection if this process dies. The caller keeps the record
+   * up to date, and must be between two frames of its output. Returns null if that is not possible
+   * now.
+   */
+  share?(): ConnectionRecord | null
 }
 
 export interface Listener {

@@ -1,8 +1,15 @@
-import { type Blocks, collectedBlocks, reasonOf, type Socket } from '../platform/index.ts'
+import {
+  type Blocks,
+  type ConnectionRecord,
+  collectedBlocks,
+  reasonOf,
+  type Socket
+} from '../platform/index.ts'
 import {
   CommandFlag,
   encodeCommand,
   encodeHost,
+  isLongPoll,
   OWN_LANGUAGE,
   OWN_VERSION,
   type RemotingCommand,
@@ -17,12 +24,14 @@ import { RemotingError } from './errors.ts'
 import { InputQueue } from './input.ts'
 import { Invocations, PromiseReceiver } from './invocation.ts'
 import { OutputBuffer } from './output.ts'
+import { lengthOf, overloadError, sizeError } from './requestLimits.ts'
 import type {
   OwnedConnection,
   RequestHead,
   RequestTimeout,
   Reservation,
-  ResponseReceiver
+  ResponseReceiver,
+  TrackedRequest
 } from './types.ts'
 
 /** Shortest request timeout whose expiry indicates a dead connection, ms. */
@@ -83,6 +92,8 @@ export class SocketConnection implements OwnedConnection {
   #handling = 0
   #deferred = 0
   #closeReason: string | null = null
+  /** Set from the first long poll of one of RocketMQ's clients, if there is a supervisor. */
+  #record: ConnectionRecord | null = null
 
   constructor(endpoint: Endpoint, socket: Socket, connectedTo: string | null) {
     this.#endpoint = endpoint
@@ -137,12 +148,14 @@ export class SocketConnection implements OwnedConnection {
     const safe = safeResponse(request, reply)
     if (safe === reply) this.#respond(request, reply)
     else if (safe !== null) this.#respondLater(request, safe)
-    else
+    else {
+      this.#record?.responded(request.opaque)
       this.#endpoint.rateLimitedLog.warn(
         this.#endpoint.clock.monotonicMs(),
         'LMQ7060: A rejection is not sent, because the client would misread it',
         { code: request.code, remote: this.remoteAddress, reason: reply.remark }
       )
+    }
   }
 
   #respondLater({ opaque, flag, serializeType }: RequestHead, reply: RemotingCommand): void {
@@ -165,16 +178,14 @@ export class SocketConnection implements OwnedConnection {
     const bytes = lengthOf(parts)
     if (bytes <= this.#endpoint.limits.frameBytesMax) {
       this.writeChunks(parts)
+      this.#record?.responded(request.opaque)
       return
     }
     const remark = `the response has ${bytes} bytes, limit ${this.#endpoint.limits.frameBytesMax}`
     this.#endpoint.rateLimitedLog.warn(
       this.#endpoint.clock.monotonicMs(),
       'LMQ7036: Response too large',
-      {
-        remote: this.remoteAddress,
-        bytes
-      }
+      { remote: this.remoteAddress, bytes }
     )
     this.respond(request, response(ResponseCode.SYSTEM_ERROR, remark))
   }
@@ -183,15 +194,23 @@ export class SocketConnection implements OwnedConnection {
     return this.#output.reserve(bytesMax)
   }
 
-  commit(bytes: number): void {
+  commit(bytes: number, opaque?: number): void {
     this.#output.commit(bytes)
-    this.#written()
+    this.#written(false)
+    if (opaque !== undefined) this.#record?.responded(opaque)
+  }
+
+  track({ code, opaque, language }: TrackedRequest, flag: number, offset: number): void {
+    // Our client fails its requests at a reset, and a relay responds to those of its client.
+    if (language === OWN_LANGUAGE || this.isRelayed || (flag & CommandFlag.oneway) !== 0) return
+    if (this.#record === null && isLongPoll(code)) this.#record = this.#socket.share?.() ?? null
+    this.#record?.requested(code, opaque, language, offset)
   }
 
   writeChunks(chunks: readonly Buffer[], blocks: Blocks = collectedBlocks): void {
     if (this.closed) return
     for (const chunk of chunks) this.#output.append(chunk, blocks)
-    this.#written()
+    this.#written(true)
   }
 
   invoke(command: RemotingCommand, timeoutMs: number): Promise<RemotingCommand> {
@@ -211,7 +230,7 @@ export class SocketConnection implements OwnedConnection {
     command.opaque = opaque
     command.flag = 0
     const parts = encodeCommand(command)
-    const tooLarge = this.#tooLarge(lengthOf(parts))
+    const tooLarge = sizeError(parts, this.#endpoint.limits)
     if (tooLarge !== null) {
       receiver.failed(tooLarge)
       return
@@ -225,7 +244,7 @@ export class SocketConnection implements OwnedConnection {
     command.opaque = this.#endpoint.nextOpaque()
     command.flag = CommandFlag.oneway
     const parts = encodeCommand(command)
-    const tooLarge = this.#tooLarge(lengthOf(parts))
+    const tooLarge = sizeError(parts, this.#endpoint.limits)
     if (tooLarge !== null) throw tooLarge
     this.writeChunks(parts)
   }
@@ -258,10 +277,7 @@ export class SocketConnection implements OwnedConnection {
     this.#endpoint.rateLimitedLog.warn(
       this.#endpoint.clock.monotonicMs(),
       'LMQ7037: Connection dropped',
-      {
-        remote: this.remoteAddress,
-        reason
-      }
+      { remote: this.remoteAddress, reason }
     )
     this.close(reason)
   }
@@ -291,8 +307,7 @@ export class SocketConnection implements OwnedConnection {
     if (this.closed || !this.#connected) return
     if (this.#output.pendingBytes > 0) {
       this.#flushedMs = this.#endpoint.clock.monotonicMs()
-      this.activeTick = this.#endpoint.wheel.now
-      this.#socket.write(this.#output.take())
+      this.#write(true)
     }
     this.#checkSocket()
     this.#resumeIfPossible()
@@ -314,35 +329,13 @@ export class SocketConnection implements OwnedConnection {
   }
 
   #rejectionError(): RemotingError | null {
-    const { limits } = this.#endpoint
     if (this.closed) {
       return new RemotingError(
         'LMQ_CONNECTION_CLOSED',
         `${this.remoteAddress}: ${this.#closeReason}`
       )
     }
-    if (this.invocations.size >= limits.invocationsMax) {
-      return new RemotingError(
-        'LMQ_TOO_MANY_REQUESTS',
-        `${limits.invocationsMax} requests to ${this.remoteAddress} are pending: try again later`
-      )
-    }
-    if (this.bufferedBytes > limits.outputMaxBytes / 2) {
-      return new RemotingError(
-        'LMQ_TOO_MANY_REQUESTS',
-        `${this.bufferedBytes} bytes to ${this.remoteAddress} are not sent yet: try again later`
-      )
-    }
-    return null
-  }
-
-  #tooLarge(bytes: number): RemotingError | null {
-    const { frameBytesMax } = this.#endpoint.limits
-    if (bytes <= frameBytesMax) return null
-    return new RemotingError(
-      'LMQ_FRAME_TOO_LARGE',
-      `the request has ${bytes} bytes, limit ${frameBytesMax}`
-    )
+    return overloadError(this, this.invocations.size, this.#endpoint.limits)
   }
 
   #established(): void {
@@ -356,8 +349,14 @@ export class SocketConnection implements OwnedConnection {
     this.flush()
   }
 
-  /** Called after output was added. */
-  #written(): void {
+  #write(endsFrame: boolean): void {
+    this.activeTick = this.#endpoint.wheel.now
+    this.#record?.writing(this.#output.pendingBytes, endsFrame)
+    this.#socket.write(this.#output.take())
+  }
+
+  /** Called after output was added. The body of a pull's response follows its `commit`. */
+  #written(endsFrame: boolean): void {
     if (this.closed) {
       this.#output.discard()
       return
@@ -365,8 +364,7 @@ export class SocketConnection implements OwnedConnection {
     const { outputPauseBytes, outputMaxBytes } = this.#endpoint.limits
     if (this.#output.pendingBytes > outputPauseBytes && this.#connected) {
       // With much output in one tick, flush before checking the limit.
-      this.activeTick = this.#endpoint.wheel.now
-      this.#socket.write(this.#output.take())
+      this.#write(endsFrame)
       this.#checkSocket()
     }
     if (this.bufferedBytes > outputMaxBytes && this.#connected) {
@@ -382,6 +380,7 @@ export class SocketConnection implements OwnedConnection {
   #checkSocket(): void {
     const bytes = this.#socket.bufferedBytes
     if (bytes === 0) this.#output.released()
+    if (bytes + this.#output.pendingBytes === 0) this.#record?.flushed()
     if (bytes < this.#socketBytes || this.#socketBytes === 0) {
       this.#stalledSinceTick = this.#endpoint.wheel.now
     }
@@ -449,6 +448,7 @@ export class SocketConnection implements OwnedConnection {
     } finally {
       this.#pumping = false
     }
+    this.#record?.handled(this.#input.pendingBytes)
     if (!this.closed) this.#accountInput(this.#input.pendingBytes)
   }
 
@@ -474,6 +474,8 @@ export class SocketConnection implements OwnedConnection {
   }
 
   #discardInput(): void {
+    this.#record?.close()
+    this.#record = null
     this.#input.discard()
     this.#accountInput(0)
   }
@@ -509,12 +511,6 @@ export class SocketConnection implements OwnedConnection {
     this.invocations.fail(new RemotingError(code, message, error ?? undefined))
     this.#endpoint.closed(this, reason)
   }
-}
-
-function lengthOf(parts: readonly Buffer[]): number {
-  let bytes = 0
-  for (const part of parts) bytes += part.length
-  return bytes
 }
 
 function printAddress(host: string, port: number): string {

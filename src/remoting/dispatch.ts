@@ -4,6 +4,7 @@ import {
   CommandFlag,
   decodeCommand,
   type Frame,
+  fieldText,
   ProtocolError,
   peekCode,
   type RemotingCommand,
@@ -56,6 +57,7 @@ function handleRequest(
     connection.respond(request, response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED, remark))
     return null
   }
+  connection.track(request, request.flag, Number(fieldText(request, 'queueOffset') ?? 0))
   const fail = (error: unknown): void => respondWithError(endpoint, connection, request, error)
   try {
     const result = handler(request, connection)

@@ -27,6 +27,8 @@ export type RequestHandler = (
  */
 export type FrameHandler = (frame: Frame, connection: Connection) => boolean
 
+export type TrackedRequest = Pick<RemotingCommand, 'code' | 'opaque' | 'language'>
+
 /** Space for one frame. The next `reserve` reuses the object. */
 export interface Reservation {
   buffer: Buffer
@@ -93,9 +95,14 @@ export interface Connection {
   reserve(bytesMax: number): Reservation
   /**
    * Sends the first `bytes` of the last reservation, a complete frame. Without it the reservation
-   * is void.
+   * is void. `opaque` names the request that it responds to.
    */
-  commit(bytes: number): void
+  commit(bytes: number, opaque?: number): void
+  /**
+   * Records a request, so that the supervisor can respond to it if this process dies. Frame
+   * handlers call it for the requests that they take. `offset` is the queue offset of a pull.
+   */
+  track(request: TrackedRequest, flag: number, offset: number): void
   /**
    * Sends views in order with other output. They must not change until written. With `blocks`, each
    * view is held there and released when it is written; a broken connection releases the rest too.

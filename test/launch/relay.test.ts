@@ -16,7 +16,9 @@ import {
   decodeCommand,
   encodeCommand,
   FrameReader,
+  LanguageCode,
   membershipProof,
+  OWN_LANGUAGE,
   parseIntroduction,
   type RemotingCommand,
   RequestCode,
@@ -68,6 +70,7 @@ async function startMember(
     released.then(() => response(ResponseCode.SUCCESS, 'stored'))
   )
   server.handle(RequestCode.PULL_MESSAGE, () => null)
+  server.handle(RequestCode.CONSUMER_SEND_MSG_BACK, () => null)
   for (const name of POPS)
     server.handle(RequestCode[name], () => released.then(() => response(ResponseCode.SUCCESS)))
   await server.start()
@@ -84,6 +87,7 @@ class Client {
   readonly closed: Promise<unknown>
   readonly #reader = new FrameReader()
   readonly #responses: RemotingCommand[] = []
+  language: number = OWN_LANGUAGE
   #received = (): void => {}
   /** Resolves when the relay reports it. */
   readonly ended: Promise<void>
@@ -136,7 +140,8 @@ class Client {
   }
 
   send(code: number, opaque: number, fields: Record<string, string> = {}): void {
-    for (const part of encodeCommand({ ...request(code, fields), opaque })) this.socket.write(part)
+    for (const part of encodeCommand({ ...request(code, fields), opaque, language: this.language }))
+      this.socket.write(part)
   }
 
   async answer(): Promise<RemotingCommand> {
@@ -271,6 +276,26 @@ t.test('a member that ends costs its clients the connection, and they repeat', a
   await member.stop()
   await client.closed
   await client.ended
+})
+
+t.test("RocketMQ's consumers keep their connection when the member ends too", async t => {
+  const members = [await startMember(t), await startMember(t)]
+  const client = await Client.connect(
+    t,
+    members.map(({ address }) => address)
+  )
+  client.language = LanguageCode.GO
+  client.send(RequestCode.CONSUMER_SEND_MSG_BACK, 0)
+  client.send(RequestCode.PULL_MESSAGE, 1, { queueOffset: '42' })
+  client.send(RequestCode.SEND_MESSAGE, 2)
+  client.send(RequestCode.HEART_BEAT, 3)
+  t.match(await client.answer(), { opaque: 3 })
+  await members[0]!.stop()
+  // Go would take any response to its send-back for success.
+  t.match(await client.answer(), { opaque: 1, extFields: { nextBeginOffset: '42' } })
+  t.match(await client.answer(), { opaque: 2, code: ResponseCode.SERVICE_NOT_AVAILABLE })
+  client.send(RequestCode.HEART_BEAT, 4)
+  t.match(await client.answer(), { opaque: 4, code: ResponseCode.SUCCESS })
 })
 
 t.test('a client loses its connection if no member takes it in time', async t => {

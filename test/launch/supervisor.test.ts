@@ -6,7 +6,13 @@ import process from 'node:process'
 import t, { type Test } from 'tap'
 import { brokerOf } from '../../src/launch/processList.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
-import { RequestCode, request } from '../../src/protocol/index.ts'
+import {
+  LanguageCode,
+  PullSysFlag,
+  RequestCode,
+  ResponseCode,
+  request
+} from '../../src/protocol/index.ts'
 import { RemotingClient } from '../../src/remoting/index.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
@@ -76,6 +82,44 @@ t.test('a single broker', async t => {
     t.match(await invoke(), { code: 0 })
     t.match(program.stderr, /^The broker ended by SIGKILL\. Restarting it in 0 ms\.$/m)
     t.not(brokerOf(supervisor), broker)
+  })
+
+  const linux = { skip: process.platform !== 'linux' }
+  await t.test("responds to the open pull of RocketMQ's client after a crash", linux, async t => {
+    const store = () =>
+      client.invoke(
+        address,
+        request(RequestCode.SEND_MESSAGE, { ...send, topic: TOPIC }, Buffer.from('m')),
+        60_000
+      )
+    const consumer = remotingClient(t)
+    const fields = {
+      ...{ consumerGroup: 'G', topic: TOPIC, queueId: '0', queueOffset: '1', maxMsgNums: '1' },
+      ...{ subscription: '*', suspendTimeoutMillis: '400000' },
+      sysFlag: String(PullSysFlag.suspend | PullSysFlag.subscription)
+    }
+    const pull = () =>
+      consumer.invoke(
+        address,
+        { ...request(RequestCode.PULL_MESSAGE, fields), language: LanguageCode.GO },
+        400_000
+      )
+    const roundTrip = (from: RemotingClient) =>
+      from.invoke(address, request(RequestCode.GET_BROKER_RUNTIME_INFO), 60_000)
+    t.match(await store(), { code: 0 })
+    const held = pull()
+    await roundTrip(consumer)
+    // The supervisor has its copy when it has handed over a later connection.
+    await roundTrip(remotingClient(t))
+    process.kill(brokerOf(supervisor)!, 'SIGKILL')
+    t.match(await held, {
+      code: ResponseCode.PULL_RETRY_IMMEDIATELY,
+      extFields: { nextBeginOffset: '1' }
+    })
+    await program.says(/(boot success[\s\S]*){3}/)
+    const next = pull()
+    await store()
+    t.match(await next, { code: 0, extFields: { nextBeginOffset: '2' } })
   })
 
   await t.test('ends with its supervisor, and another one starts at once', thorough(), async t => {

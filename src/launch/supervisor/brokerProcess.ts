@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process'
+import type net from 'node:net'
 import process from 'node:process'
 import { releaseExecutablePagesLater } from '../../platform/process/releaseProgram.ts'
 import {
@@ -76,7 +77,9 @@ export class BrokerProcess {
       env: { ...process.env, [START_CONTEXT_VARIABLE]: JSON.stringify(startContext) }
     })
     this.#child = child
-    child.on('message', message => this.#onMessage(message as FromBroker))
+    child.on('message', (message, socket) =>
+      this.#onMessage(message as FromBroker, socket as net.Socket | undefined)
+    )
     child.once('error', ({ message }) => {
       process.stderr.write(`${this.#command} cannot be started: ${message}\n`)
       process.exit(1)
@@ -92,10 +95,10 @@ export class BrokerProcess {
     this.#child?.send(message, socket, { keepOpen: true }, () => {})
   }
 
-  #onMessage(message: FromBroker): void {
+  #onMessage(message: FromBroker, socket: net.Socket | undefined): void {
     if (message.type === 'obedient') this.#handlesSignals = true
     else if (message.type === 'ending') this.#isEnding = true
-    else this.#ports.onMessage(message)
+    else this.#ports.onMessage(message, socket)
     if (message.type === 'ready') {
       this.#hasServed = true
       this.#failedStarts = 0

@@ -14,6 +14,7 @@ import {
   trustLoadBalancers
 } from '../../platform/sockets/connectionsByAddress.ts'
 import { parseHostText } from '../../protocol/hosts.ts'
+import { KeptConnections } from './keptConnections.ts'
 import { SupervisorRelay } from './relay.ts'
 
 const BACKLOG = 4096
@@ -47,6 +48,7 @@ export class Ports {
   readonly #relays = new Map<SupervisorRelay, HeldPort>()
   /** Connections that the broker has not accepted yet, by id. */
   readonly #handOffs = new Map<number, HandOff>()
+  #kept: KeptConnections | null = null
   readonly #send: Send
   #fallbacks: FallbackBrokers = { members: [], key: '', tls: null }
   /**
@@ -79,7 +81,7 @@ export class Ports {
     return this.#fallbacks.members.length > 0
   }
 
-  onMessage(message: FromBroker): void {
+  onMessage(message: FromBroker, socket?: net.Socket): void {
     switch (message.type) {
       case 'listen':
         this.#listen(message)
@@ -90,6 +92,16 @@ export class Ports {
       case 'taken':
         this.#handOffs.get(message.connection)?.client.destroy()
         this.#handOffs.delete(message.connection)
+        break
+      case 'records':
+        this.#kept = new KeptConnections(message.path)
+        break
+      case 'shared':
+        if (this.#kept === null) socket?.destroy()
+        else if (socket !== undefined) this.#kept.add(message.id, message.position, socket)
+        break
+      case 'unshared':
+        this.#kept?.delete(message.id)
         break
       case 'standIns':
         this.#fallbacks = message.standIns
@@ -124,6 +136,12 @@ export class Ports {
       else client.resetAndDestroy()
     }
     this.#handOffs.clear()
+    void this.#kept?.takeOver(client => {
+      const port = [...this.#ports.values()].find(each => portOf(each.server) === client.localPort)
+      if (port === undefined) client.destroy()
+      else this.#relay(client, port)
+    })
+    this.#kept = null
   }
 
   #listen({ id, port, host }: Extract<FromBroker, { type: 'listen' }>): void {
@@ -171,6 +189,7 @@ export class Ports {
       () => this.#relays.delete(relay)
     )
     this.#relays.set(relay, port)
+    if (this.#isReady) relay.handOver((_, received) => this.#handOff(port, client, received))
   }
 
   #handOff(port: HeldPort, client: net.Socket, received: Buffer): void {

@@ -6,6 +6,7 @@ import { parseProxyHeader, setClient } from '../../platform/sockets/proxyProtoco
 import type { TlsSettings } from '../../platform/tls/tls.ts'
 import {
   CommandFlag,
+  OWN_LANGUAGE,
   type RemotingCommand,
   request,
   response
@@ -58,11 +59,16 @@ export class SupervisorRelay {
   #proxyHeader = Buffer.alloc(0)
   /** Known once a member has been dialed. */
   #declarations: ReadonlyMap<number, Declaration> | undefined
+  #responsesAfterCrash: ((open: RemotingCommand[]) => Buffer) | undefined
+  /** Whether one of RocketMQ's clients polls on the connection, which a reset would stall. */
+  #isKept: boolean = false
   #untilMs = 0
   #connectTimeoutMs = CONNECT_TIMEOUT_MS
   #member: net.Socket | null = null
   #timer: NodeJS.Timeout | undefined
   #isRelaying: boolean = false
+  /** Whether responses of this relay's own are being written, which delays a handover. */
+  #isWriting: boolean = false
   #handOff: HandOff | null = null
 
   /** `client` is paused. `ended` is called once, when the relay is finished. */
@@ -151,6 +157,7 @@ export class SupervisorRelay {
     const { membershipProof } = await import('../../protocol/membershipProof.ts')
     const { challengeOf, introductionRequest } = await import('../../protocol/introduction.ts')
     this.#declarations = (await import('../../protocol/requests/registry.ts')).declarations
+    this.#responsesAfterCrash = (await import('./openRequests.ts')).responsesAfterCrash
     const member = tls === null ? plain : await encrypted(plain, tls)
     const { remoteAddress = '', remotePort = 0 } = this.#client
     const client = { host: remoteAddress, port: remotePort }
@@ -180,14 +187,38 @@ export class SupervisorRelay {
     const client = this.#client
     this.#member = member
     this.#isRelaying = true
-    // The client retries its in-flight requests on a new connection.
-    member.once('close', () => client.resetAndDestroy())
+    member.once('close', () => this.#memberClosed())
     member.on('data', this.#guarded(this.#responded))
     member.on('drain', () => this.#resumeClient())
     client.on('data', this.#guarded(this.#onRequestData))
     client.on('drain', () => member.resume())
     this.#forwardRequests()
     this.#resumeClient()
+  }
+
+  /** Continues at another member, or makes the client retry its requests on a new connection. */
+  #memberClosed(): void {
+    const client = this.#client
+    if (!this.#isKept) {
+      client.resetAndDestroy()
+      return
+    }
+    this.#disconnectMember()
+    this.#responses.takeRest()
+    client.pause().removeAllListeners('data').removeAllListeners('drain')
+    const responses = this.#responsesAfterCrash!([...this.#pending.values()])
+    this.#pending.clear()
+    this.#isWriting = true
+    client.write(responses, error => {
+      if (error) return
+      this.#isWriting = false
+      // A client that no longer polls, and that the members therefore drop, loses its connection.
+      this.#isKept = false
+      this.#isRelaying = false
+      this.#untilMs = performance.now() + WAIT_MS
+      this.#timer = setTimeout(() => this.#connectToFallback(0), RECONNECT_PAUSE_MS)
+      this.#drain()
+    })
   }
 
   /** Reads the client's next requests, unless they should go to the broker. */
@@ -213,9 +244,11 @@ export class SupervisorRelay {
   /** Forwards the client's complete frames. */
   #forwardRequests(): void {
     for (let frame = this.#requests.next(); frame !== null; frame = this.#requests.next()) {
-      const { code, opaque, flag, extFields } = decodeCommand(frame)
+      const { code, opaque, flag, extFields, language } = decodeCommand(frame)
+      const effect = this.#declarations?.get(code)?.effect
+      this.#isKept ||= language !== OWN_LANGUAGE && (effect === 'pulls' || effect === 'polls')
       if ((flag & (CommandFlag.response | CommandFlag.oneway)) === 0)
-        this.#pending.set(opaque, { ...response(code, null, extFields), opaque })
+        this.#pending.set(opaque, { ...response(code, null, extFields), opaque, language })
       if (this.#member?.write(bytesOf(frame)) === false) this.#client.pause()
     }
   }
@@ -235,7 +268,7 @@ export class SupervisorRelay {
    */
   #drain(): void {
     const handOff = this.#handOff
-    if (handOff === null || this.#client.destroyed) return
+    if (handOff === null || this.#isWriting || this.#client.destroyed) return
     if (!this.#isRelaying) {
       this.#finish(handOff)
       return
@@ -263,7 +296,7 @@ export class SupervisorRelay {
     this.#disconnectMember()
     client.off('close', this.#closed).removeAllListeners('data').removeAllListeners('drain')
     const unread = client.read() as Buffer | null
-    stopReading(client)
+    setReading(client, false)
     const received = Buffer.concat([
       this.#proxyHeader,
       this.#requests.takeRest(),
@@ -285,17 +318,19 @@ async function encrypted(plain: net.Socket, tls: TlsSettings): Promise<net.Socke
   return secure.on('error', () => {})
 }
 
-/** Leaves all further bytes to the process that gets the connection. */
-function stopReading(socket: net.Socket): void {
+/** Starts or stops reading. A paused socket would still take bytes away from the broker. */
+export function setReading(socket: net.Socket, isReading: boolean): void {
   const { _handle: handle } = socket as unknown as { _handle?: ReadingHandle | null }
   if (!handle) return
-  handle.reading = false
-  handle.readStop()
+  handle.reading = isReading
+  if (isReading) handle.readStart()
+  else handle.readStop()
 }
 
 /** Part of a socket's internal handle in Node.js. */
 interface ReadingHandle {
   reading: boolean
+  readStart(): void
   readStop(): void
 }
 

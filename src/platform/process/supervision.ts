@@ -36,6 +36,11 @@ export type FromBroker =
   | { type: 'close'; id: number }
   /** The broker has its own copy of a connection. */
   | { type: 'taken'; connection: number }
+  /** The file with a `ConnectionRecord` for each shared connection. */
+  | { type: 'records'; path: string }
+  /** Sent with a socket that should outlive the broker. Its record is at `position`. */
+  | { type: 'shared'; id: number; position: number }
+  | { type: 'unshared'; id: number }
   /** From now on, signals must be forwarded as messages. */
   | { type: 'obedient' }
   /** The broker or its supervisor received a stop signal, so it must not be restarted. */
@@ -100,8 +105,9 @@ export class Supervisor {
     )
   }
 
-  send(message: FromBroker): void {
-    if (process.connected) process.send?.(message)
+  /** Sends a message, and a copy of `socket`. */
+  send(message: FromBroker, socket?: net.Socket): void {
+    if (process.connected) process.send?.(message, socket, { keepOpen: true }, () => {})
   }
 
   /** Calls back with each signal that the supervisor receives, and its count so far. */

@@ -4,6 +4,7 @@ import os from 'node:os'
 import type { Timer } from '../clock.ts'
 import type { Logger } from '../logger.ts'
 import type { ConnectOptions, Listener, ListenOptions, Network, Socket } from '../network.ts'
+import { prepareSharedConnections } from '../process/sharedConnections.ts'
 import { findSupervisor, type Supervisor } from '../process/supervision.ts'
 import { ConnectionsByAddress, isLoadBalancer } from '../sockets/connectionsByAddress.ts'
 import { prepareLingerReset } from '../sockets/lingerReset.ts'
@@ -40,11 +41,12 @@ async function listenOnce(
   const offered = encryption?.settings.mode === 'disabled' ? null : encryption
   const listening = options.resetOnDeath === true ? await prepareLingerReset() : () => {}
   const supervisor = options.supervised === true ? findSupervisor() : null
+  const share = supervisor === null ? null : await prepareSharedConnections(supervisor)
   const connections = new ConnectionsByAddress()
   const accept = (socket: net.Socket, received: Buffer): void => {
     // Members connect to each other directly.
     if (options.tls !== true || !isLoadBalancer(socket))
-      onConnection(new RealSocket(socket, offered, received))
+      onConnection(new RealSocket(socket, offered, received, false, share))
     else
       connections.identify(socket, received, rest => {
         socket.resume()

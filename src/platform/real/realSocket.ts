@@ -1,6 +1,8 @@
 import type net from 'node:net'
 import { type Socket, unmapIpv4 } from '../network.ts'
-import { readInto, replaceReceiveBuffer } from '../sockets/readInto.ts'
+import type { ShareConnection } from '../process/sharedConnections.ts'
+import type { ConnectionRecord } from '../sockets/connectionRecord.ts'
+import { readInto, readsDirectly, replaceReceiveBuffer } from '../sockets/readInto.ts'
 import { fill, type ReceiveBuffer } from '../sockets/receiveBuffer.ts'
 import type { Encryption } from '../tls/encryption.ts'
 
@@ -29,6 +31,7 @@ export class RealSocket implements Socket {
   /** Bytes that another process has read before. */
   readonly #received: Buffer
   readonly #waitsForTls: boolean
+  readonly #share: ShareConnection | null
   #error: Error | null = null
   #receiveBuffer: ReceiveBuffer | null = null
   #onConnect = nothing
@@ -41,8 +44,10 @@ export class RealSocket implements Socket {
     socket: net.Socket,
     offered: Encryption | null,
     received: Buffer = NOTHING,
-    waitsForTls = false
+    waitsForTls = false,
+    share: ShareConnection | null = null
   ) {
+    this.#share = share
     this.#socket = socket
     this.#waitsForTls = waitsForTls
     this.#offered = offered
@@ -125,6 +130,18 @@ export class RealSocket implements Socket {
     this.#socket.destroy()
   }
 
+  share(): ConnectionRecord | null {
+    const socket = this.#socket
+    // The keys of a TLS session die with this process.
+    if (this.#share === null || 'encrypted' in socket) return null
+    if (socket.writableLength > 0 || !readsDirectly(socket)) return null
+    const record = this.#share(socket, this.#receiveBuffer!)
+    if (record === null) return null
+    this.#receiveBuffer = record
+    readInto(socket, record)
+    return record
+  }
+
   /** Calls back when the connection is established or has failed, TLS included. */
   onceSettled(callback: (isConnected: boolean) => void): void {
     this.#onSettled = callback
@@ -172,7 +189,7 @@ export class RealSocket implements Socket {
         }
         if (begun === 'tls') handshake.push(Buffer.from(space.subarray(0, bytes)))
         else if (!this.#socket.destroyed) {
-          replaceReceiveBuffer(this.#socket, receiveBuffer)
+          replaceReceiveBuffer(this.#socket, this.#receiveBuffer!)
           receiveBuffer.received(bytes)
         }
       }

@@ -63,6 +63,11 @@ export function readInto(socket: net.Socket, receiveBuffer: ReceiveBuffer): void
   internals._handle.useUserBuffer(space)
 }
 
+/** Returns whether `readInto` copies no chunks. Only then may it be called again. */
+export function readsDirectly(socket: net.Socket): boolean {
+  return (socket as unknown as Internals)[RECEIVE_BUFFER] !== undefined
+}
+
 /**
  * Replaces a receive buffer from within its `received`. The old one must still forward data, in
  * case a version of Node.js does not allow this.

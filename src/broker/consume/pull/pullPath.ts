@@ -166,6 +166,7 @@ export class PullPath {
     if (this.#broker.topics.find(header.topic)?.mapping !== undefined) return false
     const account = this.#broker.gate.isOn ? this.#admit(frame, header, connection) : ''
     if (account === null) return false
+    connection.track(header, header.commandFlag, header.queueOffset)
     this.#submit(this.#newPull(header, connection, account), true)
     return true
   }
@@ -355,7 +356,8 @@ export class PullPath {
       stats.latencies.add(pull.code, this.#head.code, tookMs, pull.deadlineMs > 0)
     }
     const reserved = connection.reserve(PULL_RESPONSE_HEAD_BYTES_MAX)
-    connection.commit(this.#writer.write(reserved.buffer, reserved.offset, this.#head, bodyBytes))
+    const bytes = this.#writer.write(reserved.buffer, reserved.offset, this.#head, bodyBytes)
+    connection.commit(bytes, pull.opaque)
   }
 
   #failed(pull: Pull, error: unknown): void {

@@ -121,6 +121,7 @@ export class SendPath implements BatchSender {
       return false
     const account = signed === null ? '' : quotas.payerOf(signed, header.code, connection)
     if (account === null) return false
+    connection.track(header, header.commandFlag, 0)
     const target: SendTarget = {
       usage: quotas.of(account),
       user: signed?.accessKey ?? '',
@@ -265,7 +266,7 @@ export class SendPath implements BatchSender {
     const { writer } = this.responses
     const handleBytes = send.recallHandle === null ? 0 : send.recallHandle.length
     const reserved = connection.reserve(writer.bytesMax(send.messages) + handleBytes)
-    connection.commit(writer.write(reserved.buffer, reserved.offset, send))
+    connection.commit(writer.write(reserved.buffer, reserved.offset, send), send.opaque)
   }
 
   #delay(send: SendWaiter): void {
