@@ -93,7 +93,7 @@ async function startGrpc(cluster: Cluster): Promise<LastingFault> {
   run('push', 'GrpcGroup', GRPC_TOPIC)
   let count = 0
   const send = async (): Promise<void> => {
-    if (count === sentMs.size + failed) producer.write(`m${count++}\n`)
+    if (count === sentMs.size + failed) producer.write(`${GRPC_TOPIC} m${count++}\n`)
     await pause(GRPC_PAUSE_MS)
   }
   // A new group starts with the messages sent after its first request.
