@@ -110,12 +110,7 @@ export class RocketMq implements System {
     this.#namesrvAddress = `127.0.0.1:${namesrvPort}`
 
     const peers = Array.from({ length: NODES }, (_, i) => `n${i}-127.0.0.1:${raftPort + i}`)
-    const controller = `enableControllerInNamesrv=true
-controllerDLegerGroup=controller
-controllerDLegerPeers=${peers[0]}
-controllerDLegerSelfId=n0
-controllerStorePath=${this.#directory}/controller
-`
+    const controller = controllerConfig(`127.0.0.1:${raftPort}`, this.#directory)
     const namesrvFile = join(this.#directory, 'namesrv.conf')
     await writeFile(
       namesrvFile,
@@ -217,15 +212,7 @@ dLegerGroup=${LEDGER_NAME}
 dLegerPeers=${peers.join(';')}
 dLegerSelfId=n${i}
 sendMessageThreadPoolNums=16`
-    const controller = `enableControllerMode=true
-controllerAddr=${peers[0]!.replace('n0-', '')}
-brokerId=-1
-brokerRole=SLAVE
-haListenPort=${port + 1}
-flushDiskType=SYNC_FLUSH
-totalReplicas=${NODES}
-inSyncReplicas=2
-minInSyncReplicas=2`
+    const controller = controlledBrokerConfig(peers[0]!.replace('n0-', ''), port)
     return `brokerClusterName=${LEDGER_CLUSTER}
 brokerName=${LEDGER_NAME}
 brokerIP1=127.0.0.1
@@ -247,6 +234,30 @@ ${this.#more.join('\n')}
     }
     return null
   }
+}
+
+/** Returns the settings of a name server that hosts the only controller, at `address`. */
+export function controllerConfig(address: string, directory: string): string {
+  return `enableControllerInNamesrv=true
+controllerDLegerGroup=controller
+controllerDLegerPeers=n0-${address}
+controllerDLegerSelfId=n0
+controllerStorePath=${directory}/controller
+`
+}
+
+/** Returns the settings of a broker in controller mode whose `listenPort` is `port`. */
+export function controlledBrokerConfig(controller: string, port: number): string {
+  return `enableControllerMode=true
+controllerAddr=${controller}
+brokerId=-1
+brokerRole=SLAVE
+haListenPort=${port + 1}
+flushDiskType=SYNC_FLUSH
+totalReplicas=${NODES}
+inSyncReplicas=2
+minInSyncReplicas=2
+`
 }
 
 /** Resolves when the process has ended. */

@@ -7,6 +7,7 @@ import { acceptedOptions, alternativesOf, argumentOf } from '../../src/admin/cli
 import { logCodes } from '../../src/admin/codes/index.ts'
 import { COMMANDS } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
+import { FAILOVER_PAGE, failoverPage } from '../programs/interop/faults/table.ts'
 import { INTEGRATIONS_PAGE, integrationsPage } from '../programs/interop/results.ts'
 import { COMPATIBILITY_PAGE, compatibilityPage } from './differencesSection.ts'
 import { code, page, table, text } from './markdown.ts'
@@ -162,5 +163,6 @@ export const referencePages: Readonly<Record<string, () => string>> = {
   'docs/reference/protocol.md': protocolPage,
   'docs/reference/topic-kinds.md': topicKindsPage,
   [COMPATIBILITY_PAGE]: compatibilityPage,
+  [FAILOVER_PAGE]: failoverPage,
   [INTEGRATIONS_PAGE]: integrationsPage
 }

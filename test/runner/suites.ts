@@ -200,6 +200,14 @@ const COMPATIBILITY: Suite[] = [
     checks: "RocketMQ's Java client; --client all adds 5.3.3 and Go, --group selects scenarios",
     after: 'the protocol'
   }),
+  {
+    name: 'client-faults',
+    checks: 'what the official clients lose, repeat and wait under faults: --only kill; 15 minutes',
+    after: 'the supervisor, forwarding, temporary rejections',
+    command: program('interop/faults/main'),
+    needs: ['root', 'ip', 'cc', 'go', ...JAVA],
+    results: 'output'
+  },
   interop('remoting-acl', '--acl', {
     checks: "RocketMQ's Java client with signed requests",
     after: 'src/broker/security'

@@ -1,8 +1,10 @@
-import { mkdir, writeFile } from 'node:fs/promises'
+import { appendFile, mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import {
+  controlledBrokerConfig,
+  controllerConfig,
   JAVA_17_FLAGS,
   resolveClassPath,
   VERSION,
@@ -23,6 +25,9 @@ const BROKER_PORT = 10_911
 export const RAFT_PORT = 40_911
 const NAME_SERVER_PORT = 9876
 export const BUCKET_PORT = 9000
+export const CONTROLLER_VERSION = '5.5.1'
+/** The optimizing compiler would take more CPU time than a short run. */
+export const QUICK_JVM = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC']
 const HISTORY = {
   ...tieredKeys(`http://${HARNESS_ADDRESS}:${BUCKET_PORT}`),
   fileReservedTime: 0,
@@ -75,9 +80,15 @@ export async function openSystem(
   segmentBytes: number
 ): Promise<System> {
   if (name === 'ledgermq') return new LedgerMq(flush, segmentBytes)
-  const classPath = await resolveClassPath()
+  if (name === 'controller')
+    return inControllerMode(new RocketMq(await rocketMqClassPath(CONTROLLER_VERSION), flush))
+  return new RocketMq(await rocketMqClassPath(VERSION), flush)
+}
+
+export async function rocketMqClassPath(version: string): Promise<string> {
+  const classPath = await resolveClassPath(version)
   if ('reason' in classPath) throw new Error(`RocketMQ cannot be started: ${classPath.reason}.`)
-  return new RocketMq(classPath.text, flush)
+  return classPath.text
 }
 
 function nameServerConfig(position: Position): string {
@@ -125,7 +136,7 @@ const ACCOUNTS = {
     secretKey: 'password of the servers'
   })
 }
-const CHECKS = { ...ACCOUNTS, authenticationEnabled: 'true', authorizationEnabled: 'true' }
+export const CHECKS = { ...ACCOUNTS, authenticationEnabled: 'true', authorizationEnabled: 'true' }
 
 function tlsOf(node: string, certificates: string): Record<string, string> {
   return {
@@ -225,6 +236,26 @@ class RocketMq implements System {
         ...['-cp', this.#classPath, `org.apache.rocketmq.${main}`, '-c', file]
       ],
       env: { ROCKETMQ_HOME: position.directory }
+    }
+  }
+}
+
+/** Overrides the settings for DLedger. The first name server hosts the controller. */
+function inControllerMode(dledger: RocketMq): System {
+  return {
+    name: `RocketMQ ${CONTROLLER_VERSION} controller`,
+    startTimeoutMs: dledger.startTimeoutMs,
+    logFolders: () => ['commitlog'],
+    async prepare(node, positions) {
+      const command = await dledger.prepare(node, positions)
+      const file = command.args.at(-1)!
+      const { directory, address } = positions.get(node)!
+      const controller = `${positions.get(NAME_SERVERS[0])!.address}:${RAFT_PORT}`
+      const more = { enableDLegerCommitLog: 'false', brokerIP2: address }
+      if (node === NAME_SERVERS[0]) await appendFile(file, controllerConfig(controller, directory))
+      if (BROKERS.includes(node))
+        await appendFile(file, controlledBrokerConfig(controller, BROKER_PORT) + linesOf(more))
+      return { ...command, args: [...QUICK_JVM, ...command.args] }
     }
   }
 }

@@ -47,7 +47,7 @@ export function classPathOf(out: string): string {
 }
 
 /** Returns the arguments of `java` for one of the programs. */
-export function defaultClientArgs(version: string, program: 'Main' | 'Chaos'): string[] {
+export function defaultClientArgs(version: string, program: 'Main' | 'Chaos' | 'Faults'): string[] {
   const out = buildFolder(version)
   return [
     ...['-Xmx192m', '-XX:+UseSerialGC', `-Duser.home=${out}`],

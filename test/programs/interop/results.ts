@@ -41,10 +41,14 @@ export function recordResults(suite: string, programs: readonly ProgramResults[]
 }
 
 export function integrationsPage(): string {
-  return readFileSync(INTEGRATIONS_PAGE, 'utf8').replace(
+  return generatedPage(INTEGRATIONS_PAGE, suite => sectionOf(resultsOf(suite)))
+}
+
+/** Returns the page with new text in its generated sections. */
+export function generatedPage(path: string, section: (suite: string) => string): string {
+  return readFileSync(path, 'utf8').replace(
     GENERATED,
-    (_, start: string, suite: string, end: string) =>
-      `${start}\n${sectionOf(resultsOf(suite))}\n\n${end}`
+    (_, start: string, suite: string, end: string) => `${start}\n${section(suite)}\n\n${end}`
   )
 }
 

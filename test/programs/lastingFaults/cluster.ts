@@ -12,7 +12,10 @@ const POLL_MS = 200
 const UNTIL_TIMEOUT_MS = 120_000
 
 export interface ClusterOptions {
-  readonly system: 'ledgermq' | 'rocketmq'
+  /** RocketMQ runs with DLedger, or in controller mode. */
+  readonly system: 'ledgermq' | 'rocketmq' | 'controller'
+  /** The account of `admin`, if the settings require one. */
+  readonly operator?: { accessKey: string; secretKey: string }
   /** Folder with the output of `buildTools`. */
   readonly tools: string
   readonly directory: string
@@ -38,7 +41,7 @@ export class Cluster {
     this.#options = options
     this.nodes = nodes
     this.nameServers = nameServers
-    this.admin = new Admin({ nameServers })
+    this.admin = new Admin({ nameServers, ...options.operator })
   }
 
   static async open(options: ClusterOptions): Promise<Cluster> {

@@ -1,0 +1,94 @@
+/**
+ * Each client has one program, `PROGRAM PREFIX KIND,KIND…`, with default settings. For each kind it
+ * sends a new number every 200 ms to the topic PREFIX + KIND, and consumes it with a group of that
+ * name. It prints `sent`, `failed`, `refused` or `got`, then the kind and the number.
+ *
+ * Every fifth message is refused once: `concurrent` fails after a second, and `seeking` seeks back
+ * to it. `batching` sends three at a time. The environment has NAMESRV_ADDR, PROXY_ADDR, and
+ * optionally ACCESS_KEY, SECRET_KEY and ROUTE_POLL_MS.
+ */
+import { execFile } from 'node:child_process'
+import process from 'node:process'
+import { promisify } from 'node:util'
+import { QUICK_JVM } from '../../chaos/systems.ts'
+import {
+  buildDefaultClients,
+  buildJava,
+  classPathOf,
+  defaultClientArgs,
+  interopFolder
+} from '../defaultClients.ts'
+
+/** The kinds of application, with their titles. */
+export const KINDS = {
+  concurrent: 'failing handlers',
+  orderly: 'orderly',
+  seeking: 'seeking',
+  pop: 'POP',
+  transactional: 'transactional',
+  batching: 'auto-batching'
+} as const
+export type Kind = keyof typeof KINDS
+
+export interface Client {
+  readonly name: string
+  readonly title: string
+  /** The kinds that it offers. */
+  readonly kinds: readonly Kind[]
+  readonly needsProxy?: true
+  install?(): Promise<unknown>
+  command(): string[]
+}
+
+const GRPC_BUILD = interopFolder('grpc/java')
+const GO_PROGRAM = interopFolder('faults-go')
+
+export function topicOf(client: Client, kind: string): string {
+  return `${client.name}_${kind}`
+}
+
+function without(...lacking: Kind[]): Kind[] {
+  return (Object.keys(KINDS) as Kind[]).filter(kind => !lacking.includes(kind))
+}
+
+function java(version: string, kinds: Kind[]): Client {
+  return {
+    name: `java${version[0]}`,
+    title: `Java ${version}`,
+    kinds,
+    install: () => buildDefaultClients(version),
+    command: () => ['java', ...QUICK_JVM, ...defaultClientArgs(version, 'Faults')]
+  }
+}
+
+export const CLIENTS: readonly Client[] = [
+  java('4.9.8', without('pop', 'batching')),
+  java('5.5.1', without()),
+  {
+    name: 'go',
+    title: 'Go v2.1.2',
+    kinds: without('pop', 'batching'),
+    install: () =>
+      promisify(execFile)('go', ['build', '-buildvcs=false', '-o', GO_PROGRAM, './faults'], {
+        cwd: 'test/programs/interop/remoting/go'
+      }),
+    command: () => [GO_PROGRAM]
+  },
+  {
+    name: 'grpc',
+    title: 'Java gRPC 5.2.2',
+    kinds: without('seeking', 'batching'),
+    needsProxy: true,
+    install: () => buildJava('test/programs/interop/grpc/java', GRPC_BUILD),
+    command: () => [
+      ...['java', ...QUICK_JVM, '-Xmx192m', `-Duser.home=${GRPC_BUILD}`],
+      ...['-cp', classPathOf(GRPC_BUILD), 'Faults']
+    ]
+  },
+  {
+    name: 'own',
+    title: "LedgerMQ's",
+    kinds: without('seeking'),
+    command: () => [process.execPath, 'build/test/programs/interop/faults/ownClient.js']
+  }
+]

@@ -1,0 +1,173 @@
+import { spawn } from 'node:child_process'
+import { appendFileSync, openSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import process from 'node:process'
+import { createInterface } from 'node:readline'
+import { JAVA_17_FLAGS } from '../../../../bench/peers/rocketmq.ts'
+import { sharedNowMs } from '../../chaos/events.ts'
+import {
+  CHECKS,
+  CLUSTER,
+  CONTROLLER_VERSION,
+  QUICK_JVM,
+  rocketMqClassPath
+} from '../../chaos/systems.ts'
+import { APPLICATION, OPERATOR, pause, QUEUES } from '../../chaos/topics.ts'
+import { Cluster } from '../../lastingFaults/cluster.ts'
+import { type Client, type Kind, topicOf } from './clients.ts'
+import type { Fault } from './faults.ts'
+import { type Figures, Tally } from './tally.ts'
+
+/** Figures by topic. */
+export type Cells = Record<string, Figures>
+
+/** A message that takes longer counts as lost. POP's invisible time is a minute, ms. */
+const WAIT_MS = 180_000
+const START_MS = 400_000
+/** RocketMQ's defaults, in place of those of a chaos run. */
+const TRANSACTION_CHECKS = { transactionTimeOut: 6000, transactionCheckInterval: 30_000 }
+const MESSAGE_TYPES: Partial<Record<Kind, string>> = {
+  orderly: 'FIFO',
+  transactional: 'TRANSACTION'
+}
+
+/** Runs all applications through the fault on a new cluster. Its namespaces end the processes. */
+export async function measure(
+  fault: Fault,
+  clients: readonly Client[],
+  tools: string,
+  directory: string
+): Promise<Cells> {
+  const system = fault.isRocketMq ? 'controller' : 'ledgermq'
+  const values = { ...TRANSACTION_CHECKS, ...(fault.needsAccounts && CHECKS) }
+  const settings = Object.entries(values).map(each => each.join('='))
+  const operator = fault.needsAccounts && { operator: OPERATOR }
+  const cluster = await Cluster.open({ system, tools, directory, settings, ...operator })
+  const tallies = new Map<string, Tally>()
+  for (const client of clients) {
+    for (const kind of client.kinds) {
+      await cluster.until('the topics', () => createTopic(cluster, client, kind))
+      tallies.set(topicOf(client, kind), new Tally())
+    }
+  }
+  if (fault.needsAccounts) await createAccount(cluster)
+  if (clients.some(client => client.needsProxy)) await startProxy(cluster, fault)
+  for (const client of clients) startClient(cluster, fault, client, tallies)
+
+  /** Resolves to the topics for which the condition is still false after the timeout. */
+  const waitFor = async (holds: (tally: Tally) => boolean, timeoutMs: number) => {
+    for (const endMs = sharedNowMs() + timeoutMs; ; await pause(500)) {
+      const open = [...tallies].filter(([, tally]) => !holds(tally)).map(([topic]) => topic)
+      if (open.length === 0 || sharedNowMs() > endMs) return open
+    }
+  }
+  const untilFlowing = async (timeoutMs: number): Promise<number> => {
+    const sinceMs = sharedNowMs()
+    const stalled = await waitFor(tally => tally.flowsSince(sinceMs), timeoutMs)
+    if (stalled.length > 0) throw new Error(`no messages arrive in ${stalled.join(', ')}`)
+    return sharedNowMs()
+  }
+  await untilFlowing(START_MS)
+  // The first round ends while the slowest client still starts.
+  const fromMs = await untilFlowing(WAIT_MS)
+  // The messages that are being handled when the fault begins count too.
+  await untilFlowing(WAIT_MS)
+  const [leader] = await cluster.members()
+  appendFileSync(join(directory, 'events'), `${Math.round(sharedNowMs())} fault ${leader}\n`)
+  await fault.inject(cluster, leader)
+  const toMs = await untilFlowing(WAIT_MS)
+  await waitFor(tally => tally.figures(fromMs, toMs).lost === 0, WAIT_MS)
+  const [ended] = Object.entries(cluster.nodes.ended())
+  if (ended !== undefined) throw new Error(`a node ended by itself: ${ended.join(': ')}`)
+  await cluster.nodes.close()
+  return Object.fromEntries(
+    [...tallies].map(([topic, each]) => [topic, each.figures(fromMs, toMs)])
+  )
+}
+
+async function createTopic(cluster: Cluster, client: Client, kind: Kind): Promise<true> {
+  const { topics, brokers } = cluster.admin
+  const members = (await cluster.members()).map(node => cluster.address(node))
+  const [leader, topic] = [members[0]!, topicOf(client, kind)]
+  await topics.putGroup(leader, { groupName: topic, consumeMessageOrderly: kind === 'orderly' })
+  // A consumer would find its new retry topic only with the next route poll.
+  await topics.put(leader, { topicName: `%RETRY%${topic}`, readQueueNums: 1, writeQueueNums: 1 })
+  const attributes = client.needsProxy ? { '+message.type': MESSAGE_TYPES[kind] ?? 'NORMAL' } : {}
+  await cluster.admin.createTopic(CLUSTER, topic, { queues: QUEUES, attributes })
+  const mode = { topic, consumerGroup: topic, mode: 'POP', popShareQueueNum: 0 } as const
+  if (kind === 'pop') for (const member of members) await brokers.setRequestMode(member, mode)
+  return true
+}
+
+async function createAccount(cluster: Cluster): Promise<void> {
+  const leader = cluster.address((await cluster.members())[0])
+  const { accessKey: username, secretKey: password } = APPLICATION
+  await cluster.admin.auth.createUser(leader, { username, password, userType: 'Normal' })
+  const rule = { actions: ['Pub', 'Sub'], sourceIps: [], decision: 'Allow' }
+  const entries = ['Topic:*', 'Group:*'].map(resource => ({ resource, ...rule }))
+  const policies = [{ policyType: 'Custom', entries }]
+  await cluster.admin.auth.createAcl(leader, `User:${username}`, { policies })
+}
+
+async function startProxy(cluster: Cluster, fault: Fault): Promise<void> {
+  const { directory, nameServers } = cluster
+  const file = join(directory, 'proxy.json')
+  const { innerClientAuthenticationCredentials } = CHECKS
+  const account = fault.needsAccounts && { innerClientAuthenticationCredentials }
+  await writeFile(file, JSON.stringify({ rocketMQClusterName: CLUSTER, ...account }))
+  const [program, ...args] = fault.isRocketMq
+    ? [
+        ...['java', ...QUICK_JVM, ...JAVA_17_FLAGS, '-Xmx512m', `-Duser.home=${directory}`],
+        ...['-cp', await rocketMqClassPath(CONTROLLER_VERSION)],
+        'org.apache.rocketmq.proxy.ProxyStartup'
+      ]
+    : ['bin/mqproxy']
+  const log = openSync(join(directory, 'proxy.log'), 'w')
+  const home = fault.isRocketMq ? { ROCKETMQ_HOME: directory } : { HOME: directory }
+  // RocketMQ's proxy exits if one of its first requests times out.
+  await cluster.until('the proxy', () => {
+    const proxy = spawn(program!, [...args, '-pc', file, '-n', nameServers], {
+      stdio: ['ignore', 'pipe', log],
+      env: { ...process.env, ...home }
+    })
+    return new Promise<boolean>(resolve => {
+      proxy.once('exit', () => resolve(false))
+      proxy.stdout!.on('data', (text: Buffer) => {
+        appendFileSync(log, text)
+        if (text.includes('startup successfully')) resolve(true)
+      })
+    })
+  })
+}
+
+function startClient(
+  { directory, nameServers }: Cluster,
+  { needsAccounts, routePollMs }: Fault,
+  client: Client,
+  tallies: ReadonlyMap<string, Tally>
+): void {
+  const [program, ...args] = client.command()
+  const child = spawn(program!, [...args, topicOf(client, ''), client.kinds.join()], {
+    stdio: ['ignore', 'pipe', openSync(join(directory, `${client.name}.log`), 'w')],
+    env: {
+      ...process.env,
+      HOME: directory,
+      NAMESRV_ADDR: nameServers,
+      PROXY_ADDR: '127.0.0.1:8081',
+      ROUTE_POLL_MS: routePollMs?.toString(),
+      ACCESS_KEY: needsAccounts && APPLICATION.accessKey,
+      SECRET_KEY: needsAccounts && APPLICATION.secretKey
+    }
+  })
+  child.once('exit', () => {
+    throw new Error(`the program of ${client.title} has ended`)
+  })
+  const events = openSync(join(directory, 'events'), 'a')
+  createInterface({ input: child.stdout! }).on('line', line => {
+    const atMs = sharedNowMs()
+    const [event = '', kind = '', number] = line.split(' ')
+    tallies.get(topicOf(client, kind))?.add(event, Number(number), atMs)
+    appendFileSync(events, `${Math.round(atMs)} ${client.name} ${line}\n`)
+  })
+}

@@ -1,0 +1,71 @@
+/** The applications that clients.ts describes, with LedgerMQ's client. */
+import process from 'node:process'
+import { Producer, PushConsumer, TransactionProducer } from '../../../../src/client/index.ts'
+import { pause } from '../../chaos/topics.ts'
+
+const PAUSE_MS = 200
+const REFUSED_EVERY = 5
+const REFUSAL_MS = 1000
+const BATCH_MESSAGES = 3
+
+const [prefix = '', kinds = ''] = process.argv.slice(2)
+const { NAMESRV_ADDR: nameServers = '', ACCESS_KEY: accessKey, SECRET_KEY: secretKey } = process.env
+const cluster = { nameServers, ...(accessKey && secretKey ? { accessKey, secretKey } : {}) }
+
+for (const kind of kinds.split(',')) {
+  await consume(kind, prefix + kind)
+  void sendAll(kind, await sender(kind, prefix + kind))
+}
+
+async function consume(kind: string, topic: string): Promise<void> {
+  const refused = new Set<number>()
+  const consumer = new PushConsumer({
+    ...cluster,
+    group: topic,
+    consumeFrom: 'first',
+    orderly: kind === 'orderly',
+    isWorker: kind === 'pop',
+    async listener([message]) {
+      const number = Number(message!.body.toString())
+      const isRefused =
+        kind === 'concurrent' && number % REFUSED_EVERY === 0 && !refused.has(number)
+      console.log(`${isRefused ? 'refused' : 'got'} ${kind} ${number}`)
+      if (!isRefused) return 'done'
+      refused.add(number)
+      await pause(REFUSAL_MS)
+      return 'later'
+    }
+  })
+  consumer.subscribe(topic)
+  await consumer.start()
+}
+
+type Send = (body: string) => Promise<{ status: string }>
+
+async function sender(kind: string, topic: string): Promise<Send> {
+  const options = { ...cluster, producerGroup: topic }
+  if (kind === 'transactional') {
+    const commit = () => 'commit' as const
+    const listener = { executeLocal: commit, checkLocal: commit }
+    const producer = new TransactionProducer({ ...options, listener })
+    await producer.start()
+    return body => producer.sendInTransaction({ topic, body })
+  }
+  const producer = new Producer({ ...options, batching: kind === 'batching' })
+  await producer.start()
+  const target = kind === 'orderly' ? { queue: (await producer.queues(topic))[0]! } : {}
+  return body => producer.send({ topic, body }, target)
+}
+
+async function sendAll(kind: string, send: Send): Promise<never> {
+  let next = 0
+  const sendOne = async (): Promise<void> => {
+    const number = next++
+    const result = await send(String(number)).catch(error => console.error(`${kind}: ${error}`))
+    console.log(`${result?.status === 'SEND_OK' ? 'sent' : 'failed'} ${kind} ${number}`)
+  }
+  for (;;) {
+    await Promise.all(Array.from({ length: kind === 'batching' ? BATCH_MESSAGES : 1 }, sendOne))
+    await pause(PAUSE_MS)
+  }
+}
