@@ -298,6 +298,22 @@ t.test("RocketMQ's consumers keep their connection when the member ends too", as
   t.match(await client.answer(), { opaque: 4, code: ResponseCode.SUCCESS })
 })
 
+t.test('a withheld response stops neither the client nor the handover', async t => {
+  let nowMs = 0
+  t.capture(performance, 'now', () => nowMs)
+  const client = await Client.connect(t, [(await startMember(t)).address])
+  client.language = LanguageCode.GO
+  client.send(RequestCode.CONSUMER_SEND_MSG_BACK, 1)
+  client.send(RequestCode.HEART_BEAT, 2)
+  await client.answer()
+  const handedOver = client.handOver()
+  t.notOk(client.accepted.isPaused())
+  nowMs += 60_000
+  client.send(RequestCode.HEART_BEAT, 3)
+  t.match(await client.answer(), { opaque: 3 })
+  await handedOver
+})
+
 t.test('a client loses its connection if no member takes it in time', async t => {
   let nowMs = 0
   // Each clock read advances the time by a minute.

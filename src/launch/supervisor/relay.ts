@@ -16,6 +16,7 @@ import { FRAME_PREFIX_BYTES, type Frame, FrameReader } from '../../protocol/fram
 import { parseHostText } from '../../protocol/hosts.ts'
 import { pullAgain } from '../../protocol/pullAgain.ts'
 import { memberRequests } from '../../protocol/requests/declarations/members.ts'
+import type { Deferrable } from '../../protocol/requests/deferral.ts'
 import type { Declaration } from '../../protocol/requests/define.ts'
 import { ResponseCode } from '../../protocol/responseCodes.ts'
 
@@ -29,6 +30,8 @@ const CONNECT_TIMEOUT_MS_MAX = 4_000
 const RECONNECT_PAUSE_MS = 100
 /** Longest time for which a client waits for a member or the broker, ms. */
 const WAIT_MS = 10_000
+/** Time after which a client no longer waits for a response that may be withheld, ms. */
+const SILENCE_MS = 30_000
 const { CHALLENGE, INTRODUCTION } = memberRequests
 /** Header prefixes of the first frame from another supervisor; 0.1.0 sent no CHALLENGE. */
 const RELAY_HEADER_PREFIXES = [CHALLENGE, INTRODUCTION].map(({ code }) => `{"code":${code},`)
@@ -55,11 +58,14 @@ export class SupervisorRelay {
   readonly #responses = new FrameReader()
   /** Pending requests by `opaque`. */
   readonly #pending = new Map<number, RemotingCommand>()
+  /** Expiry times of those to which the member may never respond, the earliest first. */
+  readonly #expiries = new Map<number, number>()
   /** A load balancer's header, or its beginning. The broker reads it again when it takes over. */
   #proxyHeader = Buffer.alloc(0)
   /** Known once a member has been dialed. */
   #declarations: ReadonlyMap<number, Declaration> | undefined
   #responsesAfterCrash: ((open: RemotingCommand[]) => Buffer) | undefined
+  #mayGetNoResponse: ((request: Deferrable) => boolean) | undefined
   /** Whether one of RocketMQ's clients polls on the connection, which a reset would stall. */
   #isKept: boolean = false
   #untilMs = 0
@@ -158,6 +164,7 @@ export class SupervisorRelay {
     const { challengeOf, introductionRequest } = await import('../../protocol/introduction.ts')
     this.#declarations = (await import('../../protocol/requests/registry.ts')).declarations
     this.#responsesAfterCrash = (await import('./openRequests.ts')).responsesAfterCrash
+    this.#mayGetNoResponse = (await import('../../protocol/requests/deferral.ts')).mayGetNoResponse
     const member = tls === null ? plain : await encrypted(plain, tls)
     const { remoteAddress = '', remotePort = 0 } = this.#client
     const client = { host: remoteAddress, port: remotePort }
@@ -208,6 +215,7 @@ export class SupervisorRelay {
     client.pause().removeAllListeners('data').removeAllListeners('drain')
     const responses = this.#responsesAfterCrash!([...this.#pending.values()])
     this.#pending.clear()
+    this.#expiries.clear()
     this.#isWriting = true
     client.write(responses, error => {
       if (error) return
@@ -223,7 +231,8 @@ export class SupervisorRelay {
 
   /** Reads the client's next requests, unless they should go to the broker. */
   #resumeClient(): void {
-    if (this.#handOff === null) this.#client.resume()
+    this.#client.resume()
+    this.#drain()
   }
 
   #guarded(take: (chunk: Buffer) => void): (chunk: Buffer) => void {
@@ -247,8 +256,11 @@ export class SupervisorRelay {
       const { code, opaque, flag, extFields, language } = decodeCommand(frame)
       const effect = this.#declarations?.get(code)?.effect
       this.#isKept ||= language !== OWN_LANGUAGE && (effect === 'pulls' || effect === 'polls')
-      if ((flag & (CommandFlag.response | CommandFlag.oneway)) === 0)
+      if ((flag & (CommandFlag.response | CommandFlag.oneway)) === 0) {
         this.#pending.set(opaque, { ...response(code, null, extFields), opaque, language })
+        if (this.#mayGetNoResponse!({ code, language }))
+          this.#expiries.set(opaque, performance.now() + SILENCE_MS)
+      }
       if (this.#member?.write(bytesOf(frame)) === false) this.#client.pause()
     }
   }
@@ -257,10 +269,19 @@ export class SupervisorRelay {
     this.#responses.push(chunk)
     for (let frame = this.#responses.next(); frame !== null; frame = this.#responses.next()) {
       const { opaque, flag } = decodeCommand(frame)
-      if ((flag & CommandFlag.response) !== 0) this.#pending.delete(opaque)
+      if ((flag & CommandFlag.response) !== 0) this.#forget(opaque)
       if (!this.#client.write(bytesOf(frame))) this.#member?.pause()
     }
+    for (const [opaque, expiryMs] of this.#expiries) {
+      if (expiryMs > performance.now()) break
+      this.#forget(opaque)
+    }
     this.#drain()
+  }
+
+  #forget(opaque: number): void {
+    this.#pending.delete(opaque)
+    this.#expiries.delete(opaque)
   }
 
   /**
@@ -275,7 +296,8 @@ export class SupervisorRelay {
     }
     const waiting = [...this.#pending.values()]
     const effects = waiting.map(({ code }) => this.#declarations?.get(code)?.effect)
-    if (!effects.includes('polls')) this.#client.pause()
+    // The client is served during a wait that may be long.
+    if (!effects.includes('polls') && this.#expiries.size === 0) this.#client.pause()
     if (effects.some(effect => effect !== 'pulls') || this.#responses.pendingBytes > 0) return
     const retryResponses = waiting.flatMap(pull => encodeCommand(pullAgain(pull)))
     this.#client.pause()
