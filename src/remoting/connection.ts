@@ -94,6 +94,7 @@ export class SocketConnection implements OwnedConnection {
   #closeReason: string | null = null
   /** Set from the first long poll of one of RocketMQ's clients, if there is a supervisor. */
   #record: ConnectionRecord | null = null
+  #actsForClient = false
 
   constructor(endpoint: Endpoint, socket: Socket, connectedTo: string | null) {
     this.#endpoint = endpoint
@@ -137,6 +138,9 @@ export class SocketConnection implements OwnedConnection {
 
   actFor(host: string, port: number, isRelayed: boolean = true): void {
     this.isRelayed ||= isRelayed
+    // The connection must end with this process: the next would authorize the proxy's address.
+    this.#actsForClient = true
+    this.#record?.close()
     this.remoteHost = host
     this.remotePort = port
     this.remoteAddress = printAddress(host, port)
@@ -202,7 +206,7 @@ export class SocketConnection implements OwnedConnection {
 
   track({ code, opaque, language }: TrackedRequest, flag: number, offset: number): void {
     // Our client fails its requests at a reset, and a relay responds to those of its client.
-    if (language === OWN_LANGUAGE || this.isRelayed || (flag & CommandFlag.oneway) !== 0) return
+    if (language === OWN_LANGUAGE || this.#actsForClient || (flag & CommandFlag.oneway) !== 0) return
     if (this.#record === null && isLongPoll(code)) this.#record = this.#socket.share?.() ?? null
     this.#record?.requested(code, opaque, language, offset)
   }

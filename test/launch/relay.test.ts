@@ -314,6 +314,20 @@ t.test('a withheld response stops neither the client nor the handover', async t 
   await handedOver
 })
 
+for (const event of ['the member ends', 'the broker is back'])
+  t.test(`a proxy must name its client on a new connection when ${event}`, async t => {
+    const [first, second] = [await startMember(t), await startMember(t)]
+    const proxy = await Client.connect(t, [first.address, second.address])
+    proxy.language = LanguageCode.JAVA
+    proxy.send(RequestCode.PULL_MESSAGE, 1)
+    proxy.send(RequestCode.CHECK_ACCESS, 2, { client: '203.0.113.7:4000' })
+    await proxy.answer()
+    if (event === 'the member ends') await first.stop()
+    else proxy.relay.handOver(() => t.fail('handed over'))
+    await proxy.closed
+    await proxy.ended
+  })
+
 t.test('a client loses its connection if no member takes it in time', async t => {
   let nowMs = 0
   // Each clock read advances the time by a minute.

@@ -98,8 +98,8 @@ t.test('a single broker', async t => {
       ...{ subscription: '*', suspendTimeoutMillis: '400000' },
       sysFlag: String(PullSysFlag.suspend | PullSysFlag.subscription)
     }
-    const pull = () =>
-      consumer.invoke(
+    const pull = (from = consumer) =>
+      from.invoke(
         address,
         { ...request(RequestCode.PULL_MESSAGE, fields), language: LanguageCode.GO },
         400_000
@@ -107,6 +107,11 @@ t.test('a single broker', async t => {
     const roundTrip = (from: RemotingClient) =>
       from.invoke(address, request(RequestCode.GET_BROKER_RUNTIME_INFO), 60_000)
     t.match(await store(), { code: 0 })
+    const proxy = remotingClient(t)
+    const naming = request(RequestCode.CHECK_ACCESS, { client: '203.0.113.7:4000' })
+    t.match(await proxy.invoke(address, naming, 60_000), { code: 0 })
+    const proxied = pull(proxy).catch(error => error)
+    await roundTrip(proxy)
     const held = pull()
     await roundTrip(consumer)
     // The supervisor has its copy when it has handed over a later connection.
@@ -116,6 +121,7 @@ t.test('a single broker', async t => {
       code: ResponseCode.PULL_RETRY_IMMEDIATELY,
       extFields: { nextBeginOffset: '1' }
     })
+    t.match(await proxied, { code: 'LMQ_CONNECTION_CLOSED' }, 'a proxy must name its client again')
     await program.says(/(boot success[\s\S]*){3}/)
     const next = pull()
     await store()

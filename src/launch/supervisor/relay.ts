@@ -64,10 +64,13 @@ export class SupervisorRelay {
   #proxyHeader = Buffer.alloc(0)
   /** Known once a member has been dialed. */
   #declarations: ReadonlyMap<number, Declaration> | undefined
+  #checkAccessCode: number | undefined
   #responsesAfterCrash: ((open: RemotingCommand[]) => Buffer) | undefined
   #mayGetNoResponse: ((request: Deferrable) => boolean) | undefined
   /** Whether one of RocketMQ's clients polls on the connection, which a reset would stall. */
   #isKept: boolean = false
+  /** Whether a proxy has named its client. Any other broker would authorize the proxy's address. */
+  #isBound: boolean = false
   #untilMs = 0
   #connectTimeoutMs = CONNECT_TIMEOUT_MS
   #member: net.Socket | null = null
@@ -162,7 +165,9 @@ export class SupervisorRelay {
     // Loaded when a broker has died, to keep this process small.
     const { membershipProof } = await import('../../protocol/membershipProof.ts')
     const { challengeOf, introductionRequest } = await import('../../protocol/introduction.ts')
-    this.#declarations = (await import('../../protocol/requests/registry.ts')).declarations
+    const { declarations, RequestCode } = await import('../../protocol/requests/registry.ts')
+    this.#declarations = declarations
+    this.#checkAccessCode = RequestCode.CHECK_ACCESS
     this.#responsesAfterCrash = (await import('./openRequests.ts')).responsesAfterCrash
     this.#mayGetNoResponse = (await import('../../protocol/requests/deferral.ts')).mayGetNoResponse
     const member = tls === null ? plain : await encrypted(plain, tls)
@@ -206,7 +211,7 @@ export class SupervisorRelay {
   /** Continues at another member, or makes the client retry its requests on a new connection. */
   #memberClosed(): void {
     const client = this.#client
-    if (!this.#isKept) {
+    if (!this.#isKept || this.#isBound) {
       client.resetAndDestroy()
       return
     }
@@ -256,6 +261,7 @@ export class SupervisorRelay {
       const { code, opaque, flag, extFields, language } = decodeCommand(frame)
       const effect = this.#declarations?.get(code)?.effect
       this.#isKept ||= language !== OWN_LANGUAGE && (effect === 'pulls' || effect === 'polls')
+      this.#isBound ||= code === this.#checkAccessCode && extFields?.['client'] !== undefined
       if ((flag & (CommandFlag.response | CommandFlag.oneway)) === 0) {
         this.#pending.set(opaque, { ...response(code, null, extFields), opaque, language })
         if (this.#mayGetNoResponse!({ code, language }))
@@ -315,6 +321,11 @@ export class SupervisorRelay {
   #finish(handOff: HandOff): void {
     const client = this.#client
     if (client.destroyed) return
+    if (this.#isBound) {
+      // A reset could discard the last responses.
+      client.removeAllListeners('data').resume().end()
+      return
+    }
     this.#disconnectMember()
     client.off('close', this.#closed).removeAllListeners('data').removeAllListeners('drain')
     const unread = client.read() as Buffer | null
