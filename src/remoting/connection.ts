@@ -206,7 +206,8 @@ export class SocketConnection implements OwnedConnection {
 
   track({ code, opaque, language }: TrackedRequest, flag: number, offset: number): void {
     // Our client fails its requests at a reset, and a relay responds to those of its client.
-    if (language === OWN_LANGUAGE || this.#actsForClient || (flag & CommandFlag.oneway) !== 0) return
+    if (language === OWN_LANGUAGE || this.#actsForClient || (flag & CommandFlag.oneway) !== 0)
+      return
     if (this.#record === null && isLongPoll(code)) this.#record = this.#socket.share?.() ?? null
     this.#record?.requested(code, opaque, language, offset)
   }

@@ -216,6 +216,9 @@ t.test('quotas of one broker', async t => {
     broker.quotas.of(name)!.writesFreely = () => false
     await popper(t, client).change(popped!, 600_000, name)
     const queue = { consumerGroup: name, topic: name, queueId: 0 }
+    const retry = (bytes: number) =>
+      codeOf(client.send(`%RETRY%${name}`, Buffer.alloc(bytes), { props: { RETRY_TOPIC: name } }))
+    t.same([await retry(2 * KB), await retry(1_000 * KB)], [SUCCESS, FLOW_CONTROL])
     const locks = { consumerGroup: name, clientId: 'c', mqSet: [{ ...queue, brokerName: 'b' }] }
     for (const request of [
       client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, { ...queue, commitOffset: 1 }),

@@ -25,11 +25,11 @@ const DEFERRED_MAX = 2_048
 const FREE_BYTES_PER_SECOND = 4_096
 const FREE_BURST_MS = 60_000
 
-/** What consumers store beyond the storage quota, to preserve their work. */
-export type Overdraft = 'retry' | 'command'
+/** What preserves consumers' work beyond the storage quota. They send a `copy` themselves. */
+export type Overdraft = 'retry' | 'copy' | 'command'
 /** Rates to which the account's reads then slow them. */
-const OVERDRAFT_BYTES_PER_SECOND = { retry: 262_144, command: 16_384 }
-/** Commands are a flood if they go on although reads must wait this long, ms. */
+const OVERDRAFT_BYTES_PER_SECOND = { retry: 262_144, copy: 16_384, command: 16_384 }
+/** Copies and commands are a flood if they go on although reads must wait this long, ms. */
 const COMMAND_DEBT_MS_MAX = 60_000
 
 /** A quota, or the share of the disk that applies without one. */
@@ -148,7 +148,7 @@ export class AccountUsage {
     const rate = getOrInsert(this.#overdrafts, kind, () => new Rate())
     rate.limit(perSecond)
     const debtMs = rate.debtMs(nowMs) + (bytes * 1_000) / perSecond
-    if (kind === 'command' && debtMs > COMMAND_DEBT_MS_MAX) return false
+    if (kind !== 'retry' && debtMs > COMMAND_DEBT_MS_MAX) return false
     rate.use(bytes, nowMs)
     return true
   }

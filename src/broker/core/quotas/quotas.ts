@@ -168,21 +168,29 @@ export class Quotas {
     return this.#broker.gate.actingFor({ user: accessKey, origin: connection, code }, onBehalfOf)
   }
 
-  /** Returns why the account may not send a message of this size to the topic; null if it may. */
+  /**
+   * Returns why the account may not send a message of this size to the topic; null if it may.
+   * `isRetry` is whether it replaces a send-back.
+   */
   sendRejection(
     usage: AccountUsage,
     topic: { readonly topicName: string },
-    bytes: number
+    bytes: number,
+    isRetry = false
   ): QuotaRejection | null {
     if (this.#storage === null) return null
-    return usage.sendRejection(topic.topicName, bytes) ?? this.storeRejection(usage, topic, bytes)
+    return (
+      usage.sendRejection(topic.topicName, bytes) ??
+      this.storeRejection(usage, topic, bytes, isRetry)
+    )
   }
 
   /** Like `sendRejection`, without the rates. */
   storeRejection(
     usage: AccountUsage,
     topic: { readonly topicName: string },
-    bytes: number
+    bytes: number,
+    isRetry = false
   ): QuotaRejection | null {
     const storage = this.#storage
     if (storage === null) return null
@@ -191,8 +199,8 @@ export class Quotas {
       usage.lastTopic = topic
     }
     // Java's orderly consumer sends its dead letters itself, and its queue waits meanwhile.
-    if (topic.topicName.startsWith(DLQ_PREFIX))
-      return storage.rejection(usage, bytes, true, 'command')
+    if (isRetry || topic.topicName.startsWith(DLQ_PREFIX))
+      return storage.rejection(usage, bytes, true, 'copy')
     return storage.rejection(usage, bytes, false)
   }
 

@@ -8,6 +8,7 @@ import {
   MessageProperty,
   ONS_DELIVERY_TIME,
   PROPERTIES_BYTES_MAX,
+  RETRY_PREFIX,
   SENT_BY,
   SENT_FOR
 } from '../../../protocol/index.ts'
@@ -36,6 +37,7 @@ const TRANSACTION_NAME = Buffer.from(MessageProperty.TRAN_MSG)
 const DEDUPLICATION_NAME = Buffer.from(DEDUPLICATION_KEY)
 const SENT_BY_NAME = Buffer.from(SENT_BY)
 const SENT_FOR_NAME = Buffer.from(SENT_FOR)
+const RETRY_TOPIC_NAME = Buffer.from(MessageProperty.RETRY_TOPIC)
 const TTL_NAME = Buffer.from(MessageProperty.TTL)
 const REQUESTER_NAME = Buffer.from(MessageProperty.REPLY_TO_CLIENT)
 const ONS_TIME_NAME = Buffer.from(ONS_DELIVERY_TIME)
@@ -204,6 +206,11 @@ export class PropertyScan {
     if (!(seconds > 0)) return true
     this.#remove(start - TTL_NAME.length - 1, end + 1)
     return this.appendPairs(pairText(MessageProperty.TTL, seconds * 1_000))
+  }
+
+  /** Returns whether it is the copy of a failed message, as Java's consumers send it. */
+  isRetryIn(topic: string): boolean {
+    return topic.startsWith(RETRY_PREFIX) && this.#find(RETRY_TOPIC_NAME)
   }
 
   #find(name: Buffer): boolean {

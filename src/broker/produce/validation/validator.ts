@@ -316,7 +316,7 @@ export class SendValidator {
       const { quotas } = this.#broker
       const rejection = rules.skipsRates
         ? quotas.storeRejection(usage, topic, bytes)
-        : quotas.sendRejection(usage, topic, bytes)
+        : quotas.sendRejection(usage, topic, bytes, properties.isRetryIn(topic.topicName))
       if (rejection !== null) return rejection
     }
     if (delays) {
