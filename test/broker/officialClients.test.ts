@@ -143,6 +143,17 @@ t.test('a Java POP consumer sees no retry count at which it drops a message', as
   t.strictSame(await counts('proxy'), [1, 5, 5])
 })
 
+t.test('an offset query waits only for the commits of its own queue', async t => {
+  const { offsets } = broker.store
+  await clientOf(t, JAVA).send('Query', 'm')
+  await broker.groups.ensure('query')
+  const waits = t.capture(offsets, 'awaitApplied', offsets.awaitApplied.bind(offsets))
+  offsets.commit({ group: 'query', topic: 'Query', queueId: 0, offset: 1 })
+  const queries = [1, 0, 0].map(queueId => broker.offsets.query('query', 'Query', queueId))
+  t.equal(waits().length, 2)
+  t.strictSame(await Promise.all(queries), [-1, 1, 1])
+})
+
 t.test('locks and heartbeats do not wait for a slow commit, if that is safe', async t => {
   const client = clientOf(t, JAVA)
   let notices = 0

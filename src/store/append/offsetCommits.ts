@@ -104,7 +104,7 @@ export class OffsetCommits {
     waiter: OffsetWaiter | null
   ): boolean {
     const { group, topic, queueId } = offset
-    const key = `${topic}@${group}@${queueId}`
+    const key = keyOf(group, topic, queueId)
     if (this.#waiting.size >= OFFSETS_PENDING_MAX && !this.#waiting.has(key)) return false
     if (this.#waiters.length >= OFFSETS_PENDING_MAX) return false
     const nowMs = this.#host.clock.monotonicMs()
@@ -181,6 +181,12 @@ export class OffsetCommits {
     if (this.#flushWaiters.length >= FLUSH_WAITERS_MAX)
       throw new Error(`${FLUSH_WAITERS_MAX} offset queries are already waiting`)
     await new Promise<void>(resolve => this.#flushWaiters.push({ seq: last.seq, resolve }))
+  }
+
+  /** Returns whether an offset of this queue is accepted, but not applied yet. */
+  hasPending(group: string, topic: string, queueId: number): boolean {
+    const key = keyOf(group, topic, queueId)
+    return this.#waiting.has(key) || this.#isInFlight(key)
   }
 
   /** Discards everything: the leadership is lost. */
@@ -260,6 +266,10 @@ export class OffsetCommits {
       if (nowMs - backMs > REWIND_RETENTION_MS) this.#rewoundAtMs.delete(key)
     }
   }
+}
+
+function keyOf(group: string, topic: string, queueId: number): string {
+  return `${topic}@${group}@${queueId}`
 }
 
 /** One or two commands of a flush. Reports once, when both have ended. */

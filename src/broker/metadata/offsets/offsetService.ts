@@ -111,7 +111,9 @@ export class OffsetService {
    */
   async query(group: string, topic: string, queueId: number): Promise<number> {
     if (this.#buffered?.lacksMaster === true) return this.#buffered.find(group, topic, queueId)
-    await this.#store.offsets.awaitApplied()
+    const { offsets } = this.#store
+    // RocketMQ's clients query one queue after another, so a commit for each would add up.
+    if (offsets.hasPending(group, topic, queueId)) await offsets.awaitApplied()
     await this.#store.raft.readIndex()
     const stored = this.#store.tables.consumerOffset(group, topic, queueId)
     return this.#store.queues.resolve(topic, queueId, stored)
