@@ -6,6 +6,7 @@ import {
   groupRecordText,
   nextGroupRecord,
   parseGroupRecord,
+  parseGroupRecords,
   RequestCode,
   requestOf,
   supersedes
@@ -18,6 +19,14 @@ export function groupRecord(
   brokerName: string
 ): GroupRecord | undefined {
   return parseGroupRecord(kv.get(GROUP_RECORDS, brokerName))
+}
+
+/** Returns whether there are records, and the leaders of all their groups have registered. */
+export function hasAllGroups({ kv, table }: Pick<NameServerContext, 'kv' | 'table'>): boolean {
+  const records = parseGroupRecords(kv.list(GROUP_RECORDS) ?? [])
+  for (const [name, { state }] of records)
+    if (state !== 'removed' && !table.groups.get(name)?.members.has(LEADER_ID)) return false
+  return records.size > 0
 }
 
 /** Stores a record unless it is outdated, and notifies the leaders, which copy it to their logs. */

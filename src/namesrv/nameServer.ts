@@ -11,6 +11,7 @@ import { RemotingServer, serverLimitsOn } from '../remoting/index.ts'
 import type { NamesrvConfig } from './config.ts'
 import { configHandlers } from './configHandlers.ts'
 import type { NameServerContext } from './context.ts'
+import { hasAllGroups } from './groupRecords.ts'
 import { kvHandlers } from './kvHandlers.ts'
 import { KvTable } from './kvTable.ts'
 import { LogClaims, requestRegistration } from './logClaims.ts'
@@ -135,7 +136,7 @@ export class NameServer {
       table: this.#table,
       claims: new LogClaims(this.#log),
       kv,
-      warmUp: new WarmUp(clock, this.#config),
+      warmUp: new WarmUp(clock, this.#config, () => hasAllGroups({ kv, table: this.#table })),
       log: this.#log,
       wallMs: () => clock.wallMs(),
       nowMs: () => clock.monotonicMs(),

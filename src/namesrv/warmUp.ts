@@ -8,7 +8,8 @@ import type { NamesrvConfig } from './config.ts'
 const SETTLING_MS = 2_000
 /**
  * A running leader that registers later than this has not noticed the restart, as after a power
- * loss, ms. The others then come with their next periodic registration.
+ * loss, ms. The others then come with their next periodic registration. A new group whose first
+ * election was late looks the same.
  */
 const UNNOTICED_MS = 5_000
 const POLL_MS = 20
@@ -21,20 +22,25 @@ const HELD_REQUESTS_MAX = 10_000
 export class WarmUp {
   readonly #clock: Clock
   readonly #config: NamesrvConfig
+  readonly #hasAllGroups: () => boolean
   readonly #startedMs: number
   /** Monotonic time by which all leaders should have followed the first one, ms. */
   #settledMs: number | null = null
+  #awaitsAllGroups = false
   #held = 0
 
-  constructor(clock: Clock, config: NamesrvConfig) {
+  constructor(clock: Clock, config: NamesrvConfig, hasAllGroups: () => boolean) {
     this.#clock = clock
     this.#config = config
+    this.#hasAllGroups = hasAllGroups
     this.#startedMs = clock.monotonicMs()
   }
 
   get isOver(): boolean {
     const limitMs = this.#startedMs + this.#config.values.waitSecondsForService * 1_000
-    return this.#clock.monotonicMs() >= Math.min(limitMs, this.#settledMs ?? limitMs)
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs >= limitMs) return true
+    return nowMs >= (this.#settledMs ?? limitMs) && (!this.#awaitsAllGroups || this.#hasAllGroups())
   }
 
   /** Records a leader's registration. RocketMQ's brokers report no uptime. */
@@ -46,7 +52,7 @@ export class WarmUp {
     if (uptimeMs === undefined) return
     // If the first leader started after this server, the whole cluster is starting.
     if (uptimeMs <= ownUptimeMs) this.#settledMs = nowMs
-    else if (ownUptimeMs > UNNOTICED_MS) this.#settledMs = Number.POSITIVE_INFINITY
+    else this.#awaitsAllGroups = ownUptimeMs > UNNOTICED_MS
   }
 
   /**
@@ -54,7 +60,7 @@ export class WarmUp {
    * to start after any error, so a late route serves it better.
    */
   async hold(isKnown: () => boolean): Promise<void> {
-    if (this.#held >= HELD_REQUESTS_MAX || this.#settledMs === Number.POSITIVE_INFINITY) return
+    if (this.#held >= HELD_REQUESTS_MAX) return
     const untilMs = this.#settledMs ?? this.#startedMs + SETTLING_MS
     this.#held += 1
     while (!isKnown() && !this.isOver && this.#clock.monotonicMs() < untilMs)
