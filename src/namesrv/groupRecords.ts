@@ -15,15 +15,18 @@ import type { NameServerContext } from './context.ts'
 import { LEADER_ID } from './routeTypes.ts'
 
 export function groupRecord(
-  { kv }: NameServerContext,
+  { kv, wallMs }: NameServerContext,
   brokerName: string
 ): GroupRecord | undefined {
-  return parseGroupRecord(kv.get(GROUP_RECORDS, brokerName))
+  return parseGroupRecord(kv.get(GROUP_RECORDS, brokerName), wallMs())
 }
 
 /** Returns whether there are records, and the leaders of all their groups have registered. */
-export function hasAllGroups({ kv, table }: Pick<NameServerContext, 'kv' | 'table'>): boolean {
-  const records = parseGroupRecords(kv.list(GROUP_RECORDS) ?? [])
+export function hasAllGroups(
+  { kv, table }: Pick<NameServerContext, 'kv' | 'table'>,
+  wallMs: number
+): boolean {
+  const records = parseGroupRecords(kv.list(GROUP_RECORDS) ?? [], wallMs)
   for (const [name, { state }] of records)
     if (state !== 'removed' && !table.groups.get(name)?.members.has(LEADER_ID)) return false
   return records.size > 0

@@ -20,7 +20,8 @@ export function kvHandlers(context: NameServerContext): NameServerHandlers {
         return response(ResponseCode.SYSTEM_ERROR, 'namespace or key is null')
       }
       const { value } = request.header
-      const record = namespace === GROUP_RECORDS ? parseGroupRecord(value) : undefined
+      const record =
+        namespace === GROUP_RECORDS ? parseGroupRecord(value, context.wallMs()) : undefined
       await (record ? putGroupRecord(context, key, record) : kv.put(namespace, key, value))
       log.info('KV entry written', { namespace, key })
       return response(ResponseCode.SUCCESS)

@@ -136,7 +136,9 @@ export class NameServer {
       table: this.#table,
       claims: new LogClaims(this.#log),
       kv,
-      warmUp: new WarmUp(clock, this.#config, () => hasAllGroups({ kv, table: this.#table })),
+      warmUp: new WarmUp(clock, this.#config, () =>
+        hasAllGroups({ kv, table: this.#table }, clock.wallMs())
+      ),
       log: this.#log,
       wallMs: () => clock.wallMs(),
       nowMs: () => clock.monotonicMs(),

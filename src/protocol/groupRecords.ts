@@ -9,6 +9,8 @@ export const GROUP_RECORDS = 'LEDGERMQ_BROKER_GROUPS'
 
 const STATES = ['active', 'drained', 'removed'] as const
 const RECORD = /^(\d{1,15}) (\w+) (.{1,255})$/
+/** More than any clock is wrong, and far less than the 15 digits of a version: 1000 years, ms. */
+const AHEAD_MS_MAX = 1_000 * 365 * 86_400_000
 
 /** A drained group is read-only in routes. A removed one keeps a record to outdate older copies. */
 export type GroupState = (typeof STATES)[number]
@@ -24,18 +26,28 @@ export function groupRecordText({ version, state, cluster }: GroupRecord): strin
   return `${version} ${state} ${cluster}`
 }
 
-/** Returns undefined if the text is not a record. */
-export function parseGroupRecord(text: string | null | undefined): GroupRecord | undefined {
+/**
+ * Returns undefined if the text is not a record. The limit for versions grows over time, because
+ * nothing could replace a record that had reached a fixed one.
+ */
+export function parseGroupRecord(
+  text: string | null | undefined,
+  wallMs: number
+): GroupRecord | undefined {
   const [, version, name, cluster = ''] = RECORD.exec(text ?? '') ?? []
+  if (Number(version) > wallMs + AHEAD_MS_MAX) return undefined
   const state = STATES.find(each => each === name)
   return state && { version: Number(version), state, cluster }
 }
 
 /** Returns the valid records among the entries of the namespace. */
-export function parseGroupRecords(entries: Iterable<[string, string]>): Map<string, GroupRecord> {
+export function parseGroupRecords(
+  entries: Iterable<[string, string]>,
+  wallMs: number
+): Map<string, GroupRecord> {
   const records = new Map<string, GroupRecord>()
   for (const [brokerName, text] of entries) {
-    const record = parseGroupRecord(text)
+    const record = parseGroupRecord(text, wallMs)
     if (record !== undefined) records.set(brokerName, record)
   }
   return records

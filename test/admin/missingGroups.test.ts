@@ -184,6 +184,8 @@ t.test('a group stays missing after all servers restart, until it is removed', a
 t.test('a group stays drained until addWritePerm', async t => {
   const { admin, namesrvAddr, start, stop, succeed, replaceNameServer, writable, ...first } =
     await twoGroups(t)
+  // No version could follow this one.
+  await admin.nameServers.putKv(GROUP_RECORDS, 'b', '999999999999999 drained C')
   await succeed('wipeWritePerm -b b')
   await admin.createTopic('C', 'Later')
   t.equal(await writable('Later'), 'a')

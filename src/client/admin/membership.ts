@@ -59,13 +59,13 @@ export async function readMembership(
 
 /** Returns the records that one name server has. */
 async function recordsAt(
-  { caller }: Pick<Requester, 'caller'>,
+  { caller, platform }: Requester,
   address: string
 ): Promise<Map<string, GroupRecord>> {
   const fields = { namespace: GROUP_RECORDS }
   const response = await caller.call(address, RequestCode.GET_KVLIST_BY_NAMESPACE, fields)
   const isFound = response.code === ResponseCode.SUCCESS
-  return parseGroupRecords(isFound ? response.decodeBody().table : [])
+  return parseGroupRecords(isFound ? response.decodeBody().table : [], platform.clock.wallMs())
 }
 
 function merge(listings: readonly Listing[]): Membership {

@@ -43,7 +43,7 @@ export function clusterGroups(broker: ClusterContext): Feature {
     },
     handlers: () => ({
       async UPDATE_BROKER_GROUP({ header: { brokerName, record: text } }) {
-        const record = parseGroupRecord(text)
+        const record = parseGroupRecord(text, broker.platform.clock.wallMs())
         if (record === undefined || brokerName.length > NAME_CHARACTERS_MAX)
           return response(ResponseCode.SYSTEM_ERROR, 'this is not the record of a broker group')
         await broker.term.get(GroupSync).change(brokerName, record)
@@ -153,7 +153,8 @@ class GroupSync {
     try {
       const list = requestOf(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
       const body = await this.#invoke(address, list)
-      theirs = parseGroupRecords(body === null ? [] : KVTable.decode(body).table)
+      const wallMs = this.#broker.platform.clock.wallMs()
+      theirs = parseGroupRecords(body === null ? [] : KVTable.decode(body).table, wallMs)
       const info = await this.#invoke(address, requestOf(RequestCode.GET_BROKER_CLUSTER_INFO))
       state.listed = new Set(ClusterInfo.decode(info).brokerAddrTable.keys())
     } catch (error) {
