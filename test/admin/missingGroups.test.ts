@@ -18,7 +18,7 @@ import {
   startBroker,
   until
 } from '../broker/helpers.ts'
-import { startNameServer } from '../namesrv/helpers.ts'
+import { register, startNameServer } from '../namesrv/helpers.ts'
 
 const MISSING = /the broker group b is missing/
 /** Nothing listens there. */
@@ -136,6 +136,31 @@ t.test('commands continue after a server that is listed but does not respond', a
   t.equal(await admin.nameServers.kv('s', 'k'), 'v')
   t.match(await run(`deleteKvConfig -s s -k k ${both}`), failure)
   t.equal(await admin.nameServers.kv('s', 'k'), null)
+})
+
+t.test('queries continue after a silent group that comes first in the routes', async t => {
+  const nameServer = await startNameServer(t)
+  const namesrvAddr = `127.0.0.1:${nameServer.server.port}`
+  const topics = { Only: {}, T: {}, '%RETRY%Gone': {}, '%RETRY%Gone_T': {}, '%RETRY%G': {} }
+  await register(await nameServer.connect(), { id: 0, name: 'A', addr: DEAD, topics })
+  const { b, start, stop, run, succeed } = await twoGroups(t)
+  await succeed('updateSubGroup -c C -g G')
+  await succeed('updateTopic -c C -t %RETRY%G')
+  await stop(b)
+  await start('b', { namesrvAddr })
+  const query = (line: string) => run(`${line} -n ${namesrvAddr}`)
+  await eventually(async () => /^C +b /m.test((await query('topicRoute -t T -l')).out))
+  const served = {
+    statsAll: /^T /m,
+    'topicList -c': /^C +T /m,
+    consumerProgress: /^G /m,
+    'printMsg -t T': /(minOffset=0.*){2}/s
+  }
+  for (const [line, out] of Object.entries(served))
+    t.match(await query(line), { status: 1, out, err: DEAD }, line)
+  for (const line of ['consumerConnection -g G', 'consumerStatus -g G'])
+    t.match((await query(line)).err, /not online/i, line)
+  t.match((await query('producerConnection -g P -t T')).err, /producer group/i)
 })
 
 t.test('commands reach a group that only another name server lists', async t => {

@@ -26,6 +26,8 @@ export class Omissions {
   readonly #names = new Map<string, string>()
   /** Errors of the servers that did not respond. Each costs the command only one timeout. */
   readonly silent = new Map<string, ClientError>()
+  /** The parts that `unlessSilent` has given up. */
+  readonly skipped = new Set<string>()
 
   /** Adds the missing ones among these groups, and returns the others. */
   present(groups: readonly BrokerData[]): BrokerData[] {
@@ -57,6 +59,7 @@ export class Omissions {
     const texts = [...this.#texts.values()]
     this.#texts.clear()
     this.silent.clear()
+    this.skipped.clear()
     return texts
   }
 
@@ -117,6 +120,44 @@ export async function fromEach<R>(
   })
   for await (const result of all) results.push(result)
   return results
+}
+
+/** Returns the result of the first server that responds, for requests that any can serve. */
+export async function fromAny<R>(
+  { omissions }: WithAdmin,
+  addresses: readonly string[],
+  request: (address: string) => Promise<R>
+): Promise<R> {
+  let failure: Error | undefined
+  for (const address of addresses)
+    try {
+      if (omissions?.silent.has(address)) throw omissions.silent.get(address)
+      return await request(address)
+    } catch (error) {
+      if (!isSilence(error)) throw error
+      if (error.address === address) omissions?.silent.set(address, error)
+      failure ??= error
+    }
+  throw failure ?? new CommandError('none of its brokers is registered')
+}
+
+/**
+ * Yields the results of `work` for one part of a listing, such as a topic or a broker group. If its
+ * brokers do not respond, they become omissions, and the part is not tried again.
+ */
+export async function* unlessSilent<R>(
+  { omissions }: Required<WithAdmin>,
+  part: string,
+  work: () => AsyncIterable<R>
+): AsyncGenerator<R> {
+  if (omissions.skipped.has(part)) return
+  try {
+    yield* work()
+  } catch (error) {
+    if (!isSilence(error)) throw error
+    omissions.skipped.add(part)
+    omissions.failed(error.address ?? part, error)
+  }
 }
 
 /**

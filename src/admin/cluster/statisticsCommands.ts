@@ -3,7 +3,7 @@ import { type BrokerStatsData, isGroupTopic } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { flag, integer, required, value } from '../cli/options.ts'
-import { fromEach } from '../cli/reach.ts'
+import { fromEach, unlessSilent } from '../cli/reach.ts'
 import { fieldsText, table, textOf } from '../text/format.ts'
 import { consumerGroupsOf, routeOrNull } from '../topics/topicQueries.ts'
 
@@ -33,7 +33,8 @@ export const statsAll = command({
       if (isGroupTopic(topic)) continue
       if (only !== null && topic !== only) continue
       const route = await routeOrNull(context, topic)
-      if (route !== null) yield* statsOf(context, route, activeTopic)
+      if (route !== null)
+        yield* unlessSilent(context, topic, () => statsOf(context, route, activeTopic))
     }
   },
   head: STATS.head,

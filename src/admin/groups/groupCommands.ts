@@ -1,4 +1,4 @@
-import { anyAddress, type ConsumerConnection } from '../../client/index.ts'
+import { anyAddress, ClientError, type ConsumerConnection } from '../../client/index.ts'
 import {
   DLQ_PREFIX,
   GROUP_FIELDS,
@@ -11,7 +11,7 @@ import {
 import { type CommandContext, command, type WithAdmin } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
 import { boolean, integer, required, TARGET, value } from '../cli/options.ts'
-import { atEach, fromEach } from '../cli/reach.ts'
+import { atEach, fromAny, fromEach } from '../cli/reach.ts'
 import { fieldsText, format, table, textOf } from '../text/format.ts'
 import { deletedTopicText, hasTopic, parseAttributes } from '../topics/topicCommands.ts'
 import { routeOrNull } from '../topics/topicQueries.ts'
@@ -151,16 +151,20 @@ export async function connectionOf(
   group: string,
   broker: string | null
 ): Promise<ConsumerConnection> {
-  const address = broker ?? (await brokerOf(context, group))
-  return context.admin.topics.consumerConnection(address, group)
+  const all = broker === null ? await groupBrokers(context, group) : [broker]
+  return fromAny(context, all, at => context.admin.topics.consumerConnection(at, group))
 }
 
-/** Returns a broker that members of the group are connected to. */
+/** Returns a responding broker that members of the group are connected to. */
 export async function brokerOf(context: WithAdmin, group: string): Promise<string> {
   const all = await groupBrokers(context, group)
-  const address = all.find(each => !context.omissions?.silent.has(each)) ?? all[0]
-  if (address === undefined) throw new CommandError(`no broker of the group ${group} is registered`)
-  return address
+  if (all.length === 1) return all[0]!
+  return fromAny(context, all, async address => {
+    await context.admin.topics.consumerConnection(address, group).catch((error: unknown) => {
+      if (!(error instanceof ClientError && error.code === 'REFUSED')) throw error
+    })
+    return address
+  })
 }
 
 /**
@@ -225,10 +229,11 @@ export const producerConnection = command({
     producerGroup: required('g', 'name of the producer group'),
     topic: required('t', 'a topic that it sends to')
   },
-  async *run({ admin }, { producerGroup, topic }) {
-    const [address] = await admin.topicBrokers(topic)
-    if (address === undefined) throw new CommandError('no broker of this topic is registered')
-    yield* (await admin.topics.producerConnections(address, producerGroup)).map(clientValue)
+  async *run(context, { producerGroup, topic }) {
+    const clients = await fromAny(context, await context.admin.topicBrokers(topic), at =>
+      context.admin.topics.producerConnections(at, producerGroup)
+    )
+    yield* clients.map(clientValue)
   },
   text: ({ clientId, clientAddr, language, version }, _, index) =>
     format('%04d  %-32s %-22s %-8s %s%n', index + 1, clientId, clientAddr, language, version)

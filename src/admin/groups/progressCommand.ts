@@ -17,7 +17,7 @@ import {
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { boolean, ROUTE, value } from '../cli/options.ts'
-import { fromEach } from '../cli/reach.ts'
+import { fromAny, fromEach, unlessSilent } from '../cli/reach.ts'
 import { format, table, textOf, timeOr } from '../text/format.ts'
 import { progressValue } from '../text/values.ts'
 import { logicalProgress } from '../topics/logicalRows.ts'
@@ -203,37 +203,42 @@ async function* groupsWithRetries(context: CommandContext): AsyncGenerator<strin
     const popGroups = [...name.matchAll(/[_+]/g)].flatMap(({ index }) =>
       topics.has(name.slice(index + 1)) ? [name.slice(0, index)] : []
     )
-    const address = anyAddress(route.brokers[0])
-    let group: string | undefined = name
-    // Only the brokers know whether `a_b` is a group, or the POP retry topic of group a for topic
-    // b.
-    if (address !== null && popGroups.length > 0) {
-      const known = tables.get(address) ?? (await admin.topics.groups(address))
-      tables.set(address, known)
-      group = [name, ...popGroups].find(each => known.has(each))
-    }
-    if (group === undefined || seen.has(group)) continue
-    seen.add(group)
-    yield group
+    const addresses = route.brokers.flatMap(broker => anyAddress(broker) ?? [])
+    yield* unlessSilent(context, topic, async function* () {
+      let group: string | undefined = name
+      // Only the brokers know whether `a_b` is a group, or the POP retry topic of group a for
+      // topic b.
+      if (popGroups.length > 0) {
+        const known = await fromAny(context, addresses, async address => {
+          if (!tables.has(address)) tables.set(address, await admin.topics.groups(address))
+          return tables.get(address)!
+        })
+        group = [name, ...popGroups].find(each => known.has(each))
+      }
+      if (group === undefined || seen.has(group)) return
+      seen.add(group)
+      yield group
+    })
   }
 }
 
 async function* allProgress(context: CommandContext, key: string | null) {
-  for await (const group of groupsWithRetries(context)) {
-    const { table, tps } = await progressOf(context, group, null)
-    const connection = await connectionOrNull(context, group)
-    const behind = table.filter(([, offset]) => diffOf(offset) !== 0)
-    const versions = connection?.connectionSet.map(client => client.version) ?? []
-    const passive = connection?.consumeType === 'CONSUME_PASSIVELY'
-    yield {
-      type: 'group',
-      group,
-      count: versions.length,
-      version: versions.length === 0 ? null : versionName(Math.min(...versions)),
-      consumeType: connection === null ? null : passive ? 'PUSH' : 'PULL',
-      model: passive ? connection.messageModel : null,
-      tps,
-      diffTotal: (await lagOf(context, group, behind, key)).total
-    } as const
-  }
+  for await (const group of groupsWithRetries(context))
+    yield* unlessSilent(context, group, async function* () {
+      const { table, tps } = await progressOf(context, group, null)
+      const connection = await connectionOrNull(context, group)
+      const behind = table.filter(([, offset]) => diffOf(offset) !== 0)
+      const versions = connection?.connectionSet.map(client => client.version) ?? []
+      const passive = connection?.consumeType === 'CONSUME_PASSIVELY'
+      yield {
+        type: 'group',
+        group,
+        count: versions.length,
+        version: versions.length === 0 ? null : versionName(Math.min(...versions)),
+        consumeType: connection === null ? null : passive ? 'PUSH' : 'PULL',
+        model: passive ? connection.messageModel : null,
+        tps,
+        diffTotal: (await lagOf(context, group, behind, key)).total
+      } as const
+    })
 }

@@ -9,6 +9,7 @@ import {
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { boolean, integer, required, timestamp, type Values, value } from '../cli/options.ts'
+import { unlessSilent } from '../cli/reach.ts'
 import { format, TIME_FORMATS, textOf } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
 import { messageValue, printedText } from '../text/messageText.ts'
@@ -72,15 +73,16 @@ export const printMsg = command({
     const decode = bodyDecoder(options.charsetName)
     const { topic, lmqParentTopic, printBody, subExpression } = options
     const queues = await queuesToPrint(context, topic, lmqParentTopic)
-    for (const queue of javaQueueOrder(queues, each => each)) {
-      const { from, to } = await offsetRange(context, queue, options)
-      context.note('minOffset=%s, maxOffset=%s, %s%n', from, to, describeQueue(queue))
-      for await (const pull of pullsOf(context, queue, { from, to, subExpression }))
-        yield pull.messages.map(each =>
-          messageValue(each, pull, printBody ? decode(each.body) : null)
-        )
-      context.note('%s%n', '-'.repeat(56))
-    }
+    for (const queue of javaQueueOrder(queues, each => each))
+      yield* unlessSilent(context, queue.brokerName, async function* () {
+        const { from, to } = await offsetRange(context, queue, options)
+        context.note('minOffset=%s, maxOffset=%s, %s%n', from, to, describeQueue(queue))
+        for await (const pull of pullsOf(context, queue, { from, to, subExpression }))
+          yield pull.messages.map(each =>
+            messageValue(each, pull, printBody ? decode(each.body) : null)
+          )
+        context.note('%s%n', '-'.repeat(56))
+      })
   },
   text: messages => textOf(messages, printedText)
 })

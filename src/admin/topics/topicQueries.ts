@@ -16,7 +16,7 @@ import {
 import { command, type WithAdmin } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { flag, nameList, ROUTE, required } from '../cli/options.ts'
-import { fromEach } from '../cli/reach.ts'
+import { fromEach, unlessSilent } from '../cli/reach.ts'
 import { table, timeOr, timeWithMillis } from '../text/format.ts'
 import { javaQueueOrder } from '../text/javaOrder.ts'
 import { type RouteValue, routeText, routeValue } from '../text/routeText.ts'
@@ -108,10 +108,12 @@ export const topicList = command({
       const route = isGroupTopic(topic) ? null : await routeOrNull(context, topic)
       // The topic may have been deleted after the list was fetched.
       if (route === null) continue
-      const groups = await consumerGroupsOf(context, route)
-      for (const clusterName of clustersOf(route))
-        for (const consumerGroup of groups.length === 0 ? [null] : groups)
-          yield { clusterName, topic, consumerGroup }
+      yield* unlessSilent(context, topic, async function* () {
+        const groups = await consumerGroupsOf(context, route)
+        for (const clusterName of clustersOf(route))
+          for (const consumerGroup of groups.length === 0 ? [null] : groups)
+            yield { clusterName, topic, consumerGroup }
+      })
     }
   },
   head: ({ clusterModel }) => (clusterModel ? TOPICS.head() : ''),
