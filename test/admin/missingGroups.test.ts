@@ -20,7 +20,7 @@ import {
 } from '../broker/helpers.ts'
 import { register, startNameServer } from '../namesrv/helpers.ts'
 
-const MISSING = /the broker group b is missing/
+const MISSING = /the broker group b is missing.*removeBrokerGroup -b b/
 /** Nothing listens there. */
 const DEAD = '127.0.0.1:1'
 

@@ -67,8 +67,7 @@ async function findingsOf(context: CommandContext, cluster: string | null): Prom
   // An unknown cluster is a usage error.
   for (const group of groupsIn(membership, cluster)) {
     const { brokerName } = group
-    const remedy = `. Start it, or if it is gone for good: mqadmin removeBrokerGroup -b ${brokerName}`
-    if (isMissing(group)) findings.push({ level: 2, text: absenceText(group) + remedy })
+    if (isMissing(group)) findings.push({ level: 2, text: absenceText(group) })
     else if (membership.records.get(brokerName)?.state === 'drained')
       findings.push({ level: 0, text: `${brokerName} is drained` })
   }
