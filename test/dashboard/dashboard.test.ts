@@ -32,6 +32,23 @@ t.test('the first page shows who leads, and what is wrong with the others', asyn
   t.match(await browser.text('/'), `Led by ${leader.address}, term ${group.term}`)
 
   const follower = cluster.brokers.find(broker => broker !== leader)!
+  const { raft } = leader.store
+  const status = raft.status.bind(raft)
+  const catchUp = { percent: 42, remainingBytes: 3 * 2 ** 20, remainingMs: 9_000, problem: null }
+  raft.status = () => ({
+    ...status(),
+    members: status().members.map(each =>
+      each.brokerAddress === follower.address ? { ...each, catchUp } : each
+    )
+  })
+  const problem = '42 %, 3 MiB left, about 9 s'
+  const behind = (await shown()).members.find(({ address }) => address === follower.address)
+  t.match(behind, { state: 'catching up', problem })
+  const page = await browser.text('/')
+  t.match(page, 'is catching up.')
+  t.match(page, problem)
+  raft.status = status
+
   await cluster.kill(follower)
   const after = (await shown()).members
   t.equal(after.length, 3, 'who is gone is not forgotten')
