@@ -202,7 +202,7 @@ const COMPATIBILITY: Suite[] = [
   }),
   {
     name: 'client-faults',
-    checks: 'what the official clients lose, repeat and wait under faults: --only kill; 15 minutes',
+    checks: 'what the official clients lose, repeat and wait under faults: --only kill; 30 minutes',
     after: 'the supervisor, forwarding, temporary rejections',
     command: program('interop/faults/main'),
     needs: ['root', 'ip', 'cc', 'go', ...JAVA],

@@ -125,7 +125,7 @@ async function startProxy(cluster: Cluster, fault: Fault): Promise<void> {
     : ['bin/mqproxy']
   const log = openSync(join(directory, 'proxy.log'), 'w')
   const home = fault.isRocketMq ? { ROCKETMQ_HOME: directory } : { HOME: directory }
-  // RocketMQ's proxy exits if one of its first requests times out.
+  // RocketMQ's proxy exits if it finds no master.
   await cluster.until('the proxy', () => {
     const proxy = spawn(program!, [...args, '-pc', file, '-n', nameServers], {
       stdio: ['ignore', 'pipe', log],
