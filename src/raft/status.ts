@@ -53,7 +53,7 @@ export interface MemberStatus {
    */
   readonly matchIndex: number
   readonly lagEntries: number
-  /** null if it keeps up or is not connected. Known to the leader, and to each node about itself. */
+  /** null if it keeps up or is disconnected. Known to the leader, and to each node about itself. */
   readonly catchUp: CatchUpStatus | null
   /**
    * Whether it responded to the leader within the last election timeout; false if this node is not

@@ -81,7 +81,6 @@ export const CHINESE = {
   Node: '节点',
   State: '状态',
   up: '正常',
-  'catching up': '追赶中',
   impaired: '异常',
   unregistered: '未注册',
   unreachable: '无法连接',

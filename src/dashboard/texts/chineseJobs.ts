@@ -29,6 +29,7 @@ export const CHINESE_JOBS = {
   'Sent by its step': '其原子步骤发送的消息',
   'The broker group {0} is missing.': 'Broker 组 {0} 已失联。',
   'Drained: producers send to the other groups.': '已禁写：生产者会发送到其他 Broker 组。',
+  'catching up': '追赶中',
   '{0} has no leader.': '{0} 没有 Leader。',
   '{0} of {1} is {2}.': '{1} 的 {0}：{2}。',
   '{0} stops if one more voter is lost.': '再有一个投票成员故障，{0} 就会停止服务。',

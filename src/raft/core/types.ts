@@ -400,8 +400,8 @@ export type Effect =
   | { readonly kind: 'fatal'; readonly reason: string; readonly storage: boolean }
 
 /**
- * `ok`: everything is accepted. `reject`: only commands. `freeing`: a follower accepts nothing until
- * it has applied and trimmed what it has (R-S4). `full`: the reserve is used up, and nothing is
+ * `ok`: everything is accepted. `reject`: only commands. `freeing`: a follower accepts nothing
+ * until it has applied and trimmed what it has (R-S4). `full`: the reserve is used up, and nothing is
  * accepted.
  */
 export type DiskLevel = 'ok' | 'reject' | 'freeing' | 'full'

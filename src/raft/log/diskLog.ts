@@ -226,7 +226,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     if (index - 1 > this.#released) {
       throw new Error(`entry ${index - 1} cannot be trimmed: released is ${this.#released}`)
     }
-    // Only its term shows that a configuration was truncated, and the trim removes the terms (R-M3).
+    // Only its term shows that a configuration was truncated, and a trim removes the terms (R-M3).
     await this.files.configurations.drop(
       ({ index: at, term }) =>
         at >= this.firstIndex && at < index && term !== 0 && (this.termAt(at) ?? term) !== term

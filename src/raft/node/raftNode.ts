@@ -16,7 +16,6 @@ import {
   type LogReader,
   type MembershipChange,
   NotLeaderError,
-  type RaftCounters,
   type RaftNode,
   type RaftOptions,
   type RaftPeer,
@@ -29,6 +28,7 @@ import {
   type TermPosition
 } from '../types.ts'
 import { encodeConfiguration, type FileRange } from '../wire/index.ts'
+import { countersOf } from './counters.ts'
 import { Driver } from './driver.ts'
 import type { DriverHost, DriverParts, TransferEnd } from './driverHost.ts'
 import { forceRecoveryRejection } from './forceRecovery.ts'
@@ -251,7 +251,7 @@ export class Node implements RaftNode {
         core.configuration !== null && core.configuration === core.committedConfiguration,
       members,
       snapshots: this.#driver.snapshots.progress,
-      counters: this.#counters()
+      counters: countersOf(this.#driver)
     }
   }
 
@@ -530,28 +530,6 @@ export class Node implements RaftNode {
       await this.#driver.log.close({ orderly })
     } finally {
       await this.#driver.transport.close()
-    }
-  }
-
-  #counters(): RaftCounters {
-    const { log, proposer, commits, transport, elections } = this.#driver
-    const { writes, syncs, bytesWritten, entriesWritten } = log.statistics()
-    return {
-      entriesProposed: proposer.proposed,
-      entriesWritten,
-      writtenBytes: bytesWritten,
-      writes: writes.count,
-      writeMsSum: writes.totalMs,
-      writeMsMax: writes.maxMs,
-      syncs: syncs.count,
-      syncMsSum: syncs.totalMs,
-      syncMsMax: syncs.maxMs,
-      commits: commits.commits,
-      commitMsSum: commits.sumMs,
-      commitMsMax: commits.maxMs,
-      sentBytes: transport.sentBytes,
-      receivedBytes: transport.receivedBytes,
-      elections
     }
   }
 }

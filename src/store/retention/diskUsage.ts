@@ -107,8 +107,9 @@ export class DiskUsage implements DiskUsageView {
   }
 
   /**
-   * Whether a trim can no longer wait for a snapshot's receiver. A log that fills its disk is always
-   * about to lose its first segment, so the receiver gets a quarter of the way to `diskFullPercent`.
+   * Whether a trim can no longer wait for a snapshot's receiver. A log that fills its disk is
+   * always about to lose its first segment, so the receiver gets a quarter of the way to
+   * `diskFullPercent`.
    * Deleting takes time, and needs the rest.
    */
   get mustTrimAtOnce(): boolean {

@@ -104,8 +104,8 @@ export async function discardBefore(
 }
 
 /**
- * Deletes the files that `discardBefore` has given up. Resolves to true if the derived state must be
- * discarded too, before the log is opened.
+ * Deletes the files that `discardBefore` has given up. Resolves to true if the derived state must
+ * be discarded too, before the log is opened.
  */
 export async function finishDiscard(disk: Disk, clock: Clock, directory: string): Promise<boolean> {
   return await removeDiscarded(disk, directory, await savedState(disk, clock, directory))
