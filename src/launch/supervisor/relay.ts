@@ -64,7 +64,7 @@ export class SupervisorRelay {
   #proxyHeader = Buffer.alloc(0)
   /** Known once a member has been dialed. */
   #declarations: ReadonlyMap<number, Declaration> | undefined
-  #checkAccessCode: number | undefined
+  #bindsClient: ((command: RemotingCommand) => boolean) | undefined
   #responsesAfterCrash: ((open: RemotingCommand[]) => Buffer) | undefined
   #mayGetNoResponse: ((request: Deferrable) => boolean) | undefined
   /** Whether one of RocketMQ's clients polls on the connection, which a reset would stall. */
@@ -167,7 +167,9 @@ export class SupervisorRelay {
     const { challengeOf, introductionRequest } = await import('../../protocol/introduction.ts')
     const { declarations, RequestCode } = await import('../../protocol/requests/registry.ts')
     this.#declarations = declarations
-    this.#checkAccessCode = RequestCode.CHECK_ACCESS
+    const { fieldText } = await import('../../protocol/requests/commands.ts')
+    this.#bindsClient = command =>
+      command.code === RequestCode.CHECK_ACCESS && fieldText(command, 'client') !== undefined
     this.#responsesAfterCrash = (await import('./openRequests.ts')).responsesAfterCrash
     this.#mayGetNoResponse = (await import('../../protocol/requests/deferral.ts')).mayGetNoResponse
     const member = tls === null ? plain : await encrypted(plain, tls)
@@ -258,10 +260,11 @@ export class SupervisorRelay {
   /** Forwards the client's complete frames. */
   #forwardRequests(): void {
     for (let frame = this.#requests.next(); frame !== null; frame = this.#requests.next()) {
-      const { code, opaque, flag, extFields, language } = decodeCommand(frame)
+      const command = decodeCommand(frame)
+      const { code, opaque, flag, extFields, language } = command
       const effect = this.#declarations?.get(code)?.effect
       this.#isKept ||= language !== OWN_LANGUAGE && (effect === 'pulls' || effect === 'polls')
-      this.#isBound ||= code === this.#checkAccessCode && extFields?.['client'] !== undefined
+      this.#isBound ||= this.#bindsClient!(command)
       if ((flag & (CommandFlag.response | CommandFlag.oneway)) === 0) {
         this.#pending.set(opaque, { ...response(code, null, extFields), opaque, language })
         if (this.#mayGetNoResponse!({ code, language }))
@@ -275,17 +278,17 @@ export class SupervisorRelay {
     this.#responses.push(chunk)
     for (let frame = this.#responses.next(); frame !== null; frame = this.#responses.next()) {
       const { opaque, flag } = decodeCommand(frame)
-      if ((flag & CommandFlag.response) !== 0) this.#forget(opaque)
+      if ((flag & CommandFlag.response) !== 0) this.#removePending(opaque)
       if (!this.#client.write(bytesOf(frame))) this.#member?.pause()
     }
     for (const [opaque, expiryMs] of this.#expiries) {
       if (expiryMs > performance.now()) break
-      this.#forget(opaque)
+      this.#removePending(opaque)
     }
     this.#drain()
   }
 
-  #forget(opaque: number): void {
+  #removePending(opaque: number): void {
     this.#pending.delete(opaque)
     this.#expiries.delete(opaque)
   }
