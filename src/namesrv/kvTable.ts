@@ -1,6 +1,6 @@
 import { dirname } from 'node:path'
 import type { Disk } from '../platform/index.ts'
-import { parseLenientJson } from '../protocol/index.ts'
+import { GROUP_RECORDS, parseLenientJson } from '../protocol/index.ts'
 
 /**
  * Namespace from which brokers and clients learn which topics are ordered, and over which queues.
@@ -18,6 +18,9 @@ const ENTRY_CHARACTERS = 64
  * The KV configuration (`KVConfigManager`), a name server's only persistent table: namespace → key
  * → value, stored in `kvConfig.json` as `{"configTable":{…}}`. A change resolves once it is on
  * disk; changes made during a write are batched into the next one.
+ *
+ * The records of broker groups are not saved, because the leaders restore them from their logs. The
+ * file outlives the stores, and would drain a new cluster, or make it miss the old one's groups.
  */
 export class KvTable {
   readonly #disk: Disk
@@ -63,7 +66,7 @@ export class KvTable {
   /** Resolves when it is durable. */
   put(namespace: string, key: string, value: string): Promise<void> {
     this.#set(namespace, key, value)
-    return this.#save()
+    return namespace === GROUP_RECORDS ? Promise.resolve() : this.#save()
   }
 
   /** Resolves when it is durable; a missing key is not an error. */
@@ -108,6 +111,8 @@ export class KvTable {
     // The next change would overwrite them.
     if (Object.keys(others).length > 0) throw new TypeError(`unknown: ${Object.keys(others)[0]}`)
     for (const [namespace, entries] of Object.entries(namespaces ?? {})) {
+      // RocketMQ's name server may have written the file.
+      if (namespace === GROUP_RECORDS) continue
       if (!this.#namespaces.has(namespace)) {
         this.#namespaces.set(namespace, new Map())
         this.#characters += ENTRY_CHARACTERS + namespace.length
@@ -135,7 +140,9 @@ export class KvTable {
   async #writeFile(): Promise<void> {
     // fromEntries creates an entry for every name, even `__proto__`.
     const configTable = Object.fromEntries(
-      [...this.#namespaces].map(([namespace, entries]) => [namespace, Object.fromEntries(entries)])
+      [...this.#namespaces]
+        .filter(([namespace]) => namespace !== GROUP_RECORDS)
+        .map(([namespace, entries]) => [namespace, Object.fromEntries(entries)])
     )
     const text = JSON.stringify({ configTable }, null, '\t')
     await this.#disk.makeDirectory(dirname(this.#path))

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { KvTable } from '../../src/namesrv/kvTable.ts'
 import { createRealPlatform, type Disk } from '../../src/platform/index.ts'
+import { GROUP_RECORDS } from '../../src/protocol/index.ts'
 
 t.test('file writes never overlap, and each change is written before its response', async t => {
   const { disk } = createRealPlatform()
@@ -41,6 +42,16 @@ t.test('file writes never overlap, and each change is written before its respons
   t.equal(overlaps, 0)
   t.ok(writes > 5, `${writes} writes for ${next} changes`)
   t.ok(writes < next, 'changes share writes')
+})
+
+t.test('a new cluster inherits no drained or missing group from the file', async t => {
+  const { disk } = createRealPlatform()
+  const path = `${t.testdir()}/kvConfig.json`
+  const table = await KvTable.open(disk, path)
+  await table.put(GROUP_RECORDS, 'broker-a', '1 drained DefaultCluster')
+  await table.put('n', 'k', 'v')
+  const reopened = await KvTable.open(disk, path)
+  t.same([reopened.list(GROUP_RECORDS), reopened.get('n', 'k')], [null, 'v'])
 })
 
 t.test('a change that cannot be stored fails, and the next one may succeed', async t => {
