@@ -401,8 +401,8 @@ export type Effect =
 
 /**
  * `ok`: everything is accepted. `reject`: only commands. `freeing`: a follower accepts nothing
- * until it has applied and trimmed what it has (R-S4). `full`: the reserve is used up, and nothing is
- * accepted.
+ * until it has applied and trimmed what it has (R-S4). `full`: the reserve is used up, and nothing
+ * is accepted.
  */
 export type DiskLevel = 'ok' | 'reject' | 'freeing' | 'full'
 

@@ -28,14 +28,13 @@ import {
   type TermPosition
 } from '../types.ts'
 import { encodeConfiguration, type FileRange } from '../wire/index.ts'
-import { countersOf } from './counters.ts'
 import { Driver } from './driver.ts'
 import type { DriverHost, DriverParts, TransferEnd } from './driverHost.ts'
 import { forceRecoveryRejection } from './forceRecovery.ts'
 import { bootstrapProblem, impairmentOf, leaderlessReason } from './leaderless.ts'
 import { replicationOf, termPositionsOf } from './replication.ts'
 import { continuesFrom } from './snapshots/installPlan.ts'
-import { memberStatuses, peerStatuses } from './statuses.ts'
+import { countersOf, memberStatuses, peerStatuses } from './statuses.ts'
 
 /** How long a clean shutdown waits for pending entries to be committed (R-T). */
 const DRAIN_MS = 500

@@ -1,5 +1,5 @@
 import { AppendResult, FREE_PERMILLE_MIN, Listing } from '../core/index.ts'
-import type { MemberStatus, PeerStatus, RaftOptions } from '../types.ts'
+import type { MemberStatus, PeerStatus, RaftCounters, RaftOptions } from '../types.ts'
 import type { Driver } from './driver.ts'
 
 /** Returns the other members as this node sees them. Only a leader knows their progress. */
@@ -66,4 +66,27 @@ export function memberStatuses(driver: Driver, options: RaftOptions): MemberStat
       problem: isSelf ? null : transport.problemOf(id)
     }
   })
+}
+
+/** Returns a node's totals since its start. */
+export function countersOf(driver: Driver): RaftCounters {
+  const { log, proposer, commits, transport, elections } = driver
+  const { writes, syncs, bytesWritten, entriesWritten } = log.statistics()
+  return {
+    entriesProposed: proposer.proposed,
+    entriesWritten,
+    writtenBytes: bytesWritten,
+    writes: writes.count,
+    writeMsSum: writes.totalMs,
+    writeMsMax: writes.maxMs,
+    syncs: syncs.count,
+    syncMsSum: syncs.totalMs,
+    syncMsMax: syncs.maxMs,
+    commits: commits.commits,
+    commitMsSum: commits.sumMs,
+    commitMsMax: commits.maxMs,
+    sentBytes: transport.sentBytes,
+    receivedBytes: transport.receivedBytes,
+    elections
+  }
 }
