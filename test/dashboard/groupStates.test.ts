@@ -322,20 +322,6 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     await order.reach(group, 'dead')
   })
 
-  await t.test('a retry at another broker group is found', async t => {
-    const second = await startCluster(t, 1, { namesrvAddr: nameServer, brokerName: 'b2' })
-    const other = new PopClient(t, (await second.settled()).address)
-    await second.topic('%RETRY%all', 1)
-    const order = await put('Push', 'far-1')
-    await commit('all', 'Push', 3)
-    const props = { UNIQ_KEY: 'ID-far-1', KEYS: 'far-1', RETRY_TOPIC: 'Push', DELAY: '18' }
-    await other.send('%RETRY%all', '{}', { props, reconsumeTimes: 1, maxReconsumeTimes: 16 })
-    const { state, copyId } = (await order.stateOf('all'))!
-    t.equal(state, 'retry')
-    const { groups } = await console.json<Message>(`/messages/${copyId}`)
-    t.match(groups, { length: 4, 0: { name: 'all', state: 'retry' } })
-  })
-
   await t.test('recurring jobs are listed and deleted', async t => {
     await mq.every(
       '0 7 1 1 *',
@@ -348,5 +334,20 @@ t.test("the console shows a message's outcome, and can act on it", async t => {
     t.equal((await console.post('removeRepeatingJob', job)).status, 200)
     t.match(await console.json('/jobs'), { total: 0 })
     t.equal((await console.post('removeRepeatingJob', job)).status, 404)
+  })
+
+  // Last, because its broker group is missing afterwards.
+  await t.test('a retry at another broker group is found', async t => {
+    const second = await startCluster(t, 1, { namesrvAddr: nameServer, brokerName: 'b2' })
+    const other = new PopClient(t, (await second.settled()).address)
+    await second.topic('%RETRY%all', 1)
+    const order = await put('Push', 'far-1')
+    await commit('all', 'Push', 3)
+    const props = { UNIQ_KEY: 'ID-far-1', KEYS: 'far-1', RETRY_TOPIC: 'Push', DELAY: '18' }
+    await other.send('%RETRY%all', '{}', { props, reconsumeTimes: 1, maxReconsumeTimes: 16 })
+    const { state, copyId } = (await order.stateOf('all'))!
+    t.equal(state, 'retry')
+    const { groups } = await console.json<Message>(`/messages/${copyId}`)
+    t.match(groups, { length: 4, 0: { name: 'all', state: 'retry' } })
   })
 })

@@ -122,7 +122,7 @@ t.test('a single broker', async t => {
       extFields: { nextBeginOffset: '1' }
     })
     t.match(await proxied, { code: 'LMQ_CONNECTION_CLOSED' }, 'a proxy must name its client again')
-    await program.says(/(boot success[\s\S]*){3}/)
+    await program.says(/(Restarted after a crash[\s\S]*){2} boot success/)
     const next = pull()
     await store()
     t.match(await next, { code: 0, extFields: { nextBeginOffset: '2' } })
