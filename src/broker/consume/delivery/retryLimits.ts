@@ -64,8 +64,10 @@ export class RetryLimits {
     const nowMs = this.#broker.platform.clock.monotonicMs()
     const known = this.#limits.get(key)
     if (known !== undefined && nowMs < known.untilMs) return known.limit
-    // Only a count of 0 is safe with an unknown limit.
-    const limit = this.#query(connection, group).catch(() => 0)
+    // Only a count of 0 is safe with an unknown limit. A push consumer would have sent a heartbeat.
+    const limit = this.#query(connection, group).catch(() =>
+      this.#broker.consumers.find(group)?.members.size ? 0 : Number.POSITIVE_INFINITY
+    )
     this.#limits.set(key, { limit, untilMs: nowMs + KEPT_MS })
     return limit
   }
