@@ -836,10 +836,11 @@ export const MUTANTS: readonly Mutant[] = [
   one(
     'L5',
     'a member that lags keeps its consumers',
-    'cluster',
+    'test',
     'broker/consume/pull/lag.js',
     'this.#isLate(status) ?',
-    'false ?'
+    'false ?',
+    { test: 'broker/cluster/lagging.test.js' }
   ),
   { id: 'L6', bug: 'the election timeout never grows', by: 'core', edits: [CONSTANT_TIMEOUT] },
   {
