@@ -2,6 +2,8 @@
 const OUTAGE_TIMEOUTS = 5
 /** Such a gap was a slow election instead, unless all members were silent for this many. */
 const SILENCE_TIMEOUTS = 3
+/** For both, a timeout counts as at least a second, which is this part of the calm period. */
+const CALM_SECONDS = 7
 /** Number of configured timeouts for which a gap is remembered, besides four times its length. */
 const MEMORY_TIMEOUTS = 60
 /** A longer gap counts as this multiple of the current timeout, so one stall has little effect. */
@@ -70,8 +72,9 @@ export class ElectionTimeout {
       : GAP_FACTOR_MAX * this.ticks
     this.#isInterrupted = false
     const configured = this.#configuredTicks
-    const outageTicks = OUTAGE_TIMEOUTS * configured
-    const isOutage = gapTicks > outageTicks && this.#silentTicksMax > SILENCE_TIMEOUTS * configured
+    const unitTicks = Math.max(configured, Math.floor(this.#calmTicks / CALM_SECONDS))
+    const outageTicks = OUTAGE_TIMEOUTS * unitTicks
+    const isOutage = gapTicks > outageTicks && this.#silentTicksMax > SILENCE_TIMEOUTS * unitTicks
     this.#silentTicksMax = 0
     if (2 * gapTicks <= configured || isOutage) return
     this.#calmTick = nowTick + this.#calmTicks
