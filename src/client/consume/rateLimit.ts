@@ -234,10 +234,12 @@ export class RateLimit {
       this.#leaderless.delete(name)
       return response as Granted
     } catch (error) {
-      // Routes list proxies and acting masters as leaders. A timeout does not count, because other
-      // members may still reach that leader.
+      // Routes list proxies, acting masters, and dead leaders that a follower had registered.
+      // A timeout does not count, because other members may still reach that leader.
       const isLeaderless =
-        address === null || isRejection(error, ResponseCode.SERVICE_NOT_AVAILABLE)
+        address === null ||
+        isRejection(error, ResponseCode.SERVICE_NOT_AVAILABLE) ||
+        isPortClosed(error)
       if (isLeaderless && !this.#leaderless.has(name)) this.#leaderless.set(name, this.#nowMs())
       throw error
     }
@@ -294,6 +296,11 @@ function interruptible(
 
 function permitsIn(response: Granted | null): number {
   return response?.header.permits ?? 0
+}
+
+function isPortClosed(error: unknown): boolean {
+  if (!(error instanceof Error)) return false
+  return ('code' in error && error.code === 'ECONNREFUSED') || isPortClosed(error.cause)
 }
 
 function isUnsupported(error: unknown): error is ClientError {
