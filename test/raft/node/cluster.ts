@@ -94,6 +94,8 @@ export class TestNode {
   readonly texts: string[] = []
   readonly applied: Entry[] = []
   readonly fatals: string[] = []
+  /** Delays the state of its snapshots. */
+  beforeSave: Promise<unknown> | null = null
   readonly sealed: Batch[] = []
   raft!: RaftNode
   /** The state machine throws when it is to apply this text. */
@@ -193,6 +195,7 @@ export class TestNode {
   }
 
   async #saveState(path: string): Promise<SavedState> {
+    if (this.beforeSave !== null) await this.beforeSave
     const index = Math.min(this.#nextIndex - 1, this.raft.durableIndex)
     const count = this.#textIndexes.filter(at => at <= index).length
     const texts = this.texts.slice(0, count)

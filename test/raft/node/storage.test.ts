@@ -163,13 +163,16 @@ t.test('a node that lost its state after a log trim recovers it, and counts mean
   await cluster.agreeOn(texts)
   for (const node of cluster.nodes) await node.trimTo(2)
   await lost.kill()
+  let isChecked = false
+  leader.beforeSave = until(() => isChecked, 'the commit without a state')
   await lost.start({ appliedIndex: 0 })
   t.match(lost.raft.status(), { lacksState: true, trouble: /waits for a snapshot/ })
-  await until(() => lost.logged('Started copying snapshot'), 'the copy to begin')
+  await until(() => lost.raft.leaderId === leader.id, 'it follows')
   await other.kill()
   leader.propose('y')
   await until(() => leader.texts.at(-1) === 'y', 'an entry that the leader and it have')
   t.match(lost.raft.status(), { lacksState: true, appliedIndex: 0 })
+  isChecked = true
   await until(() => lost.installs === 1, 'it is opened again')
   await cluster.agreeOn([...texts, 'y'], [leader, lost])
   t.match(lost.raft.status(), { lacksState: false, trouble: null })
