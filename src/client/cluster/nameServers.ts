@@ -17,7 +17,7 @@ import { LEADER_ID } from './route.ts'
 /** Time for which a usable response waits for a better one from another name server, ms. */
 const COMPARE_MS = 300
 
-/** What the caller knows about a route, to recognize a name server that is behind. */
+/** The known state of a route, to recognize a name server that is behind. */
 export interface Expected {
   readonly brokerNames: readonly string[]
   hasFailed(address: string): boolean

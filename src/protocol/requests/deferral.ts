@@ -5,7 +5,7 @@ import { pullAgain } from '../pullAgain.ts'
 import { ResponseCode } from '../responseCodes.ts'
 import { declarations } from './registry.ts'
 
-/** What decides how a request is deferred. Without a code, every response is sent as it is. */
+/** The fields that select a deferral. Without a code, every response is sent as it is. */
 export type Deferrable = Readonly<Partial<Pick<RemotingCommand, 'code' | 'language' | 'extFields'>>>
 
 const TEMPORARY: readonly number[] = [

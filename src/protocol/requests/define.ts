@@ -31,7 +31,7 @@ export const EFFECTS = {
 } as const
 
 /**
- * What a client gets if a broker can neither handle nor hold its request now. Choose by what
+ * The response if a broker can neither handle nor hold a request now. Choose by what
  * RocketMQ's clients do with an error. `safeResponse` applies it.
  */
 export const DEFERRALS = {

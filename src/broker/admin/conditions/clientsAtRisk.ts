@@ -6,7 +6,7 @@ import type { ClientInfo, ConsumerGroup } from '../../metadata/clients/index.ts'
 const LISTED_MAX = 5
 
 interface Risk {
-  /** What happens, and the remedy. */
+  /** The risk and its remedy. */
   readonly text: string
   affects(member: ClientInfo, group: ConsumerGroup): boolean
 }

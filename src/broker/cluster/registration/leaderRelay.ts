@@ -24,7 +24,7 @@ interface ListedLeader {
 export class LeaderRelay {
   readonly #clock: Clock
   readonly #register: () => void
-  /** What the name server did not know at the last response; null if it knew everything. */
+  /** The leader that the name server missed at its last response; null if it was up to date. */
   #missed: KnownLeader | null = null
   #confirmation: Timer | null = null
   #relayedTerm: number | null = null

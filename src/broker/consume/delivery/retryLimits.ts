@@ -16,7 +16,7 @@ const RESPONSE_TIMEOUT_MS = 1_000
 /** Maximum number of cached limits, and the time for which one is valid in ms. */
 const KEPT_MAX = 16_384
 const KEPT_MS = 30_000
-/** What a `maxReconsumeTimes` of -1 means. */
+/** The limit for a `maxReconsumeTimes` of -1. */
 const DEFAULT_LIMIT = 16
 /** The client drops a message that fails at its limit after four hours. With a margin, ms. */
 const OLD_MS = 3 * 3_600_000

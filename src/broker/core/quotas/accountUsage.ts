@@ -25,7 +25,7 @@ const DEFERRED_MAX = 2_048
 const FREE_BYTES_PER_SECOND = 4_096
 const FREE_BURST_MS = 60_000
 
-/** What preserves consumers' work beyond the storage quota. They send a `copy` themselves. */
+/** Kinds of writes that may exceed the storage quota. Consumers send a `copy` themselves. */
 export type Overdraft = 'retry' | 'copy' | 'command'
 /** Rates to which the account's reads then slow them. */
 const OVERDRAFT_BYTES_PER_SECOND = { retry: 262_144, copy: 16_384, command: 16_384 }

@@ -63,7 +63,7 @@ export class ConfigurationFile {
   readonly found: 'items' | 'nothing' | 'damage'
   readonly #file: SlotFile
   readonly #saves = new Mutex()
-  /** What the file holds, which may include truncated entries. */
+  /** The saved configurations, which may include truncated entries. */
   #saved: readonly StoredConfiguration[]
   #dirty = false
 
