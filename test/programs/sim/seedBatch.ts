@@ -59,7 +59,8 @@ export class SeedBatch {
   constructor(options: SeedBatchOptions) {
     this.#o = options
     this.#nextSeed = options.firstSeed
-    this.#countedRuns = ALL_SEEN_FROM_RUNS[options.depth]
+    // A search for the first failure does not ask for coverage.
+    this.#countedRuns = options.first ? 0 : ALL_SEEN_FROM_RUNS[options.depth]
   }
 
   /** Returns true if all checks passed and, for a long batch, coverage is complete. */
@@ -76,11 +77,12 @@ export class SeedBatch {
     print(`faults: ${counted(this.faults)}`)
     if (depth === 'cluster') print(`sums: ${counted(this.#sums)}`)
     const countedRuns = Math.min(this.runs, this.#countedRuns)
-    print(`rules, in the first ${countedRuns} runs or so: ${counted(this.rules)}`)
-    const missing = this.missing()
+    if (countedRuns > 0)
+      print(`rules, in the first ${countedRuns} runs or so: ${counted(this.rules)}`)
+    const missing = countedRuns > 0 ? this.missing() : []
     if (missing.length > 0) print(`never come to: ${missing.join('; ')}`)
     if (this.failed.length > 0) print(`failed seeds: ${this.failed.join(' ')}`)
-    const mustSeeAll = this.runs >= ALL_SEEN_FROM_RUNS[depth]
+    const mustSeeAll = countedRuns >= ALL_SEEN_FROM_RUNS[depth]
     return this.failed.length === 0 && !(mustSeeAll && missing.length > 0)
   }
 
