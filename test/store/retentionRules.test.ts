@@ -118,6 +118,11 @@ const RULES: [rule: string, ...cases: [Partial<Facts>, decisions: string][]][] =
     [{ ...OLD, segments: 13 }, 'expire 1000']
   ],
   [
+    'a full majority frees all that it needs in one pass (simulation seed 2000000006)',
+    [{ peers: full(2500), segments: 30 }, 'force 2500'],
+    [{ ...OLD, peers: full(1200), segments: 30 }, 'expire 1200']
+  ],
+  [
     'a hold keeps its segment until its time',
     [{ ...OLD, hold: { untilMs: 2000, position: 200 } }, 'expire 200'],
     [{ ...OLD, hold: { untilMs: 2000, position: 199 } }, 'expire 100'],

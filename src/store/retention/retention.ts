@@ -30,7 +30,7 @@ import type { Trimmer } from './trimmer.ts'
 import { firstUnconsumed, lossesOfTrim, type ReaderOf } from './unconsumed.ts'
 
 const SPACE_INTERVAL_MS = 1_000
-/** Maximum number of segments deleted in one pass, as in RocketMQ. */
+/** Maximum number of segments deleted in one pass, as in RocketMQ, unless the disk needs more. */
 const SEGMENTS_PER_PASS = 10
 /**
  * Expiry by wall-clock time requires that no clock has stepped for this long, because a clock may
@@ -285,12 +285,13 @@ export class Retention {
     let expired = 0
     // Segments of `count` that can be deleted now.
     let free = 0
-    // The limit spreads out deletions that lose messages.
     const countMax = tables.tiered.isOn ? segments.length : SEGMENTS_PER_PASS
-    while (count < countMax && count + 1 < segments.length) {
+    while (count + 1 < segments.length) {
       const segment = segments[count]!
       const next = segments[count + 1]!
       if (!segment.sealed || next.firstIndex === 0) break
+      // A limit on freeing space would be a limit on the send rate.
+      if (count >= countMax && segment.firstPosition >= requiredStart) break
       // Keep what a lagging member still needs, to save it a copy of the whole log.
       if (next.firstIndex > needed || (!isUrgent && next.firstPosition > node().snapshotFloor))
         break
