@@ -312,7 +312,7 @@ export class MemoryDisk {
   list(path: string): FileInfo[] {
     const infos: FileInfo[] = []
     for (const [file, inode] of this.#files) {
-      if (dirname(file) !== path) continue
+      if (!isIn(path, file)) continue
       infos.push({
         name: file.slice(path.length + 1),
         isDirectory: false,
@@ -347,8 +347,12 @@ export class MemoryDisk {
   }
 
   remove(path: string): void {
+    if (this.#files.has(path)) {
+      this.#change({ kind: 'delete', path })
+      return
+    }
     for (const file of [...this.#files.keys()]) {
-      if (file === path || file.startsWith(`${path}/`)) this.#change({ kind: 'delete', path: file })
+      if (file.startsWith(`${path}/`)) this.#change({ kind: 'delete', path: file })
     }
     for (const directory of [...this.#directories]) {
       if (directory === path || directory.startsWith(`${path}/`))
@@ -359,7 +363,7 @@ export class MemoryDisk {
   syncDirectory(path: string): void {
     let later: DirectoryChange[] = []
     for (const change of this.#changes) {
-      if (dirname(change.path) !== path) {
+      if (!isIn(path, change.path)) {
         later.push(change)
         continue
       }
@@ -580,6 +584,10 @@ class MountedFile implements DiskFile {
 
 const endOf = (buffers: readonly Buffer[], position: number): number =>
   buffers.reduce((end, { length }) => end + length, position)
+
+/** Returns whether `path` is directly in `directory`, mostly without the slow `dirname`. */
+const isIn = (directory: string, path: string): boolean =>
+  (directory.length === 1 || path[directory.length] === '/') && dirname(path) === directory
 
 const sectorOf = (position: number): number => Math.floor(position / SECTOR_BYTES)
 

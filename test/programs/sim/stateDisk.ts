@@ -78,10 +78,11 @@ class Handle implements KeyValueStore {
   async *entries(from: Buffer, to: Buffer): AsyncGenerator<[Buffer, Buffer][]> {
     const low = from.toString('latin1')
     const high = to.toString('latin1')
-    const snapshot = new Map(this.#database.cached)
-    const keys = [...snapshot.keys()]
-      .filter(key => key >= low && key < high)
-      .sort((a, b) => (a < b ? -1 : 1))
+    const { cached } = this.#database
+    const snapshot = new Map<string, Buffer>()
+    for (const key of cached.keys())
+      if (key >= low && key < high) snapshot.set(key, cached.get(key)!)
+    const keys = [...snapshot.keys()].sort((a, b) => (a < b ? -1 : 1))
     for (let at = 0; at < keys.length; at += BLOCK_PAIRS) {
       await this.#delay()
       const block: [Buffer, Buffer][] = []
