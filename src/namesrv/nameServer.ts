@@ -14,8 +14,8 @@ import type { NameServerContext } from './context.ts'
 import { hasAllGroups } from './groupRecords.ts'
 import { kvHandlers } from './kvHandlers.ts'
 import { KvTable } from './kvTable.ts'
-import { LogClaims, requestRegistration } from './logClaims.ts'
-import { registrationHandlers } from './registrationHandlers.ts'
+import { LogClaims } from './logClaims.ts'
+import { askForLeader, registrationHandlers } from './registrationHandlers.ts'
 import { routeHandlers } from './routeHandlers.ts'
 import { RouteTable } from './routeTable.ts'
 import { LEADER_ID } from './routeTypes.ts'
@@ -101,7 +101,7 @@ export class NameServer {
       const lost = this.#table.connectionLost(connection)
       if (this.#server === null) return
       for (const { brokerName, brokerId, brokerAddr } of lost) {
-        if (brokerId === LEADER_ID) this.#askForLeader(brokerName)
+        if (brokerId === LEADER_ID) askForLeader(this.#table, brokerName)
         this.#log.warn('LMQ7022: Broker channel destroyed', {
           brokerName,
           brokerId,
@@ -184,14 +184,7 @@ export class NameServer {
       const { brokerName, brokerId, brokerAddr } = member
       this.#log.warn('LMQ7023: Broker expired', { brokerName, brokerId, brokerAddr, silentMs })
       connection?.close(`broker ${brokerAddr} expired`)
-      if (brokerId === LEADER_ID) this.#askForLeader(brokerName)
+      if (brokerId === LEADER_ID) askForLeader(this.#table, brokerName)
     }
-  }
-
-  /** Lets the followers of a LedgerMQ group register its leader, if that is alive (R-E17). */
-  #askForLeader(brokerName: string): void {
-    const group = this.#table.groups.get(brokerName)
-    if (group?.topicChanges === undefined) return
-    for (const member of group.members.values()) requestRegistration(member)
   }
 }

@@ -16,11 +16,25 @@ import { kvBody } from './kvHandlers.ts'
 import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
 import { requestRegistration } from './logClaims.ts'
 import { NameHolders } from './nameHolders.ts'
-import { LEADER_ID, NO_VERSION, type Registration, type TopicQueues } from './routeTypes.ts'
+import type { RouteTable } from './routeTable.ts'
+import {
+  LEADER_ID,
+  type Member,
+  NO_VERSION,
+  type Registration,
+  type TopicQueues
+} from './routeTypes.ts'
 
 const NAME_CHARACTERS_MAX = 255
 /** Maximum number of filter servers per broker. They are obsolete. */
 const FILTER_SERVERS_MAX = 64
+
+/** Lets the followers of a LedgerMQ group register its leader, if that is alive (R-E17). */
+export function askForLeader(table: RouteTable, brokerName: string): void {
+  const group = table.groups.get(brokerName)
+  if (group?.topicChanges === undefined) return
+  for (const member of group.members.values()) requestRegistration(member)
+}
 
 /** Handles registrations of brokers. */
 export function registrationHandlers(context: NameServerContext): NameServerHandlers {
@@ -48,6 +62,13 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
       })
   }
 
+  /** Removes a leader whose follower has lost it. Another follower may still reach it. */
+  const withdraw = ({ brokerName, brokerAddr }: Member): void => {
+    table.unregister(brokerName, brokerAddr)
+    log.info('Broker unregistered', { brokerName, brokerAddr, reason: 'its follower has lost it' })
+    askForLeader(table, brokerName)
+  }
+
   return {
     REGISTER_BROKER(request, connection) {
       if (!crcMatches(request)) return response(ResponseCode.SYSTEM_ERROR, 'crc32 not match')
@@ -72,6 +93,9 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
       // A leader that was only late takes its registration back.
       if (replaced !== connection && result.outcome !== 'refused')
         requestRegistration({ connection: replaced })
+      const isRelayedByCaller =
+        leader?.connection === connection && leader.brokerAddr !== brokerAddr
+      if (request.header.leaderless === true && isRelayedByCaller) withdraw(leader)
       const otherLog = isRelayed ? null : claims.register(registration, connection, context.nowMs())
       let nameTakenFrom: string | undefined
       const fields = {

@@ -35,6 +35,11 @@ export class LeaderRelay {
     this.#register = register
   }
 
+  /** Whether this member has ever registered a leader there. */
+  get hasRelayed(): boolean {
+    return this.#relayedTerm !== null
+  }
+
   /** Evaluates the response to an own registration. Returns whether to register the leader now. */
   isDue(leader: KnownLeader | null, listed: ListedLeader): boolean {
     if (this.#confirmation !== null) return false

@@ -115,6 +115,11 @@ export class NameServerLink {
     void this.#run()
   }
 
+  /** Withdraws a leader that this follower has registered: no closed connection would remove it. */
+  leaderLost(): void {
+    if (this.#relay.hasRelayed && this.#host.isMember()) this.register()
+  }
+
   /**
    * Registers new or changed topics. Resolves when the name server has responded, failed, or taken
    * longer than 1 s; immediately if it was already unresponsive.

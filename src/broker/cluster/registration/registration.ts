@@ -183,8 +183,10 @@ export class Registration {
   #checkLeader(): void {
     const leader = this.#requests.knownLeader
     const state = leader === null ? '' : `${leader.term} ${leader.topicChanges}`
-    if (state !== this.#leaderState && leader !== null) this.registerNow()
+    if (state === this.#leaderState) return
     this.#leaderState = state
+    if (leader !== null) this.registerNow()
+    else for (const nameServer of this.#nameServers) nameServer.leaderLost()
   }
 
   /**

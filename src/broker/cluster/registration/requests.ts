@@ -95,7 +95,8 @@ export class RegistrationRequests {
     const { term } = this.#store.raft.status()
     if (brokerId !== LEADER_ID) {
       const body = encodeRegistration({ counter: 0, timestamp: 0, stateVersion: term }, [])
-      return { command: this.#register(brokerId, body, false), brokerId, term, topics: 0 }
+      const fields = this.knownLeader === null ? { leaderless: true } : {}
+      return { command: this.#register(brokerId, body, false, fields), brokerId, term, topics: 0 }
     }
     // A restored log is many terms ahead, and must not displace the leader of a live group.
     const { body, compressed, topics } = this.#table(this.#isProvisional() ? 1 : term)
@@ -171,7 +172,7 @@ export class RegistrationRequests {
     brokerId: number,
     body: Buffer,
     compressed: boolean,
-    relay?: { brokerAddr: string; haServerAddr: string; relayed: true }
+    fields?: { brokerAddr?: string; haServerAddr?: string; relayed?: true; leaderless?: boolean }
   ): RemotingCommand {
     const { peers, selfId, leaderAddress } = this.#config.settings
     const self = peers.find(({ id }) => id === selfId)!
@@ -185,7 +186,7 @@ export class RegistrationRequests {
       bodyCrc32: crc32(body) & 0x7fffffff,
       topicChanges: this.#topicChanges,
       uptimeMs: this.#uptimeMs?.(),
-      ...relay
+      ...fields
     }
     return signed(
       requestOf(RequestCode.REGISTER_BROKER, header, body),

@@ -52,14 +52,15 @@ export const nameServerRequests = {
    * The fields from `logId` on are extensions, as are the response's fields from
    * `otherLog` on. A name server sends it without fields to make a broker register again.
    * `relayed`: a follower sends it for its leader. `topicChanges`: the version of the leader's
-   * topics; -1 in a response if the leader's registration is overdue.
+   * topics; -1 in a response if the leader's registration is overdue. `leaderless`: the follower
+   * has no leader, and withdraws the one that it registered.
    */
   REGISTER_BROKER: define(103, change, {
     fields: {
       ...{ ...broker, haServerAddr: optText, compressed: flag, bodyCrc32: optInt },
       ...{ heartbeatTimeoutMillis: optLong, enableActingMaster: flag, __ZONE_NAME: optText },
       ...{ logId: optText, empty: optText, leaderAddress: optText },
-      ...{ relayed: flag, topicChanges: optLong, uptimeMs: optLong }
+      ...{ relayed: flag, leaderless: flag, topicChanges: optLong, uptimeMs: optLong }
     },
     response: {
       ...{ haServerAddr: optText, masterAddr: optText },
