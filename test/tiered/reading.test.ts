@@ -51,6 +51,22 @@ t.test('every member serves tiered messages, also after a snapshot and a power l
   })
 )
 
+t.test('the keys of uploaded messages survive a power loss, without the bucket', t =>
+  onCluster(t, {}, async fixture => {
+    const { cluster, bucket } = fixture
+    await fixture.send('T', MANY)
+    await fixture.offload()
+    bucket.faults.add('away')
+    for (const machine of cluster.brokers) cluster.powerLoss(machine)
+    cluster.startAll()
+    await fixture.until('all run', () => cluster.running.size === 3 && cluster.leader() !== null)
+    for (const { store } of cluster.running.values()) {
+      t.equal(store.tiered.unindexedBytes, 0, 'nothing has to be indexed again')
+      t.ok(store.lookups.mayHaveKey({ topic: 'T', key: 'T0' }), 'the first key is known')
+    }
+  })
+)
+
 t.test('a leader that lacks indexes hands over to a member that has them (R-H8)', t =>
   onCluster(t, {}, async fixture => {
     const { cluster, bucket } = fixture
