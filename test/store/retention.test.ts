@@ -291,6 +291,20 @@ t.test('each member reports how much of the log its disk cannot keep', async t =
   await store.stop()
 })
 
+t.test('a disk below the full mark accepts sends if no trim follows (seed 2000000215)', async t => {
+  const directory = t.testdir()
+  const { use, platform } = smallDisk(directory)
+  const opened = await filled(directory, young, platform)
+  opened.node.peerMatchIndexes = [100, 100]
+  for (const own of [8_300, 7_600]) {
+    Object.assign(use, { own, others: 1_000 })
+    await passes(opened)
+    t.equal(opened.store.diskUsage.isFull, own === 8_300)
+  }
+  t.strictSame(opened.node.trims, [], 'the other disks have enough space')
+  await opened.store.stop()
+})
+
 t.test('nothing is deleted outside the deleteWhen hours while there is space', async t => {
   const directory = t.testdir()
   const nowMs = new FakeClock().wallMs() + 10 * HOUR_MS

@@ -117,6 +117,17 @@ export class DiskUsage implements DiskUsageView {
     return this.mustTrim && this.usedPercent > (3 * diskForcePercent + diskFullPercent) / 4
   }
 
+  /**
+   * The position at which the log must start to fit on a majority of the voters; 0 if it fits, or
+   * if this member does not lead them. The others, and slaves, are paused when they are full.
+   */
+  get requiredStart(): number {
+    const node = this.#host.node()
+    // While trimmed segments still occupy space, it is unknown whether more must be deleted.
+    const own = node.isFreeing ? 0 : this.trimTo
+    return majorityValue(node.status(), own, ({ active, trimTo }) => (active ? trimTo : 0))
+  }
+
   get #isLowOnSpace(): boolean {
     return this.usedPercent > this.#settings.diskForcePercent
   }
@@ -156,7 +167,8 @@ export class DiskUsage implements DiskUsageView {
     const { diskFullPercent } = this.#settings
     // Between the two watermarks the state is unchanged, unless no deletion will reach the lower
     // one.
-    const staysLow = this.foreignBytes > 0 && this.trimTo === 0 && percent < diskFullPercent
+    const isLasting = this.trimTo === 0 ? this.foreignBytes > 0 : this.requiredStart === 0
+    const staysLow = isLasting && percent < diskFullPercent
     const isFull = percent > diskFullPercent || (this.isFull && this.#isLowOnSpace && !staysLow)
     if (isFull === this.isFull) return
     this.isFull = isFull
@@ -236,7 +248,7 @@ export class DiskUsage implements DiskUsageView {
 }
 
 /** Returns the highest value that a majority of the voters reach. `own` is this node's. */
-export function majorityValue(
+function majorityValue(
   { peers, membership }: RaftStatus,
   own: number,
   valueAt: (peer: RaftStatus['peers'][number]) => number

@@ -14,12 +14,7 @@ import type { Table } from '../state/table.ts'
 import type { Command } from '../tables/commands.ts'
 import { TABLES } from '../tables/tableList.ts'
 import type { Tables } from '../tables/tables.ts'
-import {
-  DiskUsage,
-  type DiskUsageHost,
-  type DiskUsageSettings,
-  majorityValue
-} from './diskUsage.ts'
+import { DiskUsage, type DiskUsageHost, type DiskUsageSettings } from './diskUsage.ts'
 import { firstHeld } from './holds.ts'
 import {
   TieredRetention,
@@ -190,23 +185,12 @@ export class Retention {
     this.#checking = this.diskUsage.check(true)
     await this.#checking
     const nowMs = this.#host.clock.monotonicMs()
-    const isRequested = this.#requiredStart() > this.#host.node().log.startPosition
+    const isRequested = this.diskUsage.requiredStart > this.#host.node().log.startPosition
     const urgent = isRequested || this.diskUsage.usedPercent > this.#settings.diskForcePercent
     if (nowMs < this.#cleanDueMs && !urgent) return
     this.#cleanDueMs = nowMs + this.#settings.cleanIntervalMs
     this.#host.trimmer.check()
     await this.#clean(false)
-  }
-
-  /**
-   * Returns the position at which the log must start to fit on a majority of the voters; 0 if it
-   * fits. The others, and slaves, are paused when they are full.
-   */
-  #requiredStart(): number {
-    const node = this.#host.node()
-    // While trimmed segments still occupy space, it is unknown whether more must be deleted.
-    const own = node.isFreeing ? 0 : this.diskUsage.trimTo
-    return majorityValue(node.status(), own, ({ active, trimTo }) => (active ? trimTo : 0))
   }
 
   /** Runs one deletion at a time, so that no message is counted twice. */
@@ -242,7 +226,7 @@ export class Retention {
     const segments = node()
       .segments()
       .filter(({ firstPosition }) => firstPosition >= from)
-    const requiredStart = this.#requiredStart()
+    const { requiredStart } = this.diskUsage
     const { count, expired } = await this.#countToDrop(segments, manual, requiredStart)
     if (tables.tiered.isOn)
       return await this.tiered.trim(segments.slice(1, count + 1), requiredStart > from)
