@@ -2,14 +2,17 @@
 const OUTAGE_TIMEOUTS = 5
 /** Such a gap was a slow election instead, unless all members were silent for this many. */
 const SILENCE_TIMEOUTS = 3
-/** For both, a timeout counts as at least a second, which is this part of the calm period. */
-const CALM_SECONDS = 7
 /** Number of configured timeouts for which a gap is remembered, besides four times its length. */
 const MEMORY_TIMEOUTS = 60
 /** A longer gap counts as this multiple of the current timeout, so one stall has little effect. */
 const GAP_FACTOR_MAX = 4
 /** An interrupted gap adds at most this many configured timeouts. */
 const STEP_TIMEOUTS = 3
+/**
+ * For outages, silences and steps, a timeout counts as at least a second: links do not stall for
+ * less because it is short. The calm period has this many seconds.
+ */
+const CALM_SECONDS = 7
 
 interface Gap {
   readonly ticks: number
@@ -67,12 +70,12 @@ export class ElectionTimeout {
       this.ticks = this.#configuredTicks
     }
     if (gapTicks <= 0 && ticksAgo > 0) return
-    const ticksMax = this.#isInterrupted
-      ? (this.ticks + STEP_TIMEOUTS * this.#configuredTicks) / 2
-      : GAP_FACTOR_MAX * this.ticks
-    this.#isInterrupted = false
     const configured = this.#configuredTicks
     const unitTicks = Math.max(configured, Math.floor(this.#calmTicks / CALM_SECONDS))
+    const ticksMax = this.#isInterrupted
+      ? (this.ticks + STEP_TIMEOUTS * unitTicks) / 2
+      : GAP_FACTOR_MAX * this.ticks
+    this.#isInterrupted = false
     const outageTicks = OUTAGE_TIMEOUTS * unitTicks
     const isOutage = gapTicks > outageTicks && this.#silentTicksMax > SILENCE_TIMEOUTS * unitTicks
     this.#silentTicksMax = 0

@@ -41,6 +41,16 @@ function after(...intervals: number[]): number {
   return timeout.ticks / T
 }
 
+t.test('a short timeout grows by seconds too (simulation seed 2000000266)', async t => {
+  const timeout = new ElectionTimeout(T / 4, CALM)
+  for (const nowTick of [0, 2 * T, 4 * T]) {
+    timeout.tick(2 * T, nowTick)
+    timeout.interruptGap()
+    timeout.contact(0, nowTick)
+  }
+  t.ok(timeout.ticks > 3 * T)
+})
+
 t.test('outages do not raise the timeout', async t => t.equal(after(6, 6, 30, 6), 1))
 
 t.test('a calm period restores the timeout, until the next gap', async t => {
