@@ -75,6 +75,12 @@ t.test('exportStore continues the queues of the old broker', thorough(), async t
   const back = ['exportStore', '-s', root, '-b', broker.address]
   t.match(await mqadmin(...back), { status: 1, text: /was killed, or .*: start it once/ })
   await rm(join(root, 'abort'))
+  t.match(await mqadmin(...back), {
+    status: 1,
+    text: /1 open transactions, which an export would lose/
+  })
+  for (const physicalOffset of [...broker.store.tables.transactions.keys()])
+    await broker.store.execute({ type: 'closeTransaction', physicalOffset })
   // Delayed messages that were due are among the others.
   await until(() => broker.store.queues.maxOffset('Fill0', 0) >= 48 + MESSAGES / 4 + DELAYED)
 
@@ -89,6 +95,7 @@ t.test('exportStore continues the queues of the old broker', thorough(), async t
     root,
     logDirectory: join(root, 'commitlog'),
     settings: await group.files(),
+    status: () => group.status(),
     async *read(topic, queueId, offset) {
       yield* group.messages(topic, queueId, offset)
       if (topic === 'Fill0' && queueId === 2) throw new Error('the connection is lost')
@@ -112,6 +119,7 @@ t.test('exportStore continues the queues of the old broker', thorough(), async t
     ends,
     'no gap, over several files of the log'
   )
+  t.equal(scan.halves.size, 0, 'the log shows that the transaction has ended')
   for (const topic of ['RMQ_SYS_TRANS_HALF_TOPIC', 'RMQ_SYS_TRANS_OP_HALF_TOPIC'])
     t.equal(
       found.offsets.find(offset => offset.topic === topic)?.offset,
@@ -122,6 +130,19 @@ t.test('exportStore continues the queues of the old broker', thorough(), async t
     found.offsets.filter(({ group, topic }) => group === 'fill_g' && topic === 'Fill0'),
     [{ offset: 48 }, { offset: 60 }, { offset: 50 }, { offset: 50 }]
   )
+})
+
+t.test('an export that would leave a timer message behind changes nothing', async t => {
+  const { root, broker } = await imported(t, 'light-5.5.0.tgz')
+  await new TestClient(t, broker.address).send('Parent', 'x', {
+    props: { TIMER_DELAY_SEC: '3600' }
+  })
+  const before = await contents(root)
+  t.match(await mqadmin('exportStore', '-s', root, '-b', broker.address), {
+    status: 1,
+    text: /has 1 pending timer messages/
+  })
+  t.strictSame(await contents(root), before)
 })
 
 t.test('offsets that leapt at a fork are renumbered', async t => {

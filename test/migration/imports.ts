@@ -1,9 +1,11 @@
 /** Stores of the running original, imported. */
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import { importStore, planImport } from '../../src/migration/index.ts'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { openStore, type WritableStore } from '../../src/store/index.ts'
+import type { RecordedLog } from '../broker/recordedLog.ts'
 import { unpack } from '../store/archive.ts'
 import { bodies, compareText, pull, raftOptions } from '../store/helpers.ts'
 
@@ -54,6 +56,17 @@ export function recorded(t: Test, archive: string): string {
   const directory = t.testdir()
   unpack(join(VECTORS, archive), directory)
   return join(directory, 'store')
+}
+
+/** Like `recorded`, with the archive's log after records were added to it. */
+export function recordedWith(t: Test, archive: string, log: RecordedLog): string {
+  const root = recorded(t, archive)
+  for (let at = 0; at < log.end; at += SEGMENT_BYTES)
+    writeFileSync(
+      join(root, 'commitlog', String(at).padStart(20, '0')),
+      log.bytes.subarray(at, at + SEGMENT_BYTES)
+    )
+  return root
 }
 
 export async function allBodies(store: WritableStore, topic: string): Promise<string[]> {

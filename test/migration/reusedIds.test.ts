@@ -1,23 +1,17 @@
 // tier: default
 /** A Java producer gives all sends of one `Message` object the same UNIQ_KEY. */
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { LoggedTransactions } from '../../src/migration/files/loggedTransactions.ts'
 import { pendingTimers } from '../../src/migration/live/copiedTimers.ts'
 import {
   compareText,
   decodeStoredMessage,
-  MessageSysFlag,
   propertiesText,
   SystemTopic
 } from '../../src/protocol/index.ts'
 import type { Store } from '../../src/store/index.ts'
-import { StoredMessageView } from '../../src/store/parts.ts'
 import { eventually, startBroker } from '../broker/helpers.ts'
-import { RecordedLog, SEGMENT_BYTES } from '../broker/recordedLog.ts'
 import { attempt, copySettings } from './copies.ts'
-import { allBodies, imported, recorded } from './imports.ts'
+import { allBodies, imported, recordedWith } from './imports.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
 
 const ARCHIVE = 'master-5.3.3.tgz'
@@ -52,12 +46,7 @@ async function pendingIn(store: Store): Promise<string[]> {
 
 t.test('an import keeps each timer message of an id once, unless it was recalled', async t => {
   const { log } = (await masterWithTimers(t)).master
-  const root = recorded(t, ARCHIVE)
-  for (let at = 0; at < log.end; at += SEGMENT_BYTES)
-    writeFileSync(
-      join(root, 'commitlog', String(at).padStart(20, '0')),
-      log.bytes.subarray(at, at + SEGMENT_BYTES)
-    )
+  const root = recordedWith(t, ARCHIVE, log)
   t.strictSame(await pendingIn((await imported(t, root)).store), PENDING)
 })
 
@@ -74,27 +63,4 @@ t.test('a live migration does too, and ends only those that the master has deliv
   t.strictSame(await pendingIn(broker.store), PENDING)
   const delivered = (await allBodies(broker.store, TOPIC)).filter(body => body.startsWith('due'))
   t.strictSame(delivered, ['due', 'due twin', 'due twin'])
-})
-
-t.test('transactions with one id and born timestamp end one by one', async t => {
-  const log = new RecordedLog([])
-  const half = (body: string, more = {}) =>
-    log.add(SystemTopic.TRANS_HALF, 0, Buffer.from(body), properties(more))
-  for (const body of ['checked', 'twin', 'twin']) half(body)
-  log.add(TOPIC, 0, Buffer.from('twin'), properties({}), {
-    sysFlag: MessageSysFlag.transactionCommit,
-    preparedTransactionOffset: log.records[1]!.at
-  })
-  half('checked', { TRANSACTION_CHECK_TIMES: '1' })
-  const transactions = new LoggedTransactions()
-  const view = new StoredMessageView()
-  for (const [index, { topic, at }] of log.records.entries()) {
-    view.read(log.bytes, at, log.end)
-    view.scanProperties()
-    transactions.see(topic, view, index)
-  }
-  t.strictSame(
-    [...transactions.open(0)].sort((a, b) => a - b),
-    [2, 4]
-  )
 })

@@ -27,15 +27,15 @@ async function replaced(
 }
 
 t.test('a group whose next message has expired skips none of the returned ones', async t => {
-  // No transaction is open, which would keep its segment.
-  const offsets: Record<string, Record<string, number>> = {
-    'RMQ_SYS_TRANS_HALF_TOPIC@CID_RMQ_SYS_TRANS': { 0: 1_000 }
-  }
+  const offsets: Record<string, Record<string, number>> = {}
   const settings = { mappedFileSizeCommitLog: '65536' }
   const { master, broker, client, rollback } = await replaced(t, settings, source =>
     source.handle(RequestCode.GET_ALL_CONSUMER_OFFSET, () => json({ offsetTable: offsets }))
   )
   const { store } = broker
+  // An open transaction would keep its segment.
+  for (const physicalOffset of [...store.tables.transactions.keys()])
+    await store.execute({ type: 'closeTransaction', physicalOffset })
   master.handle(RequestCode.UPDATE_CONSUMER_OFFSET, ({ extFields }) => {
     const { topic, consumerGroup, queueId = '', commitOffset } = extFields!
     const key = `${topic}@${consumerGroup}`

@@ -1,7 +1,13 @@
 /** The results of `mqadmin migrate` as text. */
 import { durationText } from '../../admin/index.ts'
 import type { CheckReport } from '../../migration/index.ts'
-import type { MigrationStatus, RollbackReport, VerifyReport } from '../../protocol/index.ts'
+import type {
+  Balance,
+  MigrationStatus,
+  RollbackReport,
+  Tally,
+  VerifyReport
+} from '../../protocol/index.ts'
 
 type Row = readonly [name: string, value: string | number]
 
@@ -71,6 +77,28 @@ export function statusText({ phase, master, copy, run }: MigrationStatus): strin
   return joined([state, ...table(rows)])
 }
 
+/** `names` are those of the source and the target. */
+export function balanceLines(
+  balances: readonly Balance[] | undefined,
+  names: readonly [string, string]
+): string[] {
+  const text = ({ accepted, done, pending }: Tally): string =>
+    `${accepted} accepted ${accepted === done + pending ? '=' : '!='} ${done} done + ${pending} pending`
+  return table(
+    (balances ?? []).flatMap(({ kind, source, target }): Row[] => [
+      [`${kind} in ${names[0]}`, text(source)],
+      [`${kind} in ${names[1]}`, text(target)]
+    ])
+  )
+}
+
+function recordRows({ records }: VerifyReport): Row[] {
+  if (records === undefined) return []
+  const { queues, timers, transactions, pops } = records
+  const parts = `${queues} of queues + ${timers} of timers + ${transactions} of transactions + ${pops} of POP`
+  return [['log records', `${queues + timers + transactions + pops} = ${parts}`]]
+}
+
 export function verifyText(report: VerifyReport): string {
   const { differences, differenceCount: count, sourceChecksum, targetChecksum } = report
   const scope = report.depth === 'all' ? 'all' : 'a sample of each queue'
@@ -85,8 +113,10 @@ export function verifyText(report: VerifyReport): string {
       ['messages', `${report.messages} (${scope}), ${mib(report.bytes)}`],
       ['checksums', `${sourceChecksum} and ${targetChecksum}`],
       ['delayed messages', report.delayedMessages],
-      ['open transactions', report.openTransactions]
+      ['open transactions', report.openTransactions],
+      ...recordRows(report)
     ]),
+    ...balanceLines(report.balances, ['RocketMQ', 'the copy']),
     ...report.notes.map(text => `NOTE: ${text}`),
     ...differences.map(({ kind, subject, text }) => `DIFFERENCE: ${kind} ${subject}: ${text}`),
     count === 0 ? 'No differences.' : `Differences: ${count}.`

@@ -18,7 +18,7 @@ import { readEnvironment } from '../startup/environment.ts'
 import { backup, restore } from './backupCommands.ts'
 import { checkBucket } from './checkBucket.ts'
 import { migrateCommand } from './migrateCommand.ts'
-import { verifyText } from './migrateText.ts'
+import { balanceLines, verifyText } from './migrateText.ts'
 import {
   assertConfirmed,
   loadMigration,
@@ -210,11 +210,12 @@ export const exportStoreCommand = command({
     const client = new RemotingClient({ clock, network, logger: silentLogger })
     try {
       const group = new RemoteBroker(brokerAddr, client, context.credentials)
-      const messages = await exportStore({
+      yield await exportStore({
         platform,
         root,
         logDirectory: commitLog ?? undefined,
         settings: await group.files(),
+        status: () => group.status(),
         gaps: topic => group.gaps(topic),
         async *read(topic, queueId, offset) {
           // A queue that clients may not read fails the export only if it has new messages.
@@ -222,13 +223,15 @@ export const exportStoreCommand = command({
           if (range === null || range.end > offset) yield* group.messages(topic, queueId, offset)
         }
       })
-      yield { messages }
     } finally {
       await client.close()
     }
   },
-  text: ({ messages }) =>
-    `Added ${messages} messages, and all settings. Start the RocketMQ broker.\n`
+  text: ({ messages, balances }) =>
+    [
+      ...balanceLines(balances, ['the group', 'RocketMQ']),
+      `Added ${messages} messages, and all settings. Start the RocketMQ broker.\n`
+    ].join('\n')
 })
 
 /** Preserves the owner of the store that this option names, even if root runs the command. */

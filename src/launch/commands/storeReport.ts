@@ -184,7 +184,7 @@ export function importPlanText(plan: ReturnType<typeof importSummary>): string {
     ['consumer offsets', plan.consumerOffsets],
     [`users, as of ${users?.time}`, users?.count ?? 0],
     ['messages', messages],
-    ['delayed messages that are not due yet', plan.delayedMessages],
+    ['timer messages that are not delivered yet', plan.delayedMessages],
     ['open transactions, to be checked with their producers', plan.openTransactions],
     ['queues that a group rereads from its first unacknowledged POP message', plan.rereadQueues],
     ['messages of deleted topics (skipped)', plan.skippedMessages]

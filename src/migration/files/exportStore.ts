@@ -4,6 +4,7 @@
 import { dirname, join } from 'node:path'
 import type { Disk, DiskFile, Platform } from '../../platform/index.ts'
 import {
+  type Balance,
   ConsumerOffsetSerializeWrapper,
   getInt32,
   getInt64,
@@ -22,6 +23,7 @@ import {
   TopicQueueMappingSerializeWrapper
 } from '../../protocol/index.ts'
 import type { QueueReader } from '../live/sourceQueues.ts'
+import { ExportBalance } from './exportBalance.ts'
 import { TRANSACTION_GROUP } from './loggedTransactions.ts'
 import { isRocketMqStateTopic } from './logScan.ts'
 import { Numbering } from './numbering.ts'
@@ -40,6 +42,8 @@ export interface ExportOptions {
   readonly logDirectory?: string | undefined
   /** Settings of the group that replaced the broker, in RocketMQ's format. */
   readonly settings: SettingsFiles
+  /** Reads the group's `RemoteBroker.status`. */
+  readonly status: () => Promise<ReadonlyMap<string, string>>
   /** Reads the group's queues. */
   readonly read: QueueReader
   /** Resolves to the gaps in a topic's queues, by queue id. Default: none. */
@@ -49,10 +53,12 @@ export interface ExportOptions {
 /**
  * Appends all messages that the group has stored since it replaced the broker, with their queue
  * offsets, and replaces the broker's settings. RocketMQ's queues cannot have gaps, so offsets after
- * a fork (R-F2) are renumbered, including consumer offsets. Resolves to the number of messages.
- * Rejects with SourceError if the broker is running, or if a queue is not contiguous.
+ * a fork (R-F2) are renumbered, including consumer offsets. Rejects with SourceError if the broker
+ * is running, if a queue is not contiguous, or if the group has pending timers or transactions.
  */
-export async function exportStore(options: ExportOptions): Promise<number> {
+export async function exportStore(
+  options: ExportOptions
+): Promise<{ messages: number; balances: Balance[] }> {
   const { platform, root, logDirectory, read } = options
   const { disk } = platform
   const before = await readSettings(disk, root)
@@ -61,6 +67,9 @@ export async function exportStore(options: ExportOptions): Promise<number> {
       `the broker of ${root} was killed, or has not run since the last exportStore: start it once, and shut it down cleanly`
     )
   const settings = parseSettings(options.settings)
+  const balance = new ExportBalance(await options.status())
+  for await (const { bytes, starts } of (await SourceLog.open(disk, root, logDirectory)).blocks())
+    for (const at of starts) balance.see(bytes, at)
   const log = await LogEnd.open(disk, root, logDirectory)
   const abort = join(root, 'abort')
   await disk.writeFileAtomic(abort, Buffer.alloc(0))
@@ -69,6 +78,12 @@ export async function exportStore(options: ExportOptions): Promise<number> {
   )
   let messages = 0
   let firstMs = Number.MAX_SAFE_INTEGER
+  let balances: Balance[]
+  const append = async (record: Buffer): Promise<void> => {
+    firstMs = Math.min(firstMs, getStoreTimestamp(record, 0))
+    await log.append(record)
+    balance.see(record, 0)
+  }
   try {
     for (const { topicName, readQueueNums, writeQueueNums } of settings.topics.values()) {
       if (isRocketMqStateTopic(topicName)) continue
@@ -81,8 +96,7 @@ export async function exportStore(options: ExportOptions): Promise<number> {
       const numberings = ends.map((end, id) => new Numbering(end, gaps?.get(id) ?? NO_GAPS))
       for await (const message of inLogOrder(queues)) {
         numberings[getQueueId(message, 0)]!.renumber(message)
-        firstMs = Math.min(firstMs, getStoreTimestamp(message, 0))
-        await log.append(message)
+        await append(message)
         messages += 1
       }
       for (const [key, ofGroup] of offsets)
@@ -90,6 +104,9 @@ export async function exportStore(options: ExportOptions): Promise<number> {
           for (const [queueId, offset] of ofGroup)
             ofGroup.set(queueId, numberings[queueId]?.translate(offset) ?? offset)
     }
+    const opEnd = before.queueEnds.get(SystemTopic.TRANS_OP_HALF)?.get(0) ?? 0
+    for (const op of balance.opRecords(opEnd, Math.round(platform.clock.wallMs()))) await append(op)
+    balances = balance.close(await options.status())
   } catch (error) {
     await log.rollBack()
     await disk.remove(abort)
@@ -117,7 +134,7 @@ export async function exportStore(options: ExportOptions): Promise<number> {
     if (ends !== undefined) offsets.set(`${topic}@${TRANSACTION_GROUP}`, new Map(ends))
   }
   await write(before.offsetsName, offsetsFile(offsets, before.offsetsName))
-  return messages
+  return { messages, balances }
 }
 
 /**

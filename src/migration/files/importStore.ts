@@ -18,6 +18,7 @@ import { verifyImport } from '../verify/verifyImport.ts'
 import { commandEntries, EntryBuilder, NO_PAIR, propertyPair } from './entries.ts'
 import type { ImportOptions, ImportPlan, ImportSource } from './importOptions.ts'
 import { LightPlacements } from './lightPlacements.ts'
+import { copyOfHalf } from './loggedTransactions.ts'
 import { isQueued, isRocketMqStateTopic, scanLog } from './logScan.ts'
 import { hasUserDatabase, readSavedUsers, USERS_FILE } from './savedUsers.ts'
 import { readQueueStarts, ServedQueues } from './servedQueues.ts'
@@ -209,6 +210,8 @@ class MessageSelector {
       return true
     }
     if (scan.halves.has(byte)) {
+      const half = copyOfHalf(message)
+      message.read(half, 0, half.length)
       this.queueOffset = this.#halves++
       return true
     }

@@ -1,5 +1,11 @@
 /** The first of two passes over a RocketMQ log: determines which messages to import. */
-import { ByteRange, getBodyRange, MessageSysFlag, SystemTopic } from '../../protocol/index.ts'
+import {
+  ByteRange,
+  getBodyRange,
+  MessageSysFlag,
+  type RecordCounts,
+  type Tally
+} from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
 import {
   belongsToQueue,
@@ -8,28 +14,23 @@ import {
   StoredMessageView,
   TIMER_TOPIC
 } from '../../store/parts.ts'
-import { firstOpenHalf, LoggedTransactions } from './loggedTransactions.ts'
+import { LoggedTimers } from './loggedTimers.ts'
+import { LoggedTransactions } from './loggedTransactions.ts'
 import { PopsInFlight } from './popsInFlight.ts'
+import { NO_RECORDS, recordKind, stateIn } from './recordKinds.ts'
 import { type QueueStarts, ServedQueues } from './servedQueues.ts'
 import { SourceError, type SourceLog } from './sourceLog.ts'
 import type { SourceSettings } from './sourceSettings.ts'
-import { readTimer, viewedTimerDigest } from './sourceTimer.ts'
-
-const REVIVE_PREFIX = 'rmq_sys_REVIVE_LOG_'
+import { readTimer } from './sourceTimer.ts'
 
 /** Whether the topic contains POP checkpoints. */
 export function isReviveTopic(topic: string): boolean {
-  return topic.startsWith(REVIVE_PREFIX)
+  return stateIn(topic) === 'pops'
 }
 
 /** Whether RocketMQ uses the topic for state that is kept elsewhere or renumbered here. */
 export function isRocketMqStateTopic(topic: string): boolean {
-  return (
-    topic === SystemTopic.TRANS_HALF ||
-    topic === SystemTopic.TRANS_OP_HALF ||
-    topic === TIMER_TOPIC ||
-    isReviveTopic(topic)
-  )
+  return stateIn(topic) !== null
 }
 
 /**
@@ -47,6 +48,8 @@ export interface SourceQueue {
   /** Offset of its first message, and one past its last. */
   first: number
   next: number
+  /** Number of its records, which is smaller than that range if there is a gap. */
+  count: number
   /** Messages before this byte belong to a deleted topic of the same name. */
   sinceByte: number
   /** Store time of its last message. */
@@ -61,6 +64,9 @@ export interface LogScan {
   readonly halves: ReadonlySet<number>
   /** Due times of the messages in the timer wheel, by start byte. */
   readonly timers: ReadonlyMap<number, number>
+  readonly records: RecordCounts
+  /** Of the messages, those count as done that RocketMQ would deliver to nobody. */
+  readonly tallies: Readonly<Record<'messages' | 'timers' | 'transactions', Tally>>
   readonly popped: readonly ConsumerOffset[]
   /** Number of messages in `queues`. */
   readonly messages: number
@@ -90,24 +96,20 @@ export async function scanLog(
   return scanner.result()
 }
 
-interface PendingTimer {
-  readonly byte: number
-  readonly dueMs: number
-  readonly rolls: number
-  readonly digest: string
-}
-
 class Scanner {
   readonly #settings: SourceSettings
   readonly #served: ServedQueues
   readonly #queues = new Map<string, Map<number, SourceQueue>>()
-  readonly #transactions = new LoggedTransactions()
-  /** By what a tombstone names: real topic, slot and UNIQ_KEY. */
-  readonly #timers = new Map<string, PendingTimer[]>()
+  readonly #transactions = new LoggedTransactions(() => this.#byte)
+  readonly #timers = new LoggedTimers()
+  readonly #records = { ...NO_RECORDS }
   readonly #pops = new PopsInFlight()
   readonly #message = new StoredMessageView()
   readonly #range = new ByteRange()
   #bytes: Buffer = Buffer.alloc(0)
+  #byte = 0
+  /** Delayed messages that were delivered, and records that belong to no queue. */
+  #spent = 0
   #unknown = 0
   #hasLightQueues = false
   #endPosition = 0
@@ -129,24 +131,30 @@ class Scanner {
     this.#lastTimeMs = Math.max(this.#lastTimeMs, message.storeTimestamp)
     this.#endPosition = Math.max(this.#endPosition, message.physicalOffset + message.size)
     if (this.#firstTimeMs === 0) this.#firstTimeMs = message.storeTimestamp
-    this.#transactions.see(topic, message, byte)
-    if (topic === SystemTopic.TRANS_HALF || topic === SystemTopic.TRANS_OP_HALF) return
-    if (topic === TIMER_TOPIC) this.#seeTimer(byte)
-    else if (isReviveTopic(topic)) this.#seePop()
-    else if (!this.#settings.topics.has(topic)) this.#unknown += 1
-    else this.#seeOrdinary(topic, byte)
+    this.#byte = byte
+    const isPop = topic === TIMER_TOPIC && isReviveTopic(readTimer(message).topic)
+    const kind = isPop ? 'pops' : recordKind(topic)
+    this.#records[kind] += 1
+    this.#transactions.see(topic, message)
+    this.#timers.see(topic, message, byte)
+    if (kind === 'pops') this.#seePop()
+    if (kind !== 'queues') return
+    if (!this.#settings.topics.has(topic)) this.#unknown += 1
+    else if (isQueued(topic, message.sysFlag)) this.#seeOrdinary(topic, byte)
+    else this.#spent += 1
   }
 
   #seeOrdinary(topic: string, byte: number): void {
-    const { queueId, sysFlag, storeTimestamp: lastTimeMs } = this.#message
-    if (!isQueued(topic, sysFlag)) return
+    const { queueId, storeTimestamp: lastTimeMs } = this.#message
     const queueOffset = this.#served.place(topic, this.#message)
     if (queueOffset === null) {
       this.#unknown += 1
       return
     }
-    if (topic === SCHEDULE_TOPIC && queueOffset < (this.#settings.delays.get(queueId + 1) ?? 0))
+    if (topic === SCHEDULE_TOPIC && queueOffset < (this.#settings.delays.get(queueId + 1) ?? 0)) {
+      this.#spent += 1
       return
+    }
     this.#importedBytes += this.#message.size
     if (this.#message.lightOffsetsEnd > 0 && feedsLightQueues(topic)) this.#hasLightQueues = true
     let queues = this.#queues.get(topic)
@@ -157,37 +165,18 @@ class Scanner {
     const queue = queues.get(queueId)
     if (queue?.next === queueOffset) {
       queue.next += 1
+      queue.count += 1
       queue.lastTimeMs = lastTimeMs
     } else if (queue === undefined || queueOffset < queue.next) {
       const next = queueOffset + 1
-      queues.set(queueId, { first: queueOffset, next, sinceByte: byte, lastTimeMs })
+      this.#unknown += queue?.count ?? 0
+      queues.set(queueId, { first: queueOffset, next, count: 1, sinceByte: byte, lastTimeMs })
     } else {
       queue.gap ??= `${queue.next} to ${queueOffset - 1}`
       queue.next = queueOffset + 1
+      queue.count += 1
       queue.lastTimeMs = lastTimeMs
     }
-  }
-
-  #seeTimer(byte: number): void {
-    const { uniqueKeyStart, uniqueKeyEnd } = this.#message
-    const { topic, recalls, rolls, slotMs, dueMs } = readTimer(this.#message)
-    if (isReviveTopic(topic)) {
-      this.#seePop()
-      return
-    }
-    if (slotMs < this.#settings.timersReadMs) return
-    const key = recalls || this.#bytes.toString('utf8', uniqueKeyStart, uniqueKeyEnd)
-    const name = `${topic} ${slotMs} ${key}`
-    if (recalls !== '') {
-      this.#timers.delete(name)
-      return
-    }
-    const digest = viewedTimerDigest(this.#message)
-    const timers = this.#timers.get(name) ?? []
-    const superseded =
-      rolls === 0 ? -1 : timers.findIndex(each => each.rolls < rolls && each.digest === digest)
-    timers[superseded < 0 ? timers.length : superseded] = { byte, dueMs, rolls, digest }
-    this.#timers.set(name, timers)
   }
 
   #seePop(): void {
@@ -210,11 +199,10 @@ class Scanner {
   }
 
   result(): LogScan {
-    const timers = [...this.#timers.values()].flat()
     let messages = 0
     for (const [topic, queues] of this.#queues) {
       for (const [queueId, queue] of queues) {
-        const count = queue.next - queue.first
+        const { count } = queue
         if (this.#isDeleted(topic, queueId, queue)) {
           queues.delete(queueId)
           this.#unknown += count
@@ -227,8 +215,18 @@ class Scanner {
     }
     return {
       queues: this.#queues,
-      halves: this.#transactions.open(firstOpenHalf(this.#settings)),
-      timers: new Map(timers.map(({ byte, dueMs }) => [byte, dueMs])),
+      halves: new Set(this.#transactions.open()),
+      timers: new Map(Array.from(this.#timers.pending(), ([byte, { dueMs }]) => [byte, dueMs])),
+      records: this.#records,
+      tallies: {
+        messages: {
+          accepted: this.#records.queues,
+          done: this.#unknown + this.#spent,
+          pending: messages
+        },
+        timers: this.#timers.tally(),
+        transactions: this.#transactions.tally()
+      },
       popped: this.#pops.first(this.#lastTimeMs),
       messages,
       bytes: this.#importedBytes,

@@ -1,138 +1,179 @@
 import {
-  ByteRange,
   getBodyCrc,
-  getBodyRange,
   getBornTimestamp,
   getPreparedTransactionOffset,
   MessageProperty,
   MessageSysFlag,
-  SystemTopic
+  putInt32,
+  SystemTopic,
+  type Tally
 } from '../../protocol/index.ts'
 import { propertyOf, type StoredMessageView } from '../../store/parts.ts'
-import { offsetOf, type SharedSettings } from './sourceSettings.ts'
+import { ROCKSDB_HALF, ROCKSDB_OP_HALF } from './recordKinds.ts'
+import { decodeView, halfDigest } from './sourceTimer.ts'
 
 export const TRANSACTION_GROUP = 'CID_RMQ_SYS_TRANS'
 
 /**
- * Returns the queue offset of the first half message that RocketMQ may still check with a producer.
- */
-export function firstOpenHalf(settings: SharedSettings): number {
-  return offsetOf(settings, TRANSACTION_GROUP, SystemTopic.TRANS_HALF, 0)
-}
-
-/**
  * How long after a transaction has ended RocketMQ may still store its half message again, ms: a
- * check round takes up to 60 s and may miss the outcomes since its start.
+ * check round takes up to 60 s and may miss the outcomes since its start. A later copy is open.
  */
 const ROUND_MS = 70_000
 
-/** RocketMQ sets one of these when it stores a half message again. */
-const COPY_NAMES = [
-  MessageProperty.TRANSACTION_CHECK_TIMES,
-  MessageProperty.TRAN_PREPARED_QUEUE_OFFSET
-].map(name => Buffer.from(name))
-const CONTENT_NAMES = [MessageProperty.TAGS, MessageProperty.KEYS, MessageProperty.PGROUP].map(
-  name => Buffer.from(name)
-)
+const checksName = Buffer.from(MessageProperty.TRANSACTION_CHECK_TIMES)
+const halfPositionName = Buffer.from('TRANS_OFFSET')
+const halfTopic = Buffer.from(SystemTopic.TRANS_HALF)
 
-/** The newest half message of a transaction. */
-interface Half {
-  readonly queueOffset: number
-  readonly position: number
-  /** Its position in RocketMQ's log, by which a commit names it. */
-  readonly physicalOffset: number
-  readonly isCommitted: boolean
-  /** Store time of the transaction's last message, ms since 1970. */
-  readonly storedMs: number
+interface Transaction {
+  readonly digest: string
+  /** See `stampOf`. */
+  readonly stamp: string
+  /** Log positions and queue offsets of its half messages, by which outcomes name it. */
+  readonly positions: number[]
+  readonly offsets: number[]
+  /** TRANSACTION_CHECK_TIMES of the newest. */
+  checks: number
+  isCommitted: boolean
+  endedMs: number
 }
 
 /**
- * Tracks the transactions in a RocketMQ log. RocketMQ records outcomes in its op topic; 5.x does so
- * up to 3 s later, and loses those just before a shutdown (`TransactionalOpBatchService`). Before
- * it checks with a producer, it stores the half message again, and counts the older one as done
- * only at the end of a long round. So here the committed message itself ends a transaction, and
- * only the newest half message can be open.
+ * Tracks the transactions in a RocketMQ log. One ends with its committed message, its record in an
+ * op topic, or its move to TRANS_CHECK_MAX_TIME_TOPIC. The op topic alone would not do: 5.x writes
+ * it up to 3 s later, and not at all just before a shutdown (`TransactionalOpBatchService`).
+ *
+ * For each check with a producer, RocketMQ stores the half message again, without a link to the
+ * earlier one. Transactions can be identical, so a copy continues at most one of them.
  */
-export class LoggedTransactions {
-  /** By `idOf`, or by physical offset once a later transaction has the same id. */
-  readonly #newest = new Map<string, Half>()
-  /** Queue offsets of the half messages that the op topic marks as resolved. */
-  readonly #ended = new Set<number>()
-  readonly #body = new ByteRange()
-  /** Queue offset of the last half message. */
-  #last = 0
+export class LoggedTransactions<Kept> {
+  readonly #keep: (half: StoredMessageView) => Kept
+  /** The oldest is first. */
+  readonly #open = new Map<Transaction, Kept>()
+  readonly #ended = new Set<Transaction>()
+  readonly #byDigest = new Map<string, Transaction[]>()
+  readonly #byPosition = new Map<number, Transaction>()
+  readonly #byOffset = new Map<number, Transaction>()
+  #accepted = 0
+  #done = 0
   #storedMs = 0
+  #evictedMs = 0
 
-  /**
-   * Records a message whose properties have been scanned. `position` identifies it in the result of
-   * `open`.
-   */
-  see(topic: string, message: StoredMessageView, position: number): void {
-    const { bytes, at, queueOffset, physicalOffset, sysFlag, storeTimestamp: storedMs } = message
-    this.#storedMs = storedMs
-    if (topic === SystemTopic.TRANS_HALF) {
-      const id = idOf(message, physicalOffset)
-      const earlier = this.#newest.get(id)
-      const isCopy = COPY_NAMES.some(name => propertyOf(message, name) !== null)
-      if (earlier !== undefined && !isCopy)
-        this.#newest.set(String(earlier.physicalOffset), earlier)
-      const isCommitted = isCopy && earlier?.isCommitted === true
-      this.#newest.set(id, { queueOffset, position, physicalOffset, isCommitted, storedMs })
-      this.#last = queueOffset
-    } else if (topic === SystemTopic.TRANS_OP_HALF) {
-      getBodyRange(bytes, at, this.#body)
-      const body = Buffer.from(bytes.subarray(this.#body.start, this.#body.end))
-      for (const half of endedHalves(body)) this.#ended.add(half)
+  /** `keep` returns what `open` lists for the newest half message of a transaction. */
+  constructor(keep: (half: StoredMessageView) => Kept) {
+    this.#keep = keep
+  }
+
+  /** Log position of the first half message that is open; infinite if none is. */
+  get oldestPosition(): number {
+    const [oldest] = this.#open.keys()
+    return oldest?.positions[0] ?? Number.POSITIVE_INFINITY
+  }
+
+  /** Takes note of a record. */
+  see(topic: string, message: StoredMessageView): void {
+    const { bytes, at, sysFlag, storeTimestamp } = message
+    this.#storedMs = storeTimestamp
+    if (topic === SystemTopic.TRANS_HALF || topic === ROCKSDB_HALF) this.#seeHalf(topic, message)
+    else if (topic === SystemTopic.TRANS_OP_HALF)
+      for (const offset of endedHalves(decodeView(message).body))
+        this.#end(this.#byOffset.get(offset))
+    else if (topic === ROCKSDB_OP_HALF)
+      this.#end(this.#byPosition.get(Number(propertyOf(message, halfPositionName) ?? -1)))
+    else if (topic === SystemTopic.TRANS_CHECK_MAX_TIME) {
+      const identical = this.#byDigest.get(halfDigest(decodeView(message)))
+      this.#end(identical?.find(each => this.#open.has(each)))
     } else if ((sysFlag & MessageSysFlag.transactionMask) === MessageSysFlag.transactionCommit) {
-      const id = this.#keyOf(message, getPreparedTransactionOffset(bytes, at))
-      const half = this.#newest.get(id) ?? { queueOffset: this.#last, position, physicalOffset }
-      this.#newest.set(id, { ...half, isCommitted: true, storedMs })
+      const named = this.#byPosition.get(getPreparedTransactionOffset(bytes, at))
+      if (named?.stamp !== stampOf(message)) return
+      named.isCommitted = true
+      this.#end(named)
     }
   }
 
-  #keyOf(message: StoredMessageView, halfPosition: number): string {
-    const own = String(halfPosition)
-    return this.#newest.has(own) ? own : idOf(message, halfPosition)
+  open(): Kept[] {
+    return [...this.#open.values()]
   }
 
-  /**
-   * Returns whether a half message is neither committed nor rolled back, nor superseded by a copy.
-   */
-  isOpen(half: StoredMessageView): boolean {
-    const { queueOffset, physicalOffset } = half
-    const newest = this.#newest.get(this.#keyOf(half, physicalOffset))
-    if (this.#ended.has(queueOffset)) return false
-    return newest === undefined || (!newest.isCommitted && newest.queueOffset === queueOffset)
+  tally(): Tally {
+    return { accepted: this.#accepted, done: this.#done, pending: this.#open.size }
   }
 
-  /** Returns the positions of open half messages, starting at a queue offset. */
-  open(first: number): Set<number> {
-    const found = new Set<number>()
-    for (const { queueOffset, position, isCommitted } of this.#newest.values())
-      if (queueOffset >= first && !isCommitted && !this.#ended.has(queueOffset)) found.add(position)
-    return found
+  /** Continues the counts of an earlier reader, which had seen `done` outcomes up to here. */
+  resume(done: number): void {
+    this.#done = done
+    this.#accepted = done + this.#open.size
   }
 
-  /** Evicts half messages before the queue offset `first`, unless the log may still repeat them. */
-  evict(first: number): void {
-    const untilMs = this.#storedMs - ROUND_MS
-    for (const [id, { queueOffset, storedMs }] of this.#newest)
-      if (queueOffset < first && storedMs < untilMs) this.#newest.delete(id)
-    for (const queueOffset of this.#ended) if (queueOffset < first) this.#ended.delete(queueOffset)
+  #seeHalf(topic: string, half: StoredMessageView): void {
+    if (Math.abs(this.#storedMs - this.#evictedMs) > ROUND_MS / 4) this.#evict()
+    const digest = halfDigest(decodeView(half))
+    const checks = Number(propertyOf(half, checksName)) || 0
+    const identical = this.#byDigest.get(digest) ?? []
+    const continues = (each: Transaction): boolean =>
+      each.checks + 1 === checks &&
+      (this.#open.has(each) || (each.isCommitted && identical.length === 1))
+    let transaction = identical.find(continues)
+    if (transaction === undefined) {
+      const stamp = stampOf(half)
+      transaction = {
+        digest,
+        stamp,
+        positions: [],
+        offsets: [],
+        checks,
+        isCommitted: false,
+        endedMs: 0
+      }
+      this.#byDigest.set(digest, [...identical, transaction])
+      this.#accepted += 1
+    }
+    transaction.checks = checks
+    if (!transaction.isCommitted) this.#open.set(transaction, this.#keep(half))
+    transaction.positions.push(half.physicalOffset)
+    this.#byPosition.set(half.physicalOffset, transaction)
+    if (topic === ROCKSDB_HALF) return
+    transaction.offsets.push(half.queueOffset)
+    this.#byOffset.set(half.queueOffset, transaction)
+  }
+
+  #end(transaction: Transaction | undefined): void {
+    if (transaction === undefined || !this.#open.delete(transaction)) return
+    transaction.endedMs = this.#storedMs
+    this.#ended.add(transaction)
+    this.#done += 1
+  }
+
+  #evict(): void {
+    this.#evictedMs = this.#storedMs
+    for (const ended of this.#ended) {
+      if (Math.abs(this.#storedMs - ended.endedMs) < ROUND_MS) return
+      this.#ended.delete(ended)
+      for (const position of ended.positions) this.#byPosition.delete(position)
+      // The offsets begin again if RocketMQ 4 has deleted the queue.
+      for (const offset of ended.offsets)
+        if (this.#byOffset.get(offset) === ended) this.#byOffset.delete(offset)
+      const others = this.#byDigest.get(ended.digest)!.filter(each => each !== ended)
+      if (others.length > 0) this.#byDigest.set(ended.digest, others)
+      else this.#byDigest.delete(ended.digest)
+    }
   }
 }
 
+/** Returns a copy of a half message in RMQ_SYS_TRANS_HALF_TOPIC, the only half topic here. */
+export function copyOfHalf({ bytes, at, size, topicStart, topicEnd }: StoredMessageView): Buffer {
+  const parts = [bytes.subarray(at, topicStart), halfTopic, bytes.subarray(topicEnd, at + size)]
+  const copy = Buffer.concat(parts)
+  copy[topicStart - at - 1] = halfTopic.length
+  putInt32(copy, 0, copy.length)
+  return copy
+}
+
 /**
- * Returns an id that all half messages of a transaction share with the committed message.
- * `position` is that of the half message, in case an old client sets no UNIQ_KEY. A message that
- * is sent again or sent on keeps its UNIQ_KEY, possibly within one millisecond.
+ * Returns what a commit must share with the half message that it names. The retry of a committed
+ * message names position 0, and an exported one a position in another log.
  */
-function idOf(message: StoredMessageView, position: number): string {
-  const { bytes, at, uniqueKeyStart, uniqueKeyEnd } = message
-  if (uniqueKeyStart === uniqueKeyEnd) return String(position)
-  const key = Buffer.from(bytes.subarray(uniqueKeyStart, uniqueKeyEnd)).toString('latin1')
-  const content = CONTENT_NAMES.map(name => propertyOf(message, name))
-  return JSON.stringify([key, getBornTimestamp(bytes, at), getBodyCrc(bytes, at), ...content])
+function stampOf({ bytes, at }: StoredMessageView): string {
+  return `${getBornTimestamp(bytes, at)} ${getBodyCrc(bytes, at)}`
 }
 
 /**

@@ -44,8 +44,6 @@ export interface SharedSettings {
 }
 
 export interface SourceSettings extends SharedSettings {
-  /** Slots of the timer wheel before this time are delivered; 0 if there are none. */
-  readonly timersReadMs: number
   /** Name of the file with the consumer offsets. */
   readonly offsetsName: string
   /** End of each queue that has files: one past its last message. */
@@ -92,7 +90,6 @@ export async function readSettings(disk: Disk, root: string): Promise<SourceSett
     queueEnds: ends,
     queuedTo,
     queuedUntilMs: queuedTo > 0 ? flushedMs : 0,
-    timersReadMs: longAt(await read(join(config, 'timercheck')), 0),
     wasAborted
   }
 }

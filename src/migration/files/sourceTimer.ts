@@ -4,17 +4,21 @@ import {
   decodeStoredMessage,
   keptProperties,
   MessageProperty,
-  type StoredMessage
+  type StoredMessage,
+  SystemTopic
 } from '../../protocol/index.ts'
 import { propertyOf, type StoredMessageView } from '../../store/parts.ts'
 
 const realTopicName = Buffer.from(MessageProperty.REAL_TOPIC)
 const tombstoneName = Buffer.from(MessageProperty.TIMER_DEL_UNIQKEY)
 const rollsName = Buffer.from(MessageProperty.TIMER_ROLL_TIMES)
+const rollLabelName = Buffer.from('TIMER_ROLL_LABEL')
 const outName = Buffer.from(MessageProperty.TIMER_OUT_MS)
 const deliverName = Buffer.from(MessageProperty.TIMER_DELIVER_MS)
 const delayName = Buffer.from(MessageProperty.TIMER_DELAY_MS)
 const delaySecondsName = Buffer.from(MessageProperty.TIMER_DELAY_SEC)
+/** A rollback adds properties with this prefix. */
+const OWN_PREFIX = '_LEDGERMQ_'
 /** Highest value of `timerPrecisionMs`. */
 export const SLOT_MS_MAX = 1000
 
@@ -26,7 +30,8 @@ export interface SourceTimer {
   readonly recalls: string
   /**
    * How often RocketMQ has stored the message again because its due time was beyond the wheel's
-   * range. Each such record supersedes one earlier record.
+   * range. Each such record supersedes one with a lower number. The RocksDB engine does not count
+   * its rolls, so their store time stands in.
    */
   readonly rolls: number
   /** Start of the slot in the timer wheel, ms since 1970. */
@@ -34,14 +39,22 @@ export interface SourceTimer {
   readonly dueMs: number
 }
 
+/** Returns the slot of a timer message, which its delivery keeps; 0 for any other message. */
+export function slotOf(message: StoredMessageView): number {
+  return numberOf(message, outName)
+}
+
 export function readTimer(message: StoredMessageView): SourceTimer {
-  const slotMs = numberOf(message, outName)
+  const slotMs = slotOf(message)
   const topic = propertyOf(message, realTopicName) ?? ''
   const recalled = propertyOf(message, tombstoneName) ?? ''
   return {
     topic,
     recalls: recalled.startsWith(`${topic}+`) ? recalled.slice(topic.length + 1) : recalled,
-    rolls: numberOf(message, rollsName),
+    rolls:
+      propertyOf(message, rollLabelName) === null
+        ? numberOf(message, rollsName)
+        : message.storeTimestamp,
     slotMs,
     dueMs: dueTime(message, slotMs)
   }
@@ -52,19 +65,37 @@ export function readTimer(message: StoredMessageView): SourceTimer {
  * records no link between them, and a producer may reuse a UNIQ_KEY. Messages with one hash are
  * interchangeable, but each is owed a delivery: a copy stands for only one of them.
  */
-export function timerDigest({ properties, bornTimestamp, flag, body }: StoredMessage): string {
-  const content = [...keptProperties(properties, 'copy')]
-    .filter(([name]) => !name.startsWith('TIMER_'))
-    .sort(([a], [b]) => compareText(a, b))
-  const id = properties.get(MessageProperty.UNIQ_KEY)
-  const slot = properties.get(MessageProperty.TIMER_OUT_MS)
-  const head = JSON.stringify([id, slot, bornTimestamp, flag, content])
-  return createHash('sha256').update(head).update(body).digest('base64url')
+export function timerDigest(message: StoredMessage): string {
+  const { topic, queueId, properties, flag, reconsumeTimes } = message
+  const queue = topic === SystemTopic.TIMER ? realQueueOf(message) : `${topic}/${queueId}`
+  return digestOf(message, [
+    queue,
+    properties.get(MessageProperty.TIMER_OUT_MS),
+    flag,
+    reconsumeTimes
+  ])
 }
 
-/** Like `timerDigest`, for a record that is not decoded. */
-export function viewedTimerDigest({ bytes, at, size }: StoredMessageView): string {
-  return timerDigest(decodeStoredMessage(Buffer.from(bytes.buffer, bytes.byteOffset + at, size)))
+/** Returns the same for a half message and its copies, which lack its flag. */
+export function halfDigest(message: StoredMessage): string {
+  return digestOf(message, [realQueueOf(message), message.properties.get(MessageProperty.PGROUP)])
+}
+
+export function decodeView({ bytes, at, size }: StoredMessageView): StoredMessage {
+  return decodeStoredMessage(Buffer.from(bytes.buffer, bytes.byteOffset + at, size))
+}
+
+function realQueueOf({ properties }: StoredMessage): string {
+  return `${properties.get(MessageProperty.REAL_TOPIC)}/${properties.get(MessageProperty.REAL_QID)}`
+}
+
+function digestOf({ properties, bornTimestamp, body }: StoredMessage, more: unknown[]): string {
+  const content = [...keptProperties(properties, 'copy')]
+    .filter(([name]) => !name.startsWith('TIMER_') && !name.startsWith(OWN_PREFIX))
+    .sort(([a], [b]) => compareText(a, b))
+  const id = properties.get(MessageProperty.UNIQ_KEY)
+  const head = JSON.stringify([id, bornTimestamp, content, more])
+  return createHash('sha256').update(head).update(body).digest('base64url')
 }
 
 /**

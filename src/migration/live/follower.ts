@@ -1,6 +1,5 @@
 import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
 import { endOfTick, pause, reasonOf } from '../../platform/index.ts'
-import { getPhysicalOffset } from '../../protocol/index.ts'
 import { remoteSnapshot } from '../verify/side.ts'
 import { copyUsers } from './accounts.ts'
 import { hasController, readReplicas } from './controller.ts'
@@ -10,9 +9,15 @@ import { type LogLink, START_OVER } from './links/logLink.ts'
 import { ReplicaLink } from './links/replicaLink.ts'
 import { MasterLogCopy } from './masterLogCopy.ts'
 import type { Master, Masters } from './masters.ts'
-import type { RemoteBroker } from './remoteBroker.ts'
-import { HalfMessages } from './sourceQueues.ts'
-import { copiedTerm, copiedTo, popsFrom, rateLimitOf, recordCopied, recordTerm } from './state.ts'
+import {
+  copiedTerm,
+  copiedTo,
+  popsFrom,
+  rateLimitOf,
+  recordCopied,
+  recordTerm,
+  talliedOf
+} from './state.ts'
 import { RewindSignal, rewindPosition } from './topicRestarts.ts'
 
 /** A transient problem. */
@@ -56,11 +61,12 @@ export class Follower {
   /** The reason why copying is interrupted; null while it works. */
   problem: string | null = NOT_CONNECTED
 
-  constructor(broker: ClusterContext, masters: Masters) {
+  /** `earlier` resolves when the previous follower has stopped: both would end the same timers. */
+  constructor(broker: ClusterContext, masters: Masters, earlier: Promise<void>) {
     this.#broker = broker
     this.#term = broker.term
     this.#masters = masters
-    this.#running = this.#run()
+    this.#running = earlier.then(() => this.#run())
   }
 
   /** Next byte of the master's log to copy. */
@@ -161,7 +167,7 @@ export class Follower {
     const copiedTo = await this.#begin(log)
     await copyUsers(this.#broker, broker, settings)
     const pops = hasTimers(settings) ? (popsFrom(store) ?? 0) : Number.POSITIVE_INFINITY
-    const earliest = Math.min(await oldestTransaction(broker), rewindPosition(store), pops)
+    const earliest = Math.min(talliedOf(store)?.halvesFrom ?? 0, rewindPosition(store), pops)
     const link = await this.#open(
       master,
       Math.min(copiedTo, Math.max(earliest, log.start)),
@@ -188,7 +194,8 @@ export class Follower {
     while (!this.#isStopped) {
       if (clock.monotonicMs() - settingsMs >= SETTINGS_MS) {
         await copy.copySettings()
-        if (hasTimers(settings)) await copy.copyTimerProgress()
+        await copy.pending.settle(copy.position)
+        if (hasTimers(settings)) await copy.copyPopProgress()
         settingsMs = clock.monotonicMs()
       }
       await this.#copyNext(link, copy)
@@ -287,11 +294,4 @@ export class Follower {
 
 export function hasTimers(settings: ReadonlyMap<string, string>): boolean {
   return settings.get('timerWheelEnable') === 'true'
-}
-
-/** Returns the position in a master's log of the oldest half message that may be open. */
-async function oldestTransaction(master: RemoteBroker): Promise<number> {
-  const halves = new HalfMessages(master.messages.bind(master))
-  const [oldest] = await halves.poll(await master.shared())
-  return oldest === undefined ? Number.POSITIVE_INFINITY : getPhysicalOffset(oldest, 0)
 }

@@ -80,10 +80,11 @@ class LiveMigration implements Migration {
   }
 
   lead(): void {
+    const earlier = this.#follower?.stop() ?? Promise.resolve()
     this.#stopCopying()
     const [broker, masters] = [this.#broker, this.#masters]
     const { term } = broker
-    if (this.isCopying) this.#follower = new Follower(broker, masters)
+    if (this.isCopying) this.#follower = new Follower(broker, masters, earlier)
     // A cutover is aborted when the leadership ends.
     const recover = async (): Promise<void> => {
       if (this.isCopying) return restoreSettings(term, broker, masters)

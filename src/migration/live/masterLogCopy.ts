@@ -6,15 +6,15 @@ import type { Command, ConsumerOffset, QueueRef, Store } from '../../store/index
 import { BATCH_BYTES_TARGET, StoredMessageView, TIMER_TOPIC } from '../../store/parts.ts'
 import { EntryBuilder, NO_PAIR, propertyPair } from '../files/entries.ts'
 import { type LightPlacement, LightPlacements } from '../files/lightPlacements.ts'
-import { firstOpenHalf, LoggedTransactions } from '../files/loggedTransactions.ts'
-import { isQueued, isReviveTopic, isRocketMqStateTopic } from '../files/logScan.ts'
+import { isQueued, isReviveTopic } from '../files/logScan.ts'
+import { recordKind } from '../files/recordKinds.ts'
 import { ledgerRecordAt, recordAt } from '../files/records.ts'
 import { SourceError } from '../files/sourceLog.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import { readTimer } from '../files/sourceTimer.ts'
 import type { TopicRanges } from '../queueRanges.ts'
 import type { Snapshot } from '../verify/side.ts'
-import { CopiedTimers } from './copiedTimers.ts'
+import { CopiedPending } from './copiedPending.ts'
 import { CopyWriter } from './copyWriter.ts'
 import { RecordBuffer } from './links/recordBuffer.ts'
 import { LoggedPops } from './loggedPops.ts'
@@ -31,10 +31,10 @@ const QUEUES_PER_COMMAND = 200
 /**
  * Copies the log of a running RocketMQ master into this leader's log, as `importStore` does for a
  * stopped one. Each entry records the progress, so that the next leader resumes there. Half
- * messages are fetched from the master at the end, and POP records only move consumer offsets.
+ * messages are stored only at the end, and POP records only move consumer offsets.
  */
 export class MasterLogCopy {
-  readonly timers: CopiedTimers
+  readonly pending: CopiedPending
   readonly pops: LoggedPops
   readonly #store: Store
   readonly #master: RemoteBroker
@@ -56,11 +56,10 @@ export class MasterLogCopy {
   /** The master's log before this byte is in the store. */
   position: number
   /**
-   * The log before this byte was copied earlier, and is read only for transaction outcomes, POP
+   * The log before this byte was copied earlier, and is read only for outcomes, POP
    * records and restarted topics.
    */
   readonly #copiedTo: number
-  readonly #transactions = new LoggedTransactions()
   readonly #light: LightPlacements
 
   constructor(o: {
@@ -71,7 +70,7 @@ export class MasterLogCopy {
     /** All its earlier writes must be applied. */
     term: LeaderTerm
     segmentBytes: number
-    /** Start position: at most `copiedTo`, `rewindPosition` and the oldest open half message. */
+    /** Start position: at most `copiedTo`, `rewindPosition` and `Tallied.halvesFrom`. */
     position: number
     /** First byte that has not been copied before. */
     copiedTo: number
@@ -83,7 +82,7 @@ export class MasterLogCopy {
     this.#stale = new StaleQueues(o)
     this.#writer = new CopyWriter(o.store, o.clock, o.term)
     this.#restarts = new TopicRestarts({ ...o, writer: this.#writer })
-    this.timers = new CopiedTimers(o.store, this.#writer)
+    this.pending = new CopiedPending(o.store, this.#writer)
     this.pops = new LoggedPops(o.store)
     const bytesMax = entryBytesMax(o.segmentBytes)
     this.#entryBytes = Math.min(BATCH_BYTES_TARGET, bytesMax) - PROGRESS_BYTES
@@ -123,6 +122,7 @@ export class MasterLogCopy {
     await this.#writer.execute(position >= this.#copiedTo ? this.#restarts.complete() : [])
     this.#light.stored()
     this.position = position
+    if (this.pending.isFull) await this.pending.settle(position)
   }
 
   #progress(position: number): Command {
@@ -139,46 +139,29 @@ export class MasterLogCopy {
   ): Promise<void> {
     const settings = shared ?? (await this.#master.shared())
     const offsets = clientGroupOffsets(settings.offsets, popped)
-    this.#transactions.evict(firstOpenHalf(settings))
     await this.#writer.execute(settingsChanges(this.#store, { ...settings, offsets }))
     await this.#writer.execute(this.#restarts.retain(settings.topics))
     // The store has them all by now, and some topics may be deleted.
     this.#ends.clear()
   }
 
-  /** Records what the master's timer wheel has delivered, and the POP records that remain. */
-  async copyTimerProgress(): Promise<void> {
-    await this.timers.read(await this.#master.timersReadMs())
+  /** Records where the POP records that remain begin. */
+  async copyPopProgress(): Promise<void> {
     await this.#writer.execute(this.pops.progress(this.position, this.#message.storeTimestamp))
   }
 
-  /** Returns the number of transactions that are open according to the master's log. */
-  openTransactions(settings: SharedSettings): number {
-    return this.#transactions.open(firstOpenHalf(settings)).size
-  }
-
-  /** Returns the half messages that are neither committed nor rolled back. */
-  unresolved(halves: readonly Buffer[]): readonly Buffer[] {
-    return halves.filter(half => {
-      this.#message.read(half, 0, half.length)
-      this.#message.scanProperties()
-      return this.#transactions.isOpen(this.#message)
-    })
-  }
-
-  /** Appends the unresolved half messages, and then a command. A failure may leave some of them. */
-  async finish(halves: readonly Buffer[], command: Command): Promise<void> {
+  /** Appends the unresolved half messages. A failure may leave some of them. */
+  async storeHalves(): Promise<void> {
     const builder = new EntryBuilder(this.#entryBytes, entryBytesMax(this.#store.segmentBytes))
     let queueOffset = this.#store.queues.maxOffset(SystemTopic.TRANS_HALF, 0)
     const message = new StoredMessageView()
-    for (const half of halves) {
+    for (const half of this.pending.transactions.open()) {
       message.read(half, 0, half.length)
       const full = builder.add(message, queueOffset++, NO_PAIR)
       if (full !== null) await this.#writer.append(full, this.#progress(this.position))
     }
     const last = builder.take()
-    if (last !== null) await this.#writer.append(last, command)
-    else this.#writer.propose(command)
+    if (last !== null) await this.#writer.append(last, this.#progress(this.position))
     await this.#writer.applied()
   }
 
@@ -215,6 +198,7 @@ export class MasterLogCopy {
     }
     // A restart removes a topic's consumer offsets.
     await this.copySettings(snapshot)
+    await this.pending.settle(this.position)
   }
 
   /** Whether a queue has messages that the master's lacks, or lacks some before `position`. */
@@ -239,16 +223,17 @@ export class MasterLogCopy {
     const { queueId, queueOffset, physicalOffset, sysFlag, topicStart, topicEnd } = this.#message
     const topic = bytes.toString('utf8', topicStart, topicEnd)
     this.#message.scanProperties()
-    this.#transactions.see(topic, this.#message, physicalOffset)
-    if (isReviveTopic(topic === TIMER_TOPIC ? readTimer(this.#message).topic : topic)) {
+    const isPop = topic === TIMER_TOPIC && isReviveTopic(readTimer(this.#message).topic)
+    const kind = isPop ? 'pops' : recordKind(topic)
+    this.pending.see(kind, topic, this.#message)
+    if (kind === 'pops') {
       this.pops.see(bytes, this.#message)
       return null
     }
     const isRepeated = physicalOffset < this.#copiedTo
     if (isRepeated && !this.#restarts.isRepeated(topic, physicalOffset)) return null
     if (topic === TIMER_TOPIC) return this.#takeTimer()
-    if (isRocketMqStateTopic(topic) || !isQueued(topic, sysFlag)) return null
-    this.timers.see(topic, this.#message)
+    if (kind !== 'queues' || !isQueued(topic, sysFlag)) return null
     if (this.#restarts.isObsolete(topic, queueId, physicalOffset)) return null
     const next = this.#next(topic, queueId)
     const isExpected = queueOffset === next && (next > 0 || !this.#restarts.has(topic))
@@ -344,17 +329,10 @@ export class MasterLogCopy {
     return full === null ? null : this.#writer.append(full, this.#progress(physicalOffset))
   }
 
-  async #takeTimer(): Promise<void> {
-    const message = this.#message
-    const timer = readTimer(message)
-    const { recalls, rolls, slotMs, dueMs } = timer
-    if (slotMs < this.timers.readMs) return
-    if (recalls !== '' || rolls > 0) await this.#flush()
-    if (recalls !== '') await this.timers.recall(timer)
-    else {
-      if (rolls > 0) await this.timers.supersede(timer, message)
-      await this.#add(TIMER_TOPIC, propertyPair(MessageProperty.TIMER_DELIVER_MS, String(dueMs)))
-    }
+  #takeTimer(): Promise<void> | null {
+    const { recalls, dueMs } = readTimer(this.#message)
+    if (recalls !== '') return null
+    return this.#add(TIMER_TOPIC, propertyPair(MessageProperty.TIMER_DELIVER_MS, String(dueMs)))
   }
 
   /** Resolves when the messages before the current one are applied. */

@@ -127,7 +127,7 @@ export class RemoteBroker {
   }
 
   async #readLog(): Promise<LogState> {
-    const { table } = KVTable.decode(await this.#body(RequestCode.GET_BROKER_RUNTIME_INFO))
+    const table = await this.status()
     return {
       start: Number(table.get('commitLogMinOffset')),
       end: Number(table.get('commitLogMaxOffset')),
@@ -154,10 +154,14 @@ export class RemoteBroker {
     }
   }
 
+  /** Returns what `mqadmin brokerStatus` shows. */
+  async status(): Promise<ReadonlyMap<string, string>> {
+    return KVTable.decode(await this.#body(RequestCode.GET_BROKER_RUNTIME_INFO)).table
+  }
+
   /** Returns the time at which it started, as it reports it. */
   async bootTime(): Promise<string> {
-    const { table } = KVTable.decode(await this.#body(RequestCode.GET_BROKER_RUNTIME_INFO))
-    return table.get('bootTimestamp') ?? ''
+    return (await this.status()).get('bootTimestamp') ?? ''
   }
 
   /** Returns what its slaves copy besides the log (`SlaveSynchronize`). */

@@ -1,11 +1,13 @@
 import { MigrationValue } from '../../broker/index.ts'
-import type { RollbackReport, VerifyReport } from '../../protocol/index.ts'
+import type { RecordCounts, RollbackReport, VerifyReport } from '../../protocol/index.ts'
 import { type Command, jsonValues, type Store, ValueMap } from '../../store/index.ts'
 
 const { NAMESPACE, NUMBERS, POSITION, ADDRESSES, TAKEN, ROLLBACK } = MigrationValue
 const SETTINGS = new ValueMap(NAMESPACE, jsonValues<ChangedSettings>())
 const CUTOVERS = new ValueMap(NAMESPACE, jsonValues<CutoverRecord>())
 const ROLLBACKS = new ValueMap(NAMESPACE, jsonValues<RollbackState>())
+const TALLIES = new ValueMap(NAMESPACE, jsonValues<Tallied>())
+const TALLIED = 'tallied'
 const CUTOVER = 'cutover'
 const RATE_LIMIT = 'rateLimit'
 const TERM = 'term'
@@ -45,6 +47,26 @@ export function recordPopsFrom(position: number): Command {
   return NUMBERS.put(POPS_FROM, position)
 }
 
+/** The counts of the master's log before `position`, whose outcomes are applied to the store. */
+export interface Tallied {
+  readonly position: number
+  /** No transaction before this position is open. The next copy reads the log from there. */
+  readonly halvesFrom: number
+  readonly records: RecordCounts
+  /** `rolled`: records that a later one has superseded. */
+  readonly timers: Readonly<Record<'stored' | 'rolled' | 'done', number>>
+  readonly transactionsDone: number
+}
+
+/** Returns null if nothing was counted yet. */
+export function talliedOf({ tables }: Store): Tallied | null {
+  return TALLIES.get(tables, TALLIED) ?? null
+}
+
+export function recordTallied(tallied: Tallied): Command {
+  return TALLIES.put(TALLIED, tallied)
+}
+
 /** Whether the group has replaced the master. */
 export function isCutOver({ tables }: Store): boolean {
   return ADDRESSES.has(tables, TAKEN)
@@ -65,7 +87,13 @@ export interface ChangedSettings {
 }
 
 /** Settings that a broker needs in order to serve at its own address. */
-const STARTED_WITH = ['brokerIP1', 'listenPort', 'brokerRole', 'transactionTimeOut'] as const
+const STARTED_WITH = [
+  'brokerIP1',
+  'listenPort',
+  'brokerRole',
+  'transactionTimeOut',
+  'timerStopDequeue'
+]
 
 /**
  * Returns instructions for starting a master that died while its settings were changed. RocketMQ
@@ -75,7 +103,9 @@ const STARTED_WITH = ['brokerIP1', 'listenPort', 'brokerRole', 'transactionTimeO
 export function restoreText(store: Store): string {
   const changed = changedSettings(store)
   if (changed === null) return ''
-  const lines = STARTED_WITH.map(key => `${key}=${changed.settings[key]}\\n`).join('')
+  const lines = STARTED_WITH.filter(key => key in changed.settings)
+    .map(key => `${key}=${changed.settings[key]}\\n`)
+    .join('')
   return `. If ${changed.master} was killed, run this on its machine before you start it: printf '\\n${lines}' >> broker.conf`
 }
 
@@ -103,6 +133,8 @@ export interface CutoverRecord {
   /** The ends of this group's log and of the master's. */
   readonly position: number
   readonly masterPosition: number
+  /** See `Tallied`. Version 0.3.0 did not record it. */
+  readonly halvesFrom?: number
   /** See `RemoteBroker.bootTime`. */
   readonly bootTime: string
   readonly hasController: boolean

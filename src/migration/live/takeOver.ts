@@ -6,13 +6,13 @@ import type { Findings } from '../verify/findings.ts'
 import { remoteSnapshot, storeSnapshot } from '../verify/side.ts'
 import { verifyCopy } from '../verify/verifyCopy.ts'
 import { awaitSlavesExpired, hasController } from './controller.ts'
-import { type Follower, hasTimers } from './follower.ts'
+import type { Follower } from './follower.ts'
 import { popProblem } from './loggedPops.ts'
 import type { MasterRelay } from './masterRelay.ts'
 import type { Masters } from './masters.ts'
 import type { LogState, RemoteBroker } from './remoteBroker.ts'
 import { rename } from './rename.ts'
-import { HalfMessages, readOverduePops } from './sourceQueues.ts'
+import { readOverduePops } from './sourceQueues.ts'
 import {
   type ChangedSettings,
   changedSettings,
@@ -37,6 +37,11 @@ export const NO_PERMISSION = '0'
  * write of each check without a pause, logging an error each time. So none is due for ten years.
  */
 const FENCED = { brokerRole: 'SLAVE', slaveReadEnable: 'true', transactionTimeOut: '315360000000' }
+/**
+ * Makes RocketMQ 5 keep the timer messages that fall due while it rejects writes. It would discard
+ * them after three attempts, and lack them if the cutover is aborted.
+ */
+const HELD_TIMERS = { timerStopDequeue: 'true', timerEnableRetryUntilSuccess: 'true' }
 /** Settings of the master that change. */
 const CHANGED = [
   'brokerIP1',
@@ -103,7 +108,9 @@ export class Cutover {
     const settings = await master.settings()
     const bootTime = await master.bootTime()
     await this.#assertLeader()
-    const own = Object.fromEntries(CHANGED.map(key => [key, settings.get(key) ?? '']))
+    const held = Object.entries(HELD_TIMERS).filter(([key]) => settings.has(key))
+    const keys = [...CHANGED, ...held.map(([key]) => key)]
+    const own = Object.fromEntries(keys.map(key => [key, settings.get(key) ?? '']))
     const original = { master: master.address, settings: own, names }
     await this.#term.execute(recordChanged(original))
     follower.isUrgent = true
@@ -118,7 +125,6 @@ export class Cutover {
     const { shutdownGraceMs } = config.settings
     progress(`clients move to this broker, which takes ${shutdownGraceMs / 1000} s`)
     await pause(clock, shutdownGraceMs)
-    const halves = new HalfMessages(master.messages.bind(master))
     await this.#assertLeader()
     await follower.catchUp()
     await this.#assertLeader()
@@ -129,7 +135,12 @@ export class Cutover {
       await awaitSlavesExpired(settings, each => this.#masters.at(each), clock)
       await follower.catchUp()
     }
-    await halves.poll(await master.shared())
+    if (held.length > 0) {
+      await this.#assertLeader()
+      await master.configure(Object.fromEntries(held))
+      // Deliveries that have begun get this time to end.
+      await follower.catchUp()
+    }
 
     progress('the last messages are copied')
     const heldMs = clock.monotonicMs()
@@ -138,7 +149,7 @@ export class Cutover {
     await this.#assertLeader()
     follower.isFenced = true
     await master.configure(FENCED)
-    await this.#finish({ original, halves, findings, settings, bootTime })
+    await this.#finish({ original, findings, settings, bootTime })
     logger.info('This group has replaced a RocketMQ master', {
       master: master.address,
       brokerName: own['brokerName'] ?? '',
@@ -149,7 +160,6 @@ export class Cutover {
   /** Copies the rest from a master that accepts no more writes, and replaces it. */
   async #finish(o: {
     original: ChangedSettings
-    halves: HalfMessages
     findings: Findings
     settings: ReadonlyMap<string, string>
     bootTime: string
@@ -157,50 +167,37 @@ export class Cutover {
     const { store, config, platform } = this.#broker
     const { clock } = platform
     const master = this.#master
-    const { original, halves, findings, bootTime } = o
+    const { original, findings, bootTime } = o
     const log = await this.#finalLog()
     const copy = await this.#follower.awaitCopiedTo(log.end, clock.monotonicMs() + LAST_BYTES_MS)
     await this.#assertMasterIsLeader()
     const source = await remoteSnapshot(master, store, log)
-    const [stored, overdue] = await Promise.all([
-      halves.poll(source),
-      readOverduePops(source, master.messages.bind(master), clock.wallMs())
-    ])
+    const overdue = await readOverduePops(source, master.messages.bind(master), clock.wallMs())
     await copy.align(source, true).catch((error: unknown) => {
       throw error instanceof RewindSignal ? new Error(`${error.message}: try again`) : error
     })
     const target = storeSnapshot(store, config.settings.delayLevelsMs.length)
     compareState({ before: source, target, after: source }, findings)
-    const open = copy.unresolved(stored)
-    const logged = copy.openTransactions(source)
-    findings.counts.openTransactions = open.length
-    if (open.length < logged)
-      findings.differ(
-        'pending',
-        'transactions',
-        `${logged} are open, but RocketMQ returns ${open.length}. It returns none before its first transaction check`
-      )
+    const position = store.lookups.endPosition
+    await copy.storeHalves()
+    copy.pending.report(findings, store.tables.transactions.size)
     const verification = findings.report(clock.wallMs())
     this.#run.assertEqual(verification)
     const popped = [...overdue, ...copy.pops.first(clock.wallMs())]
     if (popped.length > 0) await copy.copySettings(source, popped)
-    if (hasTimers(o.settings)) {
-      await copy.timers.read(await master.timersReadMs())
-      await copy.timers.endDelivered()
-    }
-    const position = store.lookups.endPosition
     const masterPosition = copy.position
     await this.#term.execute(
       recordCutoverDetails({
         original,
         position,
         masterPosition,
+        halvesFrom: Math.min(masterPosition, copy.pending.transactions.oldestPosition),
         bootTime,
         hasController: hasController(o.settings),
         verification
       })
     )
-    await copy.finish(open, recordCutover(master.address))
+    await this.#term.execute(recordCutover(master.address))
   }
 
   /**
@@ -295,8 +292,10 @@ export async function retire(
   const changed = changedSettings(broker.store)
   if (changed === null) return
   const { brokerIP1 = '', listenPort = '', brokerName = '' } = changed.settings
+  const timers = Object.entries(changed.settings).filter(([key]) => key in HELD_TIMERS)
   await all([
     change(masters.at(changed.master), {
+      ...Object.fromEntries(timers),
       brokerIP1,
       listenPort,
       brokerId: REPLACED_ID,

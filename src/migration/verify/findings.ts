@@ -1,4 +1,6 @@
-import type { Difference, VerifyDepth, VerifyReport } from '../../protocol/index.ts'
+import type { Balance, Difference, VerifyDepth, VerifyReport } from '../../protocol/index.ts'
+import { imbalanceOf } from '../balance.ts'
+import { NO_RECORDS } from '../files/recordKinds.ts'
 
 /** Maximum number of differences that a report lists. */
 const LISTED_MAX = 100
@@ -18,7 +20,9 @@ export class Findings {
     delayedMessages: 0,
     openTransactions: 0
   }
+  records = NO_RECORDS
   differenceCount = 0
+  readonly #balances = new Map<Balance['kind'], Balance>()
   readonly #differences: Difference[] = []
   /** Names by the text of their note. */
   readonly #notes = new Map<string, Set<string>>()
@@ -41,6 +45,14 @@ export class Findings {
     this.#notes.set(text, name === undefined ? names : names.add(name))
   }
 
+  /** Records a balance in place of an earlier one of its kind. An imbalance is a difference. */
+  balance(balance: Balance, remedy = ''): void {
+    this.#balances.set(balance.kind, balance)
+    if (balance.kind === 'transactions') this.counts.openTransactions = balance.source.pending
+    const text = imbalanceOf(balance)
+    if (text !== null) this.differ('pending', balance.kind, remedy ? `${text}: ${remedy}` : text)
+  }
+
   addMessage(bytes: number, sourceCrc: number, targetCrc: number): void {
     this.counts.messages += 1
     this.counts.bytes += bytes
@@ -55,6 +67,8 @@ export class Findings {
       timeMs: Math.round(this.#head.timeMs),
       durationMs: Math.round(nowMs - this.#head.timeMs),
       ...this.counts,
+      balances: [...this.#balances.values()],
+      records: this.records,
       sourceChecksum: hex(this.#sourceSum),
       targetChecksum: hex(this.#targetSum),
       differenceCount: this.differenceCount,

@@ -1,15 +1,12 @@
 import type { ClusterContext } from '../../broker/index.ts'
 import type { VerifyDepth } from '../../protocol/index.ts'
 import { compareAccounts } from '../live/accounts.ts'
-import { type Follower, hasTimers } from '../live/follower.ts'
+import type { Follower } from '../live/follower.ts'
 import type { RemoteBroker } from '../live/remoteBroker.ts'
-import { HalfMessages } from '../live/sourceQueues.ts'
 import { compareMessages } from './compareMessages.ts'
 import { compareState } from './compareState.ts'
 import { Findings } from './findings.ts'
 import { remoteReader, remoteSnapshot, storeReader, storeSnapshot } from './side.ts'
-
-export const TIMERS_NOTE = 'Pending timer messages were not compared: RocketMQ cannot list them'
 
 /** Reports what a step is doing. Throws to end it. */
 export type StepProgress = (text: string, done?: number, total?: number) => void
@@ -29,14 +26,12 @@ export async function verifyCopy(
   progress('comparing topics, groups, offsets and queues')
   const snapshot = () => remoteSnapshot(master, store)
   const before = await snapshot()
-  const halves = await new HalfMessages(master.messages.bind(master)).poll(before)
   const copy = await follower.catchUp()
   const own = storeSnapshot(store, config.settings.delayLevelsMs.length)
-  findings.counts.openTransactions = copy.unresolved(halves).length
+  copy.pending.report(findings)
   await master.awaitDispatched(copy.position, platform.clock)
   const spans = compareState({ before, target: own, after: await snapshot() }, findings)
   await compareAccounts(broker, master, findings)
-  if (hasTimers(await master.settings())) findings.note(TIMERS_NOTE)
   await compareMessages(spans, {
     source: remoteReader(master, before),
     target: storeReader(store),

@@ -9,7 +9,6 @@ import { compareMessages } from './compareMessages.ts'
 import { compareState } from './compareState.ts'
 import { Findings } from './findings.ts'
 import { type ReadableStore, type Snapshot, storeReader, storeSnapshot } from './side.ts'
-import { TIMERS_NOTE } from './verifyCopy.ts'
 
 /**
  * Compares an imported store with what the stopped RocketMQ broker would serve. The import reads
@@ -51,12 +50,8 @@ export async function verifyImport(
     const offsets = clientGroupOffsets(settings.offsets, scan.popped)
     const after: Snapshot = { ...settings, offsets, ranges: later }
     const spans = compareState({ before, target, after }, findings)
-    const { size } = store.tables.transactions
-    findings.counts.openTransactions = scan.halves.size
-    if (size !== scan.halves.size)
-      findings.differ('pending', 'transactions', `the copy has ${size}, not ${scan.halves.size}`)
+    balance(options, store, findings)
     compareUsers(options, store, findings)
-    if (scan.timers.size > 0) findings.note(TIMERS_NOTE)
     await compareMessages(spans, {
       source: (topic, queueId, offset, count) => files.read(topic, queueId, offset, count),
       target: storeReader(store),
@@ -68,6 +63,24 @@ export async function verifyImport(
     await files.close()
   }
   return findings.report(clock.wallMs())
+}
+
+/** Compares what is pending in RocketMQ's log with what the new store has applied. */
+function balance(
+  { plan: { scan } }: ImportOptions,
+  { tables, queues }: ReadableStore,
+  findings: Findings
+): void {
+  let messages = 0
+  for (const [topic, ofTopic] of scan.queues)
+    for (const [queueId, { first }] of ofTopic) messages += queues.maxOffset(topic, queueId) - first
+  findings.records = scan.records
+  for (const [kind, source, pending] of [
+    ['messages', scan.tallies.messages, messages],
+    ['timer messages', scan.tallies.timers, tables.timers.count],
+    ['transactions', scan.tallies.transactions, tables.transactions.size]
+  ] as const)
+    findings.balance({ kind, source, target: { accepted: source.pending, done: 0, pending } })
 }
 
 function compareUsers(

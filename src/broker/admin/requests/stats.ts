@@ -31,6 +31,7 @@ export const statsAdminHandlers: Handlers<AdminContext> = {
       ...queues(broker),
       ...delays(broker),
       ...timers(broker),
+      ...pending(broker),
       earliestMessageTimeStamp: await broker.store.lookups.earliestLogTime(),
       commitLogDirCapacity: await capacity(broker),
       ...(await memberTls(broker)),
@@ -52,6 +53,16 @@ export const statsAdminHandlers: Handlers<AdminContext> = {
 }
 
 type Part = Record<string, string | number>
+
+/** Returns the counts with which `exportStore` finds out whether it would leave messages behind. */
+function pending({ store: { queues, tables } }: AdminContext): Part {
+  const stored = (topic: string): number => queues.count(topic, 0, queues.minOffset(topic, 0))
+  return {
+    timerMessagesStored: stored(SystemTopic.TIMER),
+    transactionsStored: stored(SystemTopic.TRANS_HALF),
+    transactionsOpen: tables.transactions.size
+  }
+}
 
 function identity(broker: AdminContext): Part {
   const { reportedVersion } = broker.config.values

@@ -11,6 +11,29 @@ export interface Difference {
   readonly text: string
 }
 
+/** One side's count of messages that wait for something. */
+export interface Tally {
+  readonly accepted: number
+  /** Those whose outcome is in a log: a delivery, recall, commit or rollback. */
+  readonly done: number
+  readonly pending: number
+}
+
+/** The counts of the side that hands messages over in a step, and of the side that takes them. */
+export interface Balance {
+  readonly kind: 'timer messages' | 'transactions' | 'delayed messages' | 'messages'
+  readonly source: Tally
+  readonly target: Tally
+}
+
+/** Numbers of records in RocketMQ's log, by what they belong to. */
+export interface RecordCounts {
+  readonly queues: number
+  readonly timers: number
+  readonly transactions: number
+  readonly pops: number
+}
+
 /** The comparison of a RocketMQ broker with its copy. The numbers count what was compared. */
 export interface VerifyReport {
   readonly source: string
@@ -32,6 +55,9 @@ export interface VerifyReport {
   /** Pending messages in delay levels. */
   readonly delayedMessages: number
   readonly openTransactions: number
+  /** Both are absent in a report of version 0.3.0. */
+  readonly balances?: readonly Balance[]
+  readonly records?: RecordCounts
   readonly differenceCount: number
   /** The first hundred. */
   readonly differences: readonly Difference[]
