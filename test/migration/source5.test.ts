@@ -61,12 +61,6 @@ t.test('POP messages in flight are not skipped, also after a restart of the copy
   const broker = await copyOf(t, master.address, settings)
   await caughtUp(broker)
 
-  master.settings.set('popConsumerKVServiceEnable', 'true')
-  const rejected = { status: 1, text: /popConsumerKVServiceEnable=true hides/ }
-  t.match(await attempt('migrate', 'check', '-b', master.address), rejected)
-  t.match(await attempt('migrate', 'cutover', '-b', broker.address), rejected)
-  master.settings.delete('popConsumerKVServiceEnable')
-
   t.match(await attempt('migrate', 'cutover', '-b', broker.address), { status: 0 })
   t.equal(broker.store.tables.consumerOffset('gpop', 'Popped', 0), 1)
 })

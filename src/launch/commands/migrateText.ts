@@ -26,6 +26,10 @@ function mib(bytes: number): string {
   return `${(bytes / 1024 / 1024).toFixed(1)} MiB`
 }
 
+function possibility(problems: readonly string[]): string {
+  return problems.length === 0 ? 'possible' : `NOT possible: ${problems.join('; ')}`
+}
+
 export function checkText(report: CheckReport, files: readonly string[]): string {
   const { brokers, clients, expectedSeconds, expectedRate, problems, warnings } = report
   return joined([
@@ -50,7 +54,10 @@ export function checkText(report: CheckReport, files: readonly string[]): string
       ),
       ['log', mib(report.logBytes)],
       ['disk per member', `${mib(report.neededBytes)}, and what arrives until messages expire`],
-      ['copy', `about ${durationText(expectedSeconds)} at ${expectedRate} MiB/s`]
+      ['copy', `about ${durationText(expectedSeconds)} at ${expectedRate} MiB/s`],
+      ['rollback', possibility(report.methods.rollback)],
+      ['importStore', possibility(report.methods.import)],
+      ['exportStore', possibility(report.methods.export)]
     ]),
     ...warnings.map(text => `WARNING: ${text}`),
     ...problems.map(text => `PROBLEM: ${text}`),

@@ -1,29 +1,15 @@
 /** The first step of a live migration: what stands in its way, and the new members' files. */
-import { keySpec, LiveConfig } from '../../broker/index.ts'
+import { LiveConfig } from '../../broker/index.ts'
 import { type Platform, reasonOf } from '../../platform/index.ts'
-import {
-  type Credentials,
-  timeToLiveMs,
-  topicKindOf,
-  writePropertiesFile
-} from '../../protocol/index.ts'
+import { type Credentials, writePropertiesFile } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
 import { SPACE_FACTOR } from '../files/importStore.ts'
 import { USERS_FILE, usersFile } from '../files/savedUsers.ts'
 import { SourceError } from '../files/sourceLog.ts'
-import type { SharedSettings } from '../files/sourceSettings.ts'
-import {
-  hasPlainAcl,
-  hasUsers,
-  type PlainAcl,
-  readPlainAcl,
-  readUsers,
-  SAMPLE_SECRET_KEY
-} from '../live/accounts.ts'
+import { layoutProblems, liveProblems, type Method } from '../layouts.ts'
+import { hasPlainAcl, hasUsers, readPlainAcl, readUsers } from '../live/accounts.ts'
 import { epochProblem, hasController, readEpochs } from '../live/controller.ts'
 import { LedgerMember, peersOf } from '../live/links/ledgerMember.ts'
-import { popProblem } from '../live/loggedPops.ts'
-import { namesText } from '../verify/findings.ts'
 import {
   type ClientKind,
   findClients,
@@ -35,14 +21,19 @@ import {
   ACL_FILE,
   aclFile,
   type GroupPlan,
-  inheritedSettings,
   memberFile,
   memberSettings,
   type NewMember,
   RAFT_PORT_OFFSET
 } from './memberFiles.ts'
-
 import { readNameServers } from './nameServerFiles.ts'
+import {
+  accountWarnings,
+  clientWarnings,
+  rollbackProblems,
+  settingWarnings,
+  topicWarnings
+} from './warnings.ts'
 
 const MIB = 1024 * 1024
 /** Rates of a copy on two shared cores (bench/README.md), MiB per second. */
@@ -85,11 +76,14 @@ export interface CheckReport {
   /** Each of these prevents the live migration. */
   readonly problems: readonly string[]
   readonly warnings: readonly string[]
+  /** The reasons why each other method would not work; none if it would. */
+  readonly methods: Readonly<Record<Exclude<Method, 'live'>, readonly string[]>>
 }
 
 /**
  * Resolves to the report, and to the files for the new group by their relative paths. There are no
- * files if there are no `members`, or if the report has problems.
+ * files if there are no `members`, or if the report has problems, unless these only call for an
+ * import.
  */
 export async function checkMigration(
   options: CheckOptions
@@ -101,11 +95,23 @@ export async function checkMigration(
   const isController = hasController(settings)
   const source = isLedger(settings) ? 'dledger' : 'master'
   const problems = await brokerProblems(brokers, options)
+  const topicProblems: string[] = []
   const shared = await remote.shared().catch((error: unknown) => {
     if (!(error instanceof SourceError)) throw error
-    problems.push(error.message)
+    topicProblems.push(error.message)
     return null
   })
+  for (const { topicName, attributes } of shared?.topics.values() ?? [])
+    if (attributes?.['queue.type'] === 'BatchCQ')
+      topicProblems.push(
+        `${topicName} has BatchCQ queues, which cannot be copied: consume and delete it`
+      )
+  problems.push(...topicProblems)
+  // Any of them may be elected.
+  const ofAll = (find: typeof liveProblems): string[] => [
+    ...new Set(brokers.flatMap(each => find(each.settings, each.version)))
+  ]
+  const against = (method: Method) => ofAll((...broker) => layoutProblems(method, ...broker))
   const acl = hasPlainAcl(settings) ? await readPlainAcl(remote) : null
   const isSecured = hasPlainAcl(settings) || hasUsers(settings)
   const credentials = isSecured ? options.credentials : null
@@ -124,7 +130,7 @@ export async function checkMigration(
   const warnings = [
     ...settingWarnings(settings),
     ...accountWarnings(settings, acl),
-    ...(shared === null ? [] : topicWarnings(shared, problems)),
+    ...(shared === null ? [] : topicWarnings(shared)),
     ...(clients === null ? [] : clientWarnings(clients))
   ]
   const nameServerFiles = await readNameServers(settings, options, warnings)
@@ -167,11 +173,17 @@ export async function checkMigration(
     neededBytes: Math.ceil(logBytes * SPACE_FACTOR),
     expectedRate,
     expectedSeconds: Math.ceil(logBytes / MIB / expectedRate),
-    problems,
-    warnings
+    problems: [...ofAll(liveProblems), ...problems],
+    warnings,
+    methods: {
+      rollback: [...against('rollback'), ...rollbackProblems(settings, shared)],
+      import: [...against('import'), ...topicProblems],
+      export: against('export')
+    }
   }
   const files = new Map<string, string>()
-  if (problems.length > 0 || members.length === 0) return { report, files }
+  const hasNoMethod = report.problems.length > 0 && report.methods.import.length > 0
+  if (problems.length > 0 || hasNoMethod || members.length === 0) return { report, files }
   for (const member of members) files.set(`broker-${member.id}.conf`, memberFile(plan, member))
   if (acl !== null) files.set(ACL_FILE, aclFile(acl))
   if (users !== null) files.set(USERS_FILE, usersFile(users, platform.clock.wallMs()))
@@ -187,7 +199,7 @@ async function brokerProblems(
   { client, members }: CheckOptions
 ): Promise<string[]> {
   const { settings } = brokers[0]!
-  const problems = [popProblem(settings)].filter(problem => problem !== null)
+  const problems: string[] = []
   if (hasController(settings) && brokers.some(({ version }) => /^V5_(0_\d|1_0)/.test(version)))
     problems.push(
       'controller mode before 5.1.1 has another replication protocol: upgrade RocketMQ, or import the store'
@@ -222,82 +234,4 @@ async function brokerProblems(
 
 function portsOf({ host, port }: NewMember): string[] {
   return [...NEIGHBOUR_PORTS, RAFT_PORT_OFFSET].map(distance => `${host}:${port + distance}`)
-}
-
-function settingWarnings(settings: ReadonlyMap<string, string>): string[] {
-  const warnings: string[] = []
-  for (const [key, value] of settings) {
-    const spec = keySpec(key)
-    if (key === 'enableControllerMode') continue
-    if (spec?.effect === 'missing' && ![String(spec.default), ''].includes(value.trim()))
-      warnings.push(`${key}=${value} is not supported. ${spec.doc}`)
-  }
-  if (settings.get('flushDiskType') === 'ASYNC_FLUSH')
-    warnings.push(
-      'RocketMQ has flushDiskType=ASYNC_FLUSH. The new group syncs its disks before it acknowledges a send, unless you add that line'
-    )
-  if (
-    settings.get('brokerRole') === 'SYNC_MASTER' &&
-    !isLedger(settings) &&
-    !hasController(settings)
-  )
-    warnings.push(
-      'A SYNC_MASTER counts the copy as a slave. If it has no other, sends get FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE while the copy is behind'
-    )
-  if (inheritedSettings(settings).every(([key]) => key !== 'namesrvAddr'))
-    warnings.push('RocketMQ reports no namesrvAddr: add it to the new files')
-  return warnings
-}
-
-function accountWarnings(settings: ReadonlyMap<string, string>, acl: PlainAcl | null): string[] {
-  if (!hasPlainAcl(settings)) return []
-  if (acl === null)
-    return [
-      `RocketMQ does not report its accounts: copy its ${ACL_FILE} and conf/acl to the same paths below the new files' directory`
-    ]
-  const weak = acl.accounts.filter(({ secretKey }) => secretKey === SAMPLE_SECRET_KEY)
-  if (weak.length === 0) return []
-  const names = namesText(weak.map(({ accessKey }) => accessKey))
-  return [`These accounts of RocketMQ have the sample secret key, which everybody knows: ${names}`]
-}
-
-function topicWarnings({ topics }: SharedSettings, problems: string[]): string[] {
-  const special: string[] = []
-  for (const topic of topics.values()) {
-    const kind = topicKindOf(topic)
-    if (topic.attributes?.['queue.type'] === 'BatchCQ')
-      problems.push(
-        `${topic.topicName} has BatchCQ queues, which cannot be copied: consume and delete it`
-      )
-    else if (kind !== 'ordinary' && kind !== 'internal')
-      special.push(`${topic.topicName} (${kind})`)
-  }
-  const warnings: string[] = []
-  if (special.length > 0)
-    warnings.push(
-      `These topics are copied, but migrate rollback rejects them: ${namesText(special)}`
-    )
-  const expiring = [...topics.values()].filter(topic => timeToLiveMs(topic) > 0)
-  if (expiring.length > 0)
-    warnings.push(
-      `After the cutover, consumers skip messages that are older than reserve.time in these topics. To prevent that, remove the attribute: ${namesText(expiring.map(({ topicName }) => topicName))}`
-    )
-  return warnings
-}
-
-function clientWarnings({
-  kinds,
-  broadcasting
-}: Awaited<ReturnType<typeof findClients>>): string[] {
-  const warnings: string[] = []
-  const others = [...new Set(kinds.map(({ language }) => language))].filter(name => name !== 'JAVA')
-  if (others.length > 0)
-    warnings.push(
-      `The cutover was tested with Java clients, not with ${others.join(', ')}: see docs/start/clients.md`
-    )
-  if (broadcasting.length > 0)
-    warnings.push(
-      `These groups broadcast, so a rollback cannot adjust their offsets: ${namesText(broadcasting)}`
-    )
-  return warnings
 }

@@ -22,6 +22,7 @@ import {
   TopicConfigSerializeWrapper,
   TopicQueueMappingSerializeWrapper
 } from '../../protocol/index.ts'
+import { assertFileLayout } from '../layouts.ts'
 import type { QueueReader } from '../live/sourceQueues.ts'
 import { ExportBalance } from './exportBalance.ts'
 import { TRANSACTION_GROUP } from './loggedTransactions.ts'
@@ -33,6 +34,8 @@ import { parseSettings, readSettings } from './sourceSettings.ts'
 
 /** Minimum size of RocketMQ's marker for the unused end of a file (`END_FILE_MIN_BLANK_LENGTH`). */
 const BLANK_BYTES_MIN = 8
+/** With enabledAppendPropCRC, each message ends with this property, which has a fixed size. */
+const CHECKSUM = { name: '__CRC32#', bytes: 20 }
 
 export interface ExportOptions {
   readonly platform: Platform
@@ -61,6 +64,7 @@ export async function exportStore(
 ): Promise<{ messages: number; balances: Balance[] }> {
   const { platform, root, logDirectory, read } = options
   const { disk } = platform
+  await assertFileLayout(disk, root, 'export')
   const before = await readSettings(disk, root)
   if (before.wasAborted)
     throw new SourceError(
@@ -241,7 +245,16 @@ class LogEnd {
         `${root} is the store of a DLedger node: messages can only be exported to the store of a plain master`
       )
     const { path, ...end } = await log.end()
-    return new LogEnd(disk, { ...end, log, directory: dirname(path), file: await disk.open(path) })
+    const file = await disk.open(path)
+    const tail = Buffer.alloc(CHECKSUM.bytes)
+    await file.read(tail, 0, tail.length, Math.max(0, end.at - tail.length))
+    if (tail.includes(CHECKSUM.name)) {
+      await file.close()
+      throw new SourceError(
+        `the messages of ${root} have checksums (enabledAppendPropCRC), and RocketMQ may discard exported ones, which have none: start it, and run migrate rollback`
+      )
+    }
+    return new LogEnd(disk, { ...end, log, directory: dirname(path), file })
   }
 
   /** Appends a message, and writes its position into it. */

@@ -13,6 +13,7 @@ import {
   SCHEDULE_TOPIC,
   StoredMessageView
 } from '../../store/parts.ts'
+import { assertFileLayout } from '../layouts.ts'
 import { clientGroupOffsets, offsetCommands } from '../live/settingsChanges.ts'
 import { verifyImport } from '../verify/verifyImport.ts'
 import { commandEntries, EntryBuilder, NO_PAIR, propertyPair } from './entries.ts'
@@ -36,6 +37,7 @@ const MIB = 1024 * 1024
  */
 export async function planImport(source: ImportSource): Promise<ImportPlan> {
   const { disk } = source.platform
+  await assertFileLayout(disk, source.root, 'import')
   const settings = await readSettings(disk, source.root)
   const home = source.access?.home ?? ''
   const users = home === '' ? null : await readSavedUsers(disk, home)

@@ -42,7 +42,7 @@ export async function readSettingsFiles(
   const topics = await read('topics.json')
   if (topics === EMPTY_JSON)
     throw new SourceError(
-      `${join(config, 'topics.json')} is missing: specify the storePathRootDir of the RocketMQ broker. If it keeps its settings in RocksDB, export them as JSON first with its mqadmin: rocksDBConfigToJson`
+      `${join(config, 'topics.json')} is missing: specify the storePathRootDir of the RocketMQ broker`
     )
   return {
     topics,

@@ -1,6 +1,6 @@
 import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
 import { endOfTick, pause, reasonOf } from '../../platform/index.ts'
-import { remoteSnapshot } from '../verify/side.ts'
+import { queuedSnapshot } from '../verify/side.ts'
 import { copyUsers } from './accounts.ts'
 import { hasController, readReplicas } from './controller.ts'
 import { HaLink } from './links/haLink.ts'
@@ -239,9 +239,8 @@ export class Follower {
 
   /** Copies what the master's log does not show. */
   async #align({ broker, settings }: Master, copy: MasterLogCopy): Promise<void> {
-    const { store, platform } = this.#broker
-    await broker.awaitDispatched(copy.position, platform.clock)
-    const snapshot = await remoteSnapshot(broker, store)
+    await broker.awaitDispatched(copy.position, this.#broker.platform.clock)
+    const snapshot = await queuedSnapshot(broker, this.#broker, settings)
     await copy.align(snapshot, false)
     await copyUsers(this.#broker, broker, settings)
   }

@@ -1,15 +1,28 @@
-import { ByteRange, getBodyRange, MessageProperty } from '../../protocol/index.ts'
+import { ByteRange, getBodyRange, MessageProperty, RequestCode } from '../../protocol/index.ts'
 import type { Command, ConsumerOffset, Store } from '../../store/index.ts'
 import { propertyOf, type StoredMessageView } from '../../store/parts.ts'
 import { PopsInFlight } from '../files/popsInFlight.ts'
+import type { RemoteBroker } from './remoteBroker.ts'
 import { popsFrom, recordPopsFrom } from './state.ts'
 
 const deliveredName = Buffer.from(MessageProperty.TIMER_DEQUEUE_MS)
 
 /** With this setting, RocketMQ keeps POP checkpoints in RocksDB, where no request reads them. */
-export function popProblem(settings: ReadonlyMap<string, string>): string | null {
-  if (settings.get('popConsumerKVServiceEnable') !== 'true') return null
-  return "popConsumerKVServiceEnable=true hides the messages that POP consumers have in flight, which would be skipped: set it to false with RocketMQ's mqadmin updateBrokerConfig, then run its exportPopRecord"
+export const POPS_IN_ROCKSDB = 'popConsumerKVServiceEnable'
+
+/**
+ * Makes a master keep its POP checkpoints in the log, and moves those in RocksDB there. It must
+ * accept writes: it deletes them in any case. The setting is never restored, because the master
+ * would then pop from the offsets that it had in memory before.
+ */
+export async function movePopsToLog(master: RemoteBroker): Promise<void> {
+  const settings = await master.settings()
+  if (settings.get('popConsumerKVServiceInit') !== 'true') return
+  if (settings.get('brokerRole') === 'SLAVE')
+    throw new Error(`${master.address} accepts no writes: try again`)
+  if (settings.get(POPS_IN_ROCKSDB) === 'true')
+    await master.configure({ [POPS_IN_ROCKSDB]: 'false' })
+  await master.request(RequestCode.POP_ROLLBACK)
 }
 
 /**

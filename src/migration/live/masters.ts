@@ -1,5 +1,6 @@
 import type { ClusterContext } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
+import { assertLiveLayout } from '../layouts.ts'
 import { hasController, readReplicas } from './controller.ts'
 import { LedgerMember, peersOf } from './links/ledgerMember.ts'
 import { BrokerRejection, RemoteBroker } from './remoteBroker.ts'
@@ -137,6 +138,7 @@ function checkMaster(
   { config, store }: Dependencies,
   named: number
 ): void {
+  assertLiveLayout(settings)
   const { values } = config
   const members = peersOf(settings).length
   if (member !== null && members !== named)

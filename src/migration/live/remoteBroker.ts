@@ -32,8 +32,8 @@ import { EMPTY_QUEUE, type QueueRange, queueCount, type TopicRanges } from '../q
 /** Any response may queue behind megabytes of pulled messages. */
 const TIMEOUT = { idleMs: 10_000, totalMs: 120_000 }
 /** Time for which the broker may dispatch nothing to its queues, ms. */
-const DISPATCH_STALL_MS = 10_000
-const DISPATCH_POLL_MS = 20
+export const DISPATCH_STALL_MS = 10_000
+export const DISPATCH_POLL_MS = 20
 /** PullSysFlag: the request has a subscription. */
 const WITH_SUBSCRIPTION = 4
 const MESSAGES_PER_PULL = 32

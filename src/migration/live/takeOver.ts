@@ -1,13 +1,14 @@
 import type { ClusterContext, LeaderTerm } from '../../broker/index.ts'
 import { forEachConcurrently, pause, reasonOf } from '../../platform/index.ts'
 import { parseHostText, REPLACED_SUFFIX, type VerifyDepth } from '../../protocol/index.ts'
+import { assertLiveLayout } from '../layouts.ts'
 import { compareState } from '../verify/compareState.ts'
 import type { Findings } from '../verify/findings.ts'
-import { remoteSnapshot, storeSnapshot } from '../verify/side.ts'
+import { queuedSnapshot, storeSnapshot } from '../verify/side.ts'
 import { verifyCopy } from '../verify/verifyCopy.ts'
 import { awaitSlavesExpired, hasController } from './controller.ts'
 import type { Follower } from './follower.ts'
-import { popProblem } from './loggedPops.ts'
+import { movePopsToLog } from './loggedPops.ts'
 import type { MasterRelay } from './masterRelay.ts'
 import type { Masters } from './masters.ts'
 import type { LogState, RemoteBroker } from './remoteBroker.ts'
@@ -99,8 +100,7 @@ export class Cutover {
     const { progress } = this.#run
     const names = await this.#names()
     await this.#masters.assertComplete()
-    const problem = popProblem(await master.settings())
-    if (problem !== null) throw new Error(problem)
+    assertLiveLayout(await master.settings())
     const findings = await verifyCopy(this.#broker, { master, follower, depth, progress })
     this.#run.assertEqual(findings.report(clock.wallMs()))
 
@@ -114,6 +114,7 @@ export class Cutover {
     const original = { master: master.address, settings: own, names }
     await this.#term.execute(recordChanged(original))
     follower.isUrgent = true
+    await movePopsToLog(master)
     // Setting brokerPermission makes it register immediately.
     const { address: brokerIP1, port } = parseHostText(address)!
     const { brokerPermission = '' } = own
@@ -126,6 +127,8 @@ export class Cutover {
     progress(`clients move to this broker, which takes ${shutdownGraceMs / 1000} s`)
     await pause(clock, shutdownGraceMs)
     await this.#assertLeader()
+    // Pops that were in progress may have written to RocksDB since.
+    await movePopsToLog(master)
     await follower.catchUp()
     await this.#assertLeader()
     for (const [address, name] of Object.entries(names))
@@ -171,7 +174,7 @@ export class Cutover {
     const log = await this.#finalLog()
     const copy = await this.#follower.awaitCopiedTo(log.end, clock.monotonicMs() + LAST_BYTES_MS)
     await this.#assertMasterIsLeader()
-    const source = await remoteSnapshot(master, store, log)
+    const source = await queuedSnapshot(master, this.#broker, o.settings, log)
     const overdue = await readOverduePops(source, master.messages.bind(master), clock.wallMs())
     await copy.align(source, true).catch((error: unknown) => {
       throw error instanceof RewindSignal ? new Error(`${error.message}: try again`) : error

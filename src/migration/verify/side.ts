@@ -1,4 +1,4 @@
-import { forEachConcurrently } from '../../platform/index.ts'
+import { forEachConcurrently, type Platform, pause } from '../../platform/index.ts'
 import { isSystemTopic, ResponseCode } from '../../protocol/index.ts'
 import {
   type ConsumerOffset,
@@ -8,7 +8,14 @@ import {
   type TopicSettings
 } from '../../store/index.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
-import { BrokerRejection, type LogState, type RemoteBroker } from '../live/remoteBroker.ts'
+import { hasLaggingQueues } from '../layouts.ts'
+import {
+  BrokerRejection,
+  DISPATCH_POLL_MS,
+  DISPATCH_STALL_MS,
+  type LogState,
+  type RemoteBroker
+} from '../live/remoteBroker.ts'
 import { queueIdsOf, type TopicRanges } from '../queueRanges.ts'
 
 /** The settings of a broker and the ranges of its queues at one time. */
@@ -110,6 +117,33 @@ export async function remoteSnapshot(
     ranges.set(topic, found)
   })
   return { ...settings, ranges }
+}
+
+/**
+ * Takes a `remoteSnapshot` once a master with lagging queues shows all that the copy has. A queue
+ * that stays shorter belongs to a recreated topic, or RocksDB has stalled. The next alignment
+ * corrects a wrong guess, but none follows the `finalLog` of a cutover, which therefore rejects.
+ */
+export async function queuedSnapshot(
+  master: RemoteBroker,
+  { store, platform: { clock } }: { store: ReadableStore; platform: Platform },
+  settings: ReadonlyMap<string, string>,
+  finalLog?: LogState
+): Promise<Snapshot> {
+  if (!hasLaggingQueues(settings)) return remoteSnapshot(master, store, finalLog)
+  const copied = [...storeSnapshot(store, 0).ranges]
+  const log = finalLog ?? (await master.log())
+  const deadlineMs = clock.monotonicMs() + DISPATCH_STALL_MS
+  for (;;) {
+    const snapshot = await remoteSnapshot(master, store, log)
+    const shorter = copied.find(([topic, ranges]) =>
+      [...ranges].some(([id, { end }]) => (snapshot.ranges.get(topic)?.get(id)?.end ?? end) < end)
+    )
+    const isLate = clock.monotonicMs() > deadlineMs
+    if (shorter === undefined || (isLate && finalLog === undefined)) return snapshot
+    if (isLate) throw new Error(`the queues of ${shorter[0]} lack messages of the log: try again`)
+    await pause(clock, DISPATCH_POLL_MS)
+  }
 }
 
 /** Reads by pulls. `topics` are the broker's own. */

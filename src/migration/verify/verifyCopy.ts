@@ -6,7 +6,7 @@ import type { RemoteBroker } from '../live/remoteBroker.ts'
 import { compareMessages } from './compareMessages.ts'
 import { compareState } from './compareState.ts'
 import { Findings } from './findings.ts'
-import { remoteReader, remoteSnapshot, storeReader, storeSnapshot } from './side.ts'
+import { queuedSnapshot, remoteReader, remoteSnapshot, storeReader, storeSnapshot } from './side.ts'
 
 /** Reports what a step is doing. Throws to end it. */
 export type StepProgress = (text: string, done?: number, total?: number) => void
@@ -24,13 +24,13 @@ export async function verifyCopy(
   const timeMs = platform.clock.wallMs()
   const findings = new Findings({ source: master.address, target, timeMs, depth })
   progress('comparing topics, groups, offsets and queues')
-  const snapshot = () => remoteSnapshot(master, store)
-  const before = await snapshot()
+  const before = await remoteSnapshot(master, store)
   const copy = await follower.catchUp()
   const own = storeSnapshot(store, config.settings.delayLevelsMs.length)
   copy.pending.report(findings)
   await master.awaitDispatched(copy.position, platform.clock)
-  const spans = compareState({ before, target: own, after: await snapshot() }, findings)
+  const after = await queuedSnapshot(master, broker, await master.settings())
+  const spans = compareState({ before, target: own, after }, findings)
   await compareAccounts(broker, master, findings)
   await compareMessages(spans, {
     source: remoteReader(master, before),

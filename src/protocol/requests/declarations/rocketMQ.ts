@@ -12,7 +12,8 @@ export const rocketMQRequests = {
   }),
   CONTROLLER_GET_SYNC_STATE_DATA: define(1006, foreign, {}),
   DLEDGER_METADATA: define(50_000, foreign, {}),
-  DLEDGER_GET: define(50_002, foreign, {})
+  DLEDGER_GET: define(50_002, foreign, {}),
+  POP_ROLLBACK: define(200_056, ['rocketMQ', 'writes'], {})
 }
 
 /** Requests that nothing here sends either. Servers respond with REQUEST_CODE_NOT_SUPPORTED. */
@@ -54,6 +55,5 @@ export const UNSUPPORTED_CODES = {
   UPDATE_COLD_DATA_FLOW_CTR_CONFIG: 2001,
   REMOVE_COLD_DATA_FLOW_CTR_CONFIG: 2002,
   GET_COLD_DATA_FLOW_CTR_INFO: 2003,
-  SET_COMMITLOG_READ_MODE: 2004,
-  POP_ROLLBACK: 200056
+  SET_COMMITLOG_READ_MODE: 2004
 } as const
