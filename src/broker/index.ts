@@ -1,7 +1,7 @@
 export { handleProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
 export type { ClusterContext } from './cluster/context.ts'
-export type { CopyStatus, StepResult } from './cluster/copiedMaster.ts'
+export type { CopyStatus, MemberQuery, StepResult } from './cluster/copiedMaster.ts'
 export * from './cluster/migration.ts'
 export { recordRestore } from './cluster/sites/index.ts'
 export {
@@ -14,7 +14,7 @@ export {
 } from './config/index.ts'
 export type { Caller, Handler } from './core/handler.ts'
 export type { LeaderTerm } from './core/leaderTerm.ts'
-export { memberKeyOf } from './core/members/keys.ts'
+export { ensureKeys, memberKeyOf } from './core/members/keys.ts'
 export { MigrationValue } from './core/migrationState.ts'
 export { openBroker } from './open.ts'
 export { recallHandle } from './produce/validation/recallHandle.ts'

@@ -1,4 +1,11 @@
-import type { MigrationStatus, MigrationStep, VerifyDepth } from '../../protocol/index.ts'
+import type {
+  MigrationStatus,
+  MigrationStep,
+  RequestOf,
+  VerifyDepth
+} from '../../protocol/index.ts'
+
+export type MemberQuery = RequestOf<'MIGRATION_COMPARE'>['header']
 
 /** A RocketMQ master that this group copies, as operators see it. */
 export interface CopiedMaster {
@@ -12,6 +19,8 @@ export interface CopiedMaster {
   status(): Promise<CopyStatus | null>
   /** Resolves to the state of the migration, and of its last step. */
   report(): Promise<MigrationStatus>
+  /** Resolves to what the leader compares of this member's copy. */
+  describe(query: MemberQuery): Promise<Buffer>
   /** Starts a step, unless the one with this `id` was started already. */
   start(step: MigrationStep, id: string, depth: VerifyDepth): StepResult
   /** Limits the copy, in MiB per second; 0 lifts the limit. Rejects like `LeaderTerm.execute`. */

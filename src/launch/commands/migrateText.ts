@@ -106,12 +106,18 @@ function recordRows({ records }: VerifyReport): Row[] {
   return [['log records', `${queues + timers + transactions + pops} = ${parts}`]]
 }
 
+function equalityText({ isComplete, depth }: VerifyReport): string {
+  if (isComplete !== true) return 'Not everything was compared, see above. The rest is equal.'
+  return depth === 'all' ? 'No differences.' : 'No differences in the sample.'
+}
+
 export function verifyText(report: VerifyReport): string {
   const { differences, differenceCount: count, sourceChecksum, targetChecksum } = report
   const scope = report.depth === 'all' ? 'all' : 'a sample of each queue'
   return joined([
     `Compared ${report.source} with ${report.target} at ${new Date(report.timeMs).toISOString()}, in ${durationText(report.durationMs / 1000)}`,
     ...table([
+      ['new members', report.members?.join(', ') ?? 'the leader only'],
       ['topics', report.topics],
       ['groups', report.groups],
       ['accounts', report.accounts],
@@ -126,7 +132,7 @@ export function verifyText(report: VerifyReport): string {
     ...balanceLines(report.balances, ['RocketMQ', 'the copy']),
     ...report.notes.map(text => `NOTE: ${text}`),
     ...differences.map(({ kind, subject, text }) => `DIFFERENCE: ${kind} ${subject}: ${text}`),
-    count === 0 ? 'No differences.' : `Differences: ${count}.`
+    count === 0 ? equalityText(report) : `Differences: ${count}.`
   ])
 }
 

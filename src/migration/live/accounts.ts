@@ -148,7 +148,7 @@ function comparePlain({ access }: Dependencies, acl: PlainAcl | null, findings: 
   }
   const accounts = new Map(acl?.accounts.map(account => [account.accessKey, account]))
   findings.counts.accounts = accounts.size
-  if (acl === null) findings.note('Accounts were not compared: RocketMQ does not report them')
+  if (acl === null) findings.omit('Accounts were not compared: RocketMQ does not report them')
   for (const [name, { secretKey, admin = false, topicPerms = [], groupPerms = [] }] of accounts) {
     const own = access.find(name)
     if (own === undefined) findings.differ('account', name, "is missing in the copy's files")

@@ -4,6 +4,7 @@ import type {
   CopyStatus,
   Handler,
   LeaderTerm,
+  MemberQuery,
   Migration,
   OpenMigration,
   StepResult,
@@ -19,6 +20,7 @@ import type {
 } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import { rollBack, settleRollback } from '../rollback/rollback.ts'
+import { describeCopy } from '../verify/members.ts'
 import { verifyCopy } from '../verify/verifyCopy.ts'
 import { Follower, NOT_CONNECTED } from './follower.ts'
 import { MasterRelay } from './masterRelay.ts'
@@ -181,6 +183,10 @@ class LiveMigration implements Migration {
     return { start, position, end, isCaughtUp, rateLimit, problem }
   }
 
+  describe(query: MemberQuery): Promise<Buffer> {
+    return describeCopy(this.#broker, this.#masters, query)
+  }
+
   async limitRate(rateLimit: number): Promise<StepResult> {
     const { term } = this.#broker
     if (!term.isActive) return NOT_LEADER
@@ -269,6 +275,9 @@ class LiveMigration implements Migration {
       progress
     })
     run.assertEqual(findings.report(clock.wallMs()))
+    // A cutover goes on without them: it must survive the loss of a member.
+    if (findings.omittedMembers.length > 0)
+      throw new Error(`${findings.omittedMembers.join(', ')} could not be compared: see the notes`)
   }
 
   /** Rejects if RocketMQ's brokers are still not reconfigured after an earlier step. */

@@ -55,7 +55,7 @@ export async function compareMessages(
     const text = ended.has(name) ? null : await compareSlice(slice, comparison)
     if (text !== null && !ended.has(name)) {
       ended.add(name)
-      if (text === UNREADABLE) comparison.findings.note(text, name)
+      if (text === UNREADABLE) comparison.findings.omit(text, name)
       else comparison.findings.differ('message', name, text)
     }
     done += slice.end - slice.first
@@ -80,7 +80,7 @@ async function compareSlice(
     const bytes = await source(topic, queueId, offset, end - offset)
     if (bytes === null) return UNREADABLE
     if (bytes.length === 0) {
-      findings.note('Messages that RocketMQ no longer has (expired) were not compared', name)
+      findings.omit('Messages that RocketMQ no longer has (expired) were not compared', name)
       return null
     }
     for (const message of splitMessages(bytes)) {

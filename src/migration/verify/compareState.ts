@@ -8,6 +8,9 @@ import { EMPTY_QUEUE, type QueueRange } from '../queueRanges.ts'
 import type { Findings } from './findings.ts'
 import type { Snapshot } from './side.ts'
 
+export const LIGHT_NOTE =
+  'Light message queues were not compared, only their messages in the parent topics'
+
 /**
  * A running source changes while the target is read. So the target must lie between two snapshots
  * of the source, which are the same if it is stopped.

@@ -22,6 +22,10 @@ export class Findings {
   }
   records = NO_RECORDS
   differenceCount = 0
+  /** Ids of the new members that were compared, and of the others. */
+  readonly members = new Set<string>()
+  readonly omittedMembers: string[] = []
+  #isComplete = true
   readonly #balances = new Map<Balance['kind'], Balance>()
   readonly #differences: Difference[] = []
   /** Names by the text of their note. */
@@ -39,7 +43,19 @@ export class Findings {
     if (this.#differences.length < LISTED_MAX) this.#differences.push({ kind, subject, text })
   }
 
-  /** Records what was not compared. The names of notes with the same text are listed together. */
+  /** Records what was not compared, as a note. */
+  omit(text: string, name?: string): void {
+    this.#isComplete = false
+    this.note(text, name)
+  }
+
+  omitMember(id: string, reason: string): void {
+    if (!this.members.delete(id)) return
+    this.omittedMembers.push(id)
+    this.omit(`The member ${id} was not compared: ${reason.trim()}`)
+  }
+
+  /** Records a remark. The names of notes with the same text are listed together. */
   note(text: string, name?: string): void {
     const names = this.#notes.get(text) ?? new Set()
     this.#notes.set(text, name === undefined ? names : names.add(name))
@@ -71,6 +87,8 @@ export class Findings {
       records: this.records,
       sourceChecksum: hex(this.#sourceSum),
       targetChecksum: hex(this.#targetSum),
+      members: [...this.members],
+      isComplete: this.#isComplete,
       differenceCount: this.differenceCount,
       differences: [...this.#differences],
       notes: [...this.#notes].map(([text, names]) =>

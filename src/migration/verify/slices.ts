@@ -7,7 +7,7 @@ const SAMPLE_RUN_MESSAGES = 8
 /** All queues advance through this much of the log together. The log caches 16 MiB of reads. */
 const WINDOW_BYTES = 4 * 1024 * 1024
 const FIRST_MESSAGES = 8
-const SLICE_MESSAGES_MAX = 128
+export const SLICE_MESSAGES_MAX = 128
 
 export interface Slice extends QueueSpan {
   /** Reports the log position of one of its messages. */

@@ -6,7 +6,7 @@ import { SourceLog } from '../files/sourceLog.ts'
 import { clientGroupOffsets } from '../live/settingsChanges.ts'
 import { type QueueRange, queueIdsOf } from '../queueRanges.ts'
 import { compareMessages } from './compareMessages.ts'
-import { compareState } from './compareState.ts'
+import { compareState, LIGHT_NOTE } from './compareState.ts'
 import { Findings } from './findings.ts'
 import { type ReadableStore, type Snapshot, storeReader, storeSnapshot } from './side.ts'
 
@@ -22,6 +22,8 @@ export async function verifyImport(
   const { disk, clock } = platform
   const { settings, scan } = plan
   const findings = new Findings({ source: root, target: directory, timeMs: clock.wallMs(), depth })
+  findings.members.add(options.selfId)
+  if (store.tables.light.count > 0) findings.omit(LIGHT_NOTE)
   const log = await SourceLog.open(disk, root, logDirectory)
   const files = new QueueFiles(disk, root, log)
   // A leader that stops after its followers keeps entries that it dispatches only when re-elected.
@@ -32,7 +34,7 @@ export async function verifyImport(
     const later = new Map<string, Map<number, QueueRange>>()
     const idsOf = (topic: string) => settings.queueEnds.get(topic)?.keys() ?? []
     const hasQueues = settings.queuedTo > 0
-    if (!hasQueues) findings.note('Messages were not compared: the store has no consume queues')
+    if (!hasQueues) findings.omit('Messages were not compared: the store has no consume queues')
     for (const [topic, ids] of hasQueues ? queueIdsOf(settings, idsOf) : []) {
       ranges.set(topic, new Map())
       later.set(topic, new Map())
@@ -90,7 +92,7 @@ function compareUsers(
 ): void {
   if (usersProblem !== null && access?.needsUsers === true)
     findings.differ('account', 'users and policies', usersProblem)
-  else if (usersProblem !== null) findings.note(`Users and policies ${usersProblem}`)
+  else if (usersProblem !== null) findings.omit(`Users and policies ${usersProblem}`)
   if (users === null) return
   findings.counts.accounts = users.commands.size
   findings.note(`Users and policies are those of ${users.time}, from ${users.path}`)

@@ -1,3 +1,4 @@
+import { reasonOf } from '../../../platform/index.ts'
 import {
   type RaftMemberInfo,
   RaftResponseBody,
@@ -211,6 +212,11 @@ export const raftAdminHandlers: Handlers<ClusterContext> = {
   async MIGRATION_STATUS(_request, _caller, { migration }) {
     if (migration === null) return systemError(NO_MIGRATION)
     return success(Buffer.from(JSON.stringify(await migration.report())))
+  },
+
+  async MIGRATION_COMPARE({ header }, _caller, { migration }) {
+    if (migration === null) return systemError(NO_MIGRATION)
+    return migration.describe(header).then(success, error => systemError(reasonOf(error)))
   },
 
   RAFT_TAKE_OVER: (request, _caller, broker) => migrationStep(request, broker, 'cutover'),

@@ -58,6 +58,10 @@ export interface VerifyReport {
   /** Both are absent in a report of version 0.3.0. */
   readonly balances?: readonly Balance[]
   readonly records?: RecordCounts
+  /** Ids of the new members that were compared. Version 0.3.0 omits this field and the next. */
+  readonly members?: readonly string[]
+  /** False if the notes name something that was not compared. */
+  readonly isComplete?: boolean
   readonly differenceCount: number
   /** The first hundred. */
   readonly differences: readonly Difference[]

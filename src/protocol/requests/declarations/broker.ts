@@ -232,6 +232,14 @@ export const brokerRequests = {
   ),
   /** Returns the member's view of a live migration: a `MigrationStatus` in JSON. */
   MIGRATION_STATUS: define(710_016, [...status, 'servedAfterRemoval'], { permission: clusterGet }),
+  /**
+   * Returns the state of the member's copy, or with a `topic` the checksum of some messages, in
+   * JSON; null until it has applied the entry `index`.
+   */
+  MIGRATION_COMPARE: define(710_018, [...status, 'sentByMembers'], {
+    fields: { index: long, topic: optText, queueId: optInt, offset: optLong, count: optInt },
+    permission: servers
+  }),
   /** Returns the broker's role in failovers between sites. */
   SITE_STATUS: define(710_011, [...status, 'servedAfterRemoval'], {
     fields: { readers: flag },
