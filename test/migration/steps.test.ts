@@ -80,6 +80,16 @@ t.test('the check waits for a slow broker, and says so', async t => {
   })
 })
 
+t.test('a change at a new member does not reach RocketMQ before the cutover', async t => {
+  const { master, broker } = await copied(t)
+  for (const line of ['updateTopic -t Fill1 -w 1', 'updateSubGroup -g CG'])
+    t.match(await attempt(...line.split(' '), '-b', broker.address), {
+      status: 1,
+      text: /only copies .+ make the change there/
+    })
+  t.notOk(master.asked.includes(RequestCode.UPDATE_AND_CREATE_TOPIC))
+})
+
 t.test('a step that is sent to RocketMQ says where it belongs', async t => {
   const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
   master.handle(RequestCode.RAFT_STATUS, () => response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED))

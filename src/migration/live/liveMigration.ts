@@ -11,12 +11,14 @@ import type {
   Submit
 } from '../../broker/index.ts'
 import { LogOnce, Mutex, pause, reasonOf } from '../../platform/index.ts'
-import type {
-  CopyProgress,
-  MigrationStatus,
-  MigrationStep,
-  RemotingCommand,
-  VerifyDepth
+import {
+  type CopyProgress,
+  type MigrationStatus,
+  type MigrationStep,
+  type RemotingCommand,
+  ResponseCode,
+  response,
+  type VerifyDepth
 } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import { rollBack, settleRollback } from '../rollback/rollback.ts'
@@ -120,7 +122,12 @@ class LiveMigration implements Migration {
    * former leader for some time after a leader change.
    */
   forward(handler: Handler, request: RemotingCommand, caller: Caller): null {
-    return this.#openRelay().take(handler, request, caller)
+    // Until a cutover announces this group, whoever addresses it does not mean RocketMQ.
+    if (!isAdministration(handler) || changedSettings(this.#broker.store) !== null)
+      return this.#openRelay().take(handler, request, caller)
+    const remark = `this group only copies ${this.master} until the cutover: make the change there`
+    caller.connection.respond(request, response(ResponseCode.SYSTEM_ERROR, remark))
+    return null
   }
 
   #openRelay(): MasterRelay {
@@ -317,6 +324,12 @@ class LiveMigration implements Migration {
       await pause(platform.clock, RETRY_MS)
     }
   }
+}
+
+/** Whether a request changes something, and is not part of producing or consuming. */
+function isAdministration({ effect, permission: { actions } }: Handler): boolean {
+  const isForClients = actions.length === 0 || actions.includes('Pub') || actions.includes('Sub')
+  return effect !== 'reads' && !isForClients
 }
 
 export const openMigration: OpenMigration = (broker, submit) => new LiveMigration(broker, submit)
