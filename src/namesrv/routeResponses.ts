@@ -1,6 +1,7 @@
 import {
   BrokerData,
   ClusterInfo,
+  REPLACED_SUFFIX,
   type TopicList,
   TopicPerm,
   TopicRouteData,
@@ -27,6 +28,8 @@ export function routeOf(
   for (const [brokerName, queues] of byBroker) {
     const group = table.groups.get(brokerName)
     if (group === undefined) continue
+    // RocketMQ's tools ignore the permission, and would add the lag of a replaced group.
+    if (queues.perm === 0 && brokerName.endsWith(REPLACED_SUFFIX)) continue
     const data = brokerData(group, group.leaderAddress)
     if (options.supportActingMaster) putActingMaster(group, queues, data)
     route.brokerDatas.push(data)
