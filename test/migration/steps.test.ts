@@ -48,8 +48,13 @@ t.test('the check writes the files of a group, and changes nothing', async t => 
   t.match(await attempt(...line, '10.0.0.1,10.0.0.2'), { status: 0, text: /Nothing prevents/ })
   t.strictSame(readdirSync(directory).sort(), ['broker-n0.conf', 'broker-n1.conf', 'rocketmq'])
   t.equal(readdirSync(`${directory}/rocketmq`).length, 3)
-  const { text } = await attempt(...line, '10.0.0.1,10.0.0.3')
-  t.match(text, /WARNING: .+ keeps its broker-n0.conf.+ another -m/)
+  t.match(await attempt(...line, '10.0.0.1,10.0.0.2'), { status: 0, text: /keeps its broker-n0/ })
+  for (const others of ['10.0.0.1,10.0.0.3', '10.0.0.1,10.0.0.2,10.0.0.3'])
+    t.match(await attempt(...line, others), { status: 1, text: /is for other members/ })
+  for (const { broker } of group.members) broker.settings.set('brokerName', 'second')
+  const text = /PROBLEM: .+ belongs to RaftNode00.+ its own -o/
+  t.match(await attempt(...line, '10.0.0.1,10.0.0.2'), { status: 1, text })
+  t.equal(readdirSync(directory).length, 3)
   t.notOk(group.leader.asked.includes(RequestCode.UPDATE_BROKER_CONFIG))
 })
 

@@ -153,7 +153,7 @@ async function* check(context: CommandContext, options: MigrateOptions) {
   const warnings = [...report.warnings]
   if (kept.length > 0)
     warnings.push(
-      `${directory} keeps its ${kept.join(', ')}. To apply another -m, -s or -r, first delete all broker-n*.conf`
+      `${directory} keeps its ${kept.join(', ')}. To apply another -s or -r, first delete all broker-n*.conf`
     )
   const succeeded = report.problems.length === 0
   yield { step: 'check' as const, succeeded, ...report, warnings, files: written }

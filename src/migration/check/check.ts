@@ -20,6 +20,7 @@ import {
 import {
   ACL_FILE,
   aclFile,
+  directoryProblem,
   type GroupPlan,
   memberFile,
   memberSettings,
@@ -146,6 +147,8 @@ export async function checkMigration(
   } catch (error) {
     problems.push(`the new members cannot use RocketMQ's settings: ${reasonOf(error)}`)
   }
+  const conflict = await directoryProblem(platform.disk, plan)
+  if (conflict !== null) problems.push(conflict)
   const { start, end } = await remote.log()
   const early = isController ? epochProblem(await readEpochs(remote), Math.max(0, start)) : null
   if (early !== null) problems.push(`${remote.address}: ${early}`)

@@ -1,12 +1,14 @@
 /** Derives the configuration files of a new group from the settings of a RocketMQ broker. */
 import { join } from 'node:path'
 import { keySpec } from '../../broker/index.ts'
-import { type Credentials, writePropertiesFile } from '../../protocol/index.ts'
+import type { Disk } from '../../platform/index.ts'
+import { type Credentials, parsePropertiesFile, writePropertiesFile } from '../../protocol/index.ts'
 import type { PlainAcl } from '../live/accounts.ts'
 
 /** The Raft port is this far above `listenPort`, as 40911 is above 10911. */
 export const RAFT_PORT_OFFSET = 30_000
 export const ACL_FILE = 'conf/plain_acl.yml'
+const HEAD = '# Written by mqadmin migrate check'
 /** Keys that describe a machine, a role or RocketMQ's way of storing. */
 const NOT_INHERITED =
   /^(rocketmqHome|brokerIP\d|brokerId|brokerRole|brokerPermission|brokerConfigPath|configBlackList|listenPort|bindAddress|ha[A-Z].*|storePath.*|dLeger.*|enableDLegerCommitLog|enableControllerMode|preferredLeaderId|inSyncReplicas|slaveReadEnable|flushDiskType|mappedFileSize.*|metricsPromExporter.*|innerClientAuthenticationCredentials)$/
@@ -78,8 +80,33 @@ export function memberSettings(plan: GroupPlan, member: NewMember): [string, str
 }
 
 export function memberFile(plan: GroupPlan, member: NewMember): string {
-  const head = `# Written by mqadmin migrate check from the settings of ${plan.masters.join(', ')}\n`
+  const head = `${HEAD} from the settings of ${plan.masters.join(', ')}\n`
   return head + writePropertiesFile(memberSettings(plan, member))
+}
+
+/**
+ * Returns why the members' files that the directory already has do not fit the plan; null if they
+ * do. A check keeps them, because the operator may have edited them.
+ */
+export async function directoryProblem(disk: Disk, plan: GroupPlan): Promise<string | null> {
+  const { directory, members, settings } = plan
+  for (const { name } of members.length === 0 ? [] : await disk.list(directory)) {
+    if (!/^broker(-n\d+)?\.conf$/.test(name)) continue
+    const path = join(directory, name)
+    const bytes = await disk.readFile(path)
+    // An installation has a sample of this name. With systemd, a member's file replaces it.
+    if (name === 'broker.conf' && !bytes.includes(HEAD)) continue
+    const { entries } = parsePropertiesFile(bytes)
+    const groupOf = (from: ReadonlyMap<string, string>): string =>
+      `${from.get('brokerName')?.trim()} in ${from.get('brokerClusterName')?.trim()}`
+    if (groupOf(entries) !== groupOf(settings))
+      return `${path} belongs to ${groupOf(entries)}: give each group its own -o and -s`
+    const address = `${entries.get('brokerIP1')}:${entries.get('listenPort')}`
+    const isListed = members.some(({ host, port }) => `${host}:${port}` === address)
+    if (!isListed || entries.get('dLegerPeers')?.split(';').length !== members.length)
+      return `${path} is for other members than -m lists: delete the members' files first`
+  }
+  return null
 }
 
 /** Formats accounts as `plain_acl.yml`. JSON values are valid YAML. */
