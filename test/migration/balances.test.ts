@@ -1,8 +1,10 @@
 // tier: thorough (a migration for each case)
 import t, { type Test } from 'tap'
 import { ROCKSDB_HALF } from '../../src/migration/files/recordKinds.ts'
-import { propertiesText, RequestCode, SystemTopic } from '../../src/protocol/index.ts'
-import { eventually, halt, newDirectory, until } from '../broker/helpers.ts'
+import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
+import { remoteReader } from '../../src/migration/verify/side.ts'
+import { propertiesText, RequestCode, ResponseCode, response, SystemTopic } from '../../src/protocol/index.ts'
+import { eventually, halt, newDirectory, TestClient, until } from '../broker/helpers.ts'
 import { json } from './controlledGroup.ts'
 import { attempt, copyOf } from './copies.ts'
 import { allBodies, imported, recordedWith } from './imports.ts'
@@ -103,4 +105,13 @@ t.test('a record of an unknown system topic stops the import and the copy', asyn
   await t.rejects(imported(t, recordedWith(t, ARCHIVE, master.log)), { message })
   const broker = await copyOf(t, master.address)
   await until(() => message.test(broker.migration?.problem ?? ''))
+})
+
+t.test('a verification reads the retries that only their own group may pull', async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  const topic = '%RETRY%fill_g'
+  const offset = master.add(topic, 0, Buffer.from('a retry'), '')
+  master.handle(RequestCode.PULL_MESSAGE, () => response(ResponseCode.NO_PERMISSION))
+  const remote = new RemoteBroker(master.address, new TestClient(t, master.address).remoting, null)
+  t.match(String(await remoteReader(remote, await remote.shared())(topic, 0, offset, 1)), 'a retry')
 })

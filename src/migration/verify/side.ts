@@ -1,5 +1,5 @@
 import { forEachConcurrently, type Platform, pause } from '../../platform/index.ts'
-import { isSystemTopic, ResponseCode } from '../../protocol/index.ts'
+import { isSystemTopic, RETRY_PREFIX, ResponseCode } from '../../protocol/index.ts'
 import {
   type ConsumerOffset,
   REPAIR_TIMEOUT_MS,
@@ -158,8 +158,9 @@ export function remoteReader(broker: RemoteBroker, { topics }: SharedSettings): 
       const isForbidden =
         error instanceof BrokerRejection &&
         (error.code === ResponseCode.NO_PERMISSION || isSystemTopic(topic))
-      if (isForbidden) return null
-      throw error
+      if (!isForbidden) throw error
+      // With authorization, RocketMQ 5.5.1 lets only its own group pull a retry topic.
+      return topic.startsWith(RETRY_PREFIX) ? broker.messageAt(topic, queueId, offset) : null
     }
   }
 }
