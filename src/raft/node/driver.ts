@@ -164,6 +164,7 @@ export class Driver {
       {
         mayFreeSpace: () => this.#mayFreeSpace(),
         awaitsState: () => core.lacksState && core.behind > 0,
+        isBehind: () => core.behind > 0,
         storageLatency: ms => this.deliver({ kind: 'storageLatency', ms }),
         diskPressure: (level, freePermille, trimTo) => {
           if (level === 'reject') this.flushProposals()
@@ -368,6 +369,8 @@ export class Driver {
     // Other messages are rare, and some of their fields are views of the header.
     if (message.type !== 'append' && message.type !== 'appendReply') blocks.keep(frame.header)
     if (message.type === 'snapshotOffer') this.snapshots.offered(message.snapshotId, frame.payload)
+    if (message.type === 'append' && message.count > 0)
+      this.watch.beforeAppend(message.payloadBytes)
     const { entries, summaries } = entriesOf(message, frame.payload)
     this.push({ kind: 'receive', from, message, entries: summaries }, entries)
   }

@@ -18,6 +18,8 @@ export interface WatchHost {
   mayFreeSpace(): boolean
   /** Whether this node is catching up without a state, and so trims nothing. */
   awaitsState(): boolean
+  /** Whether this node follows, and lacks committed entries. */
+  isBehind(): boolean
   storageLatency(ms: number): void
   diskPressure(level: DiskLevel, freePermille: number, trimTo: number): void
 }
@@ -35,6 +37,10 @@ export class DiskWatch {
   #hasSpace = true
   #freePermille = 1000
   #hasReserve = true
+  /** Position beyond which the log would use the reserve, by the last reading. */
+  #reservePosition = Number.POSITIVE_INFINITY
+  /** Size of the last append. The next one is expected to be as large. */
+  #appendBytes = 0
   #trimTo = 0
   #nextSpaceMs = 0
   #nextSpacePosition = Number.POSITIVE_INFINITY
@@ -104,10 +110,18 @@ export class DiskWatch {
     // full.
     if (totalBytes > 0) {
       this.#freePermille = Math.floor((freeBytes * 1000) / totalBytes)
-      this.#hasReserve = freeBytes >= reserveBytesOf(totalBytes)
+      const spareBytes = freeBytes - reserveBytesOf(totalBytes)
+      this.#hasReserve = spareBytes >= 0
+      this.#reservePosition = this.#log.endPosition - this.#log.queuedBytes + spareBytes
       this.#nextSpacePosition = this.#log.endPosition + totalBytes * SPACE_GROWTH_FRACTION
     }
     this.#evaluate(isNew)
+  }
+
+  /** Updates the level before an append: catching up fills a disk between two readings. */
+  beforeAppend(bytes: number): void {
+    this.#appendBytes = bytes
+    if (this.#currentLevel() !== this.#level) this.#evaluate()
   }
 
   /** A write of the log found no space, or found some again. */
@@ -118,6 +132,9 @@ export class DiskWatch {
 
   #currentLevel(): DiskLevel {
     if (this.#full) return 'full'
+    const needsReserve = this.#log.endPosition + this.#appendBytes > this.#reservePosition
+    if (needsReserve && this.#hasReserve && this.#host.isBehind())
+      return this.#log.queuedBytes > 0 || this.#host.mayFreeSpace() ? 'freeing' : 'full'
     if (1 - this.#freePermille / 1000 <= this.#rejectRatio()) return 'ok'
     if (this.#host.mayFreeSpace()) return this.#hasReserve ? 'freeing' : 'full'
     return !this.#hasReserve && this.#host.awaitsState() ? 'full' : 'reject'

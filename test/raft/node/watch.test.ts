@@ -5,7 +5,7 @@ import type { RaftLog } from '../../../src/raft/log/index.ts'
 import { DiskWatch } from '../../../src/raft/node/watch.ts'
 
 t.test('a follower that fills its disk quickly pauses while it may free space', async t => {
-  const log = { endPosition: 0, latencyMs: () => 0 }
+  const log = { endPosition: 0, queuedBytes: 0, latencyMs: () => 0 }
   const space = async () => ({ totalBytes: 1_000, freeBytes: 1_000 - log.endPosition })
   let mayFree = true
   let reported = 'ok'
@@ -17,6 +17,7 @@ t.test('a follower that fills its disk quickly pauses while it may free space', 
     {
       mayFreeSpace: () => mayFree,
       awaitsState: () => !mayFree,
+      isBehind: () => true,
       storageLatency: () => {},
       diskPressure: level => {
         reported = level
@@ -30,6 +31,11 @@ t.test('a follower that fills its disk quickly pauses while it may free space', 
     return reported
   }
   t.equal(await levelAt(850), 'ok')
+  Object.assign(log, { endPosition: 950, queuedBytes: 100 })
+  watch.beforeAppend(100)
+  t.equal(reported, 'freeing', 'entries that are not written yet count (seed 2000001019)')
+  log.queuedBytes = 0
+  watch.beforeAppend(10)
   t.equal(await levelAt(910), 'freeing')
   mayFree = false
   t.equal(await levelAt(910), 'reject', 'the next trim is in a later entry')
