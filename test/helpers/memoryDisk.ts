@@ -283,7 +283,7 @@ export class MemoryDisk {
   write(inode: Inode, bytes: Buffer, position: number, path: string): void {
     const growth = Math.max(0, position + bytes.length - inode.length)
     const isLimited = this.capacityBytes < Number.MAX_SAFE_INTEGER
-    const free = isLimited ? this.capacityBytes - this.usedBytes() : growth
+    const free = isLimited && growth > 0 ? this.capacityBytes - this.usedBytes() : growth
     if (growth > free) {
       this.#position(
         inode,
