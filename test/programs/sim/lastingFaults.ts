@@ -4,6 +4,7 @@ import type { Faults } from './faults.ts'
 import type { Machine, SimProcess } from './machine.ts'
 import { UNLIMITED } from './network.ts'
 import type { FaultKind } from './plan.ts'
+import { SURROUNDING_SEEDS_FROM } from './plan.ts'
 import { withRetries } from './retry.ts'
 import type { SeededRandom } from './seededRandom.ts'
 import {
@@ -139,6 +140,9 @@ export class LastingFaults {
     this.#description = `${from}; ${parts.join('; ')}; outside ${outsider?.name} (${fault})`
     log.add('FAULT', 'faults', `lasting: ${this.#description}`)
     this.#slowDown(speeds, scale)
+    // Only the other clients fill many segments. Earlier seeds keep their meaning.
+    for (const machine of voters)
+      machine.rollsQuickly = from === 'frozen' && plan.seed >= SURROUNDING_SEEDS_FROM
     const startedMs = scheduler.nowMs
     const faultMs = startedMs + (random.chance(0.5) ? 0 : random.between(0, 5_000))
     scheduler.after(faultMs - startedMs, null, 'sim', () => {

@@ -41,6 +41,12 @@ export class Machine {
   diskStalledUntilMs = 0
   /** Duration of a sync under lasting faults; null otherwise. */
   lastingSyncMs: number | null = null
+  /**
+   * Whether the two syncs that begin a segment are exempt from `lastingSyncMs`. Segments here are
+   * thousands of times smaller than real ones, so these would limit the disk to a few KB/s.
+   */
+  rollsQuickly = false
+  #isRolling = false
   /** Syncs that wait for `resumeSyncs`; null unless the disk hangs. */
   #hungSyncs: (() => void)[] | null = null
   #bootedMs = 0
@@ -64,7 +70,8 @@ export class Machine {
     }
     this.disk = new MemoryDisk({ seed: random.below(2 ** 32), defer, killedAt: 'page' })
     this.disk.shownBytes = SHOWN_DISK_BYTES
-    this.disk.hook = ({ kind }) => (kind === 'sync' ? this.#sync(settings.syncMs) : undefined)
+    this.disk.hook = ({ kind, path }) =>
+      kind === 'sync' ? this.#sync(settings.syncMs, this.#isOfRoll(path)) : undefined
     this.state = new StateDisk(random.fork('state'), () =>
       this.#sync(settings.diskMs + settings.syncMs)
     )
@@ -136,11 +143,19 @@ export class Machine {
     this.#hungSyncs = null
   }
 
-  #sync(usualMs: number): Promise<void> {
+  /** Returns whether a sync is that of the log's directory, or the next one of a segment. */
+  #isOfRoll(path: string): boolean {
+    if (!this.rollsQuickly || !/\/raft\/data(\/\d+)?$/.test(path)) return false
+    const wasRolling = this.#isRolling
+    this.#isRolling = path.endsWith('/data')
+    return wasRolling || this.#isRolling
+  }
+
+  #sync(usualMs: number, isExempt = false): Promise<void> {
     return new Promise(resolve => {
       const { process, lastingSyncMs } = this
       const delayMs =
-        lastingSyncMs === null
+        lastingSyncMs === null || isExempt
           ? this.#diskDelayMs(usualMs)
           : lastingSyncMs * this.random.between(0.9, 1)
       const begin = (): void => void this.scheduler.after(delayMs, process, 'disk', resolve)
