@@ -2,9 +2,6 @@
 import t, { type Test } from 'tap'
 import { recallHandle } from '../../src/broker/index.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
-import { cutoverOf } from '../../src/migration/live/state.ts'
-import { PendingMessages } from '../../src/migration/rollback/pendingMessages.ts'
-import { storeSnapshot } from '../../src/migration/verify/side.ts'
 import { propertiesText, RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
 import { movedPlatform, startBroker, TestClient, until } from '../broker/helpers.ts'
 import { attempt, copySettings } from './copies.ts'
@@ -93,16 +90,7 @@ t.test('consumers skip a recalled timer message that RocketMQ delivers late', as
     type: 'commitOffsets',
     offsets: [{ group, topic, queueId: 0, offset }]
   })
-  const offsetTable: Record<string, Record<string, number>> = {}
-  master.handle(RequestCode.UPDATE_CONSUMER_OFFSET, ({ extFields }) => {
-    const { topic, consumerGroup, queueId = '', commitOffset } = extFields!
-    const name = `${topic}@${consumerGroup}`
-    offsetTable[name] = { ...offsetTable[name], [queueId]: Number(commitOffset) }
-    return response(ResponseCode.SUCCESS)
-  })
-  master.handle(RequestCode.GET_ALL_CONSUMER_OFFSET, () =>
-    response(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify({ offsetTable })))
-  )
+  const offsetTable = master.keepOffsets()
   let polls = 0
   wheel(() => {
     if (++polls === 3) master.add(topic, 0, Buffer.from('RECALLED'), timer('RECALLED'))
@@ -128,7 +116,7 @@ t.test('a repeated rollback sends only the pending messages that RocketMQ lacks'
     code === RequestCode.GET_ALL_CONSUMER_OFFSET && stored('-TIMER') === 2 ? 'it fails' : null
   t.match(await migrate('rollback'), { status: 1, text: /it fails/ })
   master.rejects = () => null
-  await until(() => master.settings.get('brokerPermission') === '0')
+  await until(() => master.settings.get('brokerRole') === 'SLAVE')
 
   await send('LATER-LEVEL', level)
   await send('LATER-TIMER', timer)
@@ -142,21 +130,25 @@ t.test('a repeated rollback sends only the pending messages that RocketMQ lacks'
   )
 })
 
-t.test(
-  'a timer message that is overdue in the group is sent: RocketMQ may have dropped it',
-  async t => {
-    const { master, broker, client } = await replaced(t, 'PENDING')
-    const { store } = broker
-    const remote = new RemoteBroker(master.address, client.remoting, null)
-    const later = movedPlatform()
-    const toSend = async (): Promise<number> => {
-      const pending = new PendingMessages(store, remote, later.clock, cutoverOf(store)!)
-      await pending.find(0, () => storeSnapshot(store, 0))
-      return pending.timerCount
-    }
-    later.advance(HOUR_MS / 2)
-    const before = await toSend()
-    later.advance(HOUR_MS)
-    t.equal(await toSend(), before + 1)
-  }
-)
+t.test('a timer message that RocketMQ may have discarded is sent again', async t => {
+  const { slotMs, migrate, wheel, stored } = await replaced(t, 'PENDING')
+  // Its wheel has passed the slot, and its log has no delivery.
+  wheel(() => slotMs + 1_000)
+  t.match(await migrate('rollback'), { status: 0 })
+  t.equal(stored('PENDING'), 2)
+})
+
+t.test('a timer message that RocketMQ may have failed to roll is sent again', async t => {
+  const { master, platform, migrate, stored } = await replaced(t, 'PENDING')
+  master.settings.set('timerRollWindowSlot', '600')
+  platform.advance(HOUR_MS / 2)
+  t.match(await migrate('rollback'), { status: 0 })
+  t.equal(stored('PENDING'), 2)
+})
+
+t.test('a timer message that only RocketMQ has delivered is sent again, and no other', async t => {
+  const { master, timer, migrate, stored } = await replaced(t, 'EARLY', 'WAITING')
+  master.add(topic, 0, Buffer.from('EARLY'), timer('EARLY'))
+  t.match(await migrate('rollback'), { status: 0, text: /timer messages in RocketMQ +[1-9]/ })
+  t.strictSame(['EARLY', 'WAITING'].map(stored), [3, 1])
+})

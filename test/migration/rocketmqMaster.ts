@@ -189,6 +189,19 @@ export class RocketMqMaster {
     this.#server.handle(code, this.#noted(handle))
   }
 
+  /** Makes it keep the offsets that are committed, and no others. Returns them by `topic@group`. */
+  keepOffsets(): Record<string, Record<string, number>> {
+    const offsetTable: Record<string, Record<string, number>> = {}
+    this.handle(RequestCode.UPDATE_CONSUMER_OFFSET, ({ extFields }) => {
+      const { topic, consumerGroup, queueId = '', commitOffset } = extFields!
+      const name = `${topic}@${consumerGroup}`
+      offsetTable[name] = { ...offsetTable[name], [queueId]: Number(commitOffset) }
+      return response(ResponseCode.SUCCESS)
+    })
+    this.handle(RequestCode.GET_ALL_CONSUMER_OFFSET, () => respond(JSON.stringify({ offsetTable })))
+    return offsetTable
+  }
+
   #noted(handle: RequestHandler): RequestHandler {
     return (request, connection) => {
       this.asked.push(request.code)
@@ -231,7 +244,7 @@ export class RocketMqMaster {
 
   /** Returns the recorded checkpoint, but the present time in a rollback, which waits for it. */
   #timerCheckpoint(): RemotingCommand {
-    if (this.settings.get('brokerPermission') !== '4') return this.#file('timercheck')
+    if (this.settings.get('brokerPermission') !== '0') return this.#file('timercheck')
     const body = Buffer.alloc(8)
     body.writeBigInt64BE(BigInt(Math.round(platform.clock.wallMs())))
     return response(ResponseCode.SUCCESS, null, null, body)
@@ -324,7 +337,8 @@ export class RocketMqMaster {
     const queueOffset = this.add(
       ...place(topic, Number(queueId), body ?? Buffer.alloc(0), properties)
     )
-    return response(ResponseCode.SUCCESS, null, texts({ msgId: 'x', queueId, queueOffset }))
+    const msgId = this.lastPosition.toString(16).padStart(32, '0')
+    return response(ResponseCode.SUCCESS, null, texts({ msgId, queueId, queueOffset }))
   }
 
   #serveSlave(socket: Socket): void {
@@ -365,7 +379,7 @@ export class RocketMqMaster {
   }
 }
 
-/** Moves a delayed or timer message to the system queue in which it waits. */
+/** Moves a delayed, timer or half message to the system queue in which it waits. */
 function place(
   topic: string,
   queueId: number,
@@ -376,9 +390,11 @@ function place(
     text.split('\u0002').map(pair => pair.split('\u0001') as [string, string])
   )
   const [level, dueMs] = [properties.get('DELAY'), properties.get('TIMER_DELIVER_MS')]
-  if (level === undefined && dueMs === undefined) return [topic, queueId, body, text]
+  const isHalf = properties.has('TRAN_MSG')
+  if (level === undefined && dueMs === undefined && !isHalf) return [topic, queueId, body, text]
   properties.delete('')
   properties.set('REAL_TOPIC', topic).set('REAL_QID', String(queueId))
+  if (isHalf) return ['RMQ_SYS_TRANS_HALF_TOPIC', 0, body, propertiesText([...properties])]
   if (level !== undefined)
     return ['SCHEDULE_TOPIC_XXXX', Number(level) - 1, body, propertiesText([...properties])]
   properties.set('TIMER_OUT_MS', String(Math.floor((Number(dueMs) - 1) / 1000) * 1000))

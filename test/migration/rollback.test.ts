@@ -1,12 +1,22 @@
 // tier: thorough (a migration for each case)
+import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'
-import { recordRollback } from '../../src/migration/live/state.ts'
-import { RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
+import { recordRollback, rollbackOf } from '../../src/migration/live/state.ts'
+import {
+  LockBatchRequestBody,
+  parseOffsetMessageId,
+  propertiesText,
+  RequestCode,
+  ResponseCode,
+  response
+} from '../../src/protocol/index.ts'
 import type { RaftNode } from '../../src/raft/index.ts'
 import { type Settings, TestClient, until } from '../broker/helpers.ts'
 import { LiteClient } from '../broker/liteClient.ts'
+import { Group } from '../broker/threeMembers.ts'
+import { register, seen, startNameServer } from '../namesrv/helpers.ts'
 import { json } from './controlledGroup.ts'
-import { attempt, caughtUp, copyOf } from './copies.ts'
+import { attempt, caughtUp, copyOf, copySettings } from './copies.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
 
 /** Starts a master, and a group that has replaced it. */
@@ -50,6 +60,14 @@ t.test('a group whose next message has expired skips none of the returned ones',
   await until(() => store.queues.minOffset('Fill0', 0) > consumed.offset)
   await store.execute({ type: 'commitOffsets', offsets: [consumed] })
   await client.send('Fill0', 'last')
+
+  await client.heartbeat('fill_g', { Fill0: {} })
+  const text = /fill_g \(client-1\) would skip messages of Fill0.+about \d+ s/
+  t.match(await rollback(), { status: 1, text }, 'a running consumer would')
+  await client.invoke(RequestCode.UNREGISTER_CLIENT, {
+    clientID: client.id,
+    consumerGroup: 'fill_g'
+  })
   t.match(await rollback(), { status: 0, text: /first messages since the cutover have expired/ })
   t.equal(offsets['Fill0@fill_g']?.[0], end)
 })
@@ -75,7 +93,7 @@ t.test('a commit that RocketMQ has confirmed and lost is repeated', async t => {
   t.strictSame(offsets['Fill0@fill_g'], { 0: 3, 1: 3 })
 })
 
-t.test('RocketMQ leaves the routes again, even if it is down when the rollback fails', async t => {
+t.test('RocketMQ rejects writes again, even if it is down when the rollback fails', async t => {
   const { master, client, rollback } = await replaced(t)
   await client.send('Fill1', 'a')
   let rejections = 0
@@ -84,9 +102,9 @@ t.test('RocketMQ leaves the routes again, even if it is down when the rollback f
   t.match(await rollback(), { status: 1, text: /down/ })
   await until(() => rejections > 1)
   while ((await client.send('Fill1', 'b')).code !== ResponseCode.SUCCESS);
-  t.equal(master.settings.get('brokerPermission'), '4')
+  t.equal(master.settings.get('brokerId'), '0')
   master.rejects = () => null
-  await until(() => master.settings.get('brokerPermission') === '0')
+  await until(() => master.settings.get('brokerId') === '99')
   t.equal(master.settings.get('brokerRole'), 'SLAVE')
 })
 
@@ -104,29 +122,134 @@ t.test('a leader that is deposed in a rollback changes nothing more in RocketMQ'
   t.strictSame(sent, ['a'])
 })
 
-t.test('a send that was admitted before a rollback is not acknowledged during it', async t => {
-  const { broker, client } = await replaced(t)
+t.test('a send that was admitted before the switch is stored by RocketMQ', async t => {
+  const { master, broker, client, rollback } = await replaced(t)
   const { topics, store } = broker
   const ensureRetry = topics.ensureRetry.bind(topics)
   topics.ensureRetry = async (...args) => {
-    await store.execute(recordRollback({ stage: 'sending' }))
+    t.match(await rollback(), { status: 0 })
     return ensureRetry(...args)
   }
-  t.match(await client.send('%RETRY%late', 'a'), { code: ResponseCode.SERVICE_NOT_AVAILABLE })
-  t.equal(store.queues.maxOffset('%RETRY%late', 0), 0)
+  t.match(await client.send('%RETRY%late', 'a'), { code: ResponseCode.SUCCESS })
+  t.strictSame([store.queues.maxOffset('%RETRY%late', 0), master.ends.get('%RETRY%late/0')], [0, 1])
 })
 
-t.test('a consumer that connects while the rollback looks for RocketMQ ends it', async t => {
+t.test('a consumer that connects just before the switch, and would skip, ends it', async t => {
   const { master, broker, client, rollback } = await replaced(t)
   const { store } = broker
+  master.keepOffsets()
+  master.log.deleteQueues('Fill1', 0)
   const execute = store.execute.bind(store)
   store.execute = async command => {
-    store.execute = execute
-    await client.heartbeat('CG', { Fill1: {} })
+    if (isDeepStrictEqual(command, recordRollback({ stage: 'sending' })))
+      await client.heartbeat('CG', { Fill1: {} })
     return execute(command)
   }
   t.match(await rollback(), { status: 1, text: /stop the consumers first.+CG/ })
   t.equal(master.settings.get('brokerPermission'), '0')
+  const end = store.queues.maxOffset('Fill1', 0)
+  await client.send('Fill1', 'a', { props: { DELAY: '1' } })
+  // The group delivers delayed messages again.
+  await until(() => store.queues.maxOffset('Fill1', 0) > end)
+})
+
+t.test('sends to all members succeed throughout, and keep their order', async t => {
+  const master = await RocketMqMaster.start(t, 'master-4.9.7.tgz')
+  const group = await Group.start(t, copySettings(master.address))
+  const migrate = (step: string) => attempt('migrate', step, '-b', group.brokers[0]!.address)
+  t.match(await migrate('cutover'), { status: 0 })
+  const { leader } = await group.settled()
+  await until(() => master.settings.get('brokerPermission') === '0')
+  const visible = new Set<string>()
+  master.configured = () => {
+    if (master.settings.get('brokerPermission') !== '0')
+      visible.add(master.settings.get('brokerName')!)
+  }
+  const first = master.ends.get('Fill1/0')!
+  const clients = group.brokers.map(({ address }) => new TestClient(t, address))
+  const rollback = migrate('rollback')
+  const codes: number[] = []
+  const send = async (client: TestClient) =>
+    codes.push((await client.send('Fill1', String(codes.length))).code)
+  for (let isLast = false; !isLast; ) {
+    isLast = rollbackOf(leader.store)?.stage === 'done'
+    for (const client of clients) await send(client)
+  }
+  t.match(await rollback, { status: 0 })
+  t.strictSame([...new Set(codes)], [ResponseCode.SUCCESS])
+  t.strictSame([...visible], ['broker-a'], 'no consumer finds the queues under the other name')
+  const reader = new TestClient(t, master.address)
+  const stored: number[] = []
+  while (first + stored.length < master.ends.get('Fill1/0')!)
+    for (const { body } of await reader.read('Fill1', 0, first + stored.length))
+      stored.push(Number(body))
+  t.strictSame(stored, [...codes.keys()])
+})
+
+t.test('the queues stay in the routes until RocketMQ replaces the leader there', async t => {
+  const nameServer = await startNameServer(t)
+  const peer = await nameServer.connect()
+  const namesrvAddr = `127.0.0.1:${nameServer.server.port}`
+  const { master, broker, rollback } = await replaced(t, { namesrvAddr })
+  t.match(await rollback(), { status: 0 })
+  t.match(await seen(peer, 'Fill1'), `0=${broker.address} / perm 6`)
+  const claim = { id: 0, addr: master.address, name: 'broker-a', cluster: 'DefaultCluster' }
+  await register(peer, { ...claim, topics: { Fill1: { perm: 6 } } })
+  t.match(await seen(peer, 'Fill1'), `0=${master.address} / perm 6`)
+})
+
+t.test('a consumer keeps its lock and its offset, and sends no wrong message back', async t => {
+  const { master, client, rollback } = await replaced(t)
+  const mqSet = [{ topic: 'Fill1', brokerName: 'broker-a', queueId: 0 }]
+  const lock = { consumerGroup: 'CG', clientId: client.id, mqSet, onlyThisBroker: true }
+  await client.heartbeat('CG', { Fill1: {} })
+  await client.invoke(RequestCode.LOCK_BATCH_MQ, null, LockBatchRequestBody.encode(lock))
+  const { msgId, queueOffset } = (await client.send('Fill1', 'a')).extFields!
+  const locks: unknown[] = []
+  master.handle(RequestCode.LOCK_BATCH_MQ, ({ body }) => {
+    locks.push(LockBatchRequestBody.decode(body))
+    return response(ResponseCode.SUCCESS)
+  })
+  t.match(await rollback(), { status: 0 })
+  t.same(locks, [lock])
+  await client.send('Fill1', 'b')
+  t.equal(String((await client.read('Fill1', 0, Number(queueOffset) + 1))[0]?.body), 'b')
+  await client.heartbeat('CG', { Fill1: {} })
+  t.strictSame(master.consumers, [], 'RocketMQ would count it twice')
+  const back = { offset: parseOffsetMessageId(msgId!)!.physicalOffset, group: 'CG', delayLevel: 0 }
+  const { code } = await client.invoke(RequestCode.CONSUMER_SEND_MSG_BACK, back)
+  t.equal(code, ResponseCode.SERVICE_NOT_AVAILABLE)
+})
+
+t.test('no group skips a message that only RocketMQ has, whatever its properties', async t => {
+  const { master, broker, client, rollback } = await replaced(t)
+  const offsets = master.keepOffsets()
+  const end = master.add(
+    'Fill1',
+    0,
+    Buffer.from('direct'),
+    propertiesText([['REAL_TOPIC', 'Fill1']])
+  )
+  await client.send('Fill1', 'consumed')
+  const consumed = { group: 'fill_g', topic: 'Fill1', queueId: 0, offset: end + 1 }
+  await broker.store.execute({ type: 'commitOffsets', offsets: [consumed] })
+  const text = `offsets have changed: Fill1/0 from offset ${end} (by 1 `
+  t.match(await rollback(), { status: 0, text })
+  const left = await client.read('Fill1', 0, offsets['Fill1@fill_g']![0]!)
+  t.strictSame(
+    left.map(({ body }) => String(body)),
+    ['direct']
+  )
+})
+
+t.test('a switch that fails says that nobody serves, and is completed later', async t => {
+  const { master, broker, client, rollback } = await replaced(t)
+  master.rejects = () => (rollbackOf(broker.store)?.stage === 'switching' ? 'down' : null)
+  t.match(await rollback(), { status: 1, text: /nobody serves the clients.+down/ })
+  const held = client.send('Fill1', 'a')
+  master.rejects = () => null
+  t.match(await held, { code: ResponseCode.SUCCESS })
+  t.match(await rollback(), { status: 0 })
 })
 
 t.test('a lite topic prevents the rollback until it is deleted', async t => {

@@ -36,9 +36,10 @@ t.test('a group replaces brokers in controller mode, and is rolled back', async 
   await new TestClient(t, broker.address).send('Plain', 'after the cutover')
 
   const [slave, master] = group.brokers
+  await until(() => master.settings.get('brokerName') === 'broker-a-replaced')
   group.hasMaster = false
   const rollback = migrate('rollback')
-  await until(() => master.settings.get('brokerId') === '0')
+  await until(() => master.settings.get('brokerName') === 'broker-a')
   t.equal(slave.settings.get('brokerName'), 'broker-a-replaced', 'the slave cannot be elected')
   group.hasMaster = true
   t.match(await rollback, { status: 0 })

@@ -224,15 +224,12 @@ t.test('a rollback returns each new message once, also after a failed attempt', 
   const send = async (body: string) => (await client.send('Fill1', body)).code
   for (const body of ['a', 'b', 'c']) await send(body)
 
-  const consumer = new TestClient(t, broker.address, 'consumer')
-  await consumer.heartbeat('CG', { Fill1: {} })
-  t.match(await migrate('rollback'), { status: 1, text: /stop the consumers first.+CG/ })
-  await consumer.remoting.close()
-  await until(() => (broker.consumers.find('CG')?.members.size ?? 0) === 0)
-
   master.rejects = ({ body }) => (String(body) === 'c' ? 'the disk is full' : null)
-  t.match(await migrate('rollback'), { status: 1, text: /the disk is full/ })
-  await until(() => master.settings.get('brokerPermission') === '0')
+  t.match(await migrate('rollback'), {
+    status: 1,
+    text: /still serves the clients.+the disk is full/
+  })
+  await until(() => master.settings.get('brokerRole') === 'SLAVE')
   while (!/has replaced/.test(await mqadmin('migrate', 'status', '-b', broker.address)));
   t.equal(await send('d'), ResponseCode.SUCCESS, 'the group serves again')
 
@@ -251,7 +248,9 @@ t.test('a rollback returns each new message once, also after a failed attempt', 
     ['a', 'b', 'c', 'd']
   )
   t.strictSame(master.settings, original)
-  t.not(await send('e'), ResponseCode.SUCCESS, 'the group accepts nothing more')
+  t.equal(await send('e'), ResponseCode.SUCCESS)
+  const ends = [broker.store.queues.maxOffset('Fill1', 0), master.ends.get('Fill1/0')]
+  t.strictSame(ends, [54, 55], 'only RocketMQ stores further messages')
   t.match(await migrate('rollback'), { status: 0 }, 'it can be repeated')
   t.match(await migrate('cutover'), { status: 1, text: /is rolled back/ })
   t.match(await migrate('copy'), { status: 1, text: /copies nothing/ })

@@ -1,13 +1,13 @@
 import { endOfTick, Stalls } from '../../platform/index.ts'
-import { isSlave, RequestCode } from '../../protocol/index.ts'
+import { isSlave, type RemotingCommand, RequestCode } from '../../protocol/index.ts'
 import type { Membership, RaftStatus } from '../../raft/index.ts'
 import type { FrameHandler } from '../../remoting/index.ts'
 import type { WritableStore } from '../../store/index.ts'
 import { freeBrokerId } from '../config/index.ts'
 import type { Feature } from '../core/feature.ts'
-import type { Handler } from '../core/handler.ts'
+import type { Caller, Handler } from '../core/handler.ts'
 import { LeaderTerm } from '../core/leaderTerm.ts'
-import { isCopying, isRollingBack } from '../core/migrationState.ts'
+import { isCopying, type RollbackStage, rollbackStage } from '../core/migrationState.ts'
 import { ActingLocks } from '../metadata/locks/actingLocks.ts'
 import type { ClusterContext } from './context.ts'
 import { Dispatcher } from './dispatch/index.ts'
@@ -58,8 +58,8 @@ export class Member {
   #fastPaths = NO_FAST_PATHS
   /** Whether the group is still a slave of a RocketMQ master, which serves the clients. */
   #isCopying: boolean = false
-  /** Whether the group is being rolled back to that master, or has been. */
-  #rollsBack: boolean = false
+  /** Null unless the group is being rolled back to that master, or has been. */
+  #rollback: RollbackStage | null = null
   #membership: Membership | null = null
   #handover: Handover | null = null
   /** Whether the last term is over. The Raft node may still win an election while it stops. */
@@ -82,8 +82,10 @@ export class Member {
     this.#dispatcher = new Dispatcher(broker, this.acceptsNewWrites)
     this.#forwarder = new Forwarder(broker, {
       stalls: this.stalls,
-      acceptsWrites: () => this.#acceptsHeldWrites(),
-      runLocally: (handler, request, caller) => this.#dispatcher.run(handler, request, caller)
+      acceptsWrites: () => this.#relays || this.#acceptsHeldWrites(),
+      isPaused: () => this.#rollback !== null,
+      runLocally: (...request) =>
+        this.#relays ? this.migration!.passBack(...request) : this.#dispatcher.run(...request)
     })
     this.#actingLocks = new ActingLocks(store)
     this.#masterLink = new MasterLink(broker, () => void bufferedOffsets?.flushToMaster())
@@ -138,7 +140,14 @@ export class Member {
 
   /** Returns whether name servers should list this broker. */
   isRoutable(): boolean {
-    return !this.#isCopying && !this.#rollsBack && this.hasState()
+    // The leader keeps the queues in the routes until RocketMQ has replaced it there.
+    const hasLeft =
+      this.#rollback === 'relaying' || (this.#rollback === 'switching' && !this.term.isActive)
+    return !this.#isCopying && !hasLeft && this.hasState()
+  }
+
+  get #relays(): boolean {
+    return this.#rollback === 'relaying' && this.migration !== null
   }
 
   get actingLocks(): ActingLocks | null {
@@ -160,9 +169,10 @@ export class Member {
 
   /**
    * Returns whether this member serves clients' writes. That takes more than leading: a leader that
-   * is stopping, copies a RocketMQ master, or has no site lease does not.
+   * is stopping, copies a RocketMQ master, is rolled back, or has no site lease does not.
    */
   acceptsWrites(): boolean {
+    if (this.#rollback !== null) return false
     // During the handover requests wait for the next leader.
     return this.#handover === null && this.term.isActive && !this.#isCopying && this.#sites.mayWrite
   }
@@ -196,14 +206,12 @@ export class Member {
   async join(): Promise<void> {
     const { store } = this.#broker
     this.#checkMigration()
-    this.#rollsBack = isRollingBack(store)
+    this.#rollback = rollbackStage(store)
     store.onRole(status => this.#roleChanged(status))
     store.onApplied(({ tables }) => {
       if (!tables.values) return
       if (this.#isCopying) this.#checkMigration()
-      if (this.#rollsBack === isRollingBack(store)) return
-      this.#rollsBack = !this.#rollsBack
-      this.#membershipChanged(store.raft.status())
+      this.#checkRollback()
     })
     await this.#bufferedOffsets?.open()
     this.#sites.start()
@@ -245,8 +253,40 @@ export class Member {
 
   #lead(): void {
     this.migration?.lead()
-    if (this.#isCopying) return
+    if (this.#rollback !== null) this.#broker.registration.registerNow()
+    else if (!this.#isCopying) this.#leadFeatures()
+  }
+
+  #leadFeatures(): void {
     for (const feature of this.#features) feature.lead?.(this.term)
+  }
+
+  /** Ends the group's own service for a rollback, and resumes it if the rollback fails. */
+  #checkRollback(): void {
+    const { store, platform, registration } = this.#broker
+    const before = this.#rollback
+    this.#rollback = rollbackStage(store)
+    if (this.#rollback === before) return
+    this.#membershipChanged(store.raft.status())
+    if (this.term.isActive && before === null) {
+      // A message that fell due now would move its consumers past an offset that RocketMQ gives to
+      // another one. Requests that have not written yet are held, as after an election.
+      this.term.end()
+      this.term = new LeaderTerm(this.#store, platform.clock)
+    }
+    if (this.term.isActive && this.#rollback === null) this.#leadFeatures()
+    if (!this.isRoutable()) registration.registerNow()
+    this.#forwarder.roleChanged()
+  }
+
+  /**
+   * Holds or relays a request during a rollback. Clients register with RocketMQ themselves, which
+   * would count them twice if their heartbeats were relayed.
+   */
+  readonly #passBack = (handler: Handler, request: RemotingCommand, caller: Caller): null => {
+    if (handler.aboutClients) this.#dispatcher.run(handler, request, caller)
+    else this.#forwarder.submit(handler, request, caller)
+    return null
   }
 
   /**
@@ -257,10 +297,14 @@ export class Member {
     const dispatcher = this.#dispatcher
     const { migration } = this
     const forwarded = dispatcher.forwardToMaster !== null
-    const forwards = this.#isCopying && migration !== null
-    dispatcher.forwardToMaster = forwards ? migration.forward.bind(migration) : null
+    const forwards = (this.#isCopying || this.#rollback !== null) && migration !== null
+    if (!forwards) dispatcher.forwardToMaster = null
+    else
+      dispatcher.forwardToMaster = this.#isCopying
+        ? migration.forward.bind(migration)
+        : this.#passBack
     const copies = this.#isCopying && !forwards
-    const rollsBack = this.#rollsBack
+    const rollsBack = this.#rollback === 'relaying' || (this.#rollback !== null && !forwards)
     const reason = rejectionReasonOf(status, { isSlave: this.#isSlave, copies, rollsBack })
     const isNewReason = reason !== dispatcher.rejectionReason
     dispatcher.rejectionReason = reason

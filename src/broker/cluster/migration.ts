@@ -8,6 +8,8 @@ import type { CopiedMaster } from './copiedMaster.ts'
 export interface Migration extends CopiedMaster {
   /** Forwards a client's request to the master. */
   forward(handler: Handler, request: RemotingCommand, caller: Caller): null
+  /** Forwards a client's request to the master to which the group is rolled back. */
+  passBack(handler: Handler, request: RemotingCommand, caller: Caller): void
   /** Called when a client's connection is closed. */
   closed(client: Connection): void
   /** Called when this node begins to lead, and again when the group has replaced the master. */

@@ -24,7 +24,21 @@ export function isCopying({ tables }: Store, isConfigured: boolean): boolean {
 
 export const ROLLED_BACK = 'this group is rolled back to RocketMQ and serves no clients'
 
-/** Returns whether a rollback to RocketMQ has begun. The group then serves no clients. */
+/** Returns whether a rollback to RocketMQ has ended the group's own service. */
 export function isRollingBack({ tables }: Store): boolean {
   return MigrationValue.ADDRESSES.has(tables, MigrationValue.ROLLBACK)
+}
+
+/**
+ * Members hold requests while RocketMQ gets the last data (`sending`), and while it takes the
+ * leader's place in the routes (`switching`). Then they are `relaying` to it.
+ */
+export type RollbackStage = 'sending' | 'switching' | 'relaying'
+
+/** Returns null while the group serves clients itself. */
+export function rollbackStage({ tables }: Store): RollbackStage | null {
+  const text = MigrationValue.ADDRESSES.get(tables, MigrationValue.ROLLBACK)
+  if (text === undefined) return null
+  const { stage, serves } = JSON.parse(text) as { stage: RollbackStage | 'done'; serves?: true }
+  return stage === 'done' || serves ? 'relaying' : stage
 }

@@ -70,7 +70,7 @@ export function statusText({ phase, master, copy, run }: MigrationStatus): strin
   const state = {
     copying: `This group copies ${master}, which serves the clients.`,
     replaced: `This group has replaced ${master}.`,
-    rollingBack: `This group is being rolled back to ${master}, and serves no clients.`,
+    rollingBack: `This group is being rolled back to ${master}, and passes the clients' requests on to it.`,
     rolledBack: `This group is rolled back: ${master} serves the clients.`
   }[phase]
   const rows: Row[] = []
@@ -148,7 +148,8 @@ export function rollbackText(report: RollbackReport): string {
       ['delayed messages', report.delayedMessages],
       ['open transactions', report.openTransactions]
     ]),
+    ...balanceLines(report.balances, ['the group', 'RocketMQ']),
     ...report.notes.map(text => `NOTE: ${text}`),
-    'RocketMQ serves the clients again. Start the consumers, and stop this group.'
+    'RocketMQ serves the clients again. Stop this group.'
   ])
 }

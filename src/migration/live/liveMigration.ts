@@ -21,7 +21,7 @@ import {
   type VerifyDepth
 } from '../../protocol/index.ts'
 import type { Connection } from '../../remoting/index.ts'
-import { rollBack, settleRollback } from '../rollback/rollback.ts'
+import { failureText, resumeService, rollBack, settleRollback } from '../rollback/rollback.ts'
 import { describeCopy } from '../verify/members.ts'
 import { verifyCopy } from '../verify/verifyCopy.ts'
 import { Follower, NOT_CONNECTED } from './follower.ts'
@@ -32,6 +32,7 @@ import {
   changedSettings,
   cutoverOf,
   isCutOver,
+  isExposed,
   recordRateLimit,
   restoreText,
   rollbackOf
@@ -128,6 +129,13 @@ class LiveMigration implements Migration {
     const remark = `this group only copies ${this.master} until the cutover: make the change there`
     caller.connection.respond(request, response(ResponseCode.SYSTEM_ERROR, remark))
     return null
+  }
+
+  passBack(handler: Handler, request: RemotingCommand, caller: Caller): void {
+    const state = this.#relay === null ? rollbackOf(this.#broker.store) : null
+    if (state !== null && 'report' in state)
+      this.#masters.current = this.#masters.at(state.report.master)
+    this.#openRelay().passBack(handler, request, caller)
   }
 
   #openRelay(): MasterRelay {
@@ -243,7 +251,12 @@ class LiveMigration implements Migration {
     } catch (error) {
       reason = reasonOf(error)
       // The last entry may have been applied despite the error.
-      await this.#retryDuring(term, () => term.barrier())
+      // A rollback that holds requests has begun another `LeaderTerm`.
+      const current = step === 'rollback' && this.#run === run ? this.#broker.term : term
+      await this.#retryDuring(current, async () => {
+        await current.barrier()
+        await resumeService(current, this.#broker)
+      })
     }
     if (reason === null || (step === 'cutover' && !this.isCopying)) {
       run.end('done', `the ${step} is complete`)
@@ -256,11 +269,10 @@ class LiveMigration implements Migration {
     if (step !== 'verify') audit.recordOwnFailure(...event, reason)
     if (step === 'cutover')
       reason = `${this.master} remains the master: ${reason}${restoreText(store)}`
-    if (rollbackOf(store)?.stage === 'switching')
-      reason = `RocketMQ has all data, but not its settings back yet, which this group retries: ${reason}`
+    if (step === 'rollback') reason = failureText(this.#broker, this.master, reason)
     run.end('failed', reason)
-    if (step !== 'verify' && (changedSettings(store) !== null || rollbackOf(store) !== null))
-      this.lead()
+    const isUnsettled = changedSettings(store) !== null || rollbackOf(store) !== null
+    if (step !== 'verify' && (isUnsettled || isExposed(store))) this.lead()
   }
 
   async #perform(term: LeaderTerm, run: StepRun, depth: VerifyDepth): Promise<void> {
@@ -290,7 +302,10 @@ class LiveMigration implements Migration {
   /** Rejects if RocketMQ's brokers are still not reconfigured after an earlier step. */
   async #awaitRecovery({ progress }: StepRun): Promise<void> {
     const { clock } = this.#broker.platform
-    const deadlineMs = clock.monotonicMs() + RECOVERY_MS
+    const { store, config } = this.#broker
+    // The end of a rollback waits for the clients, and for a controller's election.
+    const endMs = rollbackOf(store) === null ? 0 : config.settings.shutdownGraceMs + RECOVERY_MS
+    const deadlineMs = clock.monotonicMs() + RECOVERY_MS + endMs
     let isDone = false
     void this.#recovery.then(() => {
       isDone = true

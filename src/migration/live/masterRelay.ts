@@ -1,6 +1,7 @@
 import type { Caller, ClusterContext, Handler, Submit } from '../../broker/index.ts'
 import { reasonOf } from '../../platform/index.ts'
 import {
+  fieldText,
   HeartbeatData,
   isLongPoll,
   isOneway,
@@ -33,6 +34,7 @@ export class MasterRelay {
   /** Requests in flight, excluding long polls. */
   #inFlight = 0
   #state: 'passing' | 'holding' | 'ended' = 'passing'
+  #isRolledBack = false
 
   /** `submit` queues a request until this group accepts writes. */
   constructor(broker: ClusterContext, masters: Masters, submit: Submit) {
@@ -113,6 +115,23 @@ export class MasterRelay {
     }
   }
 
+  /** Forwards a request to the master to which the group is rolled back. */
+  passBack(handler: Handler, request: RemotingCommand, caller: Caller): void {
+    const pass = (): void => {
+      if (!caller.connection.closed) this.#forward(handler, request, caller)
+    }
+    this.#isRolledBack = true
+    if (request.code !== RequestCode.CONSUMER_SEND_MSG_BACK) return void pass()
+    // RocketMQ may have another message at the position of one that this group has delivered. After
+    // an error, the client retries the message by itself.
+    const position = Number(fieldText(request, 'offset'))
+    void this.#broker.store.lookups.messageAt(position).then(own => {
+      if (own === null) return pass()
+      const remark = 'the message is from before the rollback to RocketMQ'
+      caller.connection.respond(request, response(ResponseCode.SERVICE_NOT_AVAILABLE, remark))
+    })
+  }
+
   /** Holds back new requests. */
   hold(): void {
     this.#state = 'holding'
@@ -172,7 +191,7 @@ export class MasterRelay {
         const isRejected = response.code === ResponseCode.SERVICE_NOT_AVAILABLE
         // The leader knows whether the master has just been replaced.
         const isHeld = this.#state !== 'passing' || !this.#broker.term.isActive
-        if (isRejected && isHeld) this.#submit(handler, request, caller)
+        if (isRejected && isHeld && !this.#isRolledBack) this.#submit(handler, request, caller)
         else connection.respond(request, response)
       },
       failed: ({ message }) => {

@@ -27,7 +27,7 @@ import type { RemotingClient } from '../../remoting/index.ts'
 import type { TopicSettings } from '../../store/index.ts'
 import type { SettingsFiles } from '../files/sourceFiles.ts'
 import { parseSettings, type SharedSettings } from '../files/sourceSettings.ts'
-import { EMPTY_QUEUE, type QueueRange, queueCount, type TopicRanges } from '../queueRanges.ts'
+import { type QueueRange, queueCount, type TopicRanges } from '../queueRanges.ts'
 
 /** Any response may queue behind megabytes of pulled messages. */
 const TIMEOUT = { idleMs: 10_000, totalMs: 120_000 }
@@ -282,17 +282,6 @@ export class RemoteBroker {
       if (next <= from) return
       from = next
     }
-  }
-
-  /** Returns the messages of a queue from a log position on. */
-  async *messagesFrom(topic: string, queueId: number, position: number): AsyncGenerator<Buffer> {
-    let { first, end } = (await this.range(topic, queueId)) ?? EMPTY_QUEUE
-    while (first < end) {
-      const middle = Math.floor((first + end) / 2)
-      if (((await this.positionAt(topic, queueId, middle)) ?? 0) < position) first = middle + 1
-      else end = middle
-    }
-    yield* this.messages(topic, queueId, first)
   }
 
   /**

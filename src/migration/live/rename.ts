@@ -5,18 +5,27 @@ import type { RemoteBroker } from './remoteBroker.ts'
 
 const UNREGISTER_MS = 3_000
 
+type Context = Pick<ClusterContext, 'logger' | 'config' | 'client'>
+
 /** Re-registers a RocketMQ broker under another name, unless it already has that name. */
 export async function rename(
-  { client, config, logger }: Pick<ClusterContext, 'logger' | 'config' | 'client'>,
+  context: Context,
   broker: RemoteBroker,
   brokerName: string
 ): Promise<void> {
   const settings = await broker.settings()
-  const of = (key: string): string => settings.get(key) ?? ''
-  if (of('brokerName') === brokerName) return
+  if (settings.get('brokerName') === brokerName) return
   // Setting brokerPermission makes it register immediately.
-  await broker.configure({ brokerName, brokerPermission: of('brokerPermission') })
-  // RocketMQ's name servers keep the old name as long as the broker is connected.
+  await broker.configure({ brokerName, brokerPermission: settings.get('brokerPermission') ?? '' })
+  await unregister(context, settings)
+}
+
+/** Removes a broker's former name, which name servers keep as long as the broker is connected. */
+export async function unregister(
+  { client, config, logger }: Context,
+  settings: ReadonlyMap<string, string>
+): Promise<void> {
+  const of = (key: string): string => settings.get(key) ?? ''
   const old = requestOf(RequestCode.UNREGISTER_BROKER, {
     brokerName: of('brokerName'),
     clusterName: of('brokerClusterName'),

@@ -151,12 +151,16 @@ export function recordCutoverDetails(record: CutoverRecord): Command {
 }
 
 /**
- * `sending`: RocketMQ gets the data; a new leader aborts this. `switching`: it has everything, and
- * gets its name back; a new leader completes this.
+ * `sending`: RocketMQ gets the last data; a new leader aborts this. `switching`: it has everything, and
+ * gets its name back; a new leader completes this. `serves` is set once its master has the name.
  */
 export type RollbackState =
   | { readonly stage: 'sending' }
-  | { readonly stage: 'switching' | 'done'; readonly report: RollbackReport }
+  | {
+      readonly stage: 'switching' | 'done'
+      readonly report: RollbackReport
+      readonly serves?: true
+    }
 
 /** Returns null if no rollback has begun. */
 export function rollbackOf({ tables }: Store): RollbackState | null {
@@ -167,7 +171,7 @@ export function recordRollback(state: RollbackState | null): Command {
   return ROLLBACKS.put(ROLLBACK, state)
 }
 
-/** Whether RocketMQ's brokers may still have the permission that a failed rollback gave them. */
+/** Whether RocketMQ's brokers may have the settings with which a rollback sends them data. */
 export function isExposed({ tables }: Store): boolean {
   return NUMBERS.has(tables, EXPOSED)
 }

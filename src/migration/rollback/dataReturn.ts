@@ -1,125 +1,214 @@
 import type { ClusterContext } from '../../broker/index.ts'
-import { forEachConcurrently } from '../../platform/index.ts'
-import {
-  isSystemTopic,
-  RequestCode,
-  type RollbackReport,
-  SYSTEM_GROUP_PREFIX,
-  SystemTopic
-} from '../../protocol/index.ts'
+import { forEachConcurrently, getOrInsert } from '../../platform/index.ts'
+import { isSystemTopic, type RollbackReport, SystemTopic } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
+import { assertBalanced } from '../balance.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
-import { hasTimers } from '../live/follower.ts'
 import type { Master } from '../live/masters.ts'
 import type { CutoverRecord } from '../live/state.ts'
-import { queueCount } from '../queueRanges.ts'
 import { namesText } from '../verify/findings.ts'
 import { type Snapshot, storeSnapshot } from '../verify/side.ts'
 import type { StepProgress } from '../verify/verifyCopy.ts'
+import { byQueue, putOffsets } from './offsetsReturn.ts'
 import { PendingMessages } from './pendingMessages.ts'
-import { type NewMessages, returnQueue } from './queueReturn.ts'
+import { QueueReturn, type ReturnContext } from './queueReturn.ts'
+import { queueName } from './readBack.ts'
 import { Resender } from './resend.ts'
 import { SettingsReturn } from './settingsReturn.ts'
 
 /** System topics to which clients send. */
 const CLIENT_TOPICS: readonly string[] = [SystemTopic.TRACE, SystemTopic.BENCHMARK]
+/** Pending messages that are due sooner wait for the last round, or both sides deliver them, ms. */
+const DUE_SOON_MS = 5_000
 
-/** A queue with the offsets of its consumer groups. */
-interface QueuePlan extends NewMessages {
+/** A queue in one round. `copy` is null if it was never used. */
+interface QueuePlan {
+  readonly copy: QueueReturn | null
+  readonly end: number
   readonly offsets: readonly ConsumerOffset[]
 }
 
 /**
- * Sends a RocketMQ broker that accepts writes what the group has stored since the cutover. The
- * group must not serve clients meanwhile. It can be repeated.
+ * Sends a RocketMQ broker that accepts writes what the group has stored since the cutover, in
+ * rounds: each sends what has changed since the one before. It is unusable after a failure.
  */
-export async function returnData(
-  broker: ClusterContext,
-  { broker: master, settings: masterSettings }: Master,
-  cutover: CutoverRecord,
-  progress: StepProgress
-): Promise<RollbackReport> {
-  const { store, config, platform } = broker
-  const { clock } = platform
-  const { delayLevelsMs } = config.settings
-  const timeMs = Math.round(clock.wallMs())
-  const pending = new PendingMessages(store, master, clock, cutover)
-  const snapshot = await pending.find(delayLevelsMs.length, () => takeSnapshot(broker))
-  if (pending.timerCount > 0 && !hasTimers(masterSettings))
-    throw new Error(
-      `${pending.timerCount} timer messages are pending, which this RocketMQ cannot store: wait until they are delivered, or cancel them`
-    )
-  const original = await master.shared()
-  const { plans, recreated } = await planQueues(broker, snapshot, original, cutover.position)
+export class DataReturn {
+  readonly #broker: ClusterContext
+  readonly #context: ReturnContext
+  readonly #original: SharedSettings
+  readonly #settings: SettingsReturn
+  readonly #pending: PendingMessages
+  /** By topic: the log position at which it was last deleted, and its queues by id. */
+  readonly #topics = new Map<string, { start: number; queues: Map<number, QueueReturn> }>()
+  readonly #recreated = new Set<string>()
+  readonly #cancelledBefore: number
+  #plans: readonly QueuePlan[] = []
+  #progress: StepProgress = () => {}
+  #steps = { done: 0, total: 0 }
 
-  progress('changing topics and groups')
-  const settings = new SettingsReturn(master, original)
-  const groups = await settings.putGroups(snapshot)
-  // Pending messages need their topics too.
-  await settings.putTopics(snapshot)
-  const kept = await pending.recallTimers(masterSettings.get('brokerName') ?? '')
-  for (const { topic, queueId, first, end } of plans) {
-    const known = snapshot.topics.get(topic)!
-    if (first < end || recreated.has(topic) || known.order)
-      await settings.openTopic(known, Math.max(queueCount(known), queueId + 1))
-  }
-
-  const resender = new Resender(master, clock)
-  // Each message is sent, and read back.
-  const total = 2 * plans.reduce((sum, { first, end }) => sum + end - first, 0)
-  let done = 0
-  const context = {
-    store,
-    master,
-    resender,
-    cutover,
-    isPendingHere: pending.has.bind(pending),
-    step: () => progress('sending and comparing messages', ++done, total)
-  }
-  const offsets: ConsumerOffset[] = []
-  let [messages, renumberedQueues] = [0, 0]
-  await forEachConcurrently(plans, async plan => {
-    const { topic, queueId, first, end } = plan
-    // A group whose next message has expired here continues at the first one that is left.
-    const nextOf = (offset: number): number => (plan.isContinued ? offset : Math.max(offset, first))
-    const later = plan.offsets.map(({ offset }) => nextOf(offset)).filter(offset => offset >= first)
-    const isNeeded = first < end || (later.length > 0 && settings.isReadable(topic, queueId))
-    const queue = isNeeded ? await returnQueue(plan, later, context) : null
-    messages += queue?.messages ?? 0
-    if (queue?.isRenumbered) renumberedQueues += 1
-    for (const own of plan.offsets) {
-      const offset = queue?.offsets.get(nextOf(own.offset)) ?? own.offset
-      offsets.push({ ...own, offset: own.offset < first ? Math.min(own.offset, offset) : offset })
+  /** `original`: RocketMQ's settings before any change. */
+  constructor(
+    broker: ClusterContext,
+    found: Master,
+    cutover: CutoverRecord,
+    original: SharedSettings
+  ) {
+    const { store, platform, config } = broker
+    const master = found.broker
+    this.#broker = broker
+    this.#original = original
+    this.#cancelledBefore = store.counters.withheld.cancelled
+    this.#settings = new SettingsReturn(master, original)
+    this.#context = {
+      store,
+      master,
+      cutover,
+      resender: new Resender(master, this.#settings, platform.clock, cutover),
+      claim: delivered => this.#pending.claim(delivered),
+      step: () =>
+        this.#progress('sending and comparing messages', ++this.#steps.done, this.#steps.total)
     }
-  })
+    this.#pending = new PendingMessages(
+      this.#context,
+      found.settings,
+      config.settings.delayLevelsMs
+    )
+  }
 
-  progress('sending pending messages and consumer offsets')
-  const delayedMessages = await pending.sendDelayed(resender, delayLevelsMs)
-  const openTransactions = await pending.sendHalves(resender)
-  const topics = await settings.putTopics(snapshot)
-  await putOffsets(master, offsets)
-  const notes = [
-    store.tables.trim.position > cutover.position &&
-      'The first messages since the cutover have expired, and were not returned',
-    recreated.size > 0 &&
-      `RocketMQ keeps the messages from before these topics were recreated; the existing groups skip them: ${namesText([...recreated])}`,
-    kept.length > 0 &&
-      `RocketMQ did not recall these timer messages, and may deliver them (see its recallMessageEnable): ${namesText(kept)}`,
-    renumberedQueues > 0 &&
-      'Some offsets have changed: reset those that broadcasting consumers or applications store themselves'
-  ].filter(note => note !== false)
-  return {
-    master: master.address,
-    timeMs,
-    durationMs: Math.round(clock.wallMs() - timeMs),
-    messages,
-    renumberedQueues,
-    consumerOffsets: offsets.length,
-    topics,
-    groups,
-    delayedMessages,
-    openTransactions,
-    notes
+  /** Called whenever RocketMQ has begun to accept writes. */
+  async begin(progress: StepProgress): Promise<void> {
+    this.#progress = progress
+    progress("reading RocketMQ's pending messages")
+    await this.#pending.begin(this.#original)
+  }
+
+  /** Sends topics, groups and queued messages. Resolves to the number of new messages. */
+  async copyQueues(): Promise<number> {
+    await this.#pending.find()
+    const snapshot = takeSnapshot(this.#broker)
+    this.#plans = await this.#plan(snapshot)
+    await this.#settings.putGroups(snapshot)
+    await this.#settings.putTopics(snapshot)
+    await this.#pending.recallTimers()
+    const count = this.#plans.reduce((sum, { copy, end }) => sum + end - (copy?.end ?? end), 0)
+    // Each message is sent, and read back.
+    this.#steps = { done: 0, total: 2 * count }
+    await forEachConcurrently(this.#plans, async ({ copy, end }) => copy?.copyTo(end))
+    return count
+  }
+
+  /** Like `copyQueues`, with consumer offsets, and pending messages unless they are due soon. */
+  async copyMost(): Promise<number> {
+    const count = await this.copyQueues()
+    await this.#putOffsets()
+    return count + (await this.#pending.sendDelayed(DUE_SOON_MS))
+  }
+
+  /** Returns whether a consumer that keeps its offsets would skip messages of a topic. */
+  hasLowerOffsets(topic: string): boolean {
+    const queues = [...(this.#topics.get(topic)?.queues.values() ?? [])]
+    return queues.some(({ shifts }) => shifts.some(({ shift }) => shift < 0))
+  }
+
+  /** Sends the rest, while the group stores nothing. Rejects unless RocketMQ then has everything. */
+  async finish(): Promise<Omit<RollbackReport, 'timeMs' | 'durationMs'>> {
+    const { store, master, cutover } = this.#context
+    const [pending, settings] = [this.#pending, this.#settings]
+    await this.copyQueues()
+    // No queue is read after this, so all that RocketMQ delivers lies beyond the consumers' offsets.
+    await pending.sendDelayed(Number.NEGATIVE_INFINITY)
+    const openTransactions = await pending.sendHalves()
+    const queues = this.#plans.flatMap(({ copy }) => copy ?? [])
+    const repeated: string[] = []
+    await forEachConcurrently(queues, async copy => {
+      const count = await copy.repeatUnknown()
+      if (count > 0) repeated.push(`${count} in ${queueName(copy.queue)}`)
+    })
+    await settings.close()
+    const consumerOffsets = await this.#putOffsets()
+    const balances = pending.balances()
+    assertBalanced(balances)
+    const renumbered = queues.flatMap(({ queue, shifts }) => {
+      const first = shifts.find(({ shift }) => shift !== 0)?.first
+      if (first === undefined) return []
+      return `${queueName(queue)} from offset ${first} (by ${shifts.at(-1)!.shift} at its end)`
+    })
+    const cancelled = store.counters.withheld.cancelled - this.#cancelledBefore
+    const notes = [
+      store.tables.trim.position > cutover.position &&
+        'The first messages since the cutover have expired, and were not returned',
+      this.#recreated.size > 0 &&
+        `RocketMQ keeps the messages from before these topics were recreated; the existing groups skip them: ${namesText([...this.#recreated])}`,
+      pending.notRecalled.length > 0 &&
+        `RocketMQ did not recall these timer messages, and may deliver them (see its recallMessageEnable): ${namesText(pending.notRecalled)}`,
+      cancelled > 0 &&
+        `RocketMQ may deliver ${cancelled} messages that were cancelled during the rollback`,
+      repeated.length > 0 &&
+        `Messages that only RocketMQ had were stored again, so that no consumer skips them: ${namesText(repeated)}`,
+      renumbered.length > 0 &&
+        `Some offsets have changed: ${namesText(renumbered)}. Reset those that broadcasting consumers or applications store themselves`
+    ].filter(note => note !== false)
+    return {
+      master: master.address,
+      messages: queues.reduce((sum, { messages }) => sum + messages, 0),
+      renumberedQueues: renumbered.length,
+      consumerOffsets,
+      topics: settings.changed.topics.size,
+      groups: settings.changed.groups.size,
+      delayedMessages: pending.sentCount,
+      openTransactions,
+      balances,
+      notes
+    }
+  }
+
+  async #putOffsets(): Promise<number> {
+    const translated = this.#plans.flatMap(({ copy, offsets }) =>
+      offsets.map(own => ({ ...own, offset: copy?.translate(own.offset) ?? own.offset }))
+    )
+    await putOffsets(this.#context.master, translated)
+    return translated.length
+  }
+
+  async #plan(snapshot: Snapshot): Promise<QueuePlan[]> {
+    const { store, cutover } = this.#context
+    const { topicEpochs } = store.tables
+    const original = this.#original
+    const [own, earlier] = [byQueue(snapshot.offsets), byQueue(original.offsets)]
+    for (const [topic, { start }] of this.#topics) {
+      if (snapshot.topics.has(topic) && start === topicEpochs.startOf(topic)) continue
+      this.#topics.delete(topic)
+      this.#settings.forget(topic)
+    }
+    // The epochs must be those of the snapshot, so nothing is awaited before this.
+    for (const topic of snapshot.ranges.keys())
+      if (!isSystemTopic(topic) || (CLIENT_TOPICS.includes(topic) && original.topics.has(topic)))
+        getOrInsert(this.#topics, topic, () => ({
+          start: topicEpochs.startOf(topic),
+          queues: new Map()
+        }))
+    const plans: QueuePlan[] = []
+    for (const [topic, { queues }] of this.#topics) {
+      // Deleting it in RocketMQ would leave its old queues on the followers of a DLedger group.
+      const isRecreated = topicEpochs.isDeleted(topic, cutover.position - 1)
+      if (isRecreated && original.topics.has(topic)) this.#recreated.add(topic)
+      for (const [queueId, { first: oldest, end }] of snapshot.ranges.get(topic) ?? []) {
+        const first =
+          queues.get(queueId)?.queue.first ??
+          Math.min(end, await store.lookups.offsetByPosition(topic, queueId, cutover.position))
+        const queue = { topic, queueId, first, isContinued: first > oldest }
+        const byGroup = new Map(own.get(queueName(queue))?.map(offset => [offset.group, offset]))
+        if (isRecreated)
+          for (const old of [...(earlier.get(queueName(queue)) ?? []), ...byGroup.values()]) {
+            const offset = Math.max(first, byGroup.get(old.group)?.offset ?? 0)
+            byGroup.set(old.group, { ...old, offset })
+          }
+        if (end > 0 || byGroup.size > 0)
+          getOrInsert(queues, queueId, () => new QueueReturn(queue, this.#context))
+        plans.push({ copy: queues.get(queueId) ?? null, end, offsets: [...byGroup.values()] })
+      }
+    }
+    return plans
   }
 }
 
@@ -133,83 +222,4 @@ function takeSnapshot({ store, config }: ClusterContext): Snapshot {
     return { ...own, offset }
   })
   return { ...snapshot, offsets }
-}
-
-async function planQueues(
-  { store }: ClusterContext,
-  snapshot: Snapshot,
-  original: SharedSettings,
-  cutoverPosition: number
-): Promise<{ plans: QueuePlan[]; recreated: Set<string> }> {
-  const [own, earlier] = [byQueue(snapshot.offsets), byQueue(original.offsets)]
-  const plans: QueuePlan[] = []
-  const recreated = new Set<string>()
-  for (const [topic, ranges] of snapshot.ranges) {
-    if (isSystemTopic(topic) && !(CLIENT_TOPICS.includes(topic) && original.topics.has(topic)))
-      continue
-    // Deleting it in RocketMQ would leave its old queues on the followers of a DLedger group.
-    const isRecreated = store.tables.topicEpochs.isDeleted(topic, cutoverPosition - 1)
-    if (isRecreated && original.topics.has(topic)) recreated.add(topic)
-    for (const [queueId, range] of ranges) {
-      const found = await store.lookups.offsetByPosition(topic, queueId, cutoverPosition)
-      const first = Math.min(found, range.end)
-      const name = `${topic}/${queueId}`
-      const offsets = new Map(own.get(name)?.map(offset => [offset.group, offset]))
-      if (isRecreated)
-        for (const old of [...(earlier.get(name) ?? []), ...offsets.values()]) {
-          const offset = Math.max(first, offsets.get(old.group)?.offset ?? 0)
-          offsets.set(old.group, { ...old, offset })
-        }
-      const isContinued = first > range.first
-      plans.push({
-        topic,
-        queueId,
-        first,
-        end: range.end,
-        isContinued,
-        offsets: [...offsets.values()]
-      })
-    }
-  }
-  return { plans, recreated }
-}
-
-/** Groups the offsets of clients' groups by `topic/queueId`. */
-function byQueue(offsets: readonly ConsumerOffset[]): Map<string, ConsumerOffset[]> {
-  const found = new Map<string, ConsumerOffset[]>()
-  for (const offset of offsets) {
-    if (offset.group.startsWith(SYSTEM_GROUP_PREFIX)) continue
-    const name = `${offset.topic}/${offset.queueId}`
-    if (!found.has(name)) found.set(name, [])
-    found.get(name)!.push(offset)
-  }
-  return found
-}
-
-/**
- * Commits offsets, and reads them back. RocketMQ 5.5.0 may lose one of a group's concurrent first
- * commits for a topic (`ConsumerOffsetManager.commitOffset`), so the missing ones are repeated.
- */
-async function putOffsets(
-  master: Master['broker'],
-  offsets: readonly ConsumerOffset[]
-): Promise<void> {
-  const missing = async (): Promise<ConsumerOffset[]> => {
-    const { offsets: stored, groups } = await master.shared()
-    const key = (o: ConsumerOffset): string => `${o.group} ${o.topic}/${o.queueId} ${o.offset}`
-    const known = new Set(stored.map(key))
-    const names = new Set(groups.map(({ groupName }) => groupName))
-    // RocketMQ 5 rejects the offsets of a deleted group.
-    return offsets.filter(offset => names.has(offset.group) && !known.has(key(offset)))
-  }
-  for (let left = await missing(); left.length > 0; ) {
-    await forEachConcurrently(left, async ({ group, topic, queueId, offset }) => {
-      const fields = { consumerGroup: group, topic, queueId, commitOffset: offset }
-      await master.request(RequestCode.UPDATE_CONSUMER_OFFSET, fields)
-    })
-    const before = left.length
-    left = await missing()
-    if (left.length >= before)
-      throw new Error(`RocketMQ has not kept the offset of ${left[0]!.group} in ${left[0]!.topic}`)
-  }
 }

@@ -1,17 +1,21 @@
-import { decodeStoredMessages, MessageProperty, type StoredMessage } from '../../protocol/index.ts'
+import { pause } from '../../platform/index.ts'
+import { decodeStoredMessages, type StoredMessage } from '../../protocol/index.ts'
 import { type QueueRef, REPAIR_TIMEOUT_MS, type Store } from '../../store/index.ts'
 import type { RemoteBroker } from '../live/remoteBroker.ts'
 import type { CutoverRecord } from '../live/state.ts'
-import { ORIGIN, type Resender } from './resend.ts'
+import { queueName, rangeFrom, rangeOf, readRange, viewMessage } from './readBack.ts'
+import { isSame, type Resender } from './resend.ts'
 
 const READ_MESSAGES = 32
-/** Properties that consumers rely on. */
-const COMPARED = [MessageProperty.UNIQ_KEY, MessageProperty.TAGS, MessageProperty.KEYS]
+/** The pause until a sent message is looked for again doubles between these values, ms. */
+const POLL_MS_MIN = 2
+const POLL_MS_MAX = 8_192
+/** From this pause on, RocketMQ is asked whether it still dispatches, which is slow, ms. */
+const DISPATCH_MS = 512
 
 /** The part of a queue that the group has stored since the cutover. */
 export interface NewMessages extends QueueRef {
   readonly first: number
-  readonly end: number
   /** Whether the group has the message before `first`, so that RocketMQ's queue ended there. */
   readonly isContinued: boolean
 }
@@ -21,17 +25,17 @@ export interface ReturnContext {
   readonly master: RemoteBroker
   readonly resender: Resender
   readonly cutover: CutoverRecord
-  /** Whether RocketMQ has delivered a delayed message which the group has not. */
-  isPendingHere(delivered: StoredMessage): boolean
+  /** See `PendingMessages.claim`. */
+  claim(delivered: StoredMessage): boolean
   /** Called after each message that was sent or compared. May throw. */
   step(): void
 }
 
-export interface ReturnedQueue {
-  readonly messages: number
-  readonly isRenumbered: boolean
-  /** RocketMQ's offsets by the group's. */
-  readonly offsets: ReadonlyMap<number, number>
+/** Consecutive offsets of the group, which are higher by `shift` in RocketMQ. */
+interface Run {
+  readonly first: number
+  end: number
+  readonly shift: number
 }
 
 /** Returns the messages of a queue from `first` to before `end`, without cancelled ones. */
@@ -62,80 +66,122 @@ export async function* storedMessages(
 }
 
 /**
- * Sends RocketMQ the new messages of a queue that it lacks, in order, and then reads all of them
- * back. Each carries its offset in the group, so an interrupted rollback resumes without
- * duplicates. `consumed` are offsets from `first` on, which are translated.
+ * Sends RocketMQ the new messages of a queue in order, and reads them back. Each carries its offset
+ * in the group, so an interrupted rollback resumes without duplicates.
  */
-export async function returnQueue(
-  queue: NewMessages,
-  consumed: readonly number[],
-  context: ReturnContext
-): Promise<ReturnedQueue> {
-  const { store, master, resender, cutover } = context
-  const { topic, queueId, first, end, isContinued } = queue
-  const range = await master.range(topic, queueId)
-  if (range === null || (isContinued && range.end < first))
-    throw new Error(
-      `${topic}/${queueId} ended at offset ${first} at the cutover, but ends at ${range?.end} in ${master.address}`
+export class QueueReturn {
+  readonly queue: NewMessages
+  /** Messages that were compared with RocketMQ's. */
+  messages = 0
+  /** The group's offset up to which RocketMQ has the queue. */
+  end: number
+  readonly #context: ReturnContext
+  /** RocketMQ's offset up to which its queue was read; null before the first time. */
+  #readTo: number | null = null
+  readonly #runs: Run[] = []
+  /** Log positions of RocketMQ's messages of which the group has no record. */
+  readonly #unknown: number[] = []
+
+  constructor(queue: NewMessages, context: ReturnContext) {
+    this.queue = queue
+    this.end = queue.first
+    this.#context = context
+  }
+
+  /** Resolves when RocketMQ has returned all messages before an offset of the group. */
+  async copyTo(end: number): Promise<void> {
+    const { store, master, resender } = this.#context
+    if (this.#readTo === null) await this.#resume(end)
+    if (this.end >= end) return
+    let sentEnd = 0
+    for await (const message of storedMessages(store, this.queue, this.end, end)) {
+      await resender.send(message, 'queued', message.queueOffset)
+      sentEnd = message.queueOffset + 1
+      this.#context.step()
+    }
+    for (let waitMs = POLL_MS_MIN; ; waitMs *= 2) {
+      if (await this.#compare(end)) waitMs = POLL_MS_MIN
+      if (this.end >= sentEnd) break
+      if (waitMs > POLL_MS_MAX) throw this.#missing(this.end)
+      if (waitMs >= DISPATCH_MS) await master.awaitDispatched(null, resender.clock)
+      await pause(resender.clock, waitMs)
+    }
+    this.end = end
+  }
+
+  /** Returns RocketMQ's offset for a consumer that would continue at this one of the group. */
+  translate(offset: number): number {
+    const run = this.#runs.find(({ end }) => offset < end)
+    const next = run === undefined ? this.#readTo! : Math.max(offset, run.first) + run.shift
+    return offset < this.queue.first ? Math.min(offset, next) : next
+  }
+
+  /** Differences between RocketMQ's offsets and the group's, the last one at the queue's end. */
+  get shifts(): { readonly first: number; readonly shift: number }[] {
+    return [...this.#runs, { first: this.end, shift: this.#readTo! - this.end }]
+  }
+
+  /**
+   * Stores the messages that only RocketMQ has again, after every consumer's offset. Resolves to
+   * their number. Nothing must be copied afterwards.
+   */
+  async repeatUnknown(): Promise<number> {
+    const { master, resender } = this.#context
+    for (const position of this.#unknown)
+      await resender.send(await viewMessage(master, this.queue.topic, position), 'again', position)
+    return this.#unknown.length
+  }
+
+  async #resume(end: number): Promise<void> {
+    const { master, cutover } = this.#context
+    const { first, isContinued } = this.queue
+    const range = await rangeFrom(master, this.queue, cutover.masterPosition)
+    if (isContinued && range.end < first && first < end)
+      throw new Error(
+        `${queueName(this.queue)} ended at offset ${first} at the cutover, but ends at ${range.end} in ${master.address}`
+      )
+    this.#readTo = range.first
+    if (range.first < range.end) await this.#compare(end)
+  }
+
+  /** Reads what is new in RocketMQ's queue. Resolves to whether a returned message was. */
+  async #compare(end: number): Promise<boolean> {
+    const { store, master, resender } = this.#context
+    const before = this.end
+    const range = { first: this.#readTo!, end: (await rangeOf(master, this.queue)).end }
+    const own = storedMessages(store, this.queue, this.end, end)
+    let expected = (await own.next()).value
+    for await (const [offset, message] of readRange(master, this.queue, range)) {
+      this.#readTo = offset + 1
+      const origin = resender.originOf(message, 'queued')
+      if (origin === null) {
+        if (resender.originOf(message, 'again') === null && !this.#context.claim(message))
+          this.#unknown.push(message.physicalOffset)
+        continue
+      }
+      // It was stored twice, or belongs to a deleted topic of this name.
+      if (origin < this.end) continue
+      if (expected !== undefined && origin >= expected.queueOffset) {
+        if (origin > expected.queueOffset) throw this.#missing(expected.queueOffset)
+        if (!isSame(message, expected))
+          throw new Error(
+            `${queueName(this.queue)}: RocketMQ has changed the message of offset ${origin}`
+          )
+        this.messages += 1
+        expected = (await own.next()).value
+      }
+      const last = this.#runs.at(-1)
+      this.end = origin + 1
+      if (last?.end === origin && last.shift === offset - origin) last.end = this.end
+      else this.#runs.push({ first: origin, end: this.end, shift: offset - origin })
+      this.#context.step()
+    }
+    return this.end > before
+  }
+
+  #missing(offset: number): Error {
+    return new Error(
+      `${queueName(this.queue)}: RocketMQ does not return the message of offset ${offset}`
     )
-  const start = isContinued ? Math.max(first, range.first) : range.first
-  const prefix = `${cutover.verification.timeMs}:`
-  const originOf = ({ properties }: StoredMessage): number | null => {
-    const text = properties.get(ORIGIN)
-    return text?.startsWith(prefix) ? Number(text.slice(prefix.length)) : null
   }
-  async function* tail(): AsyncGenerator<StoredMessage> {
-    for await (const bytes of master.messages(topic, queueId, start))
-      for (const message of decodeStoredMessages(bytes))
-        if (message.physicalOffset >= cutover.masterPosition) yield message
-  }
-
-  let next = first
-  if (range.end > start)
-    for await (const message of tail()) next = Math.max(next, (originOf(message) ?? -1) + 1)
-  for await (const message of storedMessages(store, queue, next, end)) {
-    await resender.send(message, { [ORIGIN]: `${prefix}${message.queueOffset}` })
-    context.step()
-  }
-  if (next < end) await master.awaitDispatched(null, resender.clock)
-
-  const own = storedMessages(store, queue, first, end)
-  let expected = (await own.next()).value
-  const waiting = [...new Set(consumed)].sort((a, b) => b - a)
-  const offsets = new Map<number, number>()
-  let [messages, isRenumbered, masterEnd] = [0, false, range.end]
-  for await (const message of tail()) {
-    const { queueOffset } = message
-    const origin = originOf(message)
-    masterEnd = Math.max(masterEnd, queueOffset + 1)
-    // RocketMQ delivers its own copies of the messages that were pending at the cutover. Consumers
-    // may skip those that the group has delivered too, but nothing else.
-    const isRepeated =
-      message.properties.has(MessageProperty.REAL_TOPIC) && !context.isPendingHere(message)
-    const reached = origin ?? (isRepeated ? -1 : Number.POSITIVE_INFINITY)
-    while (waiting.length > 0 && waiting.at(-1)! <= reached)
-      offsets.set(waiting.pop()!, queueOffset)
-    if (origin === null || origin !== expected?.queueOffset) continue
-    if (!isSame(message, expected))
-      throw new Error(`${topic}/${queueId}: RocketMQ has changed the message of offset ${origin}`)
-    messages += 1
-    isRenumbered ||= origin !== queueOffset
-    expected = (await own.next()).value
-    context.step()
-  }
-  if (expected !== undefined)
-    throw new Error(
-      `${topic}/${queueId}: RocketMQ does not return the message of offset ${expected.queueOffset}`
-    )
-  for (const offset of waiting) offsets.set(offset, masterEnd)
-  return { messages, isRenumbered, offsets }
-}
-
-function isSame(a: StoredMessage, b: StoredMessage): boolean {
-  return (
-    a.body.equals(b.body) &&
-    a.flag === b.flag &&
-    a.reconsumeTimes === b.reconsumeTimes &&
-    COMPARED.every(name => a.properties.get(name) === b.properties.get(name))
-  )
 }

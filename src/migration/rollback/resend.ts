@@ -1,15 +1,21 @@
 import { type Clock, pause } from '../../platform/index.ts'
 import {
-  decodeStoredMessages,
+  decodeStoredMessage,
   MessageProperty,
   MessageSysFlag,
+  offsetIdOf,
+  parseOffsetMessageId,
   propertiesText,
   RequestCode,
   ResponseCode,
+  responseHeader,
   type StoredMessage,
   SystemTopic
 } from '../../protocol/index.ts'
 import { BrokerRejection, type RemoteBroker } from '../live/remoteBroker.ts'
+import type { CutoverRecord } from '../live/state.ts'
+import { rangeOf, viewMessage } from './readBack.ts'
+import type { SettingsReturn } from './settingsReturn.ts'
 
 /** Responses of a broker that has stored the message. */
 const STORED: readonly number[] = [
@@ -34,7 +40,6 @@ const DROPPED = [
   MessageProperty.TIMER_DELAY_SEC,
   MessageProperty.TIMER_DELAY_MS,
   MessageProperty.TIMER_DELIVER_MS,
-  MessageProperty.TIMER_OUT_MS,
   MessageProperty.TRAN_MSG,
   MessageProperty.TRANSACTION_CHECK_TIMES,
   MessageProperty.TRAN_PREPARED_QUEUE_OFFSET,
@@ -42,37 +47,80 @@ const DROPPED = [
   // Without it, RocketMQ waits for its replicas.
   MessageProperty.WAIT
 ]
-/** Property with the cutover, and a message's queue offset in the group, or position if pending. */
-export const ORIGIN = '_LEDGERMQ_OFFSET'
+/** Properties that consumers rely on. RocketMQ 5 adds a missing UNIQ_KEY. */
+const COMPARED = [MessageProperty.UNIQ_KEY, MessageProperty.TAGS, MessageProperty.KEYS]
+/** Property with the time of the cutover, a separator and a number. */
+const ORIGIN = '_LEDGERMQ_OFFSET'
+/**
+ * The number is the group's offset of a `queued` message, its log position of a `pending` one, and
+ * RocketMQ's log position of one that is stored `again`.
+ */
+const SEPARATORS = { queued: ':', pending: '@', again: '#' }
+type OriginKind = keyof typeof SEPARATORS
 
 /** Sends stored messages to a RocketMQ broker as a producer would. */
 export class Resender {
-  readonly #master: RemoteBroker
   readonly clock: Clock
+  readonly #master: RemoteBroker
+  readonly #settings: SettingsReturn
+  readonly #cutoverMs: number
 
-  constructor(master: RemoteBroker, clock: Clock) {
-    this.#master = master
+  constructor(
+    master: RemoteBroker,
+    settings: SettingsReturn,
+    clock: Clock,
+    cutover: CutoverRecord
+  ) {
     this.clock = clock
+    this.#master = master
+    this.#settings = settings
+    this.#cutoverMs = cutover.verification.timeMs
   }
 
-  /** Sends a message to its own queue. */
-  send(message: StoredMessage, added: Readonly<Record<string, string>>): Promise<void> {
-    return this.#send(message, message.topic, message.queueId, added)
+  /** Returns the number with which a message was sent since this cutover; null if it was not. */
+  originOf({ properties }: StoredMessage, kind: OriginKind): number | null {
+    const [text, prefix] = [properties.get(ORIGIN), this.#cutoverMs + SEPARATORS[kind]]
+    return text?.startsWith(prefix) ? Number(text.slice(prefix.length)) : null
   }
 
-  /** Sends a delayed or half message to the queue for which it waits. */
-  sendPending(message: StoredMessage, added: Readonly<Record<string, string>>): Promise<void> {
-    const { properties } = message
+  /** Sends a message to its own queue. Its TIMER_OUT_MS tells a later migration of its delivery. */
+  async send(message: StoredMessage, kind: OriginKind, origin: number): Promise<void> {
+    const added = { [ORIGIN]: this.#cutoverMs + SEPARATORS[kind] + origin }
+    await this.#send(message, message.topic, message.queueId, added)
+  }
+
+  /**
+   * Sends the delayed or half message at a log position to the queue for which it waits. Resolves
+   * to its record in RocketMQ's log.
+   */
+  async sendPending(
+    message: StoredMessage,
+    position: number,
+    added: Readonly<Record<string, string>>
+  ): Promise<StoredMessage> {
+    const properties = new Map(message.properties)
+    // RocketMQ would deliver the message at once.
+    properties.delete(MessageProperty.TIMER_OUT_MS)
+    const topic = properties.get(MessageProperty.REAL_TOPIC) ?? ''
     const queueId = Number(properties.get(MessageProperty.REAL_QID) ?? 0)
-    return this.#send(message, properties.get(MessageProperty.REAL_TOPIC) ?? '', queueId, added)
+    const id = await this.#send({ ...message, properties }, topic, queueId, {
+      ...added,
+      [ORIGIN]: this.#cutoverMs + SEPARATORS.pending + position
+    })
+    const at = parseOffsetMessageId(id)
+    const stored = at && (await viewMessage(this.#master, topic, at.physicalOffset))
+    if (stored === null || !isSame(stored, message))
+      throw new Error(`${topic}/${queueId}: RocketMQ does not return the pending message ${id}`)
+    return stored
   }
 
+  /** Resolves to RocketMQ's offset message id. */
   async #send(
     message: StoredMessage,
     topic: string,
     queueId: number,
     added: Readonly<Record<string, string>>
-  ): Promise<void> {
+  ): Promise<string> {
     const properties = new Map(message.properties)
     // A retry still has the origin that its message got in an earlier rollback.
     for (const name of [...DROPPED, ORIGIN]) properties.delete(name)
@@ -90,29 +138,48 @@ export class Resender {
       reconsumeTimes: message.reconsumeTimes,
       maxReconsumeTimes: RETRIES_MAX
     }
+    const code = RequestCode.SEND_MESSAGE
+    const isOrdered = await this.#settings.open(topic, queueId)
     for (let attempt = 1; ; attempt++) {
-      const response = await this.#master.call(RequestCode.SEND_MESSAGE, fields, message.body)
-      if (STORED.includes(response.code)) return
+      const response = await this.#master.call(code, fields, message.body)
+      if (STORED.includes(response.code)) return responseHeader(code, response).msgId ?? ''
       const isBusy = response.code === ResponseCode.SYSTEM_BUSY || BUSY.test(response.remark ?? '')
       if (!isBusy || attempt === BUSY_ATTEMPTS) {
-        const rejection = new BrokerRejection(
-          this.#master.address,
-          RequestCode.SEND_MESSAGE,
-          response
-        )
-        throw new Error(`a message for ${topic}/${queueId} was not stored: ${rejection.message}`)
+        const reason = new BrokerRejection(this.#master.address, code, response).message
+        // RocketMQ marks the topic again with each registration (`updateOrderTopicConfig`).
+        const remedy =
+          isOrdered && response.code === ResponseCode.NO_PERMISSION
+            ? `. If the name servers list the topic as ordered, remove that entry until the rollback is complete: mqadmin deleteKvConfig -s ORDER_TOPIC_CONFIG -k ${topic}`
+            : ''
+        throw new Error(`a message for ${topic}/${queueId} was not stored: ${reason}${remedy}`)
       }
       await pause(this.clock, BUSY_MS)
-      if (ORIGIN in added && (await this.#lastOrigin(topic, queueId)) === added[ORIGIN]) return
+      // An earlier copy of a pending message may have been delivered with the same origin.
+      const last = added[ORIGIN]!.includes(SEPARATORS.queued)
+        ? await this.#last(topic, queueId)
+        : null
+      if (last !== null && last.properties.get(ORIGIN) === added[ORIGIN]) return offsetIdOf(last)
     }
   }
 
   /** A DLedger leader also reports that it is busy if its followers confirm a message too late. */
-  async #lastOrigin(topic: string, queueId: number): Promise<string | undefined> {
+  async #last(topic: string, queueId: number): Promise<StoredMessage | null> {
     const master = this.#master
     await master.awaitDispatched(null, this.clock)
-    const { end = 0 } = (await master.range(topic, queueId)) ?? {}
-    const { bytes } = await master.pull(topic, queueId, Math.max(0, end - 1), 1)
-    return decodeStoredMessages(bytes)[0]?.properties.get(ORIGIN)
+    const { end } = await rangeOf(master, { topic, queueId })
+    const bytes = await master.messageAt(topic, queueId, Math.max(0, end - 1))
+    return bytes && decodeStoredMessage(bytes)
   }
+}
+
+/** Returns whether RocketMQ has stored a message as it was sent. */
+export function isSame(stored: StoredMessage, sent: StoredMessage): boolean {
+  const isKept = (name: string): boolean =>
+    !sent.properties.get(name) || stored.properties.get(name) === sent.properties.get(name)
+  return (
+    stored.body.equals(sent.body) &&
+    stored.flag === sent.flag &&
+    stored.reconsumeTimes === sent.reconsumeTimes &&
+    COMPARED.every(isKept)
+  )
 }

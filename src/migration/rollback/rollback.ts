@@ -1,16 +1,17 @@
 /**
  * The rollback, in which the RocketMQ brokers that this group has replaced take over again:
  *
- *   sending: the group leaves the routes and rejects clients; RocketMQ accepts writes under its
- *       │    other name, and gets what was stored since the cutover. A failure undoes this stage
- *   switching: RocketMQ's brokers get their original settings. A failure is retried
+ *   exposed: the group serves. RocketMQ is a master under its other name, without permissions, so
+ *       │    clients send it heartbeats but use none of its queues. It gets the data in rounds
+ *   sending: all members hold requests, and RocketMQ gets the rest. A failure up to here is undone
  *       │
- *   done: the group stays out of service
+ *   switching: RocketMQ takes the leader's place in the routes. Then it `serves`: the members
+ *       │      relay to it, and its other brokers get their settings. A failure is retried
+ *   done: clients have had the time to refresh their routes
  */
-import type { LeaderTerm } from '../../broker/index.ts'
-import { type ClusterContext, jobCount } from '../../broker/index.ts'
-import { reasonOf } from '../../platform/index.ts'
-import { TopicPerm, topicKindOf } from '../../protocol/index.ts'
+import { type ClusterContext, jobCount, type LeaderTerm } from '../../broker/index.ts'
+import { pause, reasonOf } from '../../platform/index.ts'
+import { REPLACED_SUFFIX, topicKindOf } from '../../protocol/index.ts'
 import {
   awaitElection,
   hasController,
@@ -18,7 +19,7 @@ import {
   readReplicatedEnd
 } from '../live/controller.ts'
 import type { Master, Masters } from '../live/masters.ts'
-import { rename } from '../live/rename.ts'
+import { rename, unregister } from '../live/rename.ts'
 import {
   type CutoverRecord,
   cutoverOf,
@@ -31,8 +32,31 @@ import {
 import { all, change, NO_PERMISSION } from '../live/takeOver.ts'
 import { namesText } from '../verify/findings.ts'
 import type { StepProgress } from '../verify/verifyCopy.ts'
-import { returnData } from './dataReturn.ts'
+import {
+  assertConsumersContinue,
+  knowsConsumers,
+  RunningConsumersError,
+  returnLocks
+} from './consumers.ts'
+import { DataReturn } from './dataReturn.ts'
 import { returnUsers } from './usersReturn.ts'
+
+const MASTER_ID = '0'
+/** Requests are held after a round of this duration, ms, or when rounds no longer get shorter. */
+const SHORT_ROUND_MS = 200
+const STEADY_ROUNDS = 3
+/** A round counts as shorter below this part of the shortest one. */
+const SHORTER = 0.9
+/** Sends would time out during a round of more than this duration, ms, and so many messages. */
+const LONG_ROUND_MS = 2_000
+const LONG_ROUND_MESSAGES = 1_000
+const POLL_MS = 500
+
+/** The progress of a rollback that has asked for consumers to stop, which should be brief. */
+class Interrupted {
+  /** By the address and boot time of the broker that has the data. */
+  readonly data = new Map<string, DataReturn>()
+}
 
 /** Rejects on any failure. `settleRollback` then undoes or completes it. */
 export async function rollBack(
@@ -41,50 +65,176 @@ export async function rollBack(
   masters: Masters,
   progress: StepProgress
 ): Promise<void> {
-  const { store, logger } = broker
+  const { store, logger, auth } = broker
+  const { clock } = broker.platform
   if (rollbackOf(store)?.stage === 'done') return
   const cutover = cutoverOf(store)
   if (cutover === null)
     throw new Error('version 0.2.0 made this cutover, and recorded too little: use exportStore')
   assertReturnable(broker)
-  const assertLeader = (): void => term.throwIfEnded()
-  // The next leader starts over, and a former one must not overwrite what it sends.
+  term.throwIfEnded()
+  const timeMs = Math.round(clock.wallMs())
+  const raftTerm = store.raft.status().term
+  // The next leader starts over, and a former one must not overwrite what it sends. `term` itself
+  // ends when requests are held.
+  const leading = (): LeaderTerm => {
+    if (broker.term !== term && store.raft.status().term !== raftTerm) throw term.notLeader()
+    broker.term.throwIfEnded()
+    return broker.term
+  }
   const found = await findMaster(masters, cutover)
-  const master = { ...found, broker: found.broker.guardedBy(assertLeader) }
-
-  progress('the group leaves the routes')
-  await term.execute(recordRollback({ stage: 'sending' }))
-  // Sends that were accepted before that took effect are applied after this.
-  await term.barrier()
-  // A consumer may have connected in the meantime, or a topic may have been created.
-  assertReturnable(broker)
-  // Producers do not send to a broker without write permission, but it accepts their messages.
-  await master.broker.configure({
-    brokerPermission: String(TopicPerm.read),
-    ...(isRetired(master) ? { brokerRole: cutover.original.settings['brokerRole']! } : {})
-  })
-  const isWaiting = master.settings.get('allAckInSyncStateSet') === 'true'
-  if (
-    hasController(master.settings) &&
-    isWaiting &&
-    (await readReplicatedEnd(master.broker)) === null
-  )
-    throw new Error(
-      `${master.broker.address} would wait for a slave that is not connected: set its allAckInSyncStateSet to false with RocketMQ's mqadmin updateBrokerConfig`
+  const master = { ...found, broker: found.broker.guardedBy(leading) }
+  const { address } = master.broker
+  const instanceOf = async (): Promise<string> => `${address} ${await master.broker.bootTime()}`
+  const instance = await instanceOf()
+  const data =
+    term.find(Interrupted)?.data.get(instance) ??
+    new DataReturn(broker, master, cutover, await master.broker.shared())
+  const interrupted = term.hold(new Interrupted())
+  let returnedUsers = ''
+  const prepare = async (): Promise<void> => {
+    assertReturnable(broker)
+    assertConsumersContinue(broker, master, topic => data.hasLowerOffsets(topic))
+    const users = JSON.stringify(
+      auth.users('').map(user => [user, auth.acl(`User:${user.username}`)])
     )
-  for (const address of addressesOf(cutover))
-    await returnUsers(broker, masters.at(address).guardedBy(assertLeader))
-  const report = await returnData(broker, master, cutover, progress)
-  if (!(await masters.leads(found.broker)))
-    throw new Error(`${master.broker.address} is no longer the leader of its group`)
+    if (users === returnedUsers) return
+    for (const each of addressesOf(cutover))
+      await returnUsers(broker, masters.at(each).guardedBy(leading))
+    returnedUsers = users
+  }
 
-  progress("RocketMQ's brokers get their settings back")
-  await term.execute(recordRollback({ stage: 'switching', report }))
-  await settleRollback(term, broker, masters)
+  await term.execute(recordExposed(true))
+  await expose(master, cutover)
+  // A client learns the route within one period, and sends a heartbeat within the next.
+  const knownMs = clock.monotonicMs() + 2 * broker.config.settings.shutdownGraceMs
+  await data.begin(progress)
+  try {
+    await catchUp(broker, () => data.copyQueues())
+    while (clock.monotonicMs() < knownMs && !(await knowsConsumers(broker, master.broker))) {
+      progress("waiting until RocketMQ has the consumers' heartbeats")
+      await pause(clock, POLL_MS)
+      await data.copyQueues()
+    }
+    await prepare()
+  } catch (error) {
+    if (error instanceof RunningConsumersError) interrupted.data.set(instance, data)
+    throw error
+  }
+  if ((await instanceOf()) !== instance) throw new Error(`${address} was restarted: try again`)
+  await catchUp(broker, () => data.copyMost())
+
+  progress('requests are held, and the last messages are sent')
+  const heldFromMs = clock.monotonicMs()
+  await term.execute(recordRollback({ stage: 'sending' }))
+  // Writes that were accepted before that took effect are applied after this.
+  await Promise.all([store.offsets.awaitApplied(), leading().barrier()])
+  const sent = await data.finish()
+  // A consumer may have connected in the meantime, or a topic may have been created.
+  await prepare()
+  if (!(await masters.leads(found.broker)))
+    throw new Error(`${address} is no longer the leader of its group`)
+  // Last, because RocketMQ 5 turns the retries of a group with locks into dead letters.
+  await returnLocks(broker, master.broker)
+  const report = { ...sent, timeMs, durationMs: Math.round(clock.wallMs() - timeMs) }
+  await Promise.all([
+    leading().execute(recordExposed(false)),
+    leading().execute(recordRollback({ stage: 'switching', report }))
+  ])
+  await switchOver(leading(), broker, masters)
   logger.info('This group was rolled back to RocketMQ', {
-    master: report.master,
-    messages: report.messages
+    master: address,
+    messages: report.messages,
+    clientsWaitedMs: Math.round(clock.monotonicMs() - heldFromMs)
   })
+  const seconds = broker.config.settings.shutdownGraceMs / 1000
+  progress(`RocketMQ serves; clients move to it, which takes ${seconds} s`)
+  await settleRollback(leading(), broker, masters)
+}
+
+/** Repeats a round, which resolves to its number of messages, until the next one will be short. */
+async function catchUp({ platform }: ClusterContext, round: () => Promise<number>): Promise<void> {
+  const { clock } = platform
+  for (let [shortestMs, steady] = [Number.POSITIVE_INFINITY, 0]; ; ) {
+    const beganMs = clock.monotonicMs()
+    const messages = await round()
+    const tookMs = clock.monotonicMs() - beganMs
+    if (tookMs <= SHORT_ROUND_MS) return
+    steady = tookMs < SHORTER * shortestMs ? 0 : steady + 1
+    shortestMs = Math.min(shortestMs, tookMs)
+    if (steady < STEADY_ROUNDS) continue
+    if (tookMs <= LONG_ROUND_MS || messages <= LONG_ROUND_MESSAGES) return
+    if (steady < 2 * STEADY_ROUNDS) continue
+    throw new Error(
+      `messages arrive as fast as RocketMQ takes them back, ${Math.round((1000 * messages) / tookMs)} per second: slow the producers down, and try again`
+    )
+  }
+}
+
+/** Makes a broker store what it is sent. RocketMQ 5 delivers its timers only with a master's id. */
+async function expose(master: Master, { original }: CutoverRecord): Promise<void> {
+  const { broker, settings } = master
+  const brokerRole = original.settings['brokerRole']!
+  // Setting brokerPermission makes it register immediately.
+  await broker.configure({
+    brokerPermission: NO_PERMISSION,
+    ...(isRetired(master) ? { brokerId: MASTER_ID, brokerRole } : {})
+  })
+  const isWaiting = hasController(settings) && settings.get('allAckInSyncStateSet') === 'true'
+  if (isWaiting && (await readReplicatedEnd(broker)) === null)
+    throw new Error(
+      `${broker.address} would wait for a slave that is not connected: set its allAckInSyncStateSet to false with RocketMQ's mqadmin updateBrokerConfig`
+    )
+}
+
+/** Returns the settings with which a broker serves under its own name. `current` are its present ones. */
+function servingSettings(
+  { original }: CutoverRecord,
+  address: string,
+  current: ReadonlyMap<string, string>
+): Record<string, string> & { brokerName: string; brokerPermission: string } {
+  const {
+    brokerName = '',
+    brokerPermission = '',
+    brokerId = '',
+    brokerRole = ''
+  } = original.settings
+  const { slaveReadEnable = '', transactionTimeOut = '' } = original.settings
+  return {
+    brokerName: original.names[address] ?? brokerName,
+    brokerPermission,
+    // After an election, DLedger or the controller has assigned the roles.
+    ...(current.get('brokerId') === REPLACED_ID ? { brokerId, brokerRole } : {}),
+    ...(address === original.master ? { slaveReadEnable, transactionTimeOut } : {})
+  }
+}
+
+/** Puts RocketMQ's master in this leader's place in the routes, and releases the held requests. */
+async function switchOver(
+  term: LeaderTerm,
+  broker: ClusterContext,
+  masters: Masters
+): Promise<void> {
+  const state = rollbackOf(broker.store)
+  if (state?.stage !== 'switching' || state.serves) return
+  const master = masters.at(state.report.master)
+  const settings = servingSettings(
+    cutoverOf(broker.store)!,
+    master.address,
+    await master.settings()
+  )
+  term.throwIfEnded()
+  await broker.registration.cede()
+  // Name and permission change at once, or the queues would leave the routes in between.
+  await master.configure(settings)
+  await term.execute(recordRollback({ ...state, serves: true }))
+}
+
+/** Returns the group to service if its rollback has not sent everything. */
+export async function resumeService(term: LeaderTerm, { store }: ClusterContext): Promise<void> {
+  if (rollbackOf(store)?.stage !== 'sending') return
+  await term.execute(recordExposed(true))
+  await term.execute(recordRollback(null))
 }
 
 /** Completes a rollback that has sent everything, and undoes any other. */
@@ -93,54 +243,68 @@ export async function settleRollback(
   broker: ClusterContext,
   masters: Masters
 ): Promise<void> {
-  const { store } = broker
+  const { store, config } = broker
+  const { clock } = broker.platform
+  // RocketMQ may be down, which must not keep this group out of service.
+  await resumeService(term, broker)
+  await switchOver(term, broker, masters)
   const state = rollbackOf(store)
-  if (state?.stage === 'sending') {
-    // RocketMQ may be down, which must not keep this group out of service.
-    await term.execute(recordExposed(true))
-    await term.execute(recordRollback(null))
-  }
-  if (isExposed(store)) await hide(term, broker, masters)
+  if (state === null && isExposed(store)) await hide(term, broker, masters)
   if (state?.stage !== 'switching') return
-  const { master: address, settings, names } = cutoverOf(store)!.original
-  const { brokerName = '', brokerPermission = '', brokerId = '', brokerRole = '' } = settings
-  const { slaveReadEnable = '', transactionTimeOut = '' } = settings
-  const members = Object.entries({ ...names, [address]: brokerName })
-  const restore = async ([member, name]: readonly [string, string]): Promise<void> => {
-    const remote = masters.at(member)
-    await rename(broker, remote, name)
-    // After an election, DLedger or the controller has assigned the roles.
-    const hasOwnRole = (await remote.settings()).get('brokerId') !== REPLACED_ID
-    await change(remote, {
-      ...(hasOwnRole ? {} : { brokerId, brokerRole }),
-      ...(member === address ? { slaveReadEnable, transactionTimeOut } : {}),
-      brokerPermission
+  const movedMs = clock.monotonicMs() + config.settings.shutdownGraceMs
+  const cutover = cutoverOf(store)!
+  const master = masters.at(state.report.master)
+  const current = await master.settings()
+  const { brokerName, brokerPermission } = servingSettings(cutover, master.address, current)
+  await unregister(broker, new Map([...current, ['brokerName', brokerName + REPLACED_SUFFIX]]))
+  // RocketMQ's name servers have dropped its heartbeat along with that name.
+  await master.configure({ brokerPermission })
+  // The controller considers renamed brokers dead. It must not elect one of the slaves, which have
+  // not copied the topics and offsets of the rollback.
+  if (cutover.hasController) await awaitElection(current, each => masters.at(each), clock)
+  await all(
+    addressesOf(cutover).map(async address => {
+      const remote = masters.at(address)
+      const settings = servingSettings(cutover, address, await remote.settings())
+      await rename(broker, remote, settings.brokerName)
+      await change(remote, settings)
     })
-  }
-  if (cutoverOf(store)!.hasController) {
-    // The controller considers renamed brokers dead. It must not elect one of the slaves, which
-    // have not copied the topics and offsets of the rollback.
-    await restore([address, brokerName])
-    const restored = await masters.at(address).settings()
-    await awaitElection(restored, each => masters.at(each), broker.platform.clock)
-  }
-  await all(members.map(restore))
+  )
+  while (term.isActive && clock.monotonicMs() < movedMs) await pause(clock, POLL_MS)
   await term.execute(recordRollback({ ...state, stage: 'done' }))
 }
 
-/** Removes RocketMQ's brokers from the routes again: consumers would get their messages twice. */
+/** Gives RocketMQ's brokers the settings that the cutover has left. */
 async function hide(term: LeaderTerm, { store }: ClusterContext, masters: Masters): Promise<void> {
+  const cutover = cutoverOf(store)!
   await all(
-    addressesOf(cutoverOf(store)!).map(async address => {
-      const remote = masters.at(address)
-      const hasOwnRole = (await remote.settings()).get('brokerId') !== REPLACED_ID
+    addressesOf(cutover).map(async address => {
+      const remote = masters.at(address).guardedBy(() => term.throwIfEnded())
+      const id = (await remote.settings()).get('brokerId')
+      // A broker that was restarted or elected has a role of its own.
+      const wasRetired =
+        id === REPLACED_ID ||
+        (id === MASTER_ID &&
+          address === cutover.original.master &&
+          (await remote.bootTime()) === cutover.bootTime)
       await change(remote, {
         brokerPermission: NO_PERMISSION,
-        ...(hasOwnRole ? {} : { brokerRole: 'SLAVE' })
+        ...(wasRetired ? { brokerId: REPLACED_ID, brokerRole: 'SLAVE' } : {})
       })
     })
   )
   await term.execute(recordExposed(false))
+}
+
+/** Returns the message of a failed rollback, which says who serves the clients now. */
+export function failureText({ store }: ClusterContext, master: string, reason: string): string {
+  const state = rollbackOf(store)
+  if (state === null || state.stage === 'sending')
+    return `the rollback to ${master} has failed, and this group still serves the clients: ${reason}`
+  const who = state.serves
+    ? 'serves the clients, but not all RocketMQ brokers have their settings back'
+    : 'has all data, but nobody serves the clients until it has its settings back'
+  return `${state.report.master} ${who}, which this group retries: ${reason}`
 }
 
 function addressesOf({ original }: CutoverRecord): string[] {
@@ -153,13 +317,8 @@ function isRetired({ settings }: Master): boolean {
 }
 
 /** Throws if the rollback would lose or corrupt something. */
-function assertReturnable({ store, consumers }: ClusterContext): void {
+function assertReturnable({ store }: ClusterContext): void {
   const { tables } = store
-  const connected = consumers.groups().filter(({ members }) => members.size > 0)
-  if (connected.length > 0)
-    throw new Error(
-      `stop the consumers first: they would continue at their offsets in this group, and could skip messages where RocketMQ's differ. Connected groups: ${namesText(connected.map(({ name }) => name))}`
-    )
   const special = [...tables.topics.values()]
     .filter(topic => !['ordinary', 'internal'].includes(topicKindOf(topic)))
     .map(topic => `${topic.topicName} (${topicKindOf(topic)})`)

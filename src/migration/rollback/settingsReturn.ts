@@ -1,4 +1,5 @@
 /** Gives a RocketMQ broker the topics and groups that a group has now. */
+import { Mutex } from '../../platform/index.ts'
 import {
   GROUP_FIELDS,
   isSystemTopic,
@@ -11,74 +12,90 @@ import type { SharedSettings } from '../files/sourceSettings.ts'
 import { BrokerRejection, type RemoteBroker } from '../live/remoteBroker.ts'
 
 const TOPIC_KEYS = ['readQueueNums', 'writeQueueNums', 'perm', 'order'] as const
-const READ_WRITE = TopicPerm.read | TopicPerm.write
 
 /** Tracks the settings of a RocketMQ broker while they are changed. */
 export class SettingsReturn {
+  /** Names of the topics and groups that were created, changed or deleted. */
+  readonly changed = { topics: new Set<string>(), groups: new Set<string>() }
   readonly #master: RemoteBroker
   readonly #original: SharedSettings
   readonly #topics: Map<string, TopicSettings>
+  readonly #groups: Map<string, GroupSettings>
+  #modes: SharedSettings['modes']
+  /** The group's topics at the last `putTopics`. */
+  #desired: SharedSettings['topics'] = new Map()
+  /** Number of queues that `open` has opened, by topic. */
+  readonly #opened = new Map<string, number>()
+  readonly #opening = new Mutex()
 
   /** `original`: its settings before any change. */
   constructor(master: RemoteBroker, original: SharedSettings) {
     this.#master = master
     this.#original = original
     this.#topics = new Map(original.topics)
+    this.#groups = new Map(original.groups.map(group => [group.groupName, group]))
+    this.#modes = original.modes
   }
 
-  /** Whether a pull can read the queue. */
-  isReadable(topic: string, queueId: number): boolean {
-    const { perm = 0, readQueueNums = 0 } = this.#topics.get(topic) ?? {}
-    return (perm & TopicPerm.read) !== 0 && queueId < readQueueNums
+  /** Makes a queue accept sends until `close`. Resolves to whether its topic is ordered. */
+  async open(topic: string, queueId: number): Promise<boolean> {
+    const desired = this.#desired.get(topic)
+    if (desired !== undefined && queueId >= (this.#opened.get(topic) ?? 0))
+      await this.#opening.run(async () => {
+        const count = Math.max(queueId + 1, this.#opened.get(topic) ?? 0)
+        await this.#putTopic(opened(desired, count))
+        this.#opened.set(topic, count)
+      })
+    return desired?.order === true
   }
 
-  /** Makes a topic's first `count` queues accept sends and pulls, until `putTopics`. */
-  async openTopic(topic: TopicSettings, count: number): Promise<void> {
-    const known = this.#topics.get(topic.topicName) ?? topic
-    await this.#putTopic({
-      ...known,
-      readQueueNums: Math.max(known.readQueueNums, count),
-      writeQueueNums: Math.max(known.writeQueueNums, count),
-      perm: known.perm | READ_WRITE,
-      // A broker without write permission rejects sends to such topics only.
-      order: false
-    })
+  /** Gives the opened topics their own settings. */
+  async close(): Promise<void> {
+    this.#opened.clear()
+    await this.putTopics({ topics: this.#desired })
   }
 
-  /** Resolves to the number of topics that differ from the original ones. */
-  async putTopics({ topics }: SharedSettings): Promise<number> {
-    let count = 0
-    for (const [name, topic] of topics)
-      if ((await this.#putTopic(topic)) && !isSameTopic(topic, this.#original.topics.get(name)))
-        count += 1
-    for (const topic of this.#original.topics.keys()) {
-      if (topics.has(topic) || isSystemTopic(topic)) continue
-      if (
-        await this.#changeTopic(this.#master.request(RequestCode.DELETE_TOPIC_IN_BROKER, { topic }))
-      )
-        count += 1
+  /** Makes the next `putTopics` send a topic, which a command for the cluster may have deleted. */
+  forget(topic: string): void {
+    const known = this.#topics.get(topic)
+    if (known !== undefined) this.#topics.set(topic, { ...known, perm: -1 })
+  }
+
+  async putTopics({ topics }: Pick<SharedSettings, 'topics'>): Promise<void> {
+    this.#desired = topics
+    for (const [name, topic] of topics) {
+      const count = this.#opened.get(name)
+      const isPut = await this.#putTopic(count === undefined ? topic : opened(topic, count))
+      if (isPut && !isSameTopic(topic, this.#original.topics.get(name)))
+        this.changed.topics.add(name)
     }
-    return count
+    for (const topic of this.#topics.keys()) {
+      if (topics.has(topic) || isSystemTopic(topic)) continue
+      const deletion = this.#master.request(RequestCode.DELETE_TOPIC_IN_BROKER, { topic })
+      if (await this.#changeTopic(deletion)) this.changed.topics.add(topic)
+      this.#topics.delete(topic)
+    }
   }
 
-  /** Resolves to the number of groups that were changed. */
-  async putGroups({ groups, modes }: SharedSettings): Promise<number> {
-    const left = new Map(this.#original.groups.map(group => [group.groupName, group]))
-    let count = 0
+  async putGroups({ groups, modes }: SharedSettings): Promise<void> {
+    const left = new Set(this.#groups.keys())
     for (const group of groups) {
-      const known: GroupSettings | undefined = left.get(group.groupName)
+      const known = this.#groups.get(group.groupName)
       left.delete(group.groupName)
       if (GROUP_FIELDS.every(key => known?.[key] === group[key])) continue
       const body = Buffer.from(JSON.stringify(group))
       await this.#master.request(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body)
-      count += 1
+      this.#groups.set(group.groupName, group)
+      this.changed.groups.add(group.groupName)
     }
-    for (const groupName of left.keys()) {
+    for (const groupName of left) {
       const fields = { groupName, removeOffset: true, cleanOffset: true }
       await this.#master.request(RequestCode.DELETE_SUBSCRIPTIONGROUP, fields)
+      this.#groups.delete(groupName)
+      this.changed.groups.add(groupName)
     }
     for (const [key, mode] of modes) {
-      if (JSON.stringify(mode) === JSON.stringify(this.#original.modes.get(key))) continue
+      if (JSON.stringify(mode) === JSON.stringify(this.#modes.get(key))) continue
       const at = key.lastIndexOf('@')
       const body = { ...mode, topic: key.slice(0, at), consumerGroup: key.slice(at + 1) }
       // RocketMQ 4 has no such request, and its consumers pull.
@@ -88,7 +105,7 @@ export class SettingsReturn {
         Buffer.from(JSON.stringify(body))
       )
     }
-    return count + left.size
+    this.#modes = modes
   }
 
   /** Resolves to false if RocketMQ maintains the topic itself. */
@@ -130,4 +147,15 @@ export class SettingsReturn {
 
 function isSameTopic(a: TopicSettings, b: TopicSettings | undefined): boolean {
   return TOPIC_KEYS.every(key => a[key] === b?.[key])
+}
+
+/** Returns the settings with which a topic's first `count` queues accept sends. */
+function opened(topic: TopicSettings, count: number): TopicSettings {
+  return {
+    ...topic,
+    writeQueueNums: Math.max(topic.writeQueueNums, count),
+    perm: topic.perm | TopicPerm.write,
+    // A broker without write permission rejects sends to such topics only.
+    order: false
+  }
 }

@@ -51,6 +51,8 @@ export const TRAITS = {
   servedAfterRemoval: 'A node that was removed from its group still handles it.',
   sentByMembers: "Members also send it on their own behalf, authorized by the group's key.",
   tracksClient: 'During a migration, it is both relayed to the RocketMQ master and handled here.',
+  aboutClients:
+    'It is about the connected clients, so a group that is rolled back does not relay it.',
   anyGroup: 'A proxy passes it to any broker group.',
   everyGroup: 'A proxy passes it to every broker group.',
   routes: 'Every client needs it. A proxy without an account passes it on unchecked.',

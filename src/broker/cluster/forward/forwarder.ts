@@ -19,6 +19,8 @@ const AFTER_STALL_MS = 250
 const TIMEOUT_CHECK_MS = 100
 /** Time for which the leader may hold a poll that a stopping member forwards, in ms. */
 const LAST_POLL_MS = 1_000
+/** Time for which requests wait for the switch of a rollback, in ms. */
+const PAUSE_MS_MAX = 30_000
 const UNAVAILABLE_REMARK =
   'service not available now. This broker does not lead its group and knows no leader that accepts the request, try again.'
 
@@ -90,6 +92,7 @@ export class Forwarder {
   readonly #broker: Needs
   readonly #stalls: Stalls
   readonly #acceptsWrites: () => boolean
+  readonly #isPaused: () => boolean
   readonly #runLocally: RunLocally
   #held: ForwardedRequest[] = []
   /** Number of each client's requests in `#held`. */
@@ -110,6 +113,8 @@ export class Forwarder {
       stalls: Stalls
       /** Returns whether held requests may run here. */
       acceptsWrites: () => boolean
+      /** Returns whether a rollback keeps the leader from handling requests. */
+      isPaused: () => boolean
       runLocally: RunLocally
     }
   ) {
@@ -117,6 +122,7 @@ export class Forwarder {
     this.#stalls = o.stalls
     this.#broker.members.onOpen = () => this.roleChanged()
     this.#acceptsWrites = o.acceptsWrites
+    this.#isPaused = o.isPaused
     this.#runLocally = o.runLocally
     this.#requestLimit = broker.limits.add({
       name: 'forwardHoldMaxRequests',
@@ -191,6 +197,7 @@ export class Forwarder {
       this.#runLocally(item.handler, item.request, { ...item.caller, heldMs })
       return true
     }
+    if (this.#isPaused()) return false
     const { leaderId, leaderBrokerAddress: address } = this.#broker.store.raft
     if (leaderId === this.#broker.config.settings.selfId || address === null) return false
     const link = this.#broker.members.find(address)
@@ -245,12 +252,15 @@ export class Forwarder {
     return canHold && !isOneway(request) && this.#stalls.endedWithin(AFTER_STALL_MS)
   }
 
+  get #holdMs(): number {
+    return this.#isPaused() ? PAUSE_MS_MAX : this.#broker.config.values.forwardHoldMillis
+  }
+
   #hold(item: ForwardedRequest): void {
-    const { forwardHoldMillis } = this.#broker.config.values
     const waitedMs = this.#broker.platform.clock.monotonicMs() - item.arrivedMs
     if (
       this.#stopped ||
-      waitedMs >= forwardHoldMillis ||
+      waitedMs >= this.#holdMs ||
       !this.#requestLimit.admits(item.owner) ||
       !this.#byteLimit.admits(item.owner, item.bytes)
     ) {
@@ -281,7 +291,7 @@ export class Forwarder {
   #pump(): void {
     const held = this.#takeHeld()
     const nowMs = this.#broker.platform.clock.monotonicMs()
-    const holdMs = this.#broker.config.values.forwardHoldMillis
+    const holdMs = this.#holdMs
     for (const item of held) {
       // Dropped if the client has disconnected, except for one-way requests, such as a consumer's
       // last offsets.

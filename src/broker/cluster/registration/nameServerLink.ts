@@ -137,8 +137,17 @@ export class NameServerLink {
     return responded
   }
 
+  /** Sends the whole table. Resolves like `registerTopics`. */
+  async registerAndWait(): Promise<void> {
+    const responded = this.#failure !== null || this.#isLate ? null : this.#nextResponse()
+    this.register()
+    await responded
+  }
+
   /** Removes this broker from the routes if it is listed. Resolves after 3 s at most. */
   async unregister(): Promise<void> {
+    // RocketMQ 4 removes whichever broker has the id, which would be the successor.
+    if (this.#host.requests.cedes) return
     this.#clearPending()
     if (!this.#isRegistered) return
     this.#isRegistered = false

@@ -79,7 +79,7 @@ export class Registration {
     this.#config = o.config
     this.#store = o.store
     this.#term = o.term
-    this.#isMember = () => this.#rejectedFor === null && o.isMember()
+    this.#isMember = () => this.#rejectedFor === null && !this.#requests.cedes && o.isMember()
     const startedMs = o.clock.monotonicMs()
     const uptimeMs = (): number => Math.floor(o.clock.monotonicMs() - startedMs)
     this.#requests = new RegistrationRequests({ ...o, uptimeMs })
@@ -233,6 +233,18 @@ export class Registration {
     // A deposed leader leaves it to the next one, whose first registration has all topics.
     if (!this.#running || this.#requests.leaderTerm === null || !this.#isMember()) return
     await Promise.all(this.#nameServers.map(nameServer => nameServer.registerTopics(names)))
+  }
+
+  /**
+   * Lets a RocketMQ broker replace this leader in the routes, without a moment in which they lack
+   * its queues. Name servers reject a lower term unless it comes from the listed leader, so this
+   * registers with its own term, then with term 0, and never again.
+   */
+  async cede(): Promise<void> {
+    for (const cedes of [false, true]) {
+      this.#requests.cedes = cedes
+      await Promise.all(this.#nameServers.map(nameServer => nameServer.registerAndWait()))
+    }
   }
 
   /** Registers the whole table immediately; unregisters this broker if it is not a voter. */

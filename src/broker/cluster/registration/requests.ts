@@ -58,6 +58,8 @@ export class RegistrationRequests {
   readonly #uptimeMs: (() => number) | undefined
   /** See `Registration.advertiseLeaderAddress`. */
   advertisesLeaderAddress: boolean = true
+  /** See `Registration.cede`. */
+  cedes: boolean = false
   #lastTable: Table | null = null
   #increments = 0
 
@@ -99,7 +101,8 @@ export class RegistrationRequests {
       return { command: this.#register(brokerId, body, false, fields), brokerId, term, topics: 0 }
     }
     // A restored log is many terms ahead, and must not displace the leader of a live group.
-    const { body, compressed, topics } = this.#table(this.#isProvisional() ? 1 : term)
+    const claimed = this.#isProvisional() ? 1 : term
+    const { body, compressed, topics } = this.#table(this.cedes ? 0 : claimed)
     return { command: this.#register(brokerId, body, compressed), brokerId, term, topics }
   }
 

@@ -1,4 +1,5 @@
 import type { Feature } from '../../core/feature.ts'
+import { isRollingBack } from '../../core/migrationState.ts'
 import type { ConsumeContext } from '../context.ts'
 import { PullPath } from './pullPath.ts'
 
@@ -19,6 +20,8 @@ export function pulling(
       store.onApplied(({ tables, offsetsBack }) => {
         // Pulls that wait beyond the deleted queue's end would miss the start of a recreated topic.
         for (const topic of tables.deletedTopics) holds.wake(topic)
+        // Further messages arrive at RocketMQ.
+        if (tables.values && isRollingBack(store)) holds.wakeAll()
         // Their queues may continue on another broker.
         for (const topic of tables.staticTopics) holds.wake(topic)
         for (const { group, topic, queueId } of offsetsBack)

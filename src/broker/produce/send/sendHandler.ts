@@ -15,7 +15,7 @@ import { clientOf } from '../../core/caller.ts'
 import { EarlierDeadLetters } from '../../core/earlierDeadLetters.ts'
 import type { Caller, Handle, HandlerResult, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { isRollingBack, ROLLED_BACK } from '../../core/migrationState.ts'
+import { isRollingBack } from '../../core/migrationState.ts'
 import {
   ForwardDeduplicator,
   forwardedMessageOf,
@@ -218,8 +218,7 @@ class GeneralSend {
     if (this.#isRepeat()) return this.#repeat(() => this.#finish(topic, queueId, atOnce))
     // RocketMQ would not get it any more. `WriteGate` cannot stop it: a closed gate also holds
     // commands, and the rollback records its own progress with those.
-    if (isRollingBack(this.#broker.store))
-      return this.#rejected({ code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: ROLLED_BACK })
+    if (isRollingBack(this.#broker.store)) throw this.#term.notLeader()
     const header = this.#header
     const body = this.#request.body ?? EMPTY
     const { connection, hostBytes } = this.#caller

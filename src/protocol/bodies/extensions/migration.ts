@@ -87,6 +87,8 @@ export interface RollbackReport {
   /** Pending messages in delay levels, and timer messages. */
   readonly delayedMessages: number
   readonly openTransactions: number
+  /** The messages that were pending at the switch. Absent in a report of version 0.3.0. */
+  readonly balances?: readonly Balance[]
   readonly notes: readonly string[]
 }
 

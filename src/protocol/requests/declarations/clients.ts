@@ -37,23 +37,35 @@ const lock = [
 ] as const
 
 export const clientRequests = {
-  HEART_BEAT: define(34, ['member', 'changes', 'errorCode', 'everyGroup', 'claimsNothing'], {
-    // An extension: the consumer has found other queues in a route, so its group is notified.
-    fields: { queuesChanged: flag },
-    body: bodies.HeartbeatData,
-    permission: {
-      actions: SUB,
-      text: 'consumer groups and their topics',
-      more: (_, { consumerDataSet }) =>
-        consumerDataSet.map(({ groupName, subscriptionDataSet }) => ({
-          group: groupName,
-          topics: subscriptionDataSet.map(({ topic }) => topic)
-        }))
+  HEART_BEAT: define(
+    34,
+    ['member', 'changes', 'errorCode', 'everyGroup', 'aboutClients', 'claimsNothing'],
+    {
+      // An extension: the consumer has found other queues in a route, so its group is notified.
+      fields: { queuesChanged: flag },
+      body: bodies.HeartbeatData,
+      permission: {
+        actions: SUB,
+        text: 'consumer groups and their topics',
+        more: (_, { consumerDataSet }) =>
+          consumerDataSet.map(({ groupName, subscriptionDataSet }) => ({
+            group: groupName,
+            topics: subscriptionDataSet.map(({ topic }) => topic)
+          }))
+      }
     }
-  }),
+  ),
   UNREGISTER_CLIENT: define(
     35,
-    ['member', 'changes', 'errorCode', 'everyGroup', 'tracksClient', 'claimsNothing'],
+    [
+      'member',
+      'changes',
+      'errorCode',
+      'everyGroup',
+      'tracksClient',
+      'aboutClients',
+      'claimsNothing'
+    ],
     {
       fields: { clientID: optText, producerGroup: optText, consumerGroup: optText },
       permission: { actions: SUB, group: 'consumerGroup?' }
@@ -71,6 +83,7 @@ export const clientRequests = {
       'reads',
       'silenceForGo',
       'needsKnownConsumers',
+      'aboutClients',
       'servedWithoutMaster',
       'sentByMembers',
       'anyGroup'
