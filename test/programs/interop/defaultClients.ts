@@ -93,9 +93,8 @@ export class DefaultClients {
   readonly #results: DefaultResult[] = []
   readonly #ended: Promise<unknown>
 
-  private constructor(version: string, nameServer: string, keys: string[], started: () => void) {
+  private constructor(version: string, args: string[], started: () => void) {
     this.version = version
-    const args = [...defaultClientArgs(version, 'Main'), nameServer, prefixOf(version), ...keys]
     this.#child = spawn('java', args, { stdio: ['pipe', 'pipe', 'inherit'] })
     this.#ended = new Promise(resolve => this.#child.once('exit', resolve))
     createInterface({ input: this.#child.stdout! }).on('line', line => {
@@ -108,11 +107,19 @@ export class DefaultClients {
   static start(
     version: string,
     nameServer: string,
-    account?: Credentials
+    account?: Credentials,
+    javaOptions: readonly string[] = []
   ): Promise<DefaultClients> {
     const keys = account === undefined ? [] : [account.accessKey, account.secretKey]
+    const args = [
+      ...javaOptions,
+      ...defaultClientArgs(version, 'Main'),
+      nameServer,
+      prefixOf(version),
+      ...keys
+    ]
     return new Promise((resolve, reject) => {
-      const clients = new DefaultClients(version, nameServer, keys, () => resolve(clients))
+      const clients = new DefaultClients(version, args, () => resolve(clients))
       void clients.#ended.then(() => reject(new Error(`the client ${version} has ended`)))
     })
   }

@@ -1,15 +1,17 @@
 /**
  * Rehearses docs/start/migration.md with its own command lines, on a real RocketMQ with accounts:
  *
- *   npm run test:migration -- [--seeds 1..5] [--release 4.9.7] [--source dledger|master|controller]
+ *   npm run test:migration -- [--seeds 1..5] [--release 5.5.1] [--source dledger|master|controller]
  *                             [--rounds 1] [--jobs 1] [--java]
  *
  * Each seed makes a random history, replaces RocketMQ with three members while clients run, adds
  * more history, and rolls back; `--rounds` times. Then it stops RocketMQ and imports its store.
- * After each move, everything that clients can read is compared. `--java` adds RocketMQ's Java
- * clients with their default settings, which need the default 35 s for a cutover. `--jobs` runs
- * several seeds at once, and prints only their results. A seed that fails keeps its logs and stores
- * in TMPDIR. Needs JDK 17, Maven, iproute2, procps and namespaces.
+ * Servers are paused and killed within the steps. After each move, everything that clients can read
+ * is compared. The seed chooses the storage settings of 5.5, and the source unless it is given.
+ * RocketMQ's Java clients poll their routes often; with `--java` they keep their defaults, which
+ * need 35 s for a cutover. `--jobs` runs several seeds at once, and prints only their results. A
+ * seed that fails keeps its logs and stores in TMPDIR.
+ * Needs JDK 17, Maven, iproute2, procps and namespaces.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -33,8 +35,8 @@ const THREADS_MS = 1_000
 const { values: options } = parseArgs({
   options: {
     seeds: { type: 'string', default: '1' },
-    release: { type: 'string', default: '4.9.7' },
-    source: { type: 'string', default: 'dledger' },
+    release: { type: 'string', default: '5.5.1' },
+    source: { type: 'string' },
     rounds: { type: 'string', default: '1' },
     jobs: { type: 'string', default: '1' },
     java: { type: 'boolean', default: false }
@@ -46,7 +48,7 @@ const jobs = Number(options.jobs)
 if (!isInside()) {
   // The namespaces have no network.
   await resolveClassPath(release)
-  if (java) await buildDefaultClients(JAVA_CLIENT)
+  await buildDefaultClients(JAVA_CLIENT)
   const [first = 1, last = first] = options.seeds.split('..').map(Number)
   let [next, ended, failed] = [first, 0, 0]
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => (next = last + 1))
@@ -56,7 +58,7 @@ if (!isInside()) {
       const isOk = (await runInside([...process.argv.slice(2), '--seeds', String(seed)])) === 0
       if (!isOk) failed += 1
       console.log(
-        `${isOk ? 'ok' : 'not ok'} ${++ended} - ${options.source} of ${release}, seed ${seed}`
+        `${isOk ? 'ok' : 'not ok'} ${++ended} - ${kindOf(seed)} of ${release}, seed ${seed}`
       )
     }
   }
@@ -64,11 +66,12 @@ if (!isInside()) {
   process.exit(failed > 0 ? 1 : 0)
 }
 
-const name = `ledgermq-rehearsal-${options.source}-${release}-${options.seeds}-`
+const kind = kindOf(Number(options.seeds))
+const name = `ledgermq-rehearsal-${kind}-${release}-${options.seeds}-`
 const directory = mkdtempSync(join(tmpdir(), name))
 logTo(`${directory}/rehearsal.log`, jobs > 1)
 const runbook = await Runbook.open(directory)
-const source = new Source(release, options.source as SourceKind, runbook.workstation, runbook.old)
+const source = new Source(release, kind, runbook.workstation, runbook.old)
 process.once('uncaughtException', fail)
 setTimeout(() => fail(new Error('the seed does not end')), SEED_MS_MAX)
 await new Rehearsal(runbook, source, Number(options.seeds), java)
@@ -78,6 +81,11 @@ console.log(`# seed ${options.seeds} took ${cost()}`)
 await Promise.all([runbook.stop(), source.stop()])
 rmSync(directory, { recursive: true })
 process.exit(0)
+
+/** Prefers a single master, which costs the least CPU time. */
+function kindOf(seed: number): SourceKind {
+  return (options.source ?? { 2: 'controller', 5: 'dledger' }[seed % 6] ?? 'master') as SourceKind
+}
 
 async function fail({ stack, cause }: Error): Promise<never> {
   logTo(`${directory}/rehearsal.log`, false)

@@ -20,6 +20,10 @@ export class MasterClient {
   /** The master that was found last. */
   address = ''
 
+  get isAtRocketMq(): boolean {
+    return /\.1[123]:/.test(this.address)
+  }
+
   /** Returns the registered brokers by id. */
   async brokers(name = BROKER_NAME): Promise<ReadonlyMap<number, string>> {
     const query = request(RequestCode.GET_BROKER_CLUSTER_INFO, {})

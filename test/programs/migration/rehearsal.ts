@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import { KVTable, RequestCode, request } from '../../../src/protocol/index.ts'
 import { SeededRandom } from '../differential/seededRandom.ts'
+import { JAVA_OPTIONS } from '../differential/servers.ts'
 import { DefaultClients, topicsOf } from '../interop/defaultClients.ts'
 import { until } from '../operating/machines.ts'
+import { Faults } from './faults.ts'
 import { History } from './history.ts'
 import { log } from './log.ts'
 import { configure, MasterClient } from './masterClient.ts'
@@ -17,7 +19,8 @@ import {
   type Source,
   TRANSACTION_TIMEOUT_MS
 } from './source.ts'
-import { TRAFFIC, Traffic } from './traffic.ts'
+import { randomStorage } from './storage.ts'
+import { TIMED, TRAFFIC, Traffic } from './traffic.ts'
 import { assertUser, createApplication, createUser } from './users.ts'
 import {
   copyDifferences,
@@ -30,11 +33,18 @@ import {
 } from './views.ts'
 
 export const JAVA_CLIENT = '4.9.8'
-const STEPS = 60
+const STEPS = 48
 const DAY_MS = 86_400_000
 /** Keeps the new members small, and their cutover short. */
-const SMALL = 'mappedFileSizeCommitLog=8388608\n'
+const SMALL = 'mappedFileSizeCommitLog=8388608\nraftElectionTimeoutMillis=2000\n'
 const SHORT_CUTOVER = 'shutdownGraceSeconds=4\n'
+/** Lets the Java clients follow such a cutover, and saves CPU time. */
+const QUICK_JAVA = [
+  ...JAVA_OPTIONS.filter(option => option.startsWith('-XX')),
+  '-DrefreshMs=2000',
+  '-DpauseMs=250',
+  '-Drocketmq.client.rebalance.waitInterval=4000'
+]
 /** The last byte of `bornTimestamp` in a stored message. */
 const BORN_TIME_END = 47
 const SAMPLE_ADMIN = { accessKey: 'rocketmq2', secretKey: '12345678' }
@@ -43,32 +53,41 @@ export class Rehearsal {
   readonly #runbook: Runbook
   readonly #source: Source
   readonly #random: SeededRandom
-  readonly #hasJava: boolean
+  readonly #javaOptions: readonly string[]
+  readonly #faults: Faults
+  #java: DefaultClients | null = null
   readonly #masterClient = new MasterClient()
   readonly #history: History
   readonly #traffic = new Traffic()
   readonly #pops: Pops | null
+  /** Address of the last master that was replaced. */
+  #replaced = ''
   #users = 0
 
-  constructor(runbook: Runbook, source: Source, seed: number, hasJava: boolean) {
+  constructor(runbook: Runbook, source: Source, seed: number, hasDefaults: boolean) {
     this.#runbook = runbook
     this.#source = source
     this.#random = new SeededRandom(seed)
-    this.#hasJava = hasJava
+    this.#javaOptions = hasDefaults ? [] : QUICK_JAVA
+    this.#faults = new Faults(runbook, source, new SeededRandom(-seed))
+    if (source.release >= '5.5') source.storage = randomStorage(this.#random)
     this.#history = new History(this.#masterClient, this.#random, source)
     this.#pops = source.is4 ? null : new Pops(this.#masterClient, this.#random)
-    runbook.settings = SMALL + (hasJava ? '' : SHORT_CUTOVER)
+    runbook.settings = SMALL + (hasDefaults ? '' : SHORT_CUTOVER)
   }
 
   /** Rejects at the first difference. */
   async run(rounds: number): Promise<void> {
+    log(`storage: ${JSON.stringify(this.#source.storage.settings)}`)
     await this.#source.start()
     await this.#makeHistory()
-    await this.#traffic.start()
+    await this.#traffic.start(!this.#source.is4)
     for (let round = 0; round < rounds; round++) await this.#rollBack(await this.#replace())
     await this.#traffic.stop()
-    await this.#import()
-    await this.#replaceNameServer()
+    if (this.#source.storage.isImportable) {
+      await this.#import()
+      await this.#replaceNameServer()
+    } else await this.#checkImportRefusal()
     assert.deepEqual(this.#runbook.page.untaken().filter(isMigration), [], 'lines that never ran')
     log([...this.#history.counts].map(([name, count]) => `${count} ${name}`).join(', '))
   }
@@ -81,6 +100,7 @@ export class Rehearsal {
       )
       // An elected member may not have copied the topics yet.
       await this.#history.createTopic(TRAFFIC, 2)
+      await this.#history.createTopic(TIMED, 1)
       if (!this.#source.is4) await this.#history.createTopic(POPPED, 2)
       await this.#history.attach()
       return true as const
@@ -92,10 +112,12 @@ export class Rehearsal {
     await this.#attachToRocketMq()
     await this.#allRegistered()
     log('RocketMQ runs')
+    // Each step would read its 1 024 queues several times.
+    if (!source.is4) await history.createTopic('BenchmarkTest', 1)
     if (!source.is4)
       for (const { address } of source.machines) await createApplication(`${address}:10911`)
     await history.run(STEPS, false)
-    if (this.#random.chance(0.5)) {
+    if (this.#random.chance(0.25)) {
       await history.fillSegment()
       await history.run(STEPS / 4, false)
       const end = await this.#runtime('commitLogMaxOffset')
@@ -110,8 +132,6 @@ export class Rehearsal {
     await history.run(STEPS)
     if (source.machines.length > 1 && this.#random.chance(0.5)) await this.#elect()
     await history.run(STEPS / 2)
-    if (this.#hasJava)
-      for (const topic of topicsOf(JAVA_CLIENT)) await history.createTopic(topic, 4)
   }
 
   async #elect(): Promise<void> {
@@ -151,7 +171,6 @@ export class Rehearsal {
       this.#traffic
     ]
     log('clients run')
-    const java = await this.#startJava()
     assert.match(await runbook.prepare(), /Nothing prevents/)
     await this.#pops?.run()
     await runbook.start(0, 1, 2)
@@ -159,30 +178,37 @@ export class Rehearsal {
     log(await runbook.run('migrate copy'))
     await history.run(STEPS / 2)
     await this.#disturbCopy()
-    log(await runbook.run('migrate verify'))
+    // An election in RocketMQ can itself reorder or skip their messages.
+    await this.#startJava()
+    if (await this.#faults.run('verify', masterClient.address)) await this.#attachToRocketMq()
     await this.#checkRefusal()
     await history.run(STEPS / 4)
     await this.#pops?.run()
     const before = await readView(masterClient)
     const failed = traffic.failures.length
-    log(await traffic.busy(() => runbook.run('migrate cutover')))
+    this.#replaced = masterClient.address
+    const wasDisturbed = await traffic.busy(() => this.#faults.run('cutover', this.#replaced))
     log(`the slowest send took ${traffic.slowestMs} ms`)
     await masterClient.find(address => !this.#source.machineOf(address))
     assert.deepEqual(copyDifferences(before, await readView(masterClient)), [], 'after the cutover')
     await this.#checkAccounts()
     await traffic.flows()
-    assert.deepEqual(traffic.failures.slice(failed), [], 'sends during the cutover')
+    await traffic.timersArrive(masterClient)
+    if (!wasDisturbed)
+      assert.deepEqual(traffic.failures.slice(failed), [], 'sends during the cutover')
     await this.#pops?.drain()
     await history.attach()
     await history.run(STEPS)
-    await checkJava(java)
     log('the copy is equal')
     return before
   }
 
-  async #startJava(): Promise<DefaultClients | null> {
-    if (!this.#hasJava) return null
-    return until('Java clients', () => DefaultClients.start(JAVA_CLIENT, NAME_SERVER, APPLICATION))
+  async #startJava(): Promise<void> {
+    for (const topic of topicsOf(JAVA_CLIENT)) await this.#history.createTopic(topic, 2)
+    this.#java = await until('Java clients', () =>
+      DefaultClients.start(JAVA_CLIENT, NAME_SERVER, APPLICATION, this.#javaOptions)
+    )
+    log('Java clients run')
   }
 
   /** Kills a member of the new group, or makes the old one elect another leader. */
@@ -195,7 +221,7 @@ export class Rehearsal {
       await this.#history.run(STEPS / 2)
       await runbook.start(n)
       log(`n${n} was killed`)
-    } else if (choice === 1 && this.#source.machines.length > 1 && !this.#hasJava) {
+    } else if (choice === 1 && this.#source.machines.length > 1) {
       // A deposed master of 5.5.0 delivers messages that it then truncates. Its consumer would
       // skip those that the new master has stored at their offsets.
       const isExposed = this.#source.kind === 'controller'
@@ -242,32 +268,34 @@ export class Rehearsal {
     const user = { accessKey: `user${++this.#users}`, secretKey: 'secret-of-user' }
     if (!this.#source.is4) await createUser(masterClient, user)
     await this.#pops?.run()
-    await traffic.stopConsumer()
+    const failed = traffic.failures.length
     const repeated = traffic.repeated.length
     // Another leader may serve older messages differently: it has the queues of deleted topics.
     const before = isRestarted
       ? since(cutover, await readView(masterClient))
       : await readView(masterClient)
     dropDeletedRetries(before, this.#history.deletedMs)
-    log(await traffic.busy(() => runbook.run('migrate rollback')))
+    const wasDisturbed = await traffic.busy(() => this.#faults.run('rollback', this.#replaced))
+    log(`the slowest send took ${traffic.slowestMs} ms`)
     this.#history.rolledBack()
     assert.match(await runbook.run('migrate status'), /is rolled back/)
     await masterClient.find(address => this.#source.machineOf(address))
     log(`the routes list ${[...(await masterClient.brokers())].join(' ')}`)
     const after = await readView(masterClient)
     assert.deepEqual(rollbackDifferences(cutover, before, after), [], 'after the rollback')
+    if (!wasDisturbed)
+      assert.deepEqual(traffic.failures.slice(failed), [], 'sends during the rollback')
     await runbook.wipe()
     if (!this.#source.is4) await assertUser(masterClient, user)
     await this.#pops?.drain()
-    await traffic.startConsumer()
-    log('the consumer runs')
+    await traffic.timersArrive(masterClient)
     await traffic.flows()
-    assert.deepEqual(traffic.repeated.slice(repeated), [], 'delivered again after the rollback')
+    if (!wasDisturbed)
+      assert.deepEqual(traffic.repeated.slice(repeated), [], 'delivered again after the rollback')
     log(`${traffic.acknowledged.size} sends were acknowledged and delivered`)
-    const java = await this.#startJava()
     await this.#history.attach()
     await this.#history.run(STEPS / 2)
-    await checkJava(java)
+    await checkJava(this.#java!)
   }
 
   /** Restarts the replaced DLedger group with the files that RocketMQ has rewritten. */
@@ -288,17 +316,33 @@ export class Rehearsal {
     for (const machine of runbook.members.slice(1))
       await machine.run(runbook.page.line("sed -i '/^rocketmqMaster=/d'"))
     const before = await readView(masterClient)
-    // A leader that outlives its followers would spin in a transaction check for a minute.
-    await configure(masterClient.address, `transactionTimeOut=${DAY_MS}`)
-    await source.stopBrokers()
-    const store = { '/mnt/rocketmq/store': `${source.machineOf(masterClient.address)!.root}/store` }
-    log(await runbook.run('importStore -s /mnt/rocketmq/store', store))
+    log(await this.#stopAndImport())
     await runbook.start(0, 1, 2)
     await masterClient.find(address => !source.machineOf(address))
     await runbook.members[0]!.run(runbook.page.block('raftAddMember'))
     assert.deepEqual(copyDifferences(before, await readView(masterClient)), [], 'after the import')
     await this.#checkAccounts()
+    await this.#settle()
+  }
+
+  async #settle(): Promise<void> {
     assert.deepEqual(await this.#history.settle(), [], 'delayed messages and transactions')
+    await this.#traffic.timersArrive(this.#masterClient, Number.POSITIVE_INFINITY)
+  }
+
+  async #checkImportRefusal(): Promise<void> {
+    await this.#settle()
+    await this.#runbook.prepare()
+    await assert.rejects(this.#stopAndImport(), /RocksDB.*exit status 1/s)
+  }
+
+  async #stopAndImport(): Promise<string> {
+    const { address } = this.#masterClient
+    // A leader that outlives its followers would spin in a transaction check for a minute.
+    await configure(address, `transactionTimeOut=${DAY_MS}`)
+    await this.#source.stopBrokers()
+    const store = { '/mnt/rocketmq/store': `${this.#source.machineOf(address)!.root}/store` }
+    return this.#runbook.run('importStore -s /mnt/rocketmq/store', store)
   }
 
   async #replaceNameServer(): Promise<void> {
@@ -321,8 +365,10 @@ export class Rehearsal {
 }
 
 /** Ends the Java clients. Rejects unless they have received each message, in order. */
-async function checkJava(java: DefaultClients | null): Promise<void> {
-  for (const result of (await java?.results()) ?? []) {
+async function checkJava(java: DefaultClients): Promise<void> {
+  const results = await java.results()
+  assert.equal(results.length, topicsOf(JAVA_CLIENT).length, 'results of the Java clients')
+  for (const result of results) {
     log(JSON.stringify(result))
     assert.deepEqual([result.missing, result.disorders], [0, 0], 'lost, and out of order')
   }

@@ -6,6 +6,8 @@ import { Page, type Values } from '../operating/pages.ts'
 import { ADMIN } from './source.ts'
 
 const FILES = '/etc/ledgermq'
+/** The programs do too little to repay the optimizing compiler. */
+const FRUGAL_NODE = "export LEDGERMQ_NODE_OPTIONS='--no-opt --single-threaded-gc'"
 
 export class Runbook {
   readonly page = new Page('../start/migration')
@@ -34,7 +36,8 @@ export class Runbook {
     this.old = machines.slice(0, 3)
     this.members = machines.slice(3)
     const keys = { '<admin account>': ADMIN.accessKey, '<its secret key>': ADMIN.secretKey }
-    for (const machine of machines) machine.profile = this.page.line('export LEDGERMQ_', keys)
+    const profile = `${this.page.line('export LEDGERMQ_', keys)}\n${FRUGAL_NODE}`
+    for (const machine of machines) machine.profile = profile
   }
 
   /** Runs a line of the page on the first new machine. Rejects unless its exit status is 0. */

@@ -23,7 +23,8 @@ import {
   writeLogging
 } from '../../../bench/peers/rocketmq.ts'
 import { FRUGAL, JAVA_OPTIONS } from '../differential/servers.ts'
-import type { Machine } from '../operating/machines.ts'
+import { type Machine, until } from '../operating/machines.ts'
+import { DEFAULT_STORAGE } from './storage.ts'
 
 export type SourceKind = 'dledger' | 'master' | 'controller'
 export const CLUSTER = 'DefaultCluster'
@@ -65,7 +66,7 @@ const SETTINGS = {
   maxIndexNum: 100_000,
   flushIntervalCommitLog: 500,
   flushIntervalConsumeQueue: 1_000,
-  timerFlushIntervalMs: 10_000,
+  timerFlushIntervalMs: 20_000,
   messageDelayLevel: LEVELS_SECONDS.map(seconds => `${seconds}s`).join(' '),
   transactionTimeOut: TRANSACTION_TIMEOUT_MS,
   transactionCheckInterval: 2_000,
@@ -73,6 +74,7 @@ const SETTINGS = {
   // 5.5.0 spins once no transaction has ended for this interval. It still writes outcomes late.
   transactionOpBatchInterval: 86_400_000,
   transactionOpMsgMaxSize: 4,
+  validateSystemTopicWhenUpdateTopic: false,
   recallMessageEnable: true,
   autoCreateTopicEnable: false,
   deleteWhen: Array.from({ length: 24 }, (_, hour) => String(hour).padStart(2, '0')).join(';'),
@@ -95,10 +97,10 @@ const HOT_LOOPS = [
   )
 ]
 /**
- * Several of a broker's threads poll every millisecond: a timer slack of 5 ms saves that CPU time.
+ * Several of a broker's threads poll every millisecond: a timer slack of 15 ms saves that CPU time.
  * Linux divides the CPU among sessions, so each JVM gets one, as the new members do.
  */
-const SLACK = ['sh', '-c', 'echo 5000000 >/proc/$$/timerslack_ns; exec setsid "$@"', 'sh']
+const SLACK = ['sh', '-c', 'echo 15000000 >/proc/$$/timerslack_ns; exec setsid "$@"', 'sh']
 
 const AUTH = 'org.apache.rocketmq.auth'
 /** Access control of RocketMQ 5.3 and later. */
@@ -125,6 +127,8 @@ export class Source {
   readonly kind: SourceKind
   /** The machines of its brokers, whose namespaces are m0, m1 and so on. */
   readonly machines: readonly Machine[]
+  /** Applies from `start` on. */
+  storage = DEFAULT_STORAGE
   readonly #workstation: Machine
   readonly #children = new Children()
   readonly #brokers = new Map<Machine, ChildProcess>()
@@ -188,6 +192,16 @@ export class Source {
     const partial = `${this.#archive}.${randomUUID()}`
     copyFileSync(written, partial)
     renameSync(partial, this.#archive)
+  }
+
+  /** Kills a single master, and resolves when it has started again. */
+  async crash(address: string): Promise<void> {
+    const machine = this.machineOf(address)!
+    const log = `${machine.root}/rocketmq.log`
+    await ended(this.#brokers.get(machine)!, 'SIGKILL')
+    renameSync(log, `${log}.killed`)
+    this.startBrokers()
+    await until('RocketMQ starts', async () => readFileSync(log, 'utf8').includes('boot success'))
   }
 
   stopNameServer(): Promise<void> {
@@ -265,12 +279,18 @@ export class Source {
       storePathRootDir: `${root}/store`,
       storePathCommitLog: `${root}/store/commitlog`,
       ...(this.is4 ? { aclEnable: true } : USERS),
-      ...ofKind[this.kind]
+      ...ofKind[this.kind],
+      ...this.storage.settings
     }
   }
 
   #java({ root }: Machine, prefix: string[], main: string, ...args: string[]): ChildProcess {
-    const options = [...SMALL_JVM, `-Duser.home=${root}`, ...JAVA_17_FLAGS]
+    const options = [
+      ...SMALL_JVM,
+      `-Duser.home=${root}`,
+      `-Djava.io.tmpdir=${root}`,
+      ...JAVA_17_FLAGS
+    ]
     if (!this.is4) options.push(...HOT_LOOPS)
     options.push(`-Drmq.logback.configurationFile=${root}/${LOGBACK_5}`)
     if (existsSync(this.#archive)) options.push(`-XX:SharedArchiveFile=${this.#archive}`)

@@ -3,11 +3,17 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Producer, PushConsumer } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { until } from '../operating/machines.ts'
+import { log } from './log.ts'
+import type { MasterClient } from './masterClient.ts'
 import { APPLICATION, NAME_SERVER } from './source.ts'
+import { readQueue } from './views.ts'
 
 export const TRAFFIC = 'Traffic'
+export const TIMED = 'Timed'
+const TIMER_PAUSE_MS = 500
+const DELAYS_MS = [1_500, 3_000, 7_000, 16_000]
 /** Pauses between sends: while `busy` runs, and at other times. */
-const [BUSY_PAUSE_MS, PAUSE_MS] = [40, 250]
+const [BUSY_PAUSE_MS, PAUSE_MS] = [100, 500]
 const CLIENT = {
   ...APPLICATION,
   nameServers: NAME_SERVER,
@@ -29,14 +35,17 @@ export class Traffic {
   readonly #received = new Set<number>()
   readonly #producer = new Producer({ ...CLIENT, group: 'TrafficProducer' })
   #consumer: PushConsumer | null = null
-  #sending: Promise<void> | null = null
+  /** Due times of the acknowledged timer messages, which are also their bodies. */
+  readonly #timers: number[] = []
+  #sending: Promise<unknown> | null = null
   #isSending = true
   #isBusy = false
 
-  async start(): Promise<void> {
+  /** With `hasTimers`, timer messages fall due all the time. */
+  async start(hasTimers: boolean): Promise<void> {
     await this.#producer.start()
     await until('its route', () => this.#producer.queues(TRAFFIC))
-    this.#sending = this.#send()
+    this.#sending = Promise.all([this.#send(), hasTimers && this.#sendTimers()])
     await this.startConsumer()
     await this.flows()
   }
@@ -88,10 +97,40 @@ export class Traffic {
     })
   }
 
+  /** Waits until the master's queue has all timer messages that are due by a time. */
+  async timersArrive(masterClient: MasterClient, untilMs = Date.now()): Promise<void> {
+    const due = this.#timers.filter(dueMs => dueMs <= untilMs)
+    if (due.length === 0) return
+    await pause(Math.max(0, Math.max(...due) - Date.now()))
+    await until('timer messages', async () => {
+      const { messages } = await readQueue(masterClient, TIMED, 0)
+      const found = new Set(messages.map(({ body }) => Number(String(body))))
+      const missing = due.filter(dueMs => !found.has(dueMs))
+      if (missing.length > 0) throw new Error(`never delivered: those due at ${missing}`)
+      log(
+        `${found.size} timer messages were delivered, with ${messages.length - found.size} duplicates`
+      )
+      return true
+    })
+  }
+
   async stop(): Promise<void> {
     this.#isSending = false
     await this.#sending
     await Promise.all([this.#producer.close(), this.stopConsumer()])
+  }
+
+  async #sendTimers(): Promise<void> {
+    for (let number = 0; this.#isSending; number++) {
+      let dueMs = Date.now() + DELAYS_MS[number % DELAYS_MS.length]!
+      // The last digits make the body unique.
+      dueMs += (number % 100) - (dueMs % 100)
+      await this.#producer.send({ topic: TIMED, body: String(dueMs), deliverAtMs: dueMs }).then(
+        () => this.#timers.push(dueMs),
+        (error: Error) => this.failures.push(error.message)
+      )
+      await pause(TIMER_PAUSE_MS)
+    }
   }
 
   async #send(): Promise<void> {

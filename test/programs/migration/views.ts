@@ -71,9 +71,12 @@ export async function readQueue(
   queueId: number
 ): Promise<{ messages: StoredMessage[]; end: number }> {
   const messages: StoredMessage[] = []
+  // RocketMQ 5.5.1 lets only its own group read a retry topic.
+  const owner = masterClient.isAtRocketMq ? /^%RETRY%(.+)/.exec(topic)?.[1] : undefined
+  const consumerGroup = owner ?? 'TOOLS_CONSUMER'
   for (let queueOffset = 0; ; ) {
     const { code, body, extFields, remark } = await masterClient.attempt(RequestCode.PULL_MESSAGE, {
-      ...{ consumerGroup: 'TOOLS_CONSUMER', topic, queueId, queueOffset, maxMsgNums: 32 },
+      ...{ consumerGroup, topic, queueId, queueOffset, maxMsgNums: 32 },
       ...{ sysFlag: 4, commitOffset: 0, suspendTimeoutMillis: 0, subVersion: 0 },
       ...{ subscription: '*', expressionType: 'TAG' }
     })

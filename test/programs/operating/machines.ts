@@ -119,6 +119,13 @@ export class Machine {
     }
   }
 
+  /** Suspends all servers for a time. */
+  async suspend(ms: number): Promise<void> {
+    for (const group of this.#servers.values()) process.kill(-group, 'SIGSTOP')
+    await pause(ms)
+    for (const group of this.#servers.values()) process.kill(-group, 'SIGCONT')
+  }
+
   #spawn(script: string, log: string) {
     const shell = ['bash', '-e', '-o', 'pipefail', '-c', script]
     const [program, ...args] =

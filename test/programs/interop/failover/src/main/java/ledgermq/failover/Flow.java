@@ -49,7 +49,7 @@ final class Flow {
 
     /** Returns when the first message has arrived. */
     void start(String nameServers) throws Exception {
-        consumer.setNamesrvAddr(nameServers);
+        Main.configure(consumer, nameServers);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe(topic, "*");
         if (isOrdered) {

@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.List;
 import org.apache.rocketmq.acl.common.AclClientRPCHook;
 import org.apache.rocketmq.acl.common.SessionCredentials;
+import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
@@ -23,7 +24,7 @@ import org.apache.rocketmq.remoting.RPCHook;
  * of JSON for each application when its consumer has everything, or after {@link #COMPLETE_MS}.
  */
 public final class Main {
-    private static final int PAUSE_MS = 10;
+    private static final int PAUSE_MS = Integer.getInteger("pauseMs", 10);
     private static final int COMPLETE_MS = 90_000;
     private static final int ROUTE_ATTEMPTS = 20;
     /** One of so many transactions is left open, so that the broker has to ask. */
@@ -116,8 +117,17 @@ public final class Main {
         }
     }
 
+    /** The property {@code refreshMs} replaces the default intervals of route polls and heartbeats. */
+    static void configure(ClientConfig client, String nameServers) {
+        client.setNamesrvAddr(nameServers);
+        Integer refreshMs = Integer.getInteger("refreshMs");
+        if (refreshMs == null) return;
+        client.setPollNameServerInterval(refreshMs);
+        client.setHeartbeatBrokerInterval(refreshMs);
+    }
+
     private static <P extends DefaultMQProducer> P started(P producer, String nameServers, String topic) throws Exception {
-        producer.setNamesrvAddr(nameServers);
+        configure(producer, nameServers);
         producer.start();
         untilRouted(producer, topic);
         return producer;
