@@ -2,9 +2,11 @@ import type { Test } from 'tap'
 import { type Listener, type Socket, silentLogger } from '../../src/platform/index.ts'
 import {
   configText,
+  decodeStoredMessage,
   GetConsumerListByGroupResponseBody,
   getInt64,
   HeartbeatData,
+  isHoldingTopic,
   KVTable,
   type MessageQueue,
   propertiesText,
@@ -315,7 +317,12 @@ export class RocketMqMaster {
 
   #view({ extFields }: RemotingCommand): RemotingCommand {
     const { at, size } = this.log.records.find(each => each.at === Number(extFields?.['offset']))!
-    return response(ResponseCode.SUCCESS, null, null, this.log.bytes.subarray(at, at + size))
+    const bytes = this.log.bytes.subarray(at, at + size)
+    const { topic, properties } = decodeStoredMessage(bytes)
+    // RocketMQ checks this since 5.5.1.
+    if (extFields?.['topic'] !== (isHoldingTopic(topic) ? properties.get('REAL_TOPIC') : topic))
+      return response(ResponseCode.NO_PERMISSION, 'The topic does not match the message')
+    return response(ResponseCode.SUCCESS, null, null, bytes)
   }
 
   #pull({ extFields }: RemotingCommand): RemotingCommand {

@@ -12,9 +12,10 @@ import {
   type StoredMessage,
   SystemTopic
 } from '../../protocol/index.ts'
+import { ROCKSDB_HALF } from '../files/recordKinds.ts'
 import { BrokerRejection, type RemoteBroker } from '../live/remoteBroker.ts'
 import type { CutoverRecord } from '../live/state.ts'
-import { rangeOf, viewMessage } from './readBack.ts'
+import { rangeOf, viewAmong } from './readBack.ts'
 import type { SettingsReturn } from './settingsReturn.ts'
 
 /** Responses of a broker that has stored the message. */
@@ -108,7 +109,7 @@ export class Resender {
       [ORIGIN]: this.#cutoverMs + SEPARATORS.pending + position
     })
     const at = parseOffsetMessageId(id)
-    const stored = at && (await viewMessage(this.#master, topic, at.physicalOffset))
+    const stored = at && (await viewAmong(this.#master, [topic, ROCKSDB_HALF], at.physicalOffset))
     if (stored === null || !isSame(stored, message))
       throw new Error(`${topic}/${queueId}: RocketMQ does not return the pending message ${id}`)
     return stored
