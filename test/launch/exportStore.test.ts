@@ -20,6 +20,7 @@ import {
   TestClient,
   until
 } from '../broker/helpers.ts'
+import { PopClient } from '../broker/popClient.ts'
 import { thorough } from '../helpers/needs.ts'
 import { unpack } from '../store/archive.ts'
 
@@ -143,6 +144,15 @@ t.test('an export that would leave a timer message behind changes nothing', asyn
     text: /has 1 pending timer messages/
   })
   t.strictSame(await contents(root), before)
+})
+
+t.test('an export does not skip POP messages in flight', async t => {
+  const { root, broker } = await imported(t, 'light-5.5.0.tgz')
+  await new PopClient(t, broker.address).popped('Parent', { group: 'readers', invisibleMs: 1e6 })
+  t.match(await mqadmin('exportStore', '-s', root, '-b', broker.address), {
+    status: 1,
+    text: /POP consumers have messages in flight/
+  })
 })
 
 t.test('offsets that leapt at a fork are renumbered', async t => {

@@ -66,7 +66,7 @@ t.test('the check names the methods that work, and no step starts another', asyn
 t.test('a store with data beyond its files is neither imported nor changed', async t => {
   const root = recorded(t, 'master-5.3.3.tgz')
   const settings = await readSettingsFiles(platform.disk, join(root, 'config'))
-  const status = async () => new Map<string, string>()
+  const status = async () => settingsOf('timerCongestNum=0 transactionsOpen=0')
   const options = { platform, root, settings, status, progress: () => {}, async *read() {} }
   const create = (path: string): void => {
     mkdirSync(dirname(join(root, path)), { recursive: true })

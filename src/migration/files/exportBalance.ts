@@ -39,6 +39,11 @@ export class ExportBalance {
       throw new SourceError(
         `the group has ${timers} pending timer messages and ${halves} open transactions, which an export would lose: wait until they have ended, or use mqadmin migrate rollback`
       )
+    // The groups' offsets are past these messages.
+    if (Number(status.get('popBatchesInFlight')) > 0)
+      throw new SourceError(
+        'POP consumers have messages in flight, which an export would skip: wait until their invisible time has ended, or use mqadmin migrate rollback'
+      )
   }
 
   /** Takes note of a record in RocketMQ's log. Throws like `recordKind`. */

@@ -60,7 +60,8 @@ function pending({ store: { queues, tables } }: AdminContext): Part {
   return {
     timerMessagesStored: stored(SystemTopic.TIMER),
     transactionsStored: stored(SystemTopic.TRANS_HALF),
-    transactionsOpen: tables.transactions.size
+    transactionsOpen: tables.transactions.size,
+    popBatchesInFlight: tables.pops.count
   }
 }
 
