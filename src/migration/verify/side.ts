@@ -134,7 +134,7 @@ export async function queuedSnapshot(
   const copied = [...storeSnapshot(store, 0).ranges]
   const log = finalLog ?? (await master.log())
   const deadlineMs = clock.monotonicMs() + DISPATCH_STALL_MS
-  for (;;) {
+  for (let pauseMs = DISPATCH_POLL_MS; ; pauseMs *= 2) {
     const snapshot = await remoteSnapshot(master, store, log)
     const shorter = copied.find(([topic, ranges]) =>
       [...ranges].some(([id, { end }]) => (snapshot.ranges.get(topic)?.get(id)?.end ?? end) < end)
@@ -142,7 +142,7 @@ export async function queuedSnapshot(
     const isLate = clock.monotonicMs() > deadlineMs
     if (shorter === undefined || (isLate && finalLog === undefined)) return snapshot
     if (isLate) throw new Error(`the queues of ${shorter[0]} lack messages of the log: try again`)
-    await pause(clock, DISPATCH_POLL_MS)
+    await pause(clock, Math.min(pauseMs, DISPATCH_STALL_MS / 10))
   }
 }
 
