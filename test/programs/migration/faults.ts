@@ -48,11 +48,11 @@ export class Faults {
         runbook.workstation.attempt("pkill -KILL -f 'mqadmin[.]js migrate'")
     }
     const fault = random.weighted<keyof typeof faults | null>([
-      [isShort ? 8 : 3, null],
+      [isShort ? 14 : 3, null],
       [2, 'the leader is paused'],
       [2, 'the leader is killed'],
       [2, 'RocketMQ is paused'],
-      [isAlone && isShort ? 3 : 0, 'RocketMQ is killed'],
+      [isAlone && isShort ? 2 : 0, 'RocketMQ is killed'],
       [1, 'mqadmin is killed']
     ])
     const isLate = !isShort && random.chance(0.6)

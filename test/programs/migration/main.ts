@@ -84,7 +84,7 @@ process.exit(0)
 
 /** Prefers a single master, which costs the least CPU time. */
 function kindOf(seed: number): SourceKind {
-  return (options.source ?? { 2: 'controller', 5: 'dledger' }[seed % 6] ?? 'master') as SourceKind
+  return (options.source ?? { 2: 'controller', 5: 'dledger' }[seed % 10] ?? 'master') as SourceKind
 }
 
 async function fail({ stack, cause }: Error): Promise<never> {

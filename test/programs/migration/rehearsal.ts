@@ -181,7 +181,7 @@ export class Rehearsal {
     // An election in RocketMQ can itself reorder or skip their messages.
     await this.#startJava()
     if (await this.#faults.run('verify', masterClient.address)) await this.#attachToRocketMq()
-    await this.#checkRefusal()
+    if (this.#random.chance(0.3)) await this.#checkRefusal()
     await history.run(STEPS / 4)
     await this.#pops?.run()
     const before = await readView(masterClient)

@@ -66,7 +66,8 @@ const SETTINGS = {
   maxIndexNum: 100_000,
   flushIntervalCommitLog: 500,
   flushIntervalConsumeQueue: 1_000,
-  timerFlushIntervalMs: 20_000,
+  // A rollback waits for the checkpoint that this writes.
+  timerFlushIntervalMs: 4_000,
   messageDelayLevel: LEVELS_SECONDS.map(seconds => `${seconds}s`).join(' '),
   transactionTimeOut: TRANSACTION_TIMEOUT_MS,
   transactionCheckInterval: 2_000,

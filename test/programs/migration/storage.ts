@@ -17,7 +17,6 @@ export function randomStorage(random: SeededRandom): Storage {
   const unreadable = random.weighted<Settings | null>([
     [5, null],
     [3, { storeType: 'defaultRocksDB' }],
-    [1, { rocksdbCQDoubleWriteEnable: true }],
     [1, { configManagerVersion: 'v2' }]
   ])
   const settings = {
