@@ -2,6 +2,7 @@ import {
   BrokerData,
   ClusterInfo,
   REPLACED_SUFFIX,
+  RETRY_PREFIX,
   type TopicList,
   TopicPerm,
   TopicRouteData,
@@ -28,8 +29,10 @@ export function routeOf(
   for (const [brokerName, queues] of byBroker) {
     const group = table.groups.get(brokerName)
     if (group === undefined) continue
-    // RocketMQ's tools ignore the permission, and would add the lag of a replaced group.
-    if (queues.perm === 0 && brokerName.endsWith(REPLACED_SUFFIX)) continue
+    // RocketMQ's tools add up the lag of all groups in this route, whatever their permission. Other
+    // routes keep a replaced group: a rollback needs the clients' heartbeats there.
+    const isReplaced = queues.perm === 0 && brokerName.endsWith(REPLACED_SUFFIX)
+    if (isReplaced && topic.startsWith(RETRY_PREFIX)) continue
     const data = brokerData(group, group.leaderAddress)
     if (options.supportActingMaster) putActingMaster(group, queues, data)
     route.brokerDatas.push(data)

@@ -776,12 +776,15 @@ t.test("RocketMQ's files start a name server, which reports unsupported settings
   t.end()
 })
 
-t.test('routes omit the RocketMQ brokers that a migration has replaced', async t => {
+t.test('only retry topics omit the RocketMQ brokers that a migration has replaced', async t => {
   const { connect } = await startNameServer(t)
-  const topics = { T: { perm: 0 } }
+  const topics = { T: { perm: 0 }, '%RETRY%G': { perm: 0 } }
   await register(await connect(), { id: 0, name: 'a-replaced', addr: 'old:1', topics })
   await register(await connect(), { id: 0, name: 'a', addr: 'new:1', topics })
-  const { body } = await invoke(await connect(), RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' })
-  const names = TopicRouteData.decode(body).brokerDatas.map(({ brokerName }) => brokerName)
-  t.strictSame(names, ['a'])
+  const names = async (topic: string): Promise<string[]> => {
+    const { body } = await invoke(await connect(), RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
+    return TopicRouteData.decode(body).brokerDatas.map(({ brokerName }) => brokerName)
+  }
+  t.strictSame(await names('%RETRY%G'), ['a'])
+  t.strictSame(await names('T'), ['a-replaced', 'a'])
 })
