@@ -8,6 +8,7 @@ import { exportStore, planImport } from '../../src/migration/index.ts'
 import { layoutProblems } from '../../src/migration/layouts.ts'
 import { propertiesText, RequestCode, readConfigText, response } from '../../src/protocol/index.ts'
 import { newDirectory, platform, until } from '../broker/helpers.ts'
+import { invoke, startNameServer } from '../namesrv/helpers.ts'
 import { attempt, caughtUp, copyOf } from './copies.ts'
 import { recorded } from './imports.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
@@ -61,6 +62,15 @@ t.test('the check names the methods that work, and no step starts another', asyn
   master.settings.set('storeType', 'default').set('enableLmq', 'true')
   const text = /rollback +NOT possible: light.+import the store instead.+Wrote/s
   t.match(await check(...files), { status: 1, text })
+})
+
+t.test('the check names the ordered topics that hinder a rollback', async t => {
+  const { server, connect } = await startNameServer(t)
+  const master = await masterWith(t, `namesrvAddr=127.0.0.1:${server.port}`)
+  const entry = { namespace: 'ORDER_TOPIC_CONFIG', key: 'Plain', value: 'broker-a:2' }
+  await invoke(await connect(), RequestCode.PUT_KV_CONFIG, entry)
+  const text = /rollback +NOT possible.+ORDER_TOPIC_CONFIG: Plain\n/
+  t.match(await attempt('migrate', 'check', '-b', master.address), { status: 0, text })
 })
 
 t.test('a store with data beyond its files is neither imported nor changed', async t => {

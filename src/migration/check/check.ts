@@ -134,7 +134,8 @@ export async function checkMigration(
     ...(shared === null ? [] : topicWarnings(shared)),
     ...(clients === null ? [] : clientWarnings(clients))
   ]
-  const nameServerFiles = await readNameServers(settings, options, warnings)
+  const orderedTopics = new Set<string>()
+  const nameServerFiles = await readNameServers(settings, options, warnings, orderedTopics)
   const plan: GroupPlan = {
     ...options,
     settings,
@@ -179,7 +180,7 @@ export async function checkMigration(
     problems: [...ofAll(liveProblems), ...problems],
     warnings,
     methods: {
-      rollback: [...against('rollback'), ...rollbackProblems(settings, shared)],
+      rollback: [...against('rollback'), ...rollbackProblems(settings, shared, orderedTopics)],
       import: [...against('import'), ...topicProblems],
       export: against('export')
     }

@@ -2,7 +2,9 @@
 import { reasonOf } from '../../platform/index.ts'
 import {
   type Credentials,
+  KVTable,
   RequestCode,
+  ResponseCode,
   readConfigText,
   writePropertiesFile
 } from '../../protocol/index.ts'
@@ -29,18 +31,23 @@ const INHERITED = [
 
 /**
  * Resolves to the files for a broker's name servers, by their relative paths. Adds a warning for
- * each name server that cannot be read.
+ * each name server that cannot be read, and the topics of ORDER_TOPIC_CONFIG to `orderedTopics`.
  */
 export async function readNameServers(
   broker: ReadonlyMap<string, string>,
   { client, credentials }: { client: RemotingClient; credentials: Credentials | null },
-  warnings: string[]
+  warnings: string[],
+  orderedTopics: Set<string>
 ): Promise<Map<string, string>> {
   const files = new Map<string, string>()
   for (const address of broker.get('namesrvAddr')?.match(/[^;\s]+/g) ?? []) {
     try {
       const nameServer = new RemoteBroker(address, client, credentials)
       const body = await nameServer.request(RequestCode.GET_NAMESRV_CONFIG)
+      const fields = { namespace: 'ORDER_TOPIC_CONFIG' }
+      const ordered = await nameServer.call(RequestCode.GET_KVLIST_BY_NAMESPACE, fields)
+      if (ordered.code === ResponseCode.SUCCESS && ordered.body !== null)
+        for (const topic of KVTable.decode(ordered.body).table.keys()) orderedTopics.add(topic)
       const entries = [...readConfigText(String(body))].filter(([key]) => INHERITED.includes(key))
       const head = `# Written by mqadmin migrate check from the settings of ${address}\n`
       files.set(`namesrv/${address.replaceAll(':', '-')}.conf`, head + writePropertiesFile(entries))

@@ -59,13 +59,14 @@ export function accountWarnings(
 /** Returns the reasons for which `migrate rollback` would reject a group with this content. */
 export function rollbackProblems(
   settings: ReadonlyMap<string, string>,
-  shared: SharedSettings | null
+  shared: SharedSettings | null,
+  orderedTopics: ReadonlySet<string>
 ): string[] {
   const topics = [...(shared?.topics.values() ?? [])]
   const special = topics
     .filter(topic => !['ordinary', 'internal'].includes(topicKindOf(topic)))
     .map(topic => `${topic.topicName} (${topicKindOf(topic)})`)
-  const ordered = topics.filter(({ order }) => order).map(({ topicName }) => topicName)
+  const ordered = [...orderedTopics].filter(topic => shared?.topics.has(topic))
   const problems: string[] = []
   if (special.length > 0) problems.push(`these topics are not ordinary: ${namesText(special)}`)
   if (ordered.length > 0)
