@@ -21,11 +21,14 @@ interface Layout {
 const FILES: readonly Method[] = ['import', 'export']
 const ALL: readonly Method[] = ['live', 'rollback', ...FILES]
 const ROCKSDB_STORE = { storeType: 'defaultrocksdb' }
-const DOUBLE_WRITE = { rocksdbCQDoubleWriteEnable: 'true' }
 
 const LAYOUTS: readonly Layout[] = [
   { when: ROCKSDB_STORE, effect: 'keeps queues, topics and offsets in RocksDB', prevents: FILES },
-  { when: DOUBLE_WRITE, effect: 'keeps queues in RocksDB', prevents: FILES },
+  {
+    when: { rocksdbCQDoubleWriteEnable: 'true' },
+    effect: 'keeps queues both in files and in RocksDB, which was not tested: choose one storeType',
+    prevents: ALL
+  },
   {
     when: { configManagerVersion: 'v2' },
     effect: 'keeps topics and offsets in RocksDB',
@@ -137,7 +140,7 @@ export function assertLiveLayout(settings: Settings): void {
  */
 export function hasLaggingQueues(settings: Settings): boolean {
   const concurrent = { enableBuildConsumeQueueConcurrently: 'true' }
-  return [ROCKSDB_STORE, DOUBLE_WRITE, concurrent].some(when => applies(when, settings))
+  return [ROCKSDB_STORE, concurrent].some(when => applies(when, settings))
 }
 
 /** Databases that need not be read: the check saves the users, and the log has the rest. */

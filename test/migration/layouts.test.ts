@@ -28,7 +28,7 @@ t.test('each layout allows the methods that reach its data', async t => {
   for (const [line, expected] of [
     ['storeType=default messageStorePlugIn= timerRocksDBEnable=true', methods.join(' ')],
     ['storeType=DefaultRocksDB', 'live rollback'],
-    ['rocksdbCQDoubleWriteEnable=true', 'live rollback'],
+    ['rocksdbCQDoubleWriteEnable=true', ''],
     ['configManagerVersion=v2', 'live rollback'],
     ['configManagerVersion=v2 enableLmq=true', ''],
     ['popConsumerKVServiceInit=true', 'live rollback export'],
