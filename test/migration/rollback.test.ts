@@ -260,4 +260,6 @@ t.test('a lite topic prevents the rollback until it is deleted', async t => {
   t.match(await rollback(), { status: 1, text: /drain and delete P \(lite\)/ })
   await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'P' })
   t.match(await rollback(), { status: 0 })
+  const late = await client.invoke(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Fill1' })
+  t.match(late.remark, /make the change there/, 'a later deletion does not reach RocketMQ')
 })

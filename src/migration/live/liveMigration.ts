@@ -135,7 +135,12 @@ class LiveMigration implements Migration {
     const state = this.#relay === null ? rollbackOf(this.#broker.store) : null
     if (state !== null && 'report' in state)
       this.#masters.current = this.#masters.at(state.report.master)
-    this.#openRelay().passBack(handler, request, caller)
+    const relay = this.#openRelay()
+    // An operator who cleans this group up must not delete RocketMQ's topics.
+    if (isAdministration(handler)) {
+      const remark = `this group is rolled back to ${this.master}: make the change there`
+      caller.connection.respond(request, response(ResponseCode.SYSTEM_ERROR, remark))
+    } else relay.passBack(handler, request, caller)
   }
 
   #openRelay(): MasterRelay {
