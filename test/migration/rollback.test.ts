@@ -210,7 +210,7 @@ t.test('a consumer keeps its lock and its offset, and sends no wrong message bac
     locks.push(LockBatchRequestBody.decode(body))
     return response(ResponseCode.SUCCESS)
   })
-  t.match(await rollback(), { status: 0 })
+  t.match(await rollback(), { status: 0, text: /first heartbeat to RocketMQ: CG/ })
   t.same(locks, [lock])
   await client.send('Fill1', 'b')
   t.equal(String((await client.read('Fill1', 0, Number(queueOffset) + 1))[0]?.body), 'b')
@@ -240,6 +240,18 @@ t.test('no group skips a message that only RocketMQ has, whatever its properties
     left.map(({ body }) => String(body)),
     ['direct']
   )
+})
+
+t.test('a message to which RocketMQ 5 adds a UNIQ_KEY is returned', async t => {
+  const { master, client, rollback } = await replaced(t)
+  await client.send('Fill1', 'a', { props: { UNIQ_KEY: '' } })
+  master.rejects = ({ code, body, extFields }) => {
+    if (code === RequestCode.SEND_MESSAGE && String(body) === 'a')
+      extFields!['properties'] += '\u0002UNIQ_KEY\u0001ADDED'
+    return null
+  }
+  t.match(await rollback(), { status: 0 })
+  t.equal((await client.read('Fill1', 0, 50))[0]?.properties.get('UNIQ_KEY'), 'ADDED')
 })
 
 t.test('a switch that fails says that nobody serves, and is completed later', async t => {

@@ -37,16 +37,17 @@ export function assertConsumersContinue(
   )
 }
 
-/** Resolves to whether RocketMQ has had a heartbeat of each connected consumer. */
-export async function knowsConsumers(
+/** Resolves to the groups with a connected member of which RocketMQ has had no heartbeat. */
+export async function unknownGroups(
   { consumers }: ClusterContext,
   master: RemoteBroker
-): Promise<boolean> {
+): Promise<string[]> {
+  const groups: string[] = []
   for (const { name, members } of consumers.groups()) {
     const known = new Set(await master.members(name))
-    if ([...members.values()].some(({ clientId }) => !known.has(clientId))) return false
+    if ([...members.values()].some(({ clientId }) => !known.has(clientId))) groups.push(name)
   }
-  return true
+  return groups
 }
 
 /** Locks queues in RocketMQ for their owners, so that no other orderly consumer takes them. */

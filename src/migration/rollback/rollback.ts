@@ -34,9 +34,9 @@ import { namesText } from '../verify/findings.ts'
 import type { StepProgress } from '../verify/verifyCopy.ts'
 import {
   assertConsumersContinue,
-  knowsConsumers,
   RunningConsumersError,
-  returnLocks
+  returnLocks,
+  unknownGroups
 } from './consumers.ts'
 import { DataReturn } from './dataReturn.ts'
 import { returnUsers } from './usersReturn.ts'
@@ -111,7 +111,7 @@ export async function rollBack(
   await data.begin(progress)
   try {
     await catchUp(broker, () => data.copyQueues())
-    while (clock.monotonicMs() < knownMs && !(await knowsConsumers(broker, master.broker))) {
+    while (clock.monotonicMs() < knownMs && (await unknownGroups(broker, master.broker)).length) {
       progress("waiting until RocketMQ has the consumers' heartbeats")
       await pause(clock, POLL_MS)
       await data.copyQueues()
@@ -122,6 +122,7 @@ export async function rollBack(
     throw error
   }
   if ((await instanceOf()) !== instance) throw new Error(`${address} was restarted: try again`)
+  const unknown = await unknownGroups(broker, master.broker)
   await catchUp(broker, () => data.copyMost())
 
   progress('requests are held, and the last messages are sent')
@@ -136,7 +137,9 @@ export async function rollBack(
     throw new Error(`${address} is no longer the leader of its group`)
   // Last, because RocketMQ 5 turns the retries of a group with locks into dead letters.
   await returnLocks(broker, master.broker)
-  const report = { ...sent, timeMs, durationMs: Math.round(clock.wallMs() - timeMs) }
+  const note = `These groups may pause until their first heartbeat to RocketMQ: ${namesText(unknown)}`
+  const notes = unknown.length > 0 ? [...sent.notes, note] : sent.notes
+  const report = { ...sent, notes, timeMs, durationMs: Math.round(clock.wallMs() - timeMs) }
   await Promise.all([
     leading().execute(recordExposed(false)),
     leading().execute(recordRollback({ stage: 'switching', report }))
