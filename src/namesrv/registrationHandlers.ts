@@ -63,7 +63,7 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
   }
 
   /** Removes a leader whose follower has lost it. Another follower may still reach it. */
-  const withdraw = ({ brokerName, brokerAddr }: Member): void => {
+  const removeRelayed = ({ brokerName, brokerAddr }: Member): void => {
     table.unregister(brokerName, brokerAddr)
     log.info('Broker unregistered', { brokerName, brokerAddr, reason: 'its follower has lost it' })
     askForLeader(table, brokerName)
@@ -95,7 +95,7 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
         requestRegistration({ connection: replaced })
       const isRelayedByCaller =
         leader?.connection === connection && leader.brokerAddr !== brokerAddr
-      if (request.header.leaderless === true && isRelayedByCaller) withdraw(leader)
+      if (request.header.leaderless === true && isRelayedByCaller) removeRelayed(leader)
       const otherLog = isRelayed ? null : claims.register(registration, connection, context.nowMs())
       let nameTakenFrom: string | undefined
       const fields = {

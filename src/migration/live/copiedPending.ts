@@ -75,7 +75,10 @@ export class CopiedPending {
     this.#settled = { timers, transactions: this.transactions.tally() }
   }
 
-  /** Reports the last `settle`. `halves`: the number in the store, once the cutover has put them there. */
+  /**
+   * Reports the last `settle`. `halves`: the number in the store, once the cutover has put them
+   * there.
+   */
   report(findings: Findings, halves?: number): void {
     const { timers, transactions: source } = this.#settled!
     const target = { accepted: source.pending, done: 0, pending: halves ?? source.pending }

@@ -151,8 +151,9 @@ export function recordCutoverDetails(record: CutoverRecord): Command {
 }
 
 /**
- * `sending`: RocketMQ gets the last data; a new leader aborts this. `switching`: it has everything, and
- * gets its name back; a new leader completes this. `serves` is set once its master has the name.
+ * `sending`: RocketMQ gets the last data; a new leader aborts this. `switching`: it has everything,
+ * and gets its name back; a new leader completes this. `serves` is set once its master has the
+ * name.
  */
 export type RollbackState =
   | { readonly stage: 'sending' }

@@ -110,12 +110,15 @@ export class DataReturn {
     return queues.some(({ shifts }) => shifts.some(({ shift }) => shift < 0))
   }
 
-  /** Sends the rest, while the group stores nothing. Rejects unless RocketMQ then has everything. */
+  /**
+   * Sends the rest, while the group stores nothing. Rejects unless RocketMQ then has everything.
+   */
   async finish(): Promise<Omit<RollbackReport, 'timeMs' | 'durationMs'>> {
     const { store, master, cutover } = this.#context
     const [pending, settings] = [this.#pending, this.#settings]
     await this.copyQueues()
-    // No queue is read after this, so all that RocketMQ delivers lies beyond the consumers' offsets.
+    // No queue is read after this, so all that RocketMQ delivers lies beyond the consumers'
+    // offsets.
     await pending.sendDelayed(Number.NEGATIVE_INFINITY)
     const openTransactions = await pending.sendHalves()
     const queues = this.#plans.flatMap(({ copy }) => copy ?? [])
@@ -178,7 +181,7 @@ export class DataReturn {
     for (const [topic, { start }] of this.#topics) {
       if (snapshot.topics.has(topic) && start === topicEpochs.startOf(topic)) continue
       this.#topics.delete(topic)
-      this.#settings.forget(topic)
+      this.#settings.invalidate(topic)
     }
     // The epochs must be those of the snapshot, so nothing is awaited before this.
     for (const topic of snapshot.ranges.keys())

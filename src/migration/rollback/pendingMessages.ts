@@ -167,7 +167,10 @@ export class PendingMessages {
     return ++equal.delivered <= equal.copies.length
   }
 
-  /** Sends the messages that RocketMQ lacks and that wait longer than `leftMs`. Resolves to their number. */
+  /**
+   * Sends the messages that RocketMQ lacks and that wait longer than `leftMs`. Resolves to their
+   * number.
+   */
   async sendDelayed(leftMs: number): Promise<number> {
     const { resender } = this.#context
     const before = this.sentCount
@@ -205,7 +208,9 @@ export class PendingMessages {
     return this.#sentHalves
   }
 
-  /** Recalls RocketMQ's copies of the timer messages that were recalled or cancelled in the group. */
+  /**
+   * Recalls RocketMQ's copies of the timer messages that were recalled or cancelled in the group.
+   */
   async recallTimers(): Promise<void> {
     const { master, resender } = this.#context
     const brokerName = this.#settings.get('brokerName') ?? ''

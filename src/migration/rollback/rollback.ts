@@ -190,7 +190,10 @@ async function expose(master: Master, { original }: CutoverRecord): Promise<void
     )
 }
 
-/** Returns the settings with which a broker serves under its own name. `current` are its present ones. */
+/**
+ * Returns the settings with which a broker serves under its own name. `current` are its present
+ * ones.
+ */
 function servingSettings(
   { original }: CutoverRecord,
   address: string,

@@ -56,7 +56,7 @@ export class SettingsReturn {
   }
 
   /** Makes the next `putTopics` send a topic, which a command for the cluster may have deleted. */
-  forget(topic: string): void {
+  invalidate(topic: string): void {
     const known = this.#topics.get(topic)
     if (known !== undefined) this.#topics.set(topic, { ...known, perm: -1 })
   }
