@@ -183,7 +183,7 @@ const FAULTS: Suite[] = [
 const COMPATIBILITY: Suite[] = [
   {
     name: 'differential',
-    checks: 'the same requests to RocketMQ 5.5.0 and 4.9.7 and to LedgerMQ',
+    checks: 'the same requests to RocketMQ 5.5.1 and 4.9.7 and to LedgerMQ',
     after: 'responses, stored messages',
     command: program('differential/main'),
     needs: JAVA,

@@ -1,6 +1,6 @@
 /** Compares two responses field by field, and looks up each mismatch in the list of differences. */
 
-export const RELEASES = ['5.5.0', '4.9.7'] as const
+export const RELEASES = ['5.5.1', '4.9.7'] as const
 export type Release = (typeof RELEASES)[number]
 
 export type Side = 'theirs' | 'ours'

@@ -69,8 +69,8 @@ t.test(
 
 t.test('without Java, the differential test is skipped, and the record says so', async t => {
   const out = join(t.testdir(), 'out.jsonl')
-  const result = node([`build/${MAIN}`, '--only', 'differential-5.5.0', '--out', out], { PATH: '' })
-  t.match(result, { status: 0, out: 'ok 1 - differential-5.5.0 # SKIP no java on the PATH' })
+  const result = node([`build/${MAIN}`, '--only', 'differential-5.5.1', '--out', out], { PATH: '' })
+  t.match(result, { status: 0, out: 'ok 1 - differential-5.5.1 # SKIP no java on the PATH' })
   t.match(linesOf(out)[0], { seeds: 0, skipped: 'no java on the PATH' })
 })
 

@@ -94,7 +94,7 @@ export const TARGETS: readonly Target[] = [
       return run(scenarioOf(seed))
     }
   },
-  differential('5.5.0'),
+  differential('5.5.1'),
   differential('4.9.7')
 ]
 

@@ -2,7 +2,7 @@
 import type { Mismatch, View } from '../comparison.ts'
 
 export const V4 = { release: '4.9.7' } as const
-export const V5 = { release: '5.5.0' } as const
+export const V5 = { release: '5.5.1' } as const
 export const SENDS = ['SEND_MESSAGE', 'SEND_MESSAGE_V2', 'SEND_BATCH_MESSAGE']
 export const PULLS = ['PULL_MESSAGE', 'LITE_PULL_MESSAGE']
 
