@@ -3,7 +3,13 @@ import t, { type Test } from 'tap'
 import { ROCKSDB_HALF } from '../../src/migration/files/recordKinds.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
 import { remoteReader } from '../../src/migration/verify/side.ts'
-import { propertiesText, RequestCode, ResponseCode, response, SystemTopic } from '../../src/protocol/index.ts'
+import {
+  propertiesText,
+  RequestCode,
+  ResponseCode,
+  response,
+  SystemTopic
+} from '../../src/protocol/index.ts'
 import { eventually, halt, newDirectory, TestClient, until } from '../broker/helpers.ts'
 import { json } from './controlledGroup.ts'
 import { attempt, copyOf } from './copies.ts'
