@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap'
 import { recallHandle } from '../../src/broker/index.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
-import { propertiesText, RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
+import { compareText, decodeStoredMessage, propertiesText, RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
 import { movedPlatform, startBroker, TestClient, until } from '../broker/helpers.ts'
 import { attempt, copySettings } from './copies.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
@@ -151,4 +151,25 @@ t.test('a timer message that only RocketMQ has delivered is sent again, and no o
   master.add(topic, 0, Buffer.from('EARLY'), timer('EARLY'))
   t.match(await migrate('rollback'), { status: 0, text: /timer messages in RocketMQ +[1-9]/ })
   t.strictSame(['EARLY', 'WAITING'].map(stored), [3, 1])
+})
+
+t.test("a timer message that has expired from RocketMQ's log is sent again", async t => {
+  const { master, migrate, stored } = await replaced(t, 'PENDING')
+  master.minOffset = master.log.end
+  t.match(await migrate('rollback'), { status: 0 })
+  t.equal(stored('PENDING'), 2)
+})
+
+t.test('timer messages of one id do not overwrite each other in RocksDB', async t => {
+  const { master, slotMs, migrate, client } = await replaced(t, 'TWIN', 'TWIN')
+  master.settings.set('timerRocksDBEnable', 'true')
+  const props = { UNIQ_KEY: 'TWIN', TIMER_DELIVER_MS: String(slotMs + 1) }
+  for (const body of ['a', 'b']) await client.send(topic, body, { props })
+  t.match(await migrate('rollback'), { status: 0 })
+  const bySlot = new Map<string | undefined, string>()
+  for (const { at, size } of master.log.records) {
+    const { properties, body } = decodeStoredMessage(master.log.bytes.subarray(at, at + size))
+    if (properties.get('UNIQ_KEY') === 'TWIN') bySlot.set(properties.get('TIMER_OUT_MS'), `${body}`)
+  }
+  t.strictSame([...bySlot.values()].sort(compareText), ['TWIN', 'TWIN', 'a', 'b'])
 })

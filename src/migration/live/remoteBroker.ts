@@ -164,6 +164,14 @@ export class RemoteBroker {
     return (await this.status()).get('bootTimestamp') ?? ''
   }
 
+  /** Returns the store time up to which it may have deleted its log, ms; 0 if it has all of it. */
+  async expiredMs(): Promise<number> {
+    const status = await this.status()
+    if (Number(status.get('commitLogMinOffset')) <= 0) return 0
+    const earliestMs = Number(status.get('earliestMessageTimeStamp'))
+    return earliestMs > 0 ? earliestMs : Number.POSITIVE_INFINITY
+  }
+
   /** Returns what its slaves copy besides the log (`SlaveSynchronize`). */
   async shared(): Promise<SharedSettings> {
     return parseSettings(await this.files())

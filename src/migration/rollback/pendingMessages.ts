@@ -46,6 +46,7 @@ interface Copy {
   readonly name: string
   /** Its slot in the timer wheel; 0 in a delay level. */
   readonly slotMs: number
+  readonly storedMs: number
   /** The earliest time at which the wheel stores it again, to deliver or to roll it. */
   readonly movesMs: number
   /** `doubtful`: RocketMQ may have discarded it. `ended`: it was delivered or recalled. */
@@ -75,6 +76,12 @@ export class PendingMessages {
   readonly #byDigest = new Map<string, { copies: Copy[]; delivered: number }>()
   /** The last slot in which RocketMQ has a recall, by `nameOf`. */
   readonly #recalls = new Map<string, number>()
+  /**
+   * The group's log positions by `placeOf`, if RocketMQ keeps its timers in RocksDB. A message
+   * overwrites the earlier one in its place there.
+   */
+  readonly #places: Map<string, number> | null
+  readonly #precisionMs: number
   /** Offsets up to which the group's delay levels were read, by queue id. */
   readonly #levelEnds = new Map<number, number>()
   #hasBegun = false
@@ -88,6 +95,8 @@ export class PendingMessages {
     this.#context = context
     this.#settings = settings
     this.#levelsMs = levelsMs
+    this.#places = settings.get('timerRocksDBEnable') === 'true' ? new Map() : null
+    this.#precisionMs = Number(settings.get('timerPrecisionMs') ?? SLOT_MS_MAX)
   }
 
   /** Finds RocketMQ's copies. Called whenever it has begun to accept writes. */
@@ -101,10 +110,12 @@ export class PendingMessages {
       await this.#endHalves()
     }
     this.#hasBegun = true
+    const expiredMs = await master.expiredMs()
     let overdueMs = 0
     for (const copy of this.#copies.values()) {
       // RocketMQ discards a timer message that it cannot store, and logs no record of that.
-      if (copy.state === 'pending' && copy.movesMs <= Math.max(nowMs, readMs) + CHECKPOINT_AGE_MS)
+      const hasMoved = copy.movesMs <= Math.max(nowMs, readMs) + CHECKPOINT_AGE_MS
+      if (copy.state === 'pending' && (hasMoved || copy.storedMs <= expiredMs))
         copy.state = 'doubtful'
       if (copy.slotMs < nowMs) overdueMs = Math.max(overdueMs, copy.slotMs)
     }
@@ -188,7 +199,7 @@ export class PendingMessages {
         if (this.#hidden.has(position)) continue
         this.#addCopy(
           position,
-          await resender.sendPending(message, position, this.#delayOf(waiting))
+          await resender.sendPending(message, position, this.#delayOf(position, waiting))
         )
         this.sentCount += 1
       }
@@ -214,14 +225,14 @@ export class PendingMessages {
   async recallTimers(): Promise<void> {
     const { master, resender } = this.#context
     const brokerName = this.#settings.get('brokerName') ?? ''
-    // A recall removes all messages of its name from a slot.
+    // A recall removes all messages of its id from a slot. Some settings make it ignore the topic.
     const needed = new Set<string>()
     for (const [position, { name }] of this.#waiting)
-      if (!this.#hidden.has(position)) needed.add(name)
+      if (!this.#hidden.has(position)) needed.add(idIn(name))
     for (const copy of this.#copies.values()) {
       const { name, slotMs, state } = copy
       // RocketMQ refuses to recall a message that is due.
-      if (state === 'ended' || needed.has(name) || slotMs < resender.clock.wallMs()) continue
+      if (state === 'ended' || needed.has(idIn(name)) || slotMs < resender.clock.wallMs()) continue
       copy.state = 'ended'
       const [topic = '', uniqueKey = ''] = name.split('\0')
       const { code } = await master.call(RequestCode.RECALL_MESSAGE, {
@@ -262,12 +273,16 @@ export class PendingMessages {
   }
 
   /** Returns the property with which RocketMQ holds a message back. */
-  #delayOf({ dueMs, name, level }: Waiting): Record<string, string> {
+  #delayOf(position: number, { dueMs, name, level }: Waiting): Record<string, string> {
     if (level === null) {
       // An earlier recall of its name would remove it from that slot.
       const recalledMs = this.#recalls.get(name) ?? 0
       const isHit = dueMs > recalledMs && dueMs <= recalledMs + SLOT_MS_MAX
-      return { [MessageProperty.TIMER_DELIVER_MS]: String(isHit ? dueMs + SLOT_MS_MAX : dueMs) }
+      let deliverMs = isHit ? dueMs + SLOT_MS_MAX : dueMs
+      const place = (): string => placeOf(name, deliverMs - 1 - ((deliverMs - 1) % this.#precisionMs))
+      while ((this.#places?.get(place()) ?? position) !== position) deliverMs += this.#precisionMs
+      this.#places?.set(place(), position)
+      return { [MessageProperty.TIMER_DELIVER_MS]: String(deliverMs) }
     }
     // A level cannot be entered midway. The shortest one that is not early will do.
     const leftMs = dueMs - this.#context.resender.clock.wallMs()
@@ -323,14 +338,19 @@ export class PendingMessages {
     const settings = this.#settings
     const slotMs = slotOf(record)
     const windowMs =
-      Number(settings.get('timerRollWindowSlot') ?? ROLL_SLOTS) *
-      Number(settings.get('timerPrecisionMs') ?? SLOT_MS_MAX)
+      Number(settings.get('timerRollWindowSlot') ?? ROLL_SLOTS) * this.#precisionMs
     // See `TimerMessageStore.doEnqueue`. A message in a delay level waits until it can be stored.
     const rolls = slotMs - record.storeTimestamp >= windowMs - CHECKPOINT_AGE_MS
     const movesMs = rolls
       ? record.storeTimestamp + windowMs / 2
       : slotMs || Number.POSITIVE_INFINITY
-    const copy: Copy = { name: nameOf(record), slotMs, movesMs, state: 'pending' }
+    const name = nameOf(record)
+    if (slotMs > 0 && this.#places !== null) {
+      const earlier = this.#copies.get(this.#places.get(placeOf(name, slotMs)) ?? -1)
+      if (earlier?.state === 'pending' && earlier.slotMs === slotMs) earlier.state = 'doubtful'
+      this.#places.set(placeOf(name, slotMs), position)
+    }
+    const copy: Copy = { name, slotMs, storedMs: record.storeTimestamp, movesMs, state: 'pending' }
     this.#copies.set(position, copy)
     return copy
   }
@@ -398,6 +418,15 @@ export class PendingMessages {
 function nameOf({ properties }: StoredMessage): string {
   const topic = properties.get(MessageProperty.REAL_TOPIC)
   return `${topic}\0${properties.get(MessageProperty.UNIQ_KEY)}`
+}
+
+function idIn(name: string): string {
+  return name.slice(name.indexOf('\0') + 1)
+}
+
+/** Returns the key of a timer message in RocksDB (`TimerRocksDBRecord`), which lacks the topic. */
+function placeOf(name: string, slotMs: number): string {
+  return `${slotMs} ${idIn(name)}`
 }
 
 function slotOf({ topic, properties }: StoredMessage): number {
