@@ -84,7 +84,7 @@ export class RecordedLog {
     body: Buffer,
     properties: string,
     given: Partial<
-      Pick<StoredFields, 'queueOffset' | 'sysFlag' | 'bornTimestamp' | 'preparedTransactionOffset'>
+      Pick<StoredFields, 'queueOffset' | 'sysFlag' | 'bornTimestamp' | 'storeTimestamp' | 'preparedTransactionOffset'>
     > = {}
   ): number {
     const queueOffset = given.queueOffset ?? this.#endOf(topic, queueId)

@@ -23,7 +23,7 @@ import {
 import { recordedFiles } from '../store/archive.ts'
 import { json } from './controlledGroup.ts'
 import { attempt, caughtUp, copyOf } from './copies.ts'
-import { recorded } from './imports.ts'
+import { imported, recorded, recordedWith } from './imports.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
 
 const HOUR_MS = 3_600_000
@@ -61,6 +61,27 @@ t.test('POP messages in flight are not skipped, also after a restart of the copy
   const broker = await copyOf(t, master.address, settings)
   await caughtUp(broker)
 
+  t.match(await attempt('migrate', 'cutover', '-b', broker.address), { status: 0 })
+  t.equal(broker.store.tables.consumerOffset('gpop', 'Popped', 0), 1)
+})
+
+t.test('a POP message is in flight until the timer wheel has delivered its checkpoint', async t => {
+  const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')
+  master.settings.set('timerWheelEnable', 'true')
+  const REAL_TOPIC = 'rmq_sys_REVIVE_LOG_DefaultCluster'
+  const checkpoint = (topic: string, so: number, more = {}): void => {
+    const body = JSON.stringify({ c: 'gpop', t: 'Popped', q: 0, so, pt: 1000, it: 1000, n: 1 })
+    const properties = Object.entries({ TAGS: 'ck', REAL_TOPIC, TIMER_OUT_MS: '1000', ...more })
+    master.add(topic, 0, Buffer.from(body), propertiesText(properties), { storeTimestamp: 2000 })
+  }
+  for (const offset of [0, 1]) checkpoint('rmq_sys_wheel_timer', offset)
+  const { store } = await imported(t, recordedWith(t, 'master-5.3.3.tgz', master.log))
+  t.equal(store.tables.consumerOffset('gpop', 'Popped', 0), 0)
+
+  checkpoint(REAL_TOPIC, 0, { TIMER_DEQUEUE_MS: '2000' })
+  // The master has revived all that is in that queue.
+  master.log.deleteQueues(REAL_TOPIC, 0)
+  const broker = await copyOf(t, master.address)
   t.match(await attempt('migrate', 'cutover', '-b', broker.address), { status: 0 })
   t.equal(broker.store.tables.consumerOffset('gpop', 'Popped', 0), 1)
 })

@@ -16,7 +16,7 @@ import {
 } from '../../store/parts.ts'
 import { LoggedTimers } from './loggedTimers.ts'
 import { LoggedTransactions } from './loggedTransactions.ts'
-import { PopsInFlight } from './popsInFlight.ts'
+import { type PopStage, PopsInFlight } from './popsInFlight.ts'
 import { NO_RECORDS, recordKind, stateIn } from './recordKinds.ts'
 import { type QueueStarts, ServedQueues } from './servedQueues.ts'
 import { SourceError, type SourceLog } from './sourceLog.ts'
@@ -137,7 +137,7 @@ class Scanner {
     this.#records[kind] += 1
     this.#transactions.see(topic, message)
     this.#timers.see(topic, message, byte)
-    if (kind === 'pops') this.#seePop()
+    if (kind === 'pops') this.#seePop(isPop ? 'waiting' : 'due')
     if (kind !== 'queues') return
     if (!this.#settings.topics.has(topic)) this.#unknown += 1
     else if (isQueued(topic, message.sysFlag)) this.#seeOrdinary(topic, byte)
@@ -179,9 +179,9 @@ class Scanner {
     }
   }
 
-  #seePop(): void {
+  #seePop(stage: PopStage): void {
     const { tagsStart, tagsEnd, storeTimestamp } = this.#message
-    this.#pops.add(this.#bytes.toString('latin1', tagsStart, tagsEnd), this.#body(), storeTimestamp)
+    this.#pops.add(stage, this.#bytes.toString('latin1', tagsStart, tagsEnd), this.#body(), storeTimestamp)
   }
 
   #body(): Buffer {

@@ -2,14 +2,21 @@ import { type JsonObject, type JsonValue, parseLenientJson } from '../../protoco
 import type { ConsumerOffset } from '../../store/index.ts'
 
 /**
- * RocketMQ revives messages a few seconds late. One revived just before the stop may be
- * redelivered.
+ * RocketMQ revives messages a few seconds after their checkpoint has reached the revive topic. One
+ * revived just before the stop may be redelivered.
  */
 const REVIVE_LAG_MS = 60_000
 const SWEEP_SIZE = 10_000
 
+/**
+ * A record is `waiting` in the timer wheel or `due` in the revive topic. A `repeated` one is due,
+ * and was added while it waited.
+ */
+export type PopStage = 'waiting' | 'due' | 'repeated'
+
 interface Batch extends Omit<ConsumerOffset, 'offset'> {
-  readonly revivedMs: number
+  /** Infinite while its checkpoint waits in the timer wheel, which may be stopped or behind. */
+  revivedMs: number
   /** Log position of its checkpoint. */
   readonly position: number
   readonly left: Set<number>
@@ -25,7 +32,8 @@ export class PopsInFlight {
   #sweepSize = SWEEP_SIZE
 
   /** Adds a record of the revive topic, stored at `timeMs`. `tags`: ck, ack or bAck. */
-  add(tags: string, body: Buffer, timeMs: number, position = 0): void {
+  add(stage: PopStage, tags: string, body: Buffer, timeMs: number, position = 0): void {
+    if (stage === 'repeated' && tags !== 'ck') return
     let record: JsonValue
     try {
       record = parseLenientJson(body.toString('utf8'))
@@ -39,15 +47,18 @@ export class PopsInFlight {
     const group = String(fields['c'])
     const queueId = Number(fields['q'])
     const key = [group, topic, queueId, start, fields['pt']].join('\0')
+    const batch = this.#batches.get(key)
     if (tags === 'ck') {
       const left = unackedOffsets(fields, start)
-      const revivedMs = Number(fields['pt']) + Number(fields['it']) + REVIVE_LAG_MS
-      if (left.size > 0)
+      const dueMs = Math.max(timeMs, Number(fields['pt']) + Number(fields['it']))
+      const revivedMs = stage === 'waiting' ? Number.POSITIVE_INFINITY : dueMs + REVIVE_LAG_MS
+      if (stage === 'repeated') {
+        if (batch !== undefined) batch.revivedMs = revivedMs
+      } else if (left.size > 0)
         this.#batches.set(key, { group, topic, queueId, revivedMs, position, left })
       if (this.#batches.size >= this.#sweepSize) this.#evictRevived(timeMs)
       return
     }
-    const batch = this.#batches.get(key)
     if (batch === undefined) return
     const acknowledged = tags === 'ack' ? [fields['ao']] : fields['aol']
     for (const offset of Array.isArray(acknowledged) ? acknowledged : [])

@@ -40,13 +40,16 @@ export class LoggedPops {
   }
 
   /** Adds a record for a revive topic, whose properties have been scanned. */
-  see(bytes: Buffer, message: StoredMessageView): void {
+  see(bytes: Buffer, message: StoredMessageView, isWaiting: boolean): void {
     // The timer wheel has delivered a record that was seen before.
-    if (propertyOf(message, deliveredName) !== null) return
+    const isRepeated = propertyOf(message, deliveredName) !== null
+    // Or it has rolled it.
+    if (isRepeated && isWaiting) return
+    const stage = isWaiting ? 'waiting' : isRepeated ? 'repeated' : 'due'
     getBodyRange(bytes, message.at, this.#body)
     const tags = bytes.toString('latin1', message.tagsStart, message.tagsEnd)
     const body = bytes.subarray(this.#body.start, this.#body.end)
-    this.#pops.add(tags, body, message.storeTimestamp, message.physicalOffset)
+    this.#pops.add(stage, tags, body, message.storeTimestamp, message.physicalOffset)
   }
 
   /** Returns the first message of each queue that is in flight at `timeMs`. */

@@ -227,7 +227,7 @@ export class MasterLogCopy {
     const kind = isPop ? 'pops' : recordKind(topic)
     this.pending.see(kind, topic, this.#message)
     if (kind === 'pops') {
-      this.pops.see(bytes, this.#message)
+      this.pops.see(bytes, this.#message, isPop)
       return null
     }
     const isRepeated = physicalOffset < this.#copiedTo

@@ -26,7 +26,7 @@ export async function readOverduePops(
       const begin = offsetOf(settings, REVIVE_GROUP, topicName, queueId)
       for await (const bytes of read(topicName, queueId, begin))
         for (const { properties, body } of decodeStoredMessages(bytes))
-          pops.add(properties.get('TAGS') ?? '', body, 0)
+          pops.add('due', properties.get('TAGS') ?? '', body, 0)
     }
   }
   return pops.overdue(nowMs)
