@@ -92,15 +92,17 @@ t.test(
   async t => {
     const { master } = await started(t)
     const broker = await copyOf(t, master.address)
+    const resends = 'scheduleAsyncDeliverMaxResendNum2Blocked'
+    master.settings.set(resends, '3')
     const state = () =>
-      `${master.settings.get('brokerRole')} ${master.settings.get('timerStopDequeue')}`
+      ['brokerRole', 'timerStopDequeue', resends].map(key => master.settings.get(key)).join(' ')
     const states: string[] = []
     master.configured = () => states.push(state())
     master.rejects = ({ code }) =>
       code === RequestCode.GET_ALL_DELAY_OFFSET && state().startsWith('SLAVE') ? 'it fails' : null
     t.match(await migrate('cutover', broker), { status: 1 })
     await until(() => !state().startsWith('SLAVE'))
-    t.strictSame(states.slice(1), ['ASYNC_MASTER true', 'SLAVE true', 'ASYNC_MASTER false'])
+    t.strictSame(states.slice(1), ['ASYNC_MASTER true 1000000', 'SLAVE true 1000000', 'ASYNC_MASTER false 3'])
   }
 )
 

@@ -40,9 +40,10 @@ export const NO_PERMISSION = '0'
 const FENCED = { brokerRole: 'SLAVE', slaveReadEnable: 'true', transactionTimeOut: '315360000000' }
 /**
  * Makes RocketMQ 5 keep the timer messages that fall due while it rejects writes. It would discard
- * them after three attempts, and lack them if the cutover is aborted.
+ * them after three attempts, and lack them if the cutover is aborted. With
+ * `enableScheduleAsyncDeliver`, 4.9 and 5 would do the same to the messages of delay levels.
  */
-const HELD_TIMERS = { timerStopDequeue: 'true', timerEnableRetryUntilSuccess: 'true' }
+const HELD_TIMERS = { timerStopDequeue: 'true', timerEnableRetryUntilSuccess: 'true', scheduleAsyncDeliverMaxResendNum2Blocked: '1000000' }
 /** Settings of the master that change. */
 const CHANGED = [
   'brokerIP1',
