@@ -84,7 +84,10 @@ export class RecordedLog {
     body: Buffer,
     properties: string,
     given: Partial<
-      Pick<StoredFields, 'queueOffset' | 'sysFlag' | 'bornTimestamp' | 'storeTimestamp' | 'preparedTransactionOffset'>
+      Pick<
+        StoredFields,
+        'queueOffset' | 'sysFlag' | 'bornTimestamp' | 'storeTimestamp' | 'preparedTransactionOffset'
+      >
     > = {}
   ): number {
     const queueOffset = given.queueOffset ?? this.#endOf(topic, queueId)

@@ -102,7 +102,11 @@ t.test(
       code === RequestCode.GET_ALL_DELAY_OFFSET && state().startsWith('SLAVE') ? 'it fails' : null
     t.match(await migrate('cutover', broker), { status: 1 })
     await until(() => !state().startsWith('SLAVE'))
-    t.strictSame(states.slice(1), ['ASYNC_MASTER true 1000000', 'SLAVE true 1000000', 'ASYNC_MASTER false 3'])
+    t.strictSame(states.slice(1), [
+      'ASYNC_MASTER true 1000000',
+      'SLAVE true 1000000',
+      'ASYNC_MASTER false 3'
+    ])
   }
 )
 

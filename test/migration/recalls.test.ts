@@ -2,7 +2,14 @@
 import t, { type Test } from 'tap'
 import { recallHandle } from '../../src/broker/index.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
-import { compareText, decodeStoredMessage, propertiesText, RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
+import {
+  compareText,
+  decodeStoredMessage,
+  propertiesText,
+  RequestCode,
+  ResponseCode,
+  response
+} from '../../src/protocol/index.ts'
 import { movedPlatform, startBroker, TestClient, until } from '../broker/helpers.ts'
 import { attempt, copySettings } from './copies.ts'
 import { RocketMqMaster } from './rocketmqMaster.ts'
@@ -31,6 +38,8 @@ async function replaced(t: Test, ...keys: string[]) {
   const broker = await startBroker(t, settings, { platform })
   const migrate = (step: string) => attempt('migrate', step, '-b', broker.address)
   t.match(await migrate('cutover'), { status: 0 })
+  // The cutover has rewound the archive's POP group.
+  master.keepOffsets()
   const client = new TestClient(t, broker.address)
   const recall = (uniqueKey: string, dueMs = slotMs + 1) =>
     new RemoteBroker(broker.address, client.remoting, null).request(RequestCode.RECALL_MESSAGE, {

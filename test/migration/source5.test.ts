@@ -122,6 +122,7 @@ t.test('users and policies are copied, and their changes are rolled back', async
   await auth.deleteUser('revoked')
   await auth.putUser('added', () => user('added'))
   await auth.putAcl('User:kept', aclOf('kept', 'Topic:Later'))
+  master.keepOffsets()
   t.equal(await migrate('rollback'), 0)
   t.strictSame(changes, [
     'CREATE_USER added',

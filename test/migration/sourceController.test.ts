@@ -37,6 +37,7 @@ t.test('a group replaces brokers in controller mode, and is rolled back', async 
 
   const [slave, master] = group.brokers
   await until(() => master.settings.get('brokerName') === 'broker-a-replaced')
+  master.keepOffsets()
   group.hasMaster = false
   const rollback = migrate('rollback')
   await until(() => master.settings.get('brokerName') === 'broker-a')

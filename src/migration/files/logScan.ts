@@ -181,7 +181,12 @@ class Scanner {
 
   #seePop(stage: PopStage): void {
     const { tagsStart, tagsEnd, storeTimestamp } = this.#message
-    this.#pops.add(stage, this.#bytes.toString('latin1', tagsStart, tagsEnd), this.#body(), storeTimestamp)
+    this.#pops.add(
+      stage,
+      this.#bytes.toString('latin1', tagsStart, tagsEnd),
+      this.#body(),
+      storeTimestamp
+    )
   }
 
   #body(): Buffer {

@@ -43,7 +43,11 @@ const FENCED = { brokerRole: 'SLAVE', slaveReadEnable: 'true', transactionTimeOu
  * them after three attempts, and lack them if the cutover is aborted. With
  * `enableScheduleAsyncDeliver`, 4.9 and 5 would do the same to the messages of delay levels.
  */
-const HELD_TIMERS = { timerStopDequeue: 'true', timerEnableRetryUntilSuccess: 'true', scheduleAsyncDeliverMaxResendNum2Blocked: '1000000' }
+const HELD_TIMERS = {
+  timerStopDequeue: 'true',
+  timerEnableRetryUntilSuccess: 'true',
+  scheduleAsyncDeliverMaxResendNum2Blocked: '1000000'
+}
 /** Settings of the master that change. */
 const CHANGED = [
   'brokerIP1',

@@ -279,7 +279,8 @@ export class PendingMessages {
       const recalledMs = this.#recalls.get(name) ?? 0
       const isHit = dueMs > recalledMs && dueMs <= recalledMs + SLOT_MS_MAX
       let deliverMs = isHit ? dueMs + SLOT_MS_MAX : dueMs
-      const place = (): string => placeOf(name, deliverMs - 1 - ((deliverMs - 1) % this.#precisionMs))
+      const place = (): string =>
+        placeOf(name, deliverMs - 1 - ((deliverMs - 1) % this.#precisionMs))
       while ((this.#places?.get(place()) ?? position) !== position) deliverMs += this.#precisionMs
       this.#places?.set(place(), position)
       return { [MessageProperty.TIMER_DELIVER_MS]: String(deliverMs) }
@@ -337,8 +338,7 @@ export class PendingMessages {
   #addCopy(position: number, record: StoredMessage): Copy {
     const settings = this.#settings
     const slotMs = slotOf(record)
-    const windowMs =
-      Number(settings.get('timerRollWindowSlot') ?? ROLL_SLOTS) * this.#precisionMs
+    const windowMs = Number(settings.get('timerRollWindowSlot') ?? ROLL_SLOTS) * this.#precisionMs
     // See `TimerMessageStore.doEnqueue`. A message in a delay level waits until it can be stored.
     const rolls = slotMs - record.storeTimestamp >= windowMs - CHECKPOINT_AGE_MS
     const movesMs = rolls
