@@ -63,9 +63,9 @@ export interface StateMachine {
   /**
    * Writes the whole state, as of one applied and durable entry, to the file `path`, for a member
    * whose log ends before this one's begins. Without it the node cannot provide snapshots. Entries
-   * are applied meanwhile.
+   * are applied meanwhile. With `isUrgent`, any state from the log's start on will do.
    */
-  saveState?(path: string): Promise<SavedState>
+  saveState?(path: string, isUrgent?: boolean): Promise<SavedState>
   /**
    * Returns true if applied entries must reach the disk first. Polled between batches when there is
    * a backlog; never delays a live log.

@@ -312,8 +312,10 @@ export class OpenedStore implements StateMachine {
     await this.#checkpoints.sync()
   }
 
-  async saveState(path: string): Promise<SavedState> {
-    await this.#checkpoints.sync()
+  async saveState(path: string, isUrgent = false): Promise<SavedState> {
+    // A checkpoint syncs the file of every active queue, which takes long on a slow disk.
+    const hasState = this.#checkpoints.checkpointIndex >= this.node.log.firstIndex
+    if (!isUrgent || !hasState) await this.#checkpoints.sync()
     return await dumpState(this.#parts.platform.disk, this.#parts.state, path)
   }
 

@@ -35,7 +35,7 @@ export interface DriverHost {
   mustWait(): boolean
   isIndexing(): boolean
   repliesHandled(): void
-  saveState: ((path: string) => Promise<SavedState>) | null
+  saveState: ((path: string, isUrgent: boolean) => Promise<SavedState>) | null
   /** The node has stopped itself; close everything. */
   fatal(reason: string): void
 }

@@ -110,7 +110,7 @@ export class Node implements RaftNode {
       mustWait: () => machine.mustWait?.() === true,
       isIndexing: () => machine.isIndexing?.() === true,
       repliesHandled: () => machine.repliesHandled?.(),
-      saveState: machine.saveState === undefined ? null : path => machine.saveState!(path),
+      saveState: machine.saveState?.bind(machine) ?? null,
       fatal: reason => this.#fatal(reason)
     }
     this.#driver = new Driver({ ...parts, host })

@@ -186,8 +186,8 @@ export class Checker {
         if (status.role === 'leader') once.ledTerms.add(status.term)
         store.roleChanged(status)
       },
-      saveState: path =>
-        store.saveState?.(path) ?? Promise.reject(new Error('there is no state to save')),
+      saveState: (path, isUrgent) =>
+        store.saveState?.(path, isUrgent) ?? Promise.reject(new Error('there is no state to save')),
       mustWait: () => store.mustWait?.() === true,
       isIndexing: () => store.isIndexing?.() === true
     }

@@ -48,7 +48,7 @@ export interface SenderHost {
   /** Returns the members as of an entry. */
   configurationAt(index: number): { index: number; configuration: Configuration } | null
   /** Writes the derived state to a file. */
-  saveState(path: string): Promise<SavedState>
+  saveState(path: string, isUrgent: boolean): Promise<SavedState>
   ready(peer: string, snapshot: SnapshotFacts): void
   failed(peer: string, reason: string): void
   /** Sends a chunk to a follower; null if the snapshot is no longer kept. */
@@ -122,8 +122,8 @@ export class SnapshotSender {
     this.#host = host
   }
 
-  /** Prepares a snapshot for this peer, or reuses a recent one. */
-  request(peer: string, getsAppends = false): void {
+  /** Prepares a snapshot for this peer, or reuses a recent one. `isUrgent`: commits wait for it. */
+  request(peer: string, getsAppends = false, isUrgent = false): void {
     const offer = this.#offers.findLast(known => this.#isUsable(known, peer, getsAppends))
     if (offer !== undefined) {
       this.#host.ready(peer, offer.manifest)
@@ -132,7 +132,7 @@ export class SnapshotSender {
     this.#waitingPeers.add(peer)
     if (this.#isCreating) return
     this.#isCreating = true
-    this.#createOffer(false).then(
+    this.#createOffer(false, isUrgent).then(
       offer => this.#onCreated(offer, null),
       (error: Error) => this.#onCreated(null, error)
     )
@@ -187,7 +187,7 @@ export class SnapshotSender {
     return progress !== undefined || this.#clock.monotonicMs() - offer.createdMs < REUSE_MAX_AGE_MS
   }
 
-  async #createOffer(forBackup: boolean): Promise<Offer> {
+  async #createOffer(forBackup: boolean, isUrgent = false): Promise<Offer> {
     this.#sequence += 1
     const snapshotId = `${this.#name}-${this.#sequence}`
     const statePath = `${this.#directory}/${snapshotId}`
@@ -197,7 +197,7 @@ export class SnapshotSender {
     await this.#disk.makeDirectory(this.#directory)
     let manifest: Manifest
     try {
-      manifest = await this.describe(snapshotId, await this.#host.saveState(statePath))
+      manifest = await this.describe(snapshotId, await this.#host.saveState(statePath, isUrgent))
     } catch (error) {
       // Attempts repeat every few seconds, each with a file of its own.
       await this.#disk.remove(statePath).catch(() => {})

@@ -24,7 +24,7 @@ export interface SnapshotsHost {
   discard(manifest: Manifest): void
   readonly derivedBytes: () => Promise<number>
   /** null if the state machine cannot provide its state. */
-  readonly saveState: ((path: string) => Promise<SavedState>) | null
+  readonly saveState: ((path: string, isUrgent: boolean) => Promise<SavedState>) | null
 }
 
 /** Sends and receives snapshots as the core requests (R-S). */
@@ -54,10 +54,10 @@ export class Snapshots {
       { directory, segmentBytes, bytesPerSecond, name },
       {
         configurationAt: index => core.configurationAt(index),
-        saveState: path =>
+        saveState: (path, isUrgent) =>
           host.saveState === null
             ? Promise.reject(new Error('there is no derived state to send'))
-            : host.saveState(path),
+            : host.saveState(path, isUrgent),
         ready: (peer, { snapshotId, index, indexTerm, headerCrc }) => {
           const snapshot: SnapshotFacts = { snapshotId, index, indexTerm, headerCrc }
           host.deliver({ kind: 'snapshotReady', peer, snapshot })
@@ -93,10 +93,14 @@ export class Snapshots {
   }
 
   request(peer: string): void {
-    const getsAppends = this.#core
-      .peerStatuses()
-      .some(({ id, state }) => id === peer && (state === 'replicate' || state === 'probe'))
-    this.#sender.request(peer, getsAppends)
+    const peers = this.#core.peerStatuses()
+    const getsAppends = peers.some(
+      ({ id, state }) => id === peer && (state === 'replicate' || state === 'probe')
+    )
+    const voters = peers.filter(({ voter }) => voter)
+    const working = voters.filter(({ active, state }) => active && state === 'replicate')
+    const lacksMajority = 2 * (working.length + 1) <= voters.length + 1
+    this.#sender.request(peer, getsAppends, lacksMajority && !getsAppends)
   }
 
   /** See RaftNode. */
