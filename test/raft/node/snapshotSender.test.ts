@@ -154,7 +154,7 @@ t.test("the rate limit applies on top of the log's growth", async t => {
 t.test("a backup's state is never older than the start of its log", async t => {
   const { source, sender, host, trimTo, states } = await sending()
   const { saveState } = host
-  host.saveState = path => saveState(path).finally(() => trimTo(1))
+  host.saveState = path => saveState(path, false).finally(() => trimTo(1))
   await t.rejects(source.wait(sender.forBackup()), /trimmed concurrently/)
   t.strictSame(await states(), [])
 })
