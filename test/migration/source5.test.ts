@@ -79,6 +79,10 @@ t.test('a POP message is in flight until the timer wheel has delivered its check
   t.equal(store.tables.consumerOffset('gpop', 'Popped', 0), 0)
 
   checkpoint(REAL_TOPIC, 0, { TIMER_DEQUEUE_MS: '2000' })
+  await t.test('and until RocketMQ has revived it, however long that takes', async t => {
+    const { store } = await imported(t, recordedWith(t, 'master-5.3.3.tgz', master.log))
+    t.equal(store.tables.consumerOffset('gpop', 'Popped', 0), 0)
+  })
   // The master has revived all that is in that queue.
   master.log.deleteQueues(REAL_TOPIC, 0)
   const broker = await copyOf(t, master.address)

@@ -16,7 +16,7 @@ import {
 } from '../../store/parts.ts'
 import { LoggedTimers } from './loggedTimers.ts'
 import { LoggedTransactions } from './loggedTransactions.ts'
-import { type PopStage, PopsInFlight } from './popsInFlight.ts'
+import { type PopStage, PopsInFlight, REVIVE_GROUP } from './popsInFlight.ts'
 import { NO_RECORDS, recordKind, stateIn } from './recordKinds.ts'
 import { type QueueStarts, ServedQueues } from './servedQueues.ts'
 import { SourceError, type SourceLog } from './sourceLog.ts'
@@ -99,6 +99,7 @@ export async function scanLog(
 class Scanner {
   readonly #settings: SourceSettings
   readonly #served: ServedQueues
+  readonly #reviveOffsets: readonly ConsumerOffset[]
   readonly #queues = new Map<string, Map<number, SourceQueue>>()
   readonly #transactions = new LoggedTransactions(() => this.#byte)
   readonly #timers = new LoggedTimers()
@@ -120,6 +121,7 @@ class Scanner {
   constructor(settings: SourceSettings, served: ServedQueues) {
     this.#served = served
     this.#settings = settings
+    this.#reviveOffsets = settings.offsets.filter(({ group }) => group === REVIVE_GROUP)
   }
 
   see(bytes: Buffer, at: number, byte: number): void {
@@ -137,7 +139,7 @@ class Scanner {
     this.#records[kind] += 1
     this.#transactions.see(topic, message)
     this.#timers.see(topic, message, byte)
-    if (kind === 'pops') this.#seePop(isPop ? 'waiting' : 'due')
+    if (kind === 'pops') this.#seePop(!isPop && this.#isRevived(topic) ? 'due' : 'waiting')
     if (kind !== 'queues') return
     if (!this.#settings.topics.has(topic)) this.#unknown += 1
     else if (isQueued(topic, message.sysFlag)) this.#seeOrdinary(topic, byte)
@@ -177,6 +179,14 @@ class Scanner {
       queue.count += 1
       queue.lastTimeMs = lastTimeMs
     }
+  }
+
+  /** Whether RocketMQ has processed the record. The group's offset is the last such record. */
+  #isRevived(topic: string): boolean {
+    const { queueId, queueOffset } = this.#message
+    return this.#reviveOffsets.some(
+      last => last.topic === topic && last.queueId === queueId && queueOffset <= last.offset
+    )
   }
 
   #seePop(stage: PopStage): void {

@@ -1,6 +1,9 @@
 import { type JsonObject, type JsonValue, parseLenientJson } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
 
+/** The group with which RocketMQ consumes its revive topic. */
+export const REVIVE_GROUP = 'CID_RMQ_SYS_REVIVE_GROUP'
+
 /**
  * RocketMQ revives messages a few seconds after their checkpoint has reached the revive topic. One
  * revived just before the stop may be redelivered.
@@ -9,13 +12,13 @@ const REVIVE_LAG_MS = 60_000
 const SWEEP_SIZE = 10_000
 
 /**
- * A record is `waiting` in the timer wheel or `due` in the revive topic. A `repeated` one is due,
- * and was added while it waited.
+ * A record is `waiting` while RocketMQ is known not to have processed it, else `due`. A `repeated`
+ * one is due, and was added while it waited.
  */
 export type PopStage = 'waiting' | 'due' | 'repeated'
 
 interface Batch extends Omit<ConsumerOffset, 'offset'> {
-  /** Infinite while its checkpoint waits in the timer wheel, which may be stopped or behind. */
+  /** Infinite while its checkpoint waits: the timer wheel or the revival may be behind. */
   revivedMs: number
   /** Log position of its checkpoint. */
   readonly position: number

@@ -2,10 +2,8 @@
 import { decodeStoredMessages } from '../../protocol/index.ts'
 import type { ConsumerOffset } from '../../store/index.ts'
 import { isReviveTopic } from '../files/logScan.ts'
-import { PopsInFlight } from '../files/popsInFlight.ts'
+import { PopsInFlight, REVIVE_GROUP } from '../files/popsInFlight.ts'
 import { offsetOf, type SharedSettings } from '../files/sourceSettings.ts'
-
-const REVIVE_GROUP = 'CID_RMQ_SYS_REVIVE_GROUP'
 
 /** Returns the messages of a queue from an offset on, as stored, several at a time. */
 export type QueueReader = (topic: string, queueId: number, offset: number) => AsyncIterable<Buffer>
