@@ -90,7 +90,7 @@ export function publishGroups({ queues, logical, orderConf }: TopicRoute): strin
   if (orderConf && !logical)
     return orderedGroups(orderConf)
       .map(({ brokerName }) => brokerName)
-      .sort()
+      .sort(compareText)
   const names = logical
     ? logical.groups.flatMap(group => group ?? [])
     : queues
