@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap'
 import { recallHandle } from '../../src/broker/index.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
+import { rollbackOf } from '../../src/migration/live/state.ts'
 import {
   compareText,
   decodeStoredMessage,
@@ -59,6 +60,12 @@ async function replaced(t: Test, ...keys: string[]) {
     master.log.records.filter(({ at, size }) =>
       master.log.bytes.subarray(at, at + size).includes(text)
     ).length
+  /** Sets the group's time while the rollback holds requests, when the group delivers nothing. */
+  const switchAt = (timeMs: number): void => {
+    const wallMs = platform.clock.wallMs.bind(platform.clock)
+    platform.clock.wallMs = () =>
+      rollbackOf(broker.store)?.stage === 'sending' ? timeMs : wallMs()
+  }
   return {
     master,
     broker,
@@ -70,7 +77,8 @@ async function replaced(t: Test, ...keys: string[]) {
     client,
     recall,
     wheel,
-    stored
+    stored,
+    switchAt
   }
 }
 
@@ -181,4 +189,27 @@ t.test('timer messages of one id do not overwrite each other in RocksDB', async 
     if (properties.get('UNIQ_KEY') === 'TWIN') bySlot.set(properties.get('TIMER_OUT_MS'), `${body}`)
   }
   t.strictSame([...bySlot.values()].sort(compareText), ['TWIN', 'TWIN', 'a', 'b'])
+})
+
+t.test('a timer message that is overdue in RocketMQ at the switch is sent again', async t => {
+  const { slotMs, migrate, client, stored, switchAt } = await replaced(t)
+  await client.send(topic, 'SKIPPED', { props: { TIMER_DELIVER_MS: String(slotMs) } })
+  switchAt(slotMs + 1_000)
+  t.match(await migrate('rollback'), { status: 0 })
+  t.equal(stored('SKIPPED'), 2)
+})
+
+t.test('RocksDB gets the time to index a timer message that is nearly due', async t => {
+  const { master, slotMs, migrate, client, switchAt } = await replaced(t)
+  master.settings.set('timerRocksDBEnable', 'true')
+  // At the end of its slot, which has begun at the switch.
+  const dueMs = slotMs - (slotMs % 1_000)
+  await client.send(topic, 'SOON', { props: { TIMER_DELIVER_MS: String(dueMs) } })
+  switchAt(dueMs - 500)
+  t.match(await migrate('rollback'), { status: 0 })
+  const times = master.log.records
+    .map(({ at, size }) => decodeStoredMessage(master.log.bytes.subarray(at, at + size)))
+    .filter(({ body }) => String(body) === 'SOON')
+    .map(({ properties }) => Number(properties.get('TIMER_DELIVER_MS')))
+  t.strictSame(times, [dueMs, dueMs + 2_500])
 })

@@ -29,6 +29,11 @@ const CHECKPOINT_AGE_MS = 3_000
 const OVERDUE_MS = 600_000
 /** Default of `timerRollWindowSlot`. */
 const ROLL_SLOTS = 172_800
+/**
+ * Shortest delay with which a timer message that is not due yet is sent to RocksDB, ms. RocketMQ
+ * 5.5.1 scans each slot once, and never delivers a message that it indexes later (`Timeline`).
+ */
+const INDEXING_MS = 3_000
 const TIMERS_PER_READ = 1_000
 const TIMERS: QueueRef = { topic: TIMER_TOPIC, queueId: 0 }
 
@@ -77,10 +82,10 @@ export class PendingMessages {
   /** The last slot in which RocketMQ has a recall, by `nameOf`. */
   readonly #recalls = new Map<string, number>()
   /**
-   * The group's log positions by `placeOf`, if RocketMQ keeps its timers in RocksDB. A message
-   * overwrites the earlier one in its place there.
+   * The group's log positions by `rocksDbKey`, if RocketMQ keeps its timers in RocksDB. A message
+   * overwrites the earlier one with its key there.
    */
-  readonly #places: Map<string, number> | null
+  readonly #byKey: Map<string, number> | null
   readonly #precisionMs: number
   /** Offsets up to which the group's delay levels were read, by queue id. */
   readonly #levelEnds = new Map<number, number>()
@@ -95,7 +100,7 @@ export class PendingMessages {
     this.#context = context
     this.#settings = settings
     this.#levelsMs = levelsMs
-    this.#places = settings.get('timerRocksDBEnable') === 'true' ? new Map() : null
+    this.#byKey = settings.get('timerRocksDBEnable') === 'true' ? new Map() : null
     this.#precisionMs = Number(settings.get('timerPrecisionMs') ?? SLOT_MS_MAX)
   }
 
@@ -185,6 +190,11 @@ export class PendingMessages {
   async sendDelayed(leftMs: number): Promise<number> {
     const { resender } = this.#context
     const before = this.sentCount
+    const nowMs = resender.clock.wallMs()
+    // These were due, and no queue shows their delivery. See `INDEXING_MS`.
+    for (const copy of this.#copies.values())
+      if (copy.state === 'pending' && copy.slotMs > 0 && copy.slotMs <= nowMs)
+        copy.state = 'doubtful'
     // The messages of a delay level keep their order.
     const sequences = new Map<string, [number, Waiting][]>()
     for (const [position, waiting] of this.#waiting) {
@@ -274,19 +284,21 @@ export class PendingMessages {
 
   /** Returns the property with which RocketMQ holds a message back. */
   #delayOf(position: number, { dueMs, name, level }: Waiting): Record<string, string> {
+    const nowMs = this.#context.resender.clock.wallMs()
     if (level === null) {
+      const isIndexed = this.#byKey !== null && dueMs > nowMs
+      let deliverMs = isIndexed ? Math.max(dueMs, Math.round(nowMs) + INDEXING_MS) : dueMs
       // An earlier recall of its name would remove it from that slot.
       const recalledMs = this.#recalls.get(name) ?? 0
-      const isHit = dueMs > recalledMs && dueMs <= recalledMs + SLOT_MS_MAX
-      let deliverMs = isHit ? dueMs + SLOT_MS_MAX : dueMs
-      const place = (): string =>
-        placeOf(name, deliverMs - 1 - ((deliverMs - 1) % this.#precisionMs))
-      while ((this.#places?.get(place()) ?? position) !== position) deliverMs += this.#precisionMs
-      this.#places?.set(place(), position)
+      if (deliverMs > recalledMs && deliverMs <= recalledMs + SLOT_MS_MAX) deliverMs += SLOT_MS_MAX
+      const key = (): string =>
+        rocksDbKey(name, deliverMs - 1 - ((deliverMs - 1) % this.#precisionMs))
+      while ((this.#byKey?.get(key()) ?? position) !== position) deliverMs += this.#precisionMs
+      this.#byKey?.set(key(), position)
       return { [MessageProperty.TIMER_DELIVER_MS]: String(deliverMs) }
     }
     // A level cannot be entered midway. The shortest one that is not early will do.
-    const leftMs = dueMs - this.#context.resender.clock.wallMs()
+    const leftMs = dueMs - nowMs
     const shortest = this.#levelsMs.findIndex(ms => ms >= leftMs)
     return { [MessageProperty.DELAY]: String((shortest < 0 ? level.queueId : shortest) + 1) }
   }
@@ -345,10 +357,10 @@ export class PendingMessages {
       ? record.storeTimestamp + windowMs / 2
       : slotMs || Number.POSITIVE_INFINITY
     const name = nameOf(record)
-    if (slotMs > 0 && this.#places !== null) {
-      const earlier = this.#copies.get(this.#places.get(placeOf(name, slotMs)) ?? -1)
+    if (slotMs > 0 && this.#byKey !== null) {
+      const earlier = this.#copies.get(this.#byKey.get(rocksDbKey(name, slotMs)) ?? -1)
       if (earlier?.state === 'pending' && earlier.slotMs === slotMs) earlier.state = 'doubtful'
-      this.#places.set(placeOf(name, slotMs), position)
+      this.#byKey.set(rocksDbKey(name, slotMs), position)
     }
     const copy: Copy = { name, slotMs, storedMs: record.storeTimestamp, movesMs, state: 'pending' }
     this.#copies.set(position, copy)
@@ -425,7 +437,7 @@ function idIn(name: string): string {
 }
 
 /** Returns the key of a timer message in RocksDB (`TimerRocksDBRecord`), which lacks the topic. */
-function placeOf(name: string, slotMs: number): string {
+function rocksDbKey(name: string, slotMs: number): string {
   return `${slotMs} ${idIn(name)}`
 }
 
