@@ -25,7 +25,8 @@ import org.apache.rocketmq.remoting.RPCHook;
  */
 public final class Main {
     private static final int PAUSE_MS = Integer.getInteger("pauseMs", 10);
-    private static final int COMPLETE_MS = 90_000;
+    /** After a pause, RocketMQ 5.5.1 can keep a closed connection in its group, with half the queues, for 130 s. */
+    private static final int COMPLETE_MS = 160_000;
     private static final int ROUTE_ATTEMPTS = 20;
     /** One of so many transactions is left open, so that the broker has to ask. */
     private static final int DOUBT = 20;
