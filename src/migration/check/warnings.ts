@@ -1,4 +1,4 @@
-/** What the check reports besides the problems that prevent a live migration. */
+/** Warnings of the check: findings that do not prevent a live migration. */
 import { keySpec } from '../../broker/index.ts'
 import { timeToLiveMs, topicKindOf } from '../../protocol/index.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'

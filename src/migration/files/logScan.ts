@@ -65,7 +65,7 @@ export interface LogScan {
   /** Due times of the messages in the timer wheel, by start byte. */
   readonly timers: ReadonlyMap<number, number>
   readonly records: RecordCounts
-  /** Of the messages, those count as done that RocketMQ would deliver to nobody. */
+  /** A message counts as done if RocketMQ would deliver it to nobody. */
   readonly tallies: Readonly<Record<'messages' | 'timers' | 'transactions', Tally>>
   readonly popped: readonly ConsumerOffset[]
   /** Number of messages in `queues`. */

@@ -137,8 +137,8 @@ export async function rollBack(
     throw new Error(`${address} is no longer the leader of its group`)
   // Last, because RocketMQ 5 turns the retries of a group with locks into dead letters.
   await returnLocks(broker, master.broker)
-  const note = `These groups may pause until their first heartbeat to RocketMQ: ${namesText(unknown)}`
-  const notes = unknown.length > 0 ? [...sent.notes, note] : sent.notes
+  const warning = `These groups may pause until their first heartbeat to RocketMQ: ${namesText(unknown)}`
+  const notes = unknown.length > 0 ? [...sent.notes, warning] : sent.notes
   const report = { ...sent, notes, timeMs, durationMs: Math.round(clock.wallMs() - timeMs) }
   await Promise.all([
     leading().execute(recordExposed(false)),
