@@ -29,7 +29,9 @@ t.test('requests are held for as long as RocketMQ needs for the switch', async t
   master.rejects = () => (stageOf(broker) === 'switching' && ++attempts ? 'down' : null)
   t.match(await rollback(), { status: 1, text: /nobody serves/ })
   const held = client.send('Fill1', 'a')
-  // The connection keeps the order, so the send has arrived after this.
+  const fields = { a: 'P', b: 'Fill1', c: 'TBW102', d: 4, e: 0, f: 0, g: 1, h: 0, sendId: '7:0' }
+  const own = client.invoke(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('b'))
+  // The connection keeps the order, so the sends have arrived after this.
   await client.heartbeat('CG', { Fill1: {} })
   const monotonicMs = platform.clock.monotonicMs.bind(platform.clock)
   platform.clock.monotonicMs = () => monotonicMs() + 60_000
@@ -37,6 +39,8 @@ t.test('requests are held for as long as RocketMQ needs for the switch', async t
   await until(() => attempts > before + 1)
   master.rejects = () => null
   t.match(await held, { code: ResponseCode.SUCCESS })
+  // Found by seeds 175, 177 and 195 of the rehearsal.
+  t.match(await own, { code: ResponseCode.SERVICE_NOT_AVAILABLE }, 'our producer may have moved on')
 })
 
 for (const [moment, stage, code] of [

@@ -16,6 +16,8 @@ import type { Masters } from './masters.ts'
 
 /** Longer than the clients' long-polling time, ms. */
 const TIMEOUT_MS = 60_000
+/** A request that has waited this long counts as held, ms. */
+const HELD_MS = 10
 
 /**
  * Forwards clients' requests to the RocketMQ master that this group replicates. Clients refresh
@@ -120,15 +122,20 @@ export class MasterRelay {
     const pass = (): void => {
       if (!caller.connection.closed) this.#forward(handler, request, caller)
     }
+    const reject = (remark: string): void =>
+      caller.connection.respond(request, response(ResponseCode.SERVICE_NOT_AVAILABLE, remark))
     this.#isRolledBack = true
+    // Our own producer repeats a slow send as soon as the route changes, and RocketMQ ignores the
+    // id that marks the repetition. After a rejection, it sends the message there once.
+    if (caller.heldMs >= HELD_MS && fieldText(request, 'sendId') !== undefined)
+      return reject('this group was rolled back to RocketMQ')
     if (request.code !== RequestCode.CONSUMER_SEND_MSG_BACK) return void pass()
     // RocketMQ may have another message at the position of one that this group has delivered. After
     // an error, the client retries the message by itself.
     const position = Number(fieldText(request, 'offset'))
     void this.#broker.store.lookups.messageAt(position).then(own => {
       if (own === null) return pass()
-      const remark = 'the message is from before the rollback to RocketMQ'
-      caller.connection.respond(request, response(ResponseCode.SERVICE_NOT_AVAILABLE, remark))
+      reject('the message is from before the rollback to RocketMQ')
     })
   }
 
