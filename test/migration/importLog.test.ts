@@ -33,6 +33,16 @@ function ledgerNode(t: Test, data: string): string {
   return root
 }
 
+/** Dispatches a record to RocketMQ's consume queue. */
+function appendUnit(root: string, topic: string, queueId: number, at: number, size: number): void {
+  const directory = join(root, 'consumequeue', topic, String(queueId))
+  mkdirSync(directory, { recursive: true })
+  const unit = Buffer.alloc(20)
+  putInt64(unit, 0, at)
+  putInt32(unit, 8, size)
+  appendFileSync(join(directory, '0'.repeat(20)), unit)
+}
+
 t.test('the log of a DLedger node lies beside commitlog', async t => {
   const { store, plan } = await imported(t, ledgerNode(t, 'dledger-n0/data'))
   t.ok(plan.scan.messages > 100, `${plan.scan.messages} messages`)
@@ -50,14 +60,8 @@ t.test(
     const file = readFileSync(join(root, 'dledger-n0/data', '0'.repeat(20)))
     const { records } = new RecordedLog([file], true)
     const last = records.findLastIndex(({ topic }) => topic === 'CapTopic')
-    for (const { topic, queueId, at, size } of records.slice(0, last)) {
-      const directory = join(root, 'consumequeue', topic, String(queueId))
-      mkdirSync(directory, { recursive: true })
-      const unit = Buffer.alloc(20)
-      putInt64(unit, 0, at)
-      putInt32(unit, 8, size)
-      appendFileSync(join(directory, '0'.repeat(20)), unit)
-    }
+    for (const { topic, queueId, at, size } of records.slice(0, last))
+      appendUnit(root, topic, queueId, at, size)
     const { store, verification } = await imported(t, root)
     t.strictSame(verification.differences, [])
     t.ok(verification.messages > 0)
@@ -153,4 +157,23 @@ t.test('a log without its last file', async t => {
     name: 'SourceError',
     message: /the log ends at \d+, but the queues have messages up to \d+/
   })
+})
+
+// Found by seed 182 of the rehearsal.
+t.test('records that a master in controller mode could not confirm are imported', async t => {
+  const root = recorded(t, 'master-4.9.7.tgz')
+  const names = readdirSync(join(root, 'commitlog')).sort()
+  const { records } = new RecordedLog(
+    names.map(name => readFileSync(join(root, 'commitlog', name)))
+  )
+  const last = records.findLast(({ topic }) => topic.startsWith('Fill'))!
+  rmSync(join(root, 'abort'))
+  writeFileSync(join(root, 'epochFileCheckpoint'), '1\n0\n1-0\n')
+  rmSync(join(root, 'consumequeue'), { recursive: true })
+  // The last message is the first of its queue that RocketMQ has to dispatch.
+  for (const { topic, queueId, at, size } of records.slice(0, records.indexOf(last)))
+    if (topic !== last.topic || queueId !== last.queueId) appendUnit(root, topic, queueId, at, size)
+  const { store, verification } = await imported(t, root)
+  t.strictSame(verification.differences, [])
+  t.equal(store.queues.maxOffset(last.topic, last.queueId), last.queueOffset + 1)
 })

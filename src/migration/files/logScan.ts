@@ -57,6 +57,8 @@ export interface SourceQueue {
   sinceByte: number
   /** Store time of its last message. */
   lastTimeMs: number
+  /** Whether its last message follows all that RocketMQ has dispatched. */
+  isUnconfirmed: boolean
   /** The first offsets that the log lacks. That is harmless if the topic was deleted later. */
   gap?: string
 }
@@ -79,6 +81,11 @@ export interface LogScan {
   readonly unknown: number
   /** Whether messages are in light message queues. */
   readonly hasLightQueues: boolean
+  /**
+   * Whether the log ends with records that the broker dispatches only when it is elected again: a
+   * leader that stops after its followers cannot confirm its last ones.
+   */
+  readonly hasUnconfirmed: boolean
   /** End of the last message, as a position in RocketMQ's log. */
   readonly endPosition: number
   readonly firstTimeMs: number
@@ -91,7 +98,7 @@ export async function scanLog(
   queueStarts: QueueStarts,
   progress: (bytes: number) => void
 ): Promise<LogScan> {
-  const scanner = new Scanner(settings, new ServedQueues(queueStarts))
+  const scanner = new Scanner(settings, new ServedQueues(queueStarts), log.isLedger)
   for await (const { bytes, starts, firstByte } of log.blocks()) {
     for (const at of starts) scanner.see(bytes, at, firstByte + at)
     progress(firstByte + starts.at(-1)!)
@@ -102,6 +109,8 @@ export async function scanLog(
 class Scanner {
   readonly #settings: SourceSettings
   readonly #served: ServedQueues
+  /** Log position up to which the records are known to be confirmed. */
+  readonly #confirmedTo: number
   readonly #reviveOffsets: readonly ConsumerOffset[]
   readonly #queues = new Map<string, Map<number, SourceQueue>>()
   readonly #transactions = new LoggedTransactions(() => this.#byte)
@@ -121,7 +130,9 @@ class Scanner {
   #firstTimeMs = 0
   #lastTimeMs = 0
 
-  constructor(settings: SourceSettings, served: ServedQueues) {
+  constructor(settings: SourceSettings, served: ServedQueues, isLedger: boolean) {
+    this.#confirmedTo =
+      isLedger || settings.hasEpochs ? settings.queuedTo : Number.POSITIVE_INFINITY
     this.#served = served
     this.#settings = settings
     this.#reviveOffsets = settings.offsets.filter(({ group }) => group === REVIVE_GROUP)
@@ -168,20 +179,19 @@ class Scanner {
       this.#queues.set(topic, queues)
     }
     const queue = queues.get(queueId)
-    if (queue?.next === queueOffset) {
-      queue.next += 1
-      queue.count += 1
-      queue.lastTimeMs = lastTimeMs
-    } else if (queue === undefined || queueOffset < queue.next) {
-      const next = queueOffset + 1
+    const next = queueOffset + 1
+    const isUnconfirmed = this.#message.physicalOffset >= this.#confirmedTo
+    if (queue === undefined || queueOffset < queue.next) {
       this.#unknown += queue?.count ?? 0
-      queues.set(queueId, { first: queueOffset, next, count: 1, sinceByte: byte, lastTimeMs })
-    } else {
-      queue.gap ??= `${queue.next} to ${queueOffset - 1}`
-      queue.next = queueOffset + 1
-      queue.count += 1
-      queue.lastTimeMs = lastTimeMs
+      const start = { first: queueOffset, sinceByte: byte }
+      queues.set(queueId, { ...start, next, count: 1, lastTimeMs, isUnconfirmed })
+      return
     }
+    if (queueOffset > queue.next) queue.gap ??= `${queue.next} to ${queueOffset - 1}`
+    queue.next = next
+    queue.count += 1
+    queue.lastTimeMs = lastTimeMs
+    queue.isUnconfirmed = isUnconfirmed
   }
 
   /** Whether RocketMQ has processed the record. The group's offset is the last such record. */
@@ -211,7 +221,8 @@ class Scanner {
    * Whether the queue belongs to a deleted topic: the topic was recreated, and the queue has
    * received no message since.
    */
-  #isDeleted(topic: string, queueId: number, { lastTimeMs }: SourceQueue): boolean {
+  #isDeleted(topic: string, queueId: number, { lastTimeMs, isUnconfirmed }: SourceQueue): boolean {
+    if (isUnconfirmed) return false
     const { queueEnds, queuedUntilMs } = this.#settings
     return lastTimeMs <= queuedUntilMs && (queueEnds.get(topic)?.get(queueId) ?? 0) === 0
   }
@@ -250,6 +261,7 @@ class Scanner {
       bytes: this.#importedBytes,
       unknown: this.#unknown,
       hasLightQueues: this.#hasLightQueues,
+      hasUnconfirmed: this.#endPosition > this.#confirmedTo,
       endPosition: this.#endPosition,
       firstTimeMs: this.#firstTimeMs,
       lastTimeMs: this.#lastTimeMs

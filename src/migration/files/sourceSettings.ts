@@ -55,6 +55,8 @@ export interface SourceSettings extends SharedSettings {
    * unknown.
    */
   readonly queuedUntilMs: number
+  /** Whether the broker was in controller mode. */
+  readonly hasEpochs: boolean
   /** Whether the last shutdown was unclean. */
   readonly wasAborted: boolean
 }
@@ -90,6 +92,7 @@ export async function readSettings(disk: Disk, root: string): Promise<SourceSett
     queueEnds: ends,
     queuedTo,
     queuedUntilMs: queuedTo > 0 ? flushedMs : 0,
+    hasEpochs: await disk.exists(join(root, 'epochFileCheckpoint')),
     wasAborted
   }
 }

@@ -26,8 +26,7 @@ export async function verifyImport(
   if (store.tables.light.count > 0) findings.omit(LIGHT_NOTE)
   const log = await SourceLog.open(disk, root, logDirectory)
   const files = new QueueFiles(disk, root, log)
-  // A leader that stops after its followers keeps entries that it dispatches only when re-elected.
-  const isAhead = settings.wasAborted || (log.isLedger && scan.endPosition > settings.queuedTo)
+  const isAhead = settings.wasAborted || scan.hasUnconfirmed
   try {
     const target = storeSnapshot(store, Math.max(0, ...settings.delays.keys()))
     const ranges = new Map<string, Map<number, QueueRange>>()
