@@ -4,6 +4,7 @@ import t from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'
 import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
+import { changedSettings } from '../../src/migration/live/state.ts'
 import {
   propertiesText,
   RequestCode,
@@ -18,7 +19,8 @@ import {
   serving,
   small,
   startBroker,
-  TestClient
+  TestClient,
+  until
 } from '../broker/helpers.ts'
 import { recordedFiles } from '../store/archive.ts'
 import { json } from './controlledGroup.ts'
@@ -122,6 +124,33 @@ t.test('a cutover takes a POP message as revived only if the log has its retry',
     [first + 2, first + 1, first]
   )
   t.equal(tables.consumerOffset('again', RETRIES, 0), retried, 'a retry does not end itself')
+})
+
+t.test('an aborted cutover has the master retry the POP messages that fell due', async t => {
+  const master = await RocketMqMaster.start(t, 'master-5.3.3.tgz')
+  master.settings.set('timerWheelEnable', 'true')
+  const now = Math.round(platform.clock.wallMs())
+  const record = (TAGS: string, fields: object): void => {
+    const body = JSON.stringify({ c: 'late', t: 'Popped', q: 0, so: 0, pt: 1000, ...fields })
+    const own = { TAGS, REAL_TOPIC: 'rmq_sys_REVIVE_LOG_DefaultCluster', TIMER_OUT_MS: `${now}` }
+    master.add('rmq_sys_wheel_timer', 0, Buffer.from(body), propertiesText(Object.entries(own)))
+  }
+  record('ck', { it: 2000, n: 2 })
+  record('ack', { ao: 0 })
+  record('ck', { so: 2, pt: now, it: HOUR_MS, n: 1 })
+  const handles: unknown[] = []
+  master.handle(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, ({ extFields }) => {
+    if (extFields?.['consumerGroup'] === 'late') handles.push(extFields['extraInfo'])
+    return response(0)
+  })
+  const broker = await copyOf(t, master.address)
+  master.rejects = ({ code }) =>
+    code === RequestCode.GET_ALL_DELAY_OFFSET && master.settings.get('brokerRole') === 'SLAVE'
+      ? 'it fails'
+      : null
+  t.match(await attempt('migrate', 'cutover', '-b', broker.address), { status: 1 })
+  await until(() => changedSettings(broker.store) === null)
+  t.strictSame(handles, ['0 1000 2000 0 0 broker-a 0 1'])
 })
 
 t.test('users and policies are copied, and their changes are rolled back', async t => {

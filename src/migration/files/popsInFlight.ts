@@ -10,6 +10,9 @@ const SWEEP_SIZE = 10_000
 
 /** The messages of one queue that a request has popped. */
 export interface Batch extends Omit<ConsumerOffset, 'offset'> {
+  readonly startOffset: number
+  /** Start of the invisible time, ms since 1970. */
+  readonly popTime: number
   /** End of the invisible time, ms since 1970. */
   readonly dueMs: number
   /** Infinite unless RocketMQ is known to have processed its checkpoint. */
@@ -50,13 +53,23 @@ export class PopsInFlight {
     if (tags === 'ck') {
       // After a failed retry, RocketMQ writes the checkpoint again for that one message.
       const left = new Set([...(batch?.left ?? []), ...unackedOffsets(fields, start)])
-      const dueMs = Number(fields['pt']) + Number(fields['it'])
+      const popTime = Number(fields['pt'])
+      const dueMs = popTime + Number(fields['it'])
       const revivedMs = isProcessed
         ? Math.max(timeMs, dueMs) + REVIVE_LAG_MS
         : Number.POSITIVE_INFINITY
       position = batch?.position ?? position
+      const times = { popTime, dueMs, revivedMs }
       if (left.size > 0)
-        this.#batches.set(key, { group, topic, queueId, dueMs, revivedMs, position, left })
+        this.#batches.set(key, {
+          group,
+          topic,
+          queueId,
+          startOffset: start,
+          ...times,
+          position,
+          left
+        })
       if (this.#batches.size >= this.#sweepSize) this.#evictRevived(timeMs)
       return
     }
@@ -79,6 +92,11 @@ export class PopsInFlight {
       found.set(key, { group, topic, queueId, offset })
     }
     return [...found.values()]
+  }
+
+  /** Returns the batches in flight whose invisible time has ended at `timeMs`. */
+  due(timeMs: number): Batch[] {
+    return [...this.#batches.values()].filter(({ dueMs }) => dueMs <= timeMs)
   }
 
   /** Returns the position of the oldest checkpoint in flight; infinite if none is. */

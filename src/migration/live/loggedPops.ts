@@ -92,6 +92,12 @@ export class LoggedPops {
     return this.#pops.first(0)
   }
 
+  /** Resolves to the batches that are due at `timeMs`, and whose retries the log lacks. */
+  async due(timeMs: number): Promise<Batch[]> {
+    await this.settle()
+    return this.#pops.due(timeMs)
+  }
+
   /** Resolves to the commands that record the start of the next copy. This one is at `position`. */
   async progress(position: number): Promise<Command[]> {
     await this.settle()

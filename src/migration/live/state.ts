@@ -83,8 +83,8 @@ export interface ChangedSettings {
   readonly settings: Readonly<Record<string, string>>
   /** Names of the other members of its DLedger group, by address. */
   readonly names: Readonly<Record<string, string>>
-  /** Set before a master that then discards its due timer messages is made to reject writes. */
-  readonly discardsTimers?: true
+  /** Set before the master is made to reject writes, when it discards what falls due. */
+  readonly mayBeFenced?: true
 }
 
 /** Settings that a broker needs in order to serve at its own address. */

@@ -7,7 +7,7 @@ import type { Findings } from '../verify/findings.ts'
 import { queuedSnapshot, storeSnapshot } from '../verify/side.ts'
 import { verifyCopy } from '../verify/verifyCopy.ts'
 import { awaitSlavesExpired, hasController } from './controller.ts'
-import { deliverOverdueTimers, discardsTimers } from './discardedTimers.ts'
+import { restoreDiscarded } from './discarded.ts'
 import type { Follower } from './follower.ts'
 import { movePopsToLog } from './loggedPops.ts'
 import type { MasterRelay } from './masterRelay.ts'
@@ -149,8 +149,7 @@ export class Cutover {
       // The hold is shorter if the copy has caught up.
       await follower.catchUp()
     }
-    if (discardsTimers(settings))
-      await this.#term.execute(recordChanged({ ...original, discardsTimers: true }))
+    await this.#term.execute(recordChanged({ ...original, mayBeFenced: true }))
 
     progress('the last messages are copied')
     const heldMs = clock.monotonicMs()
@@ -283,9 +282,9 @@ export async function restoreSettings(
       rename(broker, masters.at(address), name)
     )
   ])
-  if (changed.discardsTimers) {
+  if (changed.mayBeFenced) {
     const current = () => masters.current.guardedBy(() => term.throwIfEnded())
-    await deliverOverdueTimers(broker, follower, current)
+    await restoreDiscarded(broker, follower, current)
   }
   await term.execute(recordChanged(null))
   broker.logger.warn('LMQ8004: Cutover aborted; the RocketMQ master stays in service', {
