@@ -36,7 +36,7 @@ import { OrderlyService } from './orderlyService.ts'
 import { PoppedTopics } from './poppedTopics.ts'
 import { ProcessQueue } from './processQueue.ts'
 import { PullLoop } from './pullLoop.ts'
-import { HANDOVER_WITHIN_MS, LOCK_RENEWAL_MS, QueueLocks } from './queueLocks.ts'
+import { HANDOVER_WITHIN_MS, QueueLocks } from './queueLocks.ts'
 import { RateLimit } from './rateLimit.ts'
 import { Reporter } from './reporter.ts'
 import { RunningCalls } from './runningCalls.ts'
@@ -80,7 +80,7 @@ export class PushConsumer {
    * Released queues whose listeners are still running. They are not reassigned until those finish.
    */
   readonly #releasing = new Map<string, Promise<void>>()
-  readonly #timers: Timer[] = []
+  #persistTimer: Timer | null = null
   /** Number of notifications that are being handled. The other members have received them too. */
   #notifications = 0
   #rebalancer: Rebalancer | null = null
@@ -283,12 +283,11 @@ export class PushConsumer {
     await instance.registerAll()
     if (this.closed) return
     const { clock } = instance.platform
-    this.#timers.push(
-      clock.every(options.persistIntervalMs, () => void this.#group.offsets.persist())
+    this.#persistTimer = clock.every(
+      options.persistIntervalMs,
+      () => void this.#group.offsets.persist()
     )
-    if (options.clustering) {
-      this.#timers.push(clock.every(LOCK_RENEWAL_MS, () => void this.#locks.renew()))
-    }
+    if (options.clustering) this.#locks.start()
     this.#rebalancer = new Rebalancer(this.#group, options.rebalanceIntervalMs, {
       topics: () => [...subscriptions.keys()],
       assigned: (topic, queues) => this.#assigned(topic, queues),
@@ -375,7 +374,8 @@ export class PushConsumer {
 
   async #close(): Promise<void> {
     this.#state = 'closed'
-    for (const timer of this.#timers) timer.cancel()
+    this.#persistTimer?.cancel()
+    this.#locks.stop()
     this.#rebalancer?.stop()
     this.#service.stop()
     const popsEnded = this.#popped.end()

@@ -1,4 +1,4 @@
-import { endOfTick, groupBy } from '../../platform/index.ts'
+import { endOfTick, groupBy, type Timer } from '../../platform/index.ts'
 import { type Locked, lockQueues, unlockQueues } from '../assignment/locks.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
 import { type MessageQueue, queueKey } from '../cluster/queue.ts'
@@ -7,7 +7,9 @@ import type { ConsumerGroup } from './group.ts'
 import type { ProcessQueue } from './processQueue.ts'
 
 /** Interval at which locks are renewed, ms. Brokers expire them after 60 s. */
-export const LOCK_RENEWAL_MS = 20_000
+const LOCK_RENEWAL_MS = 20_000
+/** Delay after a failed renewal, ms. The next regular one is too late for an orderly queue. */
+const RENEWAL_RETRY_MS = 1_000
 /** How long the requests that a queue's next owner waits for are retried across a failover, ms. */
 export const HANDOVER_WITHIN_MS = 5_000
 /** Maximum number of queues in one lock request. */
@@ -25,11 +27,25 @@ export class QueueLocks {
   readonly #waitingSinceMs = new WeakMap<ProcessQueue, number>()
   /** Requests to send at the end of this event loop tick, by broker group. */
   readonly #pendingBatches = new Map<string, { queues: MessageQueue[]; locked: Promise<Locked> }>()
+  #renewals: Timer | null = null
+  #retry: Timer | null = null
 
   /** `lost` is called with a queue that another member may have worked on. */
   constructor(group: ConsumerGroup, lost: (process: ProcessQueue) => void) {
     this.#group = group
     this.#lost = lost
+  }
+
+  /** Renews the locks until `stop`. */
+  start(): void {
+    const { clock } = this.#group.instance.platform
+    this.#renewals = clock.every(LOCK_RENEWAL_MS, () => void this.#renew())
+  }
+
+  stop(): void {
+    this.#renewals?.cancel()
+    this.#renewals = null
+    this.#retry?.cancel()
   }
 
   /** Returns whether the queue may be pulled now. Locks it if necessary. */
@@ -96,7 +112,7 @@ export class QueueLocks {
     return false
   }
 
-  async renew(): Promise<void> {
+  async #renew(): Promise<void> {
     const { instance, options, queues } = this.#group
     for (const held of byBroker(instance, [...queues.values()], process => process.queue)) {
       const nowMs = instance.platform.clock.monotonicMs()
@@ -117,6 +133,9 @@ export class QueueLocks {
         }
       } catch (error) {
         instance.outages.failed(locked[0], 'LMQ5004: Queue locks could not be renewed', error)
+        if (!options.orderly || this.#renewals === null) continue
+        this.#retry?.cancel()
+        this.#retry = instance.platform.clock.after(RENEWAL_RETRY_MS, () => void this.#renew())
       }
     }
   }

@@ -16,7 +16,7 @@ const RESET_MS = 200
 
 export const wait = command(
   3,
-  { ms: fc.constantFrom(5, 50, 1_000, 4_000) },
+  { ms: fc.constantFrom<number>(5, 50, 1_000, 4_000) },
   (environment, { ms }) => environment.pause(ms)
 )
 

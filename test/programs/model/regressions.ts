@@ -7,6 +7,17 @@ function send(fields: Partial<Extract<Step, ['send', unknown]>[1]> = {}): Step {
 }
 
 export const FOUND: Readonly<Record<string, Scenario>> = {
+  'an orderly consumer keeps its queues if its broker is down when their locks are due': {
+    kinds: ['ordinary'],
+    members: 1,
+    timing: 1,
+    steps: [
+      ['wait', { ms: 18_500 }],
+      ['restart', { how: 'kill', afterMs: 0 }],
+      ['wait', { ms: 10_000 }],
+      send({ failures: 2 })
+    ]
+  },
   'retention waits for deduplication keys in log time, also after a leadership transfer': {
     kinds: ['lite'],
     members: 3,
