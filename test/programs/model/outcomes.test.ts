@@ -4,6 +4,7 @@ import { DeadLetter, RetryLater } from '../../../src/client/index.ts'
 import { CLUSTER } from './cluster.ts'
 import { check } from './command.ts'
 import type { Environment } from './environment.ts'
+import { trim } from './operating.ts'
 import { deadLettersOf, expect, fail, hang, scripted, workerOf } from './scripted.ts'
 
 const GROUP = ['-g', 'jobs', '-t', 'Jobs']
@@ -200,4 +201,25 @@ scripted('a job without space for its reason does not kill workers for ever', as
     await environment.pause(6_000)
   }
   expect([attempts, (await deadLettersOf(environment, 'jobs')).length], '1,2,1')
+})
+
+// Found by seed 83067.
+scripted('a job that a reset has repeated keeps its step through retention', async environment => {
+  for (const topic of ['Jobs', 'Next']) await environment.updateTopic(topic, 1)
+  const [worker] = await workerOf(environment)
+  const duplicates: boolean[] = []
+  let isHeld = false
+  await worker.consume('Jobs', { group: 'jobs' }, async (_, { complete }) => {
+    while (isHeld) await environment.pause(100)
+    duplicates.push((await complete({ send: [{ topic: 'Next', value: 1 }] })).isDuplicate)
+  })
+  await environment.mq.send('Jobs', 1)
+  await environment.pause(500)
+  isHeld = true
+  await environment.mqadmin('resetOffsetByTime', ...GROUP, '-s', 1)
+  await environment.pause(1_500)
+  await trim.run(environment, {})
+  isHeld = false
+  await environment.pause(500)
+  expect(duplicates, 'false,true')
 })

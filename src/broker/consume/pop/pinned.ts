@@ -1,7 +1,19 @@
-import { dropIfHidden, type MessageInput, relocatedCopy, subjectIn } from '../../../store/index.ts'
+import { decodeStoredMessage, MessageProperty } from '../../../protocol/index.ts'
+import {
+  dropIfHidden,
+  MARKERS_TOPIC,
+  type MessageInput,
+  relocatedCopy,
+  type Store,
+  subjectIn
+} from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { originIdOf } from '../../core/originId.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
+import { findMarker } from '../../produce/jobs/markers.ts'
+import { copyForTopic } from '../../produce/validation/delivery.ts'
+import { stepName } from '../completion/stepName.ts'
 import { positionOf } from './inFlight.ts'
 
 /** Pins in-flight messages. After relocation their checkpoint refers to the copy. */
@@ -45,11 +57,21 @@ async function* copiesBefore(
       stored === null
         ? position === null && store.tables.compacted.has(checkpoint.topic)
         : dropIfHidden(store, subjectIn(stored, checkpoint.group)) !== null
-    if (stored !== null && !isObsolete) yield relocatedCopy(stored, checkpoint, storeHost)
-    else if (isObsolete) {
+    if (stored !== null && !isObsolete) {
+      const marker = await stepMarkerOf(store, stored, checkpoint.group)
+      if (marker !== null) yield copyForTopic(marker, MARKERS_TOPIC, 0, storeHost)
+      yield relocatedCopy(stored, checkpoint, storeHost)
+    } else if (isObsolete) {
       const { group, topic, queueId, startOffset, popTime } = checkpoint
       const ack = { group, topic, queueId, startOffset, popTime, offsets: [offset] }
       await term.execute({ type: 'popAcks', acks: [ack] })
     }
   }
+}
+
+/** Finds the step of a job that a reset has repeated. Without its marker, it is sent again. */
+function stepMarkerOf(store: Store, stored: Buffer, group: string): Promise<Buffer | null> {
+  const message = decodeStoredMessage(stored)
+  const id = message.properties.get(MessageProperty.UNIQ_KEY) ?? originIdOf(message)
+  return findMarker(store, stepName(subjectIn(stored, group).origin, group, id, message.properties))
 }
