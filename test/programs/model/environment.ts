@@ -294,9 +294,10 @@ export class Environment {
         if (isNear(lastDeliveryMs)) return `${group.name} keeps receiving ${name}`
     }
     for (const topic of this.topics) {
-      for (const { name, state, fromMs } of topic.messages.values()) {
+      for (const { name, state, fromMs, dueByMs } of topic.messages.values()) {
         if (state === 'open') return `the transaction of ${name} was not checked`
-        if (isNear(fromMs)) return `${name} is due`
+        if (isNear(fromMs) || (fromMs <= nowMs && nowMs < dueByMs + QUIET_BEFORE_MS))
+          return `${name} is due`
       }
       for (const { name, nextMs } of topic.jobs.values())
         if (isNear(nextMs) || isNear(nextMs - TICK_PERIOD_MS)) return `${name} ticks`

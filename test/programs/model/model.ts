@@ -24,6 +24,8 @@ export interface Message {
   /** It enters its queue at or after `fromMs`, and at or before `byMs`, which may be unknown yet. */
   fromMs: number
   byMs: number
+  /** The latest due time. It is after `fromMs` if a delay has begun during a slow send. */
+  dueByMs: number
   /** Null until the send has returned, and for ticks. */
   id: string | null
   queueId: number | null
@@ -264,6 +266,7 @@ export class Topic {
       failures: 0,
       timerMs: null,
       byMs: Number.POSITIVE_INFINITY,
+      dueByMs: 0,
       id: null,
       queueId: null,
       brokerName: null,

@@ -106,6 +106,7 @@ export const send = command(
     message.id = result.messageId
     message.queueId = result.queue.queueId
     message.brokerName = result.queue.brokerName
+    if (delay === 'level') message.dueByMs = endMs + DELAY_LEVEL_2_MS
     if (delay === 'none') message.byMs = endMs
     // A restart has held up the send beyond its due time.
     else if (endMs > fromMs) message.mayBeTwice = true
