@@ -241,11 +241,9 @@ export class DataReturn {
 /** Returns the store's state, with groups rewound to the first message that they have in flight. */
 function takeSnapshot({ store, config }: ClusterContext): Snapshot {
   const snapshot = storeSnapshot(store, config.settings.delayLevelsMs.length)
-  const offsets = snapshot.offsets.map(own => {
-    let { offset } = own
-    for (const popped of store.tables.pops.of(own))
-      offset = Math.min(offset, ...popped.remainingOffsets())
-    return { ...own, offset }
-  })
+  const offsets = snapshot.offsets.map(own => ({
+    ...own,
+    offset: Math.min(own.offset, store.tables.pops.oldestOffset(own))
+  }))
   return { ...snapshot, offsets }
 }
