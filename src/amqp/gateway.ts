@@ -222,7 +222,14 @@ export class AmqpGateway {
           throw new Error(`a message of ${message.topic} was passed on for ${group}`)
         const queue = { ...message.queue, brokerName }
         const deliveryAttempt = failures + 1
-        return { ...message, queue, handle, reconsumeTimes: failures, deliveryAttempt }
+        return {
+          ...message,
+          queue,
+          handle,
+          batchHandle: handle,
+          reconsumeTimes: failures,
+          deliveryAttempt
+        }
       }
     })
     const subscription = tagSubscription(TEMPORARY_TOPIC, NOTICE_TAG, 0)

@@ -9,17 +9,22 @@ export class Slots {
 
   /** Runs `work` when a slot is free, in the order of the calls, and never before this returns. */
   async run<T>(work: () => T | Promise<T>): Promise<T> {
-    await this.#take()
+    await this.take()
     try {
       return await work()
     } finally {
-      const next = this.#waiting.shift()
-      if (next === undefined) this.#free++
-      else next()
+      this.release()
     }
   }
 
-  #take(): Promise<void> | null {
+  release(): void {
+    const next = this.#waiting.shift()
+    if (next === undefined) this.#free++
+    else next()
+  }
+
+  /** Takes a slot until `release`. Returns null if one is free now. */
+  take(): Promise<void> | null {
     if (this.#free === 0) return new Promise<void>(resolve => this.#waiting.push(resolve))
     this.#free--
     return null

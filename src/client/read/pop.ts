@@ -28,6 +28,8 @@ const RESPONSE_MARGIN_MS = 15_000
 export interface PoppedMessage extends ReceivedMessage {
   /** Identifies this delivery in acknowledgements and changes of its invisible time. */
   readonly handle: string
+  /** Messages with the same one were leased together, and their handles differ only by offset. */
+  readonly batchHandle: string
   /** Number of this delivery, from 1. */
   readonly deliveryAttempt: number
 }
@@ -250,15 +252,15 @@ function readPopped(
   return readMessages(body, brokerName).map(message => {
     const { properties, queue, queueOffset } = message
     const mark = queue.topic === groupRetries ? GROUP_RETRY_MARK : retryMarkOf(queue.topic)
-    const handle =
-      (mayHaveHandles ? properties.get(MessageProperty.POP_CK) : undefined) ??
-      `${queueOf(message, mark, queues).handle} ${queueOffset}`
+    const stored = mayHaveHandles ? properties.get(MessageProperty.POP_CK) : undefined
+    const batchHandle = stored ?? queueOf(message, mark, queues).handle
+    const handle = stored ?? `${batchHandle} ${queueOffset}`
     let before = message.reconsumeTimes
     if (reviveQueueId === POP_ORDER_REVIVE_QUEUE)
       before = hasRetries ? (counts.get(countKeyOf(message, handle)) ?? 0) : 0
     // A message that is not from a retry topic is new to the group, such as another's dead letter.
     else if (before > 0 && decodePopHandle(handle).mark === RetryMark.none) before = 0
-    return asPopped(message, handle, before + 1)
+    return asPopped(message, handle, before + 1, batchHandle)
   })
 }
 
@@ -267,10 +269,16 @@ function countKeyOf({ queue, queueOffset }: ReceivedMessage, handle: string): st
 }
 
 /** Mutates the message, because copying so many fields would dominate the cost. */
-function asPopped(message: ReceivedMessage, handle: string, attempt: number): PoppedMessage {
-  const popped = message as ReceivedMessage & { handle: string; deliveryAttempt: number }
+function asPopped(
+  message: ReceivedMessage,
+  handle: string,
+  attempt: number,
+  batchHandle = handle
+): PoppedMessage {
+  const popped = message as { -readonly [Field in keyof PoppedMessage]: PoppedMessage[Field] }
   popped.handle = handle
   popped.deliveryAttempt = attempt
+  popped.batchHandle = batchHandle
   return popped
 }
 

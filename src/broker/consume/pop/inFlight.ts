@@ -1,20 +1,18 @@
 import { pushTo } from '../../../platform/index.ts'
 import type { Failure } from '../../../protocol/index.ts'
-import type {
-  JobDestination,
-  PopAck,
-  PopChange,
-  PopCheckpoint,
-  PopCheckpointRef,
-  Store
+import {
+  type JobDestination,
+  type PopAck,
+  type PopChange,
+  type PopCheckpoint,
+  type PopCheckpointRef,
+  type Store
 } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { ackCommands } from '../../metadata/groups/index.ts'
 import type { ConsumeContext } from '../context.ts'
 
 type Needs = Pick<ConsumeContext, 'store'>
-
-/** Maximum number of acknowledgements in one command. */
-const ACKS_MAX = 2_000
 
 export interface Return {
   readonly destination: JobDestination
@@ -39,6 +37,8 @@ export class InFlight {
   #changing = 0
   /** Number of pending commands that give a message a new receipt handle, by batch. */
   readonly #releasing = new Map<PopCheckpoint, number>()
+  /** Number of all commands so far that move a message to another batch. */
+  #changes = 0
   /** Set while a command that has failed may still be applied. Each failure replaces it. */
   #uncertain: object | null = null
   readonly #reviving = new Set<PopCheckpoint>()
@@ -69,6 +69,10 @@ export class InFlight {
     } finally {
       this.#pending -= 1
     }
+  }
+
+  get #isChanging(): boolean {
+    return this.#changing > 0 || this.#releasing.size > 0 || this.#uncertain !== null
   }
 
   /** Closes batches to requests; further ones are too late. */
@@ -105,8 +109,10 @@ export class InFlight {
     // A renewal that precedes the acknowledgement in the log moves the message to another batch.
     for (let acks = this.located(ack); acks.length > 0; acks = this.located(ack)) {
       this.#acks.push(...(this.#uncertain === null ? acks : acks.flatMap(withOwnBatches)))
+      const before = this.#isChanging ? -1 : this.#changes
       this.#flushing ??= this.#flush()
       await this.#flushing
+      if (this.#changes === before) return
     }
   }
 
@@ -116,12 +122,11 @@ export class InFlight {
   located(ack: PopAck): PopAck[] {
     const { pops } = this.#broker.store.tables
     const named = pops.find(ack)
+    if (named && !this.#reviving.has(named) && ack.offsets.every(each => named.has(each)))
+      return ack.offsets.length > 0 ? [ack] : []
     const batches = ack.offsets.map(offset =>
       named?.has(offset) === true ? named : pops.findByHandle(ack, offset)
     )
-    // The usual cases, before and after the acknowledgement is applied.
-    if (batches.every(batch => batch === undefined)) return []
-    if (batches.every(batch => batch === named) && !this.#reviving.has(named!)) return [ack]
     const byBatch = new Map<PopCheckpoint, number[]>()
     for (const [i, offset] of ack.offsets.entries()) {
       const batch = batches[i]
@@ -200,6 +205,7 @@ export class InFlight {
       else this.#releasing.set(ref, releases)
     }
     count(1)
+    this.#changes += 1
     try {
       return (await this.track(this.#term.execute({ type: 'popChange', change }))).changed
     } finally {
@@ -232,10 +238,7 @@ export class InFlight {
       this.#acks = []
       this.#flushing = null
       const uncertain = this.#uncertain
-      const commands = []
-      for (let at = 0; at < acks.length; at += ACKS_MAX)
-        commands.push(this.#term.execute({ type: 'popAcks', acks: acks.slice(at, at + ACKS_MAX) }))
-      await Promise.all(commands)
+      await Promise.all(ackCommands(acks).map(command => this.#term.execute(command)))
       if (this.#uncertain === uncertain) this.#uncertain = null
     } catch (error) {
       this.#uncertain = {}

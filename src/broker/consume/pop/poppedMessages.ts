@@ -21,15 +21,14 @@ const range = new ByteRange()
 
 /** Returns copies of the messages, and releases the chunks, which the pull must have held. */
 export function messagesIn({ chunks }: PullResult, blocks: Blocks): Buffer[] {
+  // Queues that are written in turns have a chunk for each message.
+  const bytes = Buffer.concat(chunks)
+  for (const chunk of chunks) blocks.release(chunk)
   const stored: Buffer[] = []
-  for (const chunk of chunks) {
-    const bytes = Buffer.from(chunk)
-    blocks.release(chunk)
-    for (let at = 0; at < bytes.length; ) {
-      const end = at + getTotalSize(bytes, at)
-      stored.push(end - at === bytes.length ? bytes : bytes.subarray(at, end))
-      at = end
-    }
+  for (let at = 0; at < bytes.length; ) {
+    const end = at + getTotalSize(bytes, at)
+    stored.push(bytes.subarray(at, end))
+    at = end
   }
   return stored
 }

@@ -9,6 +9,7 @@ export { GroupService } from './groupService.ts'
 export { leasedGroups, mayHaveRun, recordRedelivery, unfinishedOffset } from './leasedGroups.ts'
 export { liteParentOf, liteReadProblem } from './liteReads.ts'
 export {
+  ackCommands,
   countSkipped,
   endLeasing,
   type OffsetMove,

@@ -1,6 +1,7 @@
 /** The offsets that a group has passed without consuming them, so that none counts as completed. */
 import { groupBy } from '../../../platform/index.ts'
 import {
+  type Command,
   type ConsumerOffset,
   jsonValues,
   type PopAck,
@@ -84,9 +85,16 @@ export async function withRecordedMove<Rejection>(
         movedJobs(store, { group, topic, queueId, offset: skipsJobs ? offset : 0 })
       )
     : []
-  for (let at = 0; at < acks.length; at += ACKS_MAX)
-    await term.execute({ type: 'popAcks', acks: acks.slice(at, at + ACKS_MAX) })
+  for (const command of ackCommands(acks)) await term.execute(command)
   return null
+}
+
+/** Returns the commands that end these deliveries, each of a limited size. */
+export function ackCommands(acks: readonly PopAck[]): Command[] {
+  const commands: Command[] = []
+  for (let at = 0; at < acks.length; at += ACKS_MAX)
+    commands.push({ type: 'popAcks', acks: acks.slice(at, at + ACKS_MAX) })
+  return commands
 }
 
 /** Returns the jobs that a move to this offset skips, and the waiting ones that it repeats. */

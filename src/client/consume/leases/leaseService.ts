@@ -163,10 +163,12 @@ export class LeaseService extends HeldMessages<Job> {
     if (subscription === undefined || this.#isHalted(job)) return this.#skip(job, RELEASED)
     // Brokers compare only the hashes of tags.
     if (!accepts(subscription, message.tag)) return this.#skip(job, DONE)
-    const call = await this.#slots.run(() => {
-      job.hasStarted = true
-      return this.#isHalted(job) ? null : callListener(this.group, job, [message], false, job)
-    })
+    await this.#slots.take()
+    job.hasStarted = true
+    const call = this.#isHalted(job)
+      ? null
+      : await callListener(this.group, job, [message], false, job)
+    this.#slots.release()
     if (call === null) return this.#skip(job, RELEASED)
     rateLimit?.ended()
     if (call.verdict === 'done') return this.#end(job, DONE)

@@ -36,7 +36,7 @@ interface Job extends Pick<PoppedMessage, 'handle' | 'queue'> {
 interface Ended {
   readonly jobs: Job[]
   readonly outcome: Outcome
-  /** The prefix that their handles share. */
+  /** Their `batchHandle`. */
   readonly lease: string
 }
 
@@ -80,10 +80,10 @@ export class Outcomes {
       this.#batches.push({ ended: [], jobs: 0 })
     const batch = this.#batches.at(-1)!
     const last = batch.ended.at(-1)
-    const lease = job.handle.slice(0, job.handle.lastIndexOf(' '))
+    const { batchHandle } = job.message
     batch.jobs += 1
-    if (last?.lease === lease && isAlike(last, job, outcome)) last.jobs.push(job)
-    else batch.ended.push({ jobs: [job], outcome, lease })
+    if (last?.lease === batchHandle && isAlike(last, job, outcome)) last.jobs.push(job)
+    else batch.ended.push({ jobs: [job], outcome, lease: batchHandle })
   }
 
   /** Sends a pop with the oldest outcomes. If it does not confirm them, they are sent again. */
