@@ -142,6 +142,19 @@ t.test('only the wiring and the leader term get a store that can write', async t
   ])
 })
 
+t.test('only the folder of offsets knows gaps and epochs', async t => {
+  const files = filesWith(
+    /\.(?:gaps|epochs|denseForks)\b|[{,] (?:epochs|denseForks)[, ]|QueueGaps|NO_GAPS|aliasOf|unalias/
+  )
+  t.ok(files.includes('metadata/offsets/pullOffsets.ts'), 'the pattern finds them')
+  t.strictSame(
+    files.filter(path => !path.startsWith('metadata/offsets/')),
+    []
+  )
+  const translations = sources.get('consume/pull/pullPath.ts')!.match(/\.to(?:Store|Client)\(/g)
+  t.strictSame(translations, ['.toStore(', '.toClient('], 'a pull is translated once each way')
+})
+
 t.test('barriers are written by the leader term', async t => {
   t.strictSame(filesWith(/type: '\w+', \w+: \[\] \}/), ['core/leaderTerm.ts'])
 })

@@ -12,7 +12,7 @@ import type { Handlers } from '../../core/handler.ts'
 import type { Yielder } from '../../core/largeResponses.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { unfinishedOffset } from '../../metadata/groups/index.ts'
-import { hiddenGaps } from '../../metadata/offsets/index.ts'
+import { shownOffset } from '../../metadata/offsets/index.ts'
 import type { AdminContext } from '../context.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { topicUnknown } from './rejections.ts'
@@ -153,9 +153,8 @@ async function addTopic(
 
 /** Shifts the rows of groups that are before a gap, so that they end where their queues end. */
 function useAliases(stats: ConsumeStats, request: RemotingCommand, { store }: AdminContext): void {
-  for (const [{ topic, queueId }, row] of stats.offsetTable) {
-    const gaps = hiddenGaps(request, store, topic, queueId)
-    const shift = gaps.aliasOf(row.consumerOffset) - row.consumerOffset
+  for (const [queue, row] of stats.offsetTable) {
+    const shift = shownOffset(request, store, queue, row.consumerOffset) - row.consumerOffset
     row.consumerOffset += shift
     row.pullOffset += shift
     row.brokerOffset += shift

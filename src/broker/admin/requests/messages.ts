@@ -14,7 +14,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { isTagType, type Subscription } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
-import { aliasGaps, shownMessage } from '../../metadata/offsets/index.ts'
+import { shownMessage, storedOffset } from '../../metadata/offsets/index.ts'
 import { messageRejection } from '../../security/auth/index.ts'
 import { subscriptionDataOf } from './clients.ts'
 import { invalidParameter, success, systemError } from './rejections.ts'
@@ -74,7 +74,7 @@ export const messageAdminHandlers: Handlers<MetadataContext> = {
   /** Units of a queue, and whether a group's filter accepts them. */
   async QUERY_CONSUME_QUEUE(request, _caller, broker) {
     const { topic, queueId } = request.header
-    const index = aliasGaps(broker.store, topic, queueId).unalias(request.header.index)
+    const index = storedOffset(broker.store, { topic, queueId }, request.header.index)
     const count = Math.min(UNITS_MAX, request.header.count)
     const { consumerGroup: group = '' } = request.header
     if (!broker.store.queues.queueIds(topic).includes(queueId))

@@ -17,7 +17,7 @@ import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import { quotaResponse } from '../../core/quotas/index.ts'
 import { unfinishedOffset, withRecordedMove } from '../../metadata/groups/index.ts'
-import { aliasGaps } from '../../metadata/offsets/index.ts'
+import { storedOffset } from '../../metadata/offsets/index.ts'
 import { isStatic, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -275,8 +275,7 @@ function oneQueue(
 ): QueueTable<number> | RemotingCommand {
   const min = broker.store.queues.minOffset(topic.topicName, queueId)
   const max = broker.store.queues.maxOffset(topic.topicName, queueId)
-  const gaps = aliasGaps(broker.store, topic.topicName, queueId)
-  const offset = requested === gaps.aliasOf(max) ? max : gaps.unalias(requested)
+  const offset = storedOffset(broker.store, { topic: topic.topicName, queueId }, requested)
   if (queueId >= queueCount(topic))
     return systemError(`Queue ${queueId} of topic ${topic.topicName} does not exist`)
   if (broker.groups.find(group) === undefined)

@@ -21,7 +21,7 @@ import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { StatName } from '../../core/stats/index.ts'
 import { removeDeliveryRecords, removePreSubscriptions } from '../../metadata/groups/index.ts'
-import { hiddenGaps } from '../../metadata/offsets/index.ts'
+import { shownRange } from '../../metadata/offsets/index.ts'
 import { isStatic, mappingDetailOf, type StaticTopic } from '../../metadata/staticTopics/index.ts'
 import { isLiteParent, ownerOfGroupName, queueCount } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
@@ -137,16 +137,10 @@ async function queueRange(
 ): Promise<TopicOffset> {
   const { store } = broker
   const maxOffset = store.queues.maxOffset(topic, queueId)
-  const first = store.queues.minOffset(topic, queueId)
-  const hidden = hiddenGaps(request, store, topic, queueId)
-  const minOffset = hidden.aliasOf(first)
+  const range = shownRange(request, store, { topic, queueId })
   const lastUpdateTimestamp =
     maxOffset > 0 ? await store.lookups.storeTimeAt(topic, queueId, maxOffset - 1) : 0
-  const gaps = store.tables.gaps.of(topic, queueId).list.filter(([, to]) => to >= first)
-  const range = { lastUpdateTimestamp, maxOffset: hidden.aliasOf(maxOffset), minOffset }
-  return gaps.length === 0 || minOffset !== first
-    ? range
-    : { ...range, gaps: gaps.map(gap => [...gap]) }
+  return { lastUpdateTimestamp, ...range }
 }
 
 export const topicAdminHandlers: Handlers<AdminContext> = {

@@ -1,11 +1,7 @@
 import { RETRY_PREFIX } from '../../../protocol/index.ts'
 import type { PopQueueRef } from '../../../store/index.ts'
-import {
-  countSkipped,
-  isHeadInMemory,
-  precedesTopic,
-  recentForkOffset
-} from '../../metadata/groups/index.ts'
+import { countSkipped, isHeadInMemory, precedesTopic } from '../../metadata/groups/index.ts'
+import { recentForkOffset } from '../../metadata/offsets/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { FromMax } from './fromMax.ts'
 

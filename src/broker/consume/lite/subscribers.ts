@@ -14,6 +14,7 @@ import type { LitePopRequest } from './litePopRequest.ts'
 const CHECK_INTERVAL_MS = 100
 
 import type { Caller } from '../../core/caller.ts'
+import { unitsBefore } from '../../metadata/offsets/index.ts'
 
 /**
  * How long a client of another member keeps its id, in ms. The leader does not see its connection
@@ -307,9 +308,9 @@ export function hasMore(store: Store, queue: LightQueue, group: string): boolean
 }
 
 /** Returns the number of the lite topic's messages that were not delivered to the group. */
-export function unreadOf({ tables }: Store, queue: LightQueue, group: string): number {
+export function unreadOf(store: Store, queue: LightQueue, group: string): number {
   const offset = queue.readerOf(group)?.offset ?? -1
-  const unit = tables.gaps.isEmpty ? offset : tables.gaps.of(queue.name, 0).unitOf(offset)
+  const unit = unitsBefore(store, queue.name, offset)
   return Math.max(0, queue.maxOffset - Math.max(unit, queue.minOffset))
 }
 

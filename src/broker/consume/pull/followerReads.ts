@@ -4,6 +4,7 @@ import type { MemberStatus } from '../../../raft/index.ts'
 import { isApplied, numberLists, ValueMap } from '../../../store/index.ts'
 import { followerBrokerId } from '../../config/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { hasDenseFork } from '../../metadata/offsets/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { Pull } from './pull.ts'
 
@@ -54,7 +55,7 @@ export class FollowerReads {
   }
 
   #needsLeader(pull: Pull): boolean {
-    const { group, topic, queueId, sysFlag } = pull
+    const { group, sysFlag } = pull
     const { tables, raft } = this.#broker.store
     return (
       (sysFlag & PullSysFlag.suspend) === 0 ||
@@ -62,7 +63,7 @@ export class FollowerReads {
       // The leader must know which message an orderly consumer handles, to reject its cancellation.
       tables.lockOwner(group, pull, raft.timeMs()) !== null ||
       // Only the member that served a reader knows that it has passed a dense fork.
-      tables.denseForks.of(topic, queueId).length > 0
+      hasDenseFork(this.#broker.store, pull)
     )
   }
 

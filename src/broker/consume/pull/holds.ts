@@ -4,6 +4,7 @@ import type { Arrival, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { FairLimits } from '../../core/limits/index.ts'
 import { LongPolls, PollQuota } from '../../core/longPolling/index.ts'
+import { offsetAfter } from '../../metadata/offsets/index.ts'
 import type { Pull } from './pull.ts'
 
 /** Number of pulls that may be held regardless of the settings. One takes about 0.5 KB. */
@@ -117,7 +118,7 @@ export class PullHolds {
     const { topic, queueId } = arrival
     const waiting = this.#topics.get(topic)?.get(queueId)
     if (waiting === undefined) return
-    const end = this.#store.tables.gaps.of(topic, queueId).offsetOf(arrival.maxOffset)
+    const end = offsetAfter(this.#store, arrival, arrival.maxOffset)
     for (const pull of waiting) {
       if (end <= pull.offset) continue
       const matches = this.#polls.matches(pull, arrival)

@@ -7,6 +7,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection, RequestHead } from '../../../remoting/index.ts'
 import type { GroupSettings, MessageFilter } from '../../../store/index.ts'
+import { PullNumbering } from '../../metadata/offsets/index.ts'
 import type { QueuePart } from '../../metadata/staticTopics/queuePart.ts'
 
 /** One pull while it is handled or held. It copies the fields of the header, which is reused. */
@@ -23,7 +24,7 @@ export class Pull implements RequestHead {
   readonly group: string
   readonly topic: string
   readonly queueId: number
-  /** Replaced if the client's offset is an alias, or belongs to a deleted topic. */
+  /** The offset in the store: see `PullOffsets`. */
   offset: number
   readonly maxMessages: number
   readonly sysFlag: number
@@ -55,14 +56,9 @@ export class Pull implements RequestHead {
   unchecked: boolean = false
   /** Whether it was just throttled by its account's read rate limit. */
   wasSlowed: boolean = false
-  /** Whether the client's offset is an alias (R-F7). */
-  isAliased: boolean = false
-  /** `QueueGaps.passedEnd` of the client's offset. */
-  passedGapEnd = 0
   /** The offset that the client sent. */
   readonly requestedOffset: number
-  /** `DenseForks.lastEpoch` when its offset was checked; -1 before. */
-  checkedEpoch = -1
+  readonly numbering = new PullNumbering()
 
   constructor(
     header: PullHeader,

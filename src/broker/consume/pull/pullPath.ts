@@ -26,7 +26,7 @@ import { type PullResult, PullStatus, REPAIR_TIMEOUT_MS } from '../../../store/i
 import type { Handle, Handlers } from '../../core/handler.ts'
 import { flowOf, quotaResponse } from '../../core/quotas/index.ts'
 import { isCommitOfMember } from '../../metadata/clients/index.ts'
-import { renumbered } from '../../metadata/offsets/index.ts'
+import { PullOffsets } from '../../metadata/offsets/index.ts'
 import {
   isLogical,
   logicalResponse,
@@ -36,8 +36,6 @@ import {
 import type { ConsumeContext } from '../context.ts'
 import { PullChecks } from './checks.ts'
 import { FollowerReads } from './followerReads.ts'
-import { forkRedirect } from './forkRedirects.ts'
-import { countsOffsets, hideGaps, numbering, spansGapsUntil, unalias } from './gaps.ts'
 import { MemberLag } from './lag.ts'
 import { Pull } from './pull.ts'
 import { QueriedSubscriptions } from './queriedSubscriptions.ts'
@@ -123,6 +121,7 @@ export class PullPath {
   readonly #broker: Needs
   readonly #queried: QueriedSubscriptions
   readonly #checks: PullChecks
+  readonly #offsets: PullOffsets
   readonly #tail: PullScheduler
   readonly #backlog: PullScheduler
   readonly #header = new PullHeader()
@@ -147,6 +146,7 @@ export class PullPath {
     this.followerReads = new FollowerReads(broker)
     this.#queried = new QueriedSubscriptions(broker.limits)
     this.#checks = new PullChecks(broker, this.#queried)
+    this.#offsets = new PullOffsets(broker)
     this.#tail = new PullScheduler(broker.platform.clock, TAIL_BUDGET_MS, this.#evaluate)
     this.#backlog = new PullScheduler(broker.platform.clock, BACKLOG_BUDGET_MS, this.#evaluate)
     this.#static = new StaticPulls(broker, (header, caller, part) =>
@@ -236,9 +236,8 @@ export class PullPath {
   }
 
   #run(pull: Pull, first: boolean): void {
-    const { store, quotas } = this.#broker
-    // A member may apply a fork while it holds a pull that comes from a member ahead of it.
-    if (store.tables.epochs.current !== null && !pull.isAliased) unalias(pull, store)
+    const { quotas } = this.#broker
+    const spansGapsUntil = this.#offsets.toStore(pull)
     if (pull.part !== null && this.#static.hasMoved(pull.topic, pull.part)) {
       this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'QUEUE_MOVED', pull.offset)
       return
@@ -281,7 +280,7 @@ export class PullPath {
       offset: pull.offset,
       maxMessages: pull.maxMessages,
       isBulk: pull.group === GATEWAY_GROUP,
-      spansGapsUntil: spansGapsUntil(pull),
+      spansGapsUntil,
       isPeek:
         pull.group === TOOLS_GROUP || pull.group === COPYING_GROUP
           ? (pull.sysFlag & PullSysFlag.skipCancelled) === 0
@@ -316,7 +315,7 @@ export class PullPath {
 
   /** Returns true if a fork keeps the pull from reading now. */
   #redirectAfterFork(pull: Pull, first: boolean): boolean {
-    const redirect = forkRedirect(pull, this.#broker)
+    const redirect = this.#offsets.redirect(pull)
     if (redirect instanceof Promise)
       redirect.then(
         () => this.#submit(pull, first),
@@ -342,22 +341,29 @@ export class PullPath {
     head.nextBeginOffset = offset
     head.minOffset = minOffset ?? store.queues.minOffset(pull.topic, pull.queueId)
     head.maxOffset = store.queues.maxOffset(pull.topic, pull.queueId)
-    this.#write(pull, 0)
+    this.#write(pull, null)
   }
 
-  #write(pull: Pull, bodyBytes: number): void {
+  #write(pull: Pull, result: PullResult | null): void {
     const { connection, part } = pull
     this.#head.offsetDelta = null
     if (part !== null) Object.assign(this.#head, logicalResponse(this.#head, part, pull.offset))
     const { stats, platform, store } = this.#broker
-    if (store.tables.epochs.current !== null) hideGaps(this.#head, pull, store)
+    const translated = this.#offsets.toClient(pull, this.#head, result)
     if (stats.latencies !== null) {
       const tookMs = platform.clock.monotonicMs() - pull.arrivedMs
       stats.latencies.add(pull.code, this.#head.code, tookMs, pull.deadlineMs > 0)
     }
+    const bodyBytes = result?.bytes ?? 0
     const reserved = connection.reserve(PULL_RESPONSE_HEAD_BYTES_MAX)
     const bytes = this.#writer.write(reserved.buffer, reserved.offset, this.#head, bodyBytes)
     connection.commit(bytes, pull.opaque)
+    if (result === null || bodyBytes === 0) return
+    if (translated === null) connection.writeChunks(result.chunks, platform.blocks)
+    else {
+      connection.writeChunks([translated])
+      store.reader.release(result.chunks)
+    }
   }
 
   #failed(pull: Pull, error: unknown): void {
@@ -397,11 +403,11 @@ export class PullPath {
   #finish(pull: Pull, result: PullResult, first: boolean): void {
     pull.wasSlowed = false
     if (pull.connection.closed) return
-    if (result.status === PullStatus.OFFSET_TOO_SMALL && this.#skipDeletedTopicOffsets(pull)) {
+    const code = this.#offsets.correct(pull, result, pullCode(result.status, pull.offset))
+    if (code === null) {
       this.#evaluate(pull, first)
       return
     }
-    const code = this.#codeOf(pull, result)
     const behind = this.#isBehind(result.status, code)
     const isAtEnd = code === ResponseCode.PULL_NOT_FOUND || behind
     const mayHold = !this.lag.lags || this.lag.hasReturned(pull)
@@ -419,18 +425,9 @@ export class PullPath {
       this.#head.remark = MEMBER_LAGS
       this.#head.suggestWhichBrokerId = this.lag.suggest(pull)
     }
-    const { connection } = pull
     if ((pull.flag & CommandFlag.oneway) !== 0) return
-    this.#broker.offsets.dense.served(pull, Math.min(result.nextBeginOffset, result.maxOffset))
-    this.#write(pull, result.bytes)
+    this.#write(pull, result)
     if (result.bytes === 0) return
-    const { store, platform } = this.#broker
-    const shown = numbering(pull, store)
-    if (shown === null) connection.writeChunks(result.chunks, platform.blocks)
-    else {
-      connection.writeChunks([renumbered(result.chunks, shown)])
-      store.reader.release(result.chunks)
-    }
     this.#broker.quotas.of(pull.account)?.read(flowOf(pull), result.bytes)
     this.#broker.stats.recordGet(pull.group, pull.topic, pull.queueId, {
       messages: result.messageCount,
@@ -440,42 +437,6 @@ export class PullPath {
       lastStoreMs: result.lastStoreTimestamp,
       nextOffset: result.nextBeginOffset
     })
-  }
-
-  /** Returns the response code, and corrects `nextBeginOffset` for a reader beyond the end. */
-  #codeOf(pull: Pull, result: PullResult): number {
-    const { store, consumers, term } = this.#broker
-    const { topic, queueId, offset } = pull
-    const code = pullCode(result.status, offset)
-    if (offset <= result.maxOffset || !term.isActive || pull.part !== null) return code
-    if (code === ResponseCode.PULL_OFFSET_MOVED)
-      result.nextBeginOffset =
-        store.queues.restartOffset(topic, queueId, offset) ?? result.nextBeginOffset
-    // The reader is in the lost tail of a queue without new messages. Spark fails on "not found".
-    else if (
-      code === ResponseCode.PULL_NOT_FOUND &&
-      offset !== store.tables.epochs.epochBaseOffset(topic, queueId) &&
-      countsOffsets(pull, consumers)
-    ) {
-      result.nextBeginOffset = result.maxOffset
-      return ResponseCode.PULL_OFFSET_MOVED
-    }
-    return code
-  }
-
-  /**
-   * Moves a pull with an offset of a deleted topic to the start of its successor. After
-   * PULL_OFFSET_MOVED, Java clients would pause for half a minute.
-   */
-  #skipDeletedTopicOffsets(pull: Pull): boolean {
-    const { group, topic, queueId, offset } = pull
-    const first = this.#broker.store.queues.firstOffset(topic, queueId)
-    if (offset < 0 || offset >= first) return false
-    if (offset > 0 && group !== TOOLS_GROUP)
-      this.#broker.offsets.moved.record(pull, pull.connection.remoteAddress, first, 'topicDeleted')
-    if (countsOffsets(pull, this.#broker.consumers)) return false
-    pull.offset = first
-    return true
   }
 
   #fillHead(pull: Pull, result: PullResult, code: number, behind: boolean): void {

@@ -24,6 +24,7 @@ import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { quotaResponse, untilReadable } from '../../core/quotas/index.ts'
 import { abortFailure } from '../../metadata/groups/index.ts'
+import { hasForked } from '../../metadata/offsets/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import {
   earlierFailures,
@@ -149,7 +150,7 @@ function isOfLostTail(
   { store }: ConsumeContext
 ): boolean {
   const { originMsgId: id = null } = header
-  if (!id || store.tables.epochs.current === null) return false
+  if (!id || !hasForked(store)) return false
   return (
     id !== found.properties.get(MessageProperty.UNIQ_KEY) &&
     parseOffsetMessageId(id)?.physicalOffset !== found.physicalOffset

@@ -18,4 +18,4 @@ export {
   skipOf,
   withRecordedMove
 } from './skippedOffsets.ts'
-export { isHeadInMemory, precedesTopic, recentForkOffset } from './startOffset.ts'
+export { isHeadInMemory, precedesTopic } from './startOffset.ts'

@@ -10,9 +10,12 @@ import {
   NO_GAPS,
   OWN_LANGUAGE,
   putQueueOffset,
-  QueueGaps
+  QueueGaps,
+  type TopicOffset
 } from '../../../protocol/index.ts'
-import { type Store, StoredMessageView } from '../../../store/index.ts'
+import { type PopQueueRef, type Store, StoredMessageView } from '../../../store/index.ts'
+
+type Queue = Omit<PopQueueRef, 'group'>
 
 /**
  * Returns the gaps in which a client's offset may be an alias, one for each epoch. They include the
@@ -39,7 +42,7 @@ export function aliasGaps({ tables, queues }: Store, topic: string, queueId: num
 
 /**
  * Returns the gaps that a response to this request hides, with `aliasOf`. Our own clients know
- * about gaps and get none. Neither does anybody while a member would misread an alias.
+ * about gaps and get none.
  */
 export function hiddenGaps(
   { language }: { readonly language: number },
@@ -47,8 +50,39 @@ export function hiddenGaps(
   topic: string,
   queueId: number
 ): QueueGaps {
-  const gaps = language === OWN_LANGUAGE ? NO_GAPS : aliasGaps(store, topic, queueId)
-  return gaps === NO_GAPS || store.featureLevel.acceptsAliases ? gaps : NO_GAPS
+  return language === OWN_LANGUAGE ? NO_GAPS : aliasGaps(store, topic, queueId)
+}
+
+/** Returns an offset of the store as the sender of a request numbers it. */
+export function shownOffset(
+  request: { readonly language: number },
+  store: Store,
+  { topic, queueId }: Queue,
+  offset: number
+): number {
+  return hiddenGaps(request, store, topic, queueId).aliasOf(offset)
+}
+
+/** Returns the store's offset for one that a client has sent. */
+export function storedOffset(store: Store, { topic, queueId }: Queue, offset: number): number {
+  const gaps = aliasGaps(store, topic, queueId)
+  const end = store.queues.maxOffset(topic, queueId)
+  return offset === gaps.aliasOf(end) ? end : gaps.unalias(offset)
+}
+
+/** Returns a queue's range as the sender of a request numbers it, with the gaps that it sees. */
+export function shownRange(
+  request: { readonly language: number },
+  store: Store,
+  { topic, queueId }: Queue
+): Pick<TopicOffset, 'minOffset' | 'maxOffset' | 'gaps'> {
+  const hidden = hiddenGaps(request, store, topic, queueId)
+  const first = store.queues.minOffset(topic, queueId)
+  const maxOffset = hidden.aliasOf(store.queues.maxOffset(topic, queueId))
+  const range = { minOffset: hidden.aliasOf(first), maxOffset }
+  const gaps = store.tables.gaps.of(topic, queueId).list.filter(([, to]) => to >= first)
+  const isShown = gaps.length > 0 && range.minOffset === first
+  return isShown ? { ...range, gaps: gaps.map(gap => [...gap]) } : range
 }
 
 /** Returns a copy of a queue's stored messages, with other offsets. */

@@ -4,11 +4,13 @@ import { queryConsumerOffset } from './queryConsumerOffset.ts'
 import { getEarliestStoreTime, getMaxOffset, getMinOffset, searchOffset } from './queueOffsets.ts'
 import { updateConsumerOffset } from './updateConsumerOffset.ts'
 
-export { aliasGaps, hiddenGaps, renumbered, shownMessage } from './aliases.ts'
+export { shownMessage, shownOffset, shownRange, storedOffset } from './aliases.ts'
 export { CommitOrder } from './commitOrder.ts'
-export { gatewayGaps } from './gatewayGaps.ts'
+export { hasDenseFork, hasForked, offsetAfter, recentForkOffset, unitsBefore } from './forks.ts'
 export { OffsetService } from './offsetService.ts'
 export { PendingResets } from './pendingResets.ts'
+export { PullNumbering } from './pullGaps.ts'
+export { PullOffsets } from './pullOffsets.ts'
 export { SPARK_PREFIX } from './sparkQueries.ts'
 
 export const offsetHandlers: Handlers<MetadataContext> = {

@@ -12,13 +12,8 @@ import {
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { MetadataContext } from '../context.ts'
-import {
-  countSkipped,
-  isHeadInMemory,
-  precedesTopic,
-  recentForkOffset,
-  unfinishedOffset
-} from '../groups/index.ts'
+import { countSkipped, isHeadInMemory, precedesTopic, unfinishedOffset } from '../groups/index.ts'
+import { recentForkOffset } from './forks.ts'
 
 /**
  * QUERY_CONSUMER_OFFSET (14). Sends no response without a leader: 4.9 Java clients interpret every

@@ -8,75 +8,104 @@ import {
   type QueueGaps,
   TOOLS_GROUP
 } from '../../../protocol/index.ts'
+import type { Connection } from '../../../remoting/index.ts'
 import type { Store } from '../../../store/index.ts'
-import type { ConsumerTable } from '../../metadata/clients/index.ts'
-import { aliasGaps, gatewayGaps } from '../../metadata/offsets/index.ts'
-import type { Pull } from './pull.ts'
+import type { ConsumerTable } from '../clients/index.ts'
+import { aliasGaps } from './aliases.ts'
+import { gatewayGaps } from './gatewayGaps.ts'
 
-interface Bounds {
+/** The state of one pull's translation. */
+export class PullNumbering {
+  /** Whether the client's offset is an alias (R-F7). */
+  isAliased: boolean = false
+  /** `QueueGaps.passedEnd` of the client's offset. */
+  passedGapEnd = 0
+  /** `DenseForks.lastEpoch` when its offset was checked; -1 before. */
+  checkedEpoch = -1
+}
+
+/** The part of a pull that decides how its offsets are translated. */
+export interface QueuePull {
+  readonly connection: Connection
+  readonly language: number
+  readonly sysFlag: number
+  readonly isLite: boolean
+  readonly group: string
+  readonly topic: string
+  readonly queueId: number
+  /** Null unless it reads a part of a logical queue. */
+  readonly part: object | null
+  /** The offset that the client sent. */
+  readonly requestedOffset: number
+  offset: number
+  commitOffset: number
+  readonly numbering: PullNumbering
+}
+
+export interface Bounds {
   nextBeginOffset: number
   minOffset: number
   maxOffset: number
 }
 
 /** Returns the gaps that only this reader sees, if it is a gateway. */
-function ownGaps({ sysFlag, topic, queueId, part }: Pull, store: Store): QueueGaps {
+function ownGaps({ sysFlag, topic, queueId, part }: QueuePull, store: Store): QueueGaps {
   const leaps = (sysFlag & PullSysFlag.leaps) !== 0 && part === null
   return leaps ? gatewayGaps(store, topic, queueId) : NO_GAPS
 }
 
 /** Returns whether a gateway is in a gap that only it sees. It must learn the gap's end at once. */
-export function isInOwnGap(pull: Pull, store: Store): boolean {
+export function isInOwnGap(pull: QueuePull, store: Store): boolean {
   return ownGaps(pull, store).resolve(pull.requestedOffset) > pull.requestedOffset
 }
 
 /** Returns how the reader numbers the messages in its response; null if it does as the queue. */
-export function numbering(pull: Pull, store: Store): ((offset: number) => number) | null {
+export function messageOffsets(pull: QueuePull, store: Store): ((offset: number) => number) | null {
   const own = ownGaps(pull, store)
   if (own !== NO_GAPS) return offset => own.offsetOf(offset)
-  if (!pull.isAliased) return null
+  if (!pull.numbering.isAliased) return null
   const gaps = aliasGaps(store, pull.topic, pull.queueId)
-  return offset => gaps.aliasOf(offset, pull.passedGapEnd)
+  return offset => gaps.aliasOf(offset, pull.numbering.passedGapEnd)
 }
 
 /** Returns where a reader continues whose offset is in a gap; otherwise the offset itself. */
-export function gapEndOf({ topic, queueId, offset }: Pull, store: Store): number {
+export function gapEndOf({ topic, queueId, offset }: QueuePull, store: Store): number {
   const next = store.queues.resolve(topic, queueId, offset)
   const end = store.queues.maxOffset(topic, queueId)
-  if (next !== end || !store.featureLevel.acceptsAliases) return next
+  if (next !== end) return next
   return aliasGaps(store, topic, queueId).aliasOf(end)
 }
 
 /** Replaces the aliases in a pull, and records which ones its response must use. */
-export function unalias(pull: Pull, store: Store): void {
+export function unalias(pull: QueuePull, store: Store): void {
   const own = ownGaps(pull, store)
   if (own !== NO_GAPS) pull.offset = own.unitOf(pull.requestedOffset)
   if ((pull.sysFlag & PullSysFlag.leaps) !== 0) return
   const gaps = aliasGaps(store, pull.topic, pull.queueId)
   const offset = gaps.unalias(pull.offset)
-  pull.isAliased = offset !== pull.offset
-  pull.passedGapEnd = gaps.passedEnd(pull.offset)
+  pull.numbering.isAliased = offset !== pull.offset
+  pull.numbering.passedGapEnd = gaps.passedEnd(pull.offset)
   pull.offset = offset
   pull.commitOffset = gaps.unalias(pull.commitOffset)
 }
 
 /** Returns whether the response skips gaps, for a reader that compares its offsets with the end. */
-function spansGaps({ group, part, isAliased, language, sysFlag }: Pull): boolean {
+function spansGaps({ group, part, numbering, language, sysFlag }: QueuePull): boolean {
   const isTool = group === TOOLS_GROUP || group === COPYING_GROUP || group === GATEWAY_GROUP
   const isOwnScan = language === OWN_LANGUAGE && (sysFlag & PullSysFlag.suspend) === 0
-  return part !== null || ((isTool || isOwnScan) && !isAliased)
+  return part !== null || ((isTool || isOwnScan) && !numbering.isAliased)
 }
 
 /** Returns `PullRequest.spansGapsUntil`, so that the offsets in a response are consecutive. */
-export function spansGapsUntil(pull: Pull): number | undefined {
-  return spansGaps(pull) ? undefined : Math.max(pull.offset, pull.passedGapEnd)
+export function spansGapsUntil(pull: QueuePull): number | undefined {
+  return spansGaps(pull) ? undefined : Math.max(pull.offset, pull.numbering.passedGapEnd)
 }
 
 /**
  * Returns whether the reader may rely on getting the very offset that it asks for, as Spark does.
  * The others continue at `nextBeginOffset`, and push consumers would pause after a rejection.
  */
-export function countsOffsets(pull: Pull, consumers: ConsumerTable): boolean {
+export function countsOffsets(pull: QueuePull, consumers: ConsumerTable): boolean {
   if (spansGaps(pull) || pull.isLite || pull.language === OWN_LANGUAGE) return false
   if ((pull.sysFlag & PullSysFlag.suspend) === 0) return true
   if ((pull.sysFlag & PullSysFlag.subscription) === 0) return false
@@ -84,7 +113,7 @@ export function countsOffsets(pull: Pull, consumers: ConsumerTable): boolean {
 }
 
 /** Rewrites a response's offsets, so that their distances from the reader's count messages. */
-export function hideGaps(head: Bounds, pull: Pull, store: Store): void {
+export function hideGaps(head: Bounds, pull: QueuePull, store: Store): void {
   const own = ownGaps(pull, store)
   if (own !== NO_GAPS)
     for (const name of ['nextBeginOffset', 'minOffset', 'maxOffset'] as const)
@@ -92,11 +121,12 @@ export function hideGaps(head: Bounds, pull: Pull, store: Store): void {
   if (spansGaps(pull)) return
   const gaps = aliasGaps(store, pull.topic, pull.queueId)
   const next = head.nextBeginOffset
-  if (pull.isAliased) head.nextBeginOffset = gaps.aliasOf(next, pull.passedGapEnd)
-  head.minOffset = gaps.aliasOf(head.minOffset, pull.passedGapEnd)
+  if (pull.numbering.isAliased)
+    head.nextBeginOffset = gaps.aliasOf(next, pull.numbering.passedGapEnd)
+  head.minOffset = gaps.aliasOf(head.minOffset, pull.numbering.passedGapEnd)
   head.maxOffset =
     next < head.maxOffset
       ? head.nextBeginOffset +
         store.tables.gaps.of(pull.topic, pull.queueId).count(next, head.maxOffset)
-      : Math.max(head.minOffset, gaps.aliasOf(head.maxOffset, pull.passedGapEnd))
+      : Math.max(head.minOffset, gaps.aliasOf(head.maxOffset, pull.numbering.passedGapEnd))
 }

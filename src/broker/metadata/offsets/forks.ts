@@ -1,0 +1,43 @@
+/** The facts about forks that the broker's other folders need. They know neither gaps nor epochs. */
+import type { PopQueueRef, Store } from '../../../store/index.ts'
+
+type Queue = Omit<PopQueueRef, 'group'>
+
+/** Returns whether the log has lost a tail, so that a client may know positions of another branch. */
+export function hasForked({ tables }: Store): boolean {
+  return tables.epochs.current !== null
+}
+
+/** Returns whether the queue has reused offsets of a lost tail (R-F10). */
+export function hasDenseFork({ tables }: Store, { topic, queueId }: Queue): boolean {
+  return tables.denseForks.of(topic, queueId).length > 0
+}
+
+/** Returns the offset after a queue's first `units` messages. */
+export function offsetAfter({ tables }: Store, { topic, queueId }: Queue, units: number): number {
+  return tables.gaps.of(topic, queueId).offsetOf(units)
+}
+
+/** Returns the number of a light message queue's messages before an offset. */
+export function unitsBefore({ tables }: Store, name: string, offset: number): number {
+  return tables.gaps.isEmpty ? offset : tables.gaps.of(name, 0).unitOf(offset)
+}
+
+/**
+ * Returns the offset of the queue's first message after a recent fork; null if there is none. A
+ * group without an offset starts there instead of at the end: its offset may have been lost with
+ * the fork (R-F3).
+ */
+export async function recentForkOffset(
+  { queues, lookups, tables }: Store,
+  { topic, queueId }: Queue
+): Promise<number | null> {
+  if (tables.epochs.current === null) return null
+  const dense = tables.denseForks.of(topic, queueId).at(-1)
+  const isDense = dense?.epoch === tables.epochs.current.firstOffset
+  const baseOffset = isDense ? dense.end : tables.epochs.epochBaseOffset(topic, queueId)
+  const first = Math.max(baseOffset, queues.minOffset(topic, queueId))
+  if (baseOffset === 0 || first >= queues.maxOffset(topic, queueId)) return null
+  if (first > baseOffset && !queues.isUntrimmed(topic, queueId)) return null
+  return (await lookups.isInDisk(topic, queueId, first)) ? null : first
+}

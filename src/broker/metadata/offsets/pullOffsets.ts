@@ -1,0 +1,140 @@
+import { ResponseCode, TOOLS_GROUP } from '../../../protocol/index.ts'
+import { type PullResult, PullStatus } from '../../../store/index.ts'
+import type { MetadataContext } from '../context.ts'
+import { renumbered } from './aliases.ts'
+import {
+  type Bounds,
+  countsOffsets,
+  gapEndOf,
+  hideGaps,
+  isInOwnGap,
+  messageOffsets,
+  type QueuePull,
+  spansGapsUntil,
+  unalias
+} from './pullGaps.ts'
+
+type Needs = Pick<MetadataContext, 'store' | 'offsets' | 'consumers' | 'term'>
+
+/** A response without messages: the client continues at `offset`. */
+export type Redirect = readonly [code: number, remark: string, offset: number, minOffset?: number]
+
+/**
+ * Translates between the offsets of a pull's client and those of the store, which differ after a
+ * fork (R-F7 to R-F12), and moves readers whose offset belongs to no message.
+ *
+ *   toStore ──▶ redirect? ──▶ the read ──▶ correct ──▶ toClient
+ */
+export class PullOffsets {
+  readonly #broker: Needs
+
+  constructor(broker: Needs) {
+    this.#broker = broker
+  }
+
+  /**
+   * Replaces the client's offsets in a pull. Returns `PullRequest.spansGapsUntil`. Call it before
+   * each read: a member may apply a fork while it holds a pull that comes from a member ahead of it.
+   */
+  toStore(pull: QueuePull): number | undefined {
+    const { store } = this.#broker
+    if (store.tables.epochs.current !== null && !pull.numbering.isAliased) unalias(pull, store)
+    return spansGapsUntil(pull)
+  }
+
+  /** Returns null if the pull may read. After a promise, it must be checked again. */
+  redirect(pull: QueuePull): Redirect | Promise<void> | null {
+    const broker = this.#broker
+    return fromLostTail(pull, broker) ?? ofSpark(pull, broker) ?? outOfGap(pull, broker)
+  }
+
+  /**
+   * Returns the response code instead of `code`, and corrects `nextBeginOffset` for a reader beyond
+   * the end. Returns null if it has moved the pull, which must be read again.
+   */
+  correct(pull: QueuePull, result: PullResult, code: number): number | null {
+    if (result.status === PullStatus.OFFSET_TOO_SMALL && this.#skipDeletedTopic(pull)) return null
+    const { store, consumers, term } = this.#broker
+    const { topic, queueId, offset } = pull
+    if (offset <= result.maxOffset || !term.isActive || pull.part !== null) return code
+    if (code === ResponseCode.PULL_OFFSET_MOVED)
+      result.nextBeginOffset =
+        store.queues.restartOffset(topic, queueId, offset) ?? result.nextBeginOffset
+    // The reader is in the lost tail of a queue without new messages. Spark fails on "not found".
+    else if (
+      code === ResponseCode.PULL_NOT_FOUND &&
+      offset !== store.tables.epochs.epochBaseOffset(topic, queueId) &&
+      countsOffsets(pull, consumers)
+    ) {
+      result.nextBeginOffset = result.maxOffset
+      return ResponseCode.PULL_OFFSET_MOVED
+    }
+    return code
+  }
+
+  /**
+   * Rewrites the head of a response. Returns a copy of the messages with the client's offsets; null
+   * if they are those of the store. `result` is null for a redirect.
+   */
+  toClient(pull: QueuePull, head: Bounds, result: PullResult | null): Buffer | null {
+    const { store, offsets } = this.#broker
+    if (result !== null)
+      offsets.dense.served(pull, Math.min(result.nextBeginOffset, result.maxOffset))
+    if (store.tables.epochs.current !== null) hideGaps(head, pull, store)
+    if (result === null || result.bytes === 0) return null
+    const shown = messageOffsets(pull, store)
+    return shown && renumbered(result.chunks, shown)
+  }
+
+  /**
+   * Moves a pull with an offset of a deleted topic to the start of its successor. After
+   * PULL_OFFSET_MOVED, Java clients would pause for half a minute.
+   */
+  #skipDeletedTopic(pull: QueuePull): boolean {
+    const { store, offsets, consumers } = this.#broker
+    const { group, topic, queueId, offset } = pull
+    const first = store.queues.firstOffset(topic, queueId)
+    if (offset < 0 || offset >= first) return false
+    if (offset > 0 && group !== TOOLS_GROUP)
+      offsets.moved.record(pull, pull.connection.remoteAddress, first, 'topicDeleted')
+    if (countsOffsets(pull, consumers)) return false
+    pull.offset = first
+    return true
+  }
+}
+
+/** Reports an offset that this log never assigned, and moves its reader back (R-F3, R-F10). */
+function fromLostTail(pull: QueuePull, { offsets, store }: Needs): Redirect | null {
+  const { lastEpoch } = store.tables.denseForks
+  if (pull.numbering.checkedEpoch === lastEpoch || pull.group === TOOLS_GROUP) return null
+  pull.numbering.checkedEpoch = lastEpoch
+  const stored = offsets.fallback(pull)
+  if (stored === null) {
+    offsets.moved.check(pull, pull.connection.remoteAddress)
+    return null
+  }
+  offsets.moved.record(pull, pull.connection.remoteAddress, stored, 'fork')
+  return [ResponseCode.PULL_OFFSET_MOVED, 'OTHER_BRANCH', stored]
+}
+
+/** Ends a batch of Spark that reaches into the lost tail (R-F11). */
+function ofSpark(pull: QueuePull, { offsets }: Needs): Redirect | Promise<void> | null {
+  const verdict = offsets.spark.check(pull)
+  if (verdict === null || verdict instanceof Promise) return verdict
+  const { kind, backTo } = verdict
+  offsets.moved.record(pull, pull.connection.remoteAddress, backTo, 'fork')
+  return kind === 'lost' ? [ResponseCode.PULL_OFFSET_MOVED, 'OTHER_BRANCH', backTo] : null
+}
+
+/** Moves a gateway (R-F12) or a counting reader (R-F8) to the end of its gap. */
+function outOfGap(pull: QueuePull, { store, consumers }: Needs): Redirect | null {
+  if (store.tables.epochs.current === null) return null
+  if (isInOwnGap(pull, store))
+    return [ResponseCode.PULL_RETRY_IMMEDIATELY, PullStatus.NO_MATCHED_MESSAGE, pull.offset]
+  if (!countsOffsets(pull, consumers)) return null
+  const next = gapEndOf(pull, store)
+  if (!(next > pull.offset)) return null
+  // Spark continues at the lowest offset of the response.
+  const first = Math.max(next, store.queues.minOffset(pull.topic, pull.queueId))
+  return [ResponseCode.PULL_OFFSET_MOVED, PullStatus.OFFSET_TOO_SMALL, first, first]
+}
