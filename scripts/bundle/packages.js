@@ -78,7 +78,7 @@ const FRAMEWORKS = ['nestjs', 'fastify']
 const CLIENT_SOURCE = 'src/client/package'
 /** The client's files, and the modules in that folder that list their names. */
 const CLIENT_FILES = { index: 'main', rocketmq: 'rocketmq', admin: 'admin' }
-/** Classes that 0.2.0 exported from the main entry point, and the subpaths that they moved to. */
+/** Classes that the main entry point exports as deprecated, and their own subpaths. */
 const MOVED = {
   Admin: 'admin',
   Producer: 'rocketmq',

@@ -3,7 +3,7 @@ import { proxyRules, type Rules } from './rules.ts'
 
 /**
  * Permissions for the operations of clients of other protocols. A proxy or gateway queries a broker
- * for them by `code`, a request that requires the same permission on 0.1.0 brokers.
+ * for them by `code`, a request that requires the same permission.
  */
 export const protocolPermissions = {
   know: { code: RequestCode.CHECK_CLIENT_CONFIG, text: 'an account' },

@@ -1,6 +1,6 @@
 import { ClientError, isRejection } from '../client/index.ts'
 import { fileProblem, reasonOf } from '../platform/index.ts'
-import { nearestName, ResponseCode, renamedProblem } from '../protocol/index.ts'
+import { nearestName, ResponseCode } from '../protocol/index.ts'
 import * as access from './access/accessCommands.ts'
 import { auditTrail } from './access/auditCommand.ts'
 import * as auth from './access/authCommands.ts'
@@ -297,9 +297,8 @@ function unknown(commands: readonly Command[], name: string, io: CommandIo): num
   const nearest = nearestName(name, names)
   const containing = names.filter(known => known.toLowerCase().includes(name.toLowerCase()))
   const suggestions = nearest === null ? containing.slice(0, SUGGESTIONS_MAX) : [nearest]
-  const renamed = renamedProblem(name)
   const hint = suggestions.length === 0 ? '' : ` Did you mean ${suggestions.join(', ')}?`
-  io.stderr(`The sub command ${name} not exist.${renamed === null ? hint : ` ${renamed}.`}\n`)
+  io.stderr(`The sub command ${name} not exist.${hint}\n`)
   return 1
 }
 

@@ -196,11 +196,6 @@ export function checkOptions(options: unknown): void {
   // Without `!== null`: findings/webpack-5-inverts-object-check.sh
   if (!options || typeof options !== 'object')
     throw badArgument("options are missing: pass an object such as { group: 'my_group' }")
-  // This former option had two meanings, and ignoring it would change either without a warning.
-  if ((options as { withinMs?: unknown }).withinMs !== undefined)
-    throw badArgument(
-      'the option withinMs was split: use retryWithinMs for the retry deadline, or deduplicationWindowMs with a deduplicationKey'
-    )
 }
 
 /**

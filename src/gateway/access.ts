@@ -8,10 +8,7 @@ import {
   RequestCode
 } from '../protocol/index.ts'
 
-/**
- * How long a permission is cached, ms. Brokers of 0.1.0 report no changes, so it applies
- * until then.
- */
+/** How long a permission is cached if no change is reported, ms. */
 const TTL_MS = 20_000
 /** Interval at which a broker is polled for changed users, ms. */
 const POLL_MS = 250
@@ -58,10 +55,8 @@ export class AccessCheck {
   readonly #watchers = new Map<string, Set<AccessWatcher>>()
   readonly #quotas = new BoundedMap<string, QuotaLimits>(QUOTAS_MAX)
   readonly #pendingReviews = new Set<AccessWatcher>()
-  /** The last known change. Null before the first response, and for a broker of 0.1.0. */
+  /** The last known change. Null before the first response. */
   #known: Pick<AccessUpdates, 'epoch' | 'count'> | null = null
-  /** Monotonic time at which all decisions were last invalidated, ms. */
-  #invalidatedMs: number
   #pollTimer: Timer | null = null
   #changes = 0
   readonly #poll: PeriodicTask
@@ -78,7 +73,6 @@ export class AccessCheck {
     })
     this.#reviews = new PeriodicTask(clock, () => this.#review())
     this.#responses = new TtlCache(clock, TTL_MS, query => this.#decide(query))
-    this.#invalidatedMs = clock.monotonicMs()
   }
 
   /**
@@ -143,11 +137,7 @@ export class AccessCheck {
 
   async #decide(query: string): Promise<string | null> {
     if (!this.#isClosed) this.#pollTimer ??= this.#clock.every(POLL_MS, () => this.#onPollTimer())
-    let rejection = await this.#request(Buffer.from(query))
-    if (this.#known === null && Object.keys(this.#demands).length > 0)
-      rejection ??= 'the brokers cannot check clients for this proxy: upgrade them'
-    // Brokers of 0.1.0 cannot authorize a client without a signature.
-    if (this.#known === null && AccessQuery.decode(query).isProven === true) rejection = null
+    const rejection = await this.#request(Buffer.from(query))
     // Do not cache rejections, because brokers report no changes for a user that did not exist.
     if (rejection !== null) this.#responses.evict(query)
     return rejection
@@ -157,8 +147,7 @@ export class AccessCheck {
   async #request(body: Buffer | null): Promise<string | null> {
     const since = this.#known?.count ?? 0
     const response = await this.#brokers.request(RequestCode.CHECK_ACCESS, { since }, { body })
-    if (response.body === null || response.body.length === 0) this.#known = null
-    else this.#applyUpdates(response.decodeBody())
+    this.#applyUpdates(response.decodeBody())
     const { quotas } = response.header
     if (body !== null && quotas !== undefined) {
       const { accessKey } = AccessQuery.decode(body)
@@ -179,7 +168,6 @@ export class AccessCheck {
   #invalidate(users: readonly string[] | null): void {
     this.#responses.clear()
     this.#changes += 1
-    if (users === null) this.#invalidatedMs = this.#clock.monotonicMs()
     for (const user of users ?? this.#watchers.keys())
       for (const watcher of this.#watchers.get(user) ?? []) this.#pendingReviews.add(watcher)
     if (this.#pendingReviews.size > 0) void this.#reviews.run()
@@ -187,9 +175,7 @@ export class AccessCheck {
 
   #onPollTimer(): void {
     if (this.#pendingReviews.size > 0) void this.#reviews.run()
-    if (this.#known === null) {
-      if (this.#clock.monotonicMs() - this.#invalidatedMs > TTL_MS) this.#invalidate(null)
-    } else void this.#poll.run()
+    void this.#poll.run()
   }
 
   async #review(): Promise<void> {

@@ -88,7 +88,6 @@ export class GatewayNotices<Notice extends object> {
     return notice
   }
 
-  /** The previous secret is first, because version 0.1.0 reads only one signature. */
   #signaturesOf(text: string): Buffer[] {
     const { secret, previousSecret, topic } = this.#options
     const secrets = previousSecret ? [previousSecret, secret] : [secret]

@@ -1,7 +1,8 @@
 /**
  * The feature level of a group, like Kafka's `metadata.version`: the highest level that its log has
- * used. It increases when a feature is first used and never decreases, so a group that uses nothing
- * new can be downgraded (docs/operating/upgrades.md).
+ * used. A leader raises it to that of the oldest supported version at once, and beyond that
+ * when a feature is first used. So a group that uses nothing new can be downgraded
+ * (docs/operating/upgrades.md).
  */
 
 import type { Logger } from '../platform/index.ts'
@@ -25,7 +26,7 @@ interface Level {
   readonly command?: Command
 }
 
-/** Levels 1, 2 and so on. Level 0 is version 0.1.0. Append only. */
+/** Levels 1, 2 and so on. Append only. */
 const LEVELS = [
   {
     features: {
@@ -33,14 +34,13 @@ const LEVELS = [
       orderByKey: 'order by key',
       compaction: 'compacted topics'
     },
-    capability: Capability.level1,
+    capability: Capability.base,
     isImplied: tables => tables.light.isOn,
-    // It raises the layouts of state and snapshots, which 0.1.0 would otherwise misread.
     command: { type: 'beginLight' }
   },
   {
     features: { tieredStorage: 'tiered storage' },
-    capability: Capability.level2,
+    capability: Capability.base,
     isImplied: tables => tables.tiered.isOn
   },
   {
@@ -49,7 +49,7 @@ const LEVELS = [
       objectAttempts: 'attempt numbers in object names',
       encryptedSecrets: 'encrypted secrets'
     },
-    capability: Capability.level3,
+    capability: Capability.base,
     isImplied: tables => tables.epochs.current !== null
   }
 ] as const satisfies readonly Level[]
@@ -102,13 +102,8 @@ export class FeatureLevel {
    */
   get supported(): number {
     const peers = this.#host.peers()
-    const lacking = LEVELS.findIndex(level => outdated(peers, level, true).length > 0)
+    const lacking = LEVELS.findIndex(level => outdated(peers, level).length > 0)
     return lacking < 0 ? FEATURE_LEVEL_MAX : lacking
-  }
-
-  /** Whether all known members accept aliases of offsets (R-F7), which the log never has. */
-  get acceptsAliases(): boolean {
-    return outdated(this.#host.peers(), { capability: Capability.offsetAliases }, true).length === 0
   }
 
   /** Returns whether the log has the feature's level. */
@@ -118,22 +113,13 @@ export class FeatureLevel {
   }
 
   /**
-   * Returns the ids of the members that do not support the feature. A member whose version is
-   * unknown counts only if `trustsUnknown` is false, because a dead member must not block a
-   * feature.
-   */
-  outdatedMembers(feature: GatedFeature, trustsUnknown = true): string[] {
-    return outdated(this.#host.peers(), levelOf(feature), trustsUnknown)
-  }
-
-  /**
    * Resolves when the log has the feature's level, raising it if necessary. Leader only. Rejects
    * with `UpgradeRequiredError` if a member does not support it, otherwise like
    * `WritableStore.execute`.
    */
   async require(feature: GatedFeature): Promise<void> {
     if (this.has(feature)) return
-    const members = this.outdatedMembers(feature)
+    const members = outdated(this.#host.peers(), levelOf(feature))
     if (members.length > 0) throw new UpgradeRequiredError(feature, members)
     const { level } = levelOf(feature)
     const raising =
@@ -163,14 +149,9 @@ function levelOf(feature: GatedFeature): Level & { readonly level: number } {
   return { ...LEVELS[index]!, level: index + 1 }
 }
 
-function outdated(
-  peers: ReturnType<FeatureLevelHost['peers']>,
-  { capability }: Pick<Level, 'capability'>,
-  trustsUnknown: boolean
-): string[] {
+/** Returns the members that lack a level. One that is unknown must not block it: it may be dead. */
+function outdated(peers: ReturnType<FeatureLevelHost['peers']>, { capability }: Level): string[] {
   return peers
-    .filter(({ capabilities }) =>
-      capabilities === null ? !trustsUnknown : (capabilities & capability) === 0
-    )
+    .filter(({ capabilities }) => capabilities !== null && (capabilities & capability) === 0)
     .map(({ id }) => id)
 }

@@ -204,7 +204,6 @@ export class OpenedStore implements StateMachine {
       tables,
       queues: readable,
       appender: this.appender,
-      featureLevel: this.featureLevel,
       storeClock: this.storeClock,
       logger,
       uniqueQueueOffsets: parts.uniqueQueueOffsets
@@ -277,7 +276,7 @@ export class OpenedStore implements StateMachine {
     const wasReady = this.appender.ready
     this.appender.timeout.roleChanged(status)
     this.appender.roleChanged(status.ready, status.term)
-    if (status.ready) this.#forkStart.lead(status.term)
+    if (status.ready) this.#forkStart.lead()
     if (wasReady && !status.ready) this.offsets.clear('notLeader')
     if (status.ready) this.#trimmer.check()
     this.#parts.events.roles.emit(status)

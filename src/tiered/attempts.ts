@@ -70,13 +70,13 @@ export class SegmentAttempts {
 export class Attempts {
   /** No attempt of this member, or of an earlier leader, is higher. Those of later leaders are. */
   highest = 0
-  readonly #host: Pick<TieredHost, 'featureLevel' | 'tables'>
+  readonly #host: Pick<TieredHost, 'tables'>
   #term = 0
   #current: { key: string; stored: StoredSegment | null; attempts: SegmentAttempts } | null = null
   /** Key of the segment that became the next one in this term, until its upload begins. */
   #untouched: string | null = null
 
-  constructor(host: Pick<TieredHost, 'featureLevel' | 'tables'>) {
+  constructor(host: Pick<TieredHost, 'tables'>) {
     this.#host = host
   }
 
@@ -102,8 +102,7 @@ export class Attempts {
     if (this.#current?.key === key && this.#current.stored === stored) return this.#current.attempts
     const isUntouched = this.#untouched === key
     if (isUntouched) this.#untouched = null
-    // An older member would permanently ignore a repair record, so all versions must be known.
-    const allocateAttempt = (): number => this.allocateAttempt(stored === null)
+    const allocateAttempt = (): number => this.allocateAttempt()
     const attempts = new SegmentAttempts(
       first,
       stored?.attempts ?? [],
@@ -114,19 +113,8 @@ export class Attempts {
     return attempts
   }
 
-  /** Raises the feature level if all members support it. Uploads also work without. */
-  async enable(): Promise<void> {
-    const { featureLevel } = this.#host
-    if (featureLevel.outdatedMembers('objectAttempts').length === 0)
-      await featureLevel.require('objectAttempts')
-  }
-
-  /** Returns a new attempt number; 0 while a member could not read such names. */
-  allocateAttempt(trustsUnknown = true): number {
-    const { featureLevel } = this.#host
-    const isOld =
-      !featureLevel.has('objectAttempts') ||
-      featureLevel.outdatedMembers('objectAttempts', trustsUnknown).length > 0
-    return isOld ? 0 : ++this.highest
+  /** Returns a new attempt number. */
+  allocateAttempt(): number {
+    return ++this.highest
   }
 }

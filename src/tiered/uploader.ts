@@ -104,7 +104,7 @@ export class Uploader {
     if (sealed === null && !isPointDue && lost === null) return false
     await this.#probe.ensurePassed()
     await this.#checkBucket(head)
-    await this.#attempts.enable()
+    await this.#host.featureLevel.require('objectAttempts')
     try {
       if (lost !== null) await this.#repair(head, lost)
       else if (sealed === null) await this.#tryPoint(head)

@@ -1,8 +1,10 @@
 // tier: fast
 /** The store of the last release, filled by `fillRelease.ts`, is opened by this version. */
-import { readdirSync } from 'node:fs'
+import { hash } from 'node:crypto'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { FEATURE_LEVEL_MAX } from '../../src/store/featureLevel.ts'
 import { unpack } from '../store/archive.ts'
 import { serving, startBroker, until } from './helpers.ts'
 import { PopClient } from './popClient.ts'
@@ -48,11 +50,28 @@ for (const name of releases) {
       again = (await client.popped('Popped', { pollMs: 1_000 })).map(({ body }) => body)
     t.strictSame(again, ['popped'])
     t.equal((await client.send('Plain', 'new')).code, 0)
-    // test/programs/release/upgrade.ts upgrades in place, which raises no feature level, and rolls back.
-    t.equal(
-      store.featureLevel.current,
-      3,
-      'an unpacked store is a copy, and begins an epoch (R-F1)'
-    )
+    t.not(store.tables.epochs.current, null, 'an unpacked store is a copy, and has an epoch (R-F1)')
   })
 }
+
+t.test('a new group starts at the highest feature level', async t => {
+  const broker = await startBroker(t)
+  await serving(broker)
+  t.equal(broker.store.featureLevel.current, FEATURE_LEVEL_MAX)
+})
+
+t.test(
+  'the store of an older version is refused with the way forward, and keeps its log',
+  async t => {
+    const directory = t.testdir()
+    unpack(join(FOLDER, 'unsupported-0.1.0.tgz'), directory)
+    const root = join(directory, 'store')
+    const digests = (): string[] =>
+      readdirSync(root, { recursive: true, withFileTypes: true })
+        .filter(entry => entry.isFile() && !/\/(?:state|lock)$|store$/.test(entry.parentPath))
+        .map(({ parentPath, name }) => hash('sha1', readFileSync(join(parentPath, name))) + name)
+    const before = digests()
+    await t.rejects(startBroker(t, { storePathRootDir: root }), /start it once with 0\.3\.0/)
+    t.strictSame(digests(), before)
+  }
+)

@@ -112,7 +112,7 @@ t.test('brokers without rate limits and progress are named as the reason', async
   const { names, script } = await twoGroups(t)
   script.refusal = ResponseCode.REQUEST_CODE_NOT_SUPPORTED
   await using mq = await connect(names.address, { logger: silentLogger })
-  const rejection = { code: 'REFUSED', message: /LedgerMQ brokers newer than 0.1.0/ }
+  const rejection = { code: 'REFUSED', message: /LedgerMQ brokers/ }
   for (const rates of [{ ratePerSecond: 1 }, { rateByKey: 1 }])
     await t.rejects(
       mq.consume('T', { group: 'G', ...rates }, () => {}),

@@ -3,27 +3,25 @@ import t from 'tap'
 import { typedResponse } from '../../src/client/cluster/caller.ts'
 import type { AnyBroker } from '../../src/client/parts.ts'
 import { AccessCheck, GrantedPermissions } from '../../src/gateway/index.ts'
-import { AccessUpdates, Enforcement, RequestCode, response } from '../../src/protocol/index.ts'
+import { AccessUpdates, RequestCode, response } from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 const claimant = { accessKey: 'shop', address: '10.0.0.1', signature: 's', signedText: 't' }
 const SEND = { kind: 'send', topic: 'Orders' } as const
 
-/** A pass with one permission, and its broker. `news` is null for a 0.1.0 broker. */
-async function fixture(updates: AccessUpdates | null, demands = {}) {
+/** A pass with one permission, and its broker. */
+async function fixture(updates: AccessUpdates) {
   const clock = new FakeClock()
   const broker = { changes: updates, refusal: null as string | null, answers: true }
   const invoke = async () => {
     if (!broker.answers) throw new Error('no broker answers')
     const fields = broker.refusal === null ? null : { refusal: broker.refusal }
-    const body = broker.changes === null ? null : AccessUpdates.encode(broker.changes)
+    const body = AccessUpdates.encode(broker.changes)
     return typedResponse(RequestCode.CHECK_ACCESS, response(0, null, fields, body), 'broker')
   }
-  const check = new AccessCheck({ request: invoke } as unknown as AnyBroker, clock, demands)
+  const check = new AccessCheck({ request: invoke } as unknown as AnyBroker, clock)
   const lost: string[] = []
-  const first = await new GrantedPermissions(check, claimant, reason =>
-    lost.push(reason)
-  ).rejection(SEND)
+  await new GrantedPermissions(check, claimant, reason => lost.push(reason)).rejection(SEND)
   const pass = async (ms: number): Promise<void> => {
     for (let at = 0; at < ms; at += 250) {
       await new Promise(setImmediate)
@@ -32,7 +30,7 @@ async function fixture(updates: AccessUpdates | null, demands = {}) {
     await new Promise(setImmediate)
   }
   await pass(250)
-  return { broker, lost, first, pass }
+  return { broker, lost, pass }
 }
 
 const UPDATES = { epoch: 'a', count: 0, users: [] }
@@ -65,12 +63,3 @@ t.test(
     t.strictSame(lost, ['denied'])
   }
 )
-
-t.test('a broker of 0.1.0 is asked again after 20 s, and fulfils no demands', async t => {
-  const { broker, lost, first, pass } = await fixture(null)
-  t.equal(first, null)
-  broker.refusal = 'denied'
-  await pass(20_500)
-  t.strictSame(lost, ['denied'])
-  t.match((await fixture(null, { [Enforcement.AUTHENTICATION]: '' })).first, /upgrade/)
-})

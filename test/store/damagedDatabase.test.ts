@@ -160,27 +160,6 @@ t.test('the state of a newer version stops the start', async t => {
   await t.rejects(openFake(t.testdir(), { state }), /written by a newer version/)
 })
 
-t.test(
-  "each layout of the state has a snapshot version, which older members don't load",
-  async t => {
-    const path = join(t.testdir(), 'state')
-    const versions: number[] = []
-    for (const version of [1, 2, 3, 4]) {
-      await dumpState(platform.disk, await stateWith({ version, appliedIndex: 7 }), path)
-      versions.push(readFileSync(path).readUInt32BE(4))
-    }
-    t.strictSame(versions, [1, 3, 4, 5])
-  }
-)
-
-t.test('a state with an epoch has layout 4 before any queue has a gap', async t => {
-  const { store, state } = await openLeader(t.testdir())
-  await store.execute({ type: 'beginEpoch', firstOffset: 1_000_000, timeMs: 1 })
-  await store.stop()
-  const [meta] = await state.getMany([Buffer.from('M')])
-  t.equal(JSON.parse(String(meta)).version, 4)
-})
-
 t.test('a restart that replays nothing continues at the log time of its checkpoint', async t => {
   const directory = t.testdir()
   const { store, state, log } = await openLeader(directory)

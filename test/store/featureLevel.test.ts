@@ -1,12 +1,9 @@
 // tier: fast
 import t, { type Test } from 'tap'
-import { Capability, ENTRY_HEADER_BYTES, EntryKind, FLAG_FORK } from '../../src/raft/index.ts'
+import { Capability } from '../../src/raft/index.ts'
 import { FEATURE_LEVEL_MAX } from '../../src/store/featureLevel.ts'
 import type { FakeNode } from '../helpers/fakeRaft.ts'
 import { message, type Opened, openFake, openLeader, send } from './helpers.ts'
-
-const LEVEL_2 = Capability.level1 | Capability.level2
-const LEVEL_3 = LEVEL_2 | Capability.level3
 
 /** Sets the node's peers n1, n2 and so on; null is a peer that has not reported yet. */
 function setPeers(node: FakeNode, ...peers: (number | null)[]): void {
@@ -23,21 +20,19 @@ async function leader(t: Test): Promise<Opened> {
 t.test('the level rises at first use, as far as all members support it', async t => {
   const { store, node, log } = await leader(t)
   const { featureLevel } = store
-  setPeers(node, 0, LEVEL_3, Capability.level1)
+  setPeers(node, 0, Capability.base)
   await send(store, message('T', 0, 'plain'))
   const entries = log.entries.length
   await t.rejects(featureLevel.require('compaction'), {
     message: 'feature level 1 is required for compacted topics: upgrade n1'
   })
-  await t.rejects(featureLevel.require('tieredStorage'), /level 2 .*: upgrade n1, n3$/)
   t.strictSame([featureLevel.current, featureLevel.supported, log.entries.length], [0, 0, entries])
 
-  setPeers(node, LEVEL_2, null)
-  t.strictSame([featureLevel.current, featureLevel.supported], [0, 2])
+  setPeers(node, Capability.base, null)
+  t.strictSame([featureLevel.current, featureLevel.supported], [0, FEATURE_LEVEL_MAX])
   await Promise.all([featureLevel.require('tieredStorage'), featureLevel.require('tieredStorage')])
   await featureLevel.require('tieredStorage')
   t.strictSame([featureLevel.current, log.entries.length], [2, entries + 1])
-  await t.rejects(featureLevel.require('objectAttempts'), /level 3 .*: upgrade n1$/)
 })
 
 t.test('a feature of a lower level still gets its command, and the level stays', async t => {
@@ -76,24 +71,4 @@ t.test('a member stops at a level that it does not support', async t => {
   const key = String(FEATURE_LEVEL_MAX + 1)
   store.execute({ type: 'putValue', room: 'featureLevel', key, value: '' }).catch(() => {})
   t.throws(() => node.commit(), /feature level \d+, and this version .*upgrade this broker/)
-})
-
-t.test('after a fork, the epoch waits for a term without older members', async t => {
-  const { store, node, log } = await openFake(t.testdir())
-  t.teardown(() => store.stop())
-  log.append(EntryKind.noop, FLAG_FORK, 0, Buffer.alloc(ENTRY_HEADER_BYTES))
-  setPeers(node, 0, LEVEL_3)
-  node.automatic = true
-  node.lead()
-  t.equal((await send(store, message('T', 0, 'a'))).queueOffset, 0)
-  setPeers(node, LEVEL_3, LEVEL_3)
-  node.reportRole()
-  t.equal((await send(store, message('T', 0, 'b'))).queueOffset, 1, 'not within the term')
-  t.equal(store.featureLevel.current, 0)
-
-  node.follow()
-  node.lead()
-  const { queueOffset } = await send(store, message('T', 0, 'c'))
-  t.equal(queueOffset, store.tables.epochs.current?.firstOffset)
-  t.equal(store.featureLevel.current, 3)
 })

@@ -436,7 +436,7 @@ t.test('queues and keys that are built again go on where a stop left them', asyn
   await again.store.stop()
 })
 
-t.test("a snapshot's version indicates that it references copies of messages", async t => {
+t.test("a snapshot keeps the position of a message's copy", async t => {
   const directory = t.testdir()
   const { disk, host } = createRealPlatform()
   const statePath = join(directory, 'dump')
@@ -445,8 +445,6 @@ t.test("a snapshot's version indicates that it references copies of messages", a
   const half = message('RMQ_SYS_TRANS_HALF_TOPIC', 0, 'half', { REAL_TOPIC: 'T', PGROUP: 'P' })
   const { physicalOffset } = await send(first.store, half)
   await first.store.stop()
-  await dumpState(disk, state, statePath)
-  t.equal((await readFile(statePath)).readUInt32BE(4), 1, 'members of the version before read it')
 
   const { store } = await openLeader(join(directory, 'leader'), { log, state })
   const original = await store.lookups.messageAt(physicalOffset)
@@ -454,7 +452,6 @@ t.test("a snapshot's version indicates that it references copies of messages", a
   await store.stop()
   const { index } = await dumpState(disk, state, statePath)
   const dump = await readFile(statePath)
-  t.equal(dump.readUInt32BE(4), 2, 'they would lose the place')
   const install = { snapshotId: 's', index, firstIndex: 1, firstPosition: 0, statePath }
   const loaded = new MemoryState()
   await loadState(disk, loaded, install, await host.bootId())
@@ -462,12 +459,6 @@ t.test("a snapshot's version indicates that it references copies of messages", a
     [...pairs].filter(([key]) => key.startsWith(Buffer.from('H').toString('hex')))
   t.equal(halves(loaded).length, 1)
   t.strictSame(halves(loaded), halves(state))
-
-  const third = await openLeader(join(directory, 'leader'), { log, state })
-  await third.store.execute({ type: 'beginLight' })
-  await third.store.stop()
-  await dumpState(disk, state, statePath)
-  t.equal((await readFile(statePath)).readUInt32BE(4), 3, 'they would lose light queues')
 
   dump.writeUInt32BE(1_000, 4)
   await writeFile(statePath, dump)

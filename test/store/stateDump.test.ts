@@ -26,17 +26,13 @@ async function dumped(meta: Partial<MetaRecord>, sizes: readonly number[] = [1])
   return { memory, trace, disk, records, saved: await dumpState(disk, state, 'dump') }
 }
 
-t.test('a dump has the lowest version that holds its state, and each one is loaded', async t => {
-  for (const [version, expected] of [
-    [1, 1],
-    [2, 3],
-    [3, 4],
-    [4, 5]
-  ] as const) {
-    const { memory, disk, saved } = await dumped({ version })
-    const bytes = memory.contents('dump')
-    t.equal(bytes.readUInt32BE(4), expected)
-    t.strictSame(saved, { index: 9, bytes: bytes.length, crc: crc32(bytes) })
+t.test('a dump of each version that 0.3.0 writes is loaded', async t => {
+  const { memory, disk, saved } = await dumped({})
+  const bytes = Buffer.from(memory.contents('dump'))
+  t.strictSame(saved, { index: 9, bytes: bytes.length, crc: crc32(bytes) })
+  for (const version of [1, 2, 3, 4, 5]) {
+    bytes.writeUInt32BE(version, 4)
+    await disk.writeFileAtomic('dump', bytes)
     await t.resolves(loadState(disk, new MemoryState(), INSTALL, 'boot'))
   }
   await t.rejects(dumped({ queuesIndex: 3 }), /being rebuilt/)

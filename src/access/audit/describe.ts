@@ -5,6 +5,7 @@ import {
   CancelList,
   declarations,
   fieldText,
+  ON_BEHALF_OF,
   operators,
   RaftResponseBody,
   type RemotingCommand,
@@ -12,7 +13,6 @@ import {
   ResponseCode,
   type Rule,
   requestName,
-  USER_FIELDS,
   userNamedIn
 } from '../../protocol/index.ts'
 import { needsOf } from '../needs.ts'
@@ -33,7 +33,7 @@ export const REASON_MAX = 1_000
 /** Names of fields and settings whose values are secrets, or parts of a message. */
 const REDACTED_NAMES =
   /secret(?!sKeyPath|Required)|password|credential|token|AuthenticationUser|.AccessKey|^properties$/i
-const IDENTITY: readonly string[] = [...Object.values(AccessField), ...USER_FIELDS]
+const IDENTITY: readonly string[] = [...Object.values(AccessField), ON_BEHALF_OF]
 
 /**
  * Returns when a request with this rule is recorded. A rule without `audit` is recorded unless the

@@ -104,13 +104,6 @@ export const storeCodes: LogCodes = {
     remedy:
       'This is a bug. The producer times out and may retry; report it with the logged stack trace.'
   },
-  LMQ2022: {
-    level: 'error',
-    summary:
-      'The log has forked, but no new epoch can begin because some members run an older version.',
-    remedy:
-      'Upgrade the members listed in `upgrade`. Check the offsets of consumers that had read the lost messages, because they may skip new ones.'
-  },
   LMQ2023: {
     level: 'warn',
     summary:

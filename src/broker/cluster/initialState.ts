@@ -51,7 +51,12 @@ async function ensureInitialState(
   { secrets, platform, topics, groups, auth, audit }: ClusterContext,
   term: LeaderTerm
 ): Promise<void> {
-  await ensureKeys(term, secrets, platform.random)
+  // These make the highest level that all supported versions have.
+  const features = ['lightQueues', 'epochs'] as const
+  await Promise.all([
+    ...features.map(feature => term.requireFeature(feature)),
+    ensureKeys(term, secrets, platform.random)
+  ])
   await Promise.all([
     topics.ensureSystemTopics(),
     groups.ensureBuiltIn(),

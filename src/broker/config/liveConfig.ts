@@ -4,8 +4,7 @@ import {
   compareText,
   isWithoutEffect,
   type ParsedConfig,
-  parseValue,
-  renamedProblem
+  parseValue
 } from '../../protocol/index.ts'
 import { ConfigFile } from './configFile.ts'
 import { parseConfig, specOf } from './parse.ts'
@@ -137,9 +136,7 @@ export class LiveConfig {
       if (forbidden.includes(name)) throw new ConfigForbiddenError(name)
       const spec = specOf(name, this.settings.tiered !== null)
       if (spec === undefined) {
-        const renamed = renamedProblem(name)
-        if (renamed === null) result.unknown.push(name)
-        else problems.push(renamed)
+        result.unknown.push(name)
         continue
       }
       const parsed = parseValue(name, spec, text)

@@ -311,11 +311,6 @@ export class Admin {
     return { fields: response.extFields ?? {}, body: response.body, remark: response.remark }
   }
 
-  /** @deprecated Use {@link Admin.invoke}. This name will be removed in 0.3.0. */
-  ask(...request: Parameters<Admin['invoke']>): ReturnType<Admin['invoke']> {
-    return this.invoke(...request)
-  }
-
   /** Closes all connections. Idempotent. */
   close(): Promise<void> {
     return this.#client.close()

@@ -401,12 +401,7 @@ export class JobAdmin {
       const { messages } = await summaryOf(send, { ...fields, ...from })
       return messages.map(entry => pendingMessageOf(entry, topic, brokerName))
     })
-    // Brokers of 0.2.0 ignore the position.
-    return lists
-      .flat()
-      .filter(each => after === undefined || comparePending(each, after) > 0)
-      .sort(comparePending)
-      .slice(0, limit)
+    return lists.flat().sort(comparePending).slice(0, limit)
   }
 
   #fullGroup(group: string | undefined): string | null {

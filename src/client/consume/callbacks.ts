@@ -2,7 +2,6 @@ import {
   abortText,
   ConsumeMessageDirectlyResult,
   fieldText,
-  isOneway,
   type RemotingCommand,
   RequestCode,
   type RequestOf,
@@ -55,8 +54,7 @@ export function serveBrokerRequests(group: ConsumerGroup, hooks: BrokerRequestHo
   )
   serve(RequestCode.CHANGE_PREFETCHED, request => {
     changePrefetched(group, hooks.keyBatches(), request)
-    // Brokers of 0.2.0 wait for the states of the messages, and do without them after a rejection.
-    return isOneway(request) ? null : response(ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+    return null
   })
   serve(RequestCode.ABORT_HANDLER, request => abortHandler(group, request))
   serve(RequestCode.CONSUME_MESSAGE_DIRECTLY, request => consumeDirectly(group, request))

@@ -310,7 +310,7 @@ function isUnsupported(error: unknown): error is ClientError {
 function unsupported(cause: ClientError): ClientError {
   return new ClientError(
     'REFUSED',
-    `${cause.address} does not support rate limits: globalConcurrency, ratePerSecond and rateByKey need LedgerMQ brokers newer than 0.1.0`,
+    `${cause.address} does not support rate limits: globalConcurrency, ratePerSecond and rateByKey need LedgerMQ brokers`,
     { responseCode: ResponseCode.REQUEST_CODE_NOT_SUPPORTED, cause }
   )
 }

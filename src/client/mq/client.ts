@@ -506,9 +506,6 @@ export class Client {
     return this.#consume(topic, others, listener, running)
   }
 
-  /** @deprecated Use {@link Client.respond}. This name will be removed in 0.3.0. */
-  readonly answer: Client['respond'] = (...args) => this.respond(...args)
-
   /**
    * Returns a function that sends a value atomically with local work: the message is delivered only
    * if the work is done. After a crash between the two, or if the work threw, the broker calls

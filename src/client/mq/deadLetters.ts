@@ -49,8 +49,6 @@ export interface DeadLetterMessage {
    *   `TIMEOUT` if it does not respond.
    */
   resend(): Promise<void>
-  /** @deprecated Use `resend`. This name will be removed in 0.3.0. */
-  sendAgain(): Promise<void>
   /**
    * Omits the dead letter from now on, as `resend` does, without resending it.
    *
@@ -180,7 +178,6 @@ export class DeadLetters {
       reason: message.properties.get(DEAD_LETTER_REASON) ?? null,
       stack: message.properties.get(FAILURE_STACK) ?? null,
       resend: () => this.#resend(group, message),
-      sendAgain: () => this.#resend(group, message),
       discard: () => this.#markResolved(group, message)
     }
   }

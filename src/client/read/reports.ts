@@ -85,7 +85,7 @@ export async function getReports(
   if (first?.status === 'rejected' && responses.every(({ status }) => status === 'rejected')) {
     const responseCode = ResponseCode.REQUEST_CODE_NOT_SUPPORTED
     if (!isRejection(first.reason, responseCode)) throw first.reason
-    const text = 'the brokers do not store progress: it needs LedgerMQ brokers newer than 0.1.0'
+    const text = 'the brokers do not store progress: it needs LedgerMQ brokers'
     throw new ClientError('REFUSED', text, { responseCode, cause: first.reason })
   }
   const reports = responses.flatMap(response =>

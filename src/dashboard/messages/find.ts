@@ -93,7 +93,7 @@ async function search(
       return [response]
     } catch (error) {
       const reason = isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
-        ? 'RocketMQ and LedgerMQ 0.1.0 search one topic at a time: use the page "Messages"'
+        ? 'RocketMQ searches one topic at a time: use the page "Messages"'
         : reasonOf(error).split('\n')[0]!
       // The account may not be allowed to read any topic of this broker group.
       if (!isRejection(error, ResponseCode.NO_PERMISSION) || brokers.size === 1)

@@ -153,8 +153,6 @@ async function backUp(
       `${group}: damaged parts of earlier runs were copied again: ${repaired.length}. ${repaired[0]}`
     )
   await brokers.backupDone(broker, createdMs).catch((error: unknown) => {
-    // 0.1.0 brokers do not monitor backups.
-    if (isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) return
     context.warn(
       `${group}: the backup is complete, but the group was not notified: ${reasonOf(error)}`
     )

@@ -79,7 +79,6 @@ async function activeMembers({ layout, platform }: FastTrySession): Promise<Memb
 /** Returns the member for a name, `leader`, or a broker's `host:port`. */
 async function pick(session: FastTrySession, target: string): Promise<Member> {
   const { layout } = session
-  if (target === 'history') throw new Error('history was renamed: use s3')
   if (target === 'leader') {
     const { leader } = await readCluster(session)
     if (leader === null) throw new Error('The cluster has no leader: try again in a few seconds.')

@@ -32,9 +32,8 @@ const RECONNECT_PAUSE_MS = 100
 const WAIT_MS = 10_000
 /** Time after which a client no longer waits for a response that may be withheld, ms. */
 const SILENCE_MS = 30_000
-const { CHALLENGE, INTRODUCTION } = memberRequests
-/** Header prefixes of the first frame from another supervisor; 0.1.0 sent no CHALLENGE. */
-const RELAY_HEADER_PREFIXES = [CHALLENGE, INTRODUCTION].map(({ code }) => `{"code":${code},`)
+/** Start of the header of the first frame from another supervisor. */
+const RELAY_HEADER_PREFIX = `{"code":${memberRequests.CHALLENGE.code},`
 /** First byte of a TLS handshake; no frame begins with it. */
 const TLS_HANDSHAKE = 0x16
 
@@ -119,8 +118,7 @@ export class SupervisorRelay {
     this.#requests.push(chunk)
     // Two supervisors could otherwise relay a connection back and forth forever.
     const header = chunk.subarray(FRAME_PREFIX_BYTES)
-    if (RELAY_HEADER_PREFIXES.some(head => header.indexOf(head) === 0))
-      throw new Error('relayed already')
+    if (header.indexOf(RELAY_HEADER_PREFIX) === 0) throw new Error('relayed already')
     this.#untilMs = performance.now() + WAIT_MS
     // Only the broker itself can complete a TLS handshake.
     if (chunk[0] !== TLS_HANDSHAKE) this.#connectToFallback(0)
@@ -175,7 +173,7 @@ export class SupervisorRelay {
     const member = tls === null ? plain : await encrypted(plain, tls)
     const { remoteAddress = '', remotePort = 0 } = this.#client
     const client = { host: remoteAddress, port: remotePort }
-    const number = challengeOf(await this.#invoke(member, request(CHALLENGE.code)))
+    const number = challengeOf(await this.#invoke(member, request(memberRequests.CHALLENGE.code)))
     await this.#invoke(
       member,
       introductionRequest(membershipProof(key, address, number, client), client)

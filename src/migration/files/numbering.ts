@@ -49,7 +49,7 @@ export class Numbering {
     return this.#followsFork(offset) ? Math.min(unit, this.#end) : unit
   }
 
-  /** Version 0.2.0 omits a gap before a queue's first message, but its offsets reveal the fork. */
+  /** An old store omits a gap before a queue's first message, but its offsets reveal the fork. */
   #followsFork(offset: number): boolean {
     return this.#known.list.some(([, to]) => to <= offset) || isEpochOffset(offset, false)
   }

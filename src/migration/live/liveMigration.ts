@@ -224,11 +224,8 @@ class LiveMigration implements Migration {
     if (last?.state === 'running' && last.step !== step)
       return { refusal: 'failed', text: `a ${last.step} is running: wait for its end` }
     if (last?.state === 'running') return { refusal: 'running', text: last.text }
-    if (last?.step === step && last.id === id) {
-      // Version 0.2.0 of mqadmin sends no id, and polls with this request.
-      if (id === '') this.#run = null
+    if (last?.step === step && last.id === id)
       return { refusal: last.state === 'failed' ? 'failed' : null, text: last.text }
-    }
     if (this.isCopying === (step === 'rollback')) {
       const text = this.isCopying
         ? `this group has not replaced ${this.master}, which still serves the clients`

@@ -136,7 +136,7 @@ export interface CutoverRecord {
   readonly verification: VerifyReport
 }
 
-/** Returns null before the cutover, and if version 0.2.0 has made it. */
+/** Returns null before the cutover, and if a version before 0.3.0 has made it. */
 export function cutoverOf(store: Store): CutoverRecord | null {
   return isCutOver(store) ? (CUTOVERS.get(store.tables, CUTOVER) ?? null) : null
 }

@@ -69,7 +69,9 @@ export async function rollBack(
   if (rollbackOf(store)?.stage === 'done') return
   const cutover = cutoverOf(store)
   if (cutover === null)
-    throw new Error('version 0.2.0 made this cutover, and recorded too little: use exportStore')
+    throw new Error(
+      'a version before 0.3.0 made this cutover, and recorded too little: use exportStore'
+    )
   assertReturnable(broker)
   term.throwIfEnded()
   const timeMs = Math.round(clock.wallMs())

@@ -1,5 +1,4 @@
 import type { KeySpec } from './configKeys.ts'
-import { renamedProblem } from './renamed.ts'
 
 /** Invalid values in a properties file; `problems` has a sentence for each. */
 export class ConfigError extends Error {
@@ -137,9 +136,7 @@ export function parseEntries(
   for (const [name, written] of entries) {
     const spec = specOf(name)
     if (spec === undefined) {
-      const renamed = renamedProblem(name)
-      if (renamed === null) unknown.push(name)
-      else problems.push(renamed)
+      unknown.push(name)
       continue
     }
     const text = withoutComment(written)

@@ -2,16 +2,10 @@ import { codec, type MessageOf } from './codec.ts'
 
 export const WIRE_PROTOCOL = 1
 
-/** Bits of what a member's version supports. Raft only passes them on. */
+/** Bits of what a member's version supports. */
 export const Capability = {
-  /** Proves to other members' brokers that it is a member, instead of sending them a key. */
-  proof: 2,
-  /** Accepts aliases of queue offsets (R-F7). */
-  offsetAliases: 1024,
-  /** The feature levels (src/store/featureLevel.ts). */
-  level1: 1,
-  level2: 4,
-  level3: 32
+  /** The bits that 0.3.0 announces, which is the oldest supported version. */
+  base: 1063
 } as const
 export const OWN_CAPABILITIES: number = Object.values(Capability).reduce((all, bit) => all | bit, 0)
 

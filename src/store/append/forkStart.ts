@@ -4,7 +4,6 @@ import { DenseQueues, mayStayDense, type TopicEnds } from '../epochs/denseForks.
 import { type Epoch, nextEpoch } from '../epochs/epochs.ts'
 import { gapCommand } from '../epochs/offsetGaps.ts'
 import { sparkQueriesAt } from '../epochs/sparkQueries.ts'
-import type { FeatureLevel } from '../featureLevel.ts'
 import type { ReadableQueues } from '../read/readableQueues.ts'
 import type { StoreClock } from '../storeClock.ts'
 import { encodeCommand } from '../tables/commandCodec.ts'
@@ -21,7 +20,6 @@ export interface ForkStartHost {
   readonly tables: StoreTables
   readonly queues: ReadableQueues
   readonly appender: Appender
-  readonly featureLevel: FeatureLevel
   readonly storeClock: StoreClock
   readonly logger: Logger
   /** Whether a log without messages begins an epoch (R-F6). */
@@ -30,36 +28,21 @@ export interface ForkStartHost {
 
 export class ForkStart {
   readonly #host: ForkStartHost
-  /** The last term in which older members prevented the epoch. */
-  #deferredTerm = 0
 
   constructor(host: ForkStartHost) {
     this.#host = host
   }
 
   /** Call it whenever this member is ready to lead. It does nothing unless the log has forked. */
-  lead(term: number): void {
+  lead(): void {
     const { tables, queues, appender, uniqueQueueOffsets } = this.#host
     const { due } = tables.epochs
-    if (term === this.#deferredTerm || appender.hasProposedEpoch) return
-    if (due !== null || (uniqueQueueOffsets && queues.highestOffset() === 0)) this.#beginEpoch(term)
+    if (appender.hasProposedEpoch) return
+    if (due !== null || (uniqueQueueOffsets && queues.highestOffset() === 0)) this.#beginEpoch()
   }
 
-  /**
-   * Begins the epoch, whose command implicitly raises the feature level. It would halt older
-   * members and might cost the quorum, so while there are any, it is deferred to a later term.
-   */
-  #beginEpoch(term: number): void {
-    const { featureLevel, tables, appender, logger } = this.#host
-    const upgrade = featureLevel.outdatedMembers('epochs')
-    if (upgrade.length > 0) {
-      this.#deferredTerm = term
-      logger.error(
-        'LMQ2022: The log may have lost acknowledged messages, but older members do not support a new epoch: consumers that were ahead may skip new messages',
-        { upgrade }
-      )
-      return
-    }
+  #beginEpoch(): void {
+    const { tables, appender, logger } = this.#host
     const { due } = tables.epochs
     const isForAll = due?.offsets === 'dense'
     const dense = new DenseQueues(this.#nextEpoch(), this.#denseTopics(isForAll), isForAll)
@@ -111,7 +94,7 @@ export class ForkStart {
     })
   }
 
-  /** Moves a queue's end by a command that 0.2.0 applies too. Returns false if it is rejected. */
+  /** Moves a queue's end. Returns false if it is rejected. */
   #moveEnd(topic: string, queueId: number, offset: number): boolean {
     const { tables, queues, appender } = this.#host
     const end = queues.maxOffset(topic, queueId)

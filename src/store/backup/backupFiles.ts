@@ -44,7 +44,7 @@ export interface Catalog {
   readonly state: readonly StoredPart[]
   /** Position of the log at which the next backup continues to compare checksums. */
   readonly verifiedUntil: number
-  /** The readers that a restore affects, as the broker knew them. Version 0.2.0 wrote none. */
+  /** The readers that a restore affects, as the broker knew them. Old backups have none. */
   readonly readers?: readonly OwnOffsetsReader[] | null | undefined
 }
 

@@ -326,7 +326,9 @@ export class Checkpoints {
     const ends = queues.map(queue => queue.maxOffset)
     for (const queue of queues) queue.changed = false
     const meta: MetaRecord = {
-      ...layoutOf(tables),
+      version: 4,
+      light: tables.light.isOn,
+      history: tables.tiered.isOn,
       appliedIndex: machine.tablesIndex,
       ...(machine.isRebuilding ? { queuesIndex: applied } : {}),
       appliedPosition: machine.appliedPosition,
@@ -457,19 +459,4 @@ export class Checkpoints {
 
 function* chain<T>(...lists: Iterable<T>[]): Generator<T> {
   for (const list of lists) yield* list
-}
-
-/**
- * Returns the lowest layout version that can represent the tables, so that older versions may still
- * read it.
- */
-function layoutOf({
-  epochs,
-  gaps,
-  tiered,
-  light
-}: Tables): Pick<MetaRecord, 'version' | 'light' | 'history'> {
-  if (epochs.current !== null || !gaps.isEmpty)
-    return { version: 4, light: light.isOn, history: tiered.isOn }
-  return tiered.isOn ? { version: 3, light: light.isOn } : { version: light.isOn ? 2 : 1 }
 }

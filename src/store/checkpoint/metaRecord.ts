@@ -5,10 +5,7 @@ import type { StoredAt } from '../storeClock.ts'
 
 /** The only record of kind M. */
 export interface MetaRecord {
-  /**
-   * Version of this format: 2 if the group uses light message queues, which programs of version 1
-   * would lose; 3 if it uses tiered storage; 4 if its offsets have or will have gaps.
-   */
+  /** Version of this format. Of the lower ones, 2 implies `light`, and 3 implies `history`. */
   version: 1 | 2 | 3 | 4
   /** Whether the group uses light message queues; since version 3. */
   light?: boolean
@@ -35,8 +32,7 @@ export interface MetaRecord {
   /** For offline tools, which rebuild queues without the broker's configuration. */
   delayLevelsMs?: readonly number[]
   timeMs: number
-  /** Absent in older records: store times were the entries' times. */
-  stored?: StoredAt
+  stored: StoredAt
   topicsVersion: DataVersion
   groupsVersion: DataVersion
   brokerConfigVersion: DataVersion

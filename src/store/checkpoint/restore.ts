@@ -107,6 +107,10 @@ export async function restore(
       `the state database was written by a newer version (layout ${String(meta.version)}): start the newer version`
     )
   }
+  if (meta.stored === undefined)
+    throw new StateOpenError(
+      'the state database was written by a version before 0.3.0: start it once with 0.3.0, and stop that normally'
+    )
   Object.assign(tables.topicsVersion, meta.topicsVersion)
   Object.assign(tables.groupsVersion, meta.groupsVersion)
   Object.assign(tables.brokerConfigVersion, meta.brokerConfigVersion)
@@ -115,7 +119,7 @@ export async function restore(
   tables.light.isOn = meta.light ?? meta.version === 2
   tables.notify('trimmed')
   tables.timeMs = meta.timeMs
-  tables.stored = meta.stored ?? { storeMs: meta.timeMs, logMs: meta.timeMs }
+  tables.stored = meta.stored
   // After another boot, queue units that were only in the page cache may be lost.
   const filesIntact = meta.clean || (bootId !== '' && meta.bootId === bootId)
   if (!filesIntact) {

@@ -4,9 +4,7 @@
  * record. Integers are big-endian:
  *
  *    0  u32  magic
- *    4  u32  version      1, or 2 if records refer to relocated messages (state/relocated.ts),
- *                         which readers of version 1 would lose; 3 with light message queues;
- *                         4 with tiered storage; 5 if queue offsets have gaps
+ *    4  u32  version      5. Lower ones have the same layout, and lack some kinds of records
  *    8       records      u32 length of the key · u32 length of the value · key · value
  *       u32  0xffffffff   the end
  *       u64  number of records
@@ -22,16 +20,11 @@ import type { Disk, DiskFile } from '../../platform/index.ts'
 import type { PendingInstall, SavedState } from '../../raft/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { decodeQueue, encodeNumber, encodeQueue, RecordKind } from '../database/tablesCodec.ts'
-import { RECORD_TYPES } from '../tables/tables.ts'
 import { encodeMeta, type MetaRecord } from './metaRecord.ts'
 import { FIRST_KEY, LAST_KEY } from './restore.ts'
 
 const MAGIC = 0x4c4d5153
-const PLAIN_VERSION = 1
-const COPIES_VERSION = 2
-const LIGHT_VERSION = 3
-const TIERED_VERSION = 4
-const GAPS_VERSION = 5
+const VERSION = 5
 const HEADER_BYTES = 8
 const END = 0xffff_ffff
 const END_BYTES = 12
@@ -89,26 +82,13 @@ export async function dumpState(
   state: KeyValueStore,
   path: string
 ): Promise<SavedState> {
-  for (let version = PLAIN_VERSION; ; version++) {
-    const saved = await writeDump(disk, state, path, version)
-    if (saved !== null) return saved
-  }
-}
-
-/** Resolves to null if the version is too low for a record. */
-async function writeDump(
-  disk: Disk,
-  state: KeyValueStore,
-  path: string,
-  version: number
-): Promise<SavedState | null> {
   await disk.remove(path)
   const file = await disk.open(path, { create: true })
   try {
     const output = new Output(file)
     const head = Buffer.alloc(HEADER_BYTES)
     head.writeUInt32BE(MAGIC, 0)
-    head.writeUInt32BE(version, 4)
+    head.writeUInt32BE(VERSION, 4)
     await output.add(head)
     let meta: MetaRecord | null = null
     let records = 0
@@ -117,13 +97,7 @@ async function writeDump(
       for (const [key, value] of block) {
         const kind = String.fromCharCode(key[0]!)
         if (NODE_LOCAL_KINDS.has(kind)) continue
-        if (version < COPIES_VERSION && RECORD_TYPES.get(kind)?.namesCopy?.(key, value)) return null
-        if (kind === RecordKind.meta) {
-          meta = JSON.parse(value.toString('utf8')) as MetaRecord
-          if (version < LIGHT_VERSION && meta.version === 2) return null
-          if (version < TIERED_VERSION && meta.version === 3) return null
-          if (version < GAPS_VERSION && meta.version === 4) return null
-        }
+        if (kind === RecordKind.meta) meta = JSON.parse(value.toString('utf8')) as MetaRecord
         const lengths = Buffer.alloc(8)
         lengths.writeUInt32BE(key.length, 0)
         lengths.writeUInt32BE(value.length, 4)
@@ -222,9 +196,9 @@ async function* recordsOf(file: DiskFile): AsyncGenerator<{ key: Buffer; value: 
   const head = await input.take(HEADER_BYTES)
   if (head.readUInt32BE(0) !== MAGIC) throw new Error(`${file.path} is not a snapshot state file`)
   const version = head.readUInt32BE(4)
-  if (version < PLAIN_VERSION || version > GAPS_VERSION)
+  if (version < 1 || version > VERSION)
     throw new Error(
-      `the snapshot was written by a newer version (layout ${version}, this one knows 1 to ${GAPS_VERSION}): start the newer version`
+      `the snapshot was written by a newer version (layout ${version}, this one knows 1 to ${VERSION}): start the newer version`
     )
   for (let records = 0; ; records++) {
     const first = (await input.take(4)).readUInt32BE(0)

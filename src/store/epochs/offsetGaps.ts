@@ -47,7 +47,7 @@ export class GapTable implements GapsView {
   /** Records a gap if `to` is the first offset of an epoch. `unit` is the queue's next one. */
   record(topic: string, queueId: number, unit: number, to: number, epochs: EpochsView): void {
     const from = this.of(topic, queueId).offsetOf(unit)
-    // A leader of version 0.2.0 lets dense queues leap too.
+    // In old logs, dense queues leap too.
     if (to <= from || to !== epochs.current?.firstOffset) return
     const list = [...this.of(topic, queueId).list, [from, to]]
     this.#put(`${queueId}@${topic}`, JSON.stringify(list))

@@ -40,7 +40,7 @@ interface Epoch {
   readonly position: number
   /** Largest end of the predecessor's queues. */
   readonly offset: number
-  /** Their ends one by one, if they differ. Version 0.2.0 records none. */
+  /** Their ends one by one, if they differ. */
   readonly ends?: QueueOffsets | undefined
   /** Groups that read a predecessor; null if they are too many to list. */
   readonly groups: readonly string[] | null

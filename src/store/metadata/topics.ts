@@ -75,7 +75,7 @@ export const topicTable = {
     /**
      * Removes the topic's settings, queues and consumer offsets, and begins its next epoch at
      * `endOffset`, which the leader fills in. If that is null, or absent as in old logs, no new
-     * epoch begins. `ends` refines it for each queue (`QueueOffsets`); version 0.2.0 ignores it.
+     * epoch begins. `ends` refines it for each queue (`QueueOffsets`).
      */
     deleteTopic: command({
       number: 2,

@@ -9,7 +9,6 @@ import { type PopCheckpoint, PopTable, type PopView } from './pop.ts'
 import {
   decodeAcks,
   decodeChange,
-  decodeCheckpointRecord,
   decodePoppedBatch,
   encodeAcks,
   encodeChange,
@@ -95,8 +94,7 @@ export const popTable = {
   records: {
     [POP_RECORD]: {
       load: ({ pops }, key, value) => pops.load(key, value),
-      isCumulative: true,
-      namesCopy: (key, value) => decodeCheckpointRecord(key, value).copies !== undefined
+      isCumulative: true
     }
   },
   save: ({ pops }, into) => pops.capture(into),

@@ -64,7 +64,7 @@ export function hashesOf(
 ): number[] {
   const bytes = Buffer.from(key)
   const seed = seedOf(topic)
-  // Version 0.1.0 indexed messages awaiting delivery without their origin.
+  // Old index files have messages awaiting delivery without their origin.
   const hashes = [keyHash(seed, bytes, 0, bytes.length)]
   if (isHoldingTopic(topic))
     for (const each of origin === undefined ? topics() : [origin])

@@ -72,8 +72,6 @@ export interface RecordType<T> {
   load?(tables: T, key: Buffer, value: Buffer): void
   /** Replaying the log would add to these records instead of overwriting them. */
   readonly isCumulative?: true
-  /** Returns whether the record refers to a relocated message, which needs snapshot format 2. */
-  namesCopy?(key: Buffer, value: Buffer): boolean
 }
 
 /** Messages that a group has not consumed, although it has read past them. */

@@ -97,8 +97,7 @@ export const transactionTable = {
   records: {
     [RECORD]: {
       load: ({ unresolved }, key, value) =>
-        unresolved.put(decodeTransaction(getInt64(key, 1), value)),
-      namesCopy: (_, value) => decodeTransaction(0, value).copyPosition !== undefined
+        unresolved.put(decodeTransaction(getInt64(key, 1), value))
     }
   },
   save({ unresolved }, into) {

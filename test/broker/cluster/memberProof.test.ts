@@ -95,11 +95,4 @@ t.test('the key of the members proves membership, once and to one broker', async
     const response = await second.invoke(forwarded(signed(newTopic('Again'))), TIMEOUT_MS)
     t.equal(response.code, ResponseCode.NO_PERMISSION)
   })
-
-  t.test('a key that members of 0.1.0 would send counts only while there is one', async t => {
-    const old = leader.store.tables.values('broker').get('forwardKey')!
-    const command = forwarded(signed(newTopic('Old')), { __LMQ_FWD: old })
-    const response = await client.invoke(leader.address, command, TIMEOUT_MS)
-    t.equal(response.code, ResponseCode.NO_PERMISSION)
-  })
 })

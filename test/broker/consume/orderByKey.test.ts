@@ -652,14 +652,6 @@ t.test('the next leader knows which keys are locked, and repeats a lost response
   const group = await Group.start(t)
   const { leader, followers } = await group.settled()
   const client = new KeyClient(t, followers[0]!.address)
-  const { raft } = leader.store
-  const status = raft.status()
-  const old = t.capture(raft, 'status', () => ({
-    ...status,
-    peers: status.peers.map(peer => ({ ...peer, capabilities: 0 }))
-  }))
-  await t.rejects(client.use('T'), /feature level 1 is required for order by key: upgrade n/)
-  old.restore()
   await client.use('T')
   await client.put('a1 b1 c1 a2 b2 c2')
   const [a1, b1] = await client.take({ max: 2, invisibleMs: 600_000 })

@@ -75,7 +75,6 @@ t.test('a term ends everything that was started in it, and writes no more', asyn
   await broker.term.barrier()
   t.equal(store.queues.maxOffset(message.topic, 0), 2)
   t.equal(store.losses.of('command'), null)
-  t.equal(store.featureLevel.current, 0)
 })
 
 t.test('a request that spans two terms does not write what it computed in the first', async t => {

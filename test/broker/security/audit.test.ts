@@ -64,7 +64,7 @@ t.test('changes, readings of secrets and denials name their account, and no secr
     Buffer.from('maxTopics=99\nraftSecret=new secret')
   )
   await operator!.invoke(RequestCode.UPDATE_BROKER_CONFIG, null, Buffer.from('maxTopics=none'))
-  await operator!.invoke(RequestCode.AUTH_LIST_USER, { __actor: 'anna' })
+  await operator!.invoke(RequestCode.AUTH_LIST_USER, { __account: 'anna' })
   const plain = await operator!.invoke(RequestCode.AUTH_LIST_USER, { withPasswords: false })
   t.notMatch(String(plain.body), /secret/, 'a list that is not recorded has no passwords')
   await shop!.put('Orders', 'not recorded')

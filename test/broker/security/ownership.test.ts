@@ -63,8 +63,8 @@ t.test(
     const recall = async (by: UserClient, more = {}): Promise<number> =>
       (await by.invoke(RequestCode.RECALL_MESSAGE, { ...fields, ...more })).code
     t.equal(await recall(second), ResponseCode.NO_PERMISSION)
-    t.equal(await recall(second, { account: 'first' }), ResponseCode.NO_PERMISSION)
-    t.equal(await recall(operator, { account: 'second' }), ResponseCode.NO_PERMISSION)
+    t.equal(await recall(second, { __account: 'first' }), ResponseCode.NO_PERMISSION)
+    t.equal(await recall(operator, { __account: 'second' }), ResponseCode.NO_PERMISSION)
     t.equal(await recall(first), ResponseCode.SUCCESS)
   }
 )

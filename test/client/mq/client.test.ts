@@ -550,10 +550,6 @@ t.test('with one broker', async t => {
     const wrong: [() => Promise<unknown>, RegExp][] = [
       [() => mq.send('T', 1, { delay: 1_000 } as never), /^send has no option delay: use delayMs$/],
       [() => mq.send('T', 1, { shardngKey: 'a' } as never), /: use shardingKey$/],
-      [
-        () => mq.send('T', 1, { withinMs: 5 } as never),
-        /use retryWithinMs .* or deduplicationWindowMs/
-      ],
       [() => mq.send('T', 1, { deduplicationWindowMs: 5 }), /needs a deduplicationKey$/],
       [() => mq.respond('T', { group: 'g', answers: {} } as never, () => 1), /: use replySchema$/],
       [() => mq.request('T', 1, { timeout: 5 } as never), /: use timeoutMs$/],

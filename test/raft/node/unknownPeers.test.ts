@@ -14,6 +14,7 @@ import { DEFAULT_TIMINGS } from '../../../src/raft/core/index.ts'
 import { Inbound } from '../../../src/raft/node/transport/inbound.ts'
 import { PeerStream, type PeerStreamEvents } from '../../../src/raft/node/transport/peerStream.ts'
 import {
+  Capability,
   encodeFrameHead,
   encodeMessage,
   FrameType,
@@ -40,7 +41,7 @@ const HELLO: Hello = {
   logStart: 1,
   empty: false,
   recovering: false,
-  capabilities: 0,
+  capabilities: Capability.base,
   diskBytes: 0,
   brokerAddress: '',
   incarnation: 1,
@@ -136,6 +137,7 @@ t.test('peers that may connect to a node', async t => {
     const cases: [Partial<Hello>, number | null, RegExp][] = [
       [{ group: 'Other' }, WireRejectCode.group, /group Other/],
       [{ protocol: 9 }, WireRejectCode.protocol, /protocol 9/],
+      [{ capabilities: 39 }, WireRejectCode.protocol, /upgrade all members to 0\.3\.0 first/],
       [{ nodeId: other, clusterId: 'beef' }, null, /group beef/],
       [{ nodeId: 'n9' }, null, /n9 is not a member/],
       [{ nodeId: node.id }, null, /not the node that was expected/],

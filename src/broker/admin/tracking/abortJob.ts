@@ -104,7 +104,7 @@ export class Aborts implements Feature<ConsumeContext> {
     if (!changed && !isOrphan && isUnable)
       return response(
         ResponseCode.ILLEGAL_OPERATION,
-        `no connected member of ${group} can abort the message: that needs ledgermq-client newer than 0.2.0, and one message per call`
+        `no connected member of ${group} can abort the message: that needs ledgermq-client, and one message per call`
       )
     const isUnconfirmed = (isBroadcast || !changed) && (isOrphan || all.includes('silent'))
     const open = running ?? copies.find(({ state }) => WAITING.includes(state.state))

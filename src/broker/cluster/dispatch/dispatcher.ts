@@ -15,7 +15,6 @@ import type { Connection, RequestHandler } from '../../../remoting/index.ts'
 import { StoreError, UpgradeRequiredError } from '../../../store/index.ts'
 import { originOf } from '../../core/caller.ts'
 import type { Caller, Handler } from '../../core/handler.ts'
-import { isOldKey } from '../../core/members/keys.ts'
 import { directCaller, markNotLeader, unwrapForwarded } from '../../core/members/mark.ts'
 import { quotaResponse, REJECTION_DELAY_MS } from '../../core/quotas/index.ts'
 import { isCommitOfMember } from '../../metadata/clients/index.ts'
@@ -159,9 +158,7 @@ export class Dispatcher {
     connection: Connection
   ): RemotingCommand | null | Promise<RemotingCommand | null> {
     const opened = unwrapForwarded(wrapped, connection)
-    const isFromMember =
-      this.#handshakes.isMember(connection) || isOldKey(this.#broker.secrets, opened?.oldKey)
-    if (opened === null || !isFromMember)
+    if (opened === null || !this.#handshakes.isMember(connection))
       // A member that has yet to apply a new key holds the request, as during an election.
       return markNotLeader(
         this.#denyNonMember(

@@ -202,10 +202,9 @@ export class Forwarder {
     if (leaderId === this.#broker.config.settings.selfId || address === null) return false
     const link = this.#broker.members.find(address)
     if (link === null || this.#mayBeAbandoned(item)) return false
-    const { oldKey, connection } = link
+    const { connection } = link
     const longPollMs = item.handler.heldMs?.(item.request) ?? 0
     const command = wrapForwarded(item.request, {
-      oldKey,
       address: item.caller.address,
       heldMs: Math.max(heldMs, longPollMs - this.#pollMsMax)
     })

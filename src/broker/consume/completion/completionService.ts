@@ -47,10 +47,7 @@ export class CompletionService implements Feature<ConsumeContext> {
   readonly #path: SendPath
   readonly #marks: CompletedMarks
   readonly #markers: StepMarkers
-  /**
-   * By marker name, without the digest, which clients of 0.2.0 do not send. It is held until the
-   * outcome of the entry is known.
-   */
+  /** By marker name, without the digest. It is held until the outcome of the entry is known. */
   readonly #mutex = new KeyedMutex()
 
   constructor(broker: ConsumeContext, path: SendPath) {

@@ -20,7 +20,6 @@ import type { SendPath } from '../../produce/send/index.ts'
 import {
   forbidden,
   ILLEGAL,
-  LMQ_DISABLED,
   noTopic,
   SENT,
   type SendRejection
@@ -78,9 +77,6 @@ export class NextMessages {
         validator.find(name) ?? (await validator.create(name, requested, this.#caller.address))
       if ('remark' in found) return found
     }
-    const inputs = this.#read()
-    if (inputs !== LMQ_DISABLED) return inputs
-    await this.#broker.term.requireFeature('lightQueues')
     return this.#read()
   }
 

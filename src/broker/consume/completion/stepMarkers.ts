@@ -75,7 +75,7 @@ export class StepMarkers {
     }
     const newest = await find(name)
     if (newest === null) return { marker: null, isNameTaken: false }
-    // Clients of version 0.2.0 send no digest.
+    // The digest is optional.
     const isById = digest === '' || newest.flag !== HAS_DIGEST
     if (isById && (await this.#isOf(step, newest))) return { marker: newest, isNameTaken: false }
     const own = await find(originName(step))

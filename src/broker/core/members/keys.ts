@@ -1,15 +1,8 @@
 import type { Random } from '../../../platform/index.ts'
-import { Capability } from '../../../raft/index.ts'
-import { type Store, UpgradeRequiredError } from '../../../store/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import type { Secrets } from '../secrets/index.ts'
 
 const KEY = 'memberKey'
-/**
- * Version 0.1.0 sends this key with each request. It is accepted while a member of that version is
- * in the group.
- */
-const OLD_KEY = 'forwardKey'
 const KEY_BYTES = 24
 /** Time for which a replaced key is accepted, so that members and supervisors can switch, ms. */
 export const KEY_OVERLAP_MS = 10_000
@@ -21,7 +14,7 @@ const RETIRED_MAX = 16
  * has written it.
  */
 export function memberKeyOf(secrets: Secrets): string {
-  return secrets.get('broker', KEY) ?? secrets.get('broker', OLD_KEY) ?? ''
+  return secrets.get('broker', KEY) ?? ''
 }
 
 /** Returns the keys that prove membership now. A broker without peers needs no overlap. */
@@ -42,26 +35,7 @@ export function knownKeysOf(secrets: Secrets): string[] {
   return [memberKeyOf(secrets), ...secrets.all('retiredMemberKeys').values()]
 }
 
-export function oldKeyOf(secrets: Secrets): string | undefined {
-  return secrets.get('broker', OLD_KEY)
-}
-
-/**
- * Returns whether the old key is valid, because a member that supports nothing else is in the
- * group.
- */
-export function isOldKey(secrets: Secrets, presented: string | undefined): boolean {
-  return presented !== undefined && presented === oldKeyOf(secrets) && hasOldMember(secrets.store)
-}
-
-function hasOldMember({ raft }: Store): boolean {
-  const { peers } = raft.status()
-  return peers.some(
-    ({ capabilities }) => capabilities !== null && (capabilities & Capability.proof) === 0
-  )
-}
-
-/** Creates the missing keys. */
+/** Creates the group's key if it has none. */
 export async function ensureKeys(
   term: LeaderTerm,
   secrets: Secrets,
@@ -71,15 +45,12 @@ export async function ensureKeys(
   const isNewGroup = secrets.stored('broker').size === 0
   // No secret of a new group is ever stored in clear.
   if (isNewGroup && keyId !== undefined) await secrets.activate(term, keyId)
-  for (const key of [KEY, OLD_KEY])
-    if (!secrets.stored('broker').has(key)) await secrets.put(term, 'broker', key, newKey(random))
+  if (!secrets.stored('broker').has(KEY)) await secrets.put(term, 'broker', KEY, newKey(random))
 }
 
-/** Replaces the keys. Rejects with UpgradeRequiredError, or as `LeaderTerm.execute`. */
+/** Replaces the key. Rejects like `LeaderTerm.execute`. */
 export async function renewKeys(term: LeaderTerm, secrets: Secrets, random: Random): Promise<void> {
-  const { featureLevel, storeClock } = secrets.store
-  const outdated = featureLevel.outdatedMembers('encryptedSecrets')
-  if (outdated.length > 0) throw new UpgradeRequiredError('encryptedSecrets', outdated)
+  const { storeClock } = secrets.store
   const retired = [...secrets.stored('retiredMemberKeys').keys()].map(Number).sort((a, b) => b - a)
   for (const retiredMs of retired.slice(RETIRED_MAX - 1))
     await secrets.put(term, 'retiredMemberKeys', String(retiredMs), null)
@@ -87,7 +58,7 @@ export async function renewKeys(term: LeaderTerm, secrets: Secrets, random: Rand
   while (retired.includes(nowMs)) nowMs++
   const current = memberKeyOf(secrets)
   if (current !== '') await secrets.put(term, 'retiredMemberKeys', String(nowMs), current)
-  for (const key of [KEY, OLD_KEY]) await secrets.put(term, 'broker', key, newKey(random))
+  await secrets.put(term, 'broker', KEY, newKey(random))
 }
 
 function newKey(random: Random): string {

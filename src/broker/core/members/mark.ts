@@ -16,11 +16,10 @@ const NOT_LEADER = responseTo(RequestCode.FORWARDED_REQUEST, { __LMQ_NL: '1' })
 /** Returns a copy of the request for another member. */
 export function wrapForwarded(
   request: RemotingCommand,
-  mark: { oldKey: string | null; address: string; heldMs: number }
+  mark: { address: string; heldMs: number }
 ): RemotingCommand {
   const { code, extFields } = requestOf(RequestCode.FORWARDED_REQUEST, {
     __LMQ_CODE: request.code,
-    __LMQ_FWD: mark.oldKey,
     __LMQ_ADDR: mark.address,
     __LMQ_HELD: Math.round(mark.heldMs)
   })
@@ -39,30 +38,20 @@ export function directCaller(connection: Connection, account: string): Caller {
   }
 }
 
-/**
- * Returns the client's request and address, and the key that members of old versions add; null if
- * the fields are invalid.
- */
+/** Returns the client's request and address; null if the fields are invalid. */
 export function unwrapForwarded(
   request: RemotingCommand,
   connection: Connection
-): { request: RemotingCommand; caller: Caller; oldKey: string | undefined } | null {
+): { request: RemotingCommand; caller: Caller } | null {
   const texts: FieldTexts<'FORWARDED_REQUEST'> = request.extFields ?? {}
-  const {
-    __LMQ_CODE: code,
-    __LMQ_FWD: oldKey,
-    __LMQ_ADDR: address,
-    __LMQ_HELD: held,
-    ...rest
-  } = texts
+  const { __LMQ_CODE: code, __LMQ_ADDR: address, __LMQ_HELD: held, ...rest } = texts
   if (code === undefined || address === undefined) return null
   const hostBytes = hostBytesOf(address)
   const heldMs = Number(held)
   if (hostBytes === null || !Number.isInteger(Number(code)) || !(heldMs >= 0)) return null
   return {
     request: { ...request, code: Number(code), extFields: rest },
-    caller: { connection, address, hostBytes, forwarded: true, heldMs, account: '' },
-    oldKey
+    caller: { connection, address, hostBytes, forwarded: true, heldMs, account: '' }
   }
 }
 

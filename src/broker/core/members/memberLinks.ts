@@ -9,7 +9,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Connection, RemotingClient } from '../../../remoting/index.ts'
 import type { Secrets } from '../secrets/index.ts'
-import { memberKeyOf, oldKeyOf } from './keys.ts'
+import { memberKeyOf } from './keys.ts'
 import { wrapForwarded } from './mark.ts'
 
 /** Timeout for each of the two handshake requests that open a link, in ms. */
@@ -18,8 +18,6 @@ const OPEN_TIMEOUT_MS = 1_000
 /** An open, authenticated connection to another member. */
 export interface MemberLink {
   readonly connection: Connection
-  /** Key for each request to a member of an old version; null for others. */
-  readonly oldKey: string | null
   /** The group's key when the link was opened. */
   readonly key: string
 }
@@ -65,7 +63,7 @@ export class MemberLinks {
     timeoutMs: number
   ): Promise<RemotingCommand> {
     const link = this.find(address) ?? (await this.#opening.get(address)!)
-    const mark = { oldKey: link.oldKey, address: this.#address, heldMs: 0 }
+    const mark = { address: this.#address, heldMs: 0 }
     return link.connection.invoke(wrapForwarded(command, mark), timeoutMs)
   }
 
@@ -88,8 +86,6 @@ export class MemberLinks {
         OPEN_TIMEOUT_MS
       )
       const key = memberKeyOf(this.#secrets)
-      if (challengeResponse.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
-        return { connection, key, oldKey: oldKeyOf(this.#secrets) ?? '' }
       const proof = membershipProof(key, address, challengeOf(challengeResponse), null)
       const { code, remark } = await connection.invoke(
         introductionRequest(proof, null),
@@ -97,7 +93,7 @@ export class MemberLinks {
       )
       if (code !== ResponseCode.SUCCESS)
         throw new Error(`${address} rejects this member: ${remark}`)
-      return { connection, key, oldKey: null }
+      return { connection, key }
     } catch (error) {
       connection.close('not accepted as a member')
       throw error

@@ -1,9 +1,9 @@
-/** The facts about forks that the broker's other folders need. They know neither gaps nor epochs. */
+/** The facts about forks for the broker's other folders, which know neither gaps nor epochs. */
 import type { PopQueueRef, Store } from '../../../store/index.ts'
 
 type Queue = Omit<PopQueueRef, 'group'>
 
-/** Returns whether the log has lost a tail, so that a client may know positions of another branch. */
+/** Returns whether the log has lost a tail, so that clients may know another branch. */
 export function hasForked({ tables }: Store): boolean {
   return tables.epochs.current !== null
 }

@@ -34,7 +34,7 @@ export class PullOffsets {
 
   /**
    * Replaces the client's offsets in a pull. Returns `PullRequest.spansGapsUntil`. Call it before
-   * each read: a member may apply a fork while it holds a pull that comes from a member ahead of it.
+   * each read: a member may apply a fork while it holds a pull from a member ahead of it.
    */
   toStore(pull: QueuePull): number | undefined {
     const { store } = this.#broker

@@ -42,8 +42,7 @@ export const getMaxOffset: Handlers<MetadataContext> = {
 /** Resolves when the epoch that this leader has proposed is applied: it changes the aliases. */
 async function awaitEpoch({ store, term }: MetadataContext): Promise<void> {
   if (store.tables.epochs.due === null || !term.isActive) return
-  if (store.featureLevel.outdatedMembers('epochs').length === 0)
-    await term.barrier().catch(() => {})
+  await term.barrier().catch(() => {})
 }
 
 /** Returns an offset as the sender numbers it, and records that a reader may begin there. */

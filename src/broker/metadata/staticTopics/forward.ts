@@ -3,6 +3,7 @@ import {
   type CodeOf,
   CommandFlag,
   type FieldsOf,
+  ON_BEHALF_OF,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -10,8 +11,7 @@ import {
   response,
   responseHeader,
   type Segment,
-  textsOf,
-  USER_FIELDS
+  textsOf
 } from '../../../protocol/index.ts'
 import type { MetadataContext } from '../context.ts'
 import type { StaticTopic } from './mapping.ts'
@@ -68,7 +68,7 @@ export async function querySegment(
 ): Promise<RemotingCommand> {
   // This broker signs the request, so the other group would believe any account that it names.
   const original = { ...command.extFields }
-  for (const name of USER_FIELDS) delete original[name]
+  delete original[ON_BEHALF_OF]
   const extFields = { ...original, ...textsOf({ ...fields, queueId, lo: false }), bname }
   const flag = command.flag & ~CommandFlag.oneway
   const response = await broker.otherGroups.invoke(

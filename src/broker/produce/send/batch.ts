@@ -25,7 +25,6 @@ import type { SentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import {
   IN_BATCH,
-  LMQ_DISABLED,
   type LmqNamer,
   type SendRejection,
   type SendValidator
@@ -72,12 +71,6 @@ export interface SendTarget extends Sender {
   append: Append | null
 }
 
-/**
- * Why a send was not processed: this node does not lead, or light message queues must be enabled
- * first.
- */
-export type NotPut = 'notLeader' | 'lmqDisabled'
-
 /** The parts of `SendPath` that a batch needs. */
 export interface BatchSender extends SendOutcome {
   readonly responses: SendResponses
@@ -97,7 +90,7 @@ export function putBatch(
   header: SendHeader,
   body: Buffer,
   target: SendTarget
-): RemotingCommand | NotPut | null {
+): RemotingCommand | 'notLeader' | null {
   if (body.length === 0 || body.length > broker.config.values.maxMessageSize)
     return path.responses.illegal()
   const { topic } = target
@@ -109,7 +102,6 @@ export function putBatch(
     if (!(error instanceof ProtocolError)) throw error
     return path.responses.error(ResponseCode.MESSAGE_ILLEGAL, error.message)
   }
-  if (messages === LMQ_DISABLED) return 'lmqDisabled'
   if ('remark' in messages) return path.responses.rejection(messages, header.version)
   const { queueId } = messages[0]!
   const waiter = new BatchSendWaiter(

@@ -255,10 +255,6 @@ class GeneralSend {
       ? putBatch(this.#path, this.#broker, header, body, target)
       : this.#path.put(header, body, target)
     if (rejected === 'notLeader') throw this.#term.notLeader()
-    if (rejected !== 'lmqDisabled')
-      return rejected === null || this.#path.delays(header, body, target, rejected)
-        ? null
-        : rejected
-    return this.#term.requireFeature('lightQueues').then(() => this.#finish(topic, queueId, atOnce))
+    return rejected === null || this.#path.delays(header, body, target, rejected) ? null : rejected
   }
 }

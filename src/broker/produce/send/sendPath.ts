@@ -20,8 +20,8 @@ import { offsetSentTo } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { FailedMessages } from '../failed/index.ts'
 import { isHalf } from '../transaction/half.ts'
-import { AT_ONCE, LMQ_DISABLED, LmqNamer, SENT, SendValidator } from '../validation/index.ts'
-import { type Append, type BatchSender, type NotPut, putBatch, type SendTarget } from './batch.ts'
+import { AT_ONCE, LmqNamer, SENT, SendValidator } from '../validation/index.ts'
+import { type Append, type BatchSender, putBatch, type SendTarget } from './batch.ts'
 import { Congestion } from './congestion.ts'
 import { LargeSends } from './largeSends.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
@@ -138,7 +138,7 @@ export class SendPath implements BatchSender {
     const rejected = header.batch
       ? putBatch(this, this.#broker, header, body, target)
       : this.put(header, body, target)
-    if (rejected === 'notLeader' || rejected === 'lmqDisabled') return false
+    if (rejected === 'notLeader') return false
     if (rejected === null) return true
     if (this.validator.properties.hasDeduplicationKey) return false
     this.#broker.stats.latencies?.add(header.code, rejected.code, 0)
@@ -178,7 +178,7 @@ export class SendPath implements BatchSender {
    * stored. Otherwise returns the response, or why nothing was done. `header` and `body` are copied
    * during the call.
    */
-  put(header: SendHeader, body: Buffer, target: SendTarget): RemotingCommand | NotPut | null {
+  put(header: SendHeader, body: Buffer, target: SendTarget): RemotingCommand | 'notLeader' | null {
     const { topic, bornHost } = target
     const { validator } = this
     const { properties, target: destination } = validator
@@ -194,7 +194,6 @@ export class SendPath implements BatchSender {
       validator.check(topic, queueId, isHalf(header, properties), rules, target.usage)
     if (rejection !== null) return this.responses.rejection(rejection, header.version)
     const lmqNamesAt = this.light.name(properties, topic)
-    if (lmqNamesAt === LMQ_DISABLED) return 'lmqDisabled'
     if (typeof lmqNamesAt !== 'number') return this.responses.rejection(lmqNamesAt, header.version)
     const message = validator.input(topic, header, bornHost, body, lmqNamesAt)
     const waiter = new SendWaiter(

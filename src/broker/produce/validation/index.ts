@@ -1,5 +1,5 @@
 export { compactedBytesFree, compactedBytesMax } from './compaction.ts'
-export { LMQ_DISABLED, LmqNamer } from './lightQueues.ts'
+export { LmqNamer } from './lightQueues.ts'
 export { encodePair, PropertyScan } from './propertyScan.ts'
 export { BUSY, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'
 export {

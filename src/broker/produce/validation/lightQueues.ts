@@ -28,11 +28,8 @@ const NAME_BYTES_MAX = 255
 const OFFSETS_BYTES = 26
 const OFFSET_BYTES = 16
 
-/**
- * The group does not use light message queues yet: require their feature level, then retry the
- * message.
- */
-export const LMQ_DISABLED: SendRejection = {
+/** The group's first leader has yet to raise the feature level. Clients retry this code. */
+const LMQ_DISABLED: SendRejection = {
   code: ResponseCode.SYSTEM_ERROR,
   remark: 'light queues are not in use yet, try again'
 }

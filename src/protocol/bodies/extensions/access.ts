@@ -16,13 +16,13 @@ export const AccessQuery = bean('AccessQuestion', {
   port: optional(integer()),
   /** Hexadecimal HmacSHA1 of `signedText` by the client's secret key. */
   signature: text(),
-  /** Suffices instead of `signature`. Brokers of 0.1.0 ignore it. */
+  /** Suffices instead of `signature`. */
   otherSignature: optional(text()),
   signedText: text()
 })
 export type AccessQuery = Of<typeof AccessQuery>
 
-/** Users that have changed since a broker was queried about them. Brokers of 0.1.0 send none. */
+/** Users that have changed since a broker was queried about them. */
 export const AccessUpdates = bean('AccessNews', {
   /** Number of changes in this epoch. */
   count: integer(),

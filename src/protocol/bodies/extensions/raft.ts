@@ -78,7 +78,7 @@ const raftStatusBodyFields = {
   configurationVersion: integer(),
   /** Whether the latest configuration is committed. */
   configurationCommitted: boolean(),
-  /** Highest feature level that the log has used; missing from 0.1.0, which has level 0. */
+  /** Highest feature level that the log has used. */
   featureLevel: optional(integer()),
   /** Highest feature level supported by all members that the node has been in contact with. */
   supportedFeatureLevel: optional(integer()),

@@ -114,7 +114,7 @@ export const clientRequests = {
   }),
   /**
    * With `orderOnly`, it assigns nothing, and the response's fields describe the topic. `leases` is
-   * whether the group's workers should pop with leases; brokers up to 0.2.0 omit it.
+   * whether the group's workers should pop with leases; RocketMQ omits it.
    */
   QUERY_ASSIGNMENT: define(400, ['member', 'reads', 'errorCode', 'anyGroup'], {
     fields: { orderOnly: flag },

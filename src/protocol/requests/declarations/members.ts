@@ -5,10 +5,10 @@ import { int, long, optText, text } from '../fields.ts'
 export const memberRequests = {
   /**
    * Wraps a client's request, whose own fields follow. `__LMQ_HELD` is the time that it has waited,
-   * ms; `__LMQ_FWD` is the group's key, from old members. `__LMQ_NL`: the receiver does not lead.
+   * ms. `__LMQ_NL`: the receiver does not lead.
    */
   FORWARDED_REQUEST: define(9_900, ['peer', 'writes'], {
-    fields: { __LMQ_CODE: int, __LMQ_FWD: optText, __LMQ_ADDR: text, __LMQ_HELD: long },
+    fields: { __LMQ_CODE: int, __LMQ_ADDR: text, __LMQ_HELD: long },
     response: { __LMQ_NL: optText }
   }),
   /** Returns a random nonce for the INTRODUCTION. */

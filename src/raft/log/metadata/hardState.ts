@@ -18,7 +18,6 @@ const SLOTS: SlotFormat = {
   magic: 0x4c444853
 }
 const PAYLOAD_BYTES_MAX = 4000
-/** Version 2 adds `install`, version 3 `fileIdentity`. */
 const PAYLOAD_VERSION = 3
 
 /** The hard state, plus the segment size, which must not change. */
@@ -92,13 +91,14 @@ function encode(state: StoredState): Buffer {
   return w.buffer.subarray(0, w.at)
 }
 
-/** Throws UnusableLogError if a later version wrote it. */
+/** Throws UnusableLogError if it has another layout. */
 function decode(payload: Buffer): StoredState {
   const r = new PayloadReader(payload)
   const version = r.number()
-  if (version < 1 || version > PAYLOAD_VERSION) {
+  if (version !== PAYLOAD_VERSION) {
+    const isOlder = version < PAYLOAD_VERSION
     throw new UnusableLogError(
-      `the log was written by a newer version (layout ${version}, this one supports 1 to ${PAYLOAD_VERSION}): start the newer version`
+      `the log was written by ${isOlder ? 'an older' : 'a newer'} version (layout ${version}, this one supports ${PAYLOAD_VERSION}): ${isOlder ? 'start it once with 0.3.0' : 'start the newer version'}`
     )
   }
   const segmentBytes = r.number()
@@ -115,8 +115,8 @@ function decode(payload: Buffer): StoredState {
   const bootId = r.string()
   const founders: BootstrapMember[] = []
   for (let i = 0; i < memberCount; i++) founders.push({ id: r.string(), uid: r.string() })
-  const install = version < 2 ? '' : r.string()
-  const fileIdentity = version < 3 ? '' : r.string()
+  const install = r.string()
+  const fileIdentity = r.string()
   return {
     segmentBytes,
     term,

@@ -1,6 +1,7 @@
 import { type Event, type HelloFacts, type RaftCore, RejectCode } from '../../core/index.ts'
 import type { RaftOptions } from '../../types.ts'
 import {
+  Capability,
   type HandshakeRejection,
   type Hello,
   type HelloReply,
@@ -114,19 +115,20 @@ export class Handshakes {
 
   checkReply(peer: string, reply: HelloReply): HandshakeRejection | null {
     const rejection =
+      checkVersion(reply) ??
       this.#checkSegments(reply) ??
       this.#submitHello({ kind: 'linkUp', peer, hello: factsOf(reply) })
     if (rejection === null) this.#remember(reply)
     return rejection
   }
 
-  /** Rejects members of other groups and other protocols. Comes before all other checks. */
+  /** Rejects members of other groups, protocols and versions. Comes before all other checks. */
   checkGroup(hello: Hello): HandshakeRejection | null {
     if (hello.protocol !== WIRE_PROTOCOL) {
       const remark = `${hello.nodeId} speaks protocol ${hello.protocol}, expected ${WIRE_PROTOCOL}`
       return { code: WireRejectCode.protocol, remark }
     }
-    if (hello.group === this.#options.group) return null
+    if (hello.group === this.#options.group) return checkVersion(hello)
     const remark = `${hello.nodeId} belongs to group ${hello.group}, not to ${this.#options.group}`
     return { code: WireRejectCode.group, remark }
   }
@@ -192,4 +194,11 @@ export function factsOf(hello: Hello): HelloFacts {
     raftAddress,
     brokerAddress
   }
+}
+
+/** Rejects versions before 0.3.0, which would misread commands and offsets. */
+function checkVersion({ nodeId, capabilities }: Hello): HandshakeRejection | null {
+  if ((capabilities & Capability.base) === Capability.base) return null
+  const remark = `${nodeId} runs a version before 0.3.0: upgrade all members to 0.3.0 first`
+  return { code: WireRejectCode.protocol, remark }
 }
