@@ -1,4 +1,4 @@
-import { BoundedMap, type Clock, networkOf } from '../platform/index.ts'
+import { BoundedMap, backoffMs, type Clock, networkOf } from '../platform/index.ts'
 import type { Origin } from './sender.ts'
 
 /** Wrong passwords that cause no pause. */
@@ -126,7 +126,7 @@ export class PasswordGuesses {
 
   #leftMs({ count, lastMs }: Failures): number {
     if (count <= FREE_FAILURES) return 0
-    const pauseMs = Math.min(PAUSE_MAX_MS, PAUSE_MIN_MS * 2 ** (count - FREE_FAILURES - 1))
+    const pauseMs = backoffMs(count - FREE_FAILURES - 1, PAUSE_MIN_MS, PAUSE_MAX_MS)
     return lastMs + pauseMs - this.#clock.monotonicMs()
   }
 

@@ -1,4 +1,11 @@
-import { type Clock, type Logger, LogThrottle, PeriodicTask, reasonOf } from '../platform/index.ts'
+import {
+  backoffMs,
+  type Clock,
+  type Logger,
+  LogThrottle,
+  PeriodicTask,
+  reasonOf
+} from '../platform/index.ts'
 
 const IDLE_MS = 1_000
 const BACKOFF_MIN_MS = 250
@@ -60,6 +67,6 @@ export class RetryingTask {
     // Object stores reject a request now and then.
     if (this.#failures > 1 && this.#throttle.isDue())
       this.#logger.warn(`LMQ2004: ${this.#name} failed; retrying`, { reason: this.problem })
-    return Math.min(BACKOFF_MAX_MS, BACKOFF_MIN_MS * 2 ** (this.#failures - 1))
+    return backoffMs(this.#failures - 1, BACKOFF_MIN_MS, BACKOFF_MAX_MS)
   }
 }

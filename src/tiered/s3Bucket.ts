@@ -1,7 +1,7 @@
 /** A bucket in an S3-compatible object store. */
 import { createHash } from 'node:crypto'
 import type { S3Client, ServerSideEncryption } from '@aws-sdk/client-s3'
-import { endOfTick, type HttpResponse, pause, reasonOf } from '../platform/index.ts'
+import { backoffMs, endOfTick, type HttpResponse, pause, reasonOf } from '../platform/index.ts'
 import { type Bucket, BucketError, NOT_ENCRYPTED, scatter } from './bucket.ts'
 import { type Exchange, loadS3Sdk, S3Connection, type S3Options, type S3Sdk } from './s3Client.ts'
 
@@ -182,7 +182,7 @@ export class S3Bucket implements Bucket {
         if (!isTransient || tries >= retries || (isWrite && UNCERTAIN_STATUSES.includes(status)))
           throw error
       }
-      await pause(clock, FIRST_PAUSE_MS * 2 ** tries++)
+      await pause(clock, backoffMs(tries++, FIRST_PAUSE_MS))
     }
   }
 }

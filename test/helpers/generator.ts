@@ -1,10 +1,7 @@
-/** mulberry32: small, good enough to choose faults, the same everywhere. */
+import { Generator } from '../../src/raft/core/generator.ts'
+
+/** Returns a function that draws uniform numbers in [0, 1), the same ones for the same seed. */
 export function generator(seed: number): () => number {
-  let state = seed >>> 0
-  return () => {
-    state = (state + 0x6d2b79f5) >>> 0
-    let x = Math.imul(state ^ (state >>> 15), state | 1)
-    x ^= x + Math.imul(x ^ (x >>> 7), x | 61)
-    return ((x ^ (x >>> 14)) >>> 0) / 4_294_967_296
-  }
+  const numbers = new Generator(seed)
+  return () => numbers.next()
 }

@@ -6,7 +6,7 @@ import type { LedgerMember } from '../../src/migration/live/links/ledgerMember.t
 import type { RemoteBroker } from '../../src/migration/live/remoteBroker.ts'
 import { platform } from '../broker/helpers.ts'
 import { RecordedLog } from '../broker/recordedLog.ts'
-import { SeededRandom } from '../programs/differential/seededRandom.ts'
+import { SeededRandom } from '../helpers/seededRandom.ts'
 
 const HEADER_BYTES = 48
 const MESSAGES = 3_000
@@ -24,7 +24,7 @@ class Leader {
   readonly #random: SeededRandom
 
   constructor(seed: number) {
-    this.#random = new SeededRandom(seed)
+    this.#random = SeededRandom.ofHistory(seed)
   }
 
   add(count: number, topics: readonly string[]): void {

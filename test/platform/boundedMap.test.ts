@@ -4,7 +4,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { BoundedMap } from '../../src/platform/index.ts'
-import { SeededRandom } from '../programs/sim/seededRandom.ts'
+import { SeededRandom } from '../helpers/seededRandom.ts'
 
 t.test('the entry that was set longest ago is evicted', async t => {
   const map = new BoundedMap<string, number>(2)

@@ -6,7 +6,7 @@ import { lastCopies } from '../../src/broker/admin/relocation/lastValues.ts'
 import { SystemTopic } from '../../src/protocol/index.ts'
 import type { MessageInput, TopicSettings, WritableStore } from '../../src/store/index.ts'
 import { sized } from '../helpers/needs.ts'
-import { SeededRandom } from '../programs/sim/seededRandom.ts'
+import { SeededRandom } from '../helpers/seededRandom.ts'
 import {
   bodies,
   HOST,

@@ -7,7 +7,6 @@ import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { dumpState, loadState } from '../../src/store/checkpoint/stateDump.ts'
 import type { KeyValueStore } from '../../src/store/database/keyValueStore.ts'
 import { checkLevel } from '../../src/store/database/levelCheck.ts'
-import { unsnappy } from '../../src/store/database/levelFormat.ts'
 import { openLevelStore } from '../../src/store/database/levelStore.ts'
 import { MemoryState, openFake, openLeader } from './helpers.ts'
 
@@ -96,19 +95,6 @@ t.test('a database that is open elsewhere is not reported as damaged', async t =
   const state = await open(directory)
   await t.rejects(open(directory), { name: 'StateOpenError', message: /held by another process/ })
   await state.close()
-})
-
-t.test("Snappy's long literals and far copies are decoded, and overruns rejected", async t => {
-  const literal = Buffer.from('0123456789'.repeat(7))
-  const start = [75, 60 << 2, 69, ...literal]
-  for (const copy of [
-    [(4 << 2) | 2, 70, 0],
-    [(4 << 2) | 3, 70, 0, 0, 0]
-  ])
-    t.equal(unsnappy(Buffer.from([...start, ...copy])).toString(), `${literal}01234`)
-  t.throws(() => unsnappy(Buffer.from(start)), /end early/)
-  t.throws(() => unsnappy(Buffer.from(start.slice(0, -1))), /a literal runs past/)
-  t.throws(() => unsnappy(Buffer.from([...start, (4 << 2) | 2, 71, 0])), /a copy runs past/)
 })
 
 async function stateWith(meta: object | null, keys = 0): Promise<MemoryState> {

@@ -6,7 +6,7 @@ import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../../src/store/database/keyValueStore.ts'
 import { openLevelStore } from '../../src/store/database/levelStore.ts'
 import { PackedChanges } from '../../src/store/database/packedChanges.ts'
-import { SeededRandom } from '../programs/sim/seededRandom.ts'
+import { SeededRandom } from '../helpers/seededRandom.ts'
 
 const MAPS = '/proc/self/maps'
 

@@ -5,11 +5,11 @@ import type { Broker } from '../../src/broker/index.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import type { WritableStore } from '../../src/store/index.ts'
 import { QueueDamagedError } from '../../src/store/queues/queueFiles.ts'
+import { SeededRandom } from '../helpers/seededRandom.ts'
 import type { SimBucket } from '../programs/sim/bucket.ts'
 import { describe, SimCluster } from '../programs/sim/cluster.ts'
 import type { Machine } from '../programs/sim/machine.ts'
 import { drawPlan, type Plan, type TieredPlan } from '../programs/sim/plan.ts'
-import { SeededRandom } from '../programs/sim/seededRandom.ts'
 import { message, messagesOf, pull, send } from '../store/helpers.ts'
 
 export const SEGMENT_BYTES = 65_536

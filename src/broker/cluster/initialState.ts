@@ -1,4 +1,4 @@
-import { pause, reasonOf } from '../../platform/index.ts'
+import { backoffMs, pause, reasonOf } from '../../platform/index.ts'
 import type { Feature } from '../core/feature.ts'
 import type { LeaderTerm } from '../core/leaderTerm.ts'
 import { ensureKeys } from '../core/members/keys.ts'
@@ -29,8 +29,7 @@ async function createInitialState(
   member: Member
 ): Promise<void> {
   const continues = (): boolean => term.isActive && !member.isStopping
-  let retryMs = RETRY_MIN_MS
-  while (continues()) {
+  for (let retries = 0; continues(); retries++) {
     const isCreated = await ensureInitialState(broker, term).then(
       () => true,
       (error: unknown) => {
@@ -42,8 +41,7 @@ async function createInitialState(
     )
     if (continues()) broker.registration.registerNow()
     if (isCreated) return
-    await pause(broker.platform.clock, retryMs)
-    retryMs = Math.min(2 * retryMs, RETRY_MAX_MS)
+    await pause(broker.platform.clock, backoffMs(retries, RETRY_MIN_MS, RETRY_MAX_MS))
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Platform } from '../../platform/index.ts'
+import { backoffMs, type Platform } from '../../platform/index.ts'
 import { ResponseCode } from '../../protocol/index.ts'
 import { isRejection } from '../errors.ts'
 import { pause } from '../sleeper.ts'
@@ -24,7 +24,7 @@ export async function pauseForQuota(
   attempt: number,
   deadlineMs: number
 ): Promise<boolean> {
-  const longestMs = Math.min(PAUSE_MS.longest, PAUSE_MS.first * 2 ** attempt)
+  const longestMs = backoffMs(attempt, PAUSE_MS.first, PAUSE_MS.longest)
   // Without jitter, the requests of a burst would be rejected together again.
   const pauseMs = longestMs - random.below(longestMs / 2)
   if (clock.monotonicMs() + pauseMs + RESPONSE_MS > deadlineMs) return false

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../platform/index.ts'
 import { isPermanentFailure, RetryLater } from '../consume/failures.ts'
 import { badArgument } from '../errors.ts'
 
@@ -59,8 +60,7 @@ function delayFunctionOf(
       "backoff must be ms, a function, or { type: 'fixed' | 'exponential', delayMs, maxDelayMs, jitter } with a jitter from 0 to 1"
     )
   return attempt => {
-    const fullMs =
-      type === 'fixed' ? delayMs : Math.min(maxDelayMs, delayMs * 2 ** Math.min(attempt - 1, 64))
+    const fullMs = type === 'fixed' ? delayMs : backoffMs(attempt - 1, delayMs, maxDelayMs)
     return Math.ceil(fullMs * (1 - jitter * random()))
   }
 }

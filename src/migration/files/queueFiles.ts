@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Disk, DiskFile } from '../../platform/index.ts'
+import { type Disk, type DiskFile, partitionPointIn } from '../../platform/index.ts'
 import { getInt32, getInt64 } from '../../protocol/index.ts'
 import { QUEUE_FILE_NAME, UNIT_BYTES } from '../../store/parts.ts'
 import type { SourceLog } from './sourceLog.ts'
@@ -32,19 +32,15 @@ export class QueueFiles {
   /** Returns the first message before `end` that is still in the log; null if there is none. */
   async start(topic: string, queueId: number, end: number): Promise<QueueStart | null> {
     let start: QueueStart | null = null
-    let [low, high] = [0, end]
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2)
-      const unit = await this.#units(topic, queueId, middle, 1)
+    await partitionPointIn(0, end, async offset => {
+      const unit = await this.#units(topic, queueId, offset, 1)
       const isInLog =
         unit.length > 0 &&
         getInt32(unit, 8) !== FILLER_SIZE &&
         getInt64(unit, 0) >= this.#log.firstPosition
-      if (isInLog) {
-        high = middle
-        start = { offset: middle, position: getInt64(unit, 0) }
-      } else low = middle + 1
-    }
+      if (isInLog) start = { offset, position: getInt64(unit, 0) }
+      return !isInLog
+    })
     return start
   }
 

@@ -3,7 +3,7 @@
  * ends of its queues.
  */
 import { join } from 'node:path'
-import type { Disk } from '../../platform/index.ts'
+import { type Disk, partitionPointIn } from '../../platform/index.ts'
 import {
   CLEANUP_POLICY,
   ConsumerOffsetSerializeWrapper,
@@ -216,19 +216,14 @@ async function endOfUnits(
   const file = await disk.open(path)
   const unit = Buffer.alloc(UNIT_BYTES)
   try {
-    let low = 0
-    let high = Math.floor(bytes / UNIT_BYTES)
     let position = 0
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2)
-      await file.read(unit, 0, UNIT_BYTES, middle * UNIT_BYTES)
+    const units = await partitionPointIn(0, Math.floor(bytes / UNIT_BYTES), async at => {
+      await file.read(unit, 0, UNIT_BYTES, at * UNIT_BYTES)
       const messageBytes = getInt32(unit, 8)
-      if (messageBytes > 0) {
-        position = getInt64(unit, 0) + messageBytes
-        low = middle + 1
-      } else high = middle
-    }
-    return { units: low, position }
+      if (messageBytes > 0) position = getInt64(unit, 0) + messageBytes
+      return messageBytes > 0
+    })
+    return { units, position }
   } finally {
     await file.close()
   }

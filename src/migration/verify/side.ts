@@ -1,4 +1,4 @@
-import { forEachConcurrently, type Platform, pause } from '../../platform/index.ts'
+import { backoffMs, forEachConcurrently, type Platform, pause } from '../../platform/index.ts'
 import { isSystemTopic, RETRY_PREFIX, ResponseCode } from '../../protocol/index.ts'
 import {
   type ConsumerOffset,
@@ -134,7 +134,7 @@ export async function queuedSnapshot(
   const copied = [...storeSnapshot(store, 0).ranges]
   const log = finalLog ?? (await master.log())
   const deadlineMs = clock.monotonicMs() + DISPATCH_STALL_MS
-  for (let pauseMs = DISPATCH_POLL_MS; ; pauseMs *= 2) {
+  for (let polls = 0; ; polls++) {
     const snapshot = await remoteSnapshot(master, store, log)
     const shorter = copied.find(([topic, ranges]) =>
       [...ranges].some(([id, { end }]) => (snapshot.ranges.get(topic)?.get(id)?.end ?? end) < end)
@@ -142,7 +142,7 @@ export async function queuedSnapshot(
     const isLate = clock.monotonicMs() > deadlineMs
     if (shorter === undefined || (isLate && finalLog === undefined)) return snapshot
     if (isLate) throw new Error(`the queues of ${shorter[0]} lack messages of the log: try again`)
-    await pause(clock, Math.min(pauseMs, DISPATCH_STALL_MS / 10))
+    await pause(clock, backoffMs(polls, DISPATCH_POLL_MS, DISPATCH_STALL_MS / 10))
   }
 }
 

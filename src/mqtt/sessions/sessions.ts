@@ -1,7 +1,7 @@
 import type { IConnectPacket } from 'mqtt-packet'
 import { type Backend, pause, waitAtMost } from '../../client/parts.ts'
 import { type GatewayStorages, Peers, type Positions } from '../../gateway/index.ts'
-import { KeyedMutex, type Timer } from '../../platform/index.ts'
+import { backoffMs, KeyedMutex, type Timer } from '../../platform/index.ts'
 import { GATEWAY_SPACE } from '../../protocol/index.ts'
 import type { Access } from '../access.ts'
 import type { Account } from '../account.ts'
@@ -298,15 +298,15 @@ export class Sessions implements SessionHost {
     const { owner } = present.record
     if (!this.gateways.isResponsive(owner)) return present
     requestRelease(clientId, owner)
-    let pollMs = RELEASE_POLL_MS.first
+    let polls = 0
     const endMs = clock.monotonicMs() + RELEASE_MAX_MS
     // Count the pauses rather than elapsed time, because a slow broker also delays the other
     // gateway.
     let pausedMs = 0
     while (stored?.record.owner === owner && this.gateways.isResponsive(owner)) {
+      const pollMs = backoffMs(polls++, RELEASE_POLL_MS.first, RELEASE_POLL_MS.longest)
       await pause(clock, pollMs)
       pausedMs += pollMs
-      pollMs = Math.min(2 * pollMs, RELEASE_POLL_MS.longest)
       stored = await this.#log.read(clientId)
       const isLate = pausedMs >= RELEASE_WITHIN_MS || clock.monotonicMs() >= endMs
       if (isLate && stored?.record.owner === owner) this.gateways.markUnresponsive(owner)

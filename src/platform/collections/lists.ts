@@ -29,3 +29,17 @@ export function partitionPoint(length: number, isBefore: (index: number) => bool
   }
   return low
 }
+
+/** Like `partitionPoint`, for the numbers from `low` to before `high`, with a test that must read. */
+export async function partitionPointIn(
+  low: number,
+  high: number,
+  isBefore: (index: number) => Promise<boolean>
+): Promise<number> {
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2)
+    if (await isBefore(middle)) low = middle + 1
+    else high = middle
+  }
+  return low
+}

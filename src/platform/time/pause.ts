@@ -23,3 +23,12 @@ export function settlesWithin(clock: Clock, ms: number, work: Promise<unknown>):
     work.then(settled, settled)
   })
 }
+
+/** Returns the pause before a retry, ms: `firstMs` after 0 earlier retries, doubled for each. */
+export function backoffMs(
+  retries: number,
+  firstMs: number,
+  maxMs = Number.MAX_SAFE_INTEGER
+): number {
+  return Math.min(maxMs, firstMs * 2 ** Math.min(retries, 64))
+}

@@ -9,13 +9,18 @@ export class Generator {
     this.#state = seed >>> 0
   }
 
-  /** Returns a uniform integer in [0, limit); `limit` >= 1. */
-  below(limit: number): number {
+  /** Returns a uniform number in [0, 1). */
+  next(): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0
     let z = this.#state
     z = Math.imul(z ^ (z >>> 15), z | 1)
     z ^= z + Math.imul(z ^ (z >>> 7), z | 61)
-    return Math.floor((((z ^ (z >>> 14)) >>> 0) / 0x1_0000_0000) * limit)
+    return ((z ^ (z >>> 14)) >>> 0) / 0x1_0000_0000
+  }
+
+  /** Returns a uniform integer in [0, limit); `limit` >= 1. */
+  below(limit: number): number {
+    return Math.floor(this.next() * limit)
   }
 
   /** Returns a uniform integer in [min, max]. */

@@ -1,4 +1,4 @@
-import { partitionPoint } from '../../platform/index.ts'
+import { partitionPoint, partitionPointIn } from '../../platform/index.ts'
 import type { EntryLocation, Faults } from '../core/index.ts'
 import {
   decodeEntry,
@@ -240,17 +240,15 @@ export class EntryReader {
     if (found === 0) {
       const segment = segments.at(position)
       if (segment === null || segment.firstIndex === 0) throw this.#notFound(position)
-      let low = Math.max(segment.firstIndex, firstIndex)
+      const low = Math.max(segment.firstIndex, firstIndex)
       const next = segments.next(segment)
       let high = next !== null && next.firstIndex > 0 ? next.firstIndex - 1 : this.#host.lastIndex
       if (tail.first <= high) high = tail.first - 1
-      while (low < high) {
-        const middle = Math.floor((low + high + 1) / 2)
-        const location = await this.#positionOf(middle)
-        if (location <= position) low = middle
-        else high = middle - 1
-      }
-      found = low
+      found = await partitionPointIn(
+        low,
+        high,
+        async at => (await this.#positionOf(at + 1)) <= position
+      )
     }
     const location = await this.locate(found)
     if (position < location.position || position >= location.position + location.sizeBytes) {

@@ -2,7 +2,8 @@ import {
   APPEND_BLOCK_BYTES,
   appendBlockEnd,
   type Disk,
-  type DiskFile
+  type DiskFile,
+  partitionPoint
 } from '../../platform/index.ts'
 import { fileName, joinPath } from './names.ts'
 import type { SegmentInfo } from './types.ts'
@@ -83,15 +84,11 @@ export class Segments {
    * none does.
    */
   ofIndex(index: number): Segment {
-    let low = 0
-    let high = this.list.length - 1
-    while (low < high) {
-      const middle = Math.floor((low + high + 1) / 2)
-      const first = this.list[middle]!.firstIndex
-      if (first !== 0 && first <= index) low = middle
-      else high = middle - 1
-    }
-    return this.list[low]!
+    const later = partitionPoint(this.list.length - 1, at => {
+      const { firstIndex } = this.list[at + 1]!
+      return firstIndex !== 0 && firstIndex <= index
+    })
+    return this.list[later]!
   }
 
   next(segment: Segment): Segment | null {

@@ -1,4 +1,4 @@
-import { type Blocks, collectedBlocks } from '../../platform/index.ts'
+import { type Blocks, collectedBlocks, partitionPoint } from '../../platform/index.ts'
 import type { Entry } from './entry.ts'
 
 /**
@@ -58,15 +58,12 @@ export class TailCache {
 
   /** Returns the last entry that begins at or before `position`; 0 if that is before `first`. */
   indexAt(position: number): number {
-    let low = this.first
-    let high = this.#last
-    if (high < low || position < this.entry(low)!.position) return 0
-    while (low < high) {
-      const middle = Math.floor((low + high + 1) / 2)
-      if (this.entry(middle)!.position <= position) low = middle
-      else high = middle - 1
-    }
-    return low
+    const { first } = this
+    const count = partitionPoint(
+      this.#last - first + 1,
+      at => this.entry(first + at)!.position <= position
+    )
+    return count === 0 ? 0 : first + count - 1
   }
 
   /** Returns the entry at `position` if it is in memory. */

@@ -5,8 +5,9 @@
  * never existed.
  */
 import { join } from 'node:path'
+import snappy from 'snappyjs'
 import { type Disk, reasonOf } from '../../platform/index.ts'
-import { crc32c, maskedCrc, readLevelLog, unsnappy, VarintReader } from './levelFormat.ts'
+import { crc32c, maskedCrc, readLevelLog, VarintReader } from './levelFormat.ts'
 
 const FOOTER_BYTES = 48
 const TRAILER_BYTES = 5
@@ -147,7 +148,7 @@ function badBlock(table: Buffer): number {
   if (!isValidBlock(table, index.at, index.bytes)) return index.at
   const end = index.at + index.bytes
   const raw = table.subarray(index.at, end)
-  const entries = table[end] === SNAPPY ? unsnappy(raw) : raw
+  const entries = table[end] === SNAPPY ? snappy.uncompress(raw) : raw
   const restarts = entries.readUInt32LE(entries.length - 4)
   const reader = new VarintReader(entries.subarray(0, entries.length - 4 - restarts * 4))
   let next = 0

@@ -77,49 +77,6 @@ export class VarintReader {
   }
 }
 
-/** Decompresses Snappy's raw format. Throws RangeError for invalid data. */
-export function unsnappy(input: Buffer): Buffer {
-  const reader = new VarintReader(input)
-  const output = Buffer.allocUnsafe(reader.number())
-  let at = reader.at
-  let done = 0
-  while (at < input.length) {
-    const tag = input.readUInt8(at++)
-    const kind = tag & 3
-    if (kind === 0) {
-      let length = tag >> 2
-      if (length >= 60) {
-        const bytes = length - 59
-        length = input.readUIntLE(at, bytes)
-        at += bytes
-      }
-      length += 1
-      if (at + length > input.length || done + length > output.length) {
-        throw new RangeError('a literal runs past the end')
-      }
-      done += input.copy(output, done, at, at + length)
-      at += length
-      continue
-    }
-    let length = (tag >> 2) + 1
-    let back: number
-    if (kind === 1) {
-      length = ((tag >> 2) & 7) + 4
-      back = ((tag >> 5) << 8) | input.readUInt8(at++)
-    } else {
-      const bytes = kind === 2 ? 2 : 4
-      back = input.readUIntLE(at, bytes)
-      at += bytes
-    }
-    if (back === 0 || back > done || done + length > output.length) {
-      throw new RangeError('a copy runs past the end')
-    }
-    for (let i = 0; i < length; i++, done++) output[done] = output[done - back]!
-  }
-  if (done !== output.length) throw new RangeError('the bytes end early')
-  return output
-}
-
 const LOG_BLOCK_BYTES = 32_768
 const LOG_HEADER_BYTES = 7
 const RecordType = { zero: 0, full: 1, first: 2, middle: 3, last: 4 } as const

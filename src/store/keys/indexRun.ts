@@ -4,7 +4,7 @@
  * numbers of run and page, so that a misplaced page is detected too.
  */
 import { crc32 } from 'node:zlib'
-import type { Disk, DiskFile } from '../../platform/index.ts'
+import { type Disk, type DiskFile, partitionPointIn } from '../../platform/index.ts'
 import { getUint32, putInt32 } from '../../protocol/index.ts'
 import {
   type IndexChunk,
@@ -127,14 +127,12 @@ export async function searchRun(
   belowPosition = Number.POSITIVE_INFINITY
 ): Promise<void> {
   const page = Buffer.allocUnsafe(PAGE_BYTES)
-  let low = summary?.pagesUpTo(hash) ?? 0
-  let high = summary === undefined ? Math.ceil(run.records / PAGE_RECORDS) : low
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    await readPages(file, run, middle, 1, page)
-    if (recordHash(page, 0) <= hash) low = middle + 1
-    else high = middle
-  }
+  const low =
+    summary?.pagesUpTo(hash) ??
+    (await partitionPointIn(0, Math.ceil(run.records / PAGE_RECORDS), async at => {
+      await readPages(file, run, at, 1, page)
+      return recordHash(page, 0) <= hash
+    }))
   // The hash's records end in the last page that starts at or below it, and may start several pages
   // earlier.
   const targetLength = into.length + max

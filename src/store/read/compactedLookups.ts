@@ -1,4 +1,5 @@
 /** Lookups in all topics. In compacted topics, they also find relocated messages. */
+import { partitionPointIn } from '../../platform/index.ts'
 import { getQueueId, getQueueOffset, getStoreTimestamp } from '../../protocol/index.ts'
 import type { QueueUnit } from '../queues/consumeQueue.ts'
 import { LastMessages } from './lastMessages.ts'
@@ -57,14 +58,10 @@ export class CompactedLookups extends Lookups {
     const found = await super.offsetByTime(topic, queueId, timestamp)
     const end = this.#relocatedEnd(topic, queueId)
     if (found > end) return found
-    let low = 0
-    for (let high = end; low < high; ) {
-      const middle = Math.floor((low + high) / 2)
-      const timeMs = await this.#relocatedTime(topic, queueId, middle, end)
-      if (timeMs !== null && timeMs < timestamp) low = middle + 1
-      else high = middle
-    }
-    return low
+    return await partitionPointIn(0, end, async offset => {
+      const timeMs = await this.#relocatedTime(topic, queueId, offset, end)
+      return timeMs !== null && timeMs < timestamp
+    })
   }
 
   /** Adds last messages that the key index lost when their original position was trimmed. */

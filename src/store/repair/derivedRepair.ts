@@ -3,7 +3,7 @@
  * Readers report damage, and can wait for the rebuild. If the log itself is damaged there, the
  * peers repair it meanwhile. Failed rebuilds are retried later, and do not block the others.
  */
-import { type Clock, pause, type Timer } from '../../platform/index.ts'
+import { backoffMs, type Clock, pause, type Timer } from '../../platform/index.ts'
 import { topicSeed } from '../keyHash.ts'
 import type { RunRecord } from '../keys/indexRun.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
@@ -62,7 +62,7 @@ export class DerivedRepair {
   #failures: Failures = noFailures()
   #running: Promise<void> | null = null
   #timer: Timer | null = null
-  #retryMs = RETRY_MIN_MS
+  #retries = 0
   /** Monotonic time from which a reader may trigger the next pass after a failure, ms. */
   #expediteFromMs = 0
   #started = false
@@ -192,7 +192,7 @@ export class DerivedRepair {
     const beganMs = clock.monotonicMs()
     this.#running = this.#pass().then(
       () => {
-        this.#retryMs = RETRY_MIN_MS
+        this.#retries = 0
         this.#ended(0)
       },
       (error: unknown) => {
@@ -206,8 +206,7 @@ export class DerivedRepair {
         const nowMs = clock.monotonicMs()
         // Passes that fail late read much of the log: limit them to half of the time.
         this.#expediteFromMs = nowMs + Math.max(RETRY_MIN_MS, nowMs - beganMs)
-        this.#ended(this.#retryMs)
-        this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MAX_MS)
+        this.#ended(backoffMs(this.#retries++, RETRY_MIN_MS, RETRY_MAX_MS))
       }
     )
   }

@@ -6,7 +6,7 @@
  * deletion goes through losses.ts, which reports the lost messages to the operator. A group with
  * tiered storage follows the rules of tieredRetention.ts.
  */
-import { Mutex, PeriodicTask, type Timer } from '../../platform/index.ts'
+import { Mutex, PeriodicTask, partitionPointIn, type Timer } from '../../platform/index.ts'
 import { NotLeaderError, type RaftStatus, type SegmentInfo } from '../../raft/index.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
 import type { CompactedLookups } from '../read/compactedLookups.ts'
@@ -332,15 +332,12 @@ export class Retention {
     const timeMs = this.#host.node().timeMs() - ageMs
     const { log, appliedIndex } = this.#host.node()
     let position = 0
-    for (let low = log.firstIndex, high = appliedIndex; low <= high; ) {
-      const middle = Math.floor((low + high) / 2)
-      const [entry] = await log.readEntries(middle, 1)
-      if (entry === undefined || entry.timeMs > timeMs) high = middle - 1
-      else {
-        position = entry.position + entry.bytes.length
-        low = middle + 1
-      }
-    }
+    await partitionPointIn(log.firstIndex, appliedIndex + 1, async index => {
+      const [entry] = await log.readEntries(index, 1)
+      if (entry === undefined || entry.timeMs > timeMs) return false
+      position = entry.position + entry.bytes.length
+      return true
+    })
     return position
   }
 

@@ -26,7 +26,7 @@ import { parseDouble, parseInteger, parseLong } from '../../../src/broker/metada
 import { encodeProperties } from '../../../src/protocol/index.ts'
 import { sized } from '../../helpers/needs.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
-import { SeededRandom } from '../../programs/robustness/seededRandom.ts'
+import { SeededRandom } from '../../helpers/seededRandom.ts'
 
 /** Rounds of the tests with random input. */
 const ROUNDS = sized(3_000, 20_000)
@@ -449,7 +449,7 @@ t.test('numbers are read as Java reads them', async t => {
 })
 
 t.test('the search finds what Java finds, and takes linear time', async t => {
-  const random = new SeededRandom(7)
+  const random = new SeededRandom(7, 0)
   const word = (length: number) => Array.from({ length }, () => random.pick(['a', 'b'])).join('')
   for (let i = 0; i < 2_000; i++) {
     const expected = word(1 + random.below(5))
@@ -466,7 +466,7 @@ t.test('the search finds what Java finds, and takes linear time', async t => {
 const operators: readonly OrderOperator[] = ['<', '<=', '>', '>=']
 
 t.test('the fast paths agree with the general path', async t => {
-  const random = new SeededRandom(92)
+  const random = new SeededRandom(92, 0)
   const texts = [
     '5',
     '5.0',
@@ -503,7 +503,7 @@ t.test('the fast paths agree with the general path', async t => {
       property,
       property,
       () => ({ kind: 'string', value: random.pick(texts), depth: 1 }),
-      () => ({ kind: 'boolean', value: random.chance(1, 2), depth: 1 }),
+      () => ({ kind: 'boolean', value: random.chance(1 / 2), depth: 1 }),
       () => ({ kind: 'nothing', operand: property(), depth: 2 })
     ])()
   const seen = new Set<number>()
@@ -583,7 +583,7 @@ function randomExpression(random: SeededRandom, depth: number): string {
 t.test(
   'random expressions compile or are rejected, and never throw or hang when evaluated',
   async t => {
-    const random = new SeededRandom(1_992)
+    const random = new SeededRandom(1_992, 0)
     const soup = [
       '(',
       ')',
@@ -614,7 +614,7 @@ t.test(
     let compiled = 0
     let matched = 0
     for (let i = 0; i < ROUNDS; i++) {
-      const expression = random.chance(1, 4)
+      const expression = random.chance(1 / 4)
         ? Array.from({ length: random.below(40) }, () => random.pick(soup)).join('')
         : randomExpression(random, random.below(6))
       let filter: SqlFilter
@@ -626,11 +626,11 @@ t.test(
       }
       compiled += 1
       for (let round = 0; round < 3; round++) {
-        const bytes = random.chance(1, 3)
+        const bytes = random.chance(1 / 3)
           ? random.bytes(random.below(60))
           : encodeProperties(
               ['a', 'b', 'c']
-                .filter(() => random.chance(3, 4))
+                .filter(() => random.chance(3 / 4))
                 .map((name): [string, string] => [
                   name,
                   random.pick(['5', '-3', 'x', 'xyx', '1.5', 'true'])
@@ -645,7 +645,7 @@ t.test(
 )
 
 t.test('NOT of a condition never matches together with it', async t => {
-  const random = new SeededRandom(3)
+  const random = new SeededRandom(3, 0)
   let compared = 0
   for (let i = 0; i < 5_000; i++) {
     const expression = randomExpression(random, 3)

@@ -2,9 +2,9 @@
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { damageStore } from './damage.ts'
 import { FAULTS } from './faults.ts'
-import { SeededRandom } from './seededRandom.ts'
 
 const WRITTEN_BYTES = 20_000
 const SEGMENT_BYTES = 65_536

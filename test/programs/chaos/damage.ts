@@ -1,6 +1,6 @@
 import { open, readdir, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { SeededRandom } from './seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 
 /** Damages to the files of a node that is down. */
 export const DAMAGE_KINDS = [

@@ -1,9 +1,9 @@
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { type Bus, Recorder, Subject } from './bus.ts'
 import type { CheckResult, CollectorRequest } from './collector.ts'
 import { sharedNowMs } from './events.ts'
 import type { Fault } from './fault.ts'
 import { Fixture } from './scenario.ts'
-import type { SeededRandom } from './seededRandom.ts'
 import { OUTAGE_MS, pause } from './topics.ts'
 
 /** Undisturbed time before each fault. */

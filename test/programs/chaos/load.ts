@@ -3,8 +3,8 @@
  * observations as history.
  */
 import process from 'node:process'
+import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { RESEND_TOPIC, Resends } from '../sim/resends.ts'
-import { SeededRandom } from '../sim/seededRandom.ts'
 import { Bus, Recorder, Subject } from './bus.ts'
 import { Consumers } from './consumers.ts'
 import { type HistoryEvent, sharedNowMs } from './events.ts'

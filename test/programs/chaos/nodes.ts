@@ -7,14 +7,14 @@ import process from 'node:process'
 import { promisify } from 'node:util'
 import { brokerOf } from '../../../src/launch/processList.ts'
 import { writeMemberCertificates } from '../../../src/platform/index.ts'
+import { SeededRandom as FuzzRandom } from '../../helpers/seededRandom.ts'
 import { type Findings, NoiseAttacker } from '../robustness/attackers.ts'
 import { FrameMaker } from '../robustness/frames.ts'
-import { SeededRandom as FuzzRandom } from '../robustness/seededRandom.ts'
 import { type Damage, damageStore } from './damage.ts'
 import { sharedNowMs } from './events.ts'
 import type { InjectOrder } from './inject.ts'
 import { Links } from './links.ts'
-import { SeededRandom } from './seededRandom.ts'
+import { SeededRandom } from '../../helpers/seededRandom.ts'
 import {
   BROKERS,
   GROUP,
@@ -200,7 +200,7 @@ export class Nodes {
       damage,
       this.#position(name).store,
       this.#system.logFolders(name),
-      new SeededRandom(seed)
+      new SeededRandom(seed, 0)
     )
     return done.replace(`${this.#position(name).store}/`, '')
   }

@@ -1,10 +1,10 @@
 import { Admin, ClientError, Producer } from '../../../src/client/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { RESEND_GROUP, RESEND_TOPIC } from '../sim/resends.ts'
 import type { AgentRequest, NodesState, OpenResponse } from './agent.ts'
 import { type Bus, type Recorder, Subject } from './bus.ts'
 import { sharedNowMs } from './events.ts'
 import type { LoadCounts, LoadRequest } from './load.ts'
-import type { SeededRandom } from './seededRandom.ts'
 import { BROKERS, CLUSTER, NAME_SERVERS } from './systems.ts'
 import {
   APPLICATION,

@@ -1,6 +1,6 @@
 /** Random messages, and filters that match some of them. */
 import { deflateSync } from 'node:zlib'
-import type { SeededRandom } from './seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 
 /** `Aa` and `BB` have the same hash code, by which brokers filter. */
 export const TAGS = ['TagA', 'TagB', 'TagC', 'Aa', 'BB', '标签', 'two words'] as const

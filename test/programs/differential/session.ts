@@ -9,6 +9,7 @@ import {
   Version
 } from '../../../src/protocol/index.ts'
 import type { RemotingClient } from '../../../src/remoting/index.ts'
+import { SeededRandom } from '../../helpers/seededRandom.ts'
 import {
   type Both,
   both,
@@ -19,7 +20,6 @@ import {
   type View
 } from './comparison.ts'
 import { type Counts, describe, note } from './counts.ts'
-import { SeededRandom } from './seededRandom.ts'
 import { type Addresses, newClient } from './servers.ts'
 import { Equivalents, viewOf, viewOfRequest } from './views.ts'
 
@@ -76,7 +76,7 @@ export class Session {
 
   constructor(run: Run, seed: number) {
     this.run = run
-    this.random = new SeededRandom(seed)
+    this.random = SeededRandom.ofHistory(seed)
     this.is5 = run.release !== '4.9.7'
     this.seed = seed
     this.#equivalents = new Equivalents(run.addresses)

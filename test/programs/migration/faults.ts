@@ -5,7 +5,7 @@ import {
   type MigrationStep,
   RequestCode
 } from '../../../src/protocol/index.ts'
-import type { SeededRandom } from '../differential/seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { log } from './log.ts'
 import { MasterClient } from './masterClient.ts'
 import type { Runbook } from './runbook.ts'

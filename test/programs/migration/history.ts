@@ -8,7 +8,7 @@ import {
   type StoredMessage,
   SystemTopic
 } from '../../../src/protocol/index.ts'
-import type { SeededRandom } from '../differential/seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { until } from '../operating/machines.ts'
 import { log } from './log.ts'
 import type { MasterClient } from './masterClient.ts'

@@ -1,6 +1,6 @@
 /** A POP consumer of RocketMQ 5 that leaves messages in flight when the broker is replaced. */
 import { decodeStoredMessages, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
-import type { SeededRandom } from '../differential/seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { until } from '../operating/machines.ts'
 import type { MasterClient } from './masterClient.ts'
 import { BROKER_NAME } from './source.ts'

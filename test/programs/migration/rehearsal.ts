@@ -1,7 +1,7 @@
 /** One seed of `main.ts`. */
 import assert from 'node:assert/strict'
 import { KVTable, RequestCode, request } from '../../../src/protocol/index.ts'
-import { SeededRandom } from '../differential/seededRandom.ts'
+import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { JAVA_OPTIONS } from '../differential/servers.ts'
 import { DefaultClients, topicsOf } from '../interop/defaultClients.ts'
 import { until } from '../operating/machines.ts'
@@ -67,9 +67,9 @@ export class Rehearsal {
   constructor(runbook: Runbook, source: Source, seed: number, hasDefaults: boolean) {
     this.#runbook = runbook
     this.#source = source
-    this.#random = new SeededRandom(seed)
+    this.#random = SeededRandom.ofHistory(seed)
     this.#javaOptions = hasDefaults ? [] : QUICK_JAVA
-    this.#faults = new Faults(runbook, source, new SeededRandom(-seed))
+    this.#faults = new Faults(runbook, source, SeededRandom.ofHistory(-seed))
     if (source.release >= '5.5') source.storage = randomStorage(this.#random)
     this.#history = new History(this.#masterClient, this.#random, source)
     this.#pops = source.is4 ? null : new Pops(this.#masterClient, this.#random)

@@ -1,5 +1,5 @@
 /** Random choices of where RocketMQ 5.5 keeps its data. */
-import type { SeededRandom } from '../differential/seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 
 type Settings = Readonly<Record<string, string | number | boolean>>
 

@@ -2,10 +2,10 @@ import { type Broker, LiveConfig, openBroker } from '../../../src/broker/index.t
 import { NameServer, NamesrvConfig } from '../../../src/namesrv/index.ts'
 import type { Clock, Platform } from '../../../src/platform/index.ts'
 import { openRaft } from '../../../src/raft/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { Machine, type SimProcess } from '../sim/machine.ts'
 import { hostNameOf, SimNetwork } from '../sim/network.ts'
 import { Scheduler } from '../sim/scheduler.ts'
-import type { SeededRandom } from '../sim/seededRandom.ts'
 import { LogRecorder } from '../sim/simLogger.ts'
 
 export const CLUSTER = 'C'

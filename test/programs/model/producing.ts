@@ -1,9 +1,9 @@
 /** Commands of producers. */
 import fc from 'fast-check'
 import type { JobOptions, TransactionalSend } from '../../../src/client/index.ts'
+import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { lostCalls } from '../sim/calls.ts'
 import { Resends } from '../sim/resends.ts'
-import { SeededRandom } from '../sim/seededRandom.ts'
 import { HABITS, STEP_TOPICS } from './chains.ts'
 import { NAME_SERVER, SENDS_PER_SECOND } from './cluster.ts'
 import { check, command, index, pick, topicAt } from './command.ts'

@@ -1,8 +1,8 @@
 import net from 'node:net'
 import tls from 'node:tls'
 import { decodeCommand, FrameReader, RequestCode } from '../../../src/protocol/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import type { FrameMaker } from './frames.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 /** Requests in flight on one connection. */
 const WAITING_MAX = 8
@@ -202,7 +202,7 @@ export class NoiseAttacker {
   #throw(port: number): Promise<void> {
     return new Promise(resolve => {
       const wire = net.connect({ port, host: this.#host, noDelay: true })
-      const socket = this.#random.chance(1, 4)
+      const socket = this.#random.chance(1 / 4)
         ? tls.connect({ socket: wire, rejectUnauthorized: false })
         : wire
       let timer: NodeJS.Timeout | null = null

@@ -9,8 +9,8 @@ import {
   RequestCode,
   SerializeType
 } from '../../../src/protocol/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { HOSTILE_NAMES, hostileBody, hostileField, mutateJson } from './hostile.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 const RECORDED = 'test/vectors/remoting'
 
@@ -176,7 +176,7 @@ export class FrameMaker {
   }
 
   #isWaste(code: number): boolean {
-    return this.#unsupported.has(code) && this.#random.chance(19, 20)
+    return this.#unsupported.has(code) && this.#random.chance(19 / 20)
   }
 
   #base(code: number): RemotingCommand {
@@ -184,14 +184,15 @@ export class FrameMaker {
     const fitsBinary = code < 32_768
     return {
       code,
-      language: random.chance(1, 10) ? random.below(256) : 0,
+      language: random.chance(1 / 10) ? random.below(256) : 0,
       version: random.pick([0, 28, 62, 317, 409, 479, 32_767]),
       opaque: this.#opaque++,
-      flag: random.chance(1, 12) ? 2 : 0,
-      remark: random.chance(1, 30) ? 'remark' : null,
+      flag: random.chance(1 / 12) ? 2 : 0,
+      remark: random.chance(1 / 30) ? 'remark' : null,
       extFields: {},
       body: null,
-      serializeType: fitsBinary && random.chance(1, 3) ? SerializeType.ROCKETMQ : SerializeType.JSON
+      serializeType:
+        fitsBinary && random.chance(1 / 3) ? SerializeType.ROCKETMQ : SerializeType.JSON
     }
   }
 
@@ -204,26 +205,26 @@ export class FrameMaker {
     const fields = { ...command.extFields }
     for (let n = random.below(4); n > 0; n--) {
       const names = Object.keys(fields)
-      if (names.length === 0 || random.chance(1, 8))
+      if (names.length === 0 || random.chance(1 / 8))
         fields[random.pick(FIELD_NAMES)] = this.#value('')
       else {
         const name = random.pick(names)
-        if (random.chance(1, 5)) delete fields[name]
+        if (random.chance(1 / 5)) delete fields[name]
         else fields[name] = this.#value(name)
       }
     }
-    command.extFields = random.chance(1, 25) ? null : fields
+    command.extFields = random.chance(1 / 25) ? null : fields
     if (CONFIGURATION_CODES.has(command.code)) command.body = this.#configuration()
-    else if (command.body !== null && random.chance(1, 2))
+    else if (command.body !== null && random.chance(1 / 2))
       command.body = this.#twistedBody(command.body)
-    else if (random.chance(1, 10)) command.body = hostileBody(random)
-    if (random.chance(1, 15)) command.version = random.below(65_536) - 32_768
+    else if (random.chance(1 / 10)) command.body = hostileBody(random)
+    if (random.chance(1 / 15)) command.version = random.below(65_536) - 32_768
     return command
   }
 
   #twistedBody(body: Buffer): Buffer {
     const random = this.#random
-    if (random.chance(1, 3)) return hostileBody(random)
+    if (random.chance(1 / 3)) return hostileBody(random)
     try {
       let value: unknown = JSON.parse(body.toString())
       for (let n = random.below(3); n >= 0; n--) value = mutateJson(random, value)
@@ -236,18 +237,18 @@ export class FrameMaker {
   /** Any request code with any fields. */
   #generated(): RemotingCommand {
     const random = this.#random
-    const code = random.chance(1, 8)
+    const code = random.chance(1 / 8)
       ? random.pick([-1, 0, 1, 9, 999, 32_767, 65_535, 200_049, 2_147_483_647, -2_147_483_648])
       : this.#knownCode()
     const command = this.#base(code)
     const fields: Record<string, string> = {}
-    const most = random.chance(1, 2)
+    const most = random.chance(1 / 2)
     for (const name of FIELD_NAMES)
-      if (most ? random.chance(9, 10) : random.chance(1, 4)) fields[name] = this.#value(name)
+      if (most ? random.chance(9 / 10) : random.chance(1 / 4)) fields[name] = this.#value(name)
     command.extFields = fields
     if (CONFIGURATION_CODES.has(code)) command.body = this.#configuration()
-    else if (random.chance(1, 3)) command.body = hostileBody(random)
-    else if (random.chance(1, 2)) command.body = this.#recordedCommand().body
+    else if (random.chance(1 / 3)) command.body = hostileBody(random)
+    else if (random.chance(1 / 2)) command.body = this.#recordedCommand().body
     return command
   }
 
@@ -267,7 +268,7 @@ export class FrameMaker {
     command.extFields = {
       consumerGroup: this.#name(),
       topic: random.pick(this.#names),
-      queueId: random.chance(1, 2) ? '0' : number(),
+      queueId: random.chance(1 / 2) ? '0' : number(),
       queueOffset: number(),
       maxMsgNums: number(),
       sysFlag: String(random.below(32)),
@@ -315,9 +316,9 @@ export class FrameMaker {
     const reviveQueue = random.pick(['0', '7', '999', number()])
     const handle = `${number()} ${number()} ${number()} ${reviveQueue} ${random.pick(['0', '1', '2', '3', 'x'])} b ${number()} ${number()}`
     const group = `fuzz-${random.below(20)}`
-    const topic = random.chance(3, 4) ? random.pick(this.#names) : this.#name()
+    const topic = random.chance(3 / 4) ? random.pick(this.#names) : this.#name()
     command.extFields = {
-      consumerGroup: random.chance(3, 4) ? group : this.#name(),
+      consumerGroup: random.chance(3 / 4) ? group : this.#name(),
       topic,
       queueId: random.pick(['-1', '0', number()]),
       maxMsgNums: number(),
@@ -330,7 +331,7 @@ export class FrameMaker {
       order: random.pick(['true', 'false', 'x']),
       attemptId: random.pick(['', 'a', 'b', 'c'.repeat(5_000)]),
       offset: number(),
-      extraInfo: random.chance(1, 5) ? hostileField(random, 'i') : handle
+      extraInfo: random.chance(1 / 5) ? hostileField(random, 'i') : handle
     }
     const ack = {
       c: group,
@@ -357,13 +358,13 @@ export class FrameMaker {
       topic
     }
     const body = random.pick([{ acks: [ack, ack], brokerName: 'b' }, assignment, mode])
-    command.body = random.chance(1, 5) ? hostileBody(random) : Buffer.from(JSON.stringify(body))
+    command.body = random.chance(1 / 5) ? hostileBody(random) : Buffer.from(JSON.stringify(body))
     return command
   }
 
   #wildSend(): RemotingCommand {
     const random = this.#random
-    const batch = random.chance(1, 3)
+    const batch = random.chance(1 / 3)
     const command = this.#base(
       batch
         ? RequestCode.SEND_BATCH_MESSAGE
@@ -372,20 +373,20 @@ export class FrameMaker {
     const delayed = propertiesText([[MessageProperty.DELAY, '1']])
     command.extFields = {
       a: this.#name(),
-      b: random.chance(1, 2) ? random.pick(this.#names) : this.#name(),
+      b: random.chance(1 / 2) ? random.pick(this.#names) : this.#name(),
       c: random.pick(['TBW102', 'TBW102', this.#name()]),
       d: random.pick(['4', '0', '-1', '2147483647']),
-      e: random.chance(1, 2) ? '0' : this.#value('n'),
+      e: random.chance(1 / 2) ? '0' : this.#value('n'),
       f: random.pick(['0', '1', '8', '255', '2147483647', '-1']),
       g: this.#value('n'),
       h: random.pick(['0', '-1', '2147483647', 'x']),
-      i: random.chance(1, 4) ? delayed : hostileField(random, 'i'),
+      i: random.chance(1 / 4) ? delayed : hostileField(random, 'i'),
       j: random.pick(['0', '-1', '17', '2147483647']),
       k: random.pick(['true', 'false', '']),
       l: this.#value('n'),
       m: String(batch)
     }
-    command.body = random.chance(1, 2) ? Buffer.from('body') : hostileBody(random)
+    command.body = random.chance(1 / 2) ? Buffer.from('body') : hostileBody(random)
     return command
   }
 
@@ -405,13 +406,13 @@ export class FrameMaker {
 
   #name(): string {
     const random = this.#random
-    if (random.chance(1, 3)) return random.pick(this.#names)
-    if (random.chance(1, 2)) return `made-${random.below(100_000)}`
+    if (random.chance(1 / 3)) return random.pick(this.#names)
+    if (random.chance(1 / 2)) return `made-${random.below(100_000)}`
     return random.pick(HOSTILE_NAMES)
   }
 
   #value(name: string): string {
-    if (this.#random.chance(1, 4)) return this.#random.pick(this.#names)
+    if (this.#random.chance(1 / 4)) return this.#random.pick(this.#names)
     return hostileField(this.#random, name)
   }
 

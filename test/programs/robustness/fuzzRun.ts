@@ -1,10 +1,10 @@
 import { join } from 'node:path'
 import { createRealPlatform, writeMemberCertificates } from '../../../src/platform/index.ts'
 import { freePorts } from '../../helpers/freePorts.ts'
+import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { type Findings, NoiseAttacker, RequestAttacker } from './attackers.ts'
 import { FrameMaker } from './frames.ts'
 import { type HealthReport, HealthyClient, pause } from './healthyClient.ts'
-import { SeededRandom } from './seededRandom.ts'
 import { TargetProcess, type TargetReport } from './targetProcess.ts'
 import { WellBehavedClient } from './wellBehavedClient.ts'
 
@@ -96,7 +96,7 @@ export class FuzzRun {
       complaints: []
     }
     let streams = 0
-    const random = (): SeededRandom => new SeededRandom(seed * 1_000 + streams++)
+    const random = (): SeededRandom => new SeededRandom(seed * 1_000 + streams++, 0)
     const maker = (): FrameMaker => new FrameMaker(random(), NAMES)
     const attackers = [
       ...[0, 1, 2].map(

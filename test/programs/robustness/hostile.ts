@@ -1,6 +1,6 @@
 import { deflateSync } from 'node:zlib'
 import { encodeBatch, MessageProperty, propertiesText } from '../../../src/protocol/index.ts'
-import type { SeededRandom } from './seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 
 /** Numbers at and beyond every edge, as text of a header field. */
 export const HOSTILE_NUMBERS = [
@@ -135,24 +135,24 @@ const PROPERTY_TEXTS = [
 /** A value for a header field: mostly one that its name makes dangerous. */
 export function hostileField(random: SeededRandom, name: string): string {
   if (name === 'properties' || name === 'i') return random.pick(PROPERTY_TEXTS)
-  if (random.chance(1, 3)) return random.pick(HOSTILE_NAMES)
+  if (random.chance(1 / 3)) return random.pick(HOSTILE_NAMES)
   return random.pick(HOSTILE_NUMBERS)
 }
 
 /** Puts an unexpected value at one location in a JSON value, modifying it in place. */
 export function mutateJson(random: SeededRandom, value: unknown): unknown {
-  if (Array.isArray(value) && value.length > 0 && random.chance(4, 5)) {
+  if (Array.isArray(value) && value.length > 0 && random.chance(4 / 5)) {
     const at = random.below(value.length)
-    if (random.chance(1, 6)) for (let n = 0; n < 300; n++) value.push(value[at])
+    if (random.chance(1 / 6)) for (let n = 0; n < 300; n++) value.push(value[at])
     else value[at] = mutateJson(random, value[at])
     return value
   }
-  if (typeof value === 'object' && value !== null && random.chance(4, 5)) {
+  if (typeof value === 'object' && value !== null && random.chance(4 / 5)) {
     const fields = value as Record<string, unknown>
     const keys = Object.keys(fields)
     if (keys.length === 0) return wrongValue(random)
     const key = random.pick(keys)
-    if (random.chance(1, 5)) delete fields[key]
+    if (random.chance(1 / 5)) delete fields[key]
     else fields[key] = mutateJson(random, fields[key])
     return fields
   }

@@ -1,7 +1,7 @@
 import { scatter } from '../../../src/tiered/bucket.ts'
 import { type Bucket, BucketError } from '../../../src/tiered/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import type { Owner, Scheduler } from './scheduler.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 export const BUCKET_FAULTS = ['away', 'slow', 'errors', 'twice', 'full', 'rot', 'stalls'] as const
 /** Random runs do not draw `busy` and `hangs`, which differ little from `away` and `slow`. */

@@ -1,8 +1,8 @@
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import type { SimCluster } from './cluster.ts'
 import { type Machine, SHOWN_DISK_BYTES } from './machine.ts'
 import { TOPIC } from './plan.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 const FORCE_SHARE = 0.85
 /** A majority of the smallest group that a run has. */

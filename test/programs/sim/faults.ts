@@ -1,11 +1,11 @@
 import { entrySize, findHeader } from '../../../src/raft/log/entry.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { BUCKET_FAULTS } from './bucket.ts'
 import type { SimCluster } from './cluster.ts'
 import { Disks } from './disks.ts'
 import type { Machine } from './machine.ts'
 import { Operator } from './operator.ts'
 import type { FaultKind } from './plan.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 /** Lines of a node's log. */
 const IN_ELECTION = /^(Started an election|Became leader|Leader is ready)/

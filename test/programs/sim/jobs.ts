@@ -1,10 +1,10 @@
 import { Admin, type Client, connect, type ReceivedMessage } from '../../../src/client/index.ts'
 import { SCHEDULED_AT_MS } from '../../../src/protocol/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
 import { pause, withRetries } from './retry.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 /** Runs from this seed on have a `JobClient`, so that all earlier seeds keep their meaning. */
 export const JOB_SEEDS_FROM = 10_000_000

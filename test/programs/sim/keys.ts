@@ -1,9 +1,9 @@
 import { Admin, ClientError, Producer } from '../../../src/client/index.ts'
 import { type PoppedMessage, PopReader } from '../../helpers/readers.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
 import { pause, withRetries } from './retry.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 export const KEY_TOPIC = 'SimKeys'
 const GROUP = 'sim_keys'

@@ -1,4 +1,5 @@
 import { Admin, Producer, PushConsumer } from '../../../src/client/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { Faults } from './faults.ts'
 import type { Machine, SimProcess } from './machine.ts'
@@ -6,7 +7,6 @@ import { UNLIMITED } from './network.ts'
 import type { FaultKind } from './plan.ts'
 import { SURROUNDING_SEEDS_FROM } from './plan.ts'
 import { withRetries } from './retry.ts'
-import type { SeededRandom } from './seededRandom.ts'
 import {
   deliveryBoundMs,
   describeSpeed,

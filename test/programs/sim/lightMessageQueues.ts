@@ -1,9 +1,9 @@
 import { encodeProperties, MessageProperty } from '../../../src/protocol/index.ts'
 import type { MessageInput, WritableStore } from '../../../src/store/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import type { SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
 import { pause } from './retry.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 const TOPIC = 'SimLight'
 const GROUP = 'sim_light'

@@ -1,8 +1,8 @@
 import type { Clock, Disk, Platform, Timer } from '../../../src/platform/index.ts'
 import { MemoryDisk, type Unsynced } from '../../helpers/memoryDisk.ts'
 import { spoiltBlocks } from '../../helpers/poisonedBlocks.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import type { Owner, Scheduler, SimEvent } from './scheduler.ts'
-import type { SeededRandom } from './seededRandom.ts'
 import { StateDisk } from './stateDisk.ts'
 
 /** Shorter timers do not exist in Node.js. */

@@ -1,9 +1,9 @@
 // tier: default
 import t from 'tap'
+import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { Machine, SimProcess } from './machine.ts'
 import { SimNetwork } from './network.ts'
 import { Scheduler } from './scheduler.ts'
-import { SeededRandom } from './seededRandom.ts'
 
 t.test('a connection that is reset before its server accepts it is reported as closed', async t => {
   const scheduler = new Scheduler()

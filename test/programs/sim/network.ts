@@ -8,10 +8,10 @@ import {
   type ReceiveBuffer,
   type Socket
 } from '../../../src/platform/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import type { Machine, SimProcess } from './machine.ts'
 import { Pipe } from './pipe.ts'
 import type { Scheduler } from './scheduler.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 const FIRST_PORT = 40_000
 /** A connection request without a response is retransmitted after this time. */

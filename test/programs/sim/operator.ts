@@ -1,7 +1,7 @@
 import type { MembershipChange } from '../../../src/raft/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import type { SimCluster } from './cluster.ts'
 import type { Machine } from './machine.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 const MEMBERS_MIN = 3
 /** Longer than an election timeout: everything is retained for a responsive member. */

@@ -1,4 +1,4 @@
-import type { SeededRandom } from './seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 
 /** Topic of the single and batch senders. */
 export const TOPIC = 'Sim'

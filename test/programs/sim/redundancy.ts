@@ -1,10 +1,10 @@
 import { Admin, Producer } from '../../../src/client/index.ts'
 import type { RaftNode } from '../../../src/raft/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { BROKER_PORT, CLUSTER, type SimCluster } from './cluster.ts'
 import { type Machine, SHOWN_DISK_BYTES, type SimProcess } from './machine.ts'
 import { SURROUNDING_SEEDS_FROM } from './plan.ts'
 import { withRetries } from './retry.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 const TOPIC = 'SimRedundancy'
 const STEP_MS = 120_000

@@ -8,9 +8,9 @@ import {
 import type { ClientOptions } from '../../../src/client/options.ts'
 import type { Platform } from '../../../src/platform/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { type Call, type Copy, copyOf, lostTransactions } from './calls.ts'
 import { pause, withRetries } from './retry.ts'
-import type { SeededRandom } from './seededRandom.ts'
 import { type MessageObject, UnmarkedProducer } from './unmarkedProducer.ts'
 
 /** Runs from this seed on have `Resends`, so that all earlier seeds keep their meaning. */

@@ -3,7 +3,7 @@
  * what is wrong with the other members, and the progress that is due nevertheless
  * (docs/internals/durability.md).
  */
-import type { SeededRandom } from './seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 
 export const LARGE_ENTRY_BYTES = 4_000_000
 export const MTU_BYTES = 1_400

@@ -1,5 +1,5 @@
 import type { KeyValueChange, KeyValueStore } from '../../../src/store/index.ts'
-import type { SeededRandom } from './seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 
 const BLOCK_PAIRS = 100
 

@@ -1,10 +1,10 @@
 import { CommandFlag, RequestCode, ResponseCode, request } from '../../../src/protocol/index.ts'
 import { RemotingClient } from '../../../src/remoting/index.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { BROKER_PORT, type SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
 import { TOPIC } from './plan.ts'
 import { pause } from './retry.ts'
-import type { SeededRandom } from './seededRandom.ts'
 import { ARBITRARY_OFFSETS_FROM } from './workload.ts'
 
 const GROUP = 'sim_steps'

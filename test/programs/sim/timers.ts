@@ -1,9 +1,9 @@
 import { Admin, ClientError, Producer, type ReceivedMessage } from '../../../src/client/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { SimProcess } from './machine.ts'
 import { pause, withRetries } from './retry.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 export const TIMED_TOPIC = 'SimTimed'
 const RETRY_MS = 50

@@ -9,6 +9,7 @@ import {
   type TransactionVerdict
 } from '../../../src/client/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import type { Acknowledged, CommittedSample, Seen } from '../chaos/history.ts'
 import { isLeap } from '../chaos/history.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
@@ -16,7 +17,6 @@ import type { Operation, QueueCall, RegisterCall } from './linear.ts'
 import type { SimProcess } from './machine.ts'
 import { TOPIC } from './plan.ts'
 import { pause, withRetries } from './retry.ts'
-import type { SeededRandom } from './seededRandom.ts'
 
 export const DELAYED_TOPIC = 'SimLater'
 export const TRANSACTION_TOPIC = 'SimTransactions'

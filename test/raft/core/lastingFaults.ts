@@ -1,5 +1,5 @@
 import type { Configuration, Member } from '../../../src/raft/core/index.ts'
-import type { SeededRandom } from '../../programs/sim/seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import {
   describeSpeed,
   drawSpeeds,

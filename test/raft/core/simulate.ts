@@ -1,29 +1,27 @@
+import { Generator } from '../../../src/raft/core/generator.ts'
 import type { MembershipChange, NodeId } from '../../../src/raft/core/index.ts'
-import { SeededRandom } from '../../programs/sim/seededRandom.ts'
+import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { Cluster, type Connection, type Packet } from './cluster.ts'
 import { chooseMajority, LastingFaults } from './lastingFaults.ts'
 import { showEffect, showMessage } from './show.ts'
 import type { TestNode } from './testNode.ts'
 
-/** mulberry32. */
+/** Random choices that begin anew with each step. */
 export class Chance {
-  #state: number
+  #numbers: Generator
 
   constructor(seed: number) {
-    this.#state = seed >>> 0
+    this.#numbers = new Generator(seed)
   }
 
   /** Each step has chance of its own: what one step draws, or that it is left out, changes nothing for the others. */
   startStep(seed: number, step: number): void {
-    this.#state = (Math.imul(seed, 0x9e3779b1) ^ Math.imul(step + 1, 0x85ebca6b)) >>> 0
+    this.#numbers = new Generator(Math.imul(seed, 0x9e3779b1) ^ Math.imul(step + 1, 0x85ebca6b))
     this.next()
   }
 
   next(): number {
-    this.#state = (this.#state + 0x6d2b79f5) >>> 0
-    let z = Math.imul(this.#state ^ (this.#state >>> 15), this.#state | 1)
-    z ^= z + Math.imul(z ^ (z >>> 7), z | 61)
-    return ((z ^ (z >>> 14)) >>> 0) / 0x1_0000_0000
+    return this.#numbers.next()
   }
 
   below(limit: number): number {

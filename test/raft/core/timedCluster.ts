@@ -1,5 +1,5 @@
 import { DEFAULT_TIMINGS, type NodeId } from '../../../src/raft/core/index.ts'
-import type { SeededRandom } from '../../programs/sim/seededRandom.ts'
+import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { MTU_BYTES, roundMs, type Speed } from '../../programs/sim/speeds.ts'
 import type { Cluster, Connection, Packet } from './cluster.ts'
 import type { TestEntry } from './invariants.ts'

@@ -1,5 +1,5 @@
 import { Cron, CronPattern } from 'croner'
-import { BoundedMap, reasonOf } from '../../../platform/index.ts'
+import { BoundedMap, partitionPoint, reasonOf } from '../../../platform/index.ts'
 import type { JobDefinition } from './jobTable.ts'
 
 const DAY_MS = 86_400_000
@@ -148,14 +148,10 @@ export class Schedule {
 
   /** Returns the first whole second at which the offset is no longer `before`, ms. */
   #changeMs(fromMs: number, untilMs: number, before: number): number {
-    let low = Math.floor(fromMs / 1_000)
-    let high = Math.ceil(untilMs / 1_000)
-    while (high - low > 1) {
-      const middle = Math.floor((low + high) / 2)
-      if (this.#offsetMs(middle * 1_000) === before) low = middle
-      else high = middle
-    }
-    return high * 1_000
+    const first = Math.floor(fromMs / 1_000) + 1
+    const seconds = Math.ceil(untilMs / 1_000) - first
+    const same = partitionPoint(seconds, at => this.#offsetMs((first + at) * 1_000) === before)
+    return (first + same) * 1_000
   }
 
   #offsetMs(atMs: number): number {

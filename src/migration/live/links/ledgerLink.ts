@@ -1,4 +1,4 @@
-import { type Clock, pause } from '../../../platform/index.ts'
+import { type Clock, partitionPointIn, pause } from '../../../platform/index.ts'
 import {
   LEDGER_HEADER_BYTES,
   LEDGER_MESSAGE,
@@ -238,25 +238,18 @@ interface EntryLocation {
  * log. Positions increase with the index, so a binary search needs about thirty requests.
  */
 async function find(member: LedgerMember, position: number, end: number): Promise<EntryLocation> {
-  let low = 0
-  let high = Math.ceil(end / ENTRY_BYTES_MIN)
-  let first: LedgerEntry | null = null
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2)
-    const entry = await member.entry(middle)
+  let first = null as LedgerEntry | null
+  const index = await partitionPointIn(0, Math.ceil(end / ENTRY_BYTES_MIN), async at => {
+    const entry = await member.entry(at)
+    if (entry === 'before' || entry === 'behind') return entry === 'before'
     // `position` may be that of a message, after the header of its entry.
-    const isBefore =
-      entry === 'before' ||
-      (entry !== 'behind' && entry.pos + entry.size < position - LEDGER_HEADER_BYTES)
-    if (isBefore) low = middle + 1
-    else {
-      high = middle
-      if (entry !== 'behind') first = entry
-    }
-  }
+    if (entry.pos + entry.size < position - LEDGER_HEADER_BYTES) return true
+    first = entry
+    return false
+  })
   if (first?.index === 0 && first.pos > position)
     throw new Error(
       `its log before ${first.pos} is from before it was a DLedger group: see docs/start/migration.md for alternatives`
     )
-  return { index: low, position: first?.pos ?? position }
+  return { index, position: first?.pos ?? position }
 }

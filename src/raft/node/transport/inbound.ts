@@ -1,4 +1,11 @@
-import type { Listener, Logger, Platform, Socket, Timer } from '../../../platform/index.ts'
+import {
+  type Listener,
+  type Logger,
+  LogThrottle,
+  type Platform,
+  type Socket,
+  type Timer
+} from '../../../platform/index.ts'
 import {
   encodeFrameHead,
   FRAME_BYTES_MAX,
@@ -33,8 +40,6 @@ const PENDING_HANDSHAKES_MAX = 64
 /** Replies that the socket has not sent yet: a few repaired entries of the largest size. */
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024
 const REJECTION_LOG_PERIOD_MS = 30_000
-/** Unknown peers can provoke any number of different messages. */
-const REJECTIONS_KEPT_MAX = 64
 
 export interface InboundEvents {
   hello(): Hello
@@ -60,8 +65,8 @@ export class Inbound {
   readonly #sockets = new Set<Socket>()
   readonly #handshaking = new Set<Socket>()
   #listener: Listener | null = null
-  /** When each rejection was last logged; several nodes may be rejected alternately. */
-  readonly #rejectionsMs = new Map<string, number>()
+  /** By message: several nodes may be rejected alternately. */
+  readonly #rejections: LogThrottle
   receivedBytes = 0
   sentBytes = 0
 
@@ -75,6 +80,7 @@ export class Inbound {
     this.#logger = logger
     this.#secret = secret
     this.#events = events
+    this.#rejections = new LogThrottle(platform.clock, REJECTION_LOG_PERIOD_MS)
   }
 
   async listen(port: number): Promise<void> {
@@ -293,12 +299,7 @@ export class Inbound {
 
   /** Logs each message at most twice a minute, because a rejected node retries twice a second. */
   #logRejection(message: string, address: string): void {
-    const nowMs = this.#platform.clock.monotonicMs()
-    const loggedMs = this.#rejectionsMs.get(message)
-    if (loggedMs !== undefined && nowMs - loggedMs < REJECTION_LOG_PERIOD_MS) return
-    if (this.#rejectionsMs.size >= REJECTIONS_KEPT_MAX) this.#rejectionsMs.clear()
-    this.#rejectionsMs.set(message, nowMs)
-    this.#logger.warn(message, { address })
+    if (this.#rejections.isDue(message)) this.#logger.warn(message, { address })
   }
 }
 

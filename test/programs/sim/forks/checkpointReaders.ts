@@ -9,7 +9,7 @@ import {
   SparkQuery,
   seek
 } from '../../../helpers/javaReaders.ts'
-import type { SeededRandom } from '../seededRandom.ts'
+import type { SeededRandom } from '../../../helpers/seededRandom.ts'
 import type { Environment } from './environment.ts'
 
 const RETRY_MS = 500

@@ -1,5 +1,5 @@
 import type { ForkOffsets } from '../../../../src/protocol/index.ts'
-import type { SeededRandom } from '../seededRandom.ts'
+import type { SeededRandom } from '../../../helpers/seededRandom.ts'
 
 export const FORKS = ['takeover', 'restore', 'recreate'] as const
 export type ForkKind = (typeof FORKS)[number]

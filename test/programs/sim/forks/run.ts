@@ -1,7 +1,7 @@
 import process from 'node:process'
+import { SeededRandom } from '../../../helpers/seededRandom.ts'
 import { describe } from '../cluster.ts'
 import { guardGlobals } from '../guard.ts'
-import { SeededRandom } from '../seededRandom.ts'
 import { Environment } from './environment.ts'
 import { drawForkPlan, FORKS, type ForkKind, type ForkPlan } from './plan.ts'
 import { Scenario } from './scenario.ts'

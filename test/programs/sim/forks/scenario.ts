@@ -6,8 +6,8 @@ import {
   restoreBackup,
   takeBackup
 } from '../../../../src/store/index.ts'
+import type { SeededRandom } from '../../../helpers/seededRandom.ts'
 import { CLUSTER } from '../cluster.ts'
-import type { SeededRandom } from '../seededRandom.ts'
 import { Checker } from './checker.ts'
 import { Clients, TOPIC } from './clients.ts'
 import { type Environment, RAFT_PORT, STORE } from './environment.ts'

@@ -8,7 +8,7 @@ import { compareText, getPhysicalOffset } from '../../../../src/protocol/index.t
 import type { Command, KeyValueChange } from '../../../../src/store/index.ts'
 import { decodeCommands, encodeCommand } from '../../../../src/store/tables/commandCodec.ts'
 import { createTables, type Tables } from '../../../../src/store/tables/tables.ts'
-import type { SeededRandom } from '../seededRandom.ts'
+import type { SeededRandom } from '../../../helpers/seededRandom.ts'
 import { Model, type Sent } from './model.ts'
 
 export const TOPIC = 'T'

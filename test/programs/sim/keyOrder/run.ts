@@ -11,7 +11,7 @@ import {
   writeStoredMessage
 } from '../../../../src/protocol/index.ts'
 import type { GroupSettings } from '../../../../src/store/index.ts'
-import { SeededRandom } from '../seededRandom.ts'
+import { SeededRandom } from '../../../helpers/seededRandom.ts'
 import { Environment, GROUP, MESSAGE_BYTES, TOPIC } from './environment.ts'
 import { type Delivery, nameOf, type Sent } from './model.ts'
 

@@ -1,15 +1,21 @@
-import type { Random } from '../../../src/platform/index.ts'
-import { generator } from '../../helpers/generator.ts'
+import type { Random } from '../../src/platform/index.ts'
+import { generator } from './generator.ts'
 
-/** All chance of a simulation: one seed, and a stream of its own for each use, so that one more throw here changes nothing there. */
+/** The random choices of one seed. Each use forks a stream, so that it does not change the others. */
 export class SeededRandom implements Random {
   readonly #seed: number
   readonly #next: () => number
 
-  constructor(seed: number) {
+  /** `skipped` is the number of first draws to discard. Recorded seeds depend on it. */
+  constructor(seed: number, skipped = 3) {
     this.#seed = seed >>> 0
     this.#next = generator(this.#seed)
-    for (let i = 0; i < 3; i++) this.#next()
+    for (let i = 0; i < skipped; i++) this.#next()
+  }
+
+  /** Returns the stream of a history that is run against RocketMQ. */
+  static ofHistory(seed: number): SeededRandom {
+    return new SeededRandom(Math.imul(seed, 0x9e3779b1), 0)
   }
 
   /** Another stream, the same for the same name. */
@@ -46,7 +52,30 @@ export class SeededRandom implements Random {
     return this.#next() < probability
   }
 
-  pick<T>(list: readonly T[]): T {
+  /** Includes both bounds. */
+  int(min: number, max: number): number {
+    return min + this.below(max - min + 1)
+  }
+
+  /** Returns the value, or undefined for a field that the request leaves out. */
+  maybe<T>(value: T, probability = 0.5): T | undefined {
+    return this.chance(probability) ? value : undefined
+  }
+
+  weighted<T>(items: readonly (readonly [weight: number, item: T])[]): T {
+    let rest = this.#next() * items.reduce((sum, [weight]) => sum + weight, 0)
+    for (const [weight, item] of items) {
+      rest -= weight
+      if (rest < 0) return item
+    }
+    return items[0]![1]
+  }
+
+  list<T>(min: number, max: number, item: () => T): T[] {
+    return Array.from({ length: this.int(min, max) }, item)
+  }
+
+  pick<const T>(list: readonly T[]): T {
     return list[this.below(list.length)]!
   }
 
