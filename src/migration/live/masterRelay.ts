@@ -16,8 +16,8 @@ import type { Masters } from './masters.ts'
 
 /** Longer than the clients' long-polling time, ms. */
 const TIMEOUT_MS = 60_000
-/** A request that has waited this long counts as held, ms. */
-const HELD_MS = 10
+/** Half of the time after which our own producer repeats a send at a new leader, ms. */
+const SLOW_SEND_MS = 350
 
 /**
  * Forwards clients' requests to the RocketMQ master that this group replicates. Clients refresh
@@ -33,6 +33,8 @@ export class MasterRelay {
   readonly #links = new Map<Connection, Connection>()
   /** Links on which the master has received the client's heartbeat. */
   readonly #known = new WeakSet<Connection>()
+  /** Clients of which a held send was rejected after a rollback. */
+  readonly #redirected = new WeakSet<Connection>()
   /** Requests in flight, excluding long polls. */
   #inFlight = 0
   #state: 'passing' | 'holding' | 'ended' = 'passing'
@@ -127,8 +129,12 @@ export class MasterRelay {
     this.#isRolledBack = true
     // Our own producer repeats a slow send as soon as the route changes, and RocketMQ ignores the
     // id that marks the repetition. After a rejection, it sends the message there once.
-    if (caller.heldMs >= HELD_MS && fieldText(request, 'sendId') !== undefined)
+    // Its later sends from the same hold must not overtake that one.
+    const limitMs = this.#redirected.has(caller.connection) ? 1 : SLOW_SEND_MS
+    if (caller.heldMs >= limitMs && fieldText(request, 'sendId') !== undefined) {
+      this.#redirected.add(caller.connection)
       return reject('this group was rolled back to RocketMQ')
+    }
     if (request.code !== RequestCode.CONSUMER_SEND_MSG_BACK) return void pass()
     // RocketMQ may have another message at the position of one that this group has delivered. After
     // an error, the client retries the message by itself.
