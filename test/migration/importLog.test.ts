@@ -163,17 +163,21 @@ t.test('a log without its last file', async t => {
 t.test('records that a master in controller mode could not confirm are imported', async t => {
   const root = recorded(t, 'master-4.9.7.tgz')
   const names = readdirSync(join(root, 'commitlog')).sort()
-  const { records } = new RecordedLog(
-    names.map(name => readFileSync(join(root, 'commitlog', name)))
-  )
+  const files = names.map(name => readFileSync(join(root, 'commitlog', name)))
+  const { records } = new RecordedLog(files)
   const last = records.findLast(({ topic }) => topic.startsWith('Fill'))!
   rmSync(join(root, 'abort'))
   writeFileSync(join(root, 'epochFileCheckpoint'), '1\n0\n1-0\n')
   rmSync(join(root, 'consumequeue'), { recursive: true })
-  // The last message is the first of its queue that RocketMQ has to dispatch.
   for (const { topic, queueId, at, size } of records.slice(0, records.indexOf(last)))
     if (topic !== last.topic || queueId !== last.queueId) appendUnit(root, topic, queueId, at, size)
+  const { scan } = await planImport({ platform, root, progress })
+  t.notOk(scan.queues.get(last.topic)?.has(last.queueId), 'a queue with confirmed ones is deleted')
+
+  const number = Math.floor(last.at / SEGMENT_BYTES)
+  putQueueOffset(files[number]!, last.at % SEGMENT_BYTES, 0)
+  writeFileSync(join(root, 'commitlog', names[number]!), files[number]!)
   const { store, verification } = await imported(t, root)
   t.strictSame(verification.differences, [])
-  t.equal(store.queues.maxOffset(last.topic, last.queueId), last.queueOffset + 1)
+  t.equal(store.queues.maxOffset(last.topic, last.queueId), 1)
 })

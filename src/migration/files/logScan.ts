@@ -57,8 +57,8 @@ export interface SourceQueue {
   sinceByte: number
   /** Store time of its last message. */
   lastTimeMs: number
-  /** Whether its last message follows all that RocketMQ has dispatched. */
-  isUnconfirmed: boolean
+  /** Whether its first message follows all that RocketMQ has dispatched. */
+  readonly isUnconfirmed: boolean
   /** The first offsets that the log lacks. That is harmless if the topic was deleted later. */
   gap?: string
 }
@@ -180,9 +180,9 @@ class Scanner {
     }
     const queue = queues.get(queueId)
     const next = queueOffset + 1
-    const isUnconfirmed = this.#message.physicalOffset >= this.#confirmedTo
     if (queue === undefined || queueOffset < queue.next) {
       this.#unknown += queue?.count ?? 0
+      const isUnconfirmed = this.#message.physicalOffset >= this.#confirmedTo
       const start = { first: queueOffset, sinceByte: byte }
       queues.set(queueId, { ...start, next, count: 1, lastTimeMs, isUnconfirmed })
       return
@@ -191,7 +191,6 @@ class Scanner {
     queue.next = next
     queue.count += 1
     queue.lastTimeMs = lastTimeMs
-    queue.isUnconfirmed = isUnconfirmed
   }
 
   /** Whether RocketMQ has processed the record. The group's offset is the last such record. */

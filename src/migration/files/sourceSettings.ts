@@ -92,7 +92,10 @@ export async function readSettings(disk: Disk, root: string): Promise<SourceSett
     queueEnds: ends,
     queuedTo,
     queuedUntilMs: queuedTo > 0 ? flushedMs : 0,
-    hasEpochs: await disk.exists(join(root, 'epochFileCheckpoint')),
+    // Either file may be configured to lie elsewhere.
+    hasEpochs:
+      (await disk.exists(join(root, 'epochFileCheckpoint'))) ||
+      (await disk.exists(join(root, 'brokerIdentity'))),
     wasAborted
   }
 }
