@@ -28,10 +28,13 @@ export async function sentBy(
   for (const group of groups) {
     const name = stepName(origin, group, uniqueKey, properties)
     if (!mayHaveMarker(store, name, 0)) continue
+    // The copy of a relocated marker has the same body.
+    const counted = new Set<string>()
     for (const marker of await newestMarkers(store, name, STEPS_MAX)) {
       const { body, physicalOffset } = decodeStoredMessage(marker)
       const ids = body.toString().split(' ').slice(1)
-      total += ids.length
+      if (!counted.has(String(body))) total += ids.length
+      counted.add(String(body))
       let position = physicalOffset + marker.length
       for (const uniqueId of ids) {
         const bytes = reads++ < SENT_MAX ? await store.lookups.messageAt(position) : null

@@ -11,10 +11,13 @@ import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { originIdOf } from '../../core/originId.ts'
 import { meanSize, type PinnedMessages, SIZE_SAMPLES } from '../../core/pinned.ts'
-import { findMarker } from '../../produce/jobs/markers.ts'
+import { findMarker, mayHaveMarker, newestMarkers } from '../../produce/jobs/markers.ts'
 import { copyForTopic } from '../../produce/validation/delivery.ts'
 import { stepName } from '../completion/stepName.ts'
 import { positionOf } from './inFlight.ts'
+
+/** Maximum number of markers that move with a job. Messages with one id share their name. */
+const MARKERS_MAX = 16
 
 /** Pins in-flight messages. After relocation their checkpoint refers to the copy. */
 export function pinnedPops(broker: CoreContext): PinnedMessages {
@@ -58,8 +61,8 @@ async function* copiesBefore(
         ? position === null && store.tables.compacted.has(checkpoint.topic)
         : dropIfHidden(store, subjectIn(stored, checkpoint.group)) !== null
     if (stored !== null && !isObsolete) {
-      const marker = await stepMarkerOf(store, stored, checkpoint.group)
-      if (marker !== null) yield copyForTopic(marker, MARKERS_TOPIC, 0, storeHost)
+      for (const marker of await stepMarkersOf(store, stored, checkpoint.group))
+        yield copyForTopic(marker, MARKERS_TOPIC, 0, storeHost)
       yield relocatedCopy(stored, checkpoint, storeHost)
     } else if (isObsolete) {
       const { group, topic, queueId, startOffset, popTime } = checkpoint
@@ -69,9 +72,18 @@ async function* copiesBefore(
   }
 }
 
-/** Finds the step of a job that a reset has repeated. Without its marker, it is sent again. */
-function stepMarkerOf(store: Store, stored: Buffer, group: string): Promise<Buffer | null> {
+/**
+ * Resolves to the markers that may be of a job's step, oldest first. A job that a reset has repeated
+ * would send its step again without its marker.
+ */
+async function stepMarkersOf(store: Store, stored: Buffer, group: string): Promise<Buffer[]> {
   const message = decodeStoredMessage(stored)
   const id = message.properties.get(MessageProperty.UNIQ_KEY) ?? originIdOf(message)
-  return findMarker(store, stepName(subjectIn(stored, group).origin, group, id, message.properties))
+  const name = stepName(subjectIn(stored, group).origin, group, id, message.properties)
+  const local = mayHaveMarker(store, name, 0) ? await newestMarkers(store, name, MARKERS_MAX) : []
+  const isOffloaded = local.length === 0 && message.storeTimestamp <= store.lookups.offloadedMs
+  const tiered = isOffloaded ? await findMarker(store, name, 0, true) : null
+  // The copy of a marker has its body.
+  const distinct = new Map(local.map(each => [String(decodeStoredMessage(each).body), each]))
+  return tiered === null ? [...distinct.values()].reverse() : [tiered]
 }
