@@ -30,7 +30,7 @@ export function partitionPoint(length: number, isBefore: (index: number) => bool
   return low
 }
 
-/** Like `partitionPoint`, for the numbers from `low` to before `high`, with a test that must read. */
+/** Like `partitionPoint`, for the numbers from `low` to before `high`, with a test that waits. */
 export async function partitionPointIn(
   low: number,
   high: number,

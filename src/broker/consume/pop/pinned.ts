@@ -73,8 +73,8 @@ async function* copiesBefore(
 }
 
 /**
- * Resolves to the markers that may be of a job's step, oldest first. A job that a reset has repeated
- * would send its step again without its marker.
+ * Resolves to the markers that may be of a job's step, oldest first. A job that a reset has
+ * repeated would send its step again without its marker.
  */
 async function stepMarkersOf(store: Store, stored: Buffer, group: string): Promise<Buffer[]> {
   const message = decodeStoredMessage(stored)
