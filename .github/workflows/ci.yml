@@ -26,14 +26,17 @@ jobs:
           cache-dependency-path: test/programs/interop/**/pom.xml
       # Some fault injections need network namespaces and mounts, hence root.
       - run: sudo -E env "PATH=$PATH" bash .ci/run
-  # The README's test command on the other supported versions of Node.js.
+  # The README's commands on the other supported versions of Node.js, and on macOS.
   node:
-    runs-on: ubuntu-24.04
+    runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     strategy:
       fail-fast: false
       matrix:
+        os: [ubuntu-24.04]
         node: [20, 22, 24]
+        include:
+          - { os: macos-15, node: 26 }
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
@@ -41,3 +44,4 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - run: scripts/test.sh
+      - run: scripts/fast-try.sh && scripts/fast-try.sh stop

@@ -1,4 +1,4 @@
-# Builds, signs and publishes the release of a tag such as v0.2.0. See docs/internals/releasing.md.
+# Builds, signs and publishes the release of a tag such as v0.3.0. See docs/internals/releasing.md.
 name: Release
 on:
   push:
