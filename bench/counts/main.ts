@@ -2,7 +2,7 @@
  * Counts what each kind of message costs, and exits with 1 if that differs from the recorded
  * counts. `--write` records them instead. bench/usage.md describes them.
  *
- *   npm run bench:counts -- [--write]
+ *   node build/bench/counts/main.js [--write]
  */
 import { readFile, writeFile } from 'node:fs/promises'
 import process from 'node:process'
@@ -33,7 +33,7 @@ if (values.write) {
   const verdict =
     found.length === 0
       ? `The counts match ${FILE}.`
-      : `FAILED. If this is intended, run "npm run bench:counts -- --write" and commit ${FILE}.`
+      : `FAILED. If this is intended, run "node build/bench/counts/main.js --write" and commit ${FILE}.`
   console.log(['', ...found, verdict].join('\n'))
   process.exitCode = found.length === 0 ? 0 : 1
 }

@@ -2,7 +2,7 @@
  * Plots the output of `npm run bench -- --json FILE`: throughput against latency, and CPU time per
  * message by process.
  *
- *   npm run bench:plots -- FILE [DIRECTORY]
+ *   node build/bench/report/plots.js FILE [DIRECTORY]
  *
  * Writes one SVG per chart, and a page with all of them, to the directory (default: FILE with
  * `-plots` instead of its extension).
@@ -16,7 +16,7 @@ import type { Saved } from './results.ts'
 const [file, directory] = process.argv.slice(2)
 if (file === undefined) {
   console.error(
-    'npm run bench:plots -- FILE [DIRECTORY]: FILE is what "npm run bench" wrote with --json.'
+    'node build/bench/report/plots.js FILE [DIRECTORY]: FILE is what "npm run bench" wrote with --json.'
   )
   process.exit(2)
 }

@@ -2,7 +2,7 @@
  * Measures a million delayed messages: their memory cost, how late each is delivered, and that a
  * restart or failover neither delays nor duplicates any:
  *
- *   npm run delays -- [--messages 1000000] [--spread 300] [--restart] [--group] [--rate 1000]
+ *   node build/bench/scenarios/delays.js [--messages 1000000] [--spread 300] [--restart] [--group] [--rate 1000]
  *     [--fill 10000] [--size 256] [--flush SYNC_FLUSH]
  *
  * Sends that many delay-level messages and as many timer messages (TIMER_DELIVER_MS), at `--fill` a

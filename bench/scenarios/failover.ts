@@ -2,9 +2,9 @@
  * Repeatedly kills the leader (SIGKILL) while unmodified Java clients with default settings send
  * and consume:
  *
- *   npm run failover -- [--kills 20] [--pause 15] [--clients 4.9.8,5.5.0] [--machine] [--rocketmq]
- *   npm run failover -- --address haproxy|keepalived [--cut] [--kills 20] …
- *   npm run failover -- --replace 4.9.7|5.5.0|4.9.7-dledger|5.5.0-dledger [--stored MB] [--elect]
+ *   scripts/suite.sh failover [--kills 20] [--pause 15] [--clients 4.9.8,5.5.0] [--machine] [--rocketmq]
+ *   scripts/suite.sh failover --address haproxy|keepalived [--cut] [--kills 20] …
+ *   scripts/suite.sh failover --replace 4.9.7|5.5.0|4.9.7-dledger|5.5.0-dledger [--stored MB] [--elect]
  *
  * Per client version, one process runs a plain, an ordered and a transactional producer, each with
  * a push consumer (test/programs/interop/failover). Prints the failed sends, the longest send and the

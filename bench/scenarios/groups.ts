@@ -1,7 +1,7 @@
 /**
  * Compares sends to one group and to three, on one core and on all cores, in interleaved rounds:
  *
- *   npm run groups -- [--rounds 4] [--seconds 4] [--size 1024]
+ *   node build/bench/scenarios/groups.js [--rounds 4] [--seconds 4] [--size 1024]
  *
  * Each group has three members. Load generators and brokers share the cores. Both setups get the
  * same load processes with the same number of requests in flight. All groups are warmed up first,

@@ -2,7 +2,7 @@
  * Measures the cost of many topics, groups, clients and messages on one broker, alternating sends
  * to it with sends to an empty broker:
  *
- *   npm run scale -- [--topics 10000] [--groups 2000] [--clients 5000] [--backlog 1000000]
+ *   node build/bench/scenarios/scale.js [--topics 10000] [--groups 2000] [--clients 5000] [--backlog 1000000]
  *     [--seconds 5]
  *
  * Two brokers (single-member groups with ASYNC_FLUSH, so that the disk does not hide the CPU cost),

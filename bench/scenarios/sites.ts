@@ -2,7 +2,7 @@
  * Runs three members in one site and their slave in another, with a round trip of 50 ms (needs
  * Linux, root and a C compiler):
  *
- *   npm run sites -- [--rate 2000] [--seconds 10] [--size 1024] [--trip 50] [--witness]
+ *   scripts/suite.sh sites [--rate 2000] [--seconds 10] [--size 1024] [--trip 50] [--witness]
  *
  * Under load, it measures the slave's lag and switches the group over and back. Then it cuts the
  * link, fails over to the slave, restores the link, and fails back. Exits 1 if offsets differ, or

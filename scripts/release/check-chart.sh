@@ -1,6 +1,6 @@
 #!/bin/sh
 # Regenerates the derived files: the chart's schema, its copies of deploy/prometheus, and the
-# plain manifests. Then tests what the chart renders. Needs helm; `npm run kubernetes` installs it for real.
+# plain manifests. Then tests what the chart renders. Needs helm; `scripts/suite.sh kubernetes` installs it for real.
 set -eu
 cd "$(dirname "$0")/../.."
 chart=deploy/kubernetes/ledgermq

@@ -1,6 +1,6 @@
 /**
  * Makes each alert of deploy/prometheus fire and resolve on a real cluster with a real Prometheus:
- * `npm run alerts [-- PART OF A SCENE'S TITLE …]`. Needs root, and mounts and a network of its own.
+ * `scripts/suite.sh alerts [-- PART OF A SCENE'S TITLE …]`. Needs root, and mounts and a network of its own.
  */
 import process from 'node:process'
 import { conditions } from '../../../src/broker/admin/conditions/index.ts'

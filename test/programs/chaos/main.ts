@@ -1,6 +1,6 @@
 /**
  * Real processes on real disks and sockets are disturbed while clients work; then what the clients saw is judged (docs/internals/durability.md).
- * `npm run chaos -- --help` shows the options.
+ * `scripts/suite.sh chaos --help` shows the options.
  *
  * Leaves histories and report.html in the directory. Ends with status 1 when something does not hold, with 2 when it cannot run here.
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run test:differential`: sends the same seeded requests to RocketMQ and to LedgerMQ, and fails
+ * `scripts/suite.sh differential`: sends the same seeded requests to RocketMQ and to LedgerMQ, and fails
  * on each difference that differences/ does not list. See docs/internals/differential-test.md.
  */
 import { parseArgs } from 'node:util'

@@ -1,5 +1,5 @@
 /**
- * Checks the examples in the documents: `npm run docs:examples [-- PAGE …]`.
+ * Checks the examples in the documents: `scripts/suite.sh examples [-- PAGE …]`.
  * `<!-- not run: the reason -->` on the line before a block excludes it.
  */
 import { spawnSync } from 'node:child_process'

@@ -1,4 +1,4 @@
-/** Checks the site that `npm run docs:site` built: its links, its layout and its search. */
+/** Checks the site that `scripts/docs/site.sh` built: its links, its layout and its search. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'

@@ -1,5 +1,5 @@
 // tier: default; needs: helm
-/** The manifests that Helm renders from the chart. `npm run kubernetes` installs them. */
+/** The manifests that Helm renders from the chart. `scripts/suite.sh kubernetes` installs them. */
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import process from 'node:process'

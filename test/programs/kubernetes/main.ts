@@ -2,7 +2,7 @@
  * Installs the chart's examples on a real control plane, with processes for containers, and changes
  * them under load. Exits 1 if a step or a send fails, or an acknowledged message is missing.
  *
- *   npm run kubernetes -- [kind] [company] [cloud] [secured] [outage]
+ *   scripts/suite.sh kubernetes [kind] [company] [cloud] [secured] [outage]
  *     [--earlier CLONE] [--definitions FOLDER]
  *
  * Needs root, iproute2, and these on the PATH: etcd, kube-apiserver, kube-controller-manager,

@@ -1,7 +1,7 @@
 /**
  * Rehearses docs/start/migration.md with its own command lines, on a real RocketMQ with accounts:
  *
- *   npm run test:migration -- [--seeds 1..5] [--release 5.5.1] [--source dledger|master|controller]
+ *   scripts/suite.sh migration [--seeds 1..5] [--release 5.5.1] [--source dledger|master|controller]
  *                             [--rounds 1] [--jobs 1] [--java]
  *
  * Each seed makes a random history, replaces RocketMQ with three members while clients run, adds

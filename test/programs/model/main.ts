@@ -1,12 +1,12 @@
 /**
  * Runs random scenarios of all features against the reference model (model.ts), and exits with
- * status 1 if one fails. `npm run test:model -- --help` shows the options.
+ * status 1 if one fails. `scripts/suite.sh model --help` shows the options.
  */
 import process from 'node:process'
 import { Command } from 'commander'
 import { run, type Scenario, scenarioOf, shrink } from './run.ts'
 
-const options = new Command('test:model')
+const options = new Command('model')
   .option('--seeds <first..last>', 'run these, and list those that fail', '1..100')
   .option('--first', 'stop at the first seed that fails')
   .option('--seed <number,…>', 'run these, and print their logs')
@@ -40,7 +40,7 @@ async function runMany(range: string): Promise<boolean> {
     if (seed % 100 === 0) console.log(`at seed ${seed}, ${failed} failed`)
     if (violation === null) continue
     failed += 1
-    console.log(`npm run test:model -- --seed ${seed} # ${violation}`)
+    console.log(`scripts/suite.sh model --seed ${seed} # ${violation}`)
     if (options.first) return false
   }
   for (const [name, count] of [...reached].sort()) console.log(`${count}\t${name}`)

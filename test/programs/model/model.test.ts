@@ -11,7 +11,7 @@ t.setTimeout(600_000)
 t.test('random scenarios of all features agree with the reference model', async t => {
   for (let seed = 1; seed <= sized(2, 25); seed++) {
     const { violation } = await run(scenarioOf(seed))
-    t.equal(violation, null, `npm run test:model -- --seed ${seed}`)
+    t.equal(violation, null, `scripts/suite.sh model --seed ${seed}`)
   }
 })
 

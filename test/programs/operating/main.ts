@@ -1,6 +1,6 @@
 /**
  * Runs the recipes of docs/operating, line by line, on a cluster with TLS and accounts:
- * `npm run docs:recipes`. Only placeholders and example values are replaced. Needs iproute2, procps, OpenSSL
+ * `scripts/suite.sh operating`. Only placeholders and example values are replaced. Needs iproute2, procps, OpenSSL
  * and namespaces.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,6 @@
 /**
  * Runs the programs of examples/postgres against a real PostgreSQL, and kills them or holds them up
- * at their awkward steps: `npm run test:postgres`. Starts a server, unless PGHOST names one (with
+ * at their awkward steps: `scripts/suite.sh postgres`. Starts a server, unless PGHOST names one (with
  * PGPORT and PGUSER; no TLS). Uses a schema of its own.
  */
 import { writeFileSync } from 'node:fs'

@@ -5,10 +5,10 @@ import { thorough } from '../../helpers/needs.ts'
 import { evaluate } from './checks.ts'
 import { FuzzRun } from './fuzzRun.ts'
 
-/** A fixed share of the tests' time, the same requests each time; `npm run fuzz` draws others, for as long as one likes. */
+/** A fixed share of the tests' time, the same requests each time; `scripts/suite.sh fuzz` draws others, for as long as one likes. */
 const SECONDS = 3
 const SEED = '46'
-/** Other tests share the machine. `npm run fuzz` holds the broker to a client's usual 3 s. */
+/** Other tests share the machine. `scripts/suite.sh fuzz` holds the broker to a client's usual 3 s. */
 const TIMEOUT_MS = 15_000
 
 t.test(
@@ -16,7 +16,7 @@ t.test(
   thorough(),
   async t => {
     const seed = Number(process.env['FUZZ_SEED'] ?? SEED)
-    t.comment(`seed ${seed}: FUZZ_SEED=${seed} or npm run fuzz -- --members 1 --seed ${seed}`)
+    t.comment(`seed ${seed}: FUZZ_SEED=${seed} or scripts/suite.sh fuzz --members 1 --seed ${seed}`)
     const limits = { seconds: SECONDS, timeoutMs: TIMEOUT_MS }
     const run = new FuzzRun({ ...limits, seed, members: 1, directory: t.testdir() })
     const report = await run.run()

@@ -45,7 +45,7 @@ function differential(release: string): Target {
     name: `differential-${release}`,
     share: 1,
     release,
-    command: seed => `npm run test:differential -- --release ${release} --seeds ${seed}`,
+    command: seed => `scripts/suite.sh differential --release ${release} --seeds ${seed}`,
     async run(seed) {
       let violation: string | null = null
       const skipped = await runDifferential(release, ['--seeds', `${seed}`], (_, found) => {
@@ -88,7 +88,7 @@ export const TARGETS: readonly Target[] = [
   {
     name: 'model',
     share: 2,
-    command: seed => `npm run test:model -- --seed ${seed}`,
+    command: seed => `scripts/suite.sh model --seed ${seed}`,
     async run(seed) {
       const { run, scenarioOf } = await import('../model/run.ts')
       return run(scenarioOf(seed))

@@ -7,7 +7,7 @@
  * bug. A crash, a timeout, or an edit that no longer matches the code is reported as such and fails
  * the run.
  *
- *   npm run sim:mutants -- [--only M10,M12] [--seeds 1..100] [--core-seeds 1..20000] [--workers 2]
+ *   scripts/suite.sh mutants [--only M10,M12] [--seeds 1..100] [--core-seeds 1..20000] [--workers 2]
  *
  * Ends with a Markdown table: bug, found by, seeds needed, what was broken.
  */

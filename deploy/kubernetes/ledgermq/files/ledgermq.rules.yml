@@ -1,6 +1,6 @@
 # Alert rules for brokers with metricsExporterType=PROM. Load them with `rule_files` in prometheus.yml.
 # Tested by ledgermq.test.yml: promtool test rules ledgermq.test.yml
-# "Alerts" in docs/operating/monitoring.md has the remedies; `npm run alerts` fires each on a real cluster.
+# "Alerts" in docs/operating/monitoring.md has the remedies; `scripts/suite.sh alerts` fires each on a real cluster.
 # Aggregations keep `namespace`: releases in different namespaces of Kubernetes can have the same names.
 groups:
   - name: ledgermq
