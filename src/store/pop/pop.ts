@@ -11,6 +11,7 @@
  * their number, in which one with a long failure text counts several times.
  */
 
+import { pushTo } from '../../platform/index.ts'
 import type { Failure } from '../../protocol/index.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
 import { QuotaUsage, type QuotaUsageView } from '../state/quotaUsage.ts'
@@ -222,8 +223,10 @@ export class PopQueue implements PopQueueRef {
   readonly group: string
   readonly topic: string
   readonly queueId: number
-  /** Keyed by `startOffset popTime`. */
-  readonly checkpoints = new Map<string, PopCheckpoint>()
+  /** In the order of their creation. */
+  readonly checkpoints = new Set<PopCheckpoint>()
+  /** The same by start offset. Several share one only after a rewind. */
+  readonly #byStart = new Map<number, PopCheckpoint[]>()
   /** The checkpoints with a destination, by their start offset. */
   readonly returned = new Map<number, PopCheckpoint>()
   /** Number of messages. */
@@ -233,6 +236,22 @@ export class PopQueue implements PopQueueRef {
     this.group = group
     this.topic = topic
     this.queueId = queueId
+  }
+
+  find(startOffset: number, popTime: number): PopCheckpoint | undefined {
+    return this.#byStart.get(startOffset)?.find(each => each.popTime === popTime)
+  }
+
+  add(checkpoint: PopCheckpoint): void {
+    this.checkpoints.add(checkpoint)
+    pushTo(this.#byStart, checkpoint.startOffset, checkpoint)
+  }
+
+  delete(checkpoint: PopCheckpoint): void {
+    this.checkpoints.delete(checkpoint)
+    const same = this.#byStart.get(checkpoint.startOffset)!
+    if (same.length === 1) this.#byStart.delete(checkpoint.startOffset)
+    else same.splice(same.indexOf(checkpoint), 1)
   }
 }
 
@@ -277,14 +296,14 @@ export class PopTable implements PopView {
   }
 
   find(ref: PopCheckpointRef): PopCheckpoint | undefined {
-    return this.#queues.get(popQueueName(ref))?.checkpoints.get(checkpointName(ref))
+    return this.#queues.get(popQueueName(ref))?.find(ref.startOffset, ref.popTime)
   }
 
   findByHandle(ref: PopCheckpointRef, offset: number): PopCheckpoint | undefined {
-    const named = this.find(ref)
+    const queue = this.#queues.get(popQueueName(ref))
+    const named = queue?.find(ref.startOffset, ref.popTime)
     if (named?.has(offset) === true) return named
-    const { group, topic, queueId, popTime } = ref
-    const own = this.find({ group, topic, queueId, popTime, startOffset: offset })
+    const own = queue?.find(offset, ref.popTime)
     return own?.has(offset) === true ? own : undefined
   }
 
@@ -340,7 +359,24 @@ export class PopTable implements PopView {
       Pick<PopCheckpointRecord, 'copies' | 'failures' | 'destination' | 'failure'>
   ): PopCheckpoint {
     const left = take.offsets.length === POP_MESSAGES_MAX ? -1 : (1 << take.offsets.length) - 1
-    const checkpoint = this.#put({ ...take, left })
+    // A literal has one shape for all callers. Spreading `take` cost a tenth of a retry.
+    const { group, topic, queueId, startOffset, popTime, invisibleMs, position, offsets } = take
+    const { copies, failures, destination, failure } = take
+    const checkpoint = this.#put({
+      group,
+      topic,
+      queueId,
+      startOffset,
+      popTime,
+      invisibleMs,
+      position,
+      offsets,
+      left,
+      copies,
+      failures,
+      destination,
+      failure
+    })
     checkpoint.attempt = take.attempt
     checkpoint.gateway = take.gateway
     this.#added.push(checkpoint)
@@ -383,7 +419,7 @@ export class PopTable implements PopView {
       failures: change.failures,
       destination: change.destination,
       failure: change.failure ?? checkpoint.failure,
-      ...(copy === undefined ? {} : { copies: [[offset, copy]] })
+      copies: copy === undefined ? undefined : [[offset, copy]]
     })
     if (change.destination === undefined) own.holder = checkpoint.holder
     return true
@@ -434,7 +470,7 @@ export class PopTable implements PopView {
     const checkpoint = new PopCheckpoint(queue, this.#merged(queue, record))
     // The merge may have removed the queue.
     this.#queues.set(name, queue)
-    queue.checkpoints.set(checkpointName(checkpoint), checkpoint)
+    queue.add(checkpoint)
     queue.inFlight += checkpoint.remaining
     if (checkpoint.destination !== undefined) queue.returned.set(checkpoint.startOffset, checkpoint)
     this.usage.add(queue.group, checkpoint.weight)
@@ -449,7 +485,7 @@ export class PopTable implements PopView {
    * flight. Beyond 32 messages the older ones are dropped, because the rewind redelivers them.
    */
   #merged(queue: PopQueue, record: PopCheckpointRecord): PopCheckpointRecord {
-    const before = queue.checkpoints.get(checkpointName(record))
+    const before = queue.find(record.startOffset, record.popTime)
     if (before === undefined) return record
     const offsets = [...new Set([...record.offsets, ...before.remainingOffsets()])]
       .slice(0, POP_MESSAGES_MAX)
@@ -471,7 +507,7 @@ export class PopTable implements PopView {
     queue.inFlight -= 1
     this.#dirty.add(checkpoint)
     if (checkpoint.remaining > 0) return true
-    queue.checkpoints.delete(checkpointName(checkpoint))
+    queue.delete(checkpoint)
     this.#removed(checkpoint)
     if (queue.checkpoints.size === 0) this.#queues.delete(popQueueName(queue))
     return true
@@ -490,13 +526,4 @@ export class PopTable implements PopView {
 
 function unackedOffsetsOf({ offsets, left }: PopCheckpointRecord): number[] {
   return offsets.filter((_, i) => (left & (1 << i)) !== 0)
-}
-
-/** The acknowledgements of steps name one checkpoint many times in a row. */
-let lastName = { startOffset: -1, popTime: -1, text: '-1 -1' }
-
-function checkpointName({ startOffset, popTime }: PopCheckpointRef): string {
-  if (startOffset !== lastName.startOffset || popTime !== lastName.popTime)
-    lastName = { startOffset, popTime, text: `${startOffset} ${popTime}` }
-  return lastName.text
 }

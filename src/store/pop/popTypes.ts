@@ -80,5 +80,5 @@ export interface PopCheckpointRecord extends PopCheckpointRef, ReturnedJob {
   /** As in `PopChange`. */
   readonly failures?: number | undefined
   /** Log positions of copies. */
-  readonly copies?: readonly (readonly [offset: number, position: number])[]
+  readonly copies?: readonly (readonly [offset: number, position: number])[] | undefined
 }

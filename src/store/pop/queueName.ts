@@ -1,20 +1,25 @@
 import { BoundedMap } from '../../platform/index.ts'
 import type { PopQueueRef } from './popTypes.ts'
 
-const NAMES_MAX = 2_048
+const TOPICS_MAX = 2_048
+const QUEUES_MAX = 16
 
 /**
- * The last name of each topic. A delivery looks its queue up a dozen times, and a new string must
- * be hashed and compared again.
+ * The names of each topic's last group, by queue id. A delivery looks its queue up a dozen times,
+ * and a new string must be hashed and compared again.
  */
-const recent = new BoundedMap<string, { group: string; queueId: number; name: string }>(NAMES_MAX)
+const recent = new BoundedMap<string, { readonly group: string; readonly names: string[] }>(
+  TOPICS_MAX
+)
 
 /** Returns `topic@group@queueId`, the key of a group's queue in maps and records. */
 export function popQueueName({ topic, group, queueId }: PopQueueRef): string {
-  const known = recent.get(topic)
-  if (known?.queueId === queueId && known.group === group) return known.name
-  const name = `${topic}@${group}@${queueId}`
-  if (known === undefined) recent.set(topic, { group, queueId, name })
-  else Object.assign(known, { group, queueId, name })
-  return name
+  if (!(queueId >= 0 && queueId < QUEUES_MAX)) return `${topic}@${group}@${queueId}`
+  let known = recent.get(topic)
+  if (known?.group !== group) {
+    known = { group, names: [] }
+    recent.set(topic, known)
+  }
+  known.names[queueId] ??= `${topic}@${group}@${queueId}`
+  return known.names[queueId]
 }

@@ -1,6 +1,7 @@
 /** Retries as pops deliver them. */
 import {
   ByteRange,
+  decodeProperties,
   decodeStoredMessage,
   encodeHost,
   encodePopHandle,
@@ -8,13 +9,17 @@ import {
   type Failure,
   getPropertiesRange,
   getQueueOffset,
+  getReconsumeTimes,
   MessageProperty,
   type PopHandle,
   PROPERTIES_BYTES_MAX,
+  putInt32,
   putPhysicalOffset,
+  putReconsumeTimes,
   type StoredMessage,
   setFailure,
   storedMessageSize,
+  storedTopicOf,
   writeStoredMessage
 } from '../../../protocol/index.ts'
 import { earlierFailures } from '../../produce/failed/index.ts'
@@ -36,10 +41,16 @@ export function withFailures(
   failure: Failure | undefined
 ): Buffer {
   if (failures === 0) return stored
-  const message = decodeStoredMessage(stored)
-  setFailure(message.properties, failure ?? null, false)
-  const reconsumeTimes = earlierFailures(message) + failures
-  return rewritten({ ...message, reconsumeTimes }, encodeProperties(message.properties))
+  getPropertiesRange(stored, 0, range)
+  const { start } = range
+  const properties = decodeProperties(stored, start, range.end)
+  setFailure(properties, failure ?? null, false)
+  const bytes = Buffer.concat([stored.subarray(0, start), encodeProperties(properties)])
+  const earlier = { topic: storedTopicOf(stored), reconsumeTimes: getReconsumeTimes(stored, 0) }
+  putInt32(bytes, 0, bytes.length)
+  putReconsumeTimes(bytes, 0, earlierFailures(earlier) + failures)
+  bytes.writeUInt16BE(bytes.length - start, start - 2)
+  return bytes
 }
 
 /**
