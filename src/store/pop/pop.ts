@@ -358,7 +358,7 @@ export class PopTable implements PopView {
     take: Omit<PoppedBatch, 'expectedOffset' | 'nextOffset'> &
       Pick<PopCheckpointRecord, 'copies' | 'failures' | 'destination' | 'failure'>
   ): PopCheckpoint {
-    const left = take.offsets.length === POP_MESSAGES_MAX ? -1 : (1 << take.offsets.length) - 1
+    const left = (2 ** take.offsets.length - 1) | 0
     // A literal has one shape for all callers. Spreading `take` cost a tenth of a retry.
     const { group, topic, queueId, startOffset, popTime, invisibleMs, position, offsets } = take
     const { copies, failures, destination, failure } = take
