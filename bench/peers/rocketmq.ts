@@ -26,6 +26,8 @@ const exec = promisify(execFile)
 export const VERSION = '4.9.7'
 /** Version of the Java producer; its class path holds the client only. */
 export const CLIENT_VERSION = '4.9.8'
+/** RocketMQ's default, as a line for `more`. */
+export const NO_FSYNC = 'flushDiskType=ASYNC_FLUSH'
 const NODES = 3
 /** A broker also listens on its configured port minus 2 and plus 1. */
 const PORTS_PER_BROKER = 4
@@ -90,7 +92,8 @@ export class RocketMq implements System {
     this.#isKept = directory !== ''
     this.security = security
     this.#mode = mode
-    const kind = mode === 'dledger' ? 'DLedger, no fsync' : 'controller, fsync'
+    const flush = mode === 'dledger' || more.includes(NO_FSYNC) ? 'no fsync' : 'fsync'
+    const kind = `${mode === 'dledger' ? 'DLedger' : 'controller'}, ${flush}`
     this.name = `RocketMQ ${version} ${kind}${security === 'open' ? '' : ', accounts'}`
     this.#version = version
     this.#heap = heap

@@ -42,6 +42,14 @@ export interface SavedSystem {
   reports: Report[]
 }
 
+/** The file of `scenarios/jobs.ts --json`. `tookMs` has one time for each round. */
+export interface SavedJobs {
+  machine: string
+  jobs: number
+  concurrency: number
+  series: { system: string; isBulk: boolean; tookMs: number[] }[]
+}
+
 export function saved({ rows, cases, ...rest }: Result): Saved {
   return {
     ...rest,

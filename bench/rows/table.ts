@@ -11,7 +11,7 @@ import { WARM_UP_HEAD, warmUntilLevel, warmUpLine } from '../harness/warmUp.ts'
 import { measureProducer, resolveProducer } from '../peers/javaProducer.ts'
 import { kafkaSystems } from '../peers/kafka.ts'
 import { Nats } from '../peers/nats.ts'
-import { RocketMq } from '../peers/rocketmq.ts'
+import { NO_FSYNC, RocketMq } from '../peers/rocketmq.ts'
 import { CASES_HEAD, type Case, caseLine, lastRejection, uncertainty } from '../report/cases.ts'
 import {
   known,
@@ -43,6 +43,9 @@ const PEERS: Readonly<Record<PeerName, (options: Options) => System[]>> = {
       : [])
   ],
   rocketmq5: () => [new RocketMq({ version: '5.5.1', mode: 'controller', more: NO_FAST_FAILURE })],
+  'rocketmq5-async': () => [
+    new RocketMq({ version: '5.5.1', mode: 'controller', more: [...NO_FAST_FAILURE, NO_FSYNC] })
+  ],
   kafka: kafkaSystems
 }
 

@@ -4,12 +4,13 @@
  * respond.
  *
  *   npm run build -- --all && node build/bench/scenarios/jobs.js [--jobs 10000] [--concurrency 20]
- *     [--rounds 5] [--members 1]
+ *     [--rounds 5] [--members 1] [--json FILE]
  *
  * Needs Linux and `redis-server` (or REDIS_SERVER). Installs BullMQ into ~/.cache/ledgermq-bench.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
+import { writeFile } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { Brokers } from '../brokers.ts'
@@ -17,6 +18,8 @@ import { cpuSeconds } from '../harness/processes.ts'
 import type { Round, Spent } from '../loads/jobLoad.ts'
 import { installBullMq, Redis } from '../peers/redis.ts'
 import { median } from '../report/figures.ts'
+import type { SavedJobs } from '../report/results.ts'
+import { machine } from '../rows/table.ts'
 
 /** As a topic has that its first message creates. */
 const QUEUES = 4
@@ -26,7 +29,8 @@ const { values } = parseArgs({
     jobs: { type: 'string', default: '10000' },
     concurrency: { type: 'string', default: '20' },
     rounds: { type: 'string', default: '5' },
-    members: { type: 'string', default: '1' }
+    members: { type: 'string', default: '1' },
+    json: { type: 'string' }
   }
 })
 const jobs = Number(values.jobs)
@@ -43,6 +47,8 @@ interface Side {
 }
 
 type Result = Spent & { readonly serverCpuMs: number }
+
+const saved: SavedJobs = { machine: machine(), jobs, concurrency, series: [] }
 
 function startLoad(...args: string[]): ChildProcess {
   return fork(fileURLToPath(new URL('../loads/jobLoad.js', import.meta.url)), args)
@@ -74,6 +80,11 @@ async function compare(sides: readonly [Side, Side], isBulk: boolean): Promise<v
       results[i]!.push(await measure(sides[i]!, { queue, jobs, concurrency, isBulk }))
   }
   const [own, other] = results.map((all, i) => {
+    saved.series.push({
+      system: sides[i]!.name,
+      isBulk,
+      tookMs: all.slice(1).map(each => each.tookMs)
+    })
     const of = (read: (result: Result) => number): number => median(all.slice(1).map(read))
     const figures = [
       of(each => each.tookMs),
@@ -118,6 +129,7 @@ try {
   console.log('|---|---|---|---|---|---|')
   await compare(sides, false)
   await compare(sides, true)
+  if (values.json) await writeFile(values.json, `${JSON.stringify(saved, null, 1)}\n`)
 } finally {
   for (const load of loads) load.kill('SIGKILL')
   await Promise.all([brokers.end(), redis.stop()])

@@ -1,0 +1,30 @@
+#!/bin/sh
+# Measures the raw data of bench/README.md anew, in about 45 minutes. Each peer runs beside our
+# cluster only, because an idle JVM takes a third of a core. bench/usage.md lists what they need.
+#
+#   bench/measure.sh [NAME ...]   with the recommended Node.js on the PATH; names select files of bench/results
+#   NODE_20=DIRECTORY             the directory of Node.js 20's program, for the file node20
+set -eu
+cd "$(dirname "$0")/.."
+scripts/build.sh --all
+out="$(mktemp -d)"
+trap 'rm -rf "$out"' EXIT
+
+run() { node build/bench/run.js --quick --space fresh --no-floor --rates 200,1000,2000,4000 --json "$out/$name.json" "$@"; }
+
+for name in ${*:-rocketmq5 rocketmq5-async rocketmq jobs kinds node20 nats kafka}; do
+  case "$name" in
+    rocketmq5) run --peers "$name" --rows services,1k,single,batch,java ;;
+    rocketmq5-async) run --peers "$name" --rows services,1k,single ;;
+    rocketmq) run --peers "$name" --rows 1k,java ;;
+    nats) run --peers "$name" --rows 1k,single ;;
+    kafka) run --peers "$name" --rows 1k,single,batch ;;
+    kinds) run --rows kinds --messages 20000 ;;
+    node20) (PATH="${NODE_20:?}:$PATH" && run --rows 1k,single) ;;
+    jobs) node build/bench/scenarios/jobs.js --json "$out/$name.json" ;;
+    *) echo "There is no file $name in bench/results." >&2 && exit 2 ;;
+  esac
+done
+# At the end, so that each file names an unchanged commit.
+cp "$out"/*.json bench/results
+echo "Write the pages with: npm run docs:reference"
