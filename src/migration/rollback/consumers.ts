@@ -33,7 +33,7 @@ export function assertConsumersContinue(
   if (texts.length === 0) return
   const seconds = Math.ceil(config.settings.shutdownGraceMs / 1000) + CATCH_UP_SECONDS
   throw new RunningConsumersError(
-    `stop the consumers first: ${namesText(texts)}. The messages so far are copied, so the command then takes about ${seconds} s, after which they can start`
+    `stop the consumers first: ${namesText(texts)}. The messages so far are copied, so the command then takes about ${seconds} s, after which they can start. Reset the offsets of broadcasting consumers before that`
   )
 }
 
