@@ -133,7 +133,8 @@ export class MasterRelay {
     const limitMs = this.#redirected.has(caller.connection) ? 1 : SLOW_SEND_MS
     if (caller.heldMs >= limitMs && fieldText(request, 'sendId') !== undefined) {
       this.#redirected.add(caller.connection)
-      return reject('this group was rolled back to RocketMQ')
+      reject('this group was rolled back to RocketMQ')
+      return
     }
     if (request.code !== RequestCode.CONSUMER_SEND_MSG_BACK) return void pass()
     // RocketMQ may have another message at the position of one that this group has delivered. After

@@ -7,14 +7,13 @@ import process from 'node:process'
 import { promisify } from 'node:util'
 import { brokerOf } from '../../../src/launch/processList.ts'
 import { writeMemberCertificates } from '../../../src/platform/index.ts'
-import { SeededRandom as FuzzRandom } from '../../helpers/seededRandom.ts'
+import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { type Findings, NoiseAttacker } from '../robustness/attackers.ts'
 import { FrameMaker } from '../robustness/frames.ts'
 import { type Damage, damageStore } from './damage.ts'
 import { sharedNowMs } from './events.ts'
 import type { InjectOrder } from './inject.ts'
 import { Links } from './links.ts'
-import { SeededRandom } from '../../helpers/seededRandom.ts'
 import {
   BROKERS,
   GROUP,
@@ -200,7 +199,7 @@ export class Nodes {
       damage,
       this.#position(name).store,
       this.#system.logFolders(name),
-      new SeededRandom(seed, 0)
+      new SeededRandom(seed)
     )
     return done.replace(`${this.#position(name).store}/`, '')
   }
@@ -215,7 +214,7 @@ export class Nodes {
       complaints: []
     }
     const attackers = Array.from({ length: OUTSIDERS }, (_, n) => {
-      const random = new FuzzRandom(seed + n)
+      const random = new SeededRandom(seed + n)
       const maker = new FrameMaker(random, [GROUP])
       return new NoiseAttacker([RAFT_PORT], random, maker, findings, this.#position(name).address)
     })

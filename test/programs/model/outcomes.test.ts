@@ -1,6 +1,7 @@
 // tier: default; needs: own-process
 /** How leases end, and what that does to a group's offset, on simulated time. */
 import { DeadLetter, RetryLater } from '../../../src/client/index.ts'
+import { compareText } from '../../store/helpers.ts'
 import { CLUSTER } from './cluster.ts'
 import { check } from './command.ts'
 import type { Environment } from './environment.ts'
@@ -89,7 +90,7 @@ scripted('a group that begins to pull gets its waiting jobs, each once', async e
   const ran: unknown[] = []
   await environment.mq.consume('Jobs', { group: 'jobs', orderly: true }, job => ran.push(job))
   await environment.pause(10_000)
-  expect(ran.map(String).sort(), '1,3,4')
+  expect(ran.map(String).sort(compareText), '1,3,4')
 })
 
 for (const [backoff, copies] of [
@@ -182,7 +183,10 @@ for (const attribute of ['+message.type=NORMAL', '+order.by=KEY'])
     await environment.pause(2_000)
     expect(await lagOf(environment), '1')
     await environment.pause(20_000)
-    expect([ran.map(String).sort(), await copiesOf(environment)], 'dead,retried,retried,0')
+    expect(
+      [ran.map(String).sort(compareText), await copiesOf(environment)],
+      'dead,retried,retried,0'
+    )
     expect((await mq.counts('Jobs', 'jobs')).dead, '1')
   })
 

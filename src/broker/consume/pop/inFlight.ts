@@ -1,12 +1,12 @@
 import { pushTo } from '../../../platform/index.ts'
 import type { Failure } from '../../../protocol/index.ts'
-import {
-  type JobDestination,
-  type PopAck,
-  type PopChange,
-  type PopCheckpoint,
-  type PopCheckpointRef,
-  type Store
+import type {
+  JobDestination,
+  PopAck,
+  PopChange,
+  PopCheckpoint,
+  PopCheckpointRef,
+  Store
 } from '../../../store/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { ackCommands } from '../../metadata/groups/index.ts'
