@@ -18,7 +18,8 @@ t.test('a start waits for a port that a client holds, but not for that of a serv
     listen(options, onConnection) {
       const isLongWait = options.bindRetryMs! > 60_000
       if (isLongWait) client.resetAndDestroy()
-      return platform.network.listen(isLongWait ? options : { port: options.port }, onConnection)
+      // A connection of another test may share the client's port, and keep it for over a minute.
+      return platform.network.listen({ port: isLongWait ? 0 : options.port }, onConnection)
     }
   }
   await t.rejects(assertPortsFree(network, [{ setting: 'listenPort', port }]), {
@@ -26,4 +27,5 @@ t.test('a start waits for a port that a client holds, but not for that of a serv
   })
   t.notOk(client.destroyed, 'it did not wait')
   await t.resolves(assertPortsFree(network, [{ setting: 'dLegerPeers', port: client.localPort! }]))
+  t.ok(client.destroyed, 'it waited')
 })
