@@ -44,7 +44,7 @@ t.test('brokers that lack the requests fall back to offsets', async t => {
   const stateOf = async (n: number) => (await console.json<Message>(`/messages/${ids[n]}`)).groups
   t.match(await stateOf(1), [{ name: 'G', state: 'passed', consumed: false }])
   t.match(await stateOf(2), [{ name: 'G', state: 'waiting' }])
-  t.match(await console.text('/find?q=order-1'), /b was not searched: .*0\.1\.0/)
+  t.match(await console.text('/find?q=order-1'), /b was not searched: .*one topic at a time/)
   t.match(await console.json<Found>(`/find?q=${ids[1]}`), { rows: { length: 1 } })
   t.match(await console.json('/groups/G'), { lag: 1, retries: 0, mayHaveMore: true })
 

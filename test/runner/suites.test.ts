@@ -72,7 +72,7 @@ t.test('CI, package.json and the documents name only suites that exist', async t
       ...readFileSync(path, 'utf8').matchAll(/suite\.sh ([a-z][\w-]*)/g)
     ])
   ].map(([, name]) => name!)
-  t.ok(named.includes('thorough') && named.includes('mutants'), 'names were found')
+  t.ok(named.includes('thorough') && named.includes('search'), 'names were found')
   t.strictSame(
     named.filter(name => !names.includes(name)),
     []

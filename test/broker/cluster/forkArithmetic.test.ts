@@ -150,16 +150,7 @@ t.test('the offsets of topic stats, consume stats and queries can be subtracted'
   t.notOk(site.logger.lines.some(({ message }) => message.startsWith('LMQ3056')))
 })
 
-t.test('nobody gets an alias while a member would take it for a lost offset', async t => {
-  const site = await restored(t)
-  const { featureLevel } = site.broker.store
-  Object.defineProperty(featureLevel, 'acceptsAliases', { value: false, configurable: true })
-  t.equal(await site.queue().search(0), 0)
-  Reflect.deleteProperty(featureLevel, 'acceptsAliases')
-  t.ok((await site.queue().search(0)) > AHEAD)
-})
-
-t.test('aliases in the gaps of version 0.2.0, and in gaps that are too small', async t => {
+t.test('aliases in the gaps of old logs, and in gaps that are too small', async t => {
   const [first, second] = [220_000_000_000_000, 220_000_060_000_000]
   const gaps = new QueueGaps([
     [5, first],

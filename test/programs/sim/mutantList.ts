@@ -523,7 +523,7 @@ export const MUTANTS: readonly Mutant[] = [
     'a repeated upload uses the name of the one that stalled',
     'test',
     'tiered/attempts.js',
-    'isOld ? 0 : ++this.highest',
+    '++this.highest',
     '0',
     { test: 'tiered/verification.test.js' }
   ),
@@ -1128,7 +1128,7 @@ export const MUTANTS: readonly Mutant[] = [
     'F6',
     'a counting reader in a gap gets the messages after it',
     'forks',
-    'broker/consume/pull/gaps.js',
+    'broker/metadata/offsets/pullGaps.js',
     'export function countsOffsets(pull, consumers) {',
     'export function countsOffsets(pull, consumers) { return false;',
     { with: ['restore'] }
