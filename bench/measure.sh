@@ -27,4 +27,7 @@ for name in ${*:-rocketmq5 rocketmq5-async rocketmq jobs kinds node20 nats kafka
 done
 # At the end, so that each file names an unchanged commit.
 cp "$out"/*.json bench/results
+cd bench/results
+node ../../build/bench/report/latency.js rocketmq5.json rocketmq5-async.json >../../docs/images/bench-latency.svg
+node ../../build/bench/report/comparison.js rocketmq5.json rocketmq.json >../../docs/images/bench.svg
 echo "Write the pages with: npm run docs:reference"

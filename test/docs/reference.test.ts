@@ -4,10 +4,13 @@ import t from 'tap'
 import { serving, startBroker } from '../broker/helpers.ts'
 import { declaredMetrics, referencePages } from './reference.ts'
 
-t.test('the generated reference pages are up to date', async t => {
+t.test('the generated pages and figures are up to date', async t => {
   for (const [path, generate] of Object.entries(referencePages)) {
     const isCurrent = readFileSync(path, 'utf8') === generate()
-    t.ok(isCurrent, `${path} matches the code; if not, run "npm run docs:reference"`)
+    t.ok(
+      isCurrent,
+      `${path} matches the code and the raw data; if not, run "npm run docs:reference"`
+    )
   }
 })
 

@@ -10,6 +10,7 @@ import { STORE_COMMANDS } from '../../src/launch/commands/storeCommands.ts'
 import { FAILOVER_PAGE, failoverPage } from '../programs/interop/faults/table.ts'
 import { INTEGRATIONS_PAGE, integrationsPage } from '../programs/interop/results.ts'
 import { COMPATIBILITY_PAGE, compatibilityPage } from './differencesSection.ts'
+import { figurePages } from './figures.ts'
 import { code, page, table, text } from './markdown.ts'
 import { protocolPage } from './protocolPage.ts'
 import { resultShapes } from './resultShapes.ts'
@@ -164,5 +165,6 @@ export const referencePages: Readonly<Record<string, () => string>> = {
   'docs/reference/topic-kinds.md': topicKindsPage,
   [COMPATIBILITY_PAGE]: compatibilityPage,
   [FAILOVER_PAGE]: failoverPage,
-  [INTEGRATIONS_PAGE]: integrationsPage
+  [INTEGRATIONS_PAGE]: integrationsPage,
+  ...figurePages
 }

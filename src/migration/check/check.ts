@@ -37,7 +37,7 @@ import {
 } from './warnings.ts'
 
 const MIB = 1024 * 1024
-/** Rates of a copy on two shared cores (bench/README.md), MiB per second. */
+/** Rates of a copy on two shared cores (bench/scenarios/migration.ts), MiB per second. */
 const MEASURED_RATES = { dledger: 55, master: 85 } as const
 /** Ports of a broker besides `listenPort`, as distances from it. */
 const NEIGHBOUR_PORTS = [-2, 0, 1, 2]

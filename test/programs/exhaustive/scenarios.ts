@@ -1,4 +1,4 @@
-/** The bounds of each search. docs/internals/test-results.md has their numbers of states. */
+/** The bounds of each search. */
 import type { CHANGES } from './actions.ts'
 
 export interface Scenario {

@@ -18,12 +18,6 @@
       <artifactId>rocketmq-client-java</artifactId>
       <version>5.2.2</version>
     </dependency>
-    <dependency>
-      <!-- The remoting client, for Load.java. -->
-      <groupId>org.apache.rocketmq</groupId>
-      <artifactId>rocketmq-client</artifactId>
-      <version>5.5.0</version>
-    </dependency>
   </dependencies>
 
   <build>

@@ -1,0 +1,267 @@
+/** Generates the figures of the benchmarks and the test results, in all pages, from their raw data. */
+import { readFileSync } from 'node:fs'
+import type { Report } from '../../bench/loads/window.ts'
+import { median, medianOf, ratio } from '../../bench/report/figures.ts'
+import { kindMedian } from '../../bench/report/kindFigures.ts'
+import type { Saved, SavedJobs } from '../../bench/report/results.ts'
+import { type ServiceSeries, serviceMedian } from '../../bench/report/serviceFigures.ts'
+import { generatedPage } from '../programs/interop/results.ts'
+import { code, table } from './markdown.ts'
+
+/** A run of `scripts/suite.sh`, in test/docs/results/runs.json. */
+interface Run {
+  readonly table: string
+  readonly check: string
+  readonly command: string
+  readonly commit: string
+  readonly runs: number
+  readonly unit: string
+  readonly failed: number
+}
+
+/** A line that `scripts/suite.sh search` writes at the end of a target. */
+interface Search {
+  readonly commit: string
+  readonly target: string
+  readonly firstSeed: number
+  readonly seeds?: number
+  readonly failed: readonly number[]
+}
+
+const LOADS: Readonly<Record<string, string>> = {
+  '1k': '256 open sends',
+  java: 'Java producer',
+  batch: 'batches',
+  single: 'one at a time'
+}
+const PEER_FILES = ['rocketmq5', 'rocketmq5-async', 'rocketmq', 'nats', 'kafka']
+const TARGETS: Readonly<Record<string, string>> = {
+  core: 'bare Raft cores',
+  cluster: 'clusters with the job client',
+  bucket: 'clusters with tiered storage',
+  forks: 'restores and site failovers',
+  keys: 'order by key',
+  model: 'all features against the model'
+}
+
+function json<T>(path: string): T {
+  return JSON.parse(readFileSync(path, 'utf8'))
+}
+
+const run = (name: string): Saved => json(`bench/results/${name}.json`)
+const jobs = (): SavedJobs => json('bench/results/jobs.json')
+
+function whole(value: number): string {
+  return Math.round(value).toLocaleString('en').replaceAll(',', ' ')
+}
+
+/** Keeps two significant digits of a small number. */
+function rounded(value: number): string {
+  return value >= 9.95 ? whole(value) : value.toFixed(value < 0.995 ? 2 : 1)
+}
+
+/** Marks the rows in which a peer is better. */
+function lost(text: string, isLost: boolean): string {
+  return isLost ? `**${text}**` : text
+}
+
+function reportsOf(file: string, row: string, system = 0): readonly Report[] {
+  return run(file).rows.find(({ load }) => load.row === row)!.systems[system]!.reports
+}
+
+const rateOf = (reports: readonly Report[]): number =>
+  medianOf(reports, report => report.messagesPerSecond)
+const memoryOf = (reports: readonly Report[]): number =>
+  medianOf(reports, report => report.anonymousMb?.['leader'])
+const ratioOf = (file: string, row: string): string =>
+  rounded(ratio(reportsOf(file, row), reportsOf(file, row, 1)))
+
+/** Returns ours and the peer's series at each rate. */
+function servicePairs(file: string): [ServiceSeries, ServiceSeries][] {
+  const { services = [], options } = run(file)
+  return options.rates.map(
+    rate => services.filter(each => each.rate === rate) as [ServiceSeries, ServiceSeries]
+  )
+}
+
+function latencyTable(file: string): string {
+  const rows = servicePairs(file).map(([ours, peer]) => {
+    const cells = (['consumerP50Ms', 'consumerP99Ms'] as const).flatMap(figure => {
+      const [own, other] = [serviceMedian(ours, figure), serviceMedian(peer, figure)]
+      return [rounded(own), lost(rounded(other), other < own)]
+    })
+    const failed = [ours, peer].map(({ reports }) =>
+      reports.reduce((sum, { failedSends }) => sum + failedSends, 0)
+    )
+    return [whole(ours.rate), ...cells, failed.join(', ')]
+  })
+  const head = ['p50, ms', 'RocketMQ', 'p99, ms', 'RocketMQ', 'failed sends: ours, theirs']
+  return table(['messages/s', ...head], rows)
+}
+
+function throughputTable(): string {
+  const rows = PEER_FILES.map(run).flatMap(({ rows }) =>
+    rows[0]!.systems.slice(1).flatMap(({ system }) =>
+      rows
+        .flatMap(({ load, systems }) => {
+          const peer = systems.find(each => each.system === system)
+          if (peer === undefined || peer.reports.length === 0) return []
+          const ours = systems[0]!.reports
+          const times = ratio(ours, peer.reports)
+          const rates = [ours, peer.reports].map(reports => whole(rateOf(reports)))
+          return [[LOADS[load.row]!, ...rates, lost(rounded(times), times < 1)]]
+        })
+        .map((cells, at) => [at === 0 ? system : '', ...cells])
+    )
+  )
+  return table(['peer', 'load', 'LedgerMQ', 'peer', 'ratio'], rows)
+}
+
+function nodeTable(): string {
+  const rows = ['rocketmq5', 'node20'].map(file => {
+    const reports = reportsOf(file, '1k')
+    const cpuUs = medianOf(reports, report => report.cpuMicrosPerMessage['leader'])
+    const rates = [reports, reportsOf(file, 'single')].map(each => whole(rateOf(each)))
+    return [nodeOf(file), ...rates, rounded(cpuUs), whole(memoryOf(reports))]
+  })
+  const head = [LOADS['1k']!, LOADS['single']!, "leader's CPU, µs", "leader's memory, MiB"]
+  return table(['Node.js', ...head], rows)
+}
+
+function nodeOf(file: string): string {
+  return /Node v(\d+\.\d+)/.exec(run(file).machine)![1]!
+}
+
+/** Returns the median time of ours and of BullMQ, ms. */
+function jobTimes(isBulk: boolean): [number, number] {
+  const series = jobs().series.filter(each => each.isBulk === isBulk)
+  return series.map(({ tookMs }) => median(tookMs)) as [number, number]
+}
+
+function jobsTable(): string {
+  const rows = [false, true].map(isBulk => {
+    const [own, other] = jobTimes(isBulk)
+    return [isBulk ? 'in bulk' : 'one by one', whole(own), whole(other), rounded(other / own)]
+  })
+  return table(['added', 'LedgerMQ, ms', `${jobs().series[1]!.system}, ms`, 'ratio'], rows)
+}
+
+function kindsTable(): string {
+  const rows = run('kinds').kinds!.map(each => [
+    each.kind,
+    ...(['messagesPerSecond', 'leaderUs'] as const).map(figure => whole(kindMedian(each, figure)))
+  ])
+  return table(['kind', 'messages/s', "leader's CPU, µs"], rows)
+}
+
+/** Compares the formula of docs/operating/production.md with the leader's measured share. */
+function sizingTable(): string {
+  const all = servicePairs('rocketmq5').map(([ours]) => ours)
+  const { groupsPerTopic } = run('rocketmq5').options.shape
+  const row = (name: string, share: (series: ServiceSeries) => number): string[] => [
+    name,
+    ...all.map(series => share(series).toFixed(2))
+  ]
+  return table(
+    ['messages per second', ...all.map(({ rate }) => whole(rate))],
+    [
+      row('formula', ({ rate }) => 0.3 + (rate * (15 + 30 * groupsPerTopic)) / 1e6),
+      row('measured', series => (series.rate * serviceMedian(series, 'leaderUs')) / 1e6)
+    ]
+  )
+}
+
+function runsTable(name: string): string {
+  const rows = json<Run[]>('test/docs/results/runs.json')
+    .filter(each => each.table === name)
+    .map(({ check, command, commit, runs, unit, failed }) => [
+      check,
+      code(command),
+      commit,
+      `${whole(runs)} ${unit}`,
+      lost(whole(failed), failed > 0)
+    ])
+  return table(['check', 'suite', 'commit', 'size', 'failed'], rows)
+}
+
+function searchTable(): string {
+  const rows = readFileSync('test/docs/results/search.jsonl', 'utf8')
+    .split('\n')
+    .flatMap(line => (line === '' ? [] : (JSON.parse(line) as Search)))
+    .filter(({ seeds = 0 }) => seeds > 0)
+    .map(({ target, commit, firstSeed, seeds, failed }) => [
+      TARGETS[target] ?? target,
+      commit.slice(0, 8),
+      `${whole(seeds!)} from ${firstSeed}`,
+      lost(failed.join(', ') || 'none', failed.length > 0)
+    ])
+  return table(['simulation', 'commit', 'seeds', 'failed'], rows)
+}
+
+const TABLES: Readonly<Record<string, () => string>> = {
+  fsync: () => latencyTable('rocketmq5'),
+  async: () => latencyTable('rocketmq5-async'),
+  throughput: throughputTable,
+  node: nodeTable,
+  jobs: jobsTable,
+  kinds: kindsTable,
+  sizing: sizingTable,
+  release: () => runsTable('release'),
+  earlier: () => runsTable('earlier'),
+  search: searchTable
+}
+
+const FIGURES: Readonly<Record<string, () => string>> = {
+  commit: () => /commit (\w+)/.exec(run('rocketmq5').machine)![1]!,
+  node: () => nodeOf('rocketmq5'),
+  javaRatio: () => ratioOf('rocketmq5', 'java'),
+  javaLedgerRatio: () => ratioOf('rocketmq', 'java'),
+  javaMemory: () => whole(memoryOf(reportsOf('rocketmq5', 'java'))),
+  javaPeerMemory: () => whole(memoryOf(reportsOf('rocketmq5', 'java', 1))),
+  rate: () => whole(rateOf(reportsOf('rocketmq5', '1k'))),
+  memory: () => whole(memoryOf(reportsOf('rocketmq5', '1k'))),
+  singleRate: () => whole(rateOf(reportsOf('rocketmq5', 'single'))),
+  cpuUs: () =>
+    rounded(medianOf(reportsOf('rocketmq5', '1k'), each => each.cpuMicrosPerMessage['leader'])),
+  jobRatio: () => rounded(jobTimes(false)[1] / jobTimes(false)[0])
+}
+
+/** The pages with figures, and the phrases of their text that contain one. */
+const PHRASES: Readonly<Record<string, readonly string[]>> = {
+  'README.md': [
+    'sends {javaRatio} times as many messages as with RocketMQ 5.5.1 (with fsync), and {javaLedgerRatio} times',
+    'uses {javaMemory} MiB under that load, where RocketMQ uses {javaPeerMemory} MiB'
+  ],
+  'README.zh-CN.md': [
+    '是 RocketMQ 5.5.1（同步刷盘）的 {javaRatio} 倍、DLedger（异步刷盘）的 {javaLedgerRatio} 倍',
+    'Leader 占用 {javaMemory} MiB，RocketMQ 占用 {javaPeerMemory} MiB'
+  ],
+  'bench/README.md': [
+    'commit {commit} with Node.js {node} ',
+    'our leader used {javaMemory} MiB, and that of RocketMQ 5.5.1 {javaPeerMemory} MiB'
+  ],
+  'docs/guides/node/comparison.md': ['jobs {jobRatio} times as fast as BullMQ'],
+  'docs/internals/coverage.md': ['[needs {cpuUs} µs]'],
+  'docs/internals/test-results.md': [],
+  'docs/operating/production.md': [
+    '| {memory} MiB at {rate} messages per second',
+    'each response: {singleRate} messages per second'
+  ]
+}
+
+/** Returns a page with current figures. Throws if it lacks one of its phrases. */
+function pageOf(path: string, phrases: readonly string[]): string {
+  let text = generatedPage(path, name => TABLES[name]!())
+  for (const phrase of phrases) {
+    const escaped = phrase.replace(/[.()[\]|]/g, '\\$&')
+    const pattern = new RegExp(escaped.replace(/\{\w+\}/g, '[\\w.]+(?: \\d{3})*'))
+    if (!pattern.test(text)) throw new Error(`${path} lacks the phrase "${phrase}"`)
+    text = text.replace(pattern, () => phrase.replace(/\{(\w+)\}/g, (_, name) => FIGURES[name]!()))
+  }
+  return text
+}
+
+/** The generators, by the path of their page. */
+export const figurePages: Readonly<Record<string, () => string>> = Object.fromEntries(
+  Object.entries(PHRASES).map(([path, phrases]) => [path, () => pageOf(path, phrases)])
+)
