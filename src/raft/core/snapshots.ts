@@ -23,7 +23,9 @@ export function receiveSnapshotDone(s: RaftState, from: NodeId, m: SnapshotDoneM
   if (!m.ok) s.report('warn', `LMQ1018: ${from} rejected snapshot ${m.snapshotId}: ${m.remark}`)
   p.snapshotProblem = m.ok ? null : m.remark
   p.snapshot = null
-  p.offerTicks = s.ticks.offerRetry
+  // The trims of a full disk are periodic too. A snapshot that is made during one loses its first
+  // segment, and without jitter so would every later one.
+  p.offerTicks = s.random.between(Math.ceil(s.ticks.offerRetry / 2), s.ticks.offerRetry)
 }
 
 export function receiveSnapshotOffer(s: RaftState, from: NodeId, m: SnapshotOfferMessage): void {
