@@ -13,9 +13,7 @@ import {
   QueueGaps,
   type TopicOffset
 } from '../../../protocol/index.ts'
-import { type PopQueueRef, type Store, StoredMessageView } from '../../../store/index.ts'
-
-type Queue = Omit<PopQueueRef, 'group'>
+import { type QueueRef, type Store, StoredMessageView } from '../../../store/index.ts'
 
 /**
  * Returns the gaps in which a client's offset may be an alias, one for each epoch. They include the
@@ -57,14 +55,14 @@ export function hiddenGaps(
 export function shownOffset(
   request: { readonly language: number },
   store: Store,
-  { topic, queueId }: Queue,
+  { topic, queueId }: QueueRef,
   offset: number
 ): number {
   return hiddenGaps(request, store, topic, queueId).aliasOf(offset)
 }
 
 /** Returns the store's offset for one that a client has sent. */
-export function storedOffset(store: Store, { topic, queueId }: Queue, offset: number): number {
+export function storedOffset(store: Store, { topic, queueId }: QueueRef, offset: number): number {
   const gaps = aliasGaps(store, topic, queueId)
   const end = store.queues.maxOffset(topic, queueId)
   return offset === gaps.aliasOf(end) ? end : gaps.unalias(offset)
@@ -74,7 +72,7 @@ export function storedOffset(store: Store, { topic, queueId }: Queue, offset: nu
 export function shownRange(
   request: { readonly language: number },
   store: Store,
-  { topic, queueId }: Queue
+  { topic, queueId }: QueueRef
 ): Pick<TopicOffset, 'minOffset' | 'maxOffset' | 'gaps'> {
   const hidden = hiddenGaps(request, store, topic, queueId)
   const first = store.queues.minOffset(topic, queueId)

@@ -1,7 +1,5 @@
 /** The facts about forks for the broker's other folders, which know neither gaps nor epochs. */
-import type { PopQueueRef, Store } from '../../../store/index.ts'
-
-type Queue = Omit<PopQueueRef, 'group'>
+import type { QueueRef, Store } from '../../../store/index.ts'
 
 /** Returns whether the log has lost a tail, so that clients may know another branch. */
 export function hasForked({ tables }: Store): boolean {
@@ -9,12 +7,16 @@ export function hasForked({ tables }: Store): boolean {
 }
 
 /** Returns whether the queue has reused offsets of a lost tail (R-F10). */
-export function hasDenseFork({ tables }: Store, { topic, queueId }: Queue): boolean {
+export function hasDenseFork({ tables }: Store, { topic, queueId }: QueueRef): boolean {
   return tables.denseForks.of(topic, queueId).length > 0
 }
 
 /** Returns the offset after a queue's first `units` messages. */
-export function offsetAfter({ tables }: Store, { topic, queueId }: Queue, units: number): number {
+export function offsetAfter(
+  { tables }: Store,
+  { topic, queueId }: QueueRef,
+  units: number
+): number {
   return tables.gaps.of(topic, queueId).offsetOf(units)
 }
 
@@ -30,7 +32,7 @@ export function unitsBefore({ tables }: Store, name: string, offset: number): nu
  */
 export async function recentForkOffset(
   { queues, lookups, tables }: Store,
-  { topic, queueId }: Queue
+  { topic, queueId }: QueueRef
 ): Promise<number | null> {
   if (tables.epochs.current === null) return null
   const dense = tables.denseForks.of(topic, queueId).at(-1)

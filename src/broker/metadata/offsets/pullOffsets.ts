@@ -2,6 +2,7 @@ import { ResponseCode, TOOLS_GROUP } from '../../../protocol/index.ts'
 import { type PullResult, PullStatus } from '../../../store/index.ts'
 import type { MetadataContext } from '../context.ts'
 import { renumbered } from './aliases.ts'
+import { hasForked } from './forks.ts'
 import {
   type Bounds,
   countsOffsets,
@@ -38,7 +39,7 @@ export class PullOffsets {
    */
   toStore(pull: QueuePull): number | undefined {
     const { store } = this.#broker
-    if (store.tables.epochs.current !== null && !pull.numbering.isAliased) unalias(pull, store)
+    if (hasForked(store) && !pull.numbering.isAliased) unalias(pull, store)
     return spansGapsUntil(pull)
   }
 
@@ -80,7 +81,7 @@ export class PullOffsets {
     const { store, offsets } = this.#broker
     if (result !== null)
       offsets.dense.served(pull, Math.min(result.nextBeginOffset, result.maxOffset))
-    if (store.tables.epochs.current !== null) hideGaps(head, pull, store)
+    if (hasForked(store)) hideGaps(head, pull, store)
     if (result === null || result.bytes === 0) return null
     const shown = messageOffsets(pull, store)
     return shown && renumbered(result.chunks, shown)
@@ -128,7 +129,7 @@ function ofSpark(pull: QueuePull, { offsets }: Needs): Redirect | Promise<void> 
 
 /** Moves a gateway (R-F12) or a counting reader (R-F8) to the end of its gap. */
 function outOfGap(pull: QueuePull, { store, consumers }: Needs): Redirect | null {
-  if (store.tables.epochs.current === null) return null
+  if (!hasForked(store)) return null
   if (isInOwnGap(pull, store))
     return [ResponseCode.PULL_RETRY_IMMEDIATELY, PullStatus.NO_MATCHED_MESSAGE, pull.offset]
   if (!countsOffsets(pull, consumers)) return null
