@@ -12,6 +12,7 @@ import type { PoppedMessage } from '../../read/pop.ts'
 import { callListener } from '../callListener.ts'
 import type { ConsumerGroup } from '../group.ts'
 import { HeldMessages } from '../keyed/heldMessages.ts'
+import type { ListenerCall } from '../listenerCall.ts'
 import { levelDelayMs } from '../sendBack.ts'
 import type { Slots } from '../slots.ts'
 import { Job } from './job.ts'
@@ -165,10 +166,12 @@ export class LeaseService extends HeldMessages<Job> {
     if (!accepts(subscription, message.tag)) return this.#skip(job, DONE)
     await this.#slots.take()
     job.hasStarted = true
-    const call = this.#isHalted(job)
-      ? null
-      : await callListener(this.group, job, [message], false, job)
-    this.#slots.release()
+    let call: ListenerCall | null = null
+    try {
+      if (!this.#isHalted(job)) call = await callListener(this.group, job, [message], false, job)
+    } finally {
+      this.#slots.release()
+    }
     if (call === null) return this.#skip(job, RELEASED)
     rateLimit?.ended()
     if (call.verdict === 'done') return this.#end(job, DONE)
