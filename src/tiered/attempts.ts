@@ -21,7 +21,7 @@ export class SegmentAttempts {
   /** Parts whose last attempt is not referenced by any record. */
   readonly #unpublished = new Set<number>()
 
-  /** `isUntouched`: no leader can have begun to upload the segment. `draw` may return 0. */
+  /** `isUntouched`: no leader can have begun to upload the segment. */
   constructor(
     first: number,
     used: readonly number[],
@@ -48,9 +48,10 @@ export class SegmentAttempts {
 
   next(part: Range): number {
     const index = this.#indexOf(part)
-    const attempt = this.#isUntouched && !this.#begun.has(index) ? 0 : this.#allocateAttempt()
+    const isFirst = this.#isUntouched && !this.#begun.has(index)
     this.#begun.add(index)
-    if (attempt === 0) return this.last(part)
+    if (isFirst) return this.last(part)
+    const attempt = this.#allocateAttempt()
     this.#unpublished.add(index)
     this.#used[index] = attempt
     return attempt
