@@ -95,8 +95,8 @@ function latencyTable(file: string): string {
     )
     return [whole(ours.rate), ...cells, failed.join(', ')]
   })
-  const head = ['p50, ms', 'RocketMQ', 'p99, ms', 'RocketMQ', 'failed sends: ours, theirs']
-  return table(['messages/s', ...head], rows)
+  const columns = ['p50, ms', 'RocketMQ', 'p99, ms', 'RocketMQ', 'failed sends: ours, theirs']
+  return table(['messages/s', ...columns], rows)
 }
 
 function throughputTable(): string {
@@ -124,8 +124,8 @@ function nodeTable(): string {
     const rates = [reports, reportsOf(file, 'single')].map(each => whole(rateOf(each)))
     return [nodeOf(file), ...rates, rounded(cpuUs), whole(memoryOf(reports))]
   })
-  const head = [LOADS['1k']!, LOADS['single']!, "leader's CPU, µs", "leader's memory, MiB"]
-  return table(['Node.js', ...head], rows)
+  const columns = [LOADS['1k']!, LOADS['single']!, "leader's CPU, µs", "leader's memory, MiB"]
+  return table(['Node.js', ...columns], rows)
 }
 
 function nodeOf(file: string): string {

@@ -183,8 +183,14 @@ class Scanner {
     if (queue === undefined || queueOffset < queue.next) {
       this.#unknown += queue?.count ?? 0
       const isUnconfirmed = this.#message.physicalOffset >= this.#confirmedTo
-      const start = { first: queueOffset, sinceByte: byte }
-      queues.set(queueId, { ...start, next, count: 1, lastTimeMs, isUnconfirmed })
+      queues.set(queueId, {
+        first: queueOffset,
+        sinceByte: byte,
+        next,
+        count: 1,
+        lastTimeMs,
+        isUnconfirmed
+      })
       return
     }
     if (queueOffset > queue.next) queue.gap ??= `${queue.next} to ${queueOffset - 1}`

@@ -59,14 +59,15 @@ export class PopsInFlight {
         ? Math.max(timeMs, dueMs) + REVIVE_LAG_MS
         : Number.POSITIVE_INFINITY
       position = batch?.position ?? position
-      const times = { popTime, dueMs, revivedMs }
       if (left.size > 0)
         this.#batches.set(key, {
           group,
           topic,
           queueId,
           startOffset: start,
-          ...times,
+          popTime,
+          dueMs,
+          revivedMs,
           position,
           left
         })

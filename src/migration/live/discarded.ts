@@ -55,8 +55,14 @@ async function retryPops(
   for (const { group, topic, queueId, startOffset, popTime, dueMs, left } of batches)
     for (const offset of [...left]) {
       const extraInfo = encodePopHandle({
-        ...{ startOffset, popTime, invisibleMs: dueMs - popTime, reviveQueueId: 0 },
-        ...{ mark: retryMarkOf(topic), brokerName, queueId, offset }
+        startOffset,
+        popTime,
+        invisibleMs: dueMs - popTime,
+        reviveQueueId: 0,
+        mark: retryMarkOf(topic),
+        brokerName,
+        queueId,
+        offset
       })
       const fields = { consumerGroup: group, topic, queueId, offset, extraInfo }
       const response = await master.call(code, { ...fields, invisibleTime: RETRY_AFTER_MS })
