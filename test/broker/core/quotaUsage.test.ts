@@ -2,7 +2,7 @@
 import t from 'tap'
 import { PendingIndex } from '../../../src/broker/admin/tracking/pendingIndex.ts'
 import { Backpressure } from '../../../src/broker/core/quotas/backpressure.ts'
-import { isPreSubscribed } from '../../../src/broker/metadata/groups/index.ts'
+import { isPreSubscribed, precedesTopic } from '../../../src/broker/metadata/groups/index.ts'
 import { OtherGroups } from '../../../src/broker/metadata/staticTopics/index.ts'
 import { endOfTick } from '../../../src/platform/index.ts'
 import { RequestCode, ResponseCode, request, response } from '../../../src/protocol/index.ts'
@@ -81,6 +81,8 @@ t.test("one account's subscriptions to missing topics leave capacity for others"
   await Promise.all(topics.map(topic => groups.preSubscriber.record(broker.term, 'shop', [topic])))
   await groups.preSubscriber.record(broker.term, 'bank', topics)
   t.same([recorded('shop'), recorded('bank')], [['new1', 'new2'], topics])
+  t.ok(precedesTopic(store, 'shop', 'new4'), 'beyond its share, a group skips no first message')
+  t.notOk(precedesTopic(store, 'bank', 'other'))
 })
 
 t.test('an account that outruns the disks is rejected as busy before others', async t => {

@@ -13,8 +13,10 @@ import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 const NAMESPACE = 'awaitedTopics'
 /** Keys are `topic@group`, as those of offsets. */
 const PRE_SUBSCRIPTIONS = new ValueMap(NAMESPACE, FLAG_VALUES)
-/** Maximum number of topic and group pairs. Further ones start as in RocketMQ. */
+/** Maximum number of topic and group pairs. Beyond it, a group gets one pair for all topics. */
 const PRE_SUBSCRIPTIONS_MAX = 50_000
+/** No topic has this name. */
+const ANY_TOPIC = '*'
 
 /** Returns the pairs, as `topic@group`. */
 export function preSubscriptions(store: Store): Iterable<string> {
@@ -24,6 +26,11 @@ export function preSubscriptions(store: Store): Iterable<string> {
 /** Returns whether the group subscribed to the topic before it existed here. */
 export function isPreSubscribed(store: Store, group: string, topic: string): boolean {
   return PRE_SUBSCRIPTIONS.has(store.tables, `${topic}@${group}`)
+}
+
+/** Returns whether the group may have subscribed to any topic before it existed. */
+export function hasUnrecordedSubscriptions(store: Store, group: string): boolean {
+  return isPreSubscribed(store, group, ANY_TOPIC)
 }
 
 /** Records pre-subscriptions, within each account's share of their limit. */
@@ -54,16 +61,15 @@ export class PreSubscriber {
         topicProblem(topic) === null &&
         !isPreSubscribed(store, group, topic)
     )
-    if (missing.length === 0) return
+    if (missing.length === 0 || hasUnrecordedSubscriptions(store, group)) return
     await this.#mutex.run(async () => {
       const keys = missing
         .filter(topic => !isPreSubscribed(store, group, topic))
         .map(topic => `${topic}@${group}`)
       let count = keys.length
       while (count > 0 && !this.#limit.admitsAll(group, count)) count >>= 1
-      await Promise.all(
-        keys.slice(0, count).map(key => term.execute(PRE_SUBSCRIPTIONS.put(key, true)))
-      )
+      if (count < keys.length) keys.splice(count, keys.length, `${ANY_TOPIC}@${group}`)
+      await Promise.all(keys.map(key => term.execute(PRE_SUBSCRIPTIONS.put(key, true))))
     })
   }
 }

@@ -1,13 +1,17 @@
 import type { PopQueueRef, Store } from '../../../store/index.ts'
-import { isPreSubscribed } from './awaitedTopics.ts'
+import { hasUnrecordedSubscriptions, isPreSubscribed } from './awaitedTopics.ts'
 
 /**
  * Returns whether a group without an offset starts at the oldest message, regardless of what its
- * consumers request: it subscribed before the topic was created, or read a deleted topic of the
+ * consumers request: it may have subscribed before the topic was created, or read a deleted topic of the
  * same name.
  */
 export function precedesTopic(store: Store, group: string, topic: string): boolean {
-  return isPreSubscribed(store, group, topic) || store.tables.topicEpochs.hadReader(topic, group)
+  return (
+    isPreSubscribed(store, group, topic) ||
+    hasUnrecordedSubscriptions(store, group) ||
+    store.tables.topicEpochs.hadReader(topic, group)
+  )
 }
 
 /** Resolves to whether the queue still has its first unexpired message, and has it in memory. */
