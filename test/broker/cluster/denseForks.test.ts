@@ -189,3 +189,23 @@ t.test('with dense offsets, readers without an offset in the backup', async t =>
     t.match(await litePull(queue, AHEAD), moved(OLD.length), 'pulls before a seek do not count')
   }
 })
+
+t.test('readers that the log does not know may be away as long as messages are kept', async t => {
+  const site = await Forking.start(t, { fileReservedTime: String(30 * 24) })
+  await site.topic('T')
+  await site.send('T', OLD)
+  const copy = await site.backUp()
+  await site.send('T', LOST)
+  const query = new SparkQuery('a')
+  await run(site, query)
+  await site.restore(copy, 'dense')
+  await site.send('T', NEW)
+  await site.pause(29)
+  t.strictSame(await run(site, query), NEW, 'a query of Spark')
+  t.match(await site.queue().pull(AHEAD), {
+    code: ResponseCode.PULL_OFFSET_MOVED,
+    next: OLD.length
+  })
+  await site.pause(2)
+  t.equal((await site.queue().pull(AHEAD)).code, 0, 'later, nothing is delivered again')
+})

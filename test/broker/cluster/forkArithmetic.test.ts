@@ -223,6 +223,6 @@ t.test('a seek accepts a checkpoint from any branch of the log', async t => {
   await site.send('T', NEW)
   const ofLaterEpoch = site.broker.store.queues.maxOffset('T', 0) + 50_000_000
   const queue = site.queue()
-  t.strictSame(await seekAndRead(queue, ofLaterEpoch), NEW, 'from the restore of an older backup')
+  t.strictSame(await seekAndRead(queue, ofLaterEpoch), [...OLD, ...NEW], 'from another branch')
   t.equal(await queue.max(), site.broker.store.queues.maxOffset('T', 0), 'seekToEnd gets the end')
 })

@@ -9,8 +9,8 @@ import { JavaQueue } from '../../helpers/javaReaders.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import {
   halt,
+  movedPlatform,
   newDirectory,
-  platform,
   type Settings,
   serving,
   startBroker,
@@ -20,6 +20,7 @@ import {
 /** A broker that keeps its address while its log is replaced by an older copy. */
 export class Forking {
   readonly logger = new RecordingLogger()
+  readonly platform = movedPlatform()
   broker!: Broker
   directory = newDirectory()
   readonly #t: Test
@@ -39,7 +40,7 @@ export class Forking {
 
   async #start(): Promise<void> {
     const settings = { ...this.#settings, storePathRootDir: this.directory }
-    this.broker = await startBroker(this.#t, settings, this.logger)
+    this.broker = await startBroker(this.#t, settings, this.logger, this.platform)
     await serving(this.broker)
   }
 
@@ -48,6 +49,11 @@ export class Forking {
     await halt(this.broker)
     await meanwhile()
     await this.#start()
+  }
+
+  /** Lets days pass while the broker is down. */
+  pause(days: number): Promise<void> {
+    return this.restart(async () => this.platform.advance(days * 86_400_000))
   }
 
   /** Resolves to a copy of the store. */
@@ -65,7 +71,7 @@ export class Forking {
       await cp(copy, directory, { recursive: true })
       const raftAddress = '127.0.0.1:1'
       await promoteSlave({
-        platform,
+        platform: this.platform,
         logger: silentLogger,
         selfId,
         raftAddress,

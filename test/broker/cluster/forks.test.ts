@@ -130,7 +130,7 @@ t.test('readers that keep their own offsets', async t => {
 
   await site.restore(copy)
   await site.send('T', named('again', 12))
-  t.strictSame(await twice.read(), named('again', 12), 'the same backup, restored twice')
+  t.strictSame(await twice.read(), [...OLD, ...named('again', 12)], 'one backup, restored twice')
 })
 
 t.test('a reader of a restored log skips nothing in the original', async t => {
@@ -158,6 +158,22 @@ t.test('a group skips nothing when a later backup replaces an earlier one', asyn
   await site.send('T', NEW)
   await site.queue().commit(reader.offset)
   t.strictSame(await reader.read(), [...LOST, ...NEW])
+})
+
+t.test('nor does a reader without a stored offset', async t => {
+  const { site, copy } = await withTail(t)
+  const later = await site.backUp()
+  await site.restore(copy)
+  await site.send('T', ['mistake'])
+  const [reader, ofAliases] = [new Reader(t, site), new Reader(t, site)]
+  await reader.read()
+  ofAliases.offset = (await site.queue().min()) + 1
+  site.platform.advance(60_000)
+  await site.restore(later)
+  await site.send('T', NEW)
+  for (const each of [reader, ofAliases]) t.strictSame(await each.read(), [...OLD, ...LOST, ...NEW])
+  await site.send('T', ['more'])
+  t.strictSame(await reader.read(), ['more'], 'it goes back only once')
 })
 
 t.test("a group skips nothing if another branch's epoch began just above this one", async t => {
@@ -254,6 +270,29 @@ t.test('a group whose offsets were lost does not start at the end', async t => {
     t.equal((await client.read(topic, 0, Number(extFields!['offset']))).length, NEW.length)
     t.strictSame(await client.drain(topic, { group: 'Pops', initMode: 1 }), NEW)
   }
+})
+
+t.test('such a group may be away for as long as messages are retained', async t => {
+  const site = await Forking.start(t, { fileReservedTime: String(30 * 24) })
+  await site.topic('T')
+  await site.send('T', OLD)
+  await site.restore(await site.backUp())
+  await site.send('T', NEW)
+  const start = async (consumerGroup: string): Promise<number> => {
+    // As if much had been written since.
+    site.broker.store.lookups.isInDisk = async () => true
+    const client = new TestClient(t, site.broker.address)
+    await client.heartbeat(consumerGroup, { T: {} })
+    const fields = { consumerGroup, topic: 'T', queueId: 0 }
+    const { extFields } = await client.invoke(RequestCode.QUERY_CONSUMER_OFFSET, fields)
+    return Number(extFields?.['offset'] ?? -1)
+  }
+  await site.pause(29)
+  t.equal(await start('Late'), site.broker.store.queues.epochStart('T', 0))
+  const pops = new PopClient(t, site.broker.address)
+  t.strictSame(await pops.drain('T', { group: 'Pops', initMode: 1 }), NEW)
+  await site.pause(2)
+  t.equal(await start('New'), -1, 'later groups start where they ask to')
 })
 
 for (const [kind, attributes, order] of [

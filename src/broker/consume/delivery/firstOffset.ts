@@ -22,7 +22,7 @@ export async function firstOffset(
   const queue = { topic, queueId }
   if (config.values.initPopOffsetByCheckMsgInMem && (await isHeadInMemory(store, queue)))
     return minOffset
-  const afterFork = followsFork ? await recentForkOffset(store, queue) : null
+  const afterFork = followsFork ? await recentForkOffset({ store, config }, queue) : null
   const to =
     afterFork ?? Math.max(minOffset, store.queues.maxOffset(topic, queueId) - (fromNext ? 0 : 1))
   countSkipped(store, 'start', topic, { queueId, from: -1, to })

@@ -4,7 +4,7 @@ import type { Connection } from '../../../remoting/index.ts'
 import { type ConsumerOffset, type QueueRef, sparkQueriesAt } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { ConsumerTable } from '../clients/consumers.ts'
-import { UNKNOWN_READERS_MS } from './passedForks.ts'
+import { isRecentFork } from './forks.ts'
 import { SPARK_PREFIX } from './sparkQueries.ts'
 
 /** Maximum number of tracked queues of groups. An evicted one is read again from the fork. */
@@ -14,7 +14,7 @@ const READS_PER_CONNECTION_MAX = 10_000
 /** The group under which a connection's queries for offsets are tracked, since they name none. */
 const ANY_GROUP = ''
 
-type Needs = Pick<CoreContext, 'store'> & { readonly consumers: ConsumerTable }
+type Needs = Pick<CoreContext, 'store' | 'config'> & { readonly consumers: ConsumerTable }
 type GroupQueue = Omit<ConsumerOffset, 'offset'>
 
 /** A commit, or a pull with its connection. */
@@ -128,19 +128,18 @@ export class DenseReaders {
 
   /** Returns the queue's end at the first fork that the reader has not passed; else null. */
   #forkAhead(reader: Reader): number | null {
-    const { tables, storeClock } = this.#broker.store
-    const forks = tables.denseForks.of(reader.topic, reader.queueId)
-    const recentMs = storeClock.wallMs() - UNKNOWN_READERS_MS
+    const broker = this.#broker
+    const forks = broker.store.tables.denseForks.of(reader.topic, reader.queueId)
     const stored = this.#storedOffset(reader)
     // An end of 0 also stands for all topics that are ever created.
     if (stored >= 0)
       return (
-        forks.find(({ end, timeMs }) => end >= stored && (end > 0 || timeMs > recentMs))?.end ??
-        null
+        forks.find(fork => fork.end >= stored && (fork.end > 0 || isRecentFork(broker, fork)))
+          ?.end ?? null
       )
-    if (forks.at(-1)!.timeMs <= recentMs) return null
+    if (!isRecentFork(broker, forks.at(-1)!)) return null
     const passed = this.#readOf(reader)?.passed ?? 0
-    return forks.find(({ epoch, timeMs }) => epoch > passed && timeMs > recentMs)?.end ?? null
+    return forks.find(fork => fork.epoch > passed && isRecentFork(broker, fork))?.end ?? null
   }
 
   #wasServed(reader: Reader): boolean {
@@ -175,7 +174,7 @@ export class DenseReaders {
 }
 
 /** Tools keep no position. Gateways (R-F12) and Spark (R-F11) are protected in other ways. */
-function isExempt(group: string): boolean {
+export function isExempt(group: string): boolean {
   return (
     group === TOOLS_GROUP ||
     group === COPYING_GROUP ||

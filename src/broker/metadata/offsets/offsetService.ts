@@ -4,13 +4,13 @@ import type { ConsumerTable } from '../clients/consumers.ts'
 import { unfinishedOffset } from '../groups/leasedGroups.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
-import { DenseReaders, type Reader } from './denseReaders.ts'
+import { DenseReaders, isExempt, type Reader } from './denseReaders.ts'
 import { MovedReaders } from './movedReaders.ts'
 import { PassedForks } from './passedForks.ts'
 import { Seekers } from './seekers.ts'
 import { SparkQueries } from './sparkQueries.ts'
 
-type Needs = Pick<CoreContext, 'store' | 'term' | 'platform' | 'logger'> & {
+type Needs = Pick<CoreContext, 'store' | 'term' | 'config' | 'platform' | 'logger'> & {
   readonly consumers: ConsumerTable
 }
 
@@ -121,8 +121,8 @@ export class OffsetService {
 
   /**
    * Returns the offset to which a reader from another branch of the log must go back; else null.
-   * That is its group's stored offset, because the branch may have forked earlier and lacked
-   * messages of this log (R-F3), or the fork itself if offsets stayed dense (R-F10).
+   * That is its group's stored offset or else the queue's start, because the branch may have forked
+   * earlier and lacked messages of this log (R-F3), or the fork if offsets stayed dense (R-F10).
    */
   fallback(reader: Reader): number | null {
     const { group, topic, queueId, offset } = reader
@@ -130,9 +130,10 @@ export class OffsetService {
     if (!queues.isOfOtherBranch(topic, queueId, offset, this.#broker.term.isActive))
       return this.dense.fallback(reader)
     const stored = this.known(group, topic, queueId)
+    const from = stored >= 0 || isExempt(group) ? stored : queues.minOffset(topic, queueId)
     const next = queues.resolve(topic, queueId, offset)
-    return stored >= 0 && queues.count(topic, queueId, stored, next) > 0
-      ? stored
+    return from >= 0 && queues.count(topic, queueId, from, next) > 0
+      ? from
       : this.dense.fallback(reader)
   }
 

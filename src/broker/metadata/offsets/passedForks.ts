@@ -1,9 +1,8 @@
 import type { QueueRef } from '../../../store/index.ts'
 import { numberLists, SPARK_QUERIES, ValueMap } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
+import { UNKNOWN_READERS_MS } from './forks.ts'
 
-/** How long after a fork readers that the log did not know are checked, ms. */
-export const UNKNOWN_READERS_MS = 7 * 86_400_000
 const SWEEP_EVERY_MS = 3_600_000
 /** Prefix of the names of Spark's queries. No group has a colon in its name. */
 export const SPARK_READER = 'spark:'

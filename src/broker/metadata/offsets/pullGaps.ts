@@ -89,6 +89,12 @@ export function unalias(pull: QueuePull, store: Store): void {
   pull.commitOffset = gaps.unalias(pull.commitOffset)
 }
 
+/** Makes the response use the aliases in the last gap, whichever offset the client has sent. */
+export function useAliases({ topic, queueId, numbering }: QueuePull, store: Store): void {
+  numbering.isAliased = true
+  numbering.passedGapEnd = aliasGaps(store, topic, queueId).list.at(-1)?.[1] ?? 0
+}
+
 /** Returns whether the response skips gaps, for a reader that compares its offsets with the end. */
 function spansGaps({ group, part, numbering, language, sysFlag }: QueuePull): boolean {
   const isTool = group === TOOLS_GROUP || group === COPYING_GROUP || group === GATEWAY_GROUP

@@ -12,7 +12,8 @@ import {
   messageOffsets,
   type QueuePull,
   spansGapsUntil,
-  unalias
+  unalias,
+  useAliases
 } from './pullGaps.ts'
 
 type Needs = Pick<MetadataContext, 'store' | 'offsets' | 'consumers' | 'term'>
@@ -105,7 +106,7 @@ export class PullOffsets {
 }
 
 /** Reports an offset that this log never assigned, and moves its reader back (R-F3, R-F10). */
-function fromLostTail(pull: QueuePull, { offsets, store }: Needs): Redirect | null {
+function fromLostTail(pull: QueuePull, { offsets, store, consumers }: Needs): Redirect | null {
   const { lastEpoch } = store.tables.denseForks
   if (pull.numbering.checkedEpoch === lastEpoch || pull.group === TOOLS_GROUP) return null
   pull.numbering.checkedEpoch = lastEpoch
@@ -115,6 +116,8 @@ function fromLostTail(pull: QueuePull, { offsets, store }: Needs): Redirect | nu
     return null
   }
   offsets.moved.record(pull, pull.connection.remoteAddress, stored, 'fork')
+  // A reader that counts only moves forward, and the aliases are ahead of it.
+  if (countsOffsets(pull, consumers)) useAliases(pull, store)
   return [ResponseCode.PULL_OFFSET_MOVED, 'OTHER_BRANCH', stored]
 }
 

@@ -42,7 +42,7 @@ export const queryConsumerOffset: Handlers<MetadataContext> = {
           (await isHeadInMemory(store, { topic, queueId })))
       const from = broker.consumers.find(group)?.consumeFromWhere
       if (offset < 0 && !reportsNotFound && from === 'CONSUME_FROM_LAST_OFFSET')
-        afterFork = await recentForkOffset(broker.store, { topic, queueId })
+        afterFork = await recentForkOffset(broker, { topic, queueId })
     } catch (error) {
       if (error instanceof NotLeaderError) throw error
       // Too many queries are pending (a large cluster is restarting), or the queue's units are

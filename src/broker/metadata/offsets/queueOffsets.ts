@@ -5,8 +5,8 @@ import type { Handlers } from '../../core/handler.ts'
 import { consumerGroupsOf } from '../clients/clientInfo.ts'
 import type { MetadataContext } from '../context.ts'
 import { hiddenGaps } from './aliases.ts'
+import { isRecentFork } from './forks.ts'
 import { gatewayGaps } from './gatewayGaps.ts'
-import { UNKNOWN_READERS_MS } from './passedForks.ts'
 
 /**
  * GET_MAX_OFFSET (30): the queue's end; 0 for a queue that was never written. Uses the read index,
@@ -74,7 +74,7 @@ export const getMinOffset: Handlers<MetadataContext> = {
     const min = queues.lowestSeek(topic, queueId)
     offsets.seekers.beginSeek(caller.connection, { topic, queueId })
     // A seek asks for the end next, so this wait serves both bounds.
-    const isWider = min < first() || mayBeAhead(store, topic, queueId)
+    const isWider = min < first() || mayBeAhead(broker, topic, queueId)
     const seeks = isWider && (await offsets.seekers.awaitGroupOf(caller.connection)) !== null
     if (!seeks) await awaitEpoch(broker)
     return responseTo(request, { offset: seeks ? min : first() })
@@ -82,15 +82,12 @@ export const getMinOffset: Handlers<MetadataContext> = {
 }
 
 /** Returns whether a consumer may have a checkpoint from a lost tail beyond the queue's end. */
-function mayBeAhead(
-  { tables, queues, storeClock }: Store,
-  topic: string,
-  queueId: number
-): boolean {
+function mayBeAhead(broker: MetadataContext, topic: string, queueId: number): boolean {
+  const { tables, queues } = broker.store
   const { epochs } = tables
   if (epochs.current === null || epochs.due !== null) return epochs.due !== null
   const isQuiet = epochs.epochBaseOffset(topic, queueId) > queues.maxOffset(topic, queueId)
-  return isQuiet || storeClock.wallMs() - epochs.current.timeMs < UNKNOWN_READERS_MS
+  return isQuiet || isRecentFork(broker, epochs.current)
 }
 
 /** Returns false for a static topic, whose logical offsets are calculated from these bounds. */

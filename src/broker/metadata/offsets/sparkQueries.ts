@@ -10,6 +10,7 @@ import {
 import type { CoreContext } from '../../core/context.ts'
 import { consumerGroupsOf } from '../clients/clientInfo.ts'
 import { queueCount } from '../topics/index.ts'
+import { isRecentFork } from './forks.ts'
 import { type PassedForks, SPARK_READER } from './passedForks.ts'
 
 /** Prefix of all groups of Spark's connector, those of batch queries included. */
@@ -22,9 +23,9 @@ const QUERY_GROUP = /^spark-rocketmq-source-[\da-f-]{36}-([\da-f]{1,8})-(?:execu
 /** Maximum number of recorded queries. The one that has not read for longest is replaced. */
 const QUERIES_MAX = 1_000
 const REFRESH_MS = 86_400_000
-/** For this long after a fork, a query that the log does not know may be from the lost tail, ms. */
-const UNKNOWN_QUERIES_MS = 3_600_000
 const REPORTED_MAX = 100_000
+
+type Needs = Pick<CoreContext, 'store' | 'term' | 'config'>
 
 /** `lost`: the pull's batch reaches into the lost tail. `ahead`: the query has skipped messages. */
 export type SparkVerdict =
@@ -38,7 +39,7 @@ export type SparkVerdict =
  * to the end that its driver is told, if that is before its checkpoint.
  */
 export class SparkQueries {
-  readonly #broker: Pick<CoreContext, 'store' | 'term'>
+  readonly #broker: Needs
   readonly #passed: PassedForks
   /** The offsets that drivers have been told to return to, by queue and query. */
   readonly #reported = new BoundedMap<string, number>(REPORTED_MAX)
@@ -47,7 +48,7 @@ export class SparkQueries {
   /** Connections that were given a queue's end before their heartbeat named a query. */
   readonly #anonymous = new WeakSet<Connection>()
 
-  constructor(broker: Pick<CoreContext, 'store' | 'term'>, passed: PassedForks) {
+  constructor(broker: Needs, passed: PassedForks) {
     this.#broker = broker
     this.#passed = passed
   }
@@ -126,9 +127,8 @@ export class SparkQueries {
   }
 
   #isAfterFork({ topic, queueId }: QueueRef): boolean {
-    const { tables, storeClock } = this.#broker.store
-    const last = tables.denseForks.of(topic, queueId).at(-1)
-    return last !== undefined && storeClock.wallMs() - last.timeMs < UNKNOWN_QUERIES_MS
+    const last = this.#broker.store.tables.denseForks.of(topic, queueId).at(-1)
+    return last !== undefined && isRecentFork(this.#broker, last)
   }
 
   #endOf({ topic, queueId }: QueueRef): number {

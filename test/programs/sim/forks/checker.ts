@@ -28,8 +28,12 @@ export class Checker {
   #lastFork: ForkKind | 'start' = 'start'
   /** Sends that began earlier may be lost with a fork. */
   #keptFromMs = 0
-  /** Sends that began earlier may have been lost, and then restored from an older backup. */
+  /**
+   * Readers may have passed the sends that began earlier: in another branch with the same dense
+   * offsets, or because of a deletion that a restore has undone.
+   */
   #owedFromMs = 0
+  #hasDeleted = false
 
   constructor(environment: Environment) {
     this.#environment = environment
@@ -73,12 +77,14 @@ export class Checker {
       if (acknowledgedMs !== null && acknowledgedMs < beganMs && !this.#deleted.has(body))
         this.#deleted.set(body, this.#environment.nowMs)
     }
+    this.#hasDeleted = true
     this.forked('recreate')
   }
 
   /** Records the restore of a backup that was begun at `backupMs`. */
-  restored(backupMs: number): void {
-    if (backupMs < this.#keptFromMs) this.#owedFromMs = this.#environment.nowMs
+  restored(backupMs: number, mayBeDense: boolean): void {
+    if ((mayBeDense || this.#hasDeleted) && backupMs < this.#keptFromMs)
+      this.#owedFromMs = this.#environment.nowMs
     for (const [body, deletedMs] of this.#deleted)
       if (deletedMs > backupMs) this.#deleted.delete(body)
     this.forked('restore')

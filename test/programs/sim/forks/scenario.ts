@@ -162,7 +162,8 @@ export class Scenario {
     this.#clients.suspendSomeReaders()
     environment.step(backup === this.#backups.at(-1) ? 'restore' : 'restore of an earlier log')
     for (const machine of environment.brokers) environment.wipe(machine)
-    this.#checker.restored(backup.beganMs)
+    const { offsets, hasSpark } = environment.plan
+    this.#checker.restored(backup.beganMs, offsets === 'dense' || hasSpark)
     const process = environment.spawn(bootstrapMember!)
     await restoreBackup({
       platform: process.platform,
