@@ -1,5 +1,12 @@
 import type { ReceivedMessage } from '../client/index.ts'
-import { type Clock, type Logger, LogOnce, pause, type Timer } from '../platform/index.ts'
+import {
+  type Clock,
+  type Logger,
+  LogOnce,
+  partitionPoint,
+  pause,
+  type Timer
+} from '../platform/index.ts'
 import { FIRST_POSITION, javaHash } from '../protocol/index.ts'
 import type { Item, Origin } from './origin.ts'
 import { PartReads } from './partReads.ts'
@@ -363,12 +370,7 @@ export class Feed {
   }
 
   #insert(item: Item): void {
-    let at = 0
-    for (let end = this.#ready.length; at < end; ) {
-      const middle = (at + end) >>> 1
-      if (isBefore(item, this.#ready[middle]!)) end = middle
-      else at = middle + 1
-    }
+    const at = partitionPoint(this.#ready.length, index => !isBefore(item, this.#ready[index]!))
     this.#checked.count = Math.min(this.#checked.count, at)
     this.#stamp += 1
     item.stamp = this.#stamp

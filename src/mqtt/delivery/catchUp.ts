@@ -1,4 +1,4 @@
-import { type Clock, endOfTick, pause } from '../../platform/index.ts'
+import { type Clock, endOfTick, partitionPoint, pause } from '../../platform/index.ts'
 import type { PulledMessage } from './pulled.ts'
 
 /**
@@ -281,11 +281,6 @@ export class CatchUp<Reader> {
 
 /** Returns the offset of the part's first message after a log position. */
 function offsetAfter({ messages, nextOffset }: Part, position: number): number {
-  let at = 0
-  for (let end = messages.length; at < end; ) {
-    const middle = (at + end) >>> 1
-    if (messages[middle]!.commitLogOffset > position) end = middle
-    else at = middle + 1
-  }
+  const at = partitionPoint(messages.length, index => messages[index]!.commitLogOffset <= position)
   return messages[at]?.queueOffset ?? nextOffset
 }
