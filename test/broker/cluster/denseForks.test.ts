@@ -209,3 +209,17 @@ t.test('readers that the log does not know may be away as long as messages are k
   await site.pause(2)
   t.equal((await site.queue().pull(AHEAD)).code, 0, 'later, nothing is delivered again')
 })
+
+t.test('a query that no backup knows skips nothing when a later one is restored', async t => {
+  const site = await withOld(t)
+  const early = await site.backUp()
+  await site.send('T', LOST)
+  const later = await site.backUp()
+  await site.restore(early)
+  const query = new SparkQuery('a')
+  t.strictSame(await run(site, query), OLD)
+  site.platform.advance(60_000)
+  await site.restore(later)
+  await site.send('T', NEW)
+  t.strictSame(await run(site, query), [...OLD, ...LOST, ...NEW])
+})

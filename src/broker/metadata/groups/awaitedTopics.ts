@@ -61,14 +61,16 @@ export class PreSubscriber {
         topicProblem(topic) === null &&
         !isPreSubscribed(store, group, topic)
     )
-    if (missing.length === 0 || hasUnrecordedSubscriptions(store, group)) return
+    if (missing.length === 0) return
     await this.#mutex.run(async () => {
       const keys = missing
         .filter(topic => !isPreSubscribed(store, group, topic))
         .map(topic => `${topic}@${group}`)
       let count = keys.length
       while (count > 0 && !this.#limit.admitsAll(group, count)) count >>= 1
-      if (count < keys.length) keys.splice(count, keys.length, `${ANY_TOPIC}@${group}`)
+      const rejected = keys.splice(count)
+      if (rejected.length > 0 && !hasUnrecordedSubscriptions(store, group))
+        keys.push(`${ANY_TOPIC}@${group}`)
       await Promise.all(keys.map(key => term.execute(PRE_SUBSCRIPTIONS.put(key, true))))
     })
   }

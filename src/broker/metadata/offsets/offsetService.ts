@@ -5,10 +5,11 @@ import { unfinishedOffset } from '../groups/leasedGroups.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
 import { DenseReaders, isExempt, type Reader } from './denseReaders.ts'
+import { hasDenseFork } from './forks.ts'
 import { MovedReaders } from './movedReaders.ts'
 import { PassedForks } from './passedForks.ts'
 import { Seekers } from './seekers.ts'
-import { SparkQueries } from './sparkQueries.ts'
+import { SPARK_PREFIX, SparkQueries } from './sparkQueries.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'term' | 'config' | 'platform' | 'logger'> & {
   readonly consumers: ConsumerTable
@@ -130,7 +131,11 @@ export class OffsetService {
     if (!queues.isOfOtherBranch(topic, queueId, offset, this.#broker.term.isActive))
       return this.dense.fallback(reader)
     const stored = this.known(group, topic, queueId)
-    const from = stored >= 0 || isExempt(group) ? stored : queues.minOffset(topic, queueId)
+    // R-F11 protects Spark only in dense queues.
+    const isMovable = group.startsWith(SPARK_PREFIX)
+      ? !hasDenseFork(this.#store, reader)
+      : !isExempt(group)
+    const from = stored < 0 && isMovable ? queues.minOffset(topic, queueId) : stored
     const next = queues.resolve(topic, queueId, offset)
     return from >= 0 && queues.count(topic, queueId, from, next) > 0
       ? from
