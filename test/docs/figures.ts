@@ -165,7 +165,7 @@ function sizingTable(): string {
   return table(
     ['messages per second', ...all.map(({ rate }) => whole(rate))],
     [
-      row('formula', ({ rate }) => 0.3 + (rate * (15 + 30 * groupsPerTopic)) / 1e6),
+      row('formula', ({ rate }) => 0.45 + (rate * (15 + 30 * groupsPerTopic)) / 1e6),
       row('measured', series => (series.rate * serviceMedian(series, 'leaderUs')) / 1e6)
     ]
   )
@@ -246,6 +246,11 @@ const PHRASES: Readonly<Record<string, readonly string[]>> = {
   'docs/operating/production.md': [
     '| {memory} MiB at {rate} messages per second',
     'each response: {singleRate} messages per second'
+  ],
+  'docs/zh-CN/production.md': [
+    'Leader 每条 {cpuUs} 微秒',
+    '每秒 {rate} 条消息时 {memory} MiB',
+    '同步发送每秒 {singleRate} 条'
   ]
 }
 

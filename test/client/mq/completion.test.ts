@@ -175,7 +175,7 @@ t.test('equal messages with one id keep their own steps through retries and rese
   }
 })
 
-t.test('workers of this version and of 0.2.0, which sends no digest, share a step', async t => {
+t.test('workers with and without a digest share a step', async t => {
   await create('Mixed')
   const raw = new TestClient(t, (await admin.leaders('TestCluster'))[0]!)
   await mq.send('Mixed', 1)
