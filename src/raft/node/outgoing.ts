@@ -71,7 +71,7 @@ export class Outgoing {
    * Appends are idempotent and name their target incarnation (R-D6), so a late one is harmless.
    */
   #sendLater(to: string, message: AppendMessage): void {
-    this.#log.readEntries(message.prevIndex + 1, message.payloadBytes).then(
+    this.#readAll(message).then(
       entries => {
         if (this.#term() !== message.term || entries.length < message.count) return
         entries.length = message.count
@@ -80,5 +80,17 @@ export class Outgoing {
       },
       () => {} // The log reports damage, and the missing reply makes the core retry.
     )
+  }
+
+  /** Resolves to at least the entries of an append, unless the log ends before them. */
+  async #readAll({ prevIndex, count, payloadBytes }: AppendMessage): Promise<Entry[]> {
+    let entries: Entry[] = []
+    // One read ends with its segment. The core's retry would be the same append.
+    while (entries.length < count) {
+      const read = await this.#log.readEntries(prevIndex + 1 + entries.length, payloadBytes)
+      if (read.length === 0) break
+      entries = entries.concat(read)
+    }
+    return entries
   }
 }

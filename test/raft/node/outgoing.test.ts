@@ -6,15 +6,16 @@ import type { CatchUp } from '../../../src/raft/node/catchUp.ts'
 import { Outgoing } from '../../../src/raft/node/outgoing.ts'
 import type { Transport } from '../../../src/raft/node/transport/transport.ts'
 import { MemoryDisk } from '../../helpers/memoryDisk.ts'
-import { flip, Process } from '../log/harness.ts'
+import { flip, Process, SEGMENT_BYTES } from '../log/harness.ts'
 
 /** Sends the entries 2 and 3 of a log of four that are on the disk only. Resolves to those sent. */
 async function sendEvicted(
-  meanwhile: (fixture: { disk: MemoryDisk; made: Entry[]; state: { term: number } }) => void
+  meanwhile: (fixture: { disk: MemoryDisk; made: Entry[]; state: { term: number } }) => void,
+  bodyBytes = 100
 ): Promise<{ made: Buffer[]; sent: Buffer[][] }> {
   const disk = new MemoryDisk()
   const writer = await Process.start(disk)
-  const made = Array.from({ length: 4 }, () => writer.append(100))
+  const made = Array.from({ length: 4 }, () => writer.append(bodyBytes))
   await writer.written()
   await writer.stop()
   const leader = await Process.start(disk, { tailCacheBytes: 0 })
@@ -43,6 +44,11 @@ async function sendEvicted(
 
 t.test('entries that have left the cache are read, and then sent', async t => {
   const { made, sent } = await sendEvicted(() => {})
+  t.strictSame(sent, [made.slice(1, 3)])
+})
+
+t.test('also if they are in different segments', async t => {
+  const { made, sent } = await sendEvicted(() => {}, 0.4 * SEGMENT_BYTES)
   t.strictSame(sent, [made.slice(1, 3)])
 })
 
