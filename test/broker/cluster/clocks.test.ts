@@ -178,3 +178,16 @@ t.test('a delay that began by a clock that was ahead ends in time', async t => {
     ['delay']
   )
 })
+
+t.test('so does one that began between two corrections', async t => {
+  const set = new SetClock()
+  const { broker, client } = await set.start(t)
+  set.aheadMs = 8 * HOUR_MS
+  await client.send('Other', 'moves the store time ahead')
+  set.aheadMs = 4 * HOUR_MS
+  const beganMs = clock.monotonicMs()
+  await client.send('T', 'delay', { props: { TIMER_DELAY_SEC: '3' } })
+  set.aheadMs = 0
+  await until(() => broker.store.queues.maxOffset('T', 0) > 0)
+  t.ok(clock.monotonicMs() - beganMs >= 2_000, 'and not at once')
+})

@@ -31,7 +31,11 @@ function timer(storeMinute: number, level?: number): Buffer {
 
 /** The clocks were set back to minute 21. */
 const verdictAt = (storeMinute: number, stored: Buffer): string =>
-  judge(stored, 0, 21 * MINUTE_MS, storeMinute * MINUTE_MS)
+  judge(stored, 0, {
+    correctedMs: 21 * MINUTE_MS,
+    storeMs: storeMinute * MINUTE_MS,
+    wallMs: 21 * MINUTE_MS
+  })
 
 t.test('a delay that was relocated by a wrong clock is due a whole delay later', async t => {
   t.equal(verdictAt(189, timer(70, 1)), 'later')

@@ -16,18 +16,27 @@ const INTAKE_MS = 5_000
 /** `due`: misdated, and its delay is over. `later`: misdated, and its delay may not be over yet. */
 type Verdict = 'due' | 'later' | 'correct'
 
-/** Judges a stored timer message. `correctedMs` is the wall-clock time of the correction. */
-type Judge = (stored: Buffer, dueMs: number, correctedMs: number, storeMs: number) => Verdict
+/** The wall-clock time of the last correction, and the present store time and wall-clock time. */
+interface Times {
+  readonly correctedMs: number
+  readonly storeMs: number
+  readonly wallMs: number
+}
+
+/** Judges a stored timer message. */
+type Judge = (stored: Buffer, dueMs: number, times: Times) => Verdict
 
 /** Judges the messages that were sent with a delay in seconds or milliseconds. */
-export const judgeTimerDelay: Judge = (stored, dueMs, correctedMs) => {
+export const judgeTimerDelay: Judge = (stored, dueMs, { correctedMs, storeMs, wallMs }) => {
   const { properties, storeTimestamp } = decodeStoredMessage(stored)
   const { TIMER_DELAY_SEC, TIMER_DELAY_MS } = MessageProperty
   if (!properties.has(TIMER_DELAY_SEC) && !properties.has(TIMER_DELAY_MS)) return 'correct'
   const beganMs = dueMs - (dueTime(properties, 0) ?? 0)
   // Delays from before the error began in the past; those after it, long before their store time.
-  const isMisdated = beganMs > correctedMs && Math.abs(storeTimestamp - beganMs) <= INTAKE_MS
-  return isMisdated ? 'due' : 'correct'
+  if (beganMs > correctedMs && Math.abs(storeTimestamp - beganMs) <= INTAKE_MS) return 'due'
+  if (beganMs <= wallMs + INTAKE_MS) return 'correct'
+  // It began between two corrections, when store times were further ahead than the clocks.
+  return storeTimestamp + (dueMs - beganMs) <= storeMs ? 'due' : 'later'
 }
 
 /**
@@ -35,7 +44,7 @@ export const judgeTimerDelay: Judge = (stored, dueMs, correctedMs) => {
  * is unknown, but it is over a whole delay after the move.
  */
 export function judgeDelayLevel(levelsMs: readonly number[]): Judge {
-  return (stored, _dueMs, correctedMs, storeMs) => {
+  return (stored, _dueMs, { correctedMs, storeMs }) => {
     const range = new ByteRange()
     getPropertiesRange(stored, 0, range)
     if (withoutLevelTime(stored.subarray(range.start, range.end)) === null) return 'correct'
@@ -81,10 +90,12 @@ export class MisdatedTimers {
     for (const timer of timers) {
       const stored = await lookups.messageAt(timer.position)
       if (storeClock.correction() !== correction) return false
-      const verdict =
-        stored === null
-          ? 'correct'
-          : this.#judge(stored, timer.dueMs, correction.wallMs, storeClock.storeMs())
+      const times = {
+        correctedMs: correction.wallMs,
+        storeMs: storeClock.storeMs(),
+        wallMs: storeClock.wallMs()
+      }
+      const verdict = stored === null ? 'correct' : this.#judge(stored, timer.dueMs, times)
       if (verdict === 'later') break
       if (verdict === 'due') due.push(timer)
       last = timer
