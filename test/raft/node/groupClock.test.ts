@@ -106,3 +106,12 @@ t.test('at the start', async t => {
     'but not one before the log'
   )
 })
+
+t.test('a third clock settles a disagreement as soon as it is heard', async t => {
+  const group = new Group(0, null)
+  group.clock.wall -= HOUR_MS
+  t.equal(group.ahead(-20_000), -20_000, 'until then, log time decides')
+  group.aheadMs = [0, 0]
+  group.clock.pass(1)
+  t.ok(Math.abs(group.ahead(-20_000)) <= NEAR_MS)
+})

@@ -2,6 +2,8 @@ import type { Clock } from '../../../platform/index.ts'
 
 /** Interval between comparisons with the other clocks. */
 const PERIOD_MS = 500
+/** The same while a missing reading could settle a disagreement. A new leader needs it at once. */
+const UNSETTLED_PERIOD_MS = 1
 /** Differences up to this are ignored: monotonic clocks drift between two replies of a peer. */
 const SLACK_MS = 100
 
@@ -30,7 +32,7 @@ export class GroupClock {
   /** Bounds for the offset of this node's wall clock from its monotonic clock. */
   #minMs = Number.NEGATIVE_INFINITY
   #maxMs = Number.POSITIVE_INFINITY
-  #comparedMs = Number.NEGATIVE_INFINITY
+  #nextComparisonMs = Number.NEGATIVE_INFINITY
   #hasMajorityResponded = false
 
   constructor(clock: Clock, readings: () => readonly (ClockReading | null)[]) {
@@ -43,7 +45,7 @@ export class GroupClock {
     const nowMs = this.#clock.monotonicMs()
     const wallMs = this.#clock.wallMs()
     const ownMs = wallMs - nowMs
-    if (!this.#hasMajorityResponded || nowMs - this.#comparedMs >= PERIOD_MS)
+    if (!this.#hasMajorityResponded || nowMs >= this.#nextComparisonMs)
       this.#compare(nowMs, ownMs, logMs)
     const offsetMs = this.#median(ownMs)
     if (offsetMs === ownMs || offsetMs === Number.NEGATIVE_INFINITY) return wallMs
@@ -79,7 +81,10 @@ export class GroupClock {
     const max = votes.map(({ maxMs }) => maxMs).sort(ascending)
     this.#minMs = min[half - 1] ?? Number.NEGATIVE_INFINITY
     this.#maxMs = max[half] ?? Number.POSITIVE_INFINITY
-    this.#comparedMs = nowMs
+    const isUnsettled =
+      readings.includes(null) &&
+      votes.some(vote => vote !== unchanged && (ownMs < vote.minMs || ownMs > vote.maxMs))
+    this.#nextComparisonMs = nowMs + (isUnsettled ? UNSETTLED_PERIOD_MS : PERIOD_MS)
     const responded = 1 + readings.filter(reading => reading !== null).length
     if (2 * responded > 1 + readings.length) this.#hasMajorityResponded = true
   }
