@@ -89,10 +89,14 @@ export function unalias(pull: QueuePull, store: Store): void {
   pull.commitOffset = gaps.unalias(pull.commitOffset)
 }
 
-/** Makes the response use the aliases in the last gap, whichever offset the client has sent. */
-export function useAliases({ topic, queueId, numbering }: QueuePull, store: Store): void {
+/**
+ * Makes the response use the nearest aliases ahead of the client's offset. Those of a later gap may
+ * be beyond the end of the batch that it has planned, and it would continue at that end.
+ */
+export function useAliases({ topic, queueId, offset, numbering }: QueuePull, store: Store): void {
+  const { list } = aliasGaps(store, topic, queueId)
   numbering.isAliased = true
-  numbering.passedGapEnd = aliasGaps(store, topic, queueId).list.at(-1)?.[1] ?? 0
+  numbering.passedGapEnd = (list.find(([, to]) => to > offset) ?? list.at(-1))?.[1] ?? 0
 }
 
 /** Returns whether the response skips gaps, for a reader that compares its offsets with the end. */
