@@ -184,11 +184,24 @@ function runsTable(name: string): string {
   return table(['check', 'suite', 'commit', 'size', 'failed'], rows)
 }
 
+/** Adds a search to a list. One that continues the last search extends it. */
+function joinSearches(all: Search[], next: Search): Search[] {
+  const last = all.at(-1)
+  const continues =
+    last?.commit === next.commit &&
+    last.target === next.target &&
+    last.firstSeed + last.seeds! === next.firstSeed
+  if (!continues) return [...all, next]
+  const failed = [...last.failed, ...next.failed]
+  return all.with(-1, { ...last, seeds: last.seeds! + next.seeds!, failed })
+}
+
 function searchTable(): string {
   const rows = readFileSync('test/docs/results/search.jsonl', 'utf8')
     .split('\n')
     .flatMap(line => (line === '' ? [] : (JSON.parse(line) as Search)))
     .filter(({ seeds = 0 }) => seeds > 0)
+    .reduce(joinSearches, [])
     .map(({ target, commit, firstSeed, seeds, failed }) => [
       TARGETS[target] ?? target,
       commit.slice(0, 8),
