@@ -3,8 +3,8 @@ import { hasUnrecordedSubscriptions, isPreSubscribed } from './awaitedTopics.ts'
 
 /**
  * Returns whether a group without an offset starts at the oldest message, regardless of what its
- * consumers request: it may have subscribed before the topic was created, or read a deleted topic of the
- * same name.
+ * consumers request: it may have subscribed before the topic was created, or read a deleted topic
+ * of the same name.
  */
 export function precedesTopic(store: Store, group: string, topic: string): boolean {
   return (
