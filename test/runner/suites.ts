@@ -96,6 +96,13 @@ const SIMULATIONS: Suite[] = [
     results: 'output'
   },
   {
+    name: 'regressions',
+    checks: 'the seeds of simulated clusters that have found a bug',
+    after: 'src/raft, src/store',
+    command: `env TZ=UTC CLUSTER_SEEDS=true TAP_TIMEOUT=1200 ${program('search/regressions.test')}`,
+    results: 'output'
+  },
+  {
     name: 'mutants',
     checks: 'planted bugs, each of which must be found',
     after: 'the simulation',

@@ -1,4 +1,5 @@
 // tier: default; needs: own-process, java
+import process from 'node:process'
 import t from 'tap'
 import { needs, thorough } from '../../helpers/needs.ts'
 import { readRegressions } from './regressions.ts'
@@ -7,7 +8,13 @@ import { targetOf } from './targets.ts'
 /** A busy machine leaves this test little CPU. */
 t.setTimeout(1_200_000)
 
-for (const regression of readRegressions()) {
+// Together, the seeds of whole clusters take longer than a test file may.
+const wantsClusters = process.env['CLUSTER_SEEDS'] === 'true'
+const chosen = readRegressions().filter(
+  ({ target }) => ['cluster', 'bucket'].includes(target) === wantsClusters
+)
+
+for (const regression of chosen) {
   const { seed, title, reaches = [] } = regression
   const { name, release, run, command } = targetOf(regression.target)
   // Only a seed of bare cores takes less than a second.
