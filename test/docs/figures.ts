@@ -95,7 +95,7 @@ function latencyTable(file: string): string {
     )
     return [whole(ours.rate), ...cells, failed.join(', ')]
   })
-  const columns = ['p50, ms', 'RocketMQ', 'p99, ms', 'RocketMQ', 'failed sends: ours, theirs']
+  const columns = ['p50, ms', 'RocketMQ', 'p99, ms', 'RocketMQ', 'failed sends: LedgerMQ, RocketMQ']
   return table(['messages/s', ...columns], rows)
 }
 
