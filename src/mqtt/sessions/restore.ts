@@ -38,10 +38,13 @@ export async function restore(
   sinceMs: number,
   waiting: Set<MqttSession>
 ): Promise<void> {
+  // A session that is dropped at any await must leave nothing behind.
+  if (session.isOver) return
   for (const subscription of record.subscriptions)
     session.subscriptions.set(textOf(subscription), subscription)
   const own = record.subscriptions.filter(({ share }) => share === null)
   const added = await Promise.all(own.map(({ filter }) => readTopics.add(filter, session.user)))
+  if (session.isOver) return
   if (added.includes(false)) {
     for (const [at, { filter }] of own.entries()) if (added[at]) readTopics.remove(filter)
     session.subscriptions.clear()
@@ -72,6 +75,7 @@ export async function restore(
       })
     )
   }
+  if (session.isOver) return
   // No await from here on: messages that pass before the router knows the session would be lost.
   const sources = new Map([...offsets.keys()].map(source => [source.key, source] as const))
   const parked = new ParkedState(readTopics, own, sinceMs)

@@ -205,7 +205,10 @@ export class Sessions implements SessionHost {
         opened = await this.#claim(request)
       if (opened === null) return false
       const { session, isPresent } = opened
-      session.attach(connect(session, isPresent), request.account)
+      const link = connect(session, isPresent)
+      // The gateway may have started over meanwhile. The client would wait for messages forever.
+      if (session.isOver) link.takenOver()
+      else session.attach(link, request.account)
       return true
     })
   }
