@@ -10,18 +10,18 @@ import { SessionLog, type SessionLogHost } from '../../src/mqtt/sessions/session
 /** Sessions in the brokers' log, and all owners that the device's one has had. */
 class Brokers {
   readonly owners: string[] = []
-  #value: string | undefined = undefined
+  value: string | undefined = undefined
 
   async change({ value, version }: { value: string; version: string }) {
-    const present = this.#value
+    const present = this.value
     if ((present?.slice(0, present.indexOf(' ')) ?? '') !== version) return { value: present }
-    this.#value = value
+    this.value = value
     this.owners.push(JSON.parse(value.slice(value.indexOf(' '))).owner)
     return null
   }
 
   async read(): Promise<string | undefined> {
-    return this.#value
+    return this.value
   }
 }
 
@@ -80,4 +80,17 @@ t.test('another gateway does not repeat retained messages of QoS 0', async t => 
     session.outbox.offerRetained({ topic: `qos${qos}`, qos } as MqttMessage, grant)
   await session.save()
   t.strictSame((await log.read('device'))?.record.backlog, [['qos1', -1, 1]])
+})
+
+t.test('a gateway keeps a session whose last save was lost with the log', async t => {
+  const brokers = new Brokers()
+  const { log, lost, session } = gateway('here', brokers)
+  await session.save()
+  const backup = brokers.value
+  await session.save()
+  brokers.value = backup
+  session.expirySeconds = 200
+  await session.save()
+  t.strictSame(lost, [])
+  t.equal((await log.read('device'))?.record.expirySeconds, 200)
 })

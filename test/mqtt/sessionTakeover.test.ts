@@ -1,17 +1,22 @@
 // tier: default
 /** A session that moves to another gateway loses no message, and gets none twice. */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { GatewayStorages } from '../../src/gateway/index.ts'
+import { GatewayStorage } from '../../src/gateway/storage.ts'
+import { ReadTopics } from '../../src/mqtt/delivery/readTopics.ts'
 import { Source } from '../../src/mqtt/delivery/source.ts'
 import type { SessionRecord } from '../../src/mqtt/sessions/sessionRecord.ts'
 import type { Clock } from '../../src/platform/index.ts'
 import { GATEWAY_SPACE } from '../../src/protocol/index.ts'
+import { until } from '../broker/helpers.ts'
 import { backendOf, type Cluster, producerOf, startCluster } from '../client/cluster.ts'
 import { CLIENT_USER } from '../helpers/checklist.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
 
 const SESSIONS = `${GATEWAY_SPACE}sessions`
+const GATEWAYS = `${GATEWAY_SPACE}gateways`
 const ROUTE_POLL_MS = 30_000
 const OPTIONS = { share: null, qos: 1, noLocal: false, retainAsPublished: false } as const
 
@@ -132,3 +137,50 @@ t.test('a lagging gateway does not repeat messages that another one has delivere
 })
 
 t.teardown(() => storages.close())
+
+t.test('a client that connects while its gateway starts over is disconnected', async t => {
+  const send = await sender(t, home, 'Fenced', 'a')
+  await send('missed')
+  const { port } = await startGateway(t, home.nameServer)
+  const witness = await moved(t, port, 'witness', [], {})
+  const { add } = ReadTopics.prototype
+  t.capture(ReadTopics.prototype, 'add', async function (this: ReadTopics<unknown>, filter) {
+    const isAdded = await add.call(this, filter)
+    if (witness.closed) return isAdded
+    // The gateway's next heartbeat conflicts, as it does after a restore of the log.
+    const { owner } = await stored('witness')
+    await storages.home.change({ account: '', space: GATEWAYS, key: owner })
+    await witness.ended()
+    return isAdded
+  })
+  const client = await moved(t, port, 'fenced', ['Fenced/#'], { positions: { 'Fenced a 0': 0 } })
+  await until(() => client.closed)
+  const again = new MqttClient(t, port, 4)
+  await again.connect({ clientId: 'fenced', clean: false })
+  t.strictSame(await texts(again, 1), ['missed'])
+})
+
+t.test('a session whose release was lost with the log skips no message', async t => {
+  const send = await sender(t, home, 'Orphan', 'a')
+  const first = await startGateway(t, home.nameServer)
+  await moved(t, first.port, 'reader', ['Orphan/#'], {})
+  const { owner } = await stored('reader')
+  const second = await startGateway(t, home.nameServer)
+  await send('missed')
+  // The first gateway's checkpoints pass the message, although it does not have the session.
+  const isPassed = async () =>
+    (await storages.home.read(GATEWAYS, owner))!.includes('"Orphan a 0":1')
+  while (!(await isPassed())) await sleep(100)
+  const { readAll } = GatewayStorage.prototype
+  let reads = 0
+  t.capture(GatewayStorage.prototype, 'readAll', async function (this: GatewayStorage, space, to) {
+    await readAll.call(this, space, to)
+    if (space === GATEWAYS) reads += 1
+  })
+  // Both gateways have read the checkpoints since.
+  await until(() => reads >= 3)
+  const state = { owner, round: 0, positions: { 'Orphan a 0': 0 } }
+  const client = await moved(t, second.port, 'orphan', ['Orphan/#'], state)
+  await send('new')
+  t.strictSame(await texts(client, 1), ['missed'])
+})

@@ -70,11 +70,22 @@ export class SessionLog {
 
   async #store(session: MqttSession): Promise<void> {
     session.isChanged = false
-    // Do not store a session that was replaced on this gateway.
-    const isLost =
-      this.#released.has(session) || (!session.isOver && (await this.put(session)) !== null)
+    const isLost = !(await this.#putIfOwned(session))
     if (this.#saving.get(session)?.next === null) this.#saving.delete(session)
     if (isLost) this.#host.lost(session)
+  }
+
+  /** Stores a session. Resolves to false if it belongs to another gateway. */
+  async #putIfOwned(session: MqttSession): Promise<boolean> {
+    while (!this.#released.has(session)) {
+      // Do not store a session that was replaced on this gateway.
+      const conflict = session.isOver ? null : await this.put(session)
+      if (conflict === null) return true
+      if (conflict.present?.record.owner !== this.#host.gateways.id) return false
+      // A restored log has an older version, to which this gateway's checkpoints would still apply.
+      session.version = conflict.present.version
+    }
+    return false
   }
 
   /**
@@ -84,6 +95,19 @@ export class SessionLog {
   async release(session: MqttSession): Promise<void> {
     this.#released.add(session)
     await this.put(session, '')
+  }
+
+  /**
+   * Releases a session that a restored log attributes to this gateway, which no longer has it.
+   * Otherwise its next gateway would apply this one's checkpoint, and skip messages.
+   */
+  async releaseStored(clientId: string): Promise<void> {
+    const stored = await this.read(clientId)
+    if (stored?.record.owner !== this.#host.gateways.id) return
+    const { version, record } = stored
+    const value = `${this.#versionAfter(version)} ${JSON.stringify({ ...record, owner: '' })}`
+    const change = { space: SESSIONS_SPACE, key: clientId, version, value, account: record.user }
+    await this.#host.storages.home.change(change)
   }
 
   /**

@@ -331,7 +331,7 @@ export class Sessions implements SessionHost {
     if (owner !== this.gateways.id) return
     void this.#mutex.run(clientId, async () => {
       const session = this.#sessions.get(clientId)
-      if (session === undefined) return
+      if (session === undefined) return this.#log.releaseStored(clientId)
       const { link } = session
       if (link !== null) {
         session.detach(this.#nowMs())
