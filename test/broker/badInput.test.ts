@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
 import { encodeCommand, RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { RawPeer } from '../helpers/rawPeer.ts'
+import { SeededRandom } from '../helpers/seededRandom.ts'
 import { platform, serving, startBroker, TestClient, until } from './helpers.ts'
 
 const vectors = 'test/vectors/remoting'
@@ -23,17 +24,6 @@ function recordedFrames(): Buffer[] {
   return frames
 }
 
-/** Xorshift: the same seed reproduces the same failures. */
-function chance(seed: number): (limit: number) => number {
-  let state = seed
-  return limit => {
-    state ^= state << 13
-    state ^= state >>> 17
-    state ^= state << 5
-    return (state >>> 0) % limit
-  }
-}
-
 t.test('invalid input closes at most its own connection', async t => {
   const broker = await startBroker(t)
   await serving(broker)
@@ -43,7 +33,8 @@ t.test('invalid input closes at most its own connection', async t => {
   t.ok(frames.length > 100)
 
   t.test('mutated frames of real clients', async t => {
-    const below = chance(0x5eed)
+    const random = new SeededRandom(0x5eed)
+    const below = (limit: number): number => random.below(limit)
     const endMs = platform.clock.monotonicMs() + fuzzMs
     let sent = 0
     while (sent <= 50 || platform.clock.monotonicMs() < endMs) {
