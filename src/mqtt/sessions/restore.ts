@@ -38,18 +38,16 @@ export async function restore(
   sinceMs: number,
   waiting: Set<MqttSession>
 ): Promise<void> {
-  // A session that is dropped at any await must leave nothing behind.
-  if (session.isOver) return
-  for (const subscription of record.subscriptions)
-    session.subscriptions.set(textOf(subscription), subscription)
   const own = record.subscriptions.filter(({ share }) => share === null)
   const added = await Promise.all(own.map(({ filter }) => readTopics.add(filter, session.user)))
-  if (session.isOver) return
-  if (added.includes(false)) {
+  // A session that is dropped at any await must leave nothing behind.
+  if (session.isOver || added.includes(false)) {
     for (const [at, { filter }] of own.entries()) if (added[at]) readTopics.remove(filter)
-    session.subscriptions.clear()
+    if (session.isOver) return
     throw new Error('this gateway reads too many topics for the subscriptions of the session')
   }
+  for (const subscription of record.subscriptions)
+    session.subscriptions.set(textOf(subscription), subscription)
   for (const storage of storages.all()) {
     const marks = await storage.read(RECEIVED_SPACE, session.clientId)
     if (marks === undefined) continue
