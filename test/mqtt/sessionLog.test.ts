@@ -94,3 +94,14 @@ t.test('a gateway keeps a session whose last save was lost with the log', async 
   t.strictSame(lost, [])
   t.equal((await log.read('device'))?.record.expirySeconds, 200)
 })
+
+t.test('a session whose last save was lost with the log is still released', async t => {
+  const brokers = new Brokers()
+  const { log, session } = gateway('here', brokers)
+  await session.save()
+  const backup = brokers.value
+  await session.save()
+  brokers.value = backup
+  await log.release(session)
+  t.equal((await log.read('device'))?.record.owner, '')
+})

@@ -7,6 +7,7 @@ import { GatewayStorages } from '../../src/gateway/index.ts'
 import { GatewayStorage } from '../../src/gateway/storage.ts'
 import { ReadTopics } from '../../src/mqtt/delivery/readTopics.ts'
 import { Source } from '../../src/mqtt/delivery/source.ts'
+import { SessionLog } from '../../src/mqtt/sessions/sessionLog.ts'
 import type { SessionRecord } from '../../src/mqtt/sessions/sessionRecord.ts'
 import type { Clock } from '../../src/platform/index.ts'
 import { GATEWAY_SPACE } from '../../src/protocol/index.ts'
@@ -183,4 +184,24 @@ t.test('a session whose release was lost with the log skips no message', async t
   const client = await moved(t, second.port, 'orphan', ['Orphan/#'], state)
   await send('new')
   t.strictSame(await texts(client, 1), ['missed'])
+})
+
+t.test('a gateway releases a session again if the log has lost its move', async t => {
+  const first = await startGateway(t, home.nameServer)
+  const second = await startGateway(t, home.nameServer)
+  await moved(t, first.port, 'mover', [], {})
+  const { release } = SessionLog.prototype
+  let isReleased = false
+  t.capture(SessionLog.prototype, 'release', async function (this: SessionLog, session) {
+    const value = await storages.home.read(SESSIONS, 'mover')
+    await release.call(this, session)
+    while ((await stored('mover')).owner === '') await sleep(10)
+    await storages.home.change({ account: '', space: SESSIONS, key: 'mover', value })
+    isReleased = true
+  })
+  const client = new MqttClient(t, second.port, 4)
+  await client.connect({ clientId: 'mover', clean: false })
+  await until(() => isReleased)
+  while ((await stored('mover')).owner !== '') await sleep(100)
+  t.pass('its checkpoints no longer apply to the session')
 })

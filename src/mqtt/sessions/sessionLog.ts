@@ -78,12 +78,14 @@ export class SessionLog {
   /** Stores a session. Resolves to false if it belongs to another gateway. */
   async #putIfOwned(session: MqttSession): Promise<boolean> {
     while (!this.#released.has(session)) {
+      const { event } = session
       // Do not store a session that was replaced on this gateway.
       const conflict = session.isOver ? null : await this.put(session)
       if (conflict === null) return true
       if (conflict.present?.record.owner !== this.#host.gateways.id) return false
       // A restored log has an older version, to which this gateway's checkpoints would still apply.
       session.version = conflict.present.version
+      session.event ??= event
     }
     return false
   }
@@ -94,7 +96,7 @@ export class SessionLog {
    */
   async release(session: MqttSession): Promise<void> {
     this.#released.add(session)
-    await this.put(session, '')
+    if ((await this.put(session, '')) !== null) await this.releaseStored(session.clientId)
   }
 
   /**

@@ -89,6 +89,8 @@ export class Sessions implements SessionHost {
   readonly #sessions = new Map<string, MqttSession>()
   /** Sessions that wait for queues, see `Parked`. */
   readonly #parked = new Set<MqttSession>()
+  /** Clients whose sessions moved to another gateway, with the checkpoint round of the move. */
+  readonly #moved = new Map<string, number>()
   /** Serializes opening, ending and releasing a session, by client id. */
   readonly #mutex = new KeyedMutex()
   readonly #sweeping: Timer
@@ -112,7 +114,10 @@ export class Sessions implements SessionHost {
       storages: host.storages,
       readTopics: host.readTopics,
       gateways: this.gateways,
-      lost: session => this.#dropTakenOver(session),
+      lost: session => {
+        this.#moved.set(session.clientId, this.gateways.round)
+        this.#dropTakenOver(session)
+      },
       tooLarge: session => {
         const { clientId } = session
         host.backend.logger.error('LMQ6206: A session is too large for the log and was ended', {
@@ -342,6 +347,7 @@ export class Sessions implements SessionHost {
       this.#wills.publishIfDue(session, !session.isDurable, link !== null)
       if (session.isDurable) await this.#log.release(session)
       else await this.#log.remove(session)
+      this.#moved.set(clientId, this.gateways.round)
       this.#remove(session)
     })
   }
@@ -486,7 +492,21 @@ export class Sessions implements SessionHost {
     }
   }
 
+  /**
+   * Releases moved sessions again if the log has lost the move. Once a later heartbeat is stored,
+   * that is needless: its loss makes this gateway start over.
+   */
+  #verifyMoves(): void {
+    for (const [clientId, round] of this.#moved) {
+      if (this.gateways.round >= round + 2) this.#moved.delete(clientId)
+      void this.#mutex.run(clientId, async () => {
+        if (!this.#sessions.has(clientId)) await this.#log.releaseStored(clientId)
+      })
+    }
+  }
+
   async #checkpoint(): Promise<Positions> {
+    this.#verifyMoves()
     const positions: Record<string, number> = {}
     for (const read of this.#host.readTopics.all)
       for (const source of read.sources) positions[source.key] = source.position
