@@ -910,11 +910,12 @@ export const MUTANTS: readonly Mutant[] = [
   one(
     'S6',
     'memory is used again that a socket to a client still sends from',
-    'cluster',
+    // The simulation has a checker for it, but may need more than a hundred seeds to fill a socket.
+    'test',
     'remoting/output.js',
     'this.#lent.push({ view, blocks });',
     'blocks.release(view);',
-    { with: ['slowLink', 'isolate', 'stallClient'] }
+    { test: 'remoting/output.test.js' }
   ),
   one(
     'S7',
