@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a cluster for each case)
 /** Members and clients find each other while name servers and DNS fail, on simulated time. */
 import t from 'tap'
 import { connect, PushConsumer } from '../../../src/client/index.ts'

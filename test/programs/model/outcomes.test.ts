@@ -1,4 +1,4 @@
-// tier: default; needs: own-process
+// tier: thorough (a cluster for each case); needs: own-process
 /** How leases end, and what that does to a group's offset, on simulated time. */
 import { DeadLetter, RetryLater } from '../../../src/client/index.ts'
 import { compareText } from '../../store/helpers.ts'
