@@ -1,7 +1,6 @@
 // tier: default
 /** A session that moves to another gateway loses no message, and gets none twice. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { GatewayStorages } from '../../src/gateway/index.ts'
 import { GatewayStorage } from '../../src/gateway/storage.ts'
@@ -11,7 +10,7 @@ import { SessionLog } from '../../src/mqtt/sessions/sessionLog.ts'
 import type { SessionRecord } from '../../src/mqtt/sessions/sessionRecord.ts'
 import type { Clock } from '../../src/platform/index.ts'
 import { GATEWAY_SPACE } from '../../src/protocol/index.ts'
-import { until } from '../broker/helpers.ts'
+import { eventually, until } from '../broker/helpers.ts'
 import { backendOf, type Cluster, producerOf, startCluster } from '../client/cluster.ts'
 import { CLIENT_USER } from '../helpers/checklist.ts'
 import { MqttClient, startGateway } from './mqttClient.ts'
@@ -137,8 +136,6 @@ t.test('a lagging gateway does not repeat messages that another one has delivere
   t.strictSame(await texts(old, 3), ['0', '1', '2'])
 })
 
-t.teardown(() => storages.close())
-
 t.test('a client that connects while its gateway starts over is disconnected', async t => {
   const send = await sender(t, home, 'Fenced', 'a')
   await send('missed')
@@ -171,7 +168,7 @@ t.test('a session whose release was lost with the log skips no message', async t
   // The first gateway's checkpoints pass the message, although it does not have the session.
   const isPassed = async () =>
     (await storages.home.read(GATEWAYS, owner))!.includes('"Orphan a 0":1')
-  while (!(await isPassed())) await sleep(100)
+  await eventually(isPassed)
   const { readAll } = GatewayStorage.prototype
   let reads = 0
   t.capture(GatewayStorage.prototype, 'readAll', async function (this: GatewayStorage, space, to) {
@@ -195,13 +192,15 @@ t.test('a gateway releases a session again if the log has lost its move', async 
   t.capture(SessionLog.prototype, 'release', async function (this: SessionLog, session) {
     const value = await storages.home.read(SESSIONS, 'mover')
     await release.call(this, session)
-    while ((await stored('mover')).owner === '') await sleep(10)
+    await eventually(async () => (await stored('mover')).owner !== '')
     await storages.home.change({ account: '', space: SESSIONS, key: 'mover', value })
     isReleased = true
   })
   const client = new MqttClient(t, second.port, 4)
   await client.connect({ clientId: 'mover', clean: false })
   await until(() => isReleased)
-  while ((await stored('mover')).owner !== '') await sleep(100)
+  await eventually(async () => (await stored('mover')).owner === '')
   t.pass('its checkpoints no longer apply to the session')
 })
+
+t.teardown(() => storages.close())
