@@ -910,7 +910,7 @@ export const MUTANTS: readonly Mutant[] = [
   one(
     'S6',
     'memory is used again that a socket to a client still sends from',
-    // The simulation has a checker for it, but may need more than a hundred seeds to fill a socket.
+    // The simulation has a checker for it, but seeds 1 to 100 do not find it.
     'test',
     'remoting/output.js',
     'this.#lent.push({ view, blocks });',
