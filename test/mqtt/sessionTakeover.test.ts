@@ -2,12 +2,14 @@
 /** A session that moves to another gateway loses no message, and gets none twice. */
 
 import t, { type Test } from 'tap'
-import { GatewayStorages } from '../../src/gateway/index.ts'
+import { GatewayStorages, type Peers } from '../../src/gateway/index.ts'
 import { GatewayStorage } from '../../src/gateway/storage.ts'
+import { CLOCK_SLACK_MS, Tail } from '../../src/gateway/tail.ts'
 import { ReadTopics } from '../../src/mqtt/delivery/readTopics.ts'
 import { Source } from '../../src/mqtt/delivery/source.ts'
 import { SessionLog } from '../../src/mqtt/sessions/sessionLog.ts'
 import type { SessionRecord } from '../../src/mqtt/sessions/sessionRecord.ts'
+import { Sessions } from '../../src/mqtt/sessions/sessions.ts'
 import type { Clock } from '../../src/platform/index.ts'
 import { GATEWAY_SPACE } from '../../src/protocol/index.ts'
 import { eventually, until } from '../broker/helpers.ts'
@@ -183,6 +185,23 @@ t.test('a session whose release was lost with the log skips no message', async t
   t.strictSame(await texts(client, 1), ['missed'])
 })
 
+t.test('a session whose release was lost skips no message of a newer queue', async t => {
+  const send = await sender(t, home, 'Newer', 'a')
+  const first = await startGateway(t, home.nameServer)
+  await moved(t, first.port, 'witness', [], {})
+  const { owner } = await stored('witness')
+  const second = await startGateway(t, home.nameServer)
+  await send('missed')
+  // The message is older than the tolerated clock skew.
+  const { offsetAt } = Tail.prototype
+  t.capture(Tail.prototype, 'offsetAt', function (this: Tail<{ queueOffset: number }>, timeMs) {
+    return offsetAt.call(this, timeMs + 2 * CLOCK_SLACK_MS)
+  })
+  const client = await moved(t, second.port, 'newer', ['Newer/#'], { owner })
+  await send('new')
+  t.strictSame(await texts(client, 1), ['missed'])
+})
+
 t.test('a gateway releases a session again if the log has lost its move', async t => {
   const first = await startGateway(t, home.nameServer)
   const second = await startGateway(t, home.nameServer)
@@ -201,6 +220,31 @@ t.test('a gateway releases a session again if the log has lost its move', async 
   await until(() => isReleased)
   await eventually(async () => (await stored('mover')).owner === '')
   t.pass('its checkpoints no longer apply to the session')
+})
+
+t.test('a checkpoint waits until the moves before it are verified', async t => {
+  const first = await startGateway(t, home.nameServer)
+  const second = await startGateway(t, home.nameServer)
+  await moved(t, first.port, 'verified', [], {})
+  const { owner } = await stored('verified')
+  let gateways: Peers | undefined
+  const { release } = Sessions.prototype
+  t.capture(Sessions.prototype, 'release', function (this: Sessions, clientId, gateway) {
+    if (gateway === this.gateways.id) gateways = this.gateways
+    release.call(this, clientId, gateway)
+  })
+  const roundsBehind: number[] = []
+  const { releaseStored } = SessionLog.prototype
+  t.capture(SessionLog.prototype, 'releaseStored', async function (this: SessionLog, clientId) {
+    await releaseStored.call(this, clientId)
+    // Commits after a heartbeat that has not waited.
+    await storages.home.change({ account: '', space: SESSIONS, key: 'barrier' })
+    const checkpoint = (await storages.home.read(GATEWAYS, owner))!
+    roundsBehind.push(gateways!.round - Number(/"round":(\d+)/.exec(checkpoint)![1]))
+  })
+  await new MqttClient(t, second.port, 4).connect({ clientId: 'verified', clean: false })
+  await until(() => roundsBehind.length > 0)
+  t.equal(roundsBehind[0], 1)
 })
 
 t.teardown(() => storages.close())

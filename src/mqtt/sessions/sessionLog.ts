@@ -107,7 +107,9 @@ export class SessionLog {
     const stored = await this.read(clientId)
     if (stored?.record.owner !== this.#host.gateways.id) return
     const { version, record } = stored
-    const value = `${this.#versionAfter(version)} ${JSON.stringify({ ...record, owner: '' })}`
+    // The record is older than this release, so all of a queue that it does not know may be new.
+    const released = { ...record, owner: '', sinceMs: record.sinceMs ?? record.leftMs ?? 0 }
+    const value = `${this.#versionAfter(version)} ${JSON.stringify(released)}`
     const change = { space: SESSIONS_SPACE, key: clientId, version, value, account: record.user }
     await this.#host.storages.home.change(change)
   }

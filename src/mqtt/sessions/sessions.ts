@@ -496,17 +496,22 @@ export class Sessions implements SessionHost {
    * Releases moved sessions again if the log has lost the move. Once a later heartbeat is stored,
    * that is needless: its loss makes this gateway start over.
    */
-  #verifyMoves(): void {
-    for (const [clientId, round] of this.#moved) {
+  async #verifyMoves(): Promise<void> {
+    const verifying = [...this.#moved].map(async ([clientId, round]) => {
       if (this.gateways.round >= round + 2) this.#moved.delete(clientId)
-      void this.#mutex.run(clientId, async () => {
+      // A client that is returning claims its session anyway, and must not delay the heartbeat.
+      const isReturning = this.#mutex.pending(clientId) > 0
+      const verified = this.#mutex.run(clientId, async () => {
         if (!this.#sessions.has(clientId)) await this.#log.releaseStored(clientId)
       })
-    }
+      if (!isReturning) await verified
+    })
+    await Promise.all(verifying)
   }
 
   async #checkpoint(): Promise<Positions> {
-    this.#verifyMoves()
+    // Otherwise a successor could apply these positions to a session that has not received them.
+    await this.#verifyMoves()
     const positions: Record<string, number> = {}
     for (const read of this.#host.readTopics.all)
       for (const source of read.sources) positions[source.key] = source.position
