@@ -262,8 +262,8 @@ t.test('a client without a word, or with a TLS handshake, waits for the broker',
 t.test('a connection that another supervisor relays is rejected at once', async t => {
   const member = await startMember(t)
   const client = await Client.connect(t, [member.address])
-  client.send(RequestCode.INTRODUCTION, 0)
-  await client.closed
+  client.send(RequestCode.CHALLENGE, 0)
+  await t.rejects(client.answer(), /the connection ended/)
   await client.ended
 })
 
