@@ -224,14 +224,23 @@ const TABLES: Readonly<Record<string, () => string>> = {
   search: searchTable
 }
 
+/** Returns our rate with 256 open sends in each peer's run. */
+function ratesBesidePeers(): number[] {
+  return PEER_FILES.map(file => rateOf(reportsOf(file, '1k')))
+}
+
 const FIGURES: Readonly<Record<string, () => string>> = {
   commit: () => /commit (\w+)/.exec(run('rocketmq5').machine)![1]!,
   node: () => nodeOf('rocketmq5'),
+  cpuVendor: () => /× (\w+)/.exec(run('rocketmq5').machine)![1]!,
+  cpuFamily: () => /× \S+ (\w+)/.exec(run('rocketmq5').machine)![1]!,
   javaRatio: () => ratioOf('rocketmq5', 'java'),
   javaLedgerRatio: () => ratioOf('rocketmq', 'java'),
   javaMemory: () => whole(memoryOf(reportsOf('rocketmq5', 'java'))),
   javaPeerMemory: () => whole(memoryOf(reportsOf('rocketmq5', 'java', 1))),
   rate: () => whole(rateOf(reportsOf('rocketmq5', '1k'))),
+  rateMin: () => whole(Math.min(...ratesBesidePeers())),
+  rateMax: () => whole(Math.max(...ratesBesidePeers())),
   memory: () => whole(memoryOf(reportsOf('rocketmq5', '1k'))),
   singleRate: () => whole(rateOf(reportsOf('rocketmq5', 'single'))),
   cpuUs: () =>
@@ -251,10 +260,11 @@ const PHRASES: Readonly<Record<string, readonly string[]>> = {
   ],
   'bench/README.md': [
     'commit {commit} with Node.js {node} ',
+    'two cores of an {cpuVendor} {cpuFamily},',
+    'ranged from {rateMin} to {rateMax} messages',
     'our leader used {javaMemory} MiB, and that of RocketMQ 5.5.1 {javaPeerMemory} MiB'
   ],
   'docs/guides/node/comparison.md': ['jobs {jobRatio} times as fast as BullMQ'],
-  'docs/internals/coverage.md': ['[needs {cpuUs} µs]'],
   'docs/internals/test-results.md': [],
   'docs/operating/production.md': [
     '| {memory} MiB at {rate} messages per second',
