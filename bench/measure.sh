@@ -45,6 +45,7 @@ done
 # At the end, so that each file names an unchanged commit.
 cp "$out"/*.json bench/results
 rm -r "$out"
+node_modules/.bin/biome format --write bench/results
 cd bench/results
 node ../../build/bench/report/latency.js rocketmq5.json rocketmq5-async.json >../../docs/images/bench-latency.svg
 node ../../build/bench/report/comparison.js rocketmq5.json rocketmq.json >../../docs/images/bench.svg
