@@ -68,5 +68,8 @@ export function saved({ rows, cases, ...rest }: Result): Saved {
 /** Writes the file of `--json` anew, after each part of a run: what was measured is not lost with what fails later. */
 export async function save(result: Result): Promise<void> {
   const { jsonFile } = result.options
-  if (jsonFile !== null) await writeFile(jsonFile, `${JSON.stringify(saved(result), null, 1)}\n`)
+  if (jsonFile === null) return
+  // The files are checked in, and must name no path of this machine.
+  const options = { ...result.options, jsonFile: null }
+  await writeFile(jsonFile, `${JSON.stringify(saved({ ...result, options }), null, 1)}\n`)
 }
