@@ -1,8 +1,9 @@
 #!/bin/sh
 # Installs the runtime dependencies and compiles the sources. Each step runs only if its inputs changed.
-# "--all" also installs the test tools and compiles the tests. "--quick" does the same, but after
-# the first run it only transpiles changed files, without type checks or declaration files.
-# "--code" and then "--types" are the two halves of a first "--all". Tests can run during the second.
+# Each option also installs the test tools, and includes the one before it:
+#   --modules  transpiles the changed sources, tests and benchmarks
+#   --quick    bundles the programs and the packages
+#   --all      checks the types, and writes the declaration files
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -12,8 +13,8 @@ say() { echo "$@" >&2; }
 . bin/need-node.sh
 # An installed package is already compiled and includes its dependencies.
 if [ ! -d src ]; then exit 0; fi
-# A test runs scripts/fast-try.sh, which must not build while "--types" does.
-if [ "${LEDGERMQ_BUILT:-}" = "$(pwd -P)" ] && [ "${1:-}" != --types ]; then exit 0; fi
+# Tests run scripts that build, which must not replace the files that other tests use.
+if [ "${LEDGERMQ_BUILT:-}" = "$(pwd -P)" ]; then exit 0; fi
 if ! command -v npm >/dev/null 2>&1; then
   say "npm is needed, and is not on the PATH; it comes with Node.js, see https://nodejs.org/."
   exit 1
@@ -43,123 +44,112 @@ install() {
   npm install --prefer-offline "$@" >/dev/null 2>&1 || npm install "$@" >&2
   touch "$installed"
 }
-if case "${1:-}" in --all | --quick | --code | --types) true ;; *) false ;; esac; then
-  if lacks esbuild || lacks tap; then
-    say "Installing dependencies and test tools …"
-    install
-  fi
-  project=tsconfig.json
-  output=build/test
-  stamp=build/.stamp-all
-  sources="src test bench examples packages scripts tsconfig.json package-lock.json"
-else
-  if lacks esbuild; then
-    say "Installing dependencies …"
-    # Keep the test tools if they are installed. Otherwise install only the compilers, at the versions in package.json.
-    if [ -e node_modules/.bin/tap ]; then install; else
-      # shellcheck disable=SC2046 # a list of names
-      install --omit=dev --save-prod $(sed -nE 's/^ *"(typescript|esbuild|@types\/[a-z-]*)": "(.*)",*$/\1@\2/p' package.json)
+mode="${1:-}"
+case "$mode" in
+  --modules | --quick | --all)
+    if lacks esbuild || lacks tap; then
+      say "Installing dependencies and test tools …"
+      install
     fi
-  fi
-  project=tsconfig.build.json
-  output=build/src
-  stamp=build/.stamp
-  sources="src packages scripts tsconfig.json tsconfig.build.json tsconfig.plugins.json package-lock.json"
-fi
+    ;;
+  '')
+    if lacks esbuild; then
+      say "Installing dependencies …"
+      # Keep the test tools if they are installed. Otherwise install only the compilers, at the versions in package.json.
+      if [ -e node_modules/.bin/tap ]; then install; else
+        # shellcheck disable=SC2046 # a list of names
+        install --omit=dev --save-prod $(sed -nE 's/^ *"(typescript|esbuild|@types\/[a-z-]*)": "(.*)",*$/\1@\2/p' package.json)
+      fi
+    fi
+    ;;
+  *)
+    say "Unknown option $mode: use --modules, --quick, --all or none."
+    exit 2
+    ;;
+esac
 
 # Each stamp records when its step began, so a file that changed during the step is newer.
+built=build/.stamp
 translated=build/.stamp-translated
 bundled=build/.stamp-bundled
-# changed STAMP PATH ...: whether the stamp is missing or a file is newer.
+checked=build/.stamp-all
+# changed STAMP [PATH ...]: whether the stamp is missing, or one of these paths or an input of the bundles is newer.
 changed() {
   since="$1"
   shift
-  [ ! -e "$since" ] || [ -n "$(find "$@" -newer "$since" -print -quit)" ]
+  [ ! -e "$since" ] ||
+    [ -n "$(find "$@" src packages scripts/build.sh scripts/bundle tsconfig*.json package*.json -newer "$since" -print -quit)" ]
 }
 # Transpiles each changed file on its own, because loading the whole project takes seconds.
 translate() {
-  files="$(find src test bench examples packages \( -name node_modules -o -path src/dashboard/browser \) -prune -o -newer "$translated" \
-    \( -name '*.ts' -o -name '*.js' \( -path 'src/*' -o -path 'examples/*' \) \) -print | sed 's|.*|"../&",|')"
-  if [ -z "$files" ]; then return; fi
-  cat >build/.tsconfig-changed.json <<EOF
-{
-  "extends": "../tsconfig.json",
-  "compilerOptions": { "noCheck": true, "noResolve": true, "declaration": false, "types": [] },
-  "include": [],
-  "files": [$files]
+  if [ ! -e "$translated" ] || [ -n "$(find tsconfig.json package-lock.json -newer "$translated")" ]; then
+    say "Building …"
+    project=tsconfig.json
+  else
+    # Unlike -newer, -cnewer also finds a file that was moved.
+    files="$(find src test bench examples packages \( -name node_modules -o -path src/dashboard/browser \) -prune -o -cnewer "$translated" \
+      \( -name '*.ts' -o -name '*.js' \( -path 'src/*' -o -path 'examples/*' \) \) -print | sed 's|.*|"../&",|')"
+    if [ -z "$files" ]; then return; fi
+    project=build/.tsconfig-changed.json
+    echo "{ \"extends\": \"../tsconfig.json\", \"include\": [], \"files\": [$files] }" >"$project"
+  fi
+  # With this state, the build without options would skip a file that was changed, transpiled, and then reverted.
+  rm -f build/.tsbuildinfo
+  # The compiler frees little, so GOGC lets it collect less often.
+  GOGC=400 node_modules/.bin/tsc -p "$project" --noCheck --noResolve --declaration false --types '' --lib es5 >&2
 }
-EOF
-  node_modules/.bin/tsc -p build/.tsconfig-changed.json >&2
+# copy_browser FOLDER: copies the files that the console serves as they are.
+copy_browser() {
+  mkdir -p "$1/browser"
+  cp src/dashboard/browser/*.js src/dashboard/browser/*.css "$1/browser"
 }
-# bundle [--code]
 bundle() {
+  # The new folders have no declaration files.
+  rm -f "$built" "$checked"
   # The bundles that applications import.
-  node scripts/bundle/packages.js "$@" >&2 &
+  node scripts/bundle/packages.js --code >&2 &
   # The programs in bin/ start twice as fast from a few bundles as from hundreds of modules.
   rm -rf build/launch.new
   node_modules/.bin/esbuild build/src/launch/*.js --outdir=build/launch.new --bundle --splitting \
     --packages=external --platform=node --format=esm --sourcemap --log-level=warning >&2
-  # The console serves these files as they are.
-  for folder in build/src/dashboard/browser build/launch.new/browser; do
-    mkdir -p "$folder"
-    cp src/dashboard/browser/*.js src/dashboard/browser/*.css "$folder"
-  done
+  copy_browser build/launch.new
   rm -rf build/launch
   mv build/launch.new build/launch
   wait $!
+  touch -r "$began" "$bundled"
 }
 
-# The compiler frees little, so GOGC lets it collect less often.
-unchecked=build/.stamp-unchecked
-if [ "${1:-}" = --code ]; then
-  say "Building …"
-  mkdir -p build
-  rm -f "$stamp" build/.stamp "$translated" "$bundled" build/.tsbuildinfo
-  touch "$unchecked"
-  GOGC=400 node_modules/.bin/tsc --noCheck --noResolve --declaration false --types '' --lib es5 >&2
-  bundle --code
-  exit 0
-elif [ "${1:-}" = --types ]; then
-  node_modules/.bin/tsc -p src/dashboard/browser >&2
-  # Each further checker would repeat much of the work, on a core that the tests need.
-  GOGC=400 node_modules/.bin/tsc --checkers 1 --emitDeclarationOnly --incremental \
-    --tsBuildInfoFile build/.tsbuildinfo >&2
-  node scripts/bundle/packages.js --types >&2
-  touch -r "$unchecked" "$stamp" "$bundled" build/.stamp
-  exit 0
-fi
-
 # The stamps and the compiler's incremental state do not notice that the output was removed.
-if [ ! -d build/src ] || [ ! -d "$output" ]; then rm -f "$stamp" "$translated" "$bundled" build/.tsbuildinfo; fi
-# shellcheck disable=SC2086 # a list of names
-if ! changed "$stamp" $sources; then exit 0; fi
+if [ ! -d build/src ] || { [ -n "$mode" ] && [ ! -d build/test ]; }; then rm -f build/.stamp* build/.tsbuildinfo*; fi
 began="$(mktemp)"
 trap 'rm -f "$began"' EXIT
-bundle_sources="src packages scripts tsconfig.json package.json package-lock.json"
 
-# shellcheck disable=SC2086 # a list of names
-if [ "${1:-}" = --quick ] && ! changed "$stamp" tsconfig.json; then
-  if [ ! -e "$translated" ]; then touch -r "$stamp" "$translated"; fi
-  translate
-  touch -r "$began" "$translated"
-  if changed "$bundled" $bundle_sources; then
-    bundle
-    touch -r "$began" "$bundled"
-  fi
+if [ -z "$mode" ]; then
+  if ! changed "$built"; then exit 0; fi
+  say "Building …"
+  # That state describes declaration files which this build overwrites.
+  rm -f build/.tsbuildinfo-all
+  node_modules/.bin/tsc -p tsconfig.plugins.json >&2 &
+  node_modules/.bin/tsc -p tsconfig.build.json --incremental --tsBuildInfoFile build/.tsbuildinfo >&2
+  wait $!
+  copy_browser build/src/dashboard
+  bundle
+  node scripts/bundle/packages.js --types >&2
+  touch -r "$began" "$built"
   exit 0
 fi
 
-say "Building …"
-# The compiler would skip a file that was changed, transpiled, and then reverted.
-if [ -e "$translated" ]; then translate; fi
-if [ "$project" = tsconfig.build.json ]; then
-  node_modules/.bin/tsc -p tsconfig.plugins.json >&2
-else
+if changed "$translated" test bench examples; then
+  translate
+  copy_browser build/src/dashboard
+  touch -r "$began" "$translated"
+fi
+if [ "$mode" != --modules ] && changed "$bundled"; then bundle; fi
+if [ "$mode" = --all ] && changed "$checked" test bench examples; then
+  say "Checking types …"
   node_modules/.bin/tsc -p src/dashboard/browser >&2
-fi &
-node_modules/.bin/tsc -p "$project" --incremental --tsBuildInfoFile build/.tsbuildinfo >&2
-wait $!
-rm -f "$translated"
-# shellcheck disable=SC2086 # a list of names
-if changed "$stamp" $bundle_sources; then bundle; fi
-touch -r "$began" "$stamp" "$bundled" build/.stamp
+  # Each further checker repeats much of the work.
+  GOGC=400 node_modules/.bin/tsc --checkers 2 --emitDeclarationOnly --incremental --tsBuildInfoFile build/.tsbuildinfo-all >&2
+  node scripts/bundle/packages.js --types >&2
+  touch -r "$began" "$built" "$checked"
+fi

@@ -7,5 +7,5 @@
 #                                         also writes its results as TAP, and fails if any part of it did not run
 set -eu
 cd "$(dirname "$0")/.."
-scripts/build.sh --all
+scripts/build.sh --quick
 exec node build/test/runner/suite.js "$@"

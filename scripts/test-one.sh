@@ -7,11 +7,19 @@ if [ $# = 0 ]; then
   echo "Name at least one test file: scripts/test-one.sh test/protocol/frames.test.ts" >&2
   exit 2
 fi
-case "$*" in
-  # These tests read the type declarations.
-  *test/packages/*) scripts/build.sh --all ;;
-  *) scripts/build.sh --quick ;;
-esac
+for file in "$@"; do
+  if [ ! -f "$file" ]; then
+    echo "There is no file $file." >&2
+    exit 2
+  fi
+done
+scripts/build.sh --modules
+more="$(NODE_EXTRA_CA_CERTS='' node build/test/runner/printBuild.js "$@")"
+if [ "$more" != --modules ]; then scripts/build.sh "$more"; fi
+LEDGERMQ_BUILT="$(pwd -P)"
+export LEDGERMQ_BUILT
+# Node.js 20 parses these at each start, for 75 ms. No test talks to another machine.
+unset NODE_EXTRA_CA_CERTS
 reports="$(mktemp -d)"
 trap 'rm -rf "$reports"' EXIT
 # tap's default timeout of 30 s per file is too short on a busy machine.
@@ -21,10 +29,6 @@ export TAP_SAVE_FIXTURE=1
 for file in "$@"; do
   file="${file#"$PWD"/}"
   file="${file#./}"
-  if [ ! -f "$file" ]; then
-    echo "There is no file $file." >&2
-    exit 2
-  fi
   name="$(echo "${file%.test.ts}" | sed 's|^test/||; s|/|-|g')"
   { node --enable-source-maps "build/${file%.ts}.js" || echo "$?" >"$reports/status"; } | tee "$reports/$name.tap"
   if [ -e "$reports/status" ] && ! grep -q '^ *not ok' "$reports/$name.tap"; then

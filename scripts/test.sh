@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs, checks types, builds, and runs the tests that need only Node.js. The last line counts their cases.
-#   --all   also format and lint, and tests with other programs, such as Chromium, where installed
+# Installs, builds, and runs the tests that need only Node.js. The last line counts their cases.
+#   --all   also types, format and lint, long tests, and tests with other programs, such as Chromium, where installed
 #   --fast  only the files whose first line is "// tier: fast"
 # Further arguments select files by the start of their paths: scripts/test.sh --all test/raft
 # TEST_MEMORY=FOLDER puts the test directories there: by default /dev/shm, except with --all.
@@ -8,9 +8,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-# The first type check is long, so it runs beside the tests. Those of --all read its declarations.
-if [ -e build/.stamp-all ] || [ "${1:-}" = --all ]; then build=--all; else build=--code; fi
-scripts/build.sh "$build"
+if [ "${1:-}" = --all ]; then scripts/build.sh --all; else scripts/build.sh --quick; fi
 LEDGERMQ_BUILT="$(pwd -P)"
 export LEDGERMQ_BUILT
 
@@ -25,8 +23,6 @@ status=0
 if [ "${1:-}" = --all ]; then
   if node_modules/.bin/biome check . >&2; then verdict=ok; else verdict="not ok"; fi
   echo "$verdict 1 - format and lint" >"$reports/lint.tap"
-elif [ "$build" = --code ] && ! scripts/build.sh --types; then
-  echo "not ok 1 - the type check passes" >"$reports/types.tap"
 fi &
 node build/test/runner/runTests.js "$reports" "$@" || status=1
 wait

@@ -1,4 +1,4 @@
-// Bundles the packages that applications import, or one half of them: packages.js [--code | --types]
+// Bundles the packages that applications import: packages.js --code, and then packages.js --types
 import {
   copyFileSync,
   existsSync,
@@ -220,7 +220,5 @@ function ownManifest(name, subpaths, dependencies) {
   }
 }
 
-const only = process.argv[2]
-if (only !== '--types')
-  await Promise.all([joinClient(), joinTesting(), ...FRAMEWORKS.map(joinPlugin)])
-if (only !== '--code') writeTypes()
+if (process.argv[2] === '--types') writeTypes()
+else await Promise.all([joinClient(), joinTesting(), ...FRAMEWORKS.map(joinPlugin)])

@@ -81,7 +81,7 @@ function failureOf(
   // Later subtests may need the earlier ones, so the whole test of the top level runs.
   const grep = titles[0]?.replace(/[^\w ,:;-]/g, '.')
   const only = grep === undefined ? '' : `TAP_GREP='^${grep}$' `
-  const other = report === 'lint' || report === 'types' ? 'npm run check' : null
+  const other = report === 'lint' ? 'npm run check' : null
   return {
     where: file ?? report,
     titles,

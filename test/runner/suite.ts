@@ -1,4 +1,5 @@
 /** Lists the suites, or runs one: see scripts/suite.sh. */
+import { spawnSync } from 'node:child_process'
 import process from 'node:process'
 import { missingFor, runReported, runSuite } from './runSuite.ts'
 import { type Suite, suitesBySection } from './suites.ts'
@@ -10,6 +11,13 @@ const sections = suitesBySection()
 const suite = Object.values(sections)
   .flat()
   .find(each => each.name === name)
+
+if (
+  suite?.readsTypes &&
+  spawnSync('scripts/build.sh', ['--all'], { stdio: 'inherit' }).status !== 0
+)
+  process.exit(1)
+process.env['LEDGERMQ_BUILT'] = process.cwd()
 
 if (name === '--list' || name === '--help') list(rest[0] ?? '')
 else if (suite === undefined) {

@@ -10,6 +10,8 @@ export interface Suite {
   readonly command: string
   /** `root`, which includes Linux namespaces, and programs besides Node.js. */
   readonly needs?: readonly string[]
+  /** Whether it reads declaration files, which only the type check writes. */
+  readonly readsTypes?: true
   /**
    * Where its results are: TAP on standard output, TAP in the file after `--tap`, or reports in the
    * folder TAP_REPORTS. Without this, the exit status is its only result.
@@ -44,6 +46,7 @@ const tiers = (): Suite[] => [
   },
   {
     name: 'thorough',
+    readsTypes: true,
     checks: 'default, plus format and lint, long scenarios, and tests with other programs',
     after: 'each pull request',
     command: 'scripts/test.sh --all',
@@ -259,6 +262,7 @@ const COMPATIBILITY: Suite[] = [
 const DOCUMENTS: Suite[] = [
   {
     name: 'api',
+    readsTypes: true,
     checks: 'every export is documented, and the API reference has no dead link',
     after: "the client's exports",
     command: 'scripts/docs/api.sh'
@@ -273,6 +277,7 @@ const DOCUMENTS: Suite[] = [
   },
   {
     name: 'examples',
+    readsTypes: true,
     checks: 'the examples in the documents',
     after: 'docs, the client',
     command: program('docs/examples'),
@@ -300,6 +305,7 @@ const DOCUMENTS: Suite[] = [
 const RELEASE: Suite[] = [
   {
     name: 'fresh-clone',
+    readsTypes: true,
     checks: 'a fresh clone starts with only the runtime dependencies',
     after: 'scripts/build.sh, dependencies',
     command: program('release/freshClone'),
@@ -315,6 +321,7 @@ const RELEASE: Suite[] = [
   },
   {
     name: 'packages',
+    readsTypes: true,
     checks: 'the npm packages with other tools: compilers, runtimes, bundlers or runners',
     after: "the packages' contents",
     command: program('release/packages'),
@@ -336,6 +343,7 @@ const RELEASE: Suite[] = [
   },
   {
     name: 'kubernetes',
+    readsTypes: true,
     checks: "the chart's examples on a real control plane, changed under load",
     after: 'the chart, membership changes',
     command: program('kubernetes/main'),
@@ -343,6 +351,7 @@ const RELEASE: Suite[] = [
   },
   {
     name: 'image',
+    readsTypes: true,
     checks: 'the image and compose.yml, without Docker',
     after: 'Dockerfile, compose.yml, scripts/release/archive.sh',
     command: 'scripts/release/try-image.sh',
