@@ -5,7 +5,13 @@
 #   scripts/suite.sh NAME [ARGUMENT ...]  builds, and runs one
 #   scripts/suite.sh --report FILE NAME [ARGUMENT ...]
 #                                         also writes its results as TAP, and fails if any part of it did not run
+#   scripts/suite.sh --schedule commit|night|release [--resume] [--list] [--only NAME,NAME]
+#                                         runs the steps of a schedule; .ci/run also installs what they need
 set -eu
 cd "$(dirname "$0")/.."
 scripts/build.sh --quick
+if [ "${1:-}" = --schedule ]; then
+  shift
+  exec node build/test/runner/schedule.js "$@"
+fi
 exec node build/test/runner/suite.js "$@"

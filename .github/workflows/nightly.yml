@@ -1,56 +1,16 @@
-# Searches for bugs that the fixed seeds of CI cannot find, and checks the dependencies. See docs/internals/testing.md.
+# Runs the night schedule of test/runner/suites.ts, and checks the dependencies. See docs/internals/testing.md.
 name: Nightly
 on:
   schedule:
     - cron: '17 2 * * *'
   workflow_dispatch:
-    inputs:
-      minutes:
-        description: Duration of the search, at most 300
-        type: number
-        default: 120
 permissions:
   contents: read
 jobs:
-  seeds:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 350
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          persist-credentials: false
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 26
-          cache: npm
-      - uses: actions/setup-java@v4
-        with:
-          distribution: temurin
-          java-version: 17
-          cache: maven
-          cache-dependency-path: bench/peers/rocketmq.pom.xml
-      # With --report, a target that is skipped fails the job.
-      - run: scripts/suite.sh --report "$RUNNER_TEMP/search.tap" search --minutes "$MINUTES" --workers "$(nproc)"
-        env:
-          MINUTES: ${{ inputs.minutes || 120 }}
-      - uses: actions/upload-artifact@v4
-        if: always()
-        with:
-          name: seed-search
-          path: seed-search.jsonl
-          retention-days: 90
-  exhaustive:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          persist-credentials: false
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 26
-          cache: npm
-      - run: scripts/suite.sh exhaustive --verify-keys
+  suites:
+    uses: ./.github/workflows/schedule.yml
+    with:
+      schedule: night
   dependencies:
     runs-on: ubuntu-24.04
     timeout-minutes: 20

@@ -8,8 +8,16 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/ci.yml
+  suites:
+    strategy:
+      fail-fast: false
+      matrix:
+        schedule: [night, release]
+    uses: ./.github/workflows/schedule.yml
+    with:
+      schedule: ${{ matrix.schedule }}
   release:
-    needs: test
+    needs: [test, suites]
     runs-on: ubuntu-24.04 # includes buildah, skopeo and helm
     timeout-minutes: 30
     permissions:

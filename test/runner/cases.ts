@@ -1,5 +1,7 @@
 /** Indent of a subtest in a report. */
 const INDENT = 4
+const DIRECTIVE = /(?<!\\)# (SKIP|TODO)\b/i
+const KNOWN = ' # TODO known failure'
 
 export interface Counts {
   passed: number
@@ -7,40 +9,100 @@ export interface Counts {
   skipped: number
 }
 
+export interface Case {
+  readonly title: string
+  readonly result: keyof Counts
+  /** Indexes of its first line, and of the line with its result. */
+  readonly first: number
+  readonly last: number
+}
+
 /**
- * Counts the test cases of a TAP report. A case is a test without subtests, however many assertions
+ * Returns the test cases of a TAP report. A case is a test without subtests, however many assertions
  * it has, or a result outside of any test. A test with subtests counts only if it fails by itself.
  */
-export function countCases(report: string): Counts {
-  const counts: Counts = { passed: 0, failed: 0, skipped: 0 }
+export function casesOf(report: string): Case[] {
+  const cases: Case[] = []
+  const hasFailedSince = (line: number): boolean =>
+    cases.some(({ result, last }) => result === 'failed' && last > line)
   /** The tests that have begun and not ended, by depth. */
-  const open: { hasSubtests: boolean; failedBefore: number }[] = []
+  const open: { hasSubtests: boolean; first: number }[] = []
+  for (const { at, depth, text } of structureOf(report)) {
+    if (text.startsWith('# Subtest')) {
+      for (const parent of open) parent.hasSubtests = true
+      open.splice(depth, open.length, { hasSubtests: false, first: at })
+      continue
+    }
+    const [ended] = open.splice(depth)
+    if (ended === undefined && depth > 0) continue
+    const title = plain(text.replace(/^(not )?ok\b *\d* *(- )?/, '').replace(KNOWN, ''))
+    const own = { title, first: ended?.first ?? at, last: at }
+    if (DIRECTIVE.test(text)) cases.push({ ...own, result: 'skipped' })
+    else if (text.startsWith('not')) {
+      if (!hasFailedSince(own.first)) cases.push({ ...own, result: 'failed' })
+    } else if (!ended?.hasSubtests) cases.push({ ...own, result: 'passed' })
+  }
+  // The process ended inside a test.
+  const first = open[0]?.first
+  if (first !== undefined && !hasFailedSince(first))
+    cases.push({ title: '', result: 'failed', first, last: first })
+  return cases
+}
+
+/** Yields the lines that begin a test or give a result, except within diagnostics. */
+function* structureOf(report: string): Generator<{ at: number; depth: number; text: string }> {
   let detailsEnd: string | null = null
-  let isAfterResult = false
-  for (const line of report.split('\n')) {
+  let isResult = false
+  for (const [at, line] of report.split('\n').entries()) {
     const text = line.trimStart()
     const indent = line.length - text.length
     if (detailsEnd !== null) {
       if (line === detailsEnd) detailsEnd = null
       continue
     }
-    if (isAfterResult && text === '---') detailsEnd = `${' '.repeat(indent)}...`
-    isAfterResult = /^(not )?ok\b/.test(text)
-    if (indent % INDENT !== 0) continue
-    const depth = indent / INDENT
-    if (text.startsWith('# Subtest')) {
-      for (const parent of open) parent.hasSubtests = true
-      open.splice(depth, open.length, { hasSubtests: false, failedBefore: counts.failed })
-    }
-    if (!isAfterResult) continue
-    const [ended] = open.splice(depth)
-    if (ended === undefined && depth > 0) continue
-    if (/(?<!\\)# (SKIP|TODO)\b/i.test(text)) counts.skipped += 1
-    else if (text.startsWith('ok')) counts.passed += ended?.hasSubtests ? 0 : 1
-    else if (ended === undefined || ended.failedBefore === counts.failed) counts.failed += 1
+    if (isResult && text === '---') detailsEnd = `${' '.repeat(indent)}...`
+    isResult = /^(not )?ok\b/.test(text)
+    if (indent % INDENT === 0 && (isResult || text.startsWith('# Subtest')))
+      yield { at, depth: indent / INDENT, text }
   }
-  // The process ended inside a test.
-  if (open[0]?.failedBefore === counts.failed) counts.failed += 1
+}
+
+/**
+ * Returns the report with TAP's TODO directive on the failed cases that have one of these titles,
+ * and on the tests around them in which nothing else failed.
+ */
+export function tolerate(report: string, titles: readonly string[]): string {
+  const known = casesOf(report).filter(({ title }) => titles.includes(title))
+  const lines = report.split('\n')
+  /** By depth, whether the failures so far are all known; undefined if there is none. */
+  const areKnown: (boolean | undefined)[] = []
+  for (const { at, depth, text } of structureOf(report)) {
+    const [areInnerKnown = false] = areKnown.splice(depth + 1)
+    if (!text.startsWith('not ok') || DIRECTIVE.test(text)) continue
+    const isKnown = areInnerKnown || known.some(({ first, last }) => first <= at && at <= last)
+    if (isKnown) lines[at] += KNOWN
+    areKnown[depth] = isKnown && (areKnown[depth] ?? true)
+  }
+  return lines.join('\n')
+}
+
+/** Whether the report has a plan, and as many results as that announces. */
+export function isComplete(report: string): boolean {
+  const results = [...structureOf(report)].filter(
+    ({ depth, text }) => depth === 0 && !text.startsWith('#')
+  )
+  return report.split('\n').includes(`1..${results.length}`)
+}
+
+/** Removes the time and the escapes of TAP from a title. */
+export function plain(title: string): string {
+  return title.replace(/ # time=.*/, '').replace(/\\([\\#])/g, '$1')
+}
+
+/** Counts the test cases of a TAP report. */
+export function countCases(report: string): Counts {
+  const counts: Counts = { passed: 0, failed: 0, skipped: 0 }
+  for (const { result } of casesOf(report)) counts[result] += 1
   return counts
 }
 

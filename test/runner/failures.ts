@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { basename } from 'node:path'
 import { parse } from 'yaml'
+import { plain } from './cases.ts'
 
 /** Longest reason, characters. */
 const REASON_MAX = 300
@@ -96,11 +97,6 @@ function detailsOf(lines: readonly string[]): Details {
   } catch {
     return {}
   }
-}
-
-/** Removes the time and the escapes of TAP from a title. */
-function plain(title: string): string {
-  return title.replace(/ # time=.*/, '').replace(/\\([\\#])/g, '$1')
 }
 
 /** Returns the source of the compiled test that a text ends with; null if there is none. */

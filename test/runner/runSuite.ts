@@ -1,11 +1,13 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { constants } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
 import { findProgram } from '../helpers/needs.ts'
-import { type Counts, countCases, sumOf } from './cases.ts'
-import type { Suite } from './suites.ts'
+import { casesOf, isComplete, sumOf, tolerate } from './cases.ts'
+import type { KnownFailure } from './knownFailures.ts'
+import type { Suite } from './steps.ts'
 
 /** Time for the output to end after the suite: a process that it left behind may hold it open, ms. */
 const OUTPUT_END_MS = 10_000
@@ -15,6 +17,7 @@ const IS_PRESENT: Record<string, () => boolean> = {
   root: () =>
     process.getuid?.() === 0 && spawnSync('unshare', ['--net', '--mount', 'true']).status === 0,
   chromium: () => findProgram('chromium', 'chromium-browser', 'google-chrome') !== undefined,
+  java8: () => 'JAVA8_HOME' in process.env,
   'nats-server': () => 'NATS_SERVER' in process.env || findProgram('nats-server') !== undefined,
   postgres: () =>
     'PGHOST' in process.env ||
@@ -27,102 +30,167 @@ export function missingFor({ needs = [] }: Suite): string[] {
   return needs.filter(need => !(IS_PRESENT[need]?.() ?? findProgram(need) !== undefined))
 }
 
+/** Completes the build for these suites, and keeps them from building. Returns whether it succeeded. */
+export function buildFor(suites: readonly Suite[]): boolean {
+  const isBuilt =
+    !suites.some(({ readsTypes }) => readsTypes) ||
+    spawnSync('scripts/build.sh', ['--all'], { stdio: 'inherit' }).status === 0
+  process.env['LEDGERMQ_BUILT'] = process.cwd()
+  return isBuilt
+}
+
+export interface RunOptions {
+  readonly known?: readonly KnownFailure[]
+  readonly maySkip?: boolean
+  readonly env?: Readonly<Record<string, string>>
+  /** Without this, the suite runs in the caller's terminal. */
+  readonly background?: {
+    /** Descriptor of the file that gets its output. */
+    readonly log: number
+    /** The command that runs it. */
+    readonly wrapper: readonly string[]
+    readonly signal: AbortSignal
+  }
+}
+
 /** Runs a suite in the caller's terminal. Resolves to its exit status. */
 export async function runSuite(suite: Suite, argv: readonly string[]): Promise<number> {
-  return (await execute(suite, argv, 'inherit')).status
+  return (await execute(suite, argv, {})).status
 }
 
 /**
  * Runs a suite and writes its results to the TAP file `report`. A suite that lacks a need, skips a
- * case, or reports no case counts as failed. A tier's own reports go into a folder beside that
- * file, `NAME.reports`. Resolves to whether the suite passed.
+ * case, reports no case, or passes a known failure counts as failed. A tier's own reports go into a
+ * folder beside that file, `NAME.reports`. Resolves to whether the suite passed.
  */
 export async function runReported(
   suite: Suite,
   argv: readonly string[],
-  report: string
+  report: string,
+  options: RunOptions = {}
 ): Promise<boolean> {
   const title = [suite.name, ...argv].join(' ')
+  const known = (options.known ?? []).flatMap(each => (each.suite === suite.name ? each.title : []))
   const missing = missingFor(suite)
-  const problems = missing.length > 0 ? [`${title} needs ${missing.join(', ')}`] : []
-  let tap = ''
-  let hasPassed = false
+  const problems = missing.length > 0 ? [`needs ${missing.join(', ')}`] : []
+  const reports = new Map<string, string>()
   // Test files run as far as they can.
   if (missing.length === 0 || suite.results === 'folder') {
-    const { status, results, counts } = await collect(suite, argv, report)
-    tap = results ?? `${status === 0 ? 'ok' : 'not ok'} - ${title}\n`
-    const { passed, failed, skipped } = counts ?? countCases(tap)
+    const { status, texts } = await collect(suite, argv, report, options)
     // Test files declare their needs, and may skip cases that are for other systems.
-    if (skipped > 0 && counts === undefined)
-      problems.push(`${title} skipped ${skipped} of its cases`)
-    if (status !== 0 && failed === 0) problems.push(`${title} ended with ${status}`)
-    else if (passed + failed === 0 && problems.length === 0) problems.push(`${title} ran no case`)
-    hasPassed = status === 0 && failed === 0
+    const maySkip = options.maySkip || suite.results === 'folder'
+    problems.push(...problemsOf(suite, status, Object.values(texts), { known, maySkip }))
+    for (const [path, text] of Object.entries(texts)) reports.set(path, tolerate(text, known))
   }
-  const lines = problems.map(problem => `not ok - ${problem}\n`).join('')
-  process.stdout.write(lines)
+  const lines = problems.map(problem => `not ok - ${title} ${problem}\n`).join('')
+  show(lines, options)
   // A line after a broken diagnostics block would be read as part of it.
-  writeFileSync(report, lines + tap)
-  return hasPassed && problems.length === 0
+  reports.set(report, lines + (reports.get(report) ?? ''))
+  for (const [path, text] of reports) writeFileSync(path, text)
+  return sumOf([...reports.values()]).failed === 0
 }
 
-/** Resolves to the exit status, the suite's own TAP, and the counts of reports that are elsewhere. */
+/** Returns the paths of the TAP reports in a folder and its subfolders. */
+export function reportsIn(folder: string): string[] {
+  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .filter(name => name.endsWith('.tap'))
+    .map(name => join(folder, name))
+}
+
+/** Returns what is wrong with a run, besides its failed cases. */
+function problemsOf(
+  { results }: Suite,
+  status: number,
+  reports: readonly string[],
+  { known, maySkip }: { known: readonly string[]; maySkip: boolean }
+): string[] {
+  const problems = reports
+    .flatMap(casesOf)
+    .filter(({ title, result }) => result === 'passed' && known.includes(title))
+    .map(({ title }) => `passed "${title}": remove it from test/runner/knownFailures.ts`)
+  const { passed, failed, skipped } = sumOf(reports)
+  if (skipped > 0 && !maySkip) problems.push(`skipped ${skipped} of its cases`)
+  // A known failure explains the status 1, which a crash has too.
+  const tolerated = reports.filter(report => tolerate(report, known) !== report)
+  if ((status !== 0 && failed === 0) || (status > 1 && tolerated.length > 0))
+    problems.push(`ended with ${status}`)
+  else if (results !== undefined && !tolerated.every(isComplete))
+    problems.push('has a known failure, and no plan (1..N) that matches its results')
+  else if (passed + failed === 0 && problems.length === 0) problems.push('ran no case')
+  return problems
+}
+
+/** Runs a suite. Resolves to its exit status, and to its TAP by the path of each report. */
 async function collect(
   suite: Suite,
   argv: readonly string[],
-  report: string
-): Promise<{ status: number; results?: string; counts?: Counts }> {
+  report: string,
+  options: RunOptions
+): Promise<{ status: number; texts: Record<string, string> }> {
   switch (suite.results) {
     case 'output': {
-      const { status, output } = await execute(suite, argv, 'pipe')
-      return { status, results: output }
+      const { status, output } = await execute(suite, argv, options, 'pipe')
+      return { status, texts: { [report]: output } }
     }
     case 'file': {
       const file = `${report}.own`
-      const status = await runSuite(suite, [...argv, '--tap', file])
-      const results = existsSync(file) ? readFileSync(file, 'utf8') : ''
+      const { status } = await execute(suite, [...argv, '--tap', file], options)
+      const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
       rmSync(file, { force: true })
-      return { status, results }
+      return { status, texts: { [report]: text } }
     }
     case 'folder': {
       const folder = report.replace(/(\.tap)?$/, '.reports')
       mkdirSync(folder)
-      const { status } = await execute(suite, argv, 'inherit', { TAP_REPORTS: folder })
-      const names = readdirSync(folder).filter(name => name.endsWith('.tap'))
-      const counts = sumOf(names.map(name => readFileSync(join(folder, name), 'utf8')))
-      return { status, results: '', counts }
+      const env = { ...options.env, TAP_REPORTS: folder }
+      const { status } = await execute(suite, argv, { ...options, env })
+      const texts = reportsIn(folder).map(path => [path, readFileSync(path, 'utf8')])
+      return { status, texts: Object.fromEntries(texts) }
     }
-    default:
-      return { status: await runSuite(suite, argv) }
+    default: {
+      const { status } = await execute(suite, argv, options)
+      const text = `${status === 0 ? 'ok' : 'not ok'} - ${[suite.name, ...argv].join(' ')}\n`
+      return { status, texts: { [report]: text } }
+    }
   }
 }
 
 async function execute(
   { name, command }: Suite,
   argv: readonly string[],
-  stdout: 'inherit' | 'pipe',
-  environment: Record<string, string> = {}
+  options: RunOptions,
+  stdout?: 'pipe'
 ): Promise<{ status: number; output: string }> {
+  const { background } = options
   // The last command replaces the shell, so that it receives the signals.
   const script = `${command.replace(/^(.*&& )?/, '$1exec ')} "$@"`
-  const child = spawn('sh', ['-c', script, name, ...argv], {
-    env: { ...process.env, ...environment },
-    stdio: ['inherit', stdout, 'inherit']
+  const [program, ...rest] = [...(background?.wrapper ?? []), 'sh', '-c', script, name, ...argv]
+  const log = background?.log ?? 'inherit'
+  const child = spawn(program!, rest, {
+    env: { ...process.env, ...options.env },
+    stdio: [background === undefined ? 'inherit' : 'ignore', stdout ?? log, log]
   })
   let output = ''
   child.stdout?.setEncoding('utf8').on('data', (text: string) => {
     output += text
-    process.stdout.write(text)
+    show(text, options)
   })
   // The terminal sends SIGINT to the suite too, which may have servers to stop.
   const ignore = (): void => {}
   const forward = (): boolean => child.kill('SIGTERM')
-  process.on('SIGINT', ignore).on('SIGTERM', forward)
+  if (background === undefined) process.on('SIGINT', ignore).on('SIGTERM', forward)
+  else background.signal.addEventListener('abort', forward)
   const closed = once(child, 'close')
-  const [status] = (await once(child, 'exit')) as [number | null]
+  const [status, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]
   const limit = setTimeout(() => child.stdout?.destroy(), OUTPUT_END_MS)
   await closed
   clearTimeout(limit)
   process.off('SIGINT', ignore).off('SIGTERM', forward)
-  return { status: status ?? 1, output }
+  background?.signal.removeEventListener('abort', forward)
+  return { status: status ?? 128 + constants.signals[signal], output }
+}
+
+function show(text: string, { background }: RunOptions): void {
+  if (background === undefined) process.stdout.write(text)
+  else writeFileSync(background.log, text)
 }

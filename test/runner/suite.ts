@@ -1,8 +1,10 @@
 /** Lists the suites, or runs one: see scripts/suite.sh. */
-import { spawnSync } from 'node:child_process'
 import process from 'node:process'
-import { missingFor, runReported, runSuite } from './runSuite.ts'
-import { type Suite, suitesBySection } from './suites.ts'
+import { KNOWN_FAILURES } from './knownFailures.ts'
+import { buildFor, missingFor, runReported, runSuite } from './runSuite.ts'
+import { minutesOf } from './stepQueue.ts'
+import { SCHEDULES, type Suite, stepsOf } from './steps.ts'
+import { suitesBySection } from './suites.ts'
 
 const argv = process.argv.slice(2)
 const [, report] = argv[0] === '--report' ? argv.splice(0, 2) : []
@@ -12,19 +14,14 @@ const suite = Object.values(sections)
   .flat()
   .find(each => each.name === name)
 
-if (
-  suite?.readsTypes &&
-  spawnSync('scripts/build.sh', ['--all'], { stdio: 'inherit' }).status !== 0
-)
-  process.exit(1)
-process.env['LEDGERMQ_BUILT'] = process.cwd()
-
 if (name === '--list' || name === '--help') list(rest[0] ?? '')
 else if (suite === undefined) {
   console.error(`There is no suite ${name}: scripts/suite.sh lists them.`)
   process.exitCode = 2
+} else if (!buildFor([suite])) {
+  process.exitCode = 1
 } else if (report !== undefined) {
-  process.exitCode = (await runReported(suite, rest, report)) ? 0 : 1
+  process.exitCode = (await runReported(suite, rest, report, { known: KNOWN_FAILURES })) ? 0 : 1
 } else {
   const missing = missingFor(suite)
   if (missing.length > 0)
@@ -46,6 +43,10 @@ function describe(suite: Suite): string {
   const needs = (suite.needs ?? []).map(need =>
     missing.includes(need) ? `${need} (missing)` : need
   )
-  const details = `after: ${suite.after}${needs.length > 0 ? `; needs: ${needs.join(', ')}` : ''}`
+  const runs = SCHEDULES.flatMap(schedule => {
+    const minutes = Math.ceil(minutesOf(stepsOf([suite], schedule)))
+    return minutes > 0 ? `each ${schedule} ${minutes} min` : []
+  })
+  const details = `${runs.join(', ')}; after: ${suite.after}${needs.length > 0 ? `; needs: ${needs.join(', ')}` : ''}`
   return `  ${suite.name.padEnd(18)}${suite.checks}\n${' '.repeat(20)}${details}`
 }

@@ -3,17 +3,22 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import process from 'node:process'
 import t, { type Test } from 'tap'
+import { parse } from 'yaml'
 import { countCases } from './cases.ts'
+import { fakeSuite } from './fakeSuite.ts'
+import { KNOWN_FAILURES } from './knownFailures.ts'
 import { runReported } from './runSuite.ts'
-import { type Suite, suitesBySection } from './suites.ts'
+import { minutesOf, partsOf } from './stepQueue.ts'
+import { SCHEDULES, type Suite, stepsOf } from './steps.ts'
+import { allSuites } from './suites.ts'
 
-const suites = Object.values(suitesBySection()).flat()
+const suites = allSuites()
 const names = suites.map(({ name }) => name)
 
 /** Runs a suite that is this shell script. Resolves to whether it passed, and its report. */
 async function reported(t: Test, script: string, more: Partial<Suite>): Promise<[boolean, string]> {
   const folder = t.testdir({ 'suite.sh': script })
-  const suite = { name: 'x', checks: '', after: '', command: `sh '${folder}/suite.sh'`, ...more }
+  const suite = fakeSuite('x', { command: `sh '${folder}/suite.sh'`, ...more })
   const report = join(folder, 'x.tap')
   // The suite's output is not this test's TAP.
   const { restore } = t.capture(process.stdout, 'write', () => true)
@@ -65,18 +70,53 @@ t.test('each suite has a unique name, and its programs exist', async t => {
   )
 })
 
-t.test('CI, package.json and the documents name only suites that exist', async t => {
-  const named = [
-    ...readFileSync('.ci/run', 'utf8').matchAll(/^[^#\n]*\bsuite ([a-z][\w-]*)/gm),
-    ...['package.json', 'CONTRIBUTING.md', 'docs/internals/testing.md'].flatMap(path => [
-      ...readFileSync(path, 'utf8').matchAll(/suite\.sh ([a-z][\w-]*)/g)
-    ])
-  ].map(([, name]) => name!)
-  t.ok(named.includes('thorough') && named.includes('search'), 'names were found')
+t.test('package.json and the documents name only suites that exist', async t => {
+  const named = ['package.json', 'CONTRIBUTING.md', 'docs/internals/testing.md']
+    .flatMap(path => [...readFileSync(path, 'utf8').matchAll(/suite\.sh ([a-z][\w-]*)/g)])
+    .map(([, name]) => name!)
+  t.ok(named.includes('sim') && named.includes('search'), 'names were found')
   t.strictSame(
     named.filter(name => !names.includes(name)),
     []
   )
+})
+
+t.test("each commit runs the README's test command with --all", async t => {
+  t.ok(
+    stepsOf(suites, 'commit').some(
+      ({ suite, argv }) => suite.command === 'scripts/test.sh --all' && argv.length === 0
+    )
+  )
+})
+
+t.test('no schedule has the same step twice', async t => {
+  for (const schedule of SCHEDULES) {
+    const steps = stepsOf(suites, schedule).map(({ title, env }) => JSON.stringify([title, env]))
+    t.strictSame(steps, [...new Set(steps)])
+  }
+})
+
+t.test('CI knows the package of each need', async t => {
+  const script = readFileSync('scripts/test/needs.sh', 'utf8')
+  const known = [...script.matchAll(/^ +([\w |-]+)\) /gm)].flatMap(([, list]) => list!.split(' | '))
+  t.strictSame(
+    suites.flatMap(({ needs = [] }) => needs).filter(need => !known.includes(need)),
+    []
+  )
+})
+
+t.test("each part of a long schedule leaves a third of its job's time limit free", async t => {
+  const job = parse(readFileSync('.github/workflows/schedule.yml', 'utf8')).jobs.steps
+  for (const schedule of ['night', 'release'] as const)
+    for (const part of partsOf(stepsOf(suites, schedule), job.strategy.matrix.part.length))
+      t.ok(minutesOf(part) <= (job['timeout-minutes'] * 2) / 3, `${schedule}: ${minutesOf(part)}`)
+})
+
+t.test('each known failure names a suite of its schedule', async t => {
+  const unscheduled = KNOWN_FAILURES.filter(({ suite, schedule = 'commit' }) =>
+    stepsOf(suites, schedule).every(step => step.suite.name !== suite)
+  )
+  t.strictSame(unscheduled, [])
 })
 
 t.test('a case is an innermost test, or a test that fails by itself', async t => {

@@ -1,66 +1,64 @@
-/** Declares all suites: the tiers of test files, and the programs. `scripts/suite.sh` lists them. */
+/**
+ * Declares all suites, and their steps in each schedule, from which `.ci/run` and the workflows take
+ * theirs. `commit(2, '--seeds 1..9')` takes two minutes on each commit; steps.ts explains the fields.
+ */
 import { DISK, OWN_PROCESS, testFiles } from './declarations.ts'
-
-export interface Suite {
-  readonly name: string
-  readonly checks: string
-  /** The changes after which to run it. */
-  readonly after: string
-  /** Shell command, to which the caller's arguments are appended. */
-  readonly command: string
-  /** `root`, which includes Linux namespaces, and programs besides Node.js. */
-  readonly needs?: readonly string[]
-  /** Whether it reads declaration files, which only the type check writes. */
-  readonly readsTypes?: true
-  /**
-   * Where its results are: TAP on standard output, TAP in the file after `--tap`, or reports in the
-   * folder TAP_REPORTS. Without this, the exit status is its only result.
-   */
-  readonly results?: 'output' | 'file' | 'folder'
-}
+import { commit, night, release, type Suite } from './steps.ts'
 
 const JAVA = ['java', 'mvn']
 
 const program = (path: string): string => `node build/test/programs/${path}.js`
 
-function interop(name: string, option: string, rest: Omit<Suite, 'name' | 'command'>): Suite {
+function interop(
+  name: string,
+  option: string,
+  rest: Omit<Suite, 'name' | 'command' | 'cores'>
+): Suite {
   const command = `scripts/test/interop.sh ${option}`.trim()
-  return { name, command, needs: JAVA, results: 'output', ...rest }
+  return { name, command, needs: JAVA, results: 'output', cores: 1, ...rest }
 }
 
 const tiers = (): Suite[] => [
   {
-    name: 'fast',
-    checks: 'units, codecs, golden scripts, and brokers in one process',
-    after: 'each change',
-    command: 'scripts/test.sh --fast',
-    results: 'folder'
-  },
-  {
     name: 'default',
-    checks:
-      "fast, plus clients, gateways, processes, hostile input and the simulation's known seeds",
+    checks: 'units, brokers, clients, gateways and processes, with only Node.js',
     after: 'each commit',
     command: 'scripts/test.sh',
-    results: 'folder'
+    results: 'folder',
+    cores: 'all',
+    steps: [night(3)]
   },
   {
     name: 'thorough',
     readsTypes: true,
-    checks: 'default, plus format and lint, long scenarios, and tests with other programs',
+    checks: 'default, plus types, format and lint, long scenarios, and tests with other programs',
     after: 'each pull request',
     command: 'scripts/test.sh --all',
     needs: [...new Set(testFiles().flatMap(file => file.needs))].filter(
       need => need !== OWN_PROCESS && need !== DISK
     ),
-    results: 'folder'
+    results: 'folder',
+    cores: 'all',
+    steps: [
+      commit(9),
+      night(15, '', {
+        env: {
+          RAFT_CORE_RUNS: '1500',
+          CRASH_SEEDS: '20',
+          RECOVERY_SEEDS: '6',
+          COMPACTED_SEEDS: '20'
+        }
+      })
+    ]
   },
   {
     name: 'checklist',
     checks: "the gateways' tests with the settings of the security checklist",
     after: 'src/gateway, src/mqtt, src/amqp, that checklist',
     command: 'env TEST_CHECKLIST=1 scripts/test.sh test/gateway/ test/mqtt/ test/amqp/',
-    results: 'folder'
+    results: 'folder',
+    cores: 'all',
+    steps: [night(2)]
   }
 ]
 
@@ -70,71 +68,109 @@ const SIMULATIONS: Suite[] = [
     checks:
       'clusters on simulated time, disks and networks: --seeds 1..500; --depth core for bare Raft',
     after: 'src/raft, src/store',
-    command: `env TZ=UTC ${program('sim/main')}`
+    command: `env TZ=UTC ${program('sim/main')}`,
+    cores: 'spare',
+    steps: [
+      commit(2, '--seeds 1..12'),
+      night(2, '--seeds 13..24'),
+      night(2, '--seeds 10000001..10000008'),
+      night(2, '--seeds 1500000001..1500000008'),
+      night(2, '--seeds 2000000001..2000000003'),
+      // A leader's disk stays between the watermarks; links stall for longer than a short timeout.
+      night(0.5, '--seeds 2000000215..2000000215'),
+      night(0.5, '--seeds 2000000266..2000000266'),
+      // The majority needs a snapshot from a slow disk.
+      night(0.5, '--seeds 2000002296..2000002296'),
+      // A leader dies while it reschedules a job; a checkpoint is written during a snapshot.
+      night(0.5, '--seeds 1600000025..1600000025'),
+      night(0.5, '--seeds 1600000218..1600000218'),
+      night(1, '--seeds 1..4 --with bucket')
+    ]
   },
   {
     name: 'sim-keys',
     checks: 'order by key on a simulated log: 1..2000',
     after: 'order by key',
-    command: program('sim/keyOrder/main')
+    command: program('sim/keyOrder/main'),
+    cores: 'spare',
+    steps: [commit(0.5, '1..500'), night(2, '501..2000')]
   },
   {
     name: 'sim-forks',
     checks: 'consumers through restores and forced failovers: 1..40',
     after: 'src/store/epochs, consumer offsets',
-    command: program('sim/forks/main')
+    command: program('sim/forks/main'),
+    cores: 'spare',
+    steps: [commit(1, '1..10'), night(3, '11..40')]
   },
   {
     name: 'exhaustive',
-    checks: 'all executions of recovery after a power loss within small bounds; --quick as in CI',
+    checks: 'all executions of recovery after a power loss within small bounds; --quick for fewer',
     after: 'src/raft/core',
     command: program('exhaustive/main'),
-    results: 'output'
+    results: 'output',
+    cores: 'spare',
+    steps: [night(10, '--verify-keys')]
   },
   {
     name: 'search',
     checks: 'fresh seeds of all simulations, the model and the differential test: --minutes 10',
-    after: 'src/raft, src/store, src/broker; runs each night',
+    after: 'src/raft, src/store, src/broker',
     command: `env TZ=UTC ${program('search/main')}`,
-    results: 'output'
+    results: 'output',
+    cores: 'all',
+    steps: [night(120, '--minutes 120 --workers 2')]
   },
   {
     name: 'regressions',
     checks: 'the seeds of simulated clusters that have found a bug',
     after: 'src/raft, src/store',
     command: `env TZ=UTC CLUSTER_SEEDS=true TAP_TIMEOUT=1200 ${program('search/regressions.test')}`,
-    results: 'output'
+    results: 'output',
+    cores: 1,
+    isIsolated: true,
+    steps: [night(6)]
   },
   {
     name: 'mutants',
     checks: 'planted bugs, each of which must be found',
     after: 'the simulation',
-    command: program('sim/mutants')
+    command: program('sim/mutants'),
+    cores: 'all',
+    steps: [release(60, '--workers 2')]
   },
   {
     name: 'coverage',
     checks: 'lists the lines of src/raft and src/store that their tests do not reach',
     after: 'new code there',
-    command: program('coverage/main')
+    command: program('coverage/main'),
+    cores: 'all',
+    steps: [release(5)]
   },
   {
     name: 'mutation',
     checks: 'generated bugs, each of which needs a failing test or a reason: --sample 1..100',
     after: 'src/raft/log; append, checkpoint and retention of src/store',
-    command: program('coverage/mutate')
+    command: program('coverage/mutate'),
+    cores: 'all',
+    steps: [release(45, '--sample 1..100')]
   },
   {
     name: 'model',
     checks: 'all features at once against a reference model: --seeds 1..500',
     after: 'src/broker, consumers',
-    command: `env TZ=UTC ${program('model/main')}`
+    command: `env TZ=UTC ${program('model/main')}`,
+    cores: 1,
+    steps: [night(5, '--seeds 26..120')]
   },
   {
     name: 'combinations',
     checks:
       'each kind of topic with each command and consumer state; CELLS="lite gRPC" selects rows',
     after: 'a kind of topic, a delivery mode',
-    command: `env CELLS="\${CELLS:-.}" TAP_TIMEOUT=1200 ${program('combinations/table.test')}`
+    command: `env CELLS="\${CELLS:-.}" TAP_TIMEOUT=1200 ${program('combinations/table.test')}`,
+    cores: 1,
+    steps: [night(5)]
   }
 ]
 
@@ -145,48 +181,95 @@ const FAULTS: Suite[] = [
     after: 'recovery',
     command: program('chaos/main'),
     needs: ['root', 'ip', 'nats-server'],
-    results: 'file'
+    results: 'file',
+    cores: 1,
+    isIsolated: true,
+    steps: [
+      commit(
+        1,
+        '--minutes 4 --once --seed 1 --only kill-leader,kill-all,pause-leader,restart-leader,name-server,stall-leader --secure'
+      ),
+      commit(
+        1,
+        '--minutes 4 --once --seed 2 --only hard-flip-log,hard-shorten-log,hard-zero-log,flip-log,state,queues,disk-full-leader,fail-sync-leader'
+      ),
+      commit(
+        1,
+        '--minutes 4 --once --seed 3 --only partition-leader,partition-peers,one-way-out,one-way-in,slow-link-leader,clock-leader'
+      ),
+      commit(
+        1,
+        '--minutes 4 --once --seed 4 --only bucket-killed-kill-leader,bucket-503 --bucket 4'
+      ),
+      night(21, '--minutes 20')
+    ]
   },
   {
     name: 'lasting-faults',
-    checks: 'processes with slow disks, slow links and stalls; 20 minutes',
+    checks: 'processes with slow disks, slow links and stalls',
     after: 'elections, timeouts',
     command: program('lastingFaults/main'),
     needs: ['root', 'ip', 'cc'],
-    results: 'output'
+    results: 'output',
+    cores: 2,
+    isIsolated: true,
+    steps: [
+      night(
+        1.5,
+        '--tap --seconds 20 --slack 3000 --only kill-400|sync-two-1500|hung-leader|rate-40'
+      ),
+      release(20, '--tap --slack 3000')
+    ]
   },
   {
     name: 'soak',
     checks: 'that memory, files and state level off: hours (of processes), year (of a moved clock)',
     after: 'caches, state by topic, group, key or client',
     command: program('soak/main'),
-    needs: ['root', 'ip']
+    needs: ['root', 'ip'],
+    cores: 1,
+    isIsolated: true,
+    steps: [
+      // Too short to judge growth: it checks the program, and that no message is lost.
+      commit(1.5, 'hours --minutes 1 --round-seconds 5'),
+      release(122, 'hours'),
+      release(20, 'year --per-kind 3 --out build/soak-year', { cores: 'all' })
+    ]
   },
   {
     name: 'fuzz',
     checks: 'hostile input for brokers and name servers',
     after: 'codecs, limits',
-    command: program('robustness/fuzz')
+    command: program('robustness/fuzz'),
+    cores: 2,
+    steps: [night(0.5, '--members 1 --seed 46 --seconds 20'), night(5, '--seconds 300')]
   },
   {
     name: 'bad-clients',
     checks: 'many misbehaving clients beside a well-behaved one',
     after: 'connections, limits',
-    command: program('robustness/badClients')
+    command: program('robustness/badClients'),
+    cores: 'all',
+    steps: [night(5)]
   },
   {
     name: 'failover',
     checks: "killed leaders under RocketMQ's Java clients with default settings",
     after: 'elections, forwarding, src/launch/supervisor',
     command: 'node build/bench/scenarios/failover.js',
-    needs: JAVA
+    needs: JAVA,
+    cores: 2,
+    steps: [night(10)]
   },
   {
     name: 'sites',
     checks: 'two sites 50 ms apart: switchover, partition, failover and failback under load',
     after: 'src/broker/cluster/sites, src/broker/cluster/slaves',
     command: 'node build/bench/scenarios/sites.js',
-    needs: ['root', 'cc']
+    needs: ['root', 'cc'],
+    cores: 2,
+    isIsolated: true,
+    steps: [night(3)]
   }
 ]
 
@@ -197,65 +280,110 @@ const COMPATIBILITY: Suite[] = [
     after: 'responses, stored messages',
     command: program('differential/main'),
     needs: JAVA,
-    results: 'output'
+    results: 'output',
+    cores: 1,
+    steps: [commit(1.5, '--release 5.5.1 --seeds 1..20 --steps 100'), night(10)]
   },
   {
     name: 'migration',
     checks: 'the runbook docs/start/migration.md on a real RocketMQ, there and back: --seeds 1..5',
     after: 'src/migration, that page',
     command: program('migration/main'),
-    needs: ['root', 'ip', 'pgrep', ...JAVA]
+    needs: ['root', 'ip', 'pgrep', ...JAVA],
+    cores: 1.5,
+    isIsolated: true,
+    steps: [commit(3, '--release 4.9.7 --source dledger --seeds 1'), night(20, '--seeds 1..5')]
   },
   interop('remoting', '', {
     checks: "RocketMQ's Java client; --client all adds 5.3.3 and Go, --group selects scenarios",
-    after: 'the protocol'
+    after: 'the protocol',
+    needs: [...JAVA, 'go'],
+    steps: [
+      commit(
+        1.5,
+        '--group basic,consume/broadcasting,consume/orderly,consume/rebalance,consume/retry-later,consume/tag-filter,delay/tags-and-keys'
+      ),
+      night(25, '--client all', { maySkip: true })
+    ]
   }),
   {
     name: 'client-faults',
-    checks: 'what the official clients lose, repeat and wait under faults: --only kill; 30 minutes',
+    checks: 'what the official clients lose, repeat and wait under faults: --only kill',
     after: 'the supervisor, forwarding, temporary rejections',
     command: program('interop/faults/main'),
     needs: ['root', 'ip', 'cc', 'go', ...JAVA],
-    results: 'output'
+    results: 'output',
+    cores: 1.5,
+    isIsolated: true,
+    steps: [
+      // A consumer that misses the crash stalls for about 30 s.
+      commit(2, '--only kill --slack 17000'),
+      night(30, '--slack 17000')
+    ]
   },
   interop('remoting-acl', '--acl', {
     checks: "RocketMQ's Java client with signed requests",
-    after: 'src/broker/security'
+    after: 'src/broker/security',
+    steps: [night(5)]
   }),
   interop('rocketmq-tests', '--suite', {
     checks: "RocketMQ's integration tests: 4.9.7 or 5.3.3",
-    after: 'the protocol'
+    after: 'the protocol',
+    steps: [night(10, '4.9.7'), night(10, '5.3.3')]
   }),
   interop('rocketmq-examples', '--examples', {
     checks: "RocketMQ's example programs: 4.9.8, 5.3.3 or go",
-    after: 'the protocol'
+    after: 'the protocol',
+    needs: [...JAVA, 'go'],
+    steps: [release(5, '4.9.8'), release(5, '5.3.3'), release(5, 'go')]
   }),
   interop('pop', '--pop', {
     checks: "POP with RocketMQ's client and proxy; ours for our proxy",
-    after: 'POP'
+    after: 'POP',
+    steps: [night(3), night(2, 'ours')]
   }),
-  interop('lite', '--lite', { checks: 'lite topics with the gRPC client', after: 'lite topics' }),
+  interop('lite', '--lite', {
+    checks: 'lite topics with the gRPC client',
+    after: 'lite topics',
+    steps: [night(2)]
+  }),
   interop('grpc', '--grpc', {
-    checks: 'the gRPC clients of five languages, where their tools are installed',
+    checks: 'the gRPC clients of five languages',
     after: 'src/proxy',
-    needs: []
+    needs: [...JAVA, 'go', 'python3', 'cargo'],
+    steps: [night(15)]
   }),
   interop('readers', '--readers', {
     checks: "Flink, Spark (a JDK 8 in JAVA8_HOME) and Rust's client through failovers and restores",
     after: 'src/store/epochs, pulls, offsets',
-    needs: [...JAVA, 'git', 'cargo']
+    needs: [...JAVA, 'java8', 'git', 'cargo'],
+    steps: [release(30)]
   }),
-  interop('streams', '--streams', { checks: 'RocketMQ Streams', after: 'static topics' }),
+  interop('streams', '--streams', {
+    checks: 'RocketMQ Streams',
+    after: 'static topics',
+    steps: [release(2)]
+  }),
   interop('paho', '--mqtt', {
     checks: "Eclipse Paho's suite for MQTT",
     after: 'src/mqtt, src/gateway',
-    needs: ['python3', 'git']
+    needs: ['python3', 'git'],
+    steps: [night(4)]
   }),
-  interop('hivemq', '--hivemq', { checks: "HiveMQ's MQTT client", after: 'src/mqtt, src/gateway' }),
-  interop('jms', '--jms', { checks: 'Apache Qpid JMS', after: 'src/amqp, src/gateway' }),
+  interop('hivemq', '--hivemq', {
+    checks: "HiveMQ's MQTT client",
+    after: 'src/mqtt, src/gateway',
+    steps: [night(1)]
+  }),
+  interop('jms', '--jms', {
+    checks: 'Apache Qpid JMS',
+    after: 'src/amqp, src/gateway',
+    steps: [night(4)]
+  }),
   interop('access', '--access', {
     checks: 'JMS, MQTT, gRPC and remoting clients of two teams, with TLS and accounts',
-    after: 'src/access'
+    after: 'src/access',
+    steps: [night(1)]
   })
 ]
 
@@ -265,7 +393,9 @@ const DOCUMENTS: Suite[] = [
     readsTypes: true,
     checks: 'every export is documented, and the API reference has no dead link',
     after: "the client's exports",
-    command: 'scripts/docs/api.sh'
+    command: 'scripts/docs/api.sh',
+    cores: 'spare',
+    steps: [commit(0.5)]
   },
   {
     name: 'site',
@@ -273,7 +403,10 @@ const DOCUMENTS: Suite[] = [
     after: 'docs',
     command: `scripts/docs/site.sh >&2 && ${program('docs/site')}`,
     needs: ['chromium'],
-    results: 'output'
+    results: 'output',
+    cores: 1,
+    isIsolated: true,
+    steps: [commit(1.5)]
   },
   {
     name: 'examples',
@@ -282,7 +415,9 @@ const DOCUMENTS: Suite[] = [
     after: 'docs, the client',
     command: program('docs/examples'),
     needs: ['mosquitto_pub'],
-    results: 'output'
+    results: 'output',
+    cores: 0.5,
+    steps: [commit(3)]
   },
   {
     name: 'operating',
@@ -290,7 +425,10 @@ const DOCUMENTS: Suite[] = [
     after: 'docs/operating, src/admin',
     command: program('operating/main'),
     needs: ['root', 'weed'],
-    results: 'output'
+    results: 'output',
+    cores: 0.5,
+    isIsolated: true,
+    steps: [commit(6)]
   },
   {
     name: 'postgres',
@@ -298,7 +436,9 @@ const DOCUMENTS: Suite[] = [
     after: 'those, src/client/mq/transacting.ts',
     command: program('postgres/main'),
     needs: ['postgres'],
-    results: 'output'
+    results: 'output',
+    cores: 0.5,
+    steps: [commit(1)]
   }
 ]
 
@@ -309,7 +449,10 @@ const RELEASE: Suite[] = [
     checks: 'a fresh clone starts with only the runtime dependencies',
     after: 'scripts/build.sh, dependencies',
     command: program('release/freshClone'),
-    results: 'output'
+    results: 'output',
+    cores: 2,
+    isIsolated: true,
+    steps: [night(1.5)]
   },
   {
     name: 'upgrade',
@@ -317,7 +460,9 @@ const RELEASE: Suite[] = [
     after: 'wire and disk formats',
     command: program('release/upgrade'),
     needs: ['git', ...JAVA],
-    results: 'output'
+    results: 'output',
+    cores: 1,
+    steps: [commit(3)]
   },
   {
     name: 'packages',
@@ -325,21 +470,28 @@ const RELEASE: Suite[] = [
     checks: 'the npm packages with other tools: compilers, runtimes, bundlers or runners',
     after: "the packages' contents",
     command: program('release/packages'),
-    results: 'output'
+    results: 'output',
+    cores: 1,
+    steps: [night(5)]
   },
   {
     name: 'alerts',
     checks: 'each alert fires and resolves on a real cluster',
     after: 'deploy/prometheus, metrics, conditions',
     command: `unshare -mn ${program('alerts/main')}`,
-    needs: ['root', 'prometheus', 'rclone']
+    needs: ['root', 'prometheus', 'rclone'],
+    cores: 1,
+    isIsolated: true,
+    steps: [night(30)]
   },
   {
     name: 'chart',
     checks: 'what the chart renders; rewrites its schema and the plain manifests',
     after: 'the chart, deploy/prometheus',
     command: 'scripts/release/check-chart.sh',
-    needs: ['helm']
+    needs: ['helm'],
+    cores: 'all',
+    steps: [release(0.5)]
   },
   {
     name: 'kubernetes',
@@ -347,7 +499,9 @@ const RELEASE: Suite[] = [
     checks: "the chart's examples on a real control plane, changed under load",
     after: 'the chart, membership changes',
     command: program('kubernetes/main'),
-    needs: ['root', 'etcd', 'kube-apiserver', 'kubectl', 'helm', 'weed']
+    needs: ['root', 'etcd', 'kube-apiserver', 'kubectl', 'helm', 'weed', 'go'],
+    cores: 'all',
+    steps: [release(45)]
   },
   {
     name: 'image',
@@ -355,16 +509,98 @@ const RELEASE: Suite[] = [
     checks: 'the image and compose.yml, without Docker',
     after: 'Dockerfile, compose.yml, scripts/release/archive.sh',
     command: 'scripts/release/try-image.sh',
-    needs: ['root', 'buildah']
+    needs: ['root', 'buildah', 'debootstrap'],
+    cores: 'all',
+    steps: [release(10)]
   },
   {
     name: 'speed',
     checks:
       "calls, requests and log writes for a message; throughput, relative to this machine's capacity",
     after: 'a hot path',
-    command: 'node build/bench/counts/main.js && node build/bench/run.js --guard'
+    command: 'node build/bench/counts/main.js && node build/bench/run.js --guard',
+    cores: 'all',
+    steps: [commit(1.5)]
   }
 ]
+
+function benchmark(
+  name: string,
+  file: string,
+  rest: Omit<Suite, 'name' | 'command' | 'cores'>
+): Suite {
+  return {
+    name: `bench-${name}`,
+    command: `node build/bench/scenarios/${file}.js`,
+    cores: 'all',
+    ...rest
+  }
+}
+
+/** The documents cite these. */
+const BENCHMARKS: Suite[] = [
+  benchmark('delays', 'delays', {
+    checks: 'that none of a million delayed messages is lost, repeated or early',
+    after: 'src/broker/schedule',
+    steps: [release(12, '--restart --group')]
+  }),
+  benchmark('quotas', 'quotas', {
+    checks: "one account's latency while another exceeds its quota, and the cost of quotas",
+    after: 'quotas',
+    steps: [release(3, '--cost-rounds 0'), release(1, '--profile 15')]
+  }),
+  benchmark('scale', 'scale', {
+    checks: 'memory and sends with 10 000 topics and 5 000 clients',
+    after: 'state by topic, group or client',
+    steps: [release(5)]
+  }),
+  benchmark('console', 'console', {
+    checks: "the console's lists with 10 000 topics",
+    after: 'src/dashboard',
+    steps: [release(5)]
+  }),
+  benchmark('groups', 'groups', {
+    checks: 'sends to three groups, relative to one',
+    after: 'a hot path',
+    steps: [release(3)]
+  }),
+  benchmark('keys', 'manyKeys', {
+    checks: 'the memory for each key in flight',
+    after: 'order by key',
+    steps: [release(3)]
+  }),
+  benchmark('jobs', 'jobs', {
+    checks: 'jobs through our client, relative to BullMQ',
+    after: 'src/client/mq',
+    needs: ['redis-server'],
+    steps: [release(10)]
+  }),
+  benchmark('migration', 'migration', {
+    checks: 'the rate of copying a running RocketMQ',
+    after: 'src/migration',
+    needs: JAVA,
+    steps: [release(10, '--source dledger'), release(10, '--source master')]
+  }),
+  benchmark('tiered', 'tiered', {
+    checks: 'disk space, reads and sends with tiered storage',
+    after: 'src/tiered',
+    needs: ['weed', 'rclone'],
+    steps: [release(2, 'disk'), release(3, 'read'), release(3, 'sends')]
+  }),
+  {
+    name: 'bench-gateways',
+    checks: "the MQTT gateway's rate, and its memory for each session",
+    after: 'src/mqtt, src/gateway',
+    command: 'bench/scenarios/gateways.sh',
+    cores: 'all',
+    steps: [release(3, 'rate'), release(5, 'away'), release(3, 'connected 10000')]
+  }
+]
+
+/** Returns the suites of all sections. */
+export function allSuites(): Suite[] {
+  return Object.values(suitesBySection()).flat()
+}
 
 /** Returns the suites by their section of the list. */
 export function suitesBySection(): Record<string, Suite[]> {
@@ -374,6 +610,7 @@ export function suitesBySection(): Record<string, Suite[]> {
     'Faults in real processes': FAULTS,
     'RocketMQ and other clients': COMPATIBILITY,
     Documents: DOCUMENTS,
-    'Release and deployment': RELEASE
+    'Release and deployment': RELEASE,
+    Benchmarks: BENCHMARKS
   }
 }

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { allSuites } from '../../runner/suites.ts'
 import { longestGap, outages, quantile } from './availability.ts'
 import { check, type Rules } from './check.ts'
 import type { Episode } from './episode.ts'
@@ -316,12 +317,10 @@ t.test(
 
 t.test('the faults that CI names are there', async t => {
   const names = new Set(FAULTS.map(({ name }) => name))
-  let found = 0
-  for (const [, share = ''] of readFileSync('.ci/run', 'utf8').matchAll(
-    /^chaos \d+ ([a-z0-9,-]+)/gm
-  )) {
-    for (const name of share.split(',')) t.ok(names.has(name), name)
-    found += 1
-  }
-  t.equal(found, 4)
+  const { steps } = allSuites().find(({ name }) => name === 'chaos')!
+  const named = steps.flatMap(
+    ({ argv }) => /--only (\S+)/.exec(argv.join(' '))?.[1]?.split(',') ?? []
+  )
+  t.ok(named.includes('kill-leader'), 'names were found')
+  for (const name of named) t.ok(names.has(name), name)
 })
