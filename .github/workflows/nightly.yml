@@ -11,6 +11,24 @@ jobs:
     uses: ./.github/workflows/schedule.yml
     with:
       schedule: night
+  # CI runs the long tests only on the newest Node.js.
+  node:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 22, 24]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: ${{ matrix.node }}
+          cache: npm
+      - run: sudo -E env "PATH=$PATH" bash .ci/run --only thorough
   dependencies:
     runs-on: ubuntu-24.04
     timeout-minutes: 20

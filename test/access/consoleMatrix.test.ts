@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a long series of cases)
 import t from 'tap'
 import { roleFor } from '../../src/dashboard/access/rules.ts'
 import { type AppOptions, appOf } from '../../src/dashboard/app.ts'

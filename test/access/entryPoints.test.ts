@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (tries each entry point of each protocol)
 /** Every way in × every quota and audited action. Brokers create no groups by themselves. */
 import { readdirSync, readFileSync } from 'node:fs'
 import t, { type Test } from 'tap'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (fills tables and buffers to their limits)
 import type rhea from 'rhea'
 import t from 'tap'
 import { ClientInstance, resolveOptions } from '../../src/client/parts.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 process.env['TZ'] = 'UTC'
 
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for timeouts in real time)
 /** Tests what a cluster remembers of its broker groups, and commands while a server is down. */
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../src/admin/index.ts'

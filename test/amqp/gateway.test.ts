@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 
 import { connect as connectTcp, type Socket } from 'node:net'
 import rhea from 'rhea'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for elections in real time)
 import type rhea from 'rhea'
 import t from 'tap'
 import { consume, startCluster } from '../client/cluster.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for timeouts in real time)
 import t from 'tap'
 import { Admin } from '../../src/client/index.ts'
 import { pause } from '../../src/platform/index.ts'

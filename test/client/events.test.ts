@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for elections in real time)
 import t from 'tap'
 import { type ClientEvents, connect, PushConsumer } from '../../src/client/index.ts'
 import { eventually, platform } from '../broker/helpers.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (starts many processes)
 import { spawn } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'

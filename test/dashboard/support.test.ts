@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 /** What a support engineer does with orders that went wrong. */
 import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'

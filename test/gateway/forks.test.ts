@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (starts many brokers)
 /** Clients of gateways and of the proxy that live through a fork of the log skip no message. */
 
 import t from 'tap'

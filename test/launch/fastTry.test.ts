@@ -95,7 +95,7 @@ t.test('the life of a cluster', async t => {
     t.match(await verb('start'), `${first} is already running (process ${pid},`)
   })
 
-  t.test('after kill machine a broker stays down until start', async t => {
+  t.test('after kill machine a broker stays down until start', thorough(), async t => {
     const first = await leaderNow()
     const pid = pidOf(first)
     t.match(await verb('kill', 'machine', 'leader'), `${first} was killed.`)
@@ -108,7 +108,7 @@ t.test('the life of a cluster', async t => {
     t.not(pidOf(first), pid)
   })
 
-  t.test('restart of one broker, and a change by mqadmin that outlives it', async t => {
+  t.test('restart of one broker, and a change by mqadmin that outlives it', thorough(), async t => {
     const address = new RegExp(`(\\S+):${N0} `).exec(await mqadmin('clusterList'))?.[1]
     await mqadmin(
       'updateBrokerConfig',

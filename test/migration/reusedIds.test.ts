@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a migration for each case)
 /** A Java producer gives all sends of one `Message` object the same UNIQ_KEY. */
 import t, { type Test } from 'tap'
 import { pendingTimers } from '../../src/migration/live/copiedTimers.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 import { connect } from 'node:net'
 import t from 'tap'
 import { createWebSocketStream, WebSocket } from 'ws'

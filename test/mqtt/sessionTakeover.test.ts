@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (starts many brokers)
 /** A session that moves to another gateway loses no message, and gets none twice. */
 
 import t, { type Test } from 'tap'

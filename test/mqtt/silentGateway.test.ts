@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for timeouts in real time)
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import t, { type Test } from 'tap'

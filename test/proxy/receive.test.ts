@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 import { createHash, randomBytes } from 'node:crypto'
 import t, { type Test } from 'tap'
 import { Producer } from '../../src/client/index.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for elections in real time)
 import { createServer } from 'node:net'
 import t, { type Test } from 'tap'
 import { Admin, Producer, PushConsumer, TransactionProducer } from '../../src/client/index.ts'

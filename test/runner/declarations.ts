@@ -9,7 +9,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 
 /**
  * Each tier includes the ones before it. `fast` starts no process and restarts no broker, `default`
- * is `scripts/test.sh`, and `thorough` repeats in more depth what a cheaper file checks.
+ * is `scripts/test.sh`, and `thorough` has the files that take many seconds.
  */
 export const TIERS = ['fast', 'default', 'thorough'] as const
 export type Tier = (typeof TIERS)[number]

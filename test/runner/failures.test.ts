@@ -1,4 +1,4 @@
-// tier: default; needs: disk
+// tier: thorough (starts many processes); needs: disk
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import process from 'node:process'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (starts many processes)
 import { fork } from 'node:child_process'
 import { join } from 'node:path'
 import process from 'node:process'

@@ -53,9 +53,10 @@ const tiers = (): Suite[] => [
   },
   {
     name: 'checklist',
+    readsTypes: true,
     checks: "the gateways' tests with the settings of the security checklist",
     after: 'src/gateway, src/mqtt, src/amqp, that checklist',
-    command: 'env TEST_CHECKLIST=1 scripts/test.sh test/gateway/ test/mqtt/ test/amqp/',
+    command: 'env TEST_CHECKLIST=1 scripts/test.sh --all test/gateway/ test/mqtt/ test/amqp/',
     results: 'folder',
     cores: 'all',
     steps: [night(2)]
@@ -110,7 +111,7 @@ const SIMULATIONS: Suite[] = [
     command: program('exhaustive/main'),
     results: 'output',
     cores: 'spare',
-    steps: [night(10, '--verify-keys')]
+    steps: [commit(0.5, '--quick'), night(10, '--verify-keys')]
   },
   {
     name: 'search',

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (fills tables and buffers to their limits)
 /** The append path at its limits, behind a closed gate, and with copies from another log. */
 import t, { type Test } from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 /** Files that were made from the log and are damaged: what a reader sees, and that they are built again. */
 import { cp, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

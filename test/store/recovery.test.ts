@@ -212,7 +212,7 @@ function randomCommand(random: (limit: number) => number): Command {
   }
 }
 
-/** CI plays more. */
+/** The night schedule plays more. */
 const SEEDS = Number(process.env['RECOVERY_SEEDS'] ?? sized(1, 2))
 
 for (let seed = 1; seed <= SEEDS; seed++) {

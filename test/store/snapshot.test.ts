@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for elections in real time)
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (starts many brokers)
 import { execFile } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (starts many brokers)
 import t from 'tap'
 import { findMarker, markerRecord } from '../../src/broker/produce/jobs/markers.ts'
 import { compareText } from '../../src/protocol/index.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (starts many processes)
 /** The probe of a store, and the ways to reach one: credentials, regions, proxies, authorities. */
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a long series of cases)
 import t from 'tap'
 import {
   bytesText,

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (waits for timeouts in real time)
 /**
  * Conditions that operators must know of reach the log, `mqadmin check`, metrics, alerts and
  * documentation.

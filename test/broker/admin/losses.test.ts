@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (starts many brokers)
 /** Messages that go unconsumed reach the log, the conditions and the metrics. */
 import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (starts many brokers)
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import type { MetricFamily, MetricValue } from '../../../src/platform/index.ts'

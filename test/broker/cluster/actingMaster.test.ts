@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (starts many brokers)
 import t from 'tap'
 import {
   LockBatchRequestBody,

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for elections in real time)
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (waits for elections in real time)
 import { rm } from 'node:fs/promises'
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'

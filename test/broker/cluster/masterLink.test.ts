@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (starts many brokers)
 import { existsSync } from 'node:fs'
 import { cp, rm } from 'node:fs/promises'
 import t from 'tap'

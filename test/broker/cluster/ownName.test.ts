@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (starts many brokers)
 /** An empty broker does not take the name of another one in silence. */
 import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'

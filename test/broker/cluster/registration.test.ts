@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for timeouts in real time)
 import { createServer } from 'node:net'
 import t, { type Test } from 'tap'
 import { NameServerLink } from '../../../src/broker/cluster/registration/nameServerLink.ts'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (starts many brokers)
 import t from 'tap'
 import {
   EpochEntryCache,

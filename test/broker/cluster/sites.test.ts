@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (waits for timeouts in real time)
 import { rmSync } from 'node:fs'
 import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a long series of cases)
 /** The contract of `DeliveryMode`, as clients and tools see it. Every mode runs all of it. */
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (starts many brokers)
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { parseOffsetMessageId, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a long series of cases)
 import t from 'tap'
 import { LiteExpiry } from '../../../src/broker/consume/lite/expiry.ts'
 import { silentLogger } from '../../../src/platform/index.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for elections in real time)
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { RequestCode, ResponseCode } from '../../../src/protocol/index.ts'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a long series of cases)
 /** `reserve.time`. deliveryModes.test.ts has what all modes of POP share. */
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'

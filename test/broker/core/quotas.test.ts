@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a long series of cases)
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import t, { type Test } from 'tap'

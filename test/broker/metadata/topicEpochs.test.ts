@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (starts many brokers)
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import {

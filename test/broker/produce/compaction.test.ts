@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (a long series of cases)
 import t from 'tap'
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
 import { compactedBytesMax } from '../../../src/broker/produce/validation/index.ts'

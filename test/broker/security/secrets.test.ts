@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (starts many brokers)
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { type Broker, memberKeyOf } from '../../../src/broker/index.ts'

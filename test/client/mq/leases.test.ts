@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 import t from 'tap'
 import { type Delivery, PushConsumer, RetryLater, topic } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'

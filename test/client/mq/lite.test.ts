@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 import t from 'tap'
 import { type Client, type ClientEvents, connect, RetryLater } from '../../../src/client/index.ts'
 import { lightQueueOf } from '../../../src/protocol/index.ts'

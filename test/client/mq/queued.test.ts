@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 import t from 'tap'
 import {
   type AnyTopic,

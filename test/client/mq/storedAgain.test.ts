@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 import t from 'tap'
 import { resentMsOf } from '../../../src/admin/index.ts'
 import { Admin, connect, DeadLetter, RetryLater } from '../../../src/client/index.ts'

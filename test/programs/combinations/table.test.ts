@@ -13,7 +13,7 @@ import { COMMANDS, type Command, type Outcome } from './commands.ts'
 import { Cleanups, fixtureAt, startGroup, startTestCluster } from './fixture.ts'
 import { KEYS } from './readers.ts'
 
-/** Selects cells by kind, consumer and state, as in CELLS="lite gRPC". `.ci/run` selects all. */
+/** Selects cells by kind, consumer and state, as in CELLS="lite gRPC". The suite selects all. */
 const CHOSEN = process.env['CELLS']
 /** Without a selection, one cell in this many runs. */
 const SAMPLE = sized(37, 11)

@@ -7,12 +7,13 @@ import type { Report } from './worker.ts'
 
 export const MEASURED = ['src/raft', 'src/store']
 
-/** Beginnings of the paths of the default test files. A folder omits its `thorough` files. */
+/** Beginnings of the paths of the default test files. A final slash omits `thorough` files. */
 export const TESTS = [
-  'test/raft/',
-  'test/raft/log/faults',
-  'test/store/',
+  'test/raft',
+  'test/store',
   'test/tiered/',
+  'test/tiered/indexes',
+  'test/tiered/probe',
   'test/tiered/points',
   'test/tiered/rules',
   'test/tiered/verification',

@@ -1,4 +1,4 @@
-// tier: default; needs: disk
+// tier: thorough (starts many brokers); needs: disk
 /** The steps of the chart's hooks, with real brokers and Kubernetes' objects in memory. */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'

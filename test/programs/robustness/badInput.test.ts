@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 import { deflateSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'

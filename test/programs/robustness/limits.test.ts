@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (fills tables and buffers to their limits)
 import { constants, deflateSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'

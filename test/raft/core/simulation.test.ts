@@ -5,7 +5,7 @@ import { Coverage, FIRST_DEMOTING_SEED, Simulation, USUAL_STEPS } from './simula
 
 /**
  * Random schedules against the bare cores. `RAFT_CORE_SEED=n` replays one and prints its last effects; `RAFT_CORE_RUNS`
- * and `RAFT_CORE_STEPS` ask for more. CI plays 1500, enough to check that each kind of event occurs.
+ * and `RAFT_CORE_STEPS` ask for more. Each night plays 1500, enough to check that each kind of event occurs.
  */
 const runs = Number(process.env['RAFT_CORE_RUNS'] ?? sized(30, 100))
 const steps = Number(process.env['RAFT_CORE_STEPS'] ?? USUAL_STEPS)

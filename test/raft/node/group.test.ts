@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for elections in real time)
 import t, { type Test } from 'tap'
 import { EntryKind, NotLeaderError } from '../../../src/raft/index.ts'
 import { generator } from '../../helpers/generator.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for elections in real time)
 import { cp, rm } from 'node:fs/promises'
 import t, { type Test } from 'tap'
 import type { ChangeResult, MembershipChange } from '../../../src/raft/index.ts'

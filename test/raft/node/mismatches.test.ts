@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for timeouts in real time)
 import t from 'tap'
 import { Cluster, type TestNode, until } from './cluster.ts'
 

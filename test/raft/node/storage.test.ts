@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for elections in real time)
 import t, { type Test } from 'tap'
 import { Cluster, type TestNode, until } from './cluster.ts'
 

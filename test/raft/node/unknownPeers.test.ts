@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for timeouts in real time)
 import { open, readdir } from 'node:fs/promises'
 import net from 'node:net'
 import { join } from 'node:path'
