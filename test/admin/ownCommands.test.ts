@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 /** Commands that RocketMQ does not have, against a real broker. */
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (waits for elections in real time)
 import t from 'tap'
 import { Producer, PushConsumer, type ReceivedMessage } from '../../src/client/index.ts'
 import { hostText, parseOffsetMessageId } from '../../src/protocol/index.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 import t from 'tap'
 import { roundRobinCounts } from '../../src/dashboard/rocketmq/messageEndpoints.ts'
 import { CHANGES, READS } from '../../src/dashboard/rocketmq/routes.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (fills tables and buffers to their limits)
 import t from 'tap'
 import type { ClientInstance } from '../../src/client/parts.ts'
 import { type DedupMode, GatewayStorage } from '../../src/gateway/index.ts'

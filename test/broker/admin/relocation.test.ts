@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (fills tables and buffers to their limits)
 import t from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import {

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (waits for elections in real time)
 import t, { type Test } from 'tap'
 import { AuditTrail, auditingOf, brokerRules } from '../../../src/access/index.ts'
 import type { Broker } from '../../../src/broker/index.ts'

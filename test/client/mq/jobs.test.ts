@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long series of cases)
 import t from 'tap'
 import { Admin, connect, type Delivery, RetryLater } from '../../../src/client/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'

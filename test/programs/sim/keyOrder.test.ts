@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (a long run)
 import t from 'tap'
 import { runSeeds } from './keyOrder/run.ts'
 
