@@ -158,6 +158,8 @@ export interface RaftOptions {
   appliedIndex: number
   /** Bytes of the newest entries that are kept in memory. */
   tailCacheBytes: number
+  /** Bytes of older entries that are kept in memory after a read. Default 16 MiB. */
+  readCacheBytes?: number
   /**
    * Returns the disk usage ratio above which only commands are accepted. Called at every check.
    * Default 0.9.

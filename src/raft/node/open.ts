@@ -38,7 +38,7 @@ export async function openRaft(
   machine: StateMachine
 ): Promise<RaftNode> {
   checkOptions(options)
-  const { platform, logger, zerosAheadBytes } = options
+  const { platform, logger, zerosAheadBytes, readCacheBytes } = options
   const { electionTimeoutMs = ELECTION_TIMEOUT_MS } = options
   const timings: RaftTimings = {
     ...timingsFor(electionTimeoutMs),
@@ -58,6 +58,7 @@ export async function openRaft(
     ...(zerosAheadBytes === undefined ? {} : { prepare: { aheadBytes: zerosAheadBytes } }),
     ...(options.warmSegments === true ? { prepare: WARM } : {}),
     tailCacheBytes: options.tailCacheBytes,
+    ...(readCacheBytes === undefined ? {} : { readCacheBytes }),
     blocks: platform.blocks,
     bootId: await platform.host.bootId()
   })
