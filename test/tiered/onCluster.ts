@@ -5,11 +5,11 @@ import type { Broker } from '../../src/broker/index.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
 import type { WritableStore } from '../../src/store/index.ts'
 import { QueueDamagedError } from '../../src/store/queues/queueFiles.ts'
-import { SeededRandom } from '../helpers/seededRandom.ts'
 import type { SimBucket } from '../programs/sim/bucket.ts'
-import { describe, SimCluster } from '../programs/sim/cluster.ts'
+import type { SimGroup } from '../programs/sim/group.ts'
 import type { Machine } from '../programs/sim/machine.ts'
-import { drawPlan, type Plan, type TieredPlan } from '../programs/sim/plan.ts'
+import type { Plan, TieredPlan } from '../programs/sim/plan.ts'
+import { runScript } from '../programs/sim/scripted.ts'
 import { message, messagesOf, pull, send } from '../store/helpers.ts'
 
 export const SEGMENT_BYTES = 65_536
@@ -19,11 +19,11 @@ export const A_SEGMENT = 16
 const TIMEOUT_MS = 120_000
 
 export class Fixture {
-  readonly cluster: SimCluster
+  readonly cluster: SimGroup
   readonly bucket: SimBucket
   readonly #sent = new Map<string, number>()
 
-  constructor(cluster: SimCluster) {
+  constructor(cluster: SimGroup) {
     this.cluster = cluster
     this.bucket = cluster.bucket!
   }
@@ -151,42 +151,17 @@ export async function onCluster(
   play: (fixture: Fixture) => Promise<void>,
   raftTimings: Plan['raftTimings'] = null
 ): Promise<void> {
-  const random = new SeededRandom(1)
-  const cluster = new SimCluster(
-    {
-      ...drawPlan(1, random.fork('plan')),
-      faults: new Map(),
-      syncFlush: true,
-      segmentBytes: SEGMENT_BYTES,
-      queueFileBytes: 200,
-      reservedMs: 1,
-      latencyMs: 0.2,
-      diskMs: 0.1,
-      syncMs: 0.5,
-      windowBytes: 262_144,
-      clockDrift: false,
-      raftTimings,
-      history: { reservedMs: null, pointMs: 3_600_000, ...history }
-    },
-    random.fork('cluster')
-  )
-  const fixture = new Fixture(cluster)
-  const story = async (): Promise<void> => {
-    cluster.startAll()
+  const plan = {
+    segmentBytes: SEGMENT_BYTES,
+    raftTimings,
+    history: { reservedMs: null, pointMs: 3_600_000, ...history }
+  }
+  await runScript(t, plan, async group => {
+    const fixture = new Fixture(group)
     await fixture.until(
       'the history begins',
-      () =>
-        cluster.running.size === 3 && cluster.leader() !== null && fixture.store.tables.tiered.isOn
+      () => group.running.size === 3 && group.leader() !== null && fixture.store.tables.tiered.isOn
     )
     await play(fixture)
-  }
-  cluster.scheduler.after(0, null, 'sim', () => {
-    story().then(
-      () => cluster.scheduler.stop(),
-      (error: unknown) => cluster.violation(describe(error))
-    )
   })
-  await cluster.scheduler.run(Number.MAX_SAFE_INTEGER)
-  if (cluster.violations.length > 0) t.comment(cluster.log.lines.slice(-30).join('\n'))
-  t.strictSame(cluster.violations, [])
 }

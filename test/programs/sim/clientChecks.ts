@@ -1,7 +1,8 @@
 import { type Gap, QueueGaps } from '../../../src/protocol/index.ts'
 import { check, type Findings, isLeap, type Seen } from '../chaos/history.ts'
+import type { History, TimedAcknowledged } from './history.ts'
 import { checkQueue, checkRegister, type Operation, type QueueCall } from './linear.ts'
-import type { TimedAcknowledged, Workload } from './workload.ts'
+import type { Workload } from './workload.ts'
 
 /** Checks of the clients' histories, run at the end. Each returns sentences. */
 
@@ -24,13 +25,13 @@ export function mayBeLost(
 
 /** The log check: nothing lost, changed, out of order or with holes; everything delivered. */
 export function checkMessages(
-  workload: Workload,
+  history: History,
   stored: readonly Seen[],
   /** Messages removed by retention, which need not be delivered. */
   trimmed: readonly Seen[],
   losses: Losses
 ): Findings {
-  const { acknowledged, delivered, committed } = workload
+  const { acknowledged, delivered, committed } = history
   if (losses.lossesMs.length === 0) {
     const samples = losses.mayOvertake ? [] : committed
     return check({
@@ -47,20 +48,20 @@ export function checkMessages(
 
 /** Sends and questions for a queue's end, in one order that agrees with the clock. */
 export function checkQueues(
-  workload: Workload,
+  history: History,
   stored: readonly Seen[],
   { lossesMs }: Losses
 ): string[] {
   if (lossesMs.length > 0) return []
   const responses = new Map(
-    workload.acknowledged.map(one => [`${one.queueId}@${one.queueOffset}`, one] as const)
+    history.acknowledged.map(one => [`${one.queueId}@${one.queueOffset}`, one] as const)
   )
   const queues = new Map<number, Operation<QueueCall>[]>()
-  for (const [queueId, ends] of workload.ends) queues.set(queueId, [...ends])
+  for (const [queueId, ends] of history.ends) queues.set(queueId, [...ends])
   for (const { queueId, queueOffset: offset, body } of stored) {
     const response = responses.get(`${queueId}@${offset}`)
     // A retried send leaves duplicates that were never acknowledged.
-    const callMs = response?.callMs ?? workload.triedMs.get(body) ?? 0
+    const callMs = response?.callMs ?? history.triedMs.get(body) ?? 0
     const operations = queues.get(queueId) ?? []
     queues.set(queueId, operations)
     operations.push({
@@ -93,7 +94,7 @@ function withoutGaps(operations: readonly Operation<QueueCall>[]): Operation<Que
   }))
 }
 
-export function checkRegisters({ registers }: Workload, { lossesMs }: Losses): string[] {
+export function checkRegisters({ registers }: History, { lossesMs }: Losses): string[] {
   if (lossesMs.length > 0) return []
   const found: string[] = []
   for (const [queueId, operations] of registers) {
@@ -107,7 +108,8 @@ export function checkRegisters({ registers }: Workload, { lossesMs }: Losses): s
 
 /** Committed ones are all there, each as often as it was stored at most, and no other is. */
 export function checkTransactions(
-  { transactions }: Workload,
+  workload: Workload,
+  history: History,
   visible: readonly string[],
   /** How often each was stored in doubt: a repeated send leaves more than one. */
   halves: ReadonlyMap<string, number>,
@@ -117,10 +119,9 @@ export function checkTransactions(
   for (const body of visible) counts.set(body, (counts.get(body) ?? 0) + 1)
   const found: string[] = []
   for (const [body, count] of counts) {
-    const transaction = transactions.get(body)
-    if (transaction === undefined) found.push(`${body} was sent by nobody and is delivered`)
-    else if (transaction.verdict !== 'commit')
-      found.push(`${body} was rolled back and is delivered`)
+    const verdict = workload.transactions.get(body)
+    if (verdict === undefined) found.push(`${body} was sent by nobody and is delivered`)
+    else if (verdict !== 'commit') found.push(`${body} was rolled back and is delivered`)
     else if (count > (halves.get(body) ?? 0)) {
       found.push(
         `${body} is delivered ${count} times, stored in doubt ${halves.get(body) ?? 0} times`
@@ -128,19 +129,33 @@ export function checkTransactions(
     }
   }
   if (lossesMs.length > 0) return found
-  for (const body of missingTransactions({ transactions }, counts)) {
+  for (const body of missingTransactions(workload, history, counts)) {
     found.push(`${body} was committed and is not delivered`)
   }
   return found
 }
 
 export function missingTransactions(
-  { transactions }: Pick<Workload, 'transactions'>,
+  { transactions }: Workload,
+  { transactionsAcknowledged }: History,
   visible: { has(body: string): boolean }
 ): string[] {
-  const missing: string[] = []
-  for (const [body, { verdict, acknowledged }] of transactions) {
-    if (acknowledged && verdict === 'commit' && !visible.has(body)) missing.push(body)
-  }
-  return missing
+  return transactionsAcknowledged.filter(
+    body => transactions.get(body) === 'commit' && !visible.has(body)
+  )
+}
+
+/** Checks that each read at an old offset returned the message that is stored there. */
+export function checkRereads(
+  { reread }: History,
+  stored: readonly Seen[],
+  { lossesMs }: Losses
+): string[] {
+  const bodies = new Map(stored.map(one => [`${one.queueId}@${one.queueOffset}`, one.body]))
+  return reread.flatMap(({ queueId, queueOffset, body }) => {
+    const position = `${queueId}@${queueOffset}`
+    const isRight =
+      lossesMs.length > 0 ? !body.startsWith('damaged') : bodies.get(position) === body
+    return isRight ? [] : [`a read of ${position} returned ${body}, not ${bodies.get(position)}`]
+  })
 }

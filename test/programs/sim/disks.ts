@@ -1,6 +1,6 @@
 import { findings } from '../../../src/broker/admin/conditions/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import type { SimCluster } from './cluster.ts'
+import type { SimGroup } from './group.ts'
 import { type Machine, SHOWN_DISK_BYTES } from './machine.ts'
 import { TOPIC } from './plan.ts'
 
@@ -10,18 +10,18 @@ const MAJORITY_MIN = 2
 
 /** Disks of different sizes and files of other programs, and what they may cost. */
 export class Disks {
-  readonly #cluster: SimCluster
+  readonly #group: SimGroup
   /** Machines whose disk the log may outgrow. */
   #small: readonly Machine[] = []
 
-  constructor(cluster: SimCluster) {
-    this.#cluster = cluster
+  constructor(group: SimGroup) {
+    this.#group = group
   }
 
   /** Gives one to three machines disks that their stores will outgrow soon, once in a run. */
   shrink(random: SeededRandom): readonly Machine[] {
     if (this.#small.length > 0) return []
-    const { brokers, plan } = this.#cluster
+    const { brokers, plan } = this.#group
     this.#small = random.shuffled([...brokers]).slice(0, random.pick([1, 1, 2, 3, 3]))
     for (const { disk } of this.#small) {
       const spareBytes = random.between(0.2, 2) * plan.segmentBytes
@@ -40,7 +40,7 @@ export class Disks {
     if (!disk.paths().includes('/store/otherFiles')) return false
     const totalBytes = disk.shownBytes ?? SHOWN_DISK_BYTES
     const overBytes = random.chance(0.8)
-      ? random.between(0, 1) * this.#cluster.plan.segmentBytes
+      ? random.between(0, 1) * this.#group.plan.segmentBytes
       : 0.1 * totalBytes
     disk.foreignBytes = Math.ceil(
       Math.max(0, FORCE_SHARE * totalBytes - disk.usedBytes()) + overBytes
@@ -49,7 +49,7 @@ export class Disks {
   }
 
   heal(): void {
-    for (const { disk } of this.#cluster.brokers) {
+    for (const { disk } of this.#group.brokers) {
       disk.shownBytes = SHOWN_DISK_BYTES
       disk.foreignBytes = 0
     }
@@ -59,15 +59,13 @@ export class Disks {
    * Judges the end of a run. `gone`: messages that were acknowledged, not consumed, and are deleted.
    */
   async checker(gone: number): Promise<void> {
-    const cluster = this.#cluster
-    const broker = cluster.running.get(cluster.leader()!)!
+    const group = this.#group
+    const broker = group.running.get(group.leader()!)!
     const { losses, tables } = broker.store
     const isEarly =
-      cluster.plan.reservedMs === null ? tables.trim.position > 0 : losses.of('early') !== null
+      group.plan.reservedMs === null ? tables.trim.position > 0 : losses.of('early') !== null
     if (isEarly && this.#small.length < MAJORITY_MIN)
-      cluster.violation(
-        `messages were deleted early, and ${this.#small.length} disks are too small`
-      )
+      group.violation(`messages were deleted early, and ${this.#small.length} disks are too small`)
     const names = (await findings(broker)).map(({ condition }) => condition.name)
     const reported = (cause: 'disk' | 'expired' | 'noGroup'): number =>
       losses.of(cause)?.topics.find(({ topic }) => topic === TOPIC)?.messages ?? 0
@@ -76,7 +74,7 @@ export class Disks {
       (names.includes('deletedUnconsumed') ? reported('disk') : 0) +
       (names.includes('expiredUnconsumed') ? reported('expired') : 0)
     if (gone > reportedOf)
-      cluster.violation(
+      group.violation(
         `${gone} messages are acknowledged, not consumed and gone; the operator knows of ${reportedOf}`
       )
   }

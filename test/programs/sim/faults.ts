@@ -1,8 +1,8 @@
 import { entrySize, findHeader } from '../../../src/raft/log/entry.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import { BUCKET_FAULTS } from './bucket.ts'
-import type { SimCluster } from './cluster.ts'
 import { Disks } from './disks.ts'
+import type { SimGroup } from './group.ts'
 import type { Machine } from './machine.ts'
 import { Operator } from './operator.ts'
 import type { FaultKind } from './plan.ts'
@@ -12,6 +12,15 @@ const IN_ELECTION = /^(Started an election|Became leader|Leader is ready)/
 const WAS_OPENED = /^Opened the log$/
 /** Faults that are triggered by such a line, not by a timer. */
 const BY_LINES: readonly FaultKind[] = ['killInElection', 'rotAtStart']
+/** Faults of what all groups share. Only the first group injects them, which keeps their rates. */
+const SHARED: readonly FaultKind[] = [
+  'stallClient',
+  'clocksJump',
+  'killNameServer',
+  'restartNameServers',
+  'stallNameServer',
+  'slowLookups'
+]
 const LOOKUP_MS = 1
 const HOUR_MS = 3_600_000
 const LOG_DATA = '/raft/data/'
@@ -19,14 +28,14 @@ const LOG_DATA = '/raft/data/'
 const IN_POSITION_SHARE = 0.5
 const ROT_AT_START_SHARE = 0.6
 
-/** Injects faults according to the plan until it is stopped; `heal` then restores everything. */
+/** Injects the plan's faults into one group and its surroundings, until `heal` restores them. */
 export class Faults {
   /** By kind and the role of whom it met. */
   readonly counts = new Map<string, number>()
-  /** "kind:number" of all that had an effect: each can be left out, and the others stay what they are. */
+  /** "kind:number", with the group's suffix, of all that had an effect: each can be left out, and the others stay what they are. */
   readonly happened: string[] = []
   readonly disks: Disks
-  readonly #cluster: SimCluster
+  readonly #group: SimGroup
   readonly #root: SeededRandom
   readonly #only: ReadonlySet<string> | null
   readonly #numbers = new Map<FaultKind, number>()
@@ -40,38 +49,39 @@ export class Faults {
   #on = true
 
   /** `only`: ids of those that happen; null: all. */
-  constructor(cluster: SimCluster, random: SeededRandom, only: ReadonlySet<string> | null) {
-    this.#cluster = cluster
-    this.disks = new Disks(cluster)
+  constructor(group: SimGroup, random: SeededRandom, only: ReadonlySet<string> | null) {
+    this.#group = group
+    this.disks = new Disks(group)
     this.#root = random
     this.#random = random
     this.#only = only
-    this.#victim = random.pick(cluster.brokers)
-    this.#operator = new Operator(cluster, (delayMs, run) => this.#later(delayMs, run))
+    this.#victim = random.pick(group.brokers)
+    this.#operator = new Operator(group, (delayMs, run) => this.#later(delayMs, run))
   }
 
   start(): void {
-    const { plan, log } = this.#cluster
+    const { plan, log, suffix, brokers } = this.#group
     for (const [kind, meanMs] of plan.faults) {
+      if (suffix !== '' && SHARED.includes(kind)) continue
       // Nearly full disks have a phase of their own (redundancy.ts).
       if (!BY_LINES.includes(kind) && kind !== 'nearlyFull') this.#plan(kind, meanMs)
     }
     if (!BY_LINES.some(kind => plan.faults.has(kind))) return
     const rots = plan.faults.has('rotAtStart')
     const kills = plan.faults.has('killInElection')
-    log.listener = (name, message) => {
-      if (!this.#on) return
+    log.listeners.push((name, message) => {
+      if (!this.#on || !brokers.some(({ process }) => process?.name === name)) return
       if (kills && IN_ELECTION.test(message)) this.#happen('killInElection')
       const isTarget = name.startsWith(`${this.#victim.name}#`)
       if (rots && isTarget && WAS_OPENED.test(message)) this.#happen('rotAtStart')
-    }
+    })
   }
 
   /** The next one of its kind, with chance of its own. */
   #happen(kind: FaultKind): void {
     const number = (this.#numbers.get(kind) ?? 0) + 1
     this.#numbers.set(kind, number)
-    this.#id = `${kind}:${number}`
+    this.#id = `${kind}${this.#group.suffix}:${number}`
     if (this.#only?.has(this.#id) === false) return
     this.#random = this.#root.fork(this.#id)
     this.#do(kind)
@@ -80,8 +90,8 @@ export class Faults {
   /** Everything runs and is connected from here on; nothing more is done to it. `except`: this one is kept down, until the next call. */
   heal(except: Machine | null = null): void {
     this.#repair(null)
-    if (except !== null) this.#cluster.heldOff.add(except)
-    if (except !== null && except.process !== null) this.#cluster.kill(except)
+    if (except !== null) this.#group.heldOff.add(except)
+    if (except !== null && except.process !== null) this.#group.kill(except)
     this.#startAllBut(except)
   }
 
@@ -93,14 +103,15 @@ export class Faults {
 
   #repair(outsider: Machine | null): void {
     this.#on = false
-    const { network, brokers, nameServers, clients } = this.#cluster
+    const { network, brokers } = this.#group
+    const { nameServers, clients } = this.#group.cluster
     const all = [...brokers, ...nameServers, ...clients]
     const isFrozen = (a: Machine, b: Machine): boolean => a === outsider && brokers.includes(b)
     for (const a of all) {
       for (const b of all) {
         if (isFrozen(a, b) || isFrozen(b, a)) continue
         network.unblock(a.ip, b.ip)
-        network.link(a.ip, b.ip).latencyMs = a === b ? 0.02 : this.#cluster.plan.latencyMs
+        network.link(a.ip, b.ip).latencyMs = a === b ? 0.02 : this.#group.plan.latencyMs
       }
       a.setClockRight()
       if (a === outsider) continue
@@ -112,13 +123,13 @@ export class Faults {
     network.lookupMs = LOOKUP_MS
     network.lookupsFail = false
     this.disks.heal()
-    this.#cluster.bucket?.faults.clear()
+    this.#group.bucket?.faults.clear()
   }
 
   #startAllBut(except: Machine | null): void {
-    const { nameServers, brokers } = this.#cluster
-    for (const machine of [...nameServers, ...brokers])
-      if (machine !== except) this.#cluster.start(machine)
+    const { cluster, brokers } = this.#group
+    for (const machine of [...cluster.nameServers, ...brokers])
+      if (machine !== except) this.#group.start(machine)
   }
 
   /** Some moments after somebody asked for votes or won, and back before the election is over. */
@@ -126,21 +137,22 @@ export class Faults {
     const random = this.#random
     if (!random.chance(0.4)) return
     const id = this.#id
-    const broker = random.pick(this.#cluster.brokers)
-    const loses = this.#cluster.plan.syncFlush && random.chance(0.3)
+    const broker = random.pick(this.#group.brokers)
+    const loses = this.#group.plan.syncFlush && random.chance(0.3)
     this.#later(random.skewed(0.1, 30), () => {
       if (broker.process === null) return
       this.#id = id
       this.#count('killInElection', broker)
-      this.#cluster.heldOff.add(broker)
-      if (loses) this.#cluster.powerLoss(broker)
-      else this.#cluster.kill(broker)
-      this.#later(random.skewed(0.1, 100), () => this.#cluster.start(broker))
+      this.#group.heldOff.add(broker)
+      if (loses) this.#group.powerLoss(broker)
+      else this.#group.kill(broker)
+      this.#later(random.skewed(0.1, 100), () => this.#group.start(broker))
     })
   }
 
   #plan(kind: FaultKind, meanMs: number): void {
-    const waits = this.#root.fork(kind)
+    // All groups lose power at the same times, as in one data center.
+    const waits = this.#root.fork(kind === 'powerLossAll' ? kind : kind + this.#group.suffix)
     const next = (): void =>
       this.#later(waits.waitMs(meanMs), () => {
         this.#happen(kind)
@@ -150,18 +162,18 @@ export class Faults {
   }
 
   #later(delayMs: number, run: () => void): void {
-    this.#cluster.scheduler.after(delayMs, null, 'sim', () => {
+    this.#group.scheduler.after(delayMs, null, 'sim', () => {
       if (this.#on) run()
     })
   }
 
   /** Before it takes effect: `machine` has its role still. */
   #count(kind: string, machine: Machine | null, text = ''): void {
-    const role = machine === null ? 'all' : this.#cluster.roleOf(machine)
+    const role = machine === null ? 'all' : this.#group.roleOf(machine)
     const name = `${kind} ${role}`
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
     this.happened.push(this.#id)
-    this.#cluster.log.add('FAULT', 'faults', `${this.#id} ${machine?.name ?? ''} (${role}) ${text}`)
+    this.#group.log.add('FAULT', 'faults', `${this.#id} ${machine?.name ?? ''} (${role}) ${text}`)
   }
 
   /** For what takes effect later. */
@@ -176,38 +188,38 @@ export class Faults {
 
   /** Often short, now and then long. */
   #spanMs(): number {
-    return this.#random.skewed(20, this.#cluster.plan.spanMaxMs)
+    return this.#random.skewed(20, this.#group.plan.spanMaxMs)
   }
 
   #startLater(machine: Machine): void {
-    this.#cluster.heldOff.add(machine)
-    this.#later(this.#spanMs(), () => this.#cluster.start(machine))
+    this.#group.heldOff.add(machine)
+    this.#later(this.#spanMs(), () => this.#group.start(machine))
   }
 
   #kill(machine: Machine): void {
     if (machine.process === null) return
-    this.#cluster.kill(machine)
+    this.#group.kill(machine)
     this.#startLater(machine)
   }
 
   #powerLoss(machine: Machine): void {
     if (!machine.powered) return
-    if (!this.#cluster.plan.syncFlush) this.#cluster.checker.damaged(machine)
-    this.#cluster.powerLoss(machine)
+    if (!this.#group.plan.syncFlush) this.#group.checker.damaged(machine)
+    this.#group.powerLoss(machine)
     this.#startLater(machine)
   }
 
   #do(kind: FaultKind): void {
-    const cluster = this.#cluster
+    const group = this.#group
     const random = this.#random
-    const broker = random.pick(cluster.brokers)
+    const broker = random.pick(group.brokers)
     switch (kind) {
       case 'kill':
         this.#count(kind, broker)
         this.#kill(broker)
         break
       case 'killLeader': {
-        const leader = cluster.leader()
+        const leader = group.leader()
         if (leader === null) break
         this.#count(kind, leader)
         this.#kill(leader)
@@ -215,32 +227,32 @@ export class Faults {
       }
       case 'killAll':
         this.#count(kind, null)
-        for (const machine of cluster.brokers) this.#kill(machine)
+        for (const machine of group.brokers) this.#kill(machine)
         break
       case 'powerLoss': {
-        const machine = cluster.plan.syncFlush ? broker : this.#victim
+        const machine = group.plan.syncFlush ? broker : this.#victim
         this.#count(kind, machine)
         this.#powerLoss(machine)
         break
       }
       case 'powerLossAll':
         this.#count(kind, null)
-        if (!cluster.plan.syncFlush) cluster.checker.allLosePower()
-        for (const machine of cluster.brokers) this.#powerLoss(machine)
+        if (!group.plan.syncFlush) group.checker.allLosePower()
+        for (const machine of group.brokers) this.#powerLoss(machine)
         break
       case 'isolate':
         this.#count(kind, broker)
         this.#partition(
           [broker],
-          cluster.brokers.filter(machine => machine !== broker),
+          group.brokers.filter(machine => machine !== broker),
           true
         )
         break
       case 'split': {
         const all = random.shuffled([
-          ...cluster.brokers,
-          ...cluster.nameServers,
-          ...cluster.clients
+          ...group.brokers,
+          ...group.cluster.nameServers,
+          ...group.cluster.clients
         ])
         const at = 1 + random.below(all.length - 1)
         const side = all.slice(0, at).map(machine => machine.name)
@@ -249,30 +261,30 @@ export class Faults {
         break
       }
       case 'flap': {
-        const other = random.pick(cluster.brokers.filter(machine => machine !== broker))
+        const other = random.pick(group.brokers.filter(machine => machine !== broker))
         this.#count(kind, broker, `to ${other.name}`)
         for (let atMs = 0, i = 0; i < 6; i++) {
           atMs += random.skewed(20, 1_500)
           this.#later(atMs, () => {
-            if (i % 2 === 0) cluster.network.block(broker.ip, other.ip)
-            else cluster.network.unblock(broker.ip, other.ip)
+            if (i % 2 === 0) group.network.block(broker.ip, other.ip)
+            else group.network.unblock(broker.ip, other.ip)
           })
         }
         break
       }
       case 'oneWay': {
-        const others = [...cluster.brokers, ...cluster.clients].filter(m => m !== broker)
+        const others = [...group.brokers, ...group.cluster.clients].filter(m => m !== broker)
         const other = random.pick(others)
         this.#count(kind, broker, `to ${other.name}`)
         this.#partition([broker], [other], false)
         break
       }
       case 'cut': {
-        const all = [...cluster.brokers, ...cluster.nameServers, ...cluster.clients]
+        const all = [...group.brokers, ...group.cluster.nameServers, ...group.cluster.clients]
         const other = random.pick(all)
-        if (cluster.network.isConnected(broker.ip, other.ip)) {
+        if (group.network.isConnected(broker.ip, other.ip)) {
           this.#count(kind, broker, `to ${other.name}`)
-          cluster.network.cut(broker.ip, other.ip)
+          group.network.cut(broker.ip, other.ip)
         }
         break
       }
@@ -288,18 +300,18 @@ export class Faults {
         break
       case 'diskStall':
         this.#count(kind, broker)
-        broker.diskStalledUntilMs = cluster.scheduler.nowMs + random.skewed(50, 10_000)
+        broker.diskStalledUntilMs = group.scheduler.nowMs + random.skewed(50, 10_000)
         break
       case 'stall':
       case 'stallClient': {
-        const machine = kind === 'stall' ? broker : random.pick(cluster.clients)
+        const machine = kind === 'stall' ? broker : random.pick(group.cluster.clients)
         if (machine.process === null) break
         this.#count(kind, machine)
-        cluster.scheduler.stall(machine.process, random.skewed(50, 5_000))
+        group.scheduler.stall(machine.process, random.skewed(50, 5_000))
         break
       }
       case 'clockJump': {
-        const machine = random.pick([...cluster.brokers, ...cluster.clients])
+        const machine = random.pick([...group.brokers, ...group.cluster.clients])
         this.#count(kind, machine)
         const jumpMs = random.skewed(100, 2 * HOUR_MS) * (random.chance(0.5) ? 1 : -1)
         machine.wallOffsetMs += Math.round(jumpMs)
@@ -308,15 +320,15 @@ export class Faults {
       }
       case 'clocksJump':
         this.#count(kind, null)
-        cluster.jump(random.skewed(100, 100 * HOUR_MS) * (random.chance(0.5) ? 1 : -1))
+        group.cluster.jump(random.skewed(100, 100 * HOUR_MS) * (random.chance(0.5) ? 1 : -1))
         break
       case 'restart':
-        if (!cluster.running.has(broker)) break
+        if (!group.running.has(broker)) break
         this.#count(kind, broker)
-        cluster.heldOff.add(broker)
-        void cluster.stopInOrder(broker).then(() => {
+        group.heldOff.add(broker)
+        void group.stopInOrder(broker).then(() => {
           if (this.#on) this.#startLater(broker)
-          else cluster.start(broker)
+          else group.start(broker)
         })
         break
       case 'failWrite':
@@ -324,8 +336,8 @@ export class Faults {
       case 'failRead': {
         const operations = { failWrite: 'write', failSync: 'sync', failRead: 'read' } as const
         this.#count(kind, this.#victim)
-        cluster.mayEnd.add(this.#victim)
-        cluster.checker.damaged(this.#victim)
+        group.mayEnd.add(this.#victim)
+        group.checker.damaged(this.#victim)
         const path = random.pick(['', '/raft/data/', '/raft/index', '/consumequeue/'])
         this.#victim.disk.failNext(operations[kind], 'EIO', { path })
         break
@@ -334,13 +346,12 @@ export class Faults {
         this.#count(kind, this.#victim)
         this.#victim.state.failWrites = 1 + random.below(3)
         // A snapshot whose state cannot be loaded is loaded by the next process.
-        if (cluster.archive !== null || cluster.plan.faults.has('wipe'))
-          cluster.mayEnd.add(this.#victim)
+        if (group.archive !== null || group.plan.faults.has('wipe')) group.mayEnd.add(this.#victim)
         break
       case 'diskFull': {
         const { disk } = this.#victim
         this.#count(kind, this.#victim)
-        cluster.mayEnd.add(this.#victim)
+        group.mayEnd.add(this.#victim)
         disk.capacityBytes = disk.usedBytes() + random.below(100_000)
         const spanMs = this.#spanMs()
         // On a copy-on-write file system, preallocated zeros reserve no space.
@@ -354,25 +365,25 @@ export class Faults {
       case 'smallDisk': {
         for (const machine of this.disks.shrink(random)) this.#count(kind, machine)
         // Consumers are away meanwhile.
-        const { process } = cluster.clients[1]!
+        const { process } = group.cluster.clients[1]!
         if (process !== null && random.chance(0.7))
-          cluster.scheduler.stall(process, random.between(2_000, 8_000))
+          group.scheduler.stall(process, random.between(2_000, 8_000))
         break
       }
       case 'foreignFile':
-        for (const machine of random.shuffled([...cluster.brokers]).slice(0, 1 + random.below(3))) {
+        for (const machine of random.shuffled([...group.brokers]).slice(0, 1 + random.below(3))) {
           if (!this.disks.fill(machine, random)) continue
           this.#count(kind, machine)
-          this.#later(random.between(1_000, cluster.plan.spanMaxMs), () => {
+          this.#later(random.between(1_000, group.plan.spanMaxMs), () => {
             machine.disk.foreignBytes = 0
           })
         }
         break
       case 'noNameServer':
         this.#count(kind, broker)
-        this.#partition([broker], cluster.nameServers, true)
-        for (const { ip } of cluster.nameServers)
-          if (cluster.network.isConnected(broker.ip, ip)) cluster.network.cut(broker.ip, ip)
+        this.#partition([broker], group.cluster.nameServers, true)
+        for (const { ip } of group.cluster.nameServers)
+          if (group.network.isConnected(broker.ip, ip)) group.network.cut(broker.ip, ip)
         break
       case 'bitRot':
         if (this.#victim.process === null) break
@@ -390,45 +401,42 @@ export class Faults {
         this.#wipe()
         break
       case 'killNameServer': {
-        const machine = random.pick(cluster.nameServers)
+        const machine = random.pick(group.cluster.nameServers)
         this.#count(kind, machine)
         this.#kill(machine)
         break
       }
       case 'restartNameServers':
         this.#count(kind, null)
-        for (const machine of cluster.nameServers) {
-          if (random.chance(0.3)) cluster.powerLoss(machine)
-          else cluster.kill(machine)
-          this.#later(random.skewed(20, 2_000), () => cluster.start(machine))
+        for (const machine of group.cluster.nameServers) {
+          if (random.chance(0.3)) group.powerLoss(machine)
+          else group.kill(machine)
+          this.#later(random.skewed(20, 2_000), () => group.start(machine))
         }
         break
       case 'stallNameServer': {
-        const machine = random.pick(cluster.nameServers)
+        const machine = random.pick(group.cluster.nameServers)
         if (machine.process === null) break
         this.#count(kind, machine)
-        cluster.scheduler.stall(machine.process, random.skewed(500, 10_000))
+        group.scheduler.stall(machine.process, random.skewed(500, 10_000))
         break
       }
       case 'isolateNameServer': {
-        const machine = random.pick(cluster.nameServers)
-        const { brokers, clients } = cluster
-        const others = random.pick([
-          [cluster.leader() ?? broker],
-          brokers,
-          [...brokers, ...clients]
-        ])
+        const machine = random.pick(group.cluster.nameServers)
+        const { brokers } = group
+        const { clients } = group.cluster
+        const others = random.pick([[group.leader() ?? broker], brokers, [...brokers, ...clients]])
         this.#count(kind, machine, `from ${others.map(({ name }) => name)}`)
         this.#partition([machine], others, true)
         break
       }
       case 'slowLookups':
         this.#count(kind, null)
-        cluster.network.lookupMs = random.skewed(500, 10_000)
-        cluster.network.lookupsFail = random.chance(0.3)
+        group.network.lookupMs = random.skewed(500, 10_000)
+        group.network.lookupsFail = random.chance(0.3)
         this.#later(random.between(1_000, 15_000), () => {
-          cluster.network.lookupMs = LOOKUP_MS
-          cluster.network.lookupsFail = false
+          group.network.lookupMs = LOOKUP_MS
+          group.network.lookupsFail = false
         })
         break
       case 'killInElection':
@@ -438,7 +446,7 @@ export class Faults {
         this.#operator.changeMembers(random, this.#noting())
         break
       case 'bucket': {
-        const { faults } = this.#cluster.bucket!
+        const { faults } = this.#group.bucket!
         const fault = this.#random.pick(BUCKET_FAULTS)
         this.#count(`bucket ${fault}`, null)
         faults.add(fault)
@@ -449,10 +457,10 @@ export class Faults {
         this.#operator.trim(random, this.#noting())
         break
       case 'transfer': {
-        const leader = cluster.leader()
+        const leader = group.leader()
         if (leader === null) break
         this.#count(kind, leader)
-        void cluster.running
+        void group.running
           .get(leader)!
           .store.raft.transferLeadership()
           .catch(() => {})
@@ -462,7 +470,7 @@ export class Faults {
   }
 
   #partition(some: readonly Machine[], others: readonly Machine[], bothWays: boolean): void {
-    const { network } = this.#cluster
+    const { network } = this.#group
     for (const a of some) {
       for (const b of others) {
         network.block(a.ip, b.ip)
@@ -480,13 +488,14 @@ export class Faults {
   }
 
   #slowLink(broker: Machine): void {
-    const { network, brokers, clients } = this.#cluster
+    const { network, brokers } = this.#group
+    const { clients } = this.#group.cluster
     const other = this.#random.pick([...brokers, ...clients].filter(machine => machine !== broker))
     this.#count('slowLink', broker, `to ${other.name}`)
     const link = network.link(broker.ip, other.ip)
     link.latencyMs = this.#random.skewed(5, 800)
     this.#later(this.#spanMs(), () => {
-      link.latencyMs = this.#cluster.plan.latencyMs
+      link.latencyMs = this.#group.plan.latencyMs
     })
   }
 
@@ -494,15 +503,15 @@ export class Faults {
    * The victim loses its disk permanently, once, and returns with an empty one under the same name.
    */
   #wipe(): void {
-    const cluster = this.#cluster
+    const group = this.#group
     const victim = this.#victim
-    if (this.#wiped || cluster.checker.committedCount === 0) return
-    if (cluster.brokers.some(machine => !cluster.running.has(machine))) return
+    if (this.#wiped || group.checker.committedCount === 0) return
+    if (group.brokers.some(machine => !group.running.has(machine))) return
     this.#wiped = true
     this.#count('wipe', victim)
-    cluster.mayEnd.add(victim)
+    group.mayEnd.add(victim)
     this.#kill(victim)
-    cluster.checker.wiped(victim)
+    group.checker.wiped(victim)
     victim.disk.wipe()
     victim.disk.foreignBytes = 0
     victim.state.wipe()
@@ -513,16 +522,16 @@ export class Faults {
    * that has everything. Right is to wait for it.
    */
   #hardCase(): void {
-    const cluster = this.#cluster
+    const group = this.#group
     const damaged = this.#victim
-    const [sleeper, whole] = this.#random.shuffled(cluster.brokers.filter(m => m !== damaged))
+    const [sleeper, whole] = this.#random.shuffled(group.brokers.filter(m => m !== damaged))
     if (sleeper === undefined || whole === undefined) return
-    if (cluster.brokers.some(machine => machine.process === null)) return
+    if (group.brokers.some(machine => machine.process === null)) return
     this.#count('hardCase', damaged, `${sleeper.name} sleeps, ${whole.name} is whole`)
     const random = this.#random
     const hold = (machine: Machine): void => {
-      cluster.heldOff.add(machine)
-      cluster.kill(machine)
+      group.heldOff.add(machine)
+      group.kill(machine)
     }
     hold(sleeper)
     const backMs = random.between(2_000, 8_000)
@@ -532,10 +541,10 @@ export class Faults {
       hold(whole)
       this.#rot()
       this.#later(random.between(20, 500), () => {
-        cluster.start(sleeper)
-        cluster.start(damaged)
+        group.start(sleeper)
+        group.start(damaged)
       })
-      this.#later(backMs, () => cluster.start(whole))
+      this.#later(backMs, () => group.start(whole))
     })
   }
 
@@ -550,7 +559,7 @@ export class Faults {
    * follower lacks, and that may be what nobody else has.
    */
   #rotAtStart(): void {
-    const { checker, log, mayEnd } = this.#cluster
+    const { checker, log, mayEnd } = this.#group
     const victim = this.#victim
     const random = this.#random
     const last = newestSegment(victim)
@@ -569,7 +578,7 @@ export class Faults {
    * the log was written last.
    */
   #rot(): void {
-    const { checker, log, mayEnd } = this.#cluster
+    const { checker, log, mayEnd } = this.#group
     const victim = this.#victim
     const random = this.#random
     const { disk } = victim

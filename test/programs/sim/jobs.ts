@@ -2,7 +2,7 @@ import { Admin, type Client, connect, type ReceivedMessage } from '../../../src/
 import { SCHEDULED_AT_MS } from '../../../src/protocol/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import { CLUSTER, type SimCluster } from './cluster.ts'
+import type { SimGroup } from './group.ts'
 import type { SimProcess } from './machine.ts'
 import { pause, withRetries } from './retry.ts'
 
@@ -32,7 +32,7 @@ interface Job {
 export class JobClient {
   /** How often each case was reached. */
   readonly counts = new Map<string, number>()
-  readonly #cluster: SimCluster
+  readonly group: SimGroup
   readonly #random: SeededRandom
   readonly #process: SimProcess
   readonly #jobs = new Map<string, Job>()
@@ -45,23 +45,23 @@ export class JobClient {
   #reader!: QueueReader
   #working = true
 
-  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
-    this.#cluster = cluster
+  constructor(group: SimGroup, random: SeededRandom, process: SimProcess) {
+    this.group = group
     this.#random = random
     this.#process = process
   }
 
   async start(): Promise<void> {
-    const { plan, nameServerAddresses: nameServers } = this.#cluster
+    const { plan, nameServerAddresses: nameServers } = this.group
     const options = { nameServers, platform: this.#process.platform }
     const admin = new Admin(options)
     const create = (topic: string, queues: number, attributes = {}) =>
-      this.#withRetries(() => admin.createTopic(CLUSTER, topic, { queues, attributes }))
+      this.#withRetries(() => this.group.createTopic(admin, topic, { queues, attributes }))
     await create(JOBS, PRIORITIES, { 'message.type': 'PRIORITY' })
     await create(VALUES, 1, { 'cleanup.policy': 'COMPACTION' })
     await create(TICKS, 1)
     await admin.close()
-    const logger = this.#cluster.log.of('jobs', () => false)
+    const logger = this.group.log.of('jobs', () => false)
     this.#mq = await this.#withRetries(() => connect({ ...options, logger }))
     this.#reader = new QueueReader({ ...options, group: 'sim_jobs_reader' })
     await this.#withRetries(() => this.#reader.start())
@@ -70,7 +70,7 @@ export class JobClient {
     // Deduplication keys hold the log, so these runs would never reach retention.
     if (plan.reservedMs === null) this.#senders.push(this.#sendJobs(this.#random.fork('jobs')))
     for (const sender of this.#senders)
-      sender.catch((error: unknown) => this.#cluster.violation(`a job client failed: ${error}`))
+      sender.catch((error: unknown) => this.group.violation(`a job client failed: ${error}`))
   }
 
   async finish(): Promise<void> {
@@ -80,7 +80,7 @@ export class JobClient {
 
   /** Resolves to the violations. Never resolves if a job or the next tick does not arrive. */
   async check(): Promise<string[]> {
-    const { faults } = this.#cluster.plan
+    const { faults } = this.group.plan
     // A full disk deletes jobs and their keys early, and a clock step ends or repeats a period.
     const isExact = !(['smallDisk', 'foreignFile', 'clocksJump'] as const).some(f => faults.has(f))
     const found = await this.#checkValues()
@@ -111,7 +111,7 @@ export class JobClient {
       const send = () =>
         this.#withRetries(() => this.#mq.send(JOBS, name, { ...options, ...delay }))
       await send()
-      await this.#pause(random.between(0, 8 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 8 * this.group.plan.pauseMs))
       if (random.chance(0.3)) {
         if ((await send()).isDuplicate === true) this.#count('duplicates')
         else this.#unrecognized.push(name)
@@ -136,7 +136,7 @@ export class JobClient {
         this.#mq.send(VALUES, body, { keys: key })
       )
       this.#values.set(key, { body, queueOffset })
-      await this.#pause(random.between(0, 16 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 16 * this.group.plan.pauseMs))
     }
   }
 
@@ -186,9 +186,10 @@ export class JobClient {
     )
     // The group's time is the median of its clocks. Each time that goes back, the leader
     // reschedules the job and logs it, and the ticks may go back once.
-    const { brokers, log } = this.#cluster
+    const { brokers, log } = this.group
     const jumped = brokers.filter(({ hasClockJumped }) => hasClockJumped).length
     const allowed = 2 * jumped > brokers.length ? (log.warnings.get('LMQ3072') ?? 1) : 0
+    this.#count('ticks repeated', repeats.length)
     return repeats.length > allowed ? repeats : []
   }
 

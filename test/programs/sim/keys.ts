@@ -1,7 +1,8 @@
 import { Admin, ClientError, Producer } from '../../../src/client/index.ts'
 import { type PoppedMessage, PopReader } from '../../helpers/readers.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import { CLUSTER, type SimCluster } from './cluster.ts'
+import { CLUSTER } from './cluster.ts'
+import type { SimGroup } from './group.ts'
 import type { SimProcess } from './machine.ts'
 import { pause, withRetries } from './retry.ts'
 
@@ -27,7 +28,7 @@ interface Head {
  * delivered everything. keyOrder/ checks more, without a cluster.
  */
 export class KeyClients {
-  readonly #cluster: SimCluster
+  readonly group: SimGroup
   readonly #random: SeededRandom
   readonly #process: SimProcess
   readonly #senders: Promise<void>[] = []
@@ -38,22 +39,23 @@ export class KeyClients {
   #consumer: PopReader | null = null
   #working = true
 
-  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
-    this.#cluster = cluster
+  constructor(group: SimGroup, random: SeededRandom, process: SimProcess) {
+    this.group = group
     this.#random = random
     this.#process = process
   }
 
   async start(): Promise<void> {
     const options = {
-      nameServers: this.#cluster.nameServerAddresses,
+      nameServers: this.group.nameServerAddresses,
       platform: this.#process.platform
     }
     const admin = new Admin(options)
     await this.#withRetries(async () => {
-      await admin.createTopic(CLUSTER, KEY_TOPIC, { queues: 2 })
+      await this.group.createTopic(admin, KEY_TOPIC, { queues: 2 })
       const topic = { topicName: KEY_TOPIC, readQueueNums: 2, writeQueueNums: 2 }
       for await (const address of admin.eachLeader(CLUSTER)) {
+        if (!this.group.hasAddress(address)) continue
         await admin.topics.put(address, { ...topic, attributes: new Map([['order.by', 'KEY']]) })
         await admin.topics.putGroup(address, { groupName: GROUP, retryMaxTimes: 1_000_000 })
       }
@@ -89,9 +91,9 @@ export class KeyClients {
       if ((await this.#consume(INVISIBLE_MS[1], () => 1)) > 0) continue
       const lost = gone()
       if ([...this.#sent].some(body => !this.#delivered.has(body) && !lost.has(body))) continue
-      const store = this.#cluster.running.get(this.#cluster.leader()!)?.store
+      const store = this.group.running.get(this.group.leader()!)?.store
       if (store?.tables.keyed.usage.total !== 0) continue
-      this.#cluster.log.add('KEYS', this.#process.name, `${this.#delivered.size} messages in order`)
+      this.group.log.add('KEYS', this.#process.name, `${this.#delivered.size} messages in order`)
       return
     }
   }
@@ -102,7 +104,7 @@ export class KeyClients {
 
   #begin(sender: Promise<void>): void {
     this.#senders.push(sender)
-    sender.catch(error => this.#cluster.violation(`a client of keys failed: ${String(error)}`))
+    sender.catch(error => this.group.violation(`a client of keys failed: ${String(error)}`))
   }
 
   #withRetries<T>(run: () => Promise<T>): Promise<T> {
@@ -118,20 +120,20 @@ export class KeyClients {
         await producer.send({ topic: KEY_TOPIC, body, shardingKey: key })
         this.#sent.add(body)
       })
-      await pause(this.#process, random.between(20, 20 + 12 * this.#cluster.plan.pauseMs))
+      await pause(this.#process, random.between(20, 20 + 12 * this.group.plan.pauseMs))
     }
   }
 
   async #popSender(random: SeededRandom): Promise<void> {
     while (this.#working) {
       await this.#consume(Math.round(random.between(...INVISIBLE_MS)), () => random.next())
-      await pause(this.#process, random.between(0, 4 * this.#cluster.plan.pauseMs))
+      await pause(this.#process, random.between(0, 4 * this.group.plan.pauseMs))
     }
   }
 
   /** Pops once, and resolves to the number of messages. `way` chooses what becomes of each. */
   async #consume(invisibleMs: number, way: () => number): Promise<number> {
-    const { scheduler, plan } = this.#cluster
+    const { scheduler, plan } = this.group
     const consumer = this.#consumer!
     const untilMs = scheduler.nowMs + invisibleMs
     const hasOneTime = !plan.clockDrift && !plan.faults.has('clockJump')
@@ -160,19 +162,19 @@ export class KeyClients {
 
   /** Checks a delivery. One that is not `inTime` may have been overtaken on its way. */
   #saw(message: PoppedMessage, inTime: boolean): Head {
-    const { checker, archive } = this.#cluster
+    const { checker, archive } = this.group
     const body = message.body.toString()
     const key = body.split(' ')[0]!
     const position = message.commitLogOffset
     const head = this.#heads.get(key) ?? { position: -1, state: 'done' }
     this.#delivered.add(body)
     if (inTime && checker.lossesMs.length === 0) {
-      if (position < head.position) this.#cluster.violation(`${body} came after a later message`)
+      if (position < head.position) this.group.violation(`${body} came after a later message`)
       if (position === head.position && head.state === 'done')
-        this.#cluster.violation(`${body} came again after it was acknowledged`)
+        this.group.violation(`${body} came again after it was acknowledged`)
       // Retention may take a message that is not acknowledged.
       if (position > head.position && head.state === 'open' && archive === null)
-        this.#cluster.violation(`${body} came before its predecessor was acknowledged`)
+        this.group.violation(`${body} came before its predecessor was acknowledged`)
     }
     if (position < head.position) return { position, state: 'open' }
     if (position > head.position) this.#heads.set(key, { position, state: 'open' })

@@ -1,7 +1,7 @@
 import { Admin, Producer, PushConsumer } from '../../../src/client/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import { CLUSTER, type SimCluster } from './cluster.ts'
 import type { Faults } from './faults.ts'
+import type { SimGroup } from './group.ts'
 import type { Machine, SimProcess } from './machine.ts'
 import { UNLIMITED } from './network.ts'
 import type { FaultKind } from './plan.ts'
@@ -65,7 +65,7 @@ export class LastingFaults {
   readonly counts = new Map<string, number>()
   /** Whether the run's faults are to be frozen before they are healed. */
   readonly freezes: boolean
-  readonly #cluster: SimCluster
+  readonly #group: SimGroup
   readonly #faults: Faults
   readonly #random: SeededRandom
   readonly #process: SimProcess
@@ -75,12 +75,12 @@ export class LastingFaults {
   readonly #delivered = new Set<string>()
   #description = 'before the members are slowed down'
 
-  constructor(cluster: SimCluster, faults: Faults, random: SeededRandom, process: SimProcess) {
-    this.#cluster = cluster
+  constructor(group: SimGroup, faults: Faults, random: SeededRandom, process: SimProcess) {
+    this.#group = group
     this.#faults = faults
     this.#random = random
     this.#process = process
-    const mayFreeze = !NEVER_FROZEN.some(kind => cluster.plan.faults.has(kind))
+    const mayFreeze = !NEVER_FROZEN.some(kind => group.plan.faults.has(kind))
     this.freezes = random.chance(FROZEN_SHARE) && mayFreeze
   }
 
@@ -90,7 +90,7 @@ export class LastingFaults {
 
   /** Keeps the current faults of one member. Does nothing if the others need it for a repair. */
   async runFrozen(): Promise<void> {
-    const { brokers, running, scheduler } = this.#cluster
+    const { brokers, running, scheduler } = this.#group
     const down = brokers.find(machine => machine.process === null)
     const outsider = down ?? this.#pickOutsider(brokers)
     this.#faults.freeze(outsider)
@@ -105,8 +105,8 @@ export class LastingFaults {
 
   /** Injects lasting faults into a healthy group. */
   async runHealed(): Promise<void> {
-    const { brokers, running } = this.#cluster
-    const { members } = running.get(this.#cluster.leader()!)!.store.raft.status()
+    const { brokers, running } = this.#group
+    const { members } = running.get(this.#group.leader()!)!.store.raft.status()
     const voters = brokers.filter(({ name }) =>
       members.some(({ id, role }) => id === name && role === 'voter')
     )
@@ -115,7 +115,7 @@ export class LastingFaults {
 
   #pickOutsider(voters: readonly Machine[]): Machine {
     const other = this.#random.pick(voters)
-    return this.#random.chance(0.6) ? (this.#cluster.leader() ?? other) : other
+    return this.#random.chance(0.6) ? (this.#group.leader() ?? other) : other
   }
 
   async #run(
@@ -123,7 +123,7 @@ export class LastingFaults {
     voters: readonly Machine[],
     outsider: Machine | null
   ): Promise<void> {
-    const { log, plan, scheduler } = this.#cluster
+    const { log, plan, scheduler } = this.#group
     const random = this.#random
     const speeds = drawSpeeds(random, voters)
     const fault = outsider === null ? 'none' : random.pick(OUTSIDER_FAULTS)
@@ -193,7 +193,7 @@ export class LastingFaults {
   async #startClients(
     sendTimeoutMs: number
   ): Promise<{ send(name: string, bytes: number): Promise<unknown>; close(): Promise<unknown> }> {
-    const { nameServerAddresses: nameServers, log, scheduler } = this.#cluster
+    const { nameServerAddresses: nameServers, log, scheduler } = this.#group
     const options = { nameServers, platform: this.#process.platform, group: 'sim_lasting' }
     const retried = <T>(run: () => Promise<T>): Promise<T> =>
       withRetries(this.#process, RETRY_MS, run, error =>
@@ -217,7 +217,7 @@ export class LastingFaults {
     consumer.subscribe(TOPIC)
     const send = (name: string, bytes: number): Promise<unknown> =>
       retried(() => producer.send({ topic: TOPIC, body: name.padEnd(bytes) }))
-    await retried(() => admin.createTopic(CLUSTER, TOPIC, { queues: 1 }))
+    await retried(() => this.#group.createTopic(admin, TOPIC, { queues: 1 }))
     await retried(() => producer.start())
     await send('first', 0)
     await retried(() => consumer.start())
@@ -227,16 +227,16 @@ export class LastingFaults {
 
   /** Makes the member the preferred leader, if the leader accepts that now. */
   async #prefer({ name: id }: Machine): Promise<void> {
-    const leader = this.#cluster.leader()
+    const leader = this.#group.leader()
     if (leader === null) return
-    const { raft } = this.#cluster.running.get(leader)!.store
+    const { raft } = this.#group.running.get(leader)!.store
     const change = { op: 'update', id, raftAddress: null, priority: PREFERRED_PRIORITY } as const
     // The promise of a process that exits meanwhile never settles.
-    await Promise.race([raft.changeMembership(change), this.#cluster.scheduler.delay(INTACT_MS)])
+    await Promise.race([raft.changeMembership(change), this.#group.scheduler.delay(INTACT_MS)])
   }
 
   #slowDown(speeds: ReadonlyMap<Machine, Speed>, scale: number): void {
-    const { network, scheduler } = this.#cluster
+    const { network, scheduler } = this.#group
     for (const [machine, own] of speeds) {
       if (own.syncMs > FULL_SPEED.syncMs) machine.lastingSyncMs = own.syncMs
       for (const [peer, other] of speeds) {
@@ -264,7 +264,7 @@ export class LastingFaults {
   }
 
   #inject(outsider: Machine, fault: ExternalFault, voters: readonly Machine[]): void {
-    const { network, heldOff, log } = this.#cluster
+    const { network, heldOff, log } = this.#group
     log.add('FAULT', 'faults', `lasting: ${outsider.name} ${fault}`)
     const others = voters.filter(machine => machine !== outsider)
     for (const { ip } of fault === 'halfConnected' ? [this.#random.pick(others)] : others) {
@@ -276,11 +276,11 @@ export class LastingFaults {
     if (fault === 'hungDisk') outsider.hangSyncs()
     if (fault !== 'dead') return
     heldOff.add(outsider)
-    if (outsider.process !== null) this.#cluster.kill(outsider)
+    if (outsider.process !== null) this.#group.kill(outsider)
   }
 
   #restore(voters: readonly Machine[]): void {
-    const { network } = this.#cluster
+    const { network } = this.#group
     for (const machine of voters) {
       machine.lastingSyncMs = null
       machine.resumeSyncs()
@@ -291,11 +291,11 @@ export class LastingFaults {
   }
 
   #highestTerm(): number {
-    return Math.max(0, ...[...this.#cluster.running.values()].map(({ store }) => store.raft.term))
+    return Math.max(0, ...[...this.#group.running.values()].map(({ store }) => store.raft.term))
   }
 
   #checkDeadlines(): void {
-    const { nowMs } = this.#cluster.scheduler
+    const { nowMs } = this.#group.scheduler
     for (const [name, untilMs] of this.#unacknowledged)
       if (nowMs > untilMs) this.#fail('no acknowledgement', `message ${name}`)
     for (const [name, untilMs] of this.#undelivered) {
@@ -305,7 +305,7 @@ export class LastingFaults {
   }
 
   async #inTime<T>(what: string, run: Promise<T>): Promise<T> {
-    const late = this.#cluster.scheduler.delay(START_MS)
+    const late = this.#group.scheduler.delay(START_MS)
     return Promise.race([run, late.then(() => this.#fail('no progress', `until ${what}`))])
   }
 

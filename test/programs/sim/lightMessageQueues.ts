@@ -1,7 +1,7 @@
 import { encodeProperties, MessageProperty } from '../../../src/protocol/index.ts'
 import type { MessageInput, WritableStore } from '../../../src/store/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import type { SimCluster } from './cluster.ts'
+import type { SimGroup } from './group.ts'
 import type { SimProcess } from './machine.ts'
 import { pause } from './retry.ts'
 
@@ -20,7 +20,7 @@ const NOBODY = { stored() {}, storedLate() {}, failed() {} }
  * from a checkpoint or a snapshot.
  */
 export class LightQueueWorkload {
-  readonly #cluster: SimCluster
+  readonly #group: SimGroup
   readonly #random: SeededRandom
   readonly #process: SimProcess
   #sender: Promise<void> = Promise.resolve()
@@ -28,8 +28,8 @@ export class LightQueueWorkload {
   /** By kind. */
   readonly counts = new Map<string, number>()
 
-  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
-    this.#cluster = cluster
+  constructor(group: SimGroup, random: SeededRandom, process: SimProcess) {
+    this.#group = group
     this.#random = random
     this.#process = process
   }
@@ -37,7 +37,7 @@ export class LightQueueWorkload {
   start(): void {
     this.#sender = this.#work()
     this.#sender.catch((error: unknown) =>
-      this.#cluster.violation(`the work with light queues failed: ${String(error)}`)
+      this.#group.violation(`the work with light queues failed: ${String(error)}`)
     )
   }
 
@@ -48,9 +48,9 @@ export class LightQueueWorkload {
 
   async #work(): Promise<void> {
     while (this.#working) {
-      const leader = this.#cluster.leader()
-      if (leader !== null) this.#step(this.#cluster.running.get(leader)!.store)
-      await pause(this.#process, this.#random.between(0, 6 * this.#cluster.plan.pauseMs))
+      const leader = this.#group.leader()
+      if (leader !== null) this.#step(this.#group.running.get(leader)!.store)
+      await pause(this.#process, this.#random.between(0, 6 * this.#group.plan.pauseMs))
     }
   }
 

@@ -35,6 +35,8 @@ export class Machine {
   /** Whether a fault has stepped its wall clock alone. */
   hasClockJumped = false
   process: SimProcess | null = null
+  /** Number of reads of log segments that have reached the disk. */
+  logReads = 0
   /** Disk operations take this much longer. */
   diskSlowness = 1
   /** Until then no disk operation ends. */
@@ -70,8 +72,10 @@ export class Machine {
     }
     this.disk = new MemoryDisk({ seed: random.below(2 ** 32), defer, killedAt: 'page' })
     this.disk.shownBytes = SHOWN_DISK_BYTES
-    this.disk.hook = ({ kind, path }) =>
-      kind === 'sync' ? this.#sync(settings.syncMs, this.#isOfRoll(path)) : undefined
+    this.disk.hook = ({ kind, path }) => {
+      if (kind === 'read' && path.includes('/raft/data/')) this.logReads += 1
+      return kind === 'sync' ? this.#sync(settings.syncMs, this.#isOfRoll(path)) : undefined
+    }
     this.state = new StateDisk(random.fork('state'), () =>
       this.#sync(settings.diskMs + settings.syncMs)
     )

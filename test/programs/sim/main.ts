@@ -31,6 +31,7 @@ interface Options {
   minimize?: true
   with?: FaultKind[]
   flush?: 'sync' | 'async'
+  groups?: string
   steps?: number
   until?: number
   onlyFaults?: ReadonlySet<string>
@@ -53,6 +54,9 @@ const values = new Command('sim')
   .addOption(
     new Option('--flush <mode>', 'this flush mode in every run').choices(['sync', 'async'])
   )
+  .addOption(
+    new Option('--groups <number>', 'this many groups in every run').choices(['1', '2', '3'])
+  )
   .option('--seed <number>', 'one, with its log', wholeNumber)
   .option('--lines <number>', 'of its log', wholeNumber, 100)
   .option(
@@ -67,7 +71,11 @@ const values = new Command('sim')
   .parse()
   .opts<Options>()
 const { depth } = values
-const expected: RunOptions = { faults: values.with ?? [], flush: values.flush ?? null }
+const expected: RunOptions = {
+  faults: values.with ?? [],
+  flush: values.flush ?? null,
+  groups: values.groups === undefined ? undefined : Number(values.groups)
+}
 const print = (text: string): void => console.log(text)
 
 function wholeNumber(text: string): number {

@@ -15,7 +15,8 @@ export function clusterCommand(
   const working = senders === null ? '' : ` --only-senders '${[...senders].join()}'`
   const asked = expected.faults.length === 0 ? '' : ` --with ${expected.faults.join()}`
   const flush = expected.flush === null ? '' : ` --flush ${expected.flush}`
-  return `npm run sim -- --seed ${seed}${asked}${flush}${until}${kept}${working}`
+  const groups = expected.groups === undefined ? '' : ` --groups ${expected.groups}`
+  return `npm run sim -- --seed ${seed}${asked}${flush}${groups}${until}${kept}${working}`
 }
 
 /**
@@ -69,7 +70,7 @@ export async function replayCluster(
   const { lines: log, violations, happened, ...rest } = result
   if (lines > 0) for (const line of log.slice(-lines)) print(line)
   console.log(rest)
-  print(`faults in their order: ${happened.join(' ')}`)
+  print(`faults of each group in their order: ${happened.join(' ')}`)
   for (const violation of violations) print(`VIOLATION ${violation}`)
   if (violations.length > 0) print(`again: ${clusterCommand(seed, chosen, expected)}`)
   return violations.length === 0

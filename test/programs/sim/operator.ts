@@ -1,6 +1,6 @@
 import type { MembershipChange } from '../../../src/raft/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import type { SimCluster } from './cluster.ts'
+import type { SimGroup } from './group.ts'
 import type { Machine } from './machine.ts'
 
 const MEMBERS_MIN = 3
@@ -16,35 +16,35 @@ type Done = (kind: string, machine: Machine, text: string) => void
 
 /** An operator's commands to a disturbed group. */
 export class Operator {
-  readonly #cluster: SimCluster
+  readonly #group: SimGroup
   readonly #later: (delayMs: number, run: () => void) => void
 
-  constructor(cluster: SimCluster, later: (delayMs: number, run: () => void) => void) {
-    this.#cluster = cluster
+  constructor(group: SimGroup, later: (delayMs: number, run: () => void) => void) {
+    this.#group = group
     this.#later = later
   }
 
   /** Deletes old segments, often while a follower is down, which then needs a snapshot. */
   trim(random: SeededRandom, done: Done): void {
-    const cluster = this.#cluster
+    const group = this.#group
     this.#trimNow(done)
-    const leader = cluster.leader()
-    const followers = cluster.brokers.filter(machine => machine !== leader)
+    const leader = group.leader()
+    const followers = group.brokers.filter(machine => machine !== leader)
     const away = random.pick(followers)
     const awayMs = random.between(AWAY_MS_MIN, AWAY_MS_MAX)
     if (away.process === null || random.chance(0.4)) return
-    cluster.heldOff.add(away)
-    cluster.kill(away)
+    group.heldOff.add(away)
+    group.kill(away)
     for (let atMs = TRIM_EVERY_MS; atMs < awayMs; atMs += TRIM_EVERY_MS) {
       this.#later(atMs, () => this.#trimNow(done))
     }
-    this.#later(awayMs, () => cluster.start(away))
+    this.#later(awayMs, () => group.start(away))
   }
 
   #trimNow(done: Done): void {
-    const leader = this.#cluster.leader()
+    const leader = this.#group.leader()
     if (leader === null) return
-    this.#cluster.running
+    this.#group.running
       .get(leader)!
       .store.cleanExpired()
       .then(
@@ -61,13 +61,13 @@ export class Operator {
    * its disk or an empty one.
    */
   changeMembers(random: SeededRandom, done: Done): void {
-    const cluster = this.#cluster
-    const leader = cluster.leader()
+    const group = this.#group
+    const leader = group.leader()
     if (leader === null) return
-    const { members } = cluster.running.get(leader)!.store.raft.status()
+    const { members } = group.running.get(leader)!.store.raft.status()
     const ids = members.map(({ id }) => id)
-    const outside = cluster.brokers.filter(({ name }) => !ids.includes(name))
-    const candidates = [...cluster.spares, ...outside]
+    const outside = group.brokers.filter(({ name }) => !ids.includes(name))
+    const candidates = [...group.spares, ...outside]
     const id = random.pick(ids)
     if (candidates.length > 0 && random.chance(0.6))
       this.#add(random.pick(candidates), ids, random, done)
@@ -80,22 +80,22 @@ export class Operator {
   }
 
   #add(machine: Machine, members: readonly string[], random: SeededRandom, done: Done): void {
-    const cluster = this.#cluster
-    if (cluster.spares.includes(machine)) cluster.join(machine)
+    const group = this.#group
+    if (group.spares.includes(machine)) group.join(machine)
     else if (random.chance(0.5) && this.#isGoneForGood(machine, members)) {
-      cluster.kill(machine)
-      cluster.checker.wiped(machine)
+      group.kill(machine)
+      group.checker.wiped(machine)
       machine.disk.wipe()
       machine.state.wipe()
     }
-    cluster.start(machine)
+    group.start(machine)
     const add = { op: 'add', id: machine.name, raftAddress: null, priority: null } as const
     this.#invoke('addMember', add, ASKED_MAX, done)
   }
 
   /** All members that run know that it was removed: nobody will want its vote any more, and its disk may go. */
   #isGoneForGood(machine: Machine, members: readonly string[]): boolean {
-    return [...this.#cluster.running].every(([{ name }, { store }]) => {
+    return [...this.#group.running].every(([{ name }, { store }]) => {
       if (!members.includes(name)) return true
       const known = store.raft.status()
       return known.configurationCommitted && known.members.every(({ id }) => id !== machine.name)
@@ -104,17 +104,17 @@ export class Operator {
 
   /** Asks the current leader. Repeats after a temporary rejection, as the command does. */
   #invoke(kind: string, change: MembershipChange, times: number, done: Done): void {
-    const cluster = this.#cluster
+    const group = this.#group
     const again = (text: string): void => {
-      cluster.log.add('FAULT', 'faults', `${kind} ${change.id}: ${text}`)
+      group.log.add('FAULT', 'faults', `${kind} ${change.id}: ${text}`)
       if (times > 1) this.#later(ASK_AGAIN_MS, () => this.#invoke(kind, change, times - 1, done))
     }
-    const leader = cluster.leader()
+    const leader = group.leader()
     if (leader === null) {
       again('nobody leads')
       return
     }
-    cluster.running
+    group.running
       .get(leader)!
       .store.raft.changeMembership(change)
       .then(

@@ -61,6 +61,12 @@ export type FaultKind = (typeof FAULTS)[number]
  */
 export interface Plan {
   readonly seed: number
+  /** Number of broker groups, from 1 to 3. */
+  readonly groups: number
+  /** Sizes of the log's caches; null: consumers that keep up are served from memory. */
+  readonly caches: { readonly tailCacheBytes: number; readonly readCacheBytes: number } | null
+  /** `autoCreateTopicEnable`. */
+  readonly createsTopics: boolean
   readonly syncFlush: boolean
   readonly flushIntervalMs: number
   readonly segmentBytes: number
@@ -138,11 +144,36 @@ const STORM_TIMINGS = {
   voteRetryMaxMs: 100
 }
 
+/** Returns the plan of a seed. Even seeds have several groups and small caches. */
 export function drawPlan(
   seed: number,
   random: SeededRandom,
   expected: RunOptions = NOTHING_EXPECTED
 ): Plan {
+  const plan = drawForOneGroup(seed, random, expected)
+  const own = random.fork('groups')
+  const several = own.pick([2, 2, 3])
+  const groups = expected.groups ?? (seed % 2 === 0 ? several : 1)
+  if (groups === 1) return plan
+  const senders = Math.max(plan.senders, groups)
+  return {
+    ...plan,
+    groups,
+    caches: {
+      tailCacheBytes: own.pick([1_024, 4_096]),
+      readCacheBytes: own.pick([1_024, 16_384, 65_536])
+    },
+    // A send would create the topic of a group that is down in another one (severalGroups.ts).
+    createsTopics: false,
+    // Each group has faults of its own, so a shorter run has no fewer of them.
+    faultyMs: (2 * plan.faultyMs) / (groups + 1),
+    // Every group needs a sender. Together they send no more than to one group.
+    senders,
+    pauseMs: (plan.pauseMs * senders) / plan.senders
+  }
+}
+
+function drawForOneGroup(seed: number, random: SeededRandom, expected: RunOptions): Plan {
   const drawnSync = random.chance(0.6)
   const syncFlush = expected.flush === null ? drawnSync : expected.flush === 'sync'
   const storm = random.chance(STORM_SHARE)
@@ -186,6 +217,9 @@ export function drawPlan(
   const segmentBytes = random.pick([65_536, 262_144, 1_048_576])
   const plan: Plan = {
     seed,
+    groups: 1,
+    caches: null,
+    createsTopics: true,
     syncFlush,
     flushIntervalMs: random.pick([10, 50, 500]),
     segmentBytes,
@@ -262,6 +296,8 @@ function trimmed(random: SeededRandom): Partial<Plan> {
 export interface RunOptions {
   readonly faults: readonly FaultKind[]
   readonly flush: 'sync' | 'async' | null
+  /** Replaces the seed's number of groups. */
+  readonly groups?: number | undefined
 }
 
 export const NOTHING_EXPECTED: RunOptions = { faults: [], flush: null }
@@ -271,7 +307,8 @@ export function isFaultKind(name: string): name is FaultKind {
 }
 
 export function describePlan(plan: Plan): string {
-  const { faults, raftTimings, history, ...others } = plan
+  const { faults, raftTimings, history, caches, ...flat } = plan
+  const others = { ...flat, ...caches }
   const rest = history === null ? others : { ...others, tieredMs: history.reservedMs }
   const kinds = [...faults].map(([kind, ms]) => `${kind}/${Math.round(ms)}`)
   const rounded = Object.entries(rest).map(

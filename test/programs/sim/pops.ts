@@ -1,7 +1,7 @@
 import { Admin, ClientError, Producer } from '../../../src/client/index.ts'
 import { type PoppedMessage, PopReader } from '../../helpers/readers.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import { CLUSTER, type SimCluster } from './cluster.ts'
+import type { SimGroup } from './group.ts'
 import type { SimProcess } from './machine.ts'
 import { pause, withRetries } from './retry.ts'
 
@@ -29,7 +29,7 @@ interface Position {
  * message acknowledged in time is not redelivered, and every message is eventually delivered.
  */
 export class PopClients {
-  readonly #cluster: SimCluster
+  readonly group: SimGroup
   readonly #random: SeededRandom
   readonly #process: SimProcess
   readonly #senders: Promise<void>[] = []
@@ -44,23 +44,23 @@ export class PopClients {
   /** Redeliveries. */
   #again = 0
 
-  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
-    this.#cluster = cluster
+  constructor(group: SimGroup, random: SeededRandom, process: SimProcess) {
+    this.group = group
     this.#random = random
     this.#process = process
   }
 
   get #nowMs(): number {
-    return this.#cluster.scheduler.nowMs
+    return this.group.scheduler.nowMs
   }
 
   async start(): Promise<void> {
     const options = {
-      nameServers: this.#cluster.nameServerAddresses,
+      nameServers: this.group.nameServerAddresses,
       platform: this.#process.platform
     }
     const admin = new Admin(options)
-    await this.#withRetries(() => admin.createTopic(CLUSTER, POP_TOPIC, { queues: QUEUES }))
+    await this.#withRetries(() => this.group.createTopic(admin, POP_TOPIC, { queues: QUEUES }))
     await admin.close()
     // No name is sent twice: a message may be stored without an acknowledgement.
     const producer = new Producer({
@@ -105,11 +105,11 @@ export class PopClients {
       const messages = await this.#receive(consumer, INVISIBLE_MS[1])
       for (const message of messages) await this.#withRetries(() => consumer.ack(message))
       if (messages.length > 0 || missing()) continue
-      const leader = this.#cluster.leader()
-      const store = leader === null ? undefined : this.#cluster.running.get(leader)?.store
+      const leader = this.group.leader()
+      const store = leader === null ? undefined : this.group.running.get(leader)?.store
       if (store?.tables.pops.count !== 0) continue
       const text = `${this.#seen.size} places, ${this.#again} deliveries again`
-      this.#cluster.log.add('POPPED', this.#process.name, text)
+      this.group.log.add('POPPED', this.#process.name, text)
       return
     }
   }
@@ -120,9 +120,7 @@ export class PopClients {
 
   #begin(sender: Promise<void>): void {
     this.#senders.push(sender)
-    sender.catch((error: unknown) =>
-      this.#cluster.violation(`a POP client failed: ${String(error)}`)
-    )
+    sender.catch((error: unknown) => this.group.violation(`a POP client failed: ${String(error)}`))
   }
 
   #pause(ms: number): Promise<void> {
@@ -141,7 +139,7 @@ export class PopClients {
         await producer.send({ topic: POP_TOPIC, body })
         this.#sent.add(body)
       })
-      await this.#pause(random.between(0, 6 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 6 * this.group.plan.pauseMs))
     }
   }
 
@@ -156,13 +154,13 @@ export class PopClients {
         else await this.#change(consumer, message, Math.round(random.between(0, 5_000)))
         if (!this.#working) return
       }
-      await this.#pause(random.between(0, 4 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 4 * this.group.plan.pauseMs))
     }
   }
 
   /** Clocks that run apart, or are set, make a time that is not this one. */
   get #hasOneTime(): boolean {
-    const { plan } = this.#cluster
+    const { plan } = this.group
     return !plan.clockDrift && !plan.faults.has('clockJump')
   }
 
@@ -207,13 +205,13 @@ export class PopClients {
     const { queueId } = message.queue
     const position = `${message.handle.split(' ')[4]} ${queueId}@${message.queueOffset}`
     const before = this.#seen.get(position)
-    const lossless = this.#cluster.checker.lossesMs.length === 0
+    const lossless = this.group.checker.lossesMs.length === 0
     if (before !== undefined && lossless)
-      this.#cluster.violation(
+      this.group.violation(
         `a pop gave ${position} out twice: ${before.body} (called at ${before.calledMs}) and ${body} (called at ${calledMs})`
       )
     if (this.#done.has(message.messageId) && lossless)
-      this.#cluster.violation(`${body} came again after it was acknowledged, as ${position}`)
+      this.group.violation(`${body} came again after it was acknowledged, as ${position}`)
     if (this.#delivered.has(body)) this.#again += 1
     this.#seen.set(position, { body, calledMs })
     this.#delivered.add(body)

@@ -1,7 +1,8 @@
 import { Admin, Producer } from '../../../src/client/index.ts'
 import type { RaftNode } from '../../../src/raft/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import { BROKER_PORT, CLUSTER, type SimCluster } from './cluster.ts'
+import { BROKER_PORT } from './cluster.ts'
+import type { SimGroup } from './group.ts'
 import { type Machine, SHOWN_DISK_BYTES, type SimProcess } from './machine.ts'
 import { SURROUNDING_SEEDS_FROM } from './plan.ts'
 import { withRetries } from './retry.ts'
@@ -31,16 +32,16 @@ export class Redundancy {
   readonly counts = new Map<string, number>()
   /** Whether `run` is part of this run. */
   readonly hasPhase: boolean
-  readonly #cluster: SimCluster
+  readonly #group: SimGroup
   readonly #random: SeededRandom
   readonly #process: SimProcess
   #acknowledged = 0
   /** Time between two sends; null ends them. */
   #pauseMs: number | null = 200
 
-  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
-    const { seed, faults } = cluster.plan
-    this.#cluster = cluster
+  constructor(group: SimGroup, random: SeededRandom, process: SimProcess) {
+    const { seed, faults } = group.plan
+    this.#group = group
     this.#random = random
     this.#process = process
     this.hasPhase =
@@ -49,7 +50,7 @@ export class Redundancy {
 
   /** Waits until every member votes, has what was committed, and is reported as up. */
   async restored(): Promise<void> {
-    const { checker } = this.#cluster
+    const { checker } = this.#group
     const { committedCount } = checker
     await this.#until('all members are up', () => {
       const members = this.#leader()?.status().members ?? []
@@ -67,8 +68,8 @@ export class Redundancy {
 
   /** Lets a member catch up under load if disks are to be nearly full, then stops a minority. */
   async run(): Promise<void> {
-    const cluster = this.#cluster
-    const { plan, network, nameServerAddresses: nameServers } = cluster
+    const group = this.#group
+    const { plan, network, nameServerAddresses: nameServers } = group
     const options = { nameServers, platform: this.#process.platform, group: 'sim_redundancy' }
     const admin = new Admin(options)
     const producer = new Producer({ ...options, compressFromBytes: Number.POSITIVE_INFINITY })
@@ -90,11 +91,12 @@ export class Redundancy {
       await this.#until(`${address} lists the leader`, async () => {
         const known = await admin.nameServers.clusters(address).catch(() => null)
         return (
-          known?.brokers.get('b')?.addresses.get(0) === `${cluster.leader()?.ip}:${BROKER_PORT}`
+          known?.brokers.get(group.name)?.addresses.get(0) ===
+          `${group.leader()?.ip}:${BROKER_PORT}`
         )
       })
     }
-    for (const machine of stopped) cluster.start(machine)
+    for (const machine of stopped) group.start(machine)
     await this.restored()
     this.#pauseMs = null
     for (const { disk } of voters) disk.capacityBytes = disk.shownBytes = SHOWN_DISK_BYTES
@@ -105,10 +107,10 @@ export class Redundancy {
 
   /** Fills equal disks until the leader trims, and keeps `away` down for a while. */
   async #returnTo(voters: readonly Machine[], away: Machine): Promise<void> {
-    const cluster = this.#cluster
+    const group = this.#group
     const random = this.#random
     const usedBytes = Math.max(...voters.map(({ disk }) => disk.usedBytes()))
-    const diskBytes = Math.max(DISK_SEGMENTS * cluster.plan.segmentBytes, 2 * usedBytes)
+    const diskBytes = Math.max(DISK_SEGMENTS * group.plan.segmentBytes, 2 * usedBytes)
     for (const { disk } of voters) disk.capacityBytes = disk.shownBytes = diskBytes
     const trimmedBeyond = (position: number): Promise<void> =>
       this.#until('the leader trims', () => (this.#leader()?.log.startPosition ?? 0) > position)
@@ -124,26 +126,26 @@ export class Redundancy {
     await trimmedBeyond(from + (to - from) * (how === 'overtaken' ? 1 : random.between(0, 0.8)))
     if (how === 'stateless' || how === 'wiped') away.state.wipe()
     if (how === 'wiped') {
-      cluster.checker.wiped(away)
+      group.checker.wiped(away)
       away.disk.wipe()
     }
-    cluster.log.add('FAULT', 'faults', `nearlyFull: ${away.name} returns, ${how}`)
-    cluster.start(away)
+    group.log.add('FAULT', 'faults', `nearlyFull: ${away.name} returns, ${how}`)
+    group.start(away)
     while (random.chance(0.5)) {
-      await cluster.scheduler.delay(random.skewed(20, 3_000))
-      if (cluster.plan.syncFlush && random.chance(0.5)) cluster.powerLoss(away)
-      else cluster.kill(away)
-      cluster.start(away)
+      await group.scheduler.delay(random.skewed(20, 3_000))
+      if (group.plan.syncFlush && random.chance(0.5)) group.powerLoss(away)
+      else group.kill(away)
+      group.start(away)
     }
     await this.restored()
     this.counts.set(`nearlyFull ${how}`, 1)
   }
 
   async #send(admin: Admin, producer: Producer): Promise<void> {
-    const { log, scheduler } = this.#cluster
+    const { log, scheduler } = this.#group
     const note = (error: Error): void => log.add('client', 'redundancy', error.message)
     const retried = (run: () => Promise<unknown>) => withRetries(this.#process, CHECK_MS, run, note)
-    await retried(() => admin.createTopic(CLUSTER, TOPIC, { queues: 1 }))
+    await retried(() => this.#group.createTopic(admin, TOPIC, { queues: 1 }))
     await retried(() => producer.start())
     while (this.#pauseMs !== null) {
       const paused = scheduler.delay(this.#pauseMs)
@@ -161,25 +163,25 @@ export class Redundancy {
   }
 
   #stop(machine: Machine): void {
-    this.#cluster.log.add('FAULT', 'faults', `redundancy: ${machine.name} stops`)
-    this.#cluster.heldOff.add(machine)
-    this.#cluster.kill(machine)
+    this.#group.log.add('FAULT', 'faults', `redundancy: ${machine.name} stops`)
+    this.#group.heldOff.add(machine)
+    this.#group.kill(machine)
   }
 
   #machineOf(id: string): Machine {
-    return this.#cluster.brokers.find(({ name }) => name === id)!
+    return this.#group.brokers.find(({ name }) => name === id)!
   }
 
   #raftOf(machine: Machine | null): Pick<RaftNode, 'status' | 'log'> | undefined {
-    return machine === null ? undefined : this.#cluster.running.get(machine)?.store.raft
+    return machine === null ? undefined : this.#group.running.get(machine)?.store.raft
   }
 
   #leader(): Pick<RaftNode, 'status' | 'log'> | undefined {
-    return this.#raftOf(this.#cluster.leader())
+    return this.#raftOf(this.#group.leader())
   }
 
   async #until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-    const { scheduler } = this.#cluster
+    const { scheduler } = this.#group
     for (const untilMs = scheduler.nowMs + STEP_MS; !(await holds()); ) {
       if (scheduler.nowMs > untilMs) {
         const members = JSON.stringify(this.#leader()?.status().members)

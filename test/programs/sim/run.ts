@@ -1,6 +1,8 @@
 import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { describe, SimCluster } from './cluster.ts'
 import { Faults } from './faults.ts'
+import { SimGroup } from './group.ts'
+import { GroupChecks } from './groupChecks.ts'
 import { guardGlobals } from './guard.ts'
 import { JOB_SEEDS_FROM, JobClient } from './jobs.ts'
 import { KeyClients } from './keys.ts'
@@ -31,6 +33,16 @@ const OFFLINE_SHARE = 0.3
 /** Keeps the resending clients from dominating the cost of a busy run. */
 const RESEND_PAUSE_MS_MIN = 20
 
+interface GroupResult {
+  readonly name: string
+  readonly acknowledged: number
+  readonly delivered: number
+  /** Messages that were pulled at old offsets. */
+  readonly reread: number
+  /** Reads of log segments at the disks of its members. */
+  readonly logReads: number
+}
+
 export interface RunResult {
   readonly seed: number
   readonly plan: string
@@ -39,12 +51,14 @@ export interface RunResult {
   readonly events: number
   readonly virtualMs: number
   readonly faults: Readonly<Record<string, number>>
-  /** Ids of the faults, in their order. */
+  /** Codes of the warnings that were logged. */
+  readonly warnings: readonly string[]
+  /** Ids of the faults, group by group in their order. */
   readonly happened: readonly string[]
   readonly senders: readonly string[]
   readonly faultyMs: number
+  readonly groups: readonly GroupResult[]
   readonly acknowledged: number
-  readonly delivered: number
   readonly duplicates: number
   /** Messages that were gone by retention at the end. */
   readonly trimmed: number
@@ -79,29 +93,45 @@ export async function runSeed(
   const random = new SeededRandom(seed)
   const drawn = change(drawPlan(seed, random.fork('plan'), expected))
   const plan = { ...drawn, faultyMs: Math.min(drawn.faultyMs, cut.untilMs ?? drawn.faultyMs) }
-  const cluster = new SimCluster(plan, random.fork('cluster'))
-  const faults = new Faults(cluster, random.fork('faults'), cut.faults)
-  const workload = new Workload(cluster, random.fork('workload'), cut.senders)
+  const clusterRandom = random.fork('cluster')
+  const cluster = new SimCluster(plan, clusterRandom)
+  const groups = cluster.brokerMachines.map((_, at) => new SimGroup(cluster, at, clusterRandom))
+  const workload = new Workload(cluster, groups, random.fork('workload'), cut.senders)
+  const faultRandom = random.fork('faults')
+  const checks = workload.histories.map(history => {
+    const { group } = history
+    const redundancy = new Redundancy(group, random.fork('redundancy'), workload.consumerProcess)
+    return new GroupChecks(
+      workload,
+      history,
+      new Faults(group, faultRandom, cut.faults),
+      redundancy
+    )
+  })
+  const main = random.fork('main group').pick(checks)
+  const groupOf = (client: string): SimGroup => random.fork(`group of ${client}`).pick(groups)
   const popRandom = random.fork('pops')
   const hasPops = popRandom.chance(POP_SHARE) && cut.senders?.has('pops') !== false
-  const pops = hasPops ? new PopClients(cluster, popRandom, workload.consumerProcess) : null
+  const pops = hasPops ? new PopClients(groupOf('pops'), popRandom, workload.consumerProcess) : null
   const stepRandom = random.fork('steps')
   const hasSteps = stepRandom.chance(STEPS_SHARE) && cut.senders?.has('steps') !== false
-  const steps = hasSteps ? new Steps(cluster, stepRandom, workload.consumerProcess) : null
+  const steps = hasSteps ? new Steps(groupOf('steps'), stepRandom, workload.consumerProcess) : null
   const timedRandom = random.fork('timed')
   const hasTimed = timedRandom.chance(TIMED_SHARE) && cut.senders?.has('timed') !== false
-  const timed = hasTimed ? new TimedClient(cluster, timedRandom, workload.consumerProcess) : null
+  const timed = hasTimed
+    ? new TimedClient(groupOf('timed'), timedRandom, workload.consumerProcess)
+    : null
   const lightRandom = random.fork('light')
   const hasLight = lightRandom.chance(LIGHT_SHARE) && cut.senders?.has('light') !== false
   const light = hasLight
-    ? new LightQueueWorkload(cluster, lightRandom, workload.consumerProcess)
+    ? new LightQueueWorkload(groupOf('light'), lightRandom, workload.consumerProcess)
     : null
   const keyRandom = random.fork('keys')
   const hasKeys = keyRandom.chance(KEYS_SHARE) && cut.senders?.has('keys') !== false
-  const keys = hasKeys ? new KeyClients(cluster, keyRandom, workload.consumerProcess) : null
+  const keys = hasKeys ? new KeyClients(groupOf('keys'), keyRandom, workload.consumerProcess) : null
   const hasJobs = seed >= JOB_SEEDS_FROM && cut.senders?.has('jobs') !== false
   const jobs = hasJobs
-    ? new JobClient(cluster, random.fork('jobs'), workload.consumerProcess)
+    ? new JobClient(groupOf('jobs'), random.fork('jobs'), workload.consumerProcess)
     : null
   const hasResends = seed >= RESEND_SEEDS_FROM && cut.senders?.has('resends') !== false
   const resends = hasResends
@@ -118,9 +148,8 @@ export async function runSeed(
     : null
   const hasLasting = plan.faults.size > 0 && cut.senders?.has('lasting') !== false
   const lasting = hasLasting
-    ? new LastingFaults(cluster, faults, random.fork('lasting'), workload.consumerProcess)
+    ? new LastingFaults(main.group, main.faults, random.fork('lasting'), workload.consumerProcess)
     : null
-  const redundancy = new Redundancy(cluster, random.fork('redundancy'), workload.consumerProcess)
   const others = [
     hasLasting ? 'lasting' : '',
     hasJobs ? 'jobs' : '',
@@ -131,7 +160,7 @@ export async function runSeed(
     hasLight ? 'light' : '',
     hasKeys ? 'keys' : ''
   ]
-  const { scheduler, checker } = cluster
+  const { scheduler } = cluster
   const rejected = (error: unknown): void => {
     cluster.violation(`a rejection that nobody handled: ${describe(error)}`)
   }
@@ -141,17 +170,19 @@ export async function runSeed(
   scheduler.afterEvent = () => {
     if (--countdown > 0) return
     countdown = CHECK_EVERY_EVENTS
-    checker.look()
+    for (const { checker } of groups) checker.look()
   }
   const offlineRandom = random.fork('aside')
   const mayStayDown = !plan.faults.has('members') && !plan.faults.has('wipe')
   const offline =
-    offlineRandom.chance(OFFLINE_SHARE) && mayStayDown ? offlineRandom.pick(cluster.brokers) : null
+    offlineRandom.chance(OFFLINE_SHARE) && mayStayDown
+      ? offlineRandom.pick(main.group.brokers)
+      : null
   const story = new EventSequence(
-    cluster,
-    faults,
+    checks,
+    main,
     workload,
-    { pops, steps, timed, light, keys, jobs, resends, lasting, redundancy },
+    { pops, steps, timed, light, keys, jobs, resends, lasting },
     offline
   )
   scheduler.after(0, null, 'sim', () => {
@@ -176,28 +207,46 @@ export async function runSeed(
     traceHash: scheduler.traceHash,
     events: scheduler.events,
     virtualMs: scheduler.nowMs,
-    faults: Object.fromEntries([
-      ...faults.counts,
-      ...(steps?.counts ?? []),
-      ...(light?.counts ?? []),
-      ...(jobs?.counts ?? []),
-      ...(lasting?.counts ?? []),
-      ...redundancy.counts,
-      ...story.counts
+    faults: added([
+      steps,
+      light,
+      jobs,
+      lasting,
+      ...checks.flatMap(each => [each, each.faults, each.redundancy])
     ]),
-    happened: faults.happened,
+    warnings: [...cluster.log.warnings.keys()],
+    happened: checks.flatMap(({ faults }) => faults.happened),
     senders: [...workload.senderNames, ...others.filter(name => name !== '')],
     faultyMs: plan.faultyMs,
-    acknowledged: workload.acknowledged.length,
-    delivered: workload.delivered.length,
-    duplicates: story.duplicates,
-    trimmed: story.trimmed,
-    gone: story.gone,
-    committedEntries: checker.committedCount,
-    statesCompared: checker.statesCompared,
-    elections: checker.electionsWon,
+    groups: workload.histories.map(({ group, acknowledged, delivered, reread }) => ({
+      name: group.name,
+      acknowledged: acknowledged.length,
+      delivered: delivered.length,
+      reread: reread.length,
+      logReads: sum(group.brokers, ({ logReads }) => logReads)
+    })),
+    acknowledged: sum(workload.histories, ({ acknowledged }) => acknowledged.length),
+    duplicates: sum(checks, ({ duplicates }) => duplicates),
+    trimmed: sum(checks, ({ trimmed }) => trimmed.length),
+    gone: sum(checks, ({ gone }) => gone),
+    committedEntries: sum(groups, ({ checker }) => checker.committedCount),
+    statesCompared: sum(groups, ({ checker }) => checker.statesCompared),
+    elections: sum(groups, ({ checker }) => checker.electionsWon),
     registerReads: workload.registerReads,
     fatals: cluster.fatals,
     lines: cluster.log.lines
   }
+}
+
+function sum<T>(items: readonly T[], count: (item: T) => number): number {
+  return items.reduce((total, item) => total + count(item), 0)
+}
+
+function added(
+  parts: readonly ({ counts: ReadonlyMap<string, number> } | null)[]
+): Record<string, number> {
+  const totals: Record<string, number> = {}
+  for (const part of parts)
+    for (const [name, count] of part?.counts ?? []) totals[name] = (totals[name] ?? 0) + count
+  return totals
 }

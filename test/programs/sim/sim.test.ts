@@ -22,7 +22,7 @@ t.setTimeout(600_000)
 const SEEDS = { firstSeed: 11, lastSeed: 11 }
 /** Simulated ms for a run of 3 s, with the message for "in 8 s" that ends each run. */
 const KEPT_UP_MS = 25_000
-/** A short one. */
+/** A short one, with several groups. */
 const TRACED_SEED = 10
 const TRACED_MS = 1500
 /** With a good many faults. */
@@ -31,10 +31,12 @@ const SHORT_SEED = 10
 const TIMED_SEED = 6
 /** With a client whose offset only grows. */
 const OPERATED_SEED = 64
-/** All machines lose power under ASYNC_FLUSH, and no committed entry is lost. */
+/** All machines lose power under ASYNC_FLUSH. */
 const EPOCH_SEED = 4_002_008
 /** With disks that the log outgrows. */
 const TIGHT_SEED = 4
+
+const ONE_GROUP = { ...NOTHING_EXPECTED, groups: 1 }
 
 async function traceInOtherProcess(seed: number): Promise<string> {
   const command =
@@ -72,6 +74,7 @@ t.test('every counted rule and every planted bug has its location in the program
 t.test('a seed makes a run that can be made short', async t => {
   const short = (plan: Plan): Plan => ({ ...plan, faultyMs: 3_000 })
   const whole = await runSeed(SHORT_SEED, short)
+  t.ok(whole.happened.length > 0, 'it has faults')
   const cut = { untilMs: null, faults: new Set(whole.happened), senders: new Set(whole.senders) }
   const again = await runSeed(SHORT_SEED, short, cut)
   t.equal(again.traceHash, whole.traceHash, 'all faults and lanes by name are the whole run')
@@ -110,7 +113,7 @@ t.test('messages are delivered on time soon after all clocks were corrected', as
     raftTimings: null,
     clockDrift: false
   })
-  const { violations, faults } = await runSeed(TIMED_SEED, jumping, timed)
+  const { violations, faults } = await runSeed(TIMED_SEED, jumping, timed, ONE_GROUP)
   t.strictSame(violations, [])
   t.ok(faults['clocksJump all']! > 0 && faults['timed delivered']! > 0)
 })
@@ -153,7 +156,7 @@ t.test('a group whose log is trimmed and whose members change is whole in the en
     syncMs: 1,
     pauseMs: 30
   })
-  const result = await runSeed(OPERATED_SEED, operated, cut)
+  const result = await runSeed(OPERATED_SEED, operated, cut, ONE_GROUP)
   t.strictSame(result.violations, [])
   t.ok(result.trimmed > 0, `${result.trimmed} messages are gone`)
   for (const done of ['trim', 'addMember', 'removeMember']) {
@@ -165,11 +168,17 @@ t.test('a group whose log is trimmed and whose members change is whole in the en
 t.test('the checkers of stored offsets hold when a power loss begins an epoch', async t => {
   const senders = new Set(['register0', 'register1', 'steps'])
   const cut = { untilMs: 10_000, faults: new Set(['powerLossAll:1']), senders }
-  const expected = { faults: ['transfer'], flush: null } as const
-  const { violations, lines, registerReads } = await runSeed(EPOCH_SEED, undefined, cut, expected)
-  t.strictSame(violations, [])
-  t.match(lines.join('\n'), /a new epoch begins/)
-  t.ok(registerReads > 0)
+  const expected = { ...ONE_GROUP, faults: ['transfer'] } as const
+  // The checkers apply only if no committed entry is lost, which rarer commits make more likely.
+  let isReached = false
+  for (let factor = 1; !isReached && factor <= 256; factor *= 2) {
+    const slower = (plan: Plan): Plan => ({ ...plan, pauseMs: factor * plan.pauseMs })
+    const result = await runSeed(EPOCH_SEED, slower, cut, expected)
+    t.strictSame(result.violations, [])
+    const hasEpoch = result.lines.some(line => line.includes('a new epoch begins'))
+    isReached = hasEpoch && result.faults['lossless'] === 1 && result.registerReads > 0
+  }
+  t.ok(isReached, 'an epoch began without a loss')
 })
 
 t.test('messages lost to small disks are reported to the operator', async t => {
@@ -192,7 +201,7 @@ t.test('messages lost to small disks are reported to the operator', async t => {
   // Not each seed has its consumers away for long enough.
   let gone = 0
   for (let seed = TIGHT_SEED; gone === 0 && seed < TIGHT_SEED + 10; seed++) {
-    const result = await runSeed(seed, tight, cut)
+    const result = await runSeed(seed, tight, cut, ONE_GROUP)
     t.strictSame(result.violations, [])
     gone = result.gone
   }

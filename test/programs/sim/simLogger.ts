@@ -8,8 +8,8 @@ export class LogRecorder {
   errors = 0
   /** Number of warnings by their code, such as LMQ3072. */
   readonly warnings = new Map<string, number>()
-  /** Hears of each line. */
-  listener: ((name: string, message: string) => void) | null = null
+  /** They are called for each line of a process. */
+  readonly listeners: ((name: string, message: string) => void)[] = []
   readonly #nowMs: () => number
 
   constructor(nowMs: () => number) {
@@ -31,7 +31,7 @@ export class LogRecorder {
         this.warnings.set(code, (this.warnings.get(code) ?? 0) + 1)
       }
       this.add(level, name, message, fields)
-      this.listener?.(name, message)
+      for (const listener of this.listeners) listener(name, message)
     }
     return { debug: () => {}, info: at('info'), warn: at('WARN'), error: at('ERROR') }
   }

@@ -1,7 +1,8 @@
 import { CommandFlag, RequestCode, ResponseCode, request } from '../../../src/protocol/index.ts'
 import { RemotingClient } from '../../../src/remoting/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import { BROKER_PORT, type SimCluster } from './cluster.ts'
+import { BROKER_PORT } from './cluster.ts'
+import type { SimGroup } from './group.ts'
 import type { SimProcess } from './machine.ts'
 import { TOPIC } from './plan.ts'
 import { pause } from './retry.ts'
@@ -20,7 +21,7 @@ const BACK_OFF_MS = 50
 export class Steps {
   /** By the way that they took. */
   readonly counts = new Map<string, number>()
-  readonly #cluster: SimCluster
+  readonly #group: SimGroup
   readonly #random: SeededRandom
   readonly #process: SimProcess
   readonly #client: RemotingClient
@@ -30,19 +31,19 @@ export class Steps {
   /** Lower bound of the group's offset. */
   #sure = 0
 
-  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
-    this.#cluster = cluster
+  constructor(group: SimGroup, random: SeededRandom, process: SimProcess) {
+    this.#group = group
     this.#random = random
     this.#process = process
     const { clock, network } = process.platform
-    const logger = cluster.log.of(process.name, () => !process.alive)
+    const logger = group.log.of(process.name, () => !process.alive)
     this.#client = new RemotingClient({ clock, network, logger })
   }
 
   start(): void {
     this.#sender = this.#walk()
     this.#sender.catch((error: unknown) =>
-      this.#cluster.violation(`a client of offsets failed: ${String(error)}`)
+      this.#group.violation(`a client of offsets failed: ${String(error)}`)
     )
   }
 
@@ -71,12 +72,12 @@ export class Steps {
       else if (way < 0.65) await this.#commit()
       else if (way < 0.97) await this.#commitOneway()
       else this.#client.disconnect(this.#address(), 'for a change')
-      await this.#pause(random.between(0, 4 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 4 * this.#group.plan.pauseMs))
     }
   }
 
   #address(): string {
-    return `${this.#random.pick(this.#cluster.brokers).ip}:${BROKER_PORT}`
+    return `${this.#random.pick(this.#group.brokers).ip}:${BROKER_PORT}`
   }
 
   #fields(): Record<string, string> {
@@ -88,7 +89,7 @@ export class Steps {
   }
 
   #note(text: string): void {
-    this.#cluster.log.add('step', this.#process.name, text)
+    this.#group.log.add('step', this.#process.name, text)
   }
 
   #update(offset: number): ReturnType<typeof request> {
@@ -116,7 +117,7 @@ export class Steps {
   }
 
   #way(kind: string, address: string): string {
-    const leader = this.#cluster.leader()
+    const leader = this.#group.leader()
     const isDirect = leader !== null && address.startsWith(`${leader.ip}:`)
     return `offset ${kind} ${isDirect ? 'leader' : 'follower'}`
   }
@@ -130,9 +131,9 @@ export class Steps {
     if (response?.code !== ResponseCode.SUCCESS) return sure === 0 && response !== null
     const offset = Number(response.extFields?.['offset'])
     this.#note(`read ${offset} at ${address}`)
-    if (this.#cluster.checker.lossesMs.length > 0) return true
+    if (this.#group.checker.lossesMs.length > 0) return true
     if (offset < sure || offset > this.#tried) {
-      this.#cluster.violation(
+      this.#group.violation(
         `an offset of ${offset} is stored, ${sure} was committed and ${this.#tried} the highest that was asked for`
       )
     }

@@ -11,7 +11,7 @@ import { BucketError, scatter } from '../../../src/tiered/bucket.ts'
 import { attemptAt, partName, sumsName } from '../../../src/tiered/layout.ts'
 import { type Archived, archived } from './archive.ts'
 import type { SimBucket } from './bucket.ts'
-import type { SimCluster } from './cluster.ts'
+import type { SimGroup } from './group.ts'
 import { VALUES } from './jobs.ts'
 import { RESEND_TOPIC } from './resends.ts'
 
@@ -40,48 +40,48 @@ export function targetOf(
 }
 
 export class TieredChecker {
-  readonly #cluster: SimCluster
+  readonly #group: SimGroup
   readonly #bucket: SimBucket
   /** CRC of everything that was ever written to a part or its checksums. */
   readonly #written = new Map<string, number>()
   /** Highest start of tiered storage that any member has applied. */
   #start = 0
 
-  constructor(cluster: SimCluster, bucket: SimBucket) {
-    this.#cluster = cluster
+  constructor(group: SimGroup, bucket: SimBucket) {
+    this.#group = group
     this.#bucket = bucket
     bucket.onChange = (name, bytes) => {
       this.#check()
       if (bytes === null || !/\/(log|sums)\//.test(name)) return
       if ((this.#written.get(name) ?? crc32(bytes)) !== crc32(bytes))
-        cluster.violation(`R-H3: ${name} is written with other bytes than before`)
+        group.violation(`R-H3: ${name} is written with other bytes than before`)
       this.#written.set(name, crc32(bytes))
     }
     const again = (): void => {
       this.#check()
-      cluster.scheduler.after(CHECK_MS, null, 'sim', again)
+      group.scheduler.after(CHECK_MS, null, 'sim', again)
     }
-    cluster.scheduler.after(CHECK_MS, null, 'sim', again)
+    group.scheduler.after(CHECK_MS, null, 'sim', again)
   }
 
   #check(): void {
-    const cluster = this.#cluster
-    const stores = [...cluster.running.values()].map(({ store }) => store)
+    const group = this.#group
+    const stores = [...group.running.values()].map(({ store }) => store)
     for (const { tables } of stores) this.#start = Math.max(this.#start, tables.keptFrom(0))
     for (const { tables, losses } of stores) {
       const { tiered, trim } = tables
       if (tiered.head === null) continue
       if (trim.position > tiered.head.stored)
-        cluster.violation(`R-H2: the log starts at ${trim.position}, beyond what is stored`)
+        group.violation(`R-H2: the log starts at ${trim.position}, beyond what is stored`)
       if (tiered.gapFrom(tables.keptFrom(0)) >= 0 && losses.of('gap') === null)
-        cluster.violation('R-H2: the history has a gap of which nobody was told')
+        group.violation('R-H2: the history has a gap of which nobody was told')
       for (const segment of tiered.segments) {
         const { folder, firstPosition: first } = segment
         const attempt = attemptAt(segment, first)
         const part = partName(folder, { first, end: tiered.endOf(segment) }, attempt)
         for (const name of [part, sumsName(folder, first, attempt)])
           if (first >= this.#start && !this.#bucket.objects.has(name))
-            cluster.violation(`R-H1, R-H4, R-H9: ${name} is recorded as stored, and missing`)
+            group.violation(`R-H1, R-H4, R-H9: ${name} is recorded as stored, and missing`)
       }
     }
   }
@@ -98,7 +98,7 @@ export class TieredChecker {
   /** Every member serves each message that has not expired, as it was applied. */
   async #reads(store: Store): Promise<string | null> {
     const queues = new Map<string, Archived[]>()
-    for (const message of this.#cluster.archive!.messages) {
+    for (const message of this.#group.archive!.messages) {
       // A compacted topic has holes, and is not read from the bucket. The job client checks it.
       if (message.topic === VALUES) continue
       const key = `${message.topic}/${message.queueId}`
@@ -115,7 +115,7 @@ export class TieredChecker {
         const request = { topic, queueId, offset, maxMessages: 32, tagHashes: null }
         const { chunks, nextBeginOffset, status } = await store.reader.pull(request)
         const read = chunks.flatMap(chunk => decodeStoredMessages(Buffer.from(chunk)))
-        if (read.length === 0 && this.#cluster.plan.history!.reservedMs === null)
+        if (read.length === 0 && this.#group.plan.history!.reservedMs === null)
           return `${name} answers ${status} at ${offset}`
         for (const [i, message] of read.entries()) {
           const at = store.queues.advance(topic, queueId, offset, i)

@@ -1,7 +1,7 @@
 import { Admin, ClientError, Producer, type ReceivedMessage } from '../../../src/client/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import { CLUSTER, type SimCluster } from './cluster.ts'
+import type { SimGroup } from './group.ts'
 import type { SimProcess } from './machine.ts'
 import { pause, withRetries } from './retry.ts'
 
@@ -27,7 +27,7 @@ export interface DelayedMessage {
  * and never if its recall was acknowledged.
  */
 export class TimedClient {
-  readonly #cluster: SimCluster
+  readonly group: SimGroup
   readonly #random: SeededRandom
   readonly #process: SimProcess
   readonly #messages = new Map<string, Timed>()
@@ -40,8 +40,8 @@ export class TimedClient {
   #working = true
   recalled = 0
 
-  constructor(cluster: SimCluster, random: SeededRandom, process: SimProcess) {
-    this.#cluster = cluster
+  constructor(group: SimGroup, random: SeededRandom, process: SimProcess) {
+    this.group = group
     this.#random = random
     this.#process = process
   }
@@ -52,9 +52,9 @@ export class TimedClient {
 
   async start(): Promise<void> {
     const { platform } = this.#process
-    const options = { nameServers: this.#cluster.nameServerAddresses, platform }
+    const options = { nameServers: this.group.nameServerAddresses, platform }
     const admin = new Admin(options)
-    await this.#withRetries(() => admin.createTopic(CLUSTER, TIMED_TOPIC, { queues: 1 }))
+    await this.#withRetries(() => this.group.createTopic(admin, TIMED_TOPIC, { queues: 1 }))
     await admin.close()
     // No name is sent twice, so pending and delivered messages can be distinguished.
     const producer = new Producer({
@@ -73,7 +73,7 @@ export class TimedClient {
     const sender = this.#sender(producer)
     this.#senders.push(sender)
     sender.catch((error: unknown) =>
-      this.#cluster.violation(`a client of timed messages failed: ${String(error)}`)
+      this.group.violation(`a client of timed messages failed: ${String(error)}`)
     )
   }
 
@@ -91,7 +91,7 @@ export class TimedClient {
    * infinity if it was rejected or never delivered.
    */
   async lateness(): Promise<number> {
-    const { scheduler } = this.#cluster
+    const { scheduler } = this.group
     const reader = this.#reader!
     const [queue] = await this.#withRetries(() => reader.queues(TIMED_TOPIC))
     let offset = await this.#withRetries(() => reader.maxOffset(queue!))
@@ -183,7 +183,7 @@ export class TimedClient {
         await this.#pause(random.between(0, delayMs))
         await this.#recall(producer, message, handle)
       }
-      await this.#pause(random.between(0, 8 * this.#cluster.plan.pauseMs))
+      await this.#pause(random.between(0, 8 * this.group.plan.pauseMs))
     }
   }
 

@@ -10,10 +10,12 @@ import {
 } from '../../../src/client/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
-import type { Acknowledged, CommittedSample, Seen } from '../chaos/history.ts'
+import type { Acknowledged, Seen } from '../chaos/history.ts'
 import { isLeap } from '../chaos/history.ts'
 import { CLUSTER, type SimCluster } from './cluster.ts'
-import type { Operation, QueueCall, RegisterCall } from './linear.ts'
+import type { SimGroup } from './group.ts'
+import { History } from './history.ts'
+import type { Operation, RegisterCall } from './linear.ts'
 import type { SimProcess } from './machine.ts'
 import { TOPIC } from './plan.ts'
 import { pause, withRetries } from './retry.ts'
@@ -32,43 +34,25 @@ export const ARBITRARY_OFFSETS_FROM = 2 ** 52
 const QUEUES = 3
 const RETRY_MS = 50
 const SAMPLE_MS = 300
+const REREAD_MS = 200
 const DELAY_LEVELS_MAX = 2
 const LATER_MS_MIN = 10
 const LATER_MS_MAX = 100
 
-/** An acknowledged send, in simulated time. */
-export interface TimedAcknowledged extends Acknowledged {
-  readonly callMs: number
-  readonly returnMs: number
-}
-
-interface Transaction {
-  readonly verdict: TransactionVerdict
-  acknowledged: boolean
-}
-
-/** The clients' actions on the cluster, and their observations. */
+/** The clients whose topics span all broker groups, and their observations. */
 export class Workload {
-  readonly acknowledged: TimedAcknowledged[] = []
-  /** When a message was first tried. */
-  readonly triedMs = new Map<string, number>()
-  readonly delivered: Seen[] = []
+  /** One for each broker group. */
+  readonly histories: readonly History[]
   readonly deliveredToShared = new Set<string>()
-  readonly committed: CommittedSample[] = []
-  readonly delayedAcknowledged: string[] = []
-  readonly transactions = new Map<string, Transaction>()
-  /** The group's stored offset, by queue. */
-  readonly registers = new Map<number, Operation<RegisterCall>[]>()
-  readonly ends = new Map<number, Operation<QueueCall>[]>()
+  /** Outcomes of the local transactions, by body. */
+  readonly transactions = new Map<string, TransactionVerdict>()
   /** Sent back, and not delivered again yet. */
   readonly owedAgain = new Set<string>()
   readonly senderNames: string[] = []
-  /** A client sends one message after the other. */
-  sends: boolean = false
-  /** Deliveries of the orderly consumer, by queue. */
-  readonly #delivered = new Map<number, number>()
   failures = 0
   registerReads = 0
+  /** Statistics that came from a member that did not lead. */
+  ignoredSamples = 0
   readonly #cluster: SimCluster
   readonly #random: SeededRandom
   readonly #process: SimProcess
@@ -80,11 +64,16 @@ export class Workload {
   #members: readonly PushConsumer[] = []
   #working = true
   #reader: QueueReader | null = null
-  #queues: readonly MessageQueue[] = []
 
   /** `only` names the client loops that run; null means all. */
-  constructor(cluster: SimCluster, random: SeededRandom, only: ReadonlySet<string> | null) {
+  constructor(
+    cluster: SimCluster,
+    groups: readonly SimGroup[],
+    random: SeededRandom,
+    only: ReadonlySet<string> | null
+  ) {
     this.#cluster = cluster
+    this.histories = groups.map(group => new History(group))
     this.#only = only
     this.#random = random
     this.#process = cluster.spawnClient(0)
@@ -93,6 +82,19 @@ export class Workload {
 
   get #options(): { nameServers: string; platform: SimProcess['platform'] } {
     return { nameServers: this.#cluster.nameServerAddresses, platform: this.#process.platform }
+  }
+
+  #historyOf({ brokerName }: MessageQueue): History {
+    return this.histories.find(({ group }) => group.name === brokerName)!
+  }
+
+  /** Takes the groups in turn. */
+  #historyAt(turn: number): History {
+    return this.histories[turn % this.histories.length]!
+  }
+
+  #queueOf(sender: number): MessageQueue {
+    return this.#historyAt(sender).queues[Math.floor(sender / this.histories.length) % QUEUES]!
   }
 
   #pause(ms: number): Promise<void> {
@@ -112,14 +114,22 @@ export class Workload {
     const admin = new Admin(this.#options)
     const producer = new Producer({ ...this.#options, group: 'sim_producer' })
     await this.#withRetries(() => producer.start())
+    // A topic is created only in the groups that have registered.
+    while (
+      plan.groups > 1 &&
+      (await this.#withRetries(() => admin.leaders(CLUSTER))).length < plan.groups
+    )
+      await this.#pause(RETRY_MS)
     await this.#withRetries(() => admin.createTopic(CLUSTER, TOPIC, { queues: QUEUES }))
     await this.#withRetries(() => admin.createTopic(CLUSTER, DELAYED_TOPIC, { queues: 1 }))
     await this.#withRetries(() => admin.createTopic(CLUSTER, TRANSACTION_TOPIC, { queues: 1 }))
     const reader = new QueueReader({ ...this.#options, group: 'sim_reader' })
     await this.#withRetries(() => reader.start())
     this.#reader = reader
-    this.#queues = await this.#withRetries(() => producer.queues(TOPIC))
-    if (this.#queues.length !== QUEUES) throw new Error(`${this.#queues.length} queues`)
+    const queues = await this.#withRetries(() => producer.queues(TOPIC))
+    if (queues.length !== QUEUES * plan.groups) throw new Error(`${queues.length} queues`)
+    for (const history of this.histories)
+      history.queues = queues.filter(({ brokerName }) => brokerName === history.group.name)
     const members = [
       this.#consumer(GROUP, message => this.#sawDelivery(message)),
       this.#consumer(SHARED_GROUP, message => this.#sawShared(message)),
@@ -156,18 +166,19 @@ export class Workload {
       this.#begin(`transaction${i}`, random => this.#transactionSender(transactions, i, random))
     }
     for (const [i, register] of registers.entries()) {
-      this.#begin(`register${i}`, random =>
-        this.#registerSender(register, this.#queues[0]!, i, random)
-      )
+      this.#begin(`register${i}`, random => this.#registerSender(register, i, random))
       this.#begin(`end${i}`, random => this.#endSender(register, random))
     }
     this.#begin('sample', () => this.#sampleSender(admin))
+    if (plan.caches === null) return
+    for (const history of this.histories)
+      this.#begin(`reread${history.group.suffix}`, random => this.#rereader(history, random))
   }
 
   /** Creates a topic of one queue for another client. */
-  async createTopic(topic: string): Promise<void> {
+  async createTopic(group: SimGroup, topic: string): Promise<void> {
     const admin = new Admin(this.#options)
-    await this.#withRetries(() => admin.createTopic(CLUSTER, topic, { queues: 1 }))
+    await this.#withRetries(() => group.createTopic(admin, topic, { queues: 1 }))
     await admin.close()
   }
 
@@ -177,14 +188,13 @@ export class Workload {
   #begin(name: string, run: (random: SeededRandom) => Promise<void>): void {
     this.senderNames.push(name)
     if (this.#only?.has(name) === false) return
-    this.sends ||= name.startsWith('send')
     const sender = run(this.#random.fork(name))
     this.#senders.push(sender)
     sender.catch((error: unknown) => this.#cluster.violation(`a client failed: ${String(error)}`))
   }
 
   #verdict(body: string): TransactionVerdict {
-    return this.transactions.get(body)?.verdict ?? 'unknown'
+    return this.transactions.get(body) ?? 'unknown'
   }
 
   get #nowMs(): number {
@@ -197,24 +207,22 @@ export class Workload {
     await Promise.all(this.#senders)
   }
 
-  async readAll(): Promise<Seen[]> {
+  async readAll({ queues }: History): Promise<Seen[]> {
     const all: Seen[] = []
-    for (const queue of this.#queues) {
+    for (const queue of queues) {
       for (const message of await this.#readQueue(queue)) all.push(this.#seen(message))
     }
     return all
   }
 
-  readDelayed(): Promise<ReceivedMessage[]> {
-    return this.#readTopic(DELAYED_TOPIC)
-  }
-
-  readTransactions(): Promise<ReceivedMessage[]> {
-    return this.#readTopic(TRANSACTION_TOPIC)
-  }
-
-  async #readTopic(topic: string): Promise<ReceivedMessage[]> {
-    const queues = await this.#withRetries(() => this.#reader!.queues(topic))
+  /** Reads the group's queues of a topic. */
+  async readTopic(group: SimGroup, topic: string): Promise<ReceivedMessage[]> {
+    const queues = await this.#withRetries(async () => {
+      const all = await this.#reader!.queues(topic)
+      const own = all.filter(({ brokerName }) => brokerName === group.name)
+      if (own.length === 0) throw new ClientError('NO_ROUTE', `${topic} lacks ${group.name}`)
+      return own
+    })
     const messages: ReceivedMessage[] = []
     for (const queue of queues) messages.push(...(await this.#readQueue(queue)))
     return messages
@@ -224,8 +232,8 @@ export class Workload {
    * Returns stored messages that one of the two groups has not received yet, with their position
    * and the group.
    */
-  undelivered(stored: readonly Seen[]): string[] {
-    const seen = new Set(this.delivered.map(({ body }) => body))
+  undelivered(history: History, stored: readonly Seen[]): string[] {
+    const seen = new Set(history.delivered.map(({ body }) => body))
     const all: string[] = []
     for (const { queueId, queueOffset, body } of stored) {
       if (!seen.has(body)) all.push(`${body} at ${queueId}@${queueOffset} for ${GROUP}`)
@@ -236,10 +244,10 @@ export class Workload {
   }
 
   /** Returns how many of these were acknowledged, and never reached one of the groups. */
-  unconsumed(stored: readonly Seen[]): number {
+  unconsumed(history: History, stored: readonly Seen[]): number {
     const positionOf = (m: Seen | Acknowledged): string => `${m.queueId}@${m.queueOffset}`
-    const acknowledged = new Set(this.acknowledged.map(positionOf))
-    const seen = new Set(this.delivered.map(({ body }) => body))
+    const acknowledged = new Set(history.acknowledged.map(positionOf))
+    const seen = new Set(history.delivered.map(({ body }) => body))
     const isConsumed = (body: string): boolean => seen.has(body) && this.deliveredToShared.has(body)
     return stored.filter(m => acknowledged.has(positionOf(m)) && !isConsumed(m.body)).length
   }
@@ -247,18 +255,18 @@ export class Workload {
   /**
    * For the report of undelivered messages: the queues of each consumer, and the groups' offsets.
    */
-  describeConsumers(): string {
-    const leader = this.#cluster.leader()
-    const tables = leader === null ? null : this.#cluster.running.get(leader)!.store.tables
+  describeConsumers(history: History): string {
+    const leader = history.group.leader()
+    const tables = leader === null ? null : history.group.running.get(leader)!.store.tables
     const positions = [GROUP, SHARED_GROUP].map(group => {
-      const offsets = this.#queues.map(
+      const offsets = history.queues.map(
         ({ queueId }) => `${queueId}@${tables?.consumerOffset(group, TOPIC, queueId)}`
       )
       return `${group} ${offsets.join(' ')}`
     })
     const owners = this.#members.map(
       member =>
-        `${member.clientId} ${member.assignment.map(q => `${q.topic.slice(0, 8)}/${q.queueId}`).join(' ')}`
+        `${member.clientId} ${member.assignment.map(q => `${q.topic.slice(0, 8)}/${q.brokerName}/${q.queueId}`).join(' ')}`
     )
     return [...positions, ...owners].join('; ')
   }
@@ -308,11 +316,12 @@ export class Workload {
 
   #sawDelivery(message: ReceivedMessage): boolean {
     const seen = this.#seen(message)
-    this.delivered.push(seen)
+    const { group, delivered, highestDelivered } = this.#historyOf(message.queue)
+    delivered.push(seen)
     const { queueId, queueOffset } = seen
-    const highest = this.#delivered.get(queueId) ?? -1
-    this.#delivered.set(queueId, Math.max(highest, queueOffset))
-    const { plan, checker } = this.#cluster
+    const highest = highestDelivered.get(queueId) ?? -1
+    highestDelivered.set(queueId, Math.max(highest, queueOffset))
+    const { plan, checker } = group
     const isGap = queueOffset > highest + 1 && queueOffset > checker.trimmedTo(TOPIC, queueId)
     if (
       plan.orderly &&
@@ -320,7 +329,7 @@ export class Workload {
       !isLeap(highest + 1, queueOffset) &&
       checker.lossesMs.length === 0
     ) {
-      this.#cluster.violation(
+      group.violation(
         `an orderly consumer got ${queueId}@${queueOffset} behind ${queueId}@${highest}`
       )
     }
@@ -349,11 +358,13 @@ export class Workload {
   }
 
   async #sender(producer: Producer, sender: number, random: SeededRandom): Promise<void> {
-    const queue = this.#queues[sender % QUEUES]!
+    const queue = this.#queueOf(sender)
+    const history = this.#historyOf(queue)
+    history.sends = true
     for (let sequence = 0; this.#working; sequence += 1) {
       const body = this.#body(sender, sequence, random)
       const callMs = this.#nowMs
-      this.triedMs.set(`${sender}:${sequence}`, callMs)
+      history.triedMs.set(`${sender}:${sequence}`, callMs)
       const { queueOffset } = await this.#withRetries(() =>
         producer.send({ topic: TOPIC, body, keys: `k${sender}` }, { queue })
       )
@@ -365,16 +376,16 @@ export class Workload {
   #acknowledged(
     sender: number,
     sequence: number,
-    { queueId }: MessageQueue,
+    queue: MessageQueue,
     queueOffset: number,
     callMs: number
   ): void {
     const atMs = this.#process.platform.clock.monotonicMs()
     const returnMs = this.#nowMs
-    this.acknowledged.push({
+    this.#historyOf(queue).acknowledged.push({
       sender,
       sequence,
-      queueId,
+      queueId: queue.queueId,
       queueOffset,
       atMs,
       callMs,
@@ -383,7 +394,8 @@ export class Workload {
   }
 
   async #batchSender(producer: Producer, sender: number, random: SeededRandom): Promise<void> {
-    const queue = this.#queues[sender % QUEUES]!
+    const queue = this.#queueOf(sender)
+    const history = this.#historyOf(queue)
     for (let sequence = 0; this.#working; ) {
       const count = 1 + random.below(6)
       const first = sequence
@@ -392,7 +404,7 @@ export class Workload {
         topic: TOPIC,
         body: this.#body(sender, first + i, random)
       }))
-      for (let i = 0; i < count; i++) this.triedMs.set(`${sender}:${first + i}`, callMs)
+      for (let i = 0; i < count; i++) history.triedMs.set(`${sender}:${first + i}`, callMs)
       const { queueOffset } = await this.#withRetries(() => producer.sendBatch(messages, { queue }))
       for (let i = 0; i < count; i++) {
         this.#acknowledged(sender, first + i, queue, queueOffset + i, callMs)
@@ -406,8 +418,10 @@ export class Workload {
     for (let sequence = 0; this.#working; sequence += 1) {
       const body = `${sender}:${sequence}`
       const delayLevel = 1 + random.below(DELAY_LEVELS_MAX)
-      await this.#withRetries(() => producer.send({ topic: DELAYED_TOPIC, body, delayLevel }))
-      this.delayedAcknowledged.push(body)
+      const { queue } = await this.#withRetries(() =>
+        producer.send({ topic: DELAYED_TOPIC, body, delayLevel })
+      )
+      this.#historyOf(queue).delayedAcknowledged.push(body)
       await this.#pause(random.between(0, 10 * this.#cluster.plan.pauseMs))
     }
   }
@@ -423,27 +437,26 @@ export class Workload {
   ): Promise<void> {
     for (let sequence = 0; this.#working; sequence += 1) {
       const body = `${sender}:${sequence}`
-      const transaction: Transaction = {
-        verdict: random.chance(0.6) ? 'commit' : 'rollback',
-        acknowledged: false
-      }
-      this.transactions.set(body, transaction)
-      await this.#withRetries(() => producer.sendInTransaction({ topic: TRANSACTION_TOPIC, body }))
-      transaction.acknowledged = true
+      this.transactions.set(body, random.chance(0.6) ? 'commit' : 'rollback')
+      const { queue } = await this.#withRetries(() =>
+        producer.sendInTransaction({ topic: TRANSACTION_TOPIC, body })
+      )
+      this.#historyOf(queue).transactionsAcknowledged.push(body)
       await this.#pause(random.between(0, 10 * this.#cluster.plan.pauseMs))
     }
   }
 
-  /** Two clients write and read one stored offset; what they saw is checked at the end. */
+  /** Two clients write and read one stored offset in each group; what they saw is checked at the end. */
   async #registerSender(
     consumer: QueueReader,
-    queue: MessageQueue,
     sender: number,
     random: SeededRandom
   ): Promise<void> {
-    const history: Operation<RegisterCall>[] = this.registers.get(queue.queueId) ?? []
-    this.registers.set(queue.queueId, history)
-    for (let next = 1; this.#working; ) {
+    for (let next = 1, round = 0; this.#working; round++) {
+      const { queues, registers } = this.#historyAt(round)
+      const queue = queues[0]!
+      const history: Operation<RegisterCall>[] = registers.get(queue.queueId) ?? []
+      registers.set(queue.queueId, history)
       if (random.chance(0.5)) {
         await this.#withRetries(async () => {
           const value = ARBITRARY_OFFSETS_FROM + 2 * next++ + sender
@@ -473,24 +486,40 @@ export class Workload {
 
   async #endSender(consumer: QueueReader, random: SeededRandom): Promise<void> {
     while (this.#working) {
-      const queue = random.pick(this.#queues)
+      const queue = random.pick(this.histories.flatMap(({ queues }) => queues))
+      const { ends } = this.#historyOf(queue)
       let callMs = 0
       const offset = await this.#withRetries(() => {
         callMs = this.#nowMs
         return consumer.maxOffset(queue)
       })
-      const history = this.ends.get(queue.queueId) ?? []
-      this.ends.set(queue.queueId, history)
+      const history = ends.get(queue.queueId) ?? []
+      ends.set(queue.queueId, history)
       history.push({ callMs, returnMs: this.#nowMs, call: { kind: 'end', offset } })
       await this.#pause(random.between(0, 8 * this.#cluster.plan.pauseMs))
     }
   }
 
+  /** Pulls at old offsets, as a consumer with a backlog does. The caches are too small for that. */
+  async #rereader({ acknowledged, queues, reread }: History, random: SeededRandom): Promise<void> {
+    while (this.#working) {
+      await this.#pause(random.between(0, 2 * REREAD_MS))
+      if (acknowledged.length === 0) continue
+      const { queueId, queueOffset } = random.pick(acknowledged)
+      const queue = queues.find(each => each.queueId === queueId)!
+      const options = { maxMessages: random.pick([1, 4, 32]) }
+      const { messages } = await this.#withRetries(() =>
+        this.#reader!.fetch(queue, queueOffset, options)
+      )
+      reread.push(...messages.map(message => this.#seen(message)))
+    }
+  }
+
   /** Returns the term in which the broker at `address` leads the group now, or null. */
-  #termLedAt(address: string): number | null {
-    const leader = this.#cluster.leader()
+  #termLedAt(group: SimGroup, address: string): number | null {
+    const leader = group.leader()
     if (leader === null || !address.startsWith(`${leader.ip}:`)) return null
-    return this.#cluster.running.get(leader)!.store.raft.status().term
+    return group.running.get(leader)!.store.raft.status().term
   }
 
   /**
@@ -501,14 +530,15 @@ export class Workload {
   async #sampleSender(admin: Admin): Promise<void> {
     while (this.#working) {
       try {
-        const [address] = await admin.leaders(CLUSTER)
-        if (address !== undefined) {
-          const term = this.#termLedAt(address)
+        for (const address of await admin.leaders(CLUSTER)) {
+          const { group, committed } = this.histories.find(each => each.group.hasAddress(address))!
+          const term = this.#termLedAt(group, address)
           const stats = await admin.offsets.consumeStats(address, GROUP, TOPIC)
-          const isCurrent = term !== null && term === this.#termLedAt(address)
+          const isCurrent = term !== null && term === this.#termLedAt(group, address)
+          if (!isCurrent) this.ignoredSamples += 1
           for (const [{ queueId }, { consumerOffset }] of stats.offsetTable) {
             if (isCurrent && consumerOffset >= 0)
-              this.committed.push({ queueId, offset: consumerOffset })
+              committed.push({ queueId, offset: consumerOffset })
           }
         }
       } catch (error) {
