@@ -226,3 +226,22 @@ t.test('a seek accepts a checkpoint from any branch of the log', async t => {
   t.strictSame(await seekAndRead(queue, ofLaterEpoch), [...OLD, ...NEW], 'from another branch')
   t.equal(await queue.max(), site.broker.store.queues.maxOffset('T', 0), 'seekToEnd gets the end')
 })
+
+t.test('a counting reader from another branch reads the queue again', async t => {
+  const { site, copy } = await withTail(t)
+  await site.restore(copy)
+  await site.send('T', named('other', 2))
+  const position = await site.queue().max()
+  await site.restore(copy)
+  await site.send('T', NEW)
+  const plannedEnd = await site.queue().max()
+  t.ok(site.broker.store.queues.isOfOtherBranch('T', 0, position, true))
+  t.strictSame(await readCounting(site.queue('First'), position, plannedEnd), [...OLD, ...NEW])
+  await site.restore(await site.backUp())
+  await site.send('T', ['last'])
+  t.strictSame(
+    await readCounting(site.queue('Second'), position, plannedEnd),
+    [...OLD, ...NEW],
+    'also in a batch that it planned before the last fork'
+  )
+})

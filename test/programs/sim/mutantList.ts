@@ -4,6 +4,7 @@
  * where the usual mix would rarely produce them; for the fork simulation, it lists the kinds of
  * forks, and for the exhaustive check its scenarios.
  */
+import { FORMER_BUGS } from './formerBugs.ts'
 import { RESEND_SEEDS_FROM } from './resends.ts'
 
 export interface Edit {
@@ -1196,5 +1197,6 @@ export const MUTANTS: readonly Mutant[] = [
     FIND_SEND,
     'this.#machine.sends.find(id)',
     { with: ['cut', 'slowDisk'] }
-  )
+  ),
+  ...FORMER_BUGS
 ]

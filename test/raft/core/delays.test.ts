@@ -1,0 +1,101 @@
+// tier: fast
+/** Bounds of the waits that slow or failing members cause (R-T3, R-T4, R-E14). Times are in ticks. */
+import t from 'tap'
+import type { Message, NodeId } from '../../../src/raft/core/index.ts'
+import { Script } from './script.ts'
+
+/** The election timeout. */
+const T = 20
+
+function ledGroup(): Script {
+  const script = new Script()
+  script.run('add-nodes 3 led')
+  return script
+}
+
+/** Repeats `step` until it prints `text`, and returns the number of steps. */
+function ticksUntil(script: Script, text: string, step = 'elapse 1'): number {
+  for (let ticks = 1; ticks < 100 * T; ticks++) if (script.run(step).includes(text)) return ticks
+  throw new Error(`in vain: ${text}`)
+}
+
+/** Begins a transfer to n1, whose write has been pending for 3 T. */
+function slowTransfer(): Script {
+  const script = ledGroup()
+  script.run(`hold-writes n1\npropose n0\nelapse ${3 * T}\ntransfer n0 n1`)
+  return script
+}
+
+t.test('a transfer waits longer only while its slow target catches up', async t => {
+  const failed = 'transfer to n1 failed'
+  t.ok(ticksUntil(slowTransfer(), failed) > 3 * T, 'it responds')
+  const silent = slowTransfer()
+  silent.run('mute n1 n0')
+  t.ok(ticksUntil(silent, failed) <= T, 'it is silent')
+  const declining = slowTransfer()
+  drop(declining, (_, { type }) => type === 'timeoutNow')
+  t.match(declining.run('release n1\nrun verbose'), 'n0 -> n1 timeoutNow')
+  t.ok(ticksUntil(declining, failed) <= T, 'it has caught up, and does not campaign')
+})
+
+function drop({ cluster }: Script, isLost: (from: NodeId, message: Message) => boolean): void {
+  const deliver = cluster.deliver.bind(cluster)
+  cluster.deliver = packet => {
+    if (!isLost(packet.from, packet.message)) deliver(packet)
+  }
+}
+
+/**
+ * Lets n0 fail in four terms, because only its vote requests arrive. No other member can win: n2 is
+ * dead, and n1 lacks an entry. Returns n0's wait after the last term, and its timeout in the next.
+ */
+function failingLeader(hearsRival: boolean): { waitTicks: number; timeoutMs: number } {
+  const script = ledGroup()
+  drop(script, (from, { type }) =>
+    from === 'n0' ? type !== 'vote' : type === 'vote' && !hearsRival
+  )
+  script.run('kill n2\npropose n0')
+  for (let term = 1; term <= 4; term++) ticksUntil(script, 'stepping down')
+  const waitTicks = ticksUntil(script, 'n0 is leader')
+  script.run('elapse 1')
+  return { waitTicks, timeoutMs: script.cluster.node('n0').core!.electionTimeoutMs }
+}
+
+t.test('a leader whose terms commit nothing leaves the others time to win', async t => {
+  t.ok(failingLeader(false).waitTicks >= 16 * T)
+})
+
+t.test('it does not wait long for a rival that cannot win', async t => {
+  t.ok(failingLeader(true).waitTicks < 10 * T)
+})
+
+t.test('its own wait is no outage, and raises the timeout', async t => {
+  t.ok(failingLeader(false).timeoutMs > 1_000)
+})
+
+t.test('a slow election is no outage, and raises the timeout', async t => {
+  const script = ledGroup()
+  let isSlow = false
+  // Vote requests show that the other member lives.
+  drop(script, (_, { type }) => isSlow && type !== 'vote')
+  script.run('kill n2')
+  for (let gap = 0; gap < 2; gap++) {
+    isSlow = true
+    t.match(script.run(`elapse ${7 * T}`), 'stepping down')
+    isSlow = false
+    ticksUntil(script, ' ready')
+    script.run('elapse 2')
+  }
+  t.ok(script.cluster.node('n1').core!.electionTimeoutMs > 1_000)
+})
+
+t.test('a follower whose disk hangs does not keep a leader whose entries get lost', async t => {
+  const script = new Script()
+  script.run(
+    'add-nodes 5 led\nhold-writes n3\nsync-ms n3 60000\nmute n0 n1\nmute n0 n2\npropose n0'
+  )
+  t.notMatch(script.run(`elapse ${T / 2}`), /committed|transfer/)
+  // Two connections end without progress.
+  script.run('block n0 n1\nunblock n0 n1\nrun\nblock n0 n1')
+  t.ok(ticksUntil(script, 'transferring leadership to n4') <= 2 * T)
+})
