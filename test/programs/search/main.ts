@@ -7,14 +7,13 @@ import { randomInt } from 'node:crypto'
 import { appendFileSync } from 'node:fs'
 import process from 'node:process'
 import { Command, InvalidArgumentError } from 'commander'
-import { addRegression, LIST, readRegressions } from './regressions.ts'
+import { keep, renew } from './keep.ts'
 import { type Searched, search } from './search.ts'
 import { TARGETS, type Target, targetOf } from './targets.ts'
 
 /** From here on, seeds use every feature of their simulation. The end leaves room in 31 bits. */
 const FRESH_SEEDS = [2_000_000_000, 2_140_000_000] as const
 const VIOLATION_MAX = 600
-const TITLE_MAX = 100
 
 interface Options {
   minutes: number
@@ -24,6 +23,8 @@ interface Options {
   out: string
   keep?: string
   title?: string
+  mark?: string[]
+  renew?: string
 }
 
 const command = new Command('search')
@@ -34,6 +35,8 @@ const command = new Command('search')
   .option('--out <file>', 'to which the results are appended', 'seed-search.jsonl')
   .option('--keep <target:seed>', 'search nothing, but add this seed to the regression test')
   .option('--title <text>', 'with --keep: the expected behaviour')
+  .option('--mark <names...>', 'with --keep: the cases or log codes that the seed must reach')
+  .option('--renew <target:seed>', 'replace this kept seed by the next that reaches its marks')
   .parse()
 const options = command.opts<Options>()
 
@@ -45,23 +48,6 @@ function positive(text: string): number {
 function git(...argv: string[]): string | null {
   const { status, stdout } = spawnSync('git', argv, { encoding: 'utf8' })
   return status === 0 ? stdout.trim() : null
-}
-
-async function keep(text: string): Promise<boolean> {
-  const [, name, digits] = /^(.+):(\d+)$/.exec(text) ?? command.error('Use --keep TARGET:SEED.')
-  const [target, seed] = [targetOf(name!), Number(digits)]
-  if (readRegressions().some(known => known.target === name && known.seed === seed))
-    command.error(`${LIST} already has ${text}.`)
-  const { violation } = await target.run(seed)
-  if (violation === null && options.title === undefined)
-    command.error(`${text} passes on this commit. To add it anyway, give it a --title.`)
-  const title = options.title ?? `no longer: ${violation!.split('\n')[0]!.slice(0, TITLE_MAX)}`
-  addRegression({ target: target.name, seed, title })
-  console.log(`Added ${text} to ${LIST}. It ${violation === null ? 'passes' : 'fails'} now:`)
-  console.log(
-    `  TAP_GREP='${name} ${seed}' scripts/test-one.sh ${LIST.replace(/jsonl$/, 'test.ts')}`
-  )
-  return true
 }
 
 async function searchAll(targets: readonly Target[]): Promise<boolean> {
@@ -96,7 +82,8 @@ async function searchAll(targets: readonly Target[]): Promise<boolean> {
         record({ target: name, seed, violation, replay: target.command(seed) })
         console.log(`# ${name} seed ${seed} FAILED: ${violation.split('\n')[0]}`)
         console.log(`#   replay: ${target.command(seed)}`)
-        console.log(`#   make it a test: scripts/suite.sh search --keep ${name}:${seed}`)
+        if (target.release === undefined)
+          console.log(`#   make it a test: scripts/suite.sh search --keep ${name}:${seed}`)
       }
     }).catch((thrown: Error): Searched => {
       error = thrown.message
@@ -116,5 +103,10 @@ async function searchAll(targets: readonly Target[]): Promise<boolean> {
   return hasPassed
 }
 
-const chosen = options.only?.split(',').map(targetOf) ?? TARGETS
-process.exit((await (options.keep === undefined ? searchAll(chosen) : keep(options.keep))) ? 0 : 1)
+const fail = (error: Error): never => command.error(error.message)
+if (options.keep !== undefined)
+  await keep(options.keep, options.mark ?? [], options.title).catch(fail)
+else if (options.renew !== undefined)
+  await renew(options.renew, options.minutes * 60_000).catch(fail)
+else if (!(await searchAll(options.only?.split(',').map(targetOf) ?? TARGETS))) process.exit(1)
+process.exit(0)

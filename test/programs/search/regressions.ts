@@ -1,7 +1,7 @@
 /** The list of seeds that once failed, which regressions.test.ts replays. */
-import { appendFileSync, readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import process from 'node:process'
-import type { Cut } from './targets.ts'
+import type { Cut, Outcome } from './targets.ts'
 
 /** One JSON object per line. The variable is for the tests of the search itself. */
 export const LIST = process.env['REGRESSION_SEEDS'] ?? 'test/programs/search/regressions.jsonl'
@@ -11,8 +11,8 @@ export interface Regression extends Cut {
   readonly seed: number
   /** The expected behaviour. */
   readonly title: string
-  /** Faults that the run must still contain: a change of the simulation may give it others. */
-  readonly reaches?: readonly string[]
+  /** Marks of the bug's situation, at least one. A change of the code may make it another run. */
+  readonly reaches: readonly string[]
 }
 
 export function readRegressions(): Regression[] {
@@ -20,6 +20,11 @@ export function readRegressions(): Regression[] {
   return lines.filter(line => line !== '').map(line => JSON.parse(line) as Regression)
 }
 
-export function addRegression(regression: Regression): void {
-  appendFileSync(LIST, `${JSON.stringify(regression)}\n`)
+export function writeRegressions(regressions: readonly Regression[]): void {
+  writeFileSync(LIST, regressions.map(each => `${JSON.stringify(each)}\n`).join(''))
+}
+
+/** Returns those of `marks` that a run has not reached. */
+export function missedMarks(marks: readonly string[], { reached }: Outcome): string[] {
+  return marks.filter(mark => !reached.includes(mark))
 }

@@ -58,7 +58,13 @@ t.test(
     )
     t.match(searched.out, `scripts/suite.sh search --keep core:${seed}\n`)
 
-    const keep = ['--keep', `core:${seed}`]
+    const unmarked = ['--keep', `core:${seed}`]
+    for (const argv of [unmarked, [...unmarked, '--mark', 'never']])
+      t.match(node([`${PLANTED}/${MAIN}`, ...argv], env), {
+        status: 1,
+        out: /with --mark.* reaches: .*role candidate/
+      })
+    const keep = [...unmarked, '--mark', 'role candidate']
     t.match(node([`build/${MAIN}`, ...keep], env), { status: 1, out: /passes on this commit/ })
     t.equal(node([`${PLANTED}/${MAIN}`, ...keep], env).status, 0)
     t.match(node([`${PLANTED}/${MAIN}`, ...keep], env), { status: 1, out: /already has/ })
@@ -66,6 +72,17 @@ t.test(
     t.match(node([`build/${REPLAY}`], env), { status: 0, out: /^ok 1 - .*unsaved/m })
   }
 )
+
+t.test('a seed that misses its mark fails, and one command replaces it', async t => {
+  const mark = 'first start'
+  let seed = 1
+  while ((await targetOf('core').run(seed)).reached.includes(mark)) seed++
+  const line = JSON.stringify({ target: 'core', seed, title: 'kept', reaches: [mark] })
+  const env = { REGRESSION_SEEDS: join(t.testdir({ 'list.jsonl': line }), 'list.jsonl') }
+  t.match(node([`build/${REPLAY}`], env), { status: 1, out: /not ok .* search --renew core:/ })
+  t.equal(node([`build/${MAIN}`, '--renew', `core:${seed}`], env).status, 0)
+  t.match(node([`build/${REPLAY}`], env), { status: 0, out: /^ok 1 - kept/m })
+})
 
 t.test('without Java, the differential test is skipped, and the record says so', async t => {
   const out = join(t.testdir(), 'out.jsonl')

@@ -10,8 +10,8 @@ export interface Cut {
 export interface Outcome {
   /** null if all checks passed. */
   readonly violation: string | null
-  /** Names of the faults and cases that occurred, if the target counts them. */
-  readonly reached?: readonly string[]
+  /** The run's marks: the faults, cases and log codes that its simulation has counted. */
+  readonly reached: readonly string[]
 }
 
 export interface Target {
@@ -25,6 +25,10 @@ export interface Target {
   readonly run: (seed: number, cut?: Cut) => Promise<Outcome>
 }
 
+function marksOf(counts: Iterable<readonly [string, number]>): string[] {
+  return [...counts].filter(([, count]) => count > 0).map(([name]) => name)
+}
+
 function cluster(name: string, share: number, faults: readonly 'bucket'[]): Target {
   return {
     name,
@@ -34,7 +38,7 @@ function cluster(name: string, share: number, faults: readonly 'bucket'[]): Targ
       const { runSeed } = await import('../sim/run.ts')
       const cut = { untilMs, faults: null, senders: senders ? new Set(senders) : null }
       const result = await runSeed(seed, undefined, cut, { faults, flush: null })
-      const reached = Object.keys(result.faults).filter(fault => result.faults[fault]! > 0)
+      const reached = [...marksOf(Object.entries(result.faults)), ...result.warnings]
       return { violation: result.violations[0] ?? null, reached }
     }
   }
@@ -52,7 +56,7 @@ function differential(release: string): Target {
         violation = found
       })
       if (skipped !== null) throw new Error(`RocketMQ ${release} cannot run: ${skipped}`)
-      return { violation }
+      return { violation, reached: [] }
     }
   }
 }
@@ -65,7 +69,8 @@ export const TARGETS: readonly Target[] = [
     async run(seed) {
       const { runCore, usualCore } = await import('../sim/coreRun.ts')
       const { Coverage } = await import('../../raft/core/simulate.ts')
-      return { violation: runCore(seed, new Coverage(), usualCore) }
+      const coverage = new Coverage()
+      return { violation: runCore(seed, coverage, usualCore), reached: marksOf(coverage.counts) }
     }
   },
   cluster('cluster', 4, []),
@@ -74,7 +79,11 @@ export const TARGETS: readonly Target[] = [
     name: 'forks',
     share: 1,
     command: seed => `scripts/suite.sh sim-forks ${seed}`,
-    run: async seed => (await import('../sim/forks/run.ts')).runForks(seed)
+    async run(seed) {
+      const { runForks } = await import('../sim/forks/run.ts')
+      const { violation, counts } = await runForks(seed)
+      return { violation, reached: marksOf(counts) }
+    }
   },
   {
     name: 'keys',
@@ -82,7 +91,8 @@ export const TARGETS: readonly Target[] = [
     command: seed => `scripts/suite.sh sim-keys ${seed}`,
     async run(seed) {
       const { runSeeds } = await import('../sim/keyOrder/run.ts')
-      return { violation: (await runSeeds(seed, seed)).failure }
+      const { failure, reached } = await runSeeds(seed, seed)
+      return { violation: failure, reached: marksOf(reached) }
     }
   },
   {
@@ -91,7 +101,8 @@ export const TARGETS: readonly Target[] = [
     command: seed => `scripts/suite.sh model --seed ${seed}`,
     async run(seed) {
       const { run, scenarioOf } = await import('../model/run.ts')
-      return run(scenarioOf(seed))
+      const { violation, counts } = await run(scenarioOf(seed))
+      return { violation, reached: marksOf(counts) }
     }
   },
   differential('5.5.1'),

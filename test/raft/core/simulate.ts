@@ -1,5 +1,5 @@
 import { Generator } from '../../../src/raft/core/generator.ts'
-import type { MembershipChange, NodeId } from '../../../src/raft/core/index.ts'
+import type { Configuration, MembershipChange, NodeId } from '../../../src/raft/core/index.ts'
 import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { Cluster, type Connection, type Packet } from './cluster.ts'
 import { chooseMajority, LastingFaults } from './lastingFaults.ts'
@@ -242,6 +242,7 @@ export class Simulation {
       else if (effect.kind === 'fatal') {
         if (!effect.storage) invariants.fail(`${node.id} ends by itself: ${effect.reason}`)
       } else if (effect.kind === 'report') {
+        if (effect.text.startsWith('LMQ')) this.#coverage.saw(effect.text.split(':', 1)[0]!)
         if (effect.level === 'error' && !mayErr)
           invariants.fail(
             `quiet: ${node.id} reports an error without a fault for it: ${effect.text}`
@@ -666,10 +667,15 @@ export class Simulation {
     const uids = new Set(this.#nodes.filter(n => n !== node).map(n => n.uid))
     if (this.#nodes.some(n => n.recoverNext || n.core?.recovering === true)) return false
     const cluster = this.#cluster
-    for (const { members } of [...cluster.configurations(), ...cluster.configurationsInFlight()]) {
+    const needsDisk = ({ members }: Configuration): boolean => {
       const voters = members.filter(member => member.role === 'voter')
       const gone = voters.filter(voter => !uids.has(voter.uid)).length
-      if (gone > 1 || (gone === 1 && voters.length < 3)) return false
+      return gone > 1 || (gone === 1 && voters.length < 3)
+    }
+    if (cluster.configurations().some(needsDisk)) return false
+    if (cluster.configurationsInFlight().some(needsDisk)) {
+      this.#coverage.saw('wipe prevented by a configuration in flight')
+      return false
     }
     this.#cluster.disconnectAll(node.id)
     if (node.core !== null) node.kill(0, 0)

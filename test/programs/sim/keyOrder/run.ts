@@ -30,9 +30,9 @@ export async function runSeeds(
     const run = new Run(new SeededRandom(seed))
     await run.run()
     const { model, counts } = run.environment
+    for (const [name, count] of counts) reached.set(name, (reached.get(name) ?? 0) + count)
     if (model.violations.length > 0)
       return { failure: `seed ${seed}: ${model.violations[0]}`, reached }
-    for (const [name, count] of counts) reached.set(name, (reached.get(name) ?? 0) + count)
   }
   return { failure: null, reached }
 }
