@@ -14,4 +14,10 @@ export interface KnownFailure {
   readonly schedule?: Schedule
 }
 
-export const KNOWN_FAILURES: readonly KnownFailure[] = []
+export const KNOWN_FAILURES: readonly KnownFailure[] = [
+  {
+    suite: 'sim-groups',
+    title: 'a send does not create the topic of a group that is down in another',
+    cause: 'a group does not know the topics of the others, and creates any topic without a route'
+  }
+]

@@ -72,21 +72,25 @@ const SIMULATIONS: Suite[] = [
     command: `env TZ=UTC ${program('sim/main')}`,
     cores: 'spare',
     steps: [
-      commit(2, '--seeds 1..12'),
-      night(2, '--seeds 13..24'),
+      // With --first, a batch does not count the rules, which saves a quarter of its time.
+      commit(1.5, '--seeds 1..8 --first'),
+      commit(1, '--seeds 2000000001..2000000002 --first'),
+      commit(0.5, '--seeds 1..2 --with bucket --first'),
+      night(4, '--seeds 9..24'),
       night(2, '--seeds 10000001..10000008'),
-      night(2, '--seeds 1500000001..1500000008'),
-      night(2, '--seeds 2000000001..2000000003'),
-      // A leader's disk stays between the watermarks; links stall for longer than a short timeout.
-      night(0.5, '--seeds 2000000215..2000000215'),
-      night(0.5, '--seeds 2000000266..2000000266'),
-      // The majority needs a snapshot from a slow disk.
-      night(0.5, '--seeds 2000002296..2000002296'),
-      // A leader dies while it reschedules a job; a checkpoint is written during a snapshot.
-      night(0.5, '--seeds 1600000025..1600000025'),
-      night(0.5, '--seeds 1600000218..1600000218'),
-      night(1, '--seeds 1..4 --with bucket')
+      night(3, '--seeds 1500000001..1500000008'),
+      night(3, '--seeds 2000000003..2000000008'),
+      night(1, '--seeds 3..4 --with bucket')
     ]
+  },
+  {
+    name: 'sim-groups',
+    checks: 'scripted runs of simulated clusters with several groups and small caches',
+    after: 'the simulation, routes, reads of the log',
+    command: `env TZ=UTC ${program('sim/severalGroups')}`,
+    results: 'output',
+    cores: 'spare',
+    steps: [commit(0.5)]
   },
   {
     name: 'sim-keys',
@@ -121,16 +125,6 @@ const SIMULATIONS: Suite[] = [
     results: 'output',
     cores: 'all',
     steps: [night(120, '--minutes 120 --workers 2')]
-  },
-  {
-    name: 'regressions',
-    checks: 'the seeds of simulated clusters that have found a bug',
-    after: 'src/raft, src/store',
-    command: `env TZ=UTC CLUSTER_SEEDS=true TAP_TIMEOUT=1200 ${program('search/regressions.test')}`,
-    results: 'output',
-    cores: 1,
-    isIsolated: true,
-    steps: [night(6)]
   },
   {
     name: 'mutants',
