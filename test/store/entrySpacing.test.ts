@@ -4,9 +4,9 @@ import { EntrySpacing } from '../../src/store/append/entrySpacing.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 
 /** `entries` has the time and the number of sends of each entry. */
-function appender() {
+function appender({ isBusy = true } = {}) {
   const clock = new FakeClock()
-  const startMs = clock.monotonicMs()
+  let startMs = clock.monotonicMs()
   const entries: [atMs: number, sends: number][] = []
   let [open, isWoken] = [0, false]
   const spacing = new EntrySpacing(clock, () => {
@@ -30,6 +30,11 @@ function appender() {
     clock.advance(1)
     take()
   }
+  if (isBusy) {
+    for (let ms = 0; ms < 310; ms++) step(ms < 300 ? 0 : null)
+    entries.length = 0
+    startMs = clock.monotonicMs()
+  }
   return { entries, step, isWaiting: () => open > 0 }
 }
 
@@ -49,4 +54,16 @@ t.test('a lone producer that takes turns among connections keeps its rate', asyn
   const { entries, step, isWaiting } = appender()
   for (let ms = 0; ms < 10_000; ms++) step(isWaiting() ? null : 25)
   t.ok(entries.length > 9_800, `${entries.length} of 10 000`)
+})
+
+t.test('at 200 sends a second none waits, also if the leader was busy before', async t => {
+  for (const isBusy of [false, true]) {
+    const { step, isWaiting } = appender({ isBusy })
+    let waits = 0
+    for (let ms = 0; ms < 3_000; ms++) {
+      step(ms % 15 < 3 ? 25 : null)
+      if (isWaiting() && ms > 500) waits += 1
+    }
+    t.equal(waits, 0)
+  }
 })
