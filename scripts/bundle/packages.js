@@ -47,7 +47,7 @@ const PURE_PROTOCOL = {
 const PLUGINS = [
   PURE_PROTOCOL,
   // Only servers with files and supervised ports use native code, which Deno has to permit.
-  replacing('native', /^(koffi|level)$/, () => 'module.exports = {}'),
+  replacing('native', /^(koffi|level|@node-rs\/crc32)$/, () => 'module.exports = {}'),
   // Only TLS servers make certificates, and the library would double the client's size.
   replacing('certificates', /^(@peculiar\/x509|reflect-metadata)$/, () => 'module.exports = {}'),
   // An ES module has no `require`, so neither has an application that is bundled into one. Jest has

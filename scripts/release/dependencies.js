@@ -6,8 +6,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { dirname, join } from 'node:path'
 
 /** npm installs only the addon of this machine, which would tie the archive to it. */
-const ADDON = /^node_modules\/@koromix\/koffi-/
-const SUPPORTED = /-(linux|darwin)-(x64|arm64)$/
+const ADDON = /^node_modules\/(@koromix\/koffi|@node-rs\/crc32)-/
+const SUPPORTED = /-(linux|darwin)-(x64|arm64)(-gnu)?$/
 const LICENCE_FILE = /^(licen[sc]e|copying|notice)/i
 /** Licences that allow bundling with an attribution. Any other needs a decision by a person. */
 const PERMISSIVE = /^(0BSD|Apache-2\.0|BlueOak-1\.0\.0|BSD-[23]-Clause|ISC|MIT)$/

@@ -6,7 +6,8 @@ import {
   OwnPorts,
   RESTART_STATUS,
   releaseExecutablePagesLater,
-  restrictToOwner
+  restrictToOwner,
+  useReadThreads
 } from '../platform/index.ts'
 import type { ProxyServer } from '../proxy/index.ts'
 import { storeNames } from '../store/index.ts'
@@ -54,6 +55,7 @@ await main(async () => {
   const logging = openLogging(environment)
   const logger = logging.logger('broker')
   const machine = await serverPlatform(logger)
+  await useReadThreads(new URL('./readThread.js', import.meta.url), logger)
   const ownPorts = new OwnPorts()
   const platform =
     options.enableProxy === true

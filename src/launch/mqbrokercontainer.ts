@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { initialUsers, OperatorsGate } from '../access/index.ts'
-import { reasonOf } from '../platform/index.ts'
+import { reasonOf, useReadThreads } from '../platform/index.ts'
 import {
   ConfigError,
   type KeySpec,
@@ -58,6 +58,7 @@ await main(async () => {
   const logging = openLogging(environment)
   const logger = logging.logger('container')
   const platform = await serverPlatform(logger)
+  await useReadThreads(new URL('./readThread.js', import.meta.url), logger)
   const { clock, network, disk } = platform
   const { configFile } = options
   const text = configFile === undefined ? '' : await disk.readFile(configFile)

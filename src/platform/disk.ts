@@ -1,3 +1,5 @@
+import type { SpanRead, SpanResult } from './files/spans.ts'
+
 /** Appends may leave zeros up to the next multiple of this: the largest logical block of disks. */
 export const APPEND_BLOCK_BYTES = 4096
 
@@ -17,6 +19,10 @@ export interface DiskFile {
    * fewer only at the end of the file.
    */
   read(target: Buffer, offset: number, length: number, position: number): Promise<number>
+  /** Reads in a read thread. Resolves to null if there is none, which `readSpans` handles. */
+  readSpans?(read: SpanRead): Promise<SpanResult | null>
+  /** Loads at most `SPAN_BYTES_MAX` into the page cache, for `readSpans`. */
+  prefetch?(position: number, length: number): Promise<void>
   /**
    * Writes all buffers in order at `position`. Resolves when the operating system has them (page
    * cache).
@@ -36,9 +42,9 @@ export interface DiskFile {
   /**
    * Like `writeDurably`, but bypasses the page cache if the file system supports it (O_DIRECT).
    * After these bytes the file must be empty or zero up to the next multiple of APPEND_BLOCK_BYTES,
-   * because zeros may be written there.
+   * because zeros may be written there. With `isCached` the bytes stay in the page cache instead.
    */
-  appendDurably(buffers: readonly Buffer[], position: number): Promise<void>
+  appendDurably(buffers: readonly Buffer[], position: number, isCached?: boolean): Promise<void>
   /** Resolves when all earlier writes are on disk (fdatasync). */
   datasync(): Promise<void>
   truncate(length: number): Promise<void>

@@ -70,6 +70,8 @@ const PURE_MODULES = new Set([
 const LAUNCH_MODULES = new Set(['node:child_process', 'node:process', 'node:fs', 'node:os'])
 /** A broker's parent process has a rim of its own, and imports single files to stay small. */
 const SUPERVISOR = join('src', 'launch', 'supervisor')
+/** A read thread has a heap of its own, and imports a single file to stay small too. */
+const READ_THREAD = join('src', 'launch', 'readThread.ts')
 /** Lines of code in a file; comments and blank lines are free. */
 const CODE_LINES_MAX = 450
 /** Only data: a line for each of RocketMQ's keys. */
@@ -111,6 +113,7 @@ t.test('imports between modules point downwards and use the entry point', async 
       if (module === file.module) continue
       t.ok(MAY_IMPORT[file.module]?.includes(module), `${file.path} may not import ${module}`)
       if (target === SECOND_ENTRY_POINTS[file.module] || file.path.startsWith(SUPERVISOR)) continue
+      if (file.path === READ_THREAD) continue
       t.equal(
         target,
         join('src', module, 'index.ts'),

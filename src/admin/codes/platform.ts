@@ -224,6 +224,12 @@ export const platformCodes: LogCodes = {
     remedy:
       'Check clients for leaked connections, or raise the open files and memory limits from which the limit is derived.'
   },
+  LMQ7042: {
+    level: 'warn',
+    summary:
+      'A thread that reads backlogs could not start, or has ended. Reads continue without it.',
+    remedy: "Check the process's limits of threads and memory, and restart the broker."
+  },
   LMQ7060: {
     level: 'warn',
     summary: 'A rejection is not sent, because the client would misread it.',

@@ -61,7 +61,7 @@ const blockOf = (position: number): number => position - (position % APPEND_BLOC
  *
  * A direct write consists of whole blocks, so neighbouring data in a block is rewritten: the last
  * blocks of an append are cached, others are read. Writes that share a block are serialized. All
- * other writes to the file must also go through this class, because a later page writeback would
+ * concurrent writes to the file must also go through this class, because a page writeback would
  * overwrite new data with old.
  */
 export class DirectFile {

@@ -1,8 +1,27 @@
 import fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { Disk, DiskFile, DiskSpace, FileInfo } from '../disk.ts'
+import { loadNativeCrc32 } from '../files/checksum.ts'
 import { makeDirectory } from '../files/makeDirectory.ts'
+import { SPAN_BYTES_MAX, type SpanRead, type SpanResult } from '../files/spans.ts'
+import type { Logger } from '../logger.ts'
+import { FairSemaphore } from '../time/fairSemaphore.ts'
 import { DirectFile, NoDirectWrites } from './directFile.ts'
+import { ReadThreads } from './readThreads.ts'
+
+/** Reads in Node.js' thread pool, which has 8 threads (bin/runserver.sh). Writes get the rest. */
+const POOL_READS_MAX = 4
+/** Files take turns. */
+const poolReads = new FairSemaphore(POOL_READS_MAX)
+let readThreads: ReadThreads | null = null
+/** The target of all prefetches. */
+let discarded: Buffer | undefined
+
+/** Prepares the process for reading a store: with threads that run `program`, and a fast CRC. */
+export async function useReadThreads(program: URL, logger: Logger): Promise<void> {
+  await loadNativeCrc32()
+  readThreads = await ReadThreads.open(program, logger)
+}
 
 /** Maximum number of buffers in one `writev` (IOV_MAX on Linux). */
 const BUFFERS_PER_WRITE_MAX = 1024
@@ -39,20 +58,48 @@ class RealFile implements DiskFile {
    * Descriptor of the same file with O_DSYNC: writes and syncs with one call in the thread pool.
    */
   #durable: Promise<number> | null = null
-  /** Requested by the first append, then used by all writes; null if not supported. */
+  /** Opened by the first direct append; resolves to null if that is not supported. */
   #direct: Promise<DirectFile | null> | null = null
   #directDescriptor: number | null = null
-  /** Pending writes through the page cache. */
-  readonly #cached = new Set<Promise<void>>()
+  /** Whether writes bypass the page cache. The latest append decides that for all of them. */
+  #isDirect = false
+  readonly #writes = new Set<Promise<void>>()
+  #isClosed = false
 
   constructor(path: string, descriptor: number) {
     this.path = path
     this.#descriptor = descriptor
   }
 
-  async read(target: Buffer, offset: number, length: number, position: number): Promise<number> {
+  read(target: Buffer, offset: number, length: number, position: number): Promise<number> {
+    const inPool = (): Promise<number> =>
+      poolReads.run(this.path, () => this.#read(target, offset, length, position))
+    if (readThreads === null || this.#isClosed) return inPool()
+    return readThreads.read(
+      this.#descriptor,
+      target.subarray(offset, offset + length),
+      position,
+      inPool
+    )
+  }
+
+  readSpans(read: SpanRead): Promise<SpanResult | null> {
+    return readThreads?.readSpans(this.#descriptor, read) ?? Promise.resolve(null)
+  }
+
+  async prefetch(position: number, length: number): Promise<void> {
+    // Only the threads can tell whether a read has missed the page cache.
+    if (readThreads === null) return
+    discarded ??= Buffer.allocUnsafeSlow(SPAN_BYTES_MAX)
+    await this.read(discarded, 0, length, position)
+  }
+
+  async #read(target: Buffer, offset: number, length: number, position: number): Promise<number> {
     let done = 0
     while (done < length) {
+      // Another file may have got the descriptor while this read was queued.
+      if (this.#isClosed)
+        throw Object.assign(new Error(`${this.path} is closed`), { code: 'EBADF' })
       const count = await this.#readOnce(target, offset + done, length - done, position + done)
       if (count === 0) break
       done += count
@@ -60,9 +107,8 @@ class RealFile implements DiskFile {
     return done
   }
 
-  async write(buffers: readonly Buffer[], position: number): Promise<void> {
-    if (this.#direct !== null && (await this.#wroteDirectly('write', buffers, position))) return
-    await this.#writeCached(this.#descriptor, buffers, position)
+  write(buffers: readonly Buffer[], position: number): Promise<void> {
+    return this.#tracked(this.#write('write', false, buffers, position))
   }
 
   writeNow(bytes: Buffer, position: number): void {
@@ -73,15 +119,40 @@ class RealFile implements DiskFile {
     }
   }
 
-  async writeDurably(buffers: readonly Buffer[], position: number): Promise<void> {
-    if (this.#direct !== null && (await this.#wroteDirectly('write', buffers, position))) return
-    await this.#writeCached(await this.#openDurable(), buffers, position)
+  writeDurably(buffers: readonly Buffer[], position: number): Promise<void> {
+    return this.#tracked(this.#write('write', true, buffers, position))
   }
 
-  async appendDurably(buffers: readonly Buffer[], position: number): Promise<void> {
-    this.#direct ??= this.#openDirect()
-    if (await this.#wroteDirectly('append', buffers, position)) return
-    await this.#writeCached(await this.#openDurable(), buffers, position)
+  async appendDurably(
+    buffers: readonly Buffer[],
+    position: number,
+    isCached = false
+  ): Promise<void> {
+    // The writeback of a page would overwrite a concurrent direct write with old data.
+    while (this.#isDirect === isCached && this.#writes.size > 0)
+      await Promise.allSettled(this.#writes)
+    this.#isDirect = !isCached
+    await this.#tracked(this.#write('append', true, buffers, position))
+  }
+
+  async #write(
+    how: 'write' | 'append',
+    isDurable: boolean,
+    buffers: readonly Buffer[],
+    position: number
+  ): Promise<void> {
+    if (this.#isDirect && (await this.#wroteDirectly(how, buffers, position))) return
+    if (this.#direct !== null) (await this.#direct)?.clearCache()
+    await this.#writeAll(
+      isDurable ? await this.#openDurable() : this.#descriptor,
+      buffers,
+      position
+    )
+  }
+
+  #tracked(write: Promise<void>): Promise<void> {
+    this.#writes.add(write)
+    return write.finally(() => this.#writes.delete(write))
   }
 
   #openDurable(): Promise<number> {
@@ -98,7 +169,6 @@ class RealFile implements DiskFile {
   async #openDirect(): Promise<DirectFile | null> {
     const { O_WRONLY, O_DSYNC, O_DIRECT } = fs.constants
     if (O_DIRECT === undefined) return null // not Linux
-    await Promise.allSettled(this.#cached)
     try {
       this.#directDescriptor = await openDescriptor(this.path, O_WRONLY | O_DSYNC | O_DIRECT)
     } catch (error) {
@@ -107,7 +177,7 @@ class RealFile implements DiskFile {
       this.#direct = null
       throw error
     }
-    return new DirectFile(this.#directDescriptor, this.read.bind(this))
+    return new DirectFile(this.#directDescriptor, this.#read.bind(this))
   }
 
   /** Returns false, without having written, if direct writes are not supported. */
@@ -116,6 +186,7 @@ class RealFile implements DiskFile {
     buffers: readonly Buffer[],
     position: number
   ): Promise<boolean> {
+    this.#direct ??= this.#openDirect()
     const direct = await this.#direct
     if (direct === null) return false
     try {
@@ -125,20 +196,6 @@ class RealFile implements DiskFile {
       if (!(error instanceof NoDirectWrites)) throw error
       this.#direct = Promise.resolve(null)
       return false
-    }
-  }
-
-  async #writeCached(
-    descriptor: number,
-    buffers: readonly Buffer[],
-    position: number
-  ): Promise<void> {
-    const written = this.#writeAll(descriptor, buffers, position)
-    this.#cached.add(written)
-    try {
-      await written
-    } finally {
-      this.#cached.delete(written)
     }
   }
 
@@ -178,6 +235,7 @@ class RealFile implements DiskFile {
     this.#durable = null
     if (durable !== null) await durable.then(closeDescriptor, () => {})
     if (this.#directDescriptor !== null) await closeDescriptor(this.#directDescriptor)
+    this.#isClosed = true
     await closeDescriptor(this.#descriptor)
   }
 

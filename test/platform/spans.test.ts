@@ -1,0 +1,95 @@
+// tier: default; needs: own-process, disk
+import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import zlib from 'node:zlib'
+import t from 'tap'
+import {
+  crc32,
+  createRealPlatform,
+  readSpans,
+  type Span,
+  type SpanResult,
+  silentLogger,
+  useReadThreads
+} from '../../src/platform/index.ts'
+
+const MIB = 1024 * 1024
+const content = randomBytes(4 * MIB)
+const directory = t.testdir({ 'failing.mjs': 'throw new Error("no thread")' })
+const { disk } = createRealPlatform()
+const warnings: string[] = []
+const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) }
+
+function spanAt(position: number, length: number): Span {
+  const crc = zlib.crc32(content.subarray(position, position + length), 0xffff_fff0)
+  return { position, length, seed: 0xffff_fff0, crc, parts: [0, 7, 9, length - 9] }
+}
+
+function partsOf(spans: readonly Span[]): Buffer {
+  const parts = spans.flatMap(({ position: at, length }) => [
+    content.subarray(at, at + 7),
+    content.subarray(at + 9, at + length)
+  ])
+  return Buffer.concat(parts)
+}
+
+const PROGRAMS = {
+  'the thread pool': null,
+  'read threads': new URL('../../src/launch/readThread.js', import.meta.url),
+  'the thread pool, after the read threads have failed': pathToFileURL(
+    join(directory, 'failing.mjs')
+  )
+}
+
+for (const [name, program] of Object.entries(PROGRAMS))
+  t.test(`spans are read and verified by ${name}`, async t => {
+    if (program !== null) await useReadThreads(program, logger)
+    const file = await disk.open(join(directory, name), { create: true })
+    t.teardown(() => file.close())
+    // Leaves the page cache empty.
+    await file.appendDurably([content], 0)
+    const read = async (spans: Span[]): Promise<SpanResult> => {
+      const request = { spans, bytes: partsOf(spans).length, allocate: Buffer.allocUnsafe }
+      const cached = await readSpans(file, { ...request, isCacheOnly: true })
+      return cached === 'uncached' ? readSpans(file, { ...request, isCacheOnly: false }) : cached
+    }
+    // More than a thread takes at once, from one span up to the limits.
+    const lists = Array.from({ length: 30 }, (_, list) =>
+      Array.from({ length: Math.min(128, 1 + list * 5) }, (_, i) =>
+        spanAt(i * 30_001 + list, 4_096)
+      )
+    )
+    lists.push([spanAt(MIB + 1, MIB)])
+    for (const source of ['disk', 'page cache']) {
+      const results = await Promise.all(lists.map(read))
+      t.ok(
+        results.every((result, i) => partsOf(lists[i]!).equals(result as Buffer)),
+        source
+      )
+    }
+    await file.write([Buffer.of(content[30_100]! ^ 1)], 30_100)
+    for (const spans of [lists[1]!, lists[20]!])
+      t.equal(await read(spans), spans[1], 'a flipped bit')
+    const short = spanAt(content.length - 100, 4_096)
+    t.equal(await read([short]), short, 'beyond the end')
+    t.equal(warnings.length, name.includes('failed') ? 2 : 0)
+  })
+
+t.test('the native CRC-32 equals that of zlib', async t => {
+  t.not(crc32, zlib.crc32)
+  for (const length of [0, 1, 63, 64, 4_096, MIB + 3]) {
+    const bytes = content.subarray(5, 5 + length)
+    t.equal(crc32(bytes), zlib.crc32(bytes))
+    t.equal(crc32(bytes, 0xfedc_ba98), zlib.crc32(bytes, 0xfedc_ba98))
+  }
+})
+
+t.test('appends may change between the page cache and direct writes within a block', async t => {
+  const path = join(directory, 'appended')
+  const file = await disk.open(path, { create: true })
+  for (let at = 0; at < 60_000; at += 1_500)
+    await file.appendDurably([content.subarray(at, at + 1_500)], at, at % 4_500 === 0)
+  await file.close()
+  t.ok((await disk.readFile(path)).subarray(0, 60_000).equals(content.subarray(0, 60_000)))
+})
