@@ -17,6 +17,7 @@ export {
   entrySize,
   FLAG_DENSE,
   FLAG_FORK,
+  findHeader,
   finishDiscard,
   isEntryValid,
   isHeaderValid,

@@ -2,9 +2,16 @@
  * Data types of the module's public interface: options, proposals, status. The work is done in
  * node/.
  */
-import type { DiskSpace, Logger, Platform, TlsSettings } from '../platform/index.ts'
+import type {
+  DiskSpace,
+  Logger,
+  Platform,
+  SpanRead,
+  SpanResult,
+  TlsSettings
+} from '../platform/index.ts'
 import type { Timings } from './core/index.ts'
-import type { Entry, EntryKind, Manifest, SegmentInfo, SizeOf, VerifiedRange } from './log/index.ts'
+import type { Entry, EntryKind, Manifest, SegmentInfo, VerifiedRange } from './log/index.ts'
 import type {
   ChangeResult,
   MembershipChange,
@@ -195,6 +202,8 @@ export interface LogReader {
   readonly firstIndex: number
   /** End of the last committed entry. */
   readonly committedPosition: number
+  /** Start of the tail cache: `peek` finds everything after it, the files have all before it. */
+  readonly cachedPosition: number
   /**
    * Returns a view of bytes inside one entry; null if they are not in memory. With `hold`, the
    * caller must release the view's block in `platform.blocks`. Without, the bytes stay valid for as
@@ -207,10 +216,14 @@ export interface LogReader {
    */
   read(position: number, length: number, hold?: boolean): Promise<Buffer>
   /**
-   * Reads a record at `position` whose length follows from its first `headLength` bytes. For random
-   * reads: it reads ahead only if the read continues the previous one. Rejects like `read`.
+   * Reads from the file of the segment at this position, verified by the caller's checksums instead
+   * of the entries'. Reports no damage. Rejects if the segment is trimmed.
    */
-  readSized(position: number, headLength: number, sizeOf: SizeOf): Promise<Buffer>
+  readSpans(segmentPosition: number, read: SpanRead): Promise<SpanResult>
+  /** Loads up to 1 MiB of a segment into the page cache. Never rejects. */
+  prefetch(position: number, length: number): Promise<void>
+  /** Resolves to the CRC that identifies the log up to an entry; null if it is not known. */
+  headerCrcAt(index: number): Promise<number | null>
   /**
    * Returns the result of one of these reads. If it hits a damaged entry, waits up to `timeoutMs`
    * for the repair.

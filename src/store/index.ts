@@ -85,6 +85,7 @@ export type { BucketWait } from './read/bucketWait.ts'
 export { findTimers } from './read/findTimers.ts'
 export { forkedMessages } from './read/forkedMessages.ts'
 export { deletedKey } from './read/lastMessages.ts'
+export { PRELOAD_MESSAGES } from './read/lookups.ts'
 export {
   type MessageFilter,
   type PullRequest,

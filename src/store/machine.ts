@@ -14,6 +14,8 @@ import type { StoreCounters } from './counters.ts'
 import { topicSeed } from './keyHash.ts'
 import type { KeyIndex } from './keys/keyIndex.ts'
 import { addKeys } from './keys/keySink.ts'
+import { NO_STORE_TIMES, type StoreTimes } from './pages/pageBlock.ts'
+import type { PageIndex } from './pages/pageIndex.ts'
 import type { ConsumeQueue } from './queues/consumeQueue.ts'
 import type { QueueTable } from './queues/queueTable.ts'
 import { isCopy } from './state/relocated.ts'
@@ -54,6 +56,7 @@ export interface MachineHost {
   readonly tables: Tables
   /** null if messageIndexEnable is off. */
   readonly index: KeyIndex | null
+  readonly pages: PageIndex
   readonly appender: Appender
   readonly counters: StoreCounters
   readonly delayLevelsMs: readonly number[]
@@ -130,15 +133,17 @@ export class Machine implements QueueChanges {
     counters.appliedEntries += 1
     const own = this.#host.appender.appliedEntry(entry.index, entry.term)
     let results = NO_RESULTS
+    let times = NO_STORE_TIMES
     if (entry.kind === EntryKind.messages) {
       const hasCommands = (entry.flags & FLAG_COMMANDS_TRAILER) !== 0
       const end = hasCommands ? trailerStart(entry.bytes, ENTRY_HEADER_BYTES) : entry.bytes.length
-      this.#applyMessages(entry, end)
+      times = this.#applyMessages(entry, end)
       if (hasCommands) results = this.#readCommands(entry, end, entry.bytes.length - 4, fresh)
     } else if (entry.kind === EntryKind.commands && (fresh || this.#rebuilds(entry))) {
       results = this.#readCommands(entry, ENTRY_HEADER_BYTES, entry.bytes.length, fresh)
     } else if (fresh && (entry.flags & FLAG_FORK) !== 0)
       tables.epochs.forked((entry.flags & FLAG_DENSE) !== 0 ? 'dense' : 'leap', entry.timeMs)
+    this.#host.pages.add(entry, times)
     this.appliedIndex = entry.index
     if (this.#ends.length > 0 && entry.index >= this.#restored.tables) this.#finalizeEnds()
     if (fresh) {
@@ -150,7 +155,7 @@ export class Machine implements QueueChanges {
     }
   }
 
-  #applyMessages(entry: Entry, end: number): void {
+  #applyMessages(entry: Entry, end: number): StoreTimes {
     const { queues, index, counters } = this.#host
     const message = this.#message
     const bytes = entry.bytes
@@ -161,6 +166,7 @@ export class Machine implements QueueChanges {
     invariant(intoQueues || !fresh, 'the tables never lag behind the queues')
     const intoIndex = index !== null && entry.index > this.#restored.keys
     let at = ENTRY_HEADER_BYTES
+    let [earliestMs, latestMs] = NO_STORE_TIMES
     for (let i = 0; i < entry.count; i++) {
       const problem = message.read(bytes, at, end)
       if (problem !== null)
@@ -170,6 +176,8 @@ export class Machine implements QueueChanges {
           `entry ${entry.index}: a message at ${entry.position + at} has the physical offset ${message.physicalOffset}`
         )
       }
+      earliestMs = Math.min(earliestMs, message.storeTimestamp)
+      latestMs = Math.max(latestMs, message.storeTimestamp)
       message.scanProperties()
       if (intoQueues && belongsToQueue(message.sysFlag)) {
         const queue = queues.obtainByBytes(
@@ -195,6 +203,7 @@ export class Machine implements QueueChanges {
       counters.putMessages += entry.count
       counters.putBytes += end - ENTRY_HEADER_BYTES
     }
+    return [earliestMs, latestMs]
   }
 
   #appendUnit(entry: Entry, queue: ConsumeQueue): void {

@@ -15,6 +15,8 @@ import { dumpState } from './checkpoint/stateDump.ts'
 import type { StoreCounters } from './counters.ts'
 import { FeatureLevel } from './featureLevel.ts'
 import { Machine } from './machine.ts'
+import { PageIndex } from './pages/pageIndex.ts'
+import { PageReader } from './pages/pageReader.ts'
 import { CompactedLookups } from './read/compactedLookups.ts'
 import { ReadableQueues } from './read/readableQueues.ts'
 import { Reader } from './read/reader.ts'
@@ -83,6 +85,7 @@ export class OpenedStore implements StateMachine {
   readonly #scrubber: Scrubber
   readonly #trimmer: Trimmer
   readonly #forkStart: ForkStart
+  readonly #pages: PageIndex
   readonly #wholeLog: WholeLog
   readonly #tiered: TieredStore | null
   #node: RaftNode | null = null
@@ -119,8 +122,11 @@ export class OpenedStore implements StateMachine {
       },
       parts.entryBytesMax
     )
+    const pages = new PageIndex({ ...parts, clock, disk, log })
+    this.#pages = pages
     this.#machine = new Machine(
       {
+        pages,
         queues,
         tables,
         index,
@@ -139,7 +145,8 @@ export class OpenedStore implements StateMachine {
     const machine = this.#machine
     const unindexed = { before: restored.unindexedBefore }
     const bucket = () => this.#tiered?.reader ?? null
-    const whole = new WholeLog({ tables, unindexed, log, bucket })
+    const pageReader = new PageReader(pages, log, blocks)
+    const whole = new WholeLog({ tables, pageReader, unindexed, log, bucket })
     this.#wholeLog = whole
     const shared = {
       ...parts,
@@ -152,6 +159,8 @@ export class OpenedStore implements StateMachine {
       node,
       log,
       whole,
+      pages,
+      pageReader,
       appliedPosition: () => machine.appliedPosition
     }
     const lookups = new CompactedLookups(shared)
@@ -260,6 +269,7 @@ export class OpenedStore implements StateMachine {
     this.featureLevel.throwIfUnsupported()
     this.#started = true
     await this.retention.start()
+    await this.#pages.start()
     await this.node.start()
     this.#checkpoints.start()
     this.#repair.start()
@@ -391,6 +401,7 @@ export class OpenedStore implements StateMachine {
     await this.#scrubber.stop()
     await this.#repair.stop()
     await this.#trimmer.stop()
+    await this.#pages.stopBackfill()
     await this.node.stop(options)
     this.appender.close()
     try {
@@ -406,6 +417,7 @@ export class OpenedStore implements StateMachine {
       )
     }
     await tieredStopped
+    await this.#pages.close()
     await index?.close()
     await files.close()
     await state.close()

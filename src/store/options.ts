@@ -12,7 +12,7 @@ import type { OpenTieredStore } from './retention/tieredService.ts'
 export interface StoreOptions {
   platform: Platform
   logger: Logger
-  /** [storePathRootDir] Contains `raft`, `consumequeue`, `index` and `state`. */
+  /** [storePathRootDir] Contains `raft`, `consumequeue`, `index`, `pages` and `state`. */
   directory: string
   /** Options of the Raft node. The store adds directory, appliedIndex, platform and logger. */
   raft: Omit<RaftOptions, 'platform' | 'logger' | 'directory' | 'appliedIndex'>

@@ -8,7 +8,7 @@ import { StateOpenError } from './database/keyValueStore.ts'
  */
 const ROCKETMQ = /^(commitlog|dledger-.+|config|rocksdbstore)$/
 /** Names that this store replaces or removes. */
-const WRITTEN = ['raft', 'state', 'consumequeue', 'index', 'lock', 'import', 'restore']
+const WRITTEN = ['raft', 'state', 'consumequeue', 'index', 'pages', 'lock', 'import', 'restore']
 /**
  * File with the number of bytes that other files permanently use on the disk
  * (retention/diskUsage.ts).

@@ -38,7 +38,7 @@ const MODULES = {
       'tagsCode.ts'
     ],
     layers: [
-      ...['database', 'storeOwner.ts', 'storeLock.ts', 'state', 'queues', 'keys'],
+      ...['database', 'storeOwner.ts', 'storeLock.ts', 'state', 'queues', 'keys', 'pages'],
       ...['values', 'metadata', 'epochs', 'tiered', 'locks', 'pop', 'light', 'keyed'],
       ...['compacted', 'timers', 'transactions', 'delays', 'expiry'],
       ...['tables', 'applied.ts', 'listeners.ts', 'featureLevel.ts'],

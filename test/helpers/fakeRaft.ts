@@ -2,6 +2,7 @@
  * An in-memory log with a node whose commits the test controls. Several nodes may share one log
  * (replicas), and the log survives when a node is replaced (restart, kill).
  */
+import type { SpanResult } from '../../src/platform/index.ts'
 import {
   type ChangeResult,
   ENTRY_HEADER_BYTES,
@@ -87,13 +88,17 @@ export class FakeLog implements LogReader {
     return Buffer.from(found)
   }
 
-  async readSized(
-    position: number,
-    headLength: number,
-    sizeOf: (head: Buffer) => number
-  ): Promise<Buffer> {
-    const size = sizeOf(await this.read(position, headLength))
-    return await this.read(position, size)
+  /** This log has no files, so the store reads every message through `peek` and `read`. */
+  readonly cachedPosition = 0
+
+  readSpans(): Promise<SpanResult> {
+    return Promise.reject(new Error('the log has no files'))
+  }
+
+  async prefetch(): Promise<void> {}
+
+  async headerCrcAt(): Promise<number | null> {
+    return null
   }
 
   async awaitingRepair<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {

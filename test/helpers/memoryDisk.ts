@@ -78,6 +78,8 @@ export class MemoryDisk {
    * coming.
    */
   shownBytes: number | null = null
+  /** Bytes that reads have asked for. */
+  readBytes = 0
   operations = 0
   /** Called before each operation takes effect: may be slow, may throw, may kill. */
   hook: ((operation: OperationInfo) => Promise<void> | undefined) | null = null
@@ -276,6 +278,7 @@ export class MemoryDisk {
   }
 
   read(inode: Inode, target: Buffer, offset: number, length: number, position: number): number {
+    this.readBytes += length
     const end = Math.min(position + length, inode.length)
     return end <= position ? 0 : inode.cached.copy(target, offset, position, end)
   }

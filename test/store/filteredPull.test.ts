@@ -107,7 +107,7 @@ t.test('data that is not in memory is read from the files, with the same result'
   t.strictSame(seen, expected)
   const checks = new BodyFilter(() => false)
   await pull(again.store, { filter: checks })
-  t.equal(checks.looks, 8, 'so many reads from the disk for one pull')
+  t.equal(checks.looks, 8 * 32, 'one pull reads eight lists from the disk')
   t.ok(again.store.counters.getFromDisk > 0)
   await again.store.stop()
 })

@@ -102,6 +102,34 @@ export async function openLeader(
   return opened
 }
 
+/** A store on the real log, as the leader of a group of one. */
+export async function openReal(
+  directory: string,
+  more: Partial<StoreOptions> = {}
+): Promise<WritableStore> {
+  const store = await openStore({
+    platform: createRealPlatform(),
+    logger: silentLogger,
+    directory,
+    raft: raftOptions(0),
+    deleteWhenHours: [],
+    diskMaxUsedPercent: 100,
+    diskForcePercent: 100,
+    diskFullPercent: 100,
+    checkpointIntervalMs: 20,
+    consumeQueueFileBytes: 100 * 20,
+    ...more
+  })
+  const ready = new Promise<void>(resolve =>
+    store.onRole(status => {
+      if (status.ready) resolve()
+    })
+  )
+  await store.start()
+  await ready
+  return store
+}
+
 export function raftOptions(
   port: number
 ): Omit<RaftOptions, 'platform' | 'logger' | 'directory' | 'appliedIndex'> {

@@ -13,31 +13,16 @@ import {
   StateOpenError,
   type WritableStore
 } from '../../src/store/index.ts'
-import { bodies, fingerprint, message, pull, raftOptions, send, Waiter } from './helpers.ts'
-
-async function open(directory: string, more = {}): Promise<WritableStore> {
-  const store = await openStore({
-    platform: createRealPlatform(),
-    logger: silentLogger,
-    directory,
-    raft: raftOptions(0),
-    deleteWhenHours: [],
-    diskMaxUsedPercent: 100,
-    diskForcePercent: 100,
-    diskFullPercent: 100,
-    checkpointIntervalMs: 20,
-    consumeQueueFileBytes: 100 * 20,
-    ...more
-  })
-  const ready = new Promise<void>(resolve =>
-    store.onRole(status => {
-      if (status.ready) resolve()
-    })
-  )
-  await store.start()
-  await ready
-  return store
-}
+import {
+  bodies,
+  fingerprint,
+  message,
+  openReal,
+  pull,
+  raftOptions,
+  send,
+  Waiter
+} from './helpers.ts'
 
 async function fill(store: WritableStore, count: number): Promise<void> {
   const waiters = Array.from({ length: count }, () => new Waiter())
@@ -54,13 +39,13 @@ async function fill(store: WritableStore, count: number): Promise<void> {
 
 t.test('messages and state are there after a restart, each once', async t => {
   const directory = join(t.testdir(), 'a store')
-  const store = await open(directory)
+  const store = await openReal(directory)
   await store.execute({ type: 'putValue', room: 'r', key: 'k', value: 'v' })
   for (let round = 0; round < 5; round++) await fill(store, 300)
   await store.offsets.commitAndWait({ group: 'G', topic: 'T', queueId: 1, offset: 77 })
   const before = await fingerprint(store)
   await store.stop()
-  const again = await open(directory)
+  const again = await openReal(directory)
   t.strictSame(await fingerprint(again), { ...(before as object), timeMs: again.tables.timeMs })
   t.equal(again.tables.consumerOffset('G', 'T', 1), 77)
   const waiter = await send(again, message('T', 0, 'after'))
@@ -73,7 +58,7 @@ t.test('messages and state are there after a restart, each once', async t => {
 
 t.test('a backlog that is scattered over the log is read without the bytes in between', async t => {
   const directory = t.testdir()
-  const store = await open(directory)
+  const store = await openReal(directory)
   const sent = Array.from({ length: 12 }, (_, i) => `m${i}`)
   for (const body of sent) {
     await send(store, message('Other', 0, 'x'.repeat(300_000)))
@@ -92,7 +77,7 @@ t.test('a backlog that is scattered over the log is read without the bytes in be
     return file
   }
   const disk = { ...real.disk, open: openCounted }
-  const again = await open(directory, { platform: { ...real, disk } })
+  const again = await openReal(directory, { platform: { ...real, disk } })
   t.teardown(() => again.stop())
   readBytes = 0
   t.strictSame(bodies(await pull(again, { offset: 0 })), sent)
@@ -101,7 +86,7 @@ t.test('a backlog that is scattered over the log is read without the bytes in be
 
 t.test('a large message, old ones from the disk, and the time of each', async t => {
   const directory = t.testdir()
-  const store = await open(directory, {
+  const store = await openReal(directory, {
     raft: { ...raftOptions(0), segmentBytes: 8 * 1024 * 1024, tailCacheBytes: 1024 * 1024 }
   })
   await fill(store, 30)
@@ -119,7 +104,7 @@ t.test('a large message, old ones from the disk, and the time of each', async t 
 t.test('old segments go through the log, and a restart keeps the new beginning', async t => {
   const directory = t.testdir()
   const options = { raft: { ...raftOptions(0), segmentBytes: 64 * 1024 }, fileReservedMs: 0 }
-  const store = await open(directory, options)
+  const store = await openReal(directory, options)
   for (let i = 0; i < 30; i++) await send(store, message('T', 0, 'x'.repeat(10_000)))
   t.equal(await store.cleanExpired(), true)
   while (store.runtime().logStartPosition === 0) await new Promise(resolve => setImmediate(resolve))
@@ -128,7 +113,7 @@ t.test('old segments go through the log, and a restart keeps the new beginning',
   t.match(await pull(store, { offset: 0 }), { status: 'OFFSET_TOO_SMALL', nextBeginOffset: min })
   t.equal((await pull(store, { offset: min, maxMessages: 1 })).messageCount, 1)
   await store.stop()
-  const again = await open(directory, options)
+  const again = await openReal(directory, options)
   t.equal(again.queues.minOffset('T', 0), min)
   t.equal((await pull(again, { offset: min, maxMessages: 1 })).messageCount, 1)
   t.equal((await send(again, message('T', 0, 'y'))).queueOffset, 30)
@@ -136,7 +121,9 @@ t.test('old segments go through the log, and a restart keeps the new beginning',
 })
 
 t.test('a message that fills a small segment is accepted, a larger one is rejected', async t => {
-  const store = await open(t.testdir(), { raft: { ...raftOptions(0), segmentBytes: 64 * 1024 } })
+  const store = await openReal(t.testdir(), {
+    raft: { ...raftOptions(0), segmentBytes: 64 * 1024 }
+  })
   const fixed = message('T', 0, '').body.length + 91 + 1
   const capacity = 64 * 1024 - 8 - 64 - 4 - fixed
   t.equal(store.append(message('T', 0, 'x'.repeat(capacity + 1)), new Waiter()), 'tooLarge')
@@ -157,7 +144,7 @@ t.test('a message that fills a small segment is accepted, a larger one is reject
 
 t.test('a state directory that another process holds is named in the error', async t => {
   const directory = t.testdir()
-  const store = await open(directory)
+  const store = await openReal(directory)
   await t.rejects(
     openStore({
       platform: createRealPlatform(),
@@ -214,13 +201,13 @@ t.test('a state database whose write failed is opened anew by the next one that 
 
 t.test('a log keeps the segment size that it was created with', async t => {
   const directory = t.testdir()
-  const store = await open(directory)
+  const store = await openReal(directory)
   await fill(store, 3)
   await store.stop()
   const { segmentBytes } = raftOptions(0)
   const lines: string[] = []
   const warn = (line: string) => lines.push(line)
-  const again = await open(directory, {
+  const again = await openReal(directory, {
     raft: { ...raftOptions(0), segmentBytes: segmentBytes * 2 },
     logger: { ...silentLogger, warn }
   })
@@ -233,7 +220,7 @@ t.test('a log keeps the segment size that it was created with', async t => {
 t.test('no group is created from a store that lacks the effects of trimmed entries', async t => {
   const directory = join(t.testdir(), 'store')
   const options = { platform: createRealPlatform(), logger: silentLogger, directory }
-  const store = await open(directory, { raft: { ...raftOptions(0), segmentBytes: 65_536 } })
+  const store = await openReal(directory, { raft: { ...raftOptions(0), segmentBytes: 65_536 } })
   for (let i = 0; i < 3; i++) await send(store, message('T', 0, `message ${i}`.padEnd(40_000)))
   const firstPosition = 65_536
   const firstIndex = await store.raft.log.indexAt(firstPosition)

@@ -111,6 +111,12 @@ export const storeCodes: LogCodes = {
     remedy:
       "No action is needed for consumers. Resend any acknowledged messages that were lost with the old log's tail."
   },
+  LMQ2060: {
+    level: 'warn',
+    summary: 'A block of the page index could not be written.',
+    remedy:
+      "Check the disk's free space and health. The block is built again when a reader needs it."
+  },
   LMQ2090: {
     level: 'warn',
     summary: 'The log has forked with `--offsets dense`, so lost queue offsets are used again.',

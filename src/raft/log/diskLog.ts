@@ -116,8 +116,9 @@ export class DiskLog extends ReadableLog implements RaftLog {
     await this.files.hardState.update({ recovering: false, bootId: this.#options.bootId })
   }
 
-  append(entries: readonly Entry[], writeSeq: number): void {
+  append(entries: readonly Entry[], writeSeq: number, isLeader = false): void {
     this.assertWritable()
+    this.segmentFiles.cachesAppends = isLeader
     this.files.configurations.beforeEntries()
     const { segmentBytes } = this.#options
     for (const entry of entries) {

@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../platform/index.ts'
 import { BLANK_BYTES, type EntryLocation } from '../core/index.ts'
 
 /**

@@ -12,6 +12,7 @@ export {
   entrySize,
   FLAG_DENSE,
   FLAG_FORK,
+  findHeader,
   isEntryValid,
   isHeaderValid,
   positionAfter,
@@ -52,7 +53,6 @@ export type {
   FlushMode,
   LogOptions,
   SegmentInfo,
-  SizeOf,
   VerifiedRange,
   WriteDone
 } from './types.ts'

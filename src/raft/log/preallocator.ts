@@ -297,16 +297,16 @@ export class Preallocator {
   async #zero(segment: ReturnType<Segments['last']>, from: number, length: number): Promise<void> {
     const file = await this.#segments.acquire(segment)
     try {
-      await this.#writeZeros(file, from, length)
+      await this.#writeZeros(file, from, length, this.#segments.cachesAppends)
       segment.preparedBytes = Math.max(segment.preparedBytes, from + length)
     } finally {
       this.#segments.release(segment)
     }
   }
 
-  #writeZeros(file: DiskFile, at: number, length: number): Promise<void> {
+  #writeZeros(file: DiskFile, at: number, length: number, isCached: boolean): Promise<void> {
     const zeros = [this.#zeros.subarray(0, length)]
-    if (this.#isSync) return this.#segments.append(file, zeros, at)
+    if (this.#isSync) return this.#segments.append(file, zeros, at, isCached)
     return this.#options.warm ? file.writeDurably(zeros, at) : file.write(zeros, at)
   }
 
@@ -322,7 +322,7 @@ export class Preallocator {
     const spare = this.#spare
     const length = Math.min(this.#zeros.length, spare.bytes - spare.done)
     if (length > 0) {
-      await this.#writeZeros(spare.file, spare.done, length)
+      await this.#writeZeros(spare.file, spare.done, length, false)
       spare.done += length
     }
     if (spare.done < spare.bytes) return length

@@ -1,3 +1,4 @@
+import type { SpanRead, SpanResult } from '../../platform/index.ts'
 import type { Fault, Faults, LogIndex, Truncation } from '../core/index.ts'
 import type { Entry } from './entry.ts'
 import type { KnownConfigurations } from './metadata/configurations.ts'
@@ -8,7 +9,6 @@ import type {
   LogStatistics,
   Recovery,
   SegmentInfo,
-  SizeOf,
   VerifiedRange,
   WriteDone
 } from './types.ts'
@@ -91,9 +91,10 @@ export interface RaftLog {
   /**
    * Appends entries, which must continue the log; throws if index, position or CRC chain do not.
    * They enter the tail cache immediately, and are written in one batch with all queued entries
-   * once the previous write has returned.
+   * once the previous write has returned. A leader's stay in the page cache, for consumers that
+   * lag.
    */
-  append(entries: readonly Entry[], writeSeq: number): void
+  append(entries: readonly Entry[], writeSeq: number, isLeader?: boolean): void
   /**
    * Removes the entries from `fromIndex` on: from memory immediately, from disk in queue order
    * (R-L5). With `forgets` some may have been acknowledged: the hard state first records that the
@@ -142,8 +143,12 @@ export interface RaftLog {
   peek(position: number, lengthBytes: number, hold?: boolean): Buffer | null
   /** Reads from memory or disk and verifies the whole entry's CRC. Rejects like `readEntries`. */
   read(position: number, lengthBytes: number, hold?: boolean): Promise<Buffer>
-  /** See LogReader.readSized. */
-  readSized(position: number, headBytes: number, sizeOf: SizeOf): Promise<Buffer>
+  /** See LogReader. */
+  readSpans(segmentPosition: number, read: SpanRead): Promise<SpanResult>
+  /** See LogReader. */
+  prefetch(position: number, length: number): Promise<void>
+  /** See LogReader. */
+  readonly cachedPosition: number
   /** See LogReader. */
   awaitingRepair<T>(read: () => Promise<T>, timeoutMs: number): Promise<T>
 

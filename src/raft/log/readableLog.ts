@@ -1,4 +1,10 @@
-import { collectedBlocks } from '../../platform/index.ts'
+import {
+  collectedBlocks,
+  type DiskFile,
+  readSpans,
+  type SpanRead,
+  type SpanResult
+} from '../../platform/index.ts'
 import type { Faults, LogIndex } from '../core/index.ts'
 import type { Entry } from './entry.ts'
 import { LogError } from './errors.ts'
@@ -12,15 +18,7 @@ import { verifyRange } from './repair/verify.ts'
 import type { Segments } from './segments.ts'
 import { SnapshotAccess } from './snapshots/shipping.ts'
 import { TailCache } from './tailCache.ts'
-import type {
-  Fault,
-  HardState,
-  LogOptions,
-  Recovery,
-  SegmentInfo,
-  SizeOf,
-  VerifiedRange
-} from './types.ts'
+import type { Fault, HardState, LogOptions, Recovery, SegmentInfo, VerifiedRange } from './types.ts'
 
 /** The read side of a log, from memory or disk. RaftLog documents the members. */
 export abstract class ReadableLog {
@@ -82,6 +80,10 @@ export abstract class ReadableLog {
     return this.hardState.start.position
   }
 
+  get cachedPosition(): number {
+    return this.tail.entry(this.tail.first)?.position ?? this.endPosition
+  }
+
   segments(): SegmentInfo[] {
     return this.segmentFiles.infos(this.endPosition)
   }
@@ -131,8 +133,29 @@ export abstract class ReadableLog {
     return this.reader.bytes(position, lengthBytes, hold)
   }
 
-  readSized(position: number, headBytes: number, sizeOf: SizeOf): Promise<Buffer> {
-    return this.reader.sizedBytes(position, headBytes, sizeOf)
+  readSpans(segmentPosition: number, read: SpanRead): Promise<SpanResult> {
+    return this.#withFileAt(segmentPosition, file => readSpans(file, read))
+  }
+
+  async prefetch(position: number, length: number): Promise<void> {
+    const inSegment = position % this.segmentFiles.segmentBytes
+    // The reads that follow meet the same error.
+    await this.#withFileAt(position, async file => file.prefetch?.(inSegment, length)).catch(
+      () => {}
+    )
+  }
+
+  async #withFileAt<T>(position: number, work: (file: DiskFile) => Promise<T>): Promise<T> {
+    this.assertOpen()
+    const segment = this.segmentFiles.at(position)
+    if (segment === null)
+      throw new LogError('LMQ_LOG_NOT_THERE', `there is no segment at ${position}`)
+    const file = await this.segmentFiles.acquire(segment)
+    try {
+      return await work(file)
+    } finally {
+      this.segmentFiles.release(segment)
+    }
   }
 
   awaitingRepair<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {

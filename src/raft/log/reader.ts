@@ -23,20 +23,13 @@ import type { IndexFile } from './indexFile.ts'
 import type { Segments } from './segments.ts'
 import { ignoreShortage } from './shortage.ts'
 import type { TailCache } from './tailCache.ts'
-import type { Fault, SizeOf } from './types.ts'
+import type { Fault } from './types.ts'
 
-/** Bytes per read from the disk; all complete entries in it are used. */
-const READ_BYTES = 1024 * 1024
+/** Limit of a read of consecutive entries, bytes. */
+const READ_BYTES_MAX = 1024 * 1024
 /**
- * Bytes per random read. A smaller read costs the same, and the following entries are seldom
- * needed.
- */
-const RANDOM_READ_BYTES = 16 * 1024
-/** A read this close after the previous one counts as its continuation. */
-const SEQUENTIAL_BYTES = 128 * 1024
-const RECENT_BLOCKS = 8
-/**
- * Smallest size that a cached block counts with, so that their number stays small enough to search.
+ * Smallest read by position, bytes. It costs about as much as the search for its first entry, and
+ * keeps the number of cached blocks small enough to search.
  */
 const BLOCK_BYTES_MIN = 64 * 1024
 
@@ -76,7 +69,7 @@ export interface LogReaderHost {
 
 /**
  * Reads entries that are not in the tail cache from the disk, through a bounded cache of blocks.
- * Verifies every CRC.
+ * Verifies every CRC. The store reads messages this way only where its page index cannot.
  */
 export class EntryReader {
   readonly #host: LogReaderHost
@@ -125,17 +118,10 @@ export class EntryReader {
 
   /** See RaftLog.read. */
   async bytes(position: number, lengthBytes: number, hold: boolean): Promise<Buffer> {
-    return sliceOf(await this.#entryAt(position, false, hold), position, lengthBytes)
+    return sliceOf(await this.#entryAt(position, hold), position, lengthBytes)
   }
 
-  /** See LogReader.readSized. */
-  async sizedBytes(position: number, headBytes: number, sizeOf: SizeOf): Promise<Buffer> {
-    const entry = await this.#entryAt(position, true, false)
-    return sliceOf(entry, position, sizeOf(sliceOf(entry, position, headBytes)))
-  }
-
-  /** With `scattered` there is no read-ahead, unless the entry closely follows an earlier read. */
-  async #entryAt(position: number, isRandomAccess: boolean, hold: boolean): Promise<Entry> {
+  async #entryAt(position: number, hold: boolean): Promise<Entry> {
     const known = this.#entryInMemory(position)
     if (known !== null) return this.#lend(known, hold)
     this.#host.assertOpen()
@@ -144,10 +130,9 @@ export class EntryReader {
     if (pending !== null) {
       // That read may fail because of another entry, and the log may be truncated in the meantime.
       await pending.catch(() => {})
-      return await this.#entryAt(position, isRandomAccess, hold)
+      return await this.#entryAt(position, hold)
     }
-    const ahead = !isRandomAccess || this.#isSequential(location)
-    const block = await this.#loadAndHold(location, ahead)
+    const block = await this.#loadAndHold(location)
     const entry = entryIn(block, position)
     if (entry !== null) this.#lend(entry, hold)
     this.#release(block)
@@ -176,25 +161,17 @@ export class EntryReader {
     return null
   }
 
-  #isSequential({ position }: EntryLocation): boolean {
-    const isNear = (read: { readonly position: number; readonly end: number }): boolean =>
-      read.position < position && position - read.end < SEQUENTIAL_BYTES
-    for (const loading of this.#loading) if (isNear(loading)) return true
-    return this.#blocks.slice(-RECENT_BLOCKS).some(isNear)
-  }
-
   /**
    * Loads a block and holds it once more for the caller, because later blocks may push it out of
    * the cache.
    */
-  async #loadAndHold(location: EntryLocation, ahead: boolean): Promise<Block> {
-    const bytesMax = ahead ? READ_BYTES : RANDOM_READ_BYTES
-    const block = this.#load(location, bytesMax, ahead).then(read => {
+  async #loadAndHold(location: EntryLocation): Promise<Block> {
+    const block = this.#load(location, BLOCK_BYTES_MIN, true).then(read => {
       this.#host.tail.blocks.hold(read.memory)
       this.#addToCache(read)
       return read
     })
-    const end = location.position + Math.max(location.sizeBytes, bytesMax)
+    const end = location.position + Math.max(location.sizeBytes, BLOCK_BYTES_MIN)
     const loading = { position: location.position, end, block }
     this.#loading.add(loading)
     try {
@@ -205,7 +182,11 @@ export class EntryReader {
   }
 
   async entriesFrom(index: number, bytesMax: number): Promise<readonly Entry[]> {
-    const block = await this.#load(await this.locate(index), Math.min(bytesMax, READ_BYTES), false)
+    const block = await this.#load(
+      await this.locate(index),
+      Math.min(bytesMax, READ_BYTES_MAX),
+      false
+    )
     return block.entries
   }
 
@@ -338,7 +319,7 @@ export class EntryReader {
     const left = segment.firstPosition + segments.segmentBytes - position
     const needed = Math.max(sizeBytes, Math.min(bytesMax, left))
     // All of one size, so that they can be reused.
-    const blockBytes = Math.min(READ_BYTES, segments.segmentBytes)
+    const blockBytes = Math.min(BLOCK_BYTES_MIN, segments.segmentBytes)
     return reused && needed <= blockBytes
       ? tail.blocks.take(blockBytes).subarray(0, needed)
       : Buffer.allocUnsafeSlow(needed)

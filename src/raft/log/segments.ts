@@ -56,6 +56,8 @@ export class Segments {
   readonly directory: string
   /** Called when the spare was put to use. */
   onSpareTaken: () => void = () => {}
+  /** Whether appends stay in the page cache, which costs CPU time. */
+  cachesAppends = false
   #open = 0
 
   constructor(disk: Disk, directory: string, segmentBytes: number) {
@@ -206,9 +208,16 @@ export class Segments {
    * Appends durably, where nothing or zeros follow in the last block. Such an append may fill a
    * whole block with zeros, which must not reach beyond the segment.
    */
-  append(file: DiskFile, buffers: readonly Buffer[], inSegment: number): Promise<void> {
+  append(
+    file: DiskFile,
+    buffers: readonly Buffer[],
+    inSegment: number,
+    isCached = this.cachesAppends
+  ): Promise<void> {
     const fits = this.segmentBytes % APPEND_BLOCK_BYTES === 0
-    return fits ? file.appendDurably(buffers, inSegment) : file.writeDurably(buffers, inSegment)
+    return fits
+      ? file.appendDurably(buffers, inSegment, isCached)
+      : file.writeDurably(buffers, inSegment)
   }
 
   /** Deletes the last segment once its file is no longer in use. */

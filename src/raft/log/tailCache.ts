@@ -59,6 +59,7 @@ export class TailCache {
   /** Returns the last entry that begins at or before `position`; 0 if that is before `first`. */
   indexAt(position: number): number {
     const { first } = this
+    if (position < (this.#entries[this.#head]?.position ?? 0)) return 0
     const count = partitionPoint(
       this.#last - first + 1,
       at => this.entry(first + at)!.position <= position

@@ -184,6 +184,3 @@ export interface LogOptions {
   /** Units of 32 bytes in an index file. Default 1 048 576. */
   readonly unitsPerIndexFile?: number
 }
-
-/** Returns the length of a record by its first bytes. */
-export type SizeOf = (head: Buffer) => number

@@ -179,7 +179,7 @@ export class Proposer {
     proposal.seal(placement.positionBytes + ENTRY_HEADER_BYTES, timeMs)
     const { bytes, kind, flags, count } = proposal
     const entry = this.#seal(bytes, placement, kind, flags, count, timeMs)
-    this.#log.append([entry], writeSeq)
+    this.#log.append([entry], writeSeq, true)
     proposal.appended(placement.index, placement.term)
     return entry
   }
@@ -199,7 +199,7 @@ export class Proposer {
       0,
       timeMs
     )
-    this.#log.append([entry], writeSeq)
+    this.#log.append([entry], writeSeq, true)
     return entry
   }
 

@@ -18,7 +18,7 @@ import { RECORD_TYPES, type Tables } from '../tables/tables.ts'
 import type { MetaRecord } from './metaRecord.ts'
 
 /** Directories of the files that are derived from the log. */
-export const DERIVED_NAMES: ReadonlySet<string> = new Set(['consumequeue', 'index'])
+export const DERIVED_NAMES: ReadonlySet<string> = new Set(['consumequeue', 'index', 'pages'])
 export const FIRST_KEY = Buffer.from([0])
 export const LAST_KEY = Buffer.from([255])
 /**

@@ -13,7 +13,7 @@ import { assertIsStore } from './checkStore.ts'
 import { OfflineNode } from './offlineNode.ts'
 
 /** Directories of the store with derived files. */
-export const DERIVED_DIRECTORIES = ['state', 'consumequeue', 'index'] as const
+export const DERIVED_DIRECTORIES = ['state', 'consumequeue', 'index', 'pages'] as const
 
 export interface RebuildOptions extends Pick<StoreOptions, 'openState'> {
   readonly platform: Platform

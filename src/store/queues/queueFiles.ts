@@ -17,8 +17,8 @@ import { type ConsumeQueue, UNIT_BYTES, type UnitSpan } from './consumeQueue.ts'
 import { FileCache } from './fileCache.ts'
 import { type BlockGeometry, checkedCrc, type QueueChecksums } from './queueChecks.ts'
 
-/** 10 MiB. */
-const BLOCKS_MAX = 512
+/** Up to 40 MiB. Each queue that is catching up needs one. */
+const BLOCKS_MAX = 2048
 /**
  * A checkpoint of 2000 queues takes 348 ms of CPU, or 536 ms if each file has to be opened again.
  */

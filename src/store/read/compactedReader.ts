@@ -98,13 +98,19 @@ export class CompactedReader {
     let bytes = 0
     let next = latestMessages.length < max ? start : latestMessages.at(-1)!.offset + 1
     let position = this.#host.log().committedPosition
-    for (const last of latestMessages) {
-      if (tagHashes !== null && !tagHashes.has(last.tags)) continue
+    const tagged = latestMessages.filter(({ tags }) => tagHashes?.has(tags) ?? true)
+    let unused: Buffer[] = []
+    for (const [i, last] of tagged.entries()) {
       const isFull = chunks.length >= count || (bytes > 0 && bytes + last.size > bytesMax)
       const isFirst = last === latestMessages[0]
       const ends = isFull || last.offset - offset >= maxSpan || (filter?.work ?? 0) > workMax
-      const message = ends && !isFirst ? null : await this.#read(request, queue, last, bytes === 0)
-      if (message === null) {
+      if (ends && !isFirst) unused = []
+      else if (unused.length === 0) {
+        const batch = tagged.slice(i, i + Math.max(1, count - chunks.length))
+        unused = await this.#read(request, queue, firstWithin(batch, bytesMax - bytes), bytes === 0)
+      }
+      const message = unused.shift()
+      if (message === undefined) {
         next = last.offset
         break
       }
@@ -140,33 +146,45 @@ export class CompactedReader {
   }
 
   /**
-   * Resolves to null if the copy has been relocated again. If it is unreadable, rejects for the
-   * first message of a response and resolves to null for the others, which the client pulls again.
+   * Resolves to the first of these messages, up to one that is unreadable or has been relocated
+   * again. Rejects if the first message of a response is unreadable.
    */
   async #read(
     request: PullRequest,
     queue: ReadableQueue,
-    { offset, position, size }: LastMessage,
+    batch: readonly LastMessage[],
     isFirst: boolean
-  ): Promise<Buffer | null> {
-    const log = this.#host.log()
+  ): Promise<Buffer[]> {
+    const { offset, position } = batch[0]!
+    const positions = batch.map(last => last.position)
+    const lengths = batch.map(last => last.size)
     try {
-      const read = (): Promise<Buffer> => log.read(position, size)
-      const timeoutMs = isFirst ? (request.repairTimeoutMs ?? 0) : 0
-      const message = originalOf(
-        log.peek(position, size) ?? (await log.awaitingRepair(read, timeoutMs))
+      const options = isFirst ? request : { ...request, repairTimeoutMs: 0 }
+      const copies = await this.#host.whole.readEach({ positions, lengths }, options)
+      const messages = copies.map(copy => originalOf(copy))
+      const wrong = messages.findIndex(
+        (each, i) => firstMismatch(each, queue, batch[i]!.offset) >= 0
       )
-      if (firstMismatch(message, queue, offset) === -1) return message
+      if (wrong !== 0) return wrong < 0 ? messages : messages.slice(0, wrong)
       throw new Error(
         `${queue.topic}/${queue.queueId}: the copy of ${offset} is not at ${position}`
       )
     } catch (error) {
-      if (!isFirst) return null
+      if (!isFirst) return []
       const [now] = await this.#host.lastMessages.relocated(queue, offset, offset + 1, 1)
-      if (now?.position !== position) return null
+      if (now?.position !== position) return []
       throw error
     }
   }
+}
+
+/** Returns the first messages that fit into `bytesMax`, at least one. */
+function firstWithin(messages: readonly LastMessage[], bytesMax: number): LastMessage[] {
+  let bytes = 0
+  return messages.filter(({ size }, i) => {
+    bytes += size
+    return i === 0 || bytes <= bytesMax
+  })
 }
 
 function withZeroMinOffset(result: PullResult): PullResult {

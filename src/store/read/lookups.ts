@@ -3,14 +3,14 @@
  * rare, so promises are fine here.
  */
 
-import { type Blocks, type Clock, reasonOf } from '../../platform/index.ts'
+import { type Blocks, reasonOf } from '../../platform/index.ts'
 import {
   getStoreTimestamp,
   getUint32,
   NO_GAPS,
   STORED_MESSAGE_FIXED_BYTES
 } from '../../protocol/index.ts'
-import { ENTRY_HEADER_BYTES, EntryKind, type LogReader } from '../../raft/index.ts'
+import { ENTRY_HEADER_BYTES, EntryKind } from '../../raft/index.ts'
 import type { KeyValueStore } from '../database/keyValueStore.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import { decodeUnit, type QueueUnit, UNIT_BYTES, UnitSpan } from '../queues/consumeQueue.ts'
@@ -28,10 +28,14 @@ import { BucketWait, limited } from './bucketWait.ts'
 import { hashesOf, KeyCandidates, type KeySelection } from './keyCandidates.ts'
 import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'
 import { NOT_INDEXED, type ReadableQueue, type ReadableQueues } from './readableQueues.ts'
+import { SingleMessages, type SingleMessagesHost } from './singleMessages.ts'
 import { estimateStoreTime, rangeOfTime } from './tieredTimes.ts'
 import type { WholeLog } from './wholeLog.ts'
 
 const MESSAGE_HEAD_BYTES = 40
+/** Number of messages that one `preload` reads, and the size above which it omits one. */
+export const PRELOAD_MESSAGES = 64
+const PRELOAD_BYTES_MAX = 64 * 1024
 /** How long a round of work for many consumers waits for the bucket, ms. */
 const ROUND_WAIT_MS = 500
 /** Limit of the search for an entry with messages. */
@@ -74,14 +78,12 @@ export interface KeyQueryResult {
   lastUpdatePhysicalOffset: number
 }
 
-export interface LookupsHost {
-  readonly clock: Clock
+export interface LookupsHost extends SingleMessagesHost {
   readonly blocks: Blocks
   readonly queues: QueueTable
   readonly readable: ReadableQueues
   readonly state: KeyValueStore
   readonly index: KeyIndex | null
-  log(): LogReader
   readonly whole: WholeLog
   readonly tables: Tables
   readonly pullLimits: PullLimits
@@ -91,11 +93,13 @@ export interface LookupsHost {
 
 export class Lookups {
   readonly #host: LookupsHost
+  readonly #singles: SingleMessages
   /** Cached, because it takes a read for each queue. Only a trim changes it. */
   #earliest = { position: 0, timeMs: -1 }
 
   constructor(host: LookupsHost) {
     this.#host = host
+    this.#singles = new SingleMessages(host)
   }
 
   /** End of the last applied entry in the log, bytes. */
@@ -127,13 +131,28 @@ export class Lookups {
   peekMessage(position: number): Buffer | null {
     const [current = position] = this.#host.tables.collect('copyOf', position)
     try {
-      const head = this.#isLocal(current) ? this.#peek(current, MESSAGE_HEAD_BYTES) : null
-      const message = head && this.#checked(this.#peek(current, messageSize(head)), current)
+      if (!this.#isLocal(current)) return null
+      const head = this.#peek(current, MESSAGE_HEAD_BYTES)
+      const bytes = head ? this.#peek(current, messageSize(head)) : this.#singles.peek(current)
+      const message = this.#checked(bytes, current)
       return message && originalOf(message)
     } catch {
       // No message starts at this position.
       return null
     }
+  }
+
+  /**
+   * Reads up to `PRELOAD_MESSAGES` local messages as one list, for a caller that then looks them up
+   * one after the other. Never rejects: those lookups report errors.
+   */
+  async preload(positions: readonly number[]): Promise<void> {
+    const { cachedPosition } = this.#host.log()
+    const reads: Promise<unknown>[] = []
+    for (const position of positions.slice(0, PRELOAD_MESSAGES))
+      if (position < cachedPosition && this.#isLocal(position))
+        reads.push(this.#singles.load(position, PRELOAD_BYTES_MAX))
+    await Promise.allSettled(reads)
   }
 
   /** Returns a view that nothing holds but the log's own cache. */
@@ -163,9 +182,7 @@ export class Lookups {
 
   /** Like `messageAt` on the local disk, for a guessed position: reads no more than `bytes`. */
   async messageOfSize(position: number, bytes: number): Promise<Buffer | null> {
-    const found = await this.#localMessage(position, REPAIR_TIMEOUT_MS, () => bytes).catch(
-      () => null
-    )
+    const found = await this.#localMessage(position, REPAIR_TIMEOUT_MS, bytes).catch(() => null)
     return found !== null && messageSize(found) === bytes ? found : null
   }
 
@@ -212,19 +229,12 @@ export class Lookups {
   async #localMessage(
     position: number,
     timeoutMs: number,
-    sizeOf = messageSize
+    bytesMax?: number
   ): Promise<Buffer | null> {
     const log = this.#host.log()
     if (!this.#isLocal(position)) return null
-    const head = log.peek(position, MESSAGE_HEAD_BYTES)
-    const message =
-      head === null
-        ? await log.awaitingRepair(
-            () => log.readSized(position, MESSAGE_HEAD_BYTES, sizeOf),
-            timeoutMs
-          )
-        : log.peek(position, sizeOf(head))
-    return this.#checked(message, position)
+    const read = (): Promise<Buffer | null> => this.#singles.read(position, bytesMax)
+    return this.#checked(await log.awaitingRepair(read, timeoutMs), position)
   }
 
   /** Whether the head of a message at this position would be in the applied part of the log. */
@@ -339,16 +349,31 @@ export class Lookups {
     return this.storeTimeAt(topic, queueId, this.#host.readable.minOffset(topic, queueId))
   }
 
-  async #storeTime(queue: ReadableQueue, offset: number): Promise<number> {
-    const unit = await this.unitOf(queue, offset)
-    return unit === null ? -1 : await this.#storeTimeOf(unit.physicalOffset)
+  /** Whether a message was stored before `timeMs`. Reads it only if the index cannot tell. */
+  async #isStoredBefore(position: number, timeMs: number): Promise<boolean> {
+    const times = (await this.#host.pages.load(position))?.timesAt(position)
+    if (times && (timeMs <= times[0] || times[1] < timeMs)) return times[1] < timeMs
+    return (await this.#storeTimeOf(position)) < timeMs
   }
 
   async #storeTimeOf(position: number): Promise<number> {
-    const { whole } = this.#host
-    const read = (): Promise<Buffer> => whole.lookUp(position, STORE_TIME_PREFIX_BYTES)
-    const head = whole.peek(position, STORE_TIME_PREFIX_BYTES)
-    return getStoreTimestamp(head ?? (await whole.awaitingRepair(read, REPAIR_TIMEOUT_MS)), 0)
+    const { whole, pages } = this.#host
+    const times = (await pages.load(position))?.timesAt(position)
+    if (times && times[0] === times[1]) return times[0]
+    const read = (): Promise<Buffer> => this.#singles.readHead(position, STORE_TIME_PREFIX_BYTES)
+    try {
+      if (!whole.isRemote(position)) {
+        const head = this.#peek(position, STORE_TIME_PREFIX_BYTES)
+        return getStoreTimestamp(
+          head ?? (await this.#host.log().awaitingRepair(read, REPAIR_TIMEOUT_MS)),
+          0
+        )
+      }
+    } catch (error) {
+      // The segment may have been deleted locally during the read.
+      if (!whole.isRemote(position)) throw error
+    }
+    return getStoreTimestamp(await whole.lookUp(position, STORE_TIME_PREFIX_BYTES), 0)
   }
 
   /** Returns the store time of the first message at or after an entry; -1 if none is near. */
@@ -392,13 +417,14 @@ export class Lookups {
   ): Promise<number> {
     const queue = this.#host.readable.find(topic, queueId)
     if (queue === undefined) return 0
-    let [low, high] = await this.#offsetsNear(queue, timestamp, boundary)
+    const fromMs = boundary === 'lower' ? timestamp : Math.floor(timestamp) + 1
+    let [low, high] = await this.#offsetsNear(queue, fromMs)
     while (low < high) {
       const middle = middleOf(queue, low, high)
-      const time = await this.#storeTime(queue, middle)
+      const unit = await this.unitOf(queue, middle)
       // Trimmed during the search: everything up to here is older than what is left.
-      const before = boundary === 'lower' ? time < timestamp : time <= timestamp
-      if (time < 0 || before) low = offsetAfter(queue, middle, 1)
+      if (unit === null || (await this.#isStoredBefore(unit.physicalOffset, fromMs)))
+        low = offsetAfter(queue, middle, 1)
       else high = middle
     }
     if (boundary === 'lower') return low
@@ -406,14 +432,9 @@ export class Lookups {
   }
 
   /** Returns bounds for `offsetByTime`, so that it reads at most one segment from the bucket. */
-  async #offsetsNear(
-    queue: ReadableQueue,
-    timestamp: number,
-    boundary: 'lower' | 'upper'
-  ): Promise<[low: number, high: number]> {
+  async #offsetsNear(queue: ReadableQueue, fromMs: number): Promise<[low: number, high: number]> {
     const { tables, whole } = this.#host
     if (!tables.tiered.isOn) return [queue.minOffset, queue.maxOffset]
-    const fromMs = boundary === 'lower' ? timestamp : timestamp + 1
     const [from, to] = rangeOfTime(tables.tiered, tables.trim.position, fromMs)
     if (from < whole.indexedPosition && isUnbuilt(queue, queue.minOffset))
       throw new Error(NOT_INDEXED)
@@ -516,6 +537,8 @@ export class Lookups {
           if (older < position) positions.push(older)
       }
       if (whole.isRemote(position)) whole.prefetch(positions.slice(at), 'lookUp')
+      else if (at % PRELOAD_MESSAGES === 0 && positions.length > 1)
+        await this.preload(positions.slice(at, at + query.maxMessages - count))
       // Wait for the repair of one damaged message per query at most.
       const timeoutMs = unreadable === 0 ? REPAIR_TIMEOUT_MS : 0
       const message = await this.#message(position, timeoutMs).catch((error: unknown) => {

@@ -12,6 +12,8 @@ export interface PullRequest {
   offset: number
   /** The reading group. Messages that are hidden from it are skipped (visibility.ts). */
   group?: string
+  /** Accounts take turns at the disk. Without one, groups do. */
+  account?: string
   /** At least 1. */
   maxMessages: number
   /**

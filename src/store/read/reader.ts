@@ -5,6 +5,7 @@
  */
 
 import { getQueueOffset, getStoreTimestamp } from '../../protocol/index.ts'
+import type { LogRanges } from '../pages/pageReader.ts'
 import type { Arrival } from '../queues/arrival.ts'
 import {
   UNIT_BYTES,
@@ -17,7 +18,6 @@ import { QueueDamagedError } from '../queues/queueFiles.ts'
 import { invariant } from '../state/table.ts'
 import { subjectIn, Visibility } from '../state/visibility.ts'
 import { firstMismatch, isMessageAt } from '../storedMessageView.ts'
-import { limited } from './bucketWait.ts'
 import { CompactedReader } from './compactedReader.ts'
 import {
   BULK_BYTES_MAX,
@@ -32,6 +32,7 @@ import { boundaryResult, boundaryStatus, emptyResult } from './pullResults.ts'
 import type { ReadableQueue } from './readableQueues.ts'
 import type { StoreReaderHost } from './readerHost.ts'
 import { Selection } from './selection.ts'
+import { splitChunks } from './wholeLog.ts'
 
 export const DEFAULT_PULL_LIMITS: PullLimits = {
   memoryBytes: 262_144,
@@ -43,10 +44,7 @@ export const DEFAULT_PULL_LIMITS: PullLimits = {
   filterUnits: 800
 }
 
-/**
- * Maximum number of messages that one pull reads from disk for its filter. A read may load a block
- * of 1 MiB.
- */
+/** Maximum number of lists of messages that one pull reads from disk for its filter. */
 const FILTER_READS_MAX = 8
 
 export class Reader {
@@ -55,6 +53,8 @@ export class Reader {
   readonly #span = new UnitSpan()
   readonly #openedMs: number
   readonly #compacted: CompactedReader
+  /** Messages before it count as old. Set for each span. */
+  #hotPosition = 0
 
   constructor(host: StoreReaderHost, limits: PullLimits) {
     this.#host = host
@@ -187,9 +187,9 @@ export class Reader {
     this.#host.counters.getFromDisk += 1
     do {
       const ended =
-        selection.lackedSize === 0
+        selection.lacked === null
           ? await this.#loadUnits(request, queue, selection)
-          : await this.#loadMessage(request, queue, selection)
+          : await this.#loadMessages(request, queue, selection, selection.lacked)
       // The topic was deleted meanwhile. There may be a new one with its name.
       if (queue.removed) return await this.pull(request)
       if (ended !== null) return ended
@@ -217,25 +217,23 @@ export class Reader {
   }
 
   /**
-   * Reads the message that the filter needs. Returns a result if it is the first one and was
-   * trimmed.
+   * Reads the messages that the filter needs. Returns a result if the pull's first one was trimmed.
    */
-  async #loadMessage(
+  async #loadMessages(
     request: PullRequest,
     queue: ReadableQueue,
-    selection: Selection
+    selection: Selection,
+    lacked: LogRanges
   ): Promise<PullResult | null> {
-    const log = this.#host.log()
-    const { lackedPosition: position, lackedSize: size } = selection
+    const position = lacked.positions[0]!
     const isFirst = selection.next === selection.first
-    selection.lackedSize = 0
+    selection.lacked = null
     selection.diskReads += 1
     try {
-      const timeoutMs = isFirst ? (request.repairTimeoutMs ?? 0) : 0
-      selection.read = await log.awaitingRepair(
-        () => this.#load(request, position, size, selection.isLackedScattered, true),
-        timeoutMs
-      )
+      const options = isFirst ? request : { ...request, repairTimeoutMs: 0 }
+      selection.loaded ??= new Map()
+      for (const [i, message] of (await this.#host.whole.readEach(lacked, options)).entries())
+        selection.loaded.set(lacked.positions[i]!, message)
       return null
     } catch (error) {
       // Return the messages before the unreadable position. The client pulls the rest again.
@@ -244,19 +242,6 @@ export class Reader {
       if (this.#host.whole.keptFrom(position) === position) throw error
       return await this.#skipDeleted(queue, position, Math.max(selection.next + 1, queue.minOffset))
     }
-  }
-
-  #load(
-    request: PullRequest,
-    position: number,
-    length: number,
-    isScattered: boolean,
-    hold?: boolean
-  ): Promise<Buffer> {
-    const { whole } = this.#host
-    if (isScattered && !whole.isRemote(position)) return whole.readScattered(position, length)
-    const wait = whole.isRemote(position) ? request.bucketWait : undefined
-    return limited(this.#host.log().read(position, length, hold), wait)
   }
 
   /**
@@ -274,7 +259,7 @@ export class Reader {
   /** Selects units in memory. Returns false if the first one, or a message to filter, is not. */
   #select(request: PullRequest, queue: ReadableQueue, selection: Selection): boolean {
     const span = this.#span
-    while (!selection.done && selection.lackedSize === 0 && selection.next < queue.maxOffset) {
+    while (!selection.done && selection.lacked === null && selection.next < queue.maxOffset) {
       const next = queue.gaps?.resolve(selection.next) ?? selection.next
       const spansUntil = request.maxSpan === undefined ? (request.spansGapsUntil ?? next) : 0
       if (next > selection.next && next > spansUntil) break
@@ -286,7 +271,7 @@ export class Reader {
       }
       this.#selectFromSpan(request, queue, span, selection)
     }
-    return selection.lackedSize === 0
+    return selection.lacked === null
   }
 
   /** Selects units until the response is full, the span ends, or a message must be read. */
@@ -302,9 +287,8 @@ export class Reader {
     const hides = visibility !== Visibility.OPEN
     const filter = hides ? this.#filterOf(request, queue, visibility) : (request.filter ?? null)
     const limits = this.#limits
-    const bytesMax = request.maxBytes ?? Number.MAX_SAFE_INTEGER
     const unitsMax = Math.max(limits.filterUnits, request.maxMessages)
-    const logEnd = this.#host.log().committedPosition
+    this.#hotPosition = this.#host.log().committedPosition - limits.hotDataBytes
     for (let i = 0; i < span.units; i++) {
       // A full response ends after its last message, as in RocketMQ.
       const isComplete =
@@ -323,8 +307,6 @@ export class Reader {
       const hasOtherTag = tagHashes !== null && !tagHashes.has(unitTagsLow(span.bytes, at))
       if (hasOtherTag || (hides && visibility.reasonAt(position) !== null)) {
         if (hasOtherTag) counters.withheld.filter += 1
-        // The filter may have had it read before it was hidden.
-        selection.read = null
         selection.skip(position)
         continue
       }
@@ -335,25 +317,20 @@ export class Reader {
           return
         }
         const passes = this.#passes(filter, position, size, selection)
-        if (passes === null) return
+        if (passes === null) {
+          this.#lack(request, visibility, span, i, selection)
+          return
+        }
         if (!passes) {
           if (request.filter) counters.withheld.filter += 1
           selection.skip(position)
           continue
         }
       }
-      if (selection.messages > 0) {
-        // Small pulls reduce the disk load. The bucket's messages are downloaded in whole blocks
-        // either way.
-        const old = logEnd - position > limits.hotDataBytes && !this.#host.whole.isRemote(position)
-        const { isBulk = false } = request
-        const bytes = isBulk ? BULK_BYTES_MAX : old ? limits.diskBytes : limits.memoryBytes
-        const count = isBulk ? request.maxMessages : old ? limits.diskCount : limits.memoryCount
-        const isFull = selection.messages >= Math.min(count, request.maxMessages)
-        if (isFull || selection.bytes + size > Math.min(bytes, bytesMax)) {
-          selection.done = true
-          return
-        }
+      const { messages, bytes } = selection
+      if (messages > 0 && !this.#fits(request, position, messages + 1, bytes + size)) {
+        selection.done = true
+        return
       }
       selection.add(position, size)
       if (!isPeek && selection.next > (queue.deliveredOffset ?? selection.next))
@@ -395,28 +372,61 @@ export class Reader {
     return emptyResult(PullStatus.NO_MATCHED_MESSAGE, queue, next)
   }
 
-  /** Returns null if the message is not in memory: it must be read first, or the pull is done. */
+  /** Returns null if the message is not in memory. */
   #passes(
     filter: MessageFilter,
     position: number,
     size: number,
     selection: Selection
   ): boolean | null {
-    const message = selection.read ?? this.#host.log().peek(position, size, true)
-    selection.read = null
-    if (message === null) {
-      if (selection.diskReads >= FILTER_READS_MAX) selection.done = true
-      else {
-        selection.lackedPosition = position
-        selection.lackedSize = size
-      }
-      return null
-    }
+    const loaded = selection.loaded?.get(position)
+    const message = loaded ?? this.#host.log().peek(position, size, true)
+    if (message === null) return null
     const before = filter.work
     const passes = filter.matches(message, 0)
     selection.work += filter.work - before
-    this.#host.blocks.release(message)
+    if (loaded === undefined) this.#host.blocks.release(message)
     return passes
+  }
+
+  /**
+   * Requests the span's messages from unit `from` on for the filter, or ends the pull. It requests
+   * only as many as fit into the response, because the next pull would read the rest again.
+   */
+  #lack(
+    request: PullRequest,
+    visibility: Visibility,
+    span: UnitSpan,
+    from: number,
+    selection: Selection
+  ): void {
+    const lacked = { positions: [] as number[], lengths: [] as number[] }
+    let { messages, bytes } = selection
+    for (let i = from; i < span.units && selection.diskReads < FILTER_READS_MAX; i++) {
+      const at = span.at + i * UNIT_BYTES
+      const position = unitPosition(span.bytes, at)
+      const hasOtherTag = request.tagHashes?.has(unitTagsLow(span.bytes, at)) === false
+      if (hasOtherTag || visibility.reasonAt(position) !== null) continue
+      const size = unitSize(span.bytes, at)
+      bytes += size
+      if (++messages > 1 && !this.#fits(request, position, messages, bytes)) break
+      lacked.positions.push(position)
+      lacked.lengths.push(size)
+    }
+    if (lacked.positions.length === 0) selection.done = true
+    else selection.lacked = lacked
+  }
+
+  /** Whether a response may have so many messages and bytes, the last of them at `position`. */
+  #fits(request: PullRequest, position: number, messages: number, bytes: number): boolean {
+    const limits = this.#limits
+    if (messages > request.maxMessages || bytes > (request.maxBytes ?? bytes)) return false
+    if (request.isBulk === true) return bytes <= BULK_BYTES_MAX
+    // Small pulls reduce the disk load. The bucket's messages are downloaded in larger ranges
+    // either way.
+    return position < this.#hotPosition && !this.#host.whole.isRemote(position)
+      ? messages <= limits.diskCount && bytes <= limits.diskBytes
+      : messages <= limits.memoryCount && bytes <= limits.memoryBytes
   }
 
   #read(
@@ -432,11 +442,16 @@ export class Reader {
         behindBytes: Math.max(0, this.#host.log().committedPosition - selection.passedPosition)
       }
     }
+    const loaded = selection.loaded && selection.loadedChunk()
+    if (loaded !== null) return this.#found(queue, selection, [loaded])
     const log = this.#host.log()
     const chunks: Buffer[] = []
     for (let i = 0; i < selection.positions.length; i++) {
       const chunk = log.peek(selection.positions[i]!, selection.lengths[i]!, request.holdsChunks)
-      if (chunk === null) return this.#readCold(request, queue, selection, chunks)
+      if (chunk === null) {
+        if (request.holdsChunks) this.release(chunks)
+        return this.#readCold(request, queue, selection)
+      }
       chunks.push(chunk)
     }
     return this.#found(queue, selection, chunks)
@@ -445,35 +460,21 @@ export class Reader {
   async #readCold(
     request: PullRequest,
     queue: ReadableQueue,
-    selection: Selection,
-    chunks: Buffer[]
+    selection: Selection
   ): Promise<PullResult> {
-    const log = this.#host.log()
-    const { whole } = this.#host
-    const hold = request.holdsChunks
-    this.#host.counters.getFromDisk += 1
-    whole.prefetch(selection.positions, 'consume')
-    while (chunks.length < selection.positions.length) {
-      const position = selection.positions[chunks.length]!
-      const length = selection.lengths[chunks.length]!
-      try {
-        // Messages already in memory do not wait for a repair.
-        const timeoutMs = chunks.length === 0 ? (request.repairTimeoutMs ?? 0) : 0
-        const isScattered = selection.isScattered && !whole.isRemote(position)
-        const read = (): Promise<Buffer> => this.#load(request, position, length, isScattered, hold)
-        const chunk = isScattered ? null : log.peek(position, length, hold)
-        // A pull waits for the bucket once at most.
-        if (chunk === null && chunks.length > 0 && whole.isRemote(position)) break
-        chunks.push(chunk ?? (await log.awaitingRepair(read, timeoutMs)))
-      } catch (error) {
-        // Return the messages before the unreadable position. The client pulls the rest again.
-        if (chunks.length > 0) break
-        const kept = whole.keptFrom(position)
-        if (kept === position) throw error
-        // Skip only trimmed messages: the rest of the selection may still exist.
-        const last = selection.positions.findLastIndex(at => at < kept)
-        return await this.#skipDeleted(queue, position, selection.nexts[last]!)
-      }
+    const { whole, counters } = this.#host
+    counters.getFromDisk += 1
+    let chunks: Buffer[]
+    try {
+      // It may end before an unreadable position. The client pulls the rest again.
+      chunks = await whole.read(selection, request)
+    } catch (error) {
+      const position = selection.positions[0]!
+      const kept = whole.keptFrom(position)
+      if (kept === position) throw error
+      // Skip only trimmed messages: the rest of the selection may still exist.
+      const last = selection.positions.findLastIndex(at => at < kept)
+      return await this.#skipDeleted(queue, position, selection.nexts[last]!)
     }
     return this.#found(queue, selection, chunks)
   }
@@ -487,9 +488,9 @@ export class Reader {
     selection: Selection,
     chunks: readonly Buffer[]
   ): void {
-    for (let i = 0; i < chunks.length; i++) {
+    for (const [i, run] of splitChunks(chunks, selection.lengths).entries()) {
       const count = selection.counts[i]! - (i === 0 ? 0 : selection.counts[i - 1]!)
-      const problem = firstMismatch(chunks[i]!, queue, selection.nexts[i]! - count)
+      const problem = firstMismatch(run, queue, selection.nexts[i]! - count)
       if (problem !== -1)
         throw this.#host.queues.damaged(queue, problem, 'point to the wrong messages')
     }
@@ -498,14 +499,23 @@ export class Reader {
   #found(queue: ReadableQueue, selection: Selection, chunks: Buffer[]): PullResult {
     if (selection.cold && selection.first < queue.checkedFrom)
       this.#assertBelongToQueue(queue, selection, chunks)
-    const last = chunks.length - 1
-    const whole = chunks.length === selection.positions.length
+    let last = -1
     let bytes = 0
-    for (let i = 0; i <= last; i++) {
-      // This fails the pull, not the member.
-      invariant(isMessageAt(chunks[i]!, 0, selection.positions[i]!), 'a unit points to a message')
-      bytes += chunks[i]!.length
+    for (const chunk of chunks) {
+      let at = 0
+      do {
+        // This fails the pull, not the member.
+        invariant(
+          isMessageAt(chunk, at, selection.positions[++last]!),
+          'a unit points to a message'
+        )
+        at += selection.lengths[last]!
+      } while (at < chunk.length)
+      bytes += chunk.length
     }
+    const whole = last === selection.positions.length - 1
+    const lastChunk = chunks.at(-1)!
+    const lastRunAt = lastChunk.length - selection.lengths[last]!
     const messageCount = selection.counts[last]!
     const lastAt = whole ? selection.lastPosition - selection.positions[last]! : 0
     const counters = this.#host.counters
@@ -522,7 +532,7 @@ export class Reader {
       messageCount,
       behindBytes:
         this.#host.log().committedPosition - selection.positions[last]! - selection.lengths[last]!,
-      lastStoreTimestamp: getStoreTimestamp(chunks[last]!, lastAt)
+      lastStoreTimestamp: getStoreTimestamp(lastChunk, lastRunAt + lastAt)
     }
   }
 }

@@ -1,7 +1,4 @@
-/** Mean distance between a queue's messages from which read-ahead is wasted, in bytes. */
-const SCATTERED_GAP_BYTES = 64 * 1024
-/** A single run below this size is no sign of a sequential reader. */
-const SHORT_RUN_BYTES = 4 * 1024
+import type { LogRanges } from '../pages/pageReader.ts'
 
 /** Messages selected by a pull, as runs of adjacent ones. */
 export class Selection {
@@ -27,28 +24,26 @@ export class Selection {
   /** Work of the filter for this pull, see `MessageFilter`. */
   work = 0
   diskReads = 0
-  /** Position and size of the message that the filter needs from the disk; size 0 if none. */
-  lackedPosition = 0
-  lackedSize = 0
-  /** The message at `lackedPosition` after it was read. */
-  read: Buffer | null = null
+  /** The next messages, which the filter needs from the disk; null if it needs none. */
+  lacked: LogRanges | null = null
+  /** The messages that were read for the filter and not rejected by it, by position. */
+  loaded: Map<number, Buffer> | null = null
 
   constructor(offset: number) {
     this.first = offset
     this.next = offset
   }
 
-  /** Whether the messages lie far apart in the log, as when many queues are written in turn. */
-  get isScattered(): boolean {
-    if (this.positions.length === 1) return this.bytes < SHORT_RUN_BYTES
-    const gapBytes = this.lastPosition - this.positions[0]! - this.bytes
-    return gapBytes > SCATTERED_GAP_BYTES * (this.messages - 1)
-  }
-
-  /** The same for the message that the filter needs, by its distance from the one before. */
-  get isLackedScattered(): boolean {
-    const passed = Number.isFinite(this.passedPosition) ? this.passedPosition : 0
-    return this.lackedPosition - Math.max(passed, this.lastPosition) > SCATTERED_GAP_BYTES
+  /** Returns a copy of the selected messages if the filter has read them all; otherwise null. */
+  loadedChunk(): Buffer | null {
+    const messages: Buffer[] = []
+    for (const [run, first] of this.positions.entries())
+      for (let at = first; at < first + this.lengths[run]!; at += messages.at(-1)!.length) {
+        const message = this.loaded?.get(at)
+        if (!message?.length) return null
+        messages.push(message)
+      }
+    return Buffer.concat(messages)
   }
 
   /** Adds the message of the next unit. */
@@ -82,5 +77,6 @@ export class Selection {
     this.next += 1
     this.units += 1
     this.passedPosition = position
+    this.loaded?.delete(position)
   }
 }

@@ -5,7 +5,7 @@ import {
   javaHash,
   MessageProperty
 } from '../../protocol/index.ts'
-import type { Lookups } from './lookups.ts'
+import { type Lookups, PRELOAD_MESSAGES } from './lookups.ts'
 import type { QueuePositions } from './queuePositions.ts'
 
 /** Maximum number of consume queue units that one query examines. */
@@ -51,8 +51,10 @@ export async function queryByTag(
   }
   const messages: Buffer[] = []
   let bytes = 0
-  for (const position of positions.sort((a, b) => b - a)) {
+  for (const [at, position] of positions.sort((a, b) => b - a).entries()) {
     if (messages.length === query.maxMessages || bytes >= RESULT_BYTES_MAX) break
+    if (at % PRELOAD_MESSAGES === 0)
+      await source.lookups.preload(positions.slice(at, at + query.maxMessages - messages.length))
     const message = await source.lookups.messageAt(position)
     if (message === null || tagOf(message) !== query.tag) continue
     messages.push(Buffer.from(message))

@@ -2,12 +2,19 @@
  * Reads the log by position: from disk, or from the group's bucket for positions before the local
  * start.
  */
-import { Mutex } from '../../platform/index.ts'
 import type { Entry, LogReader } from '../../raft/index.ts'
+import type { LogRanges, PageReader } from '../pages/pageReader.ts'
 import type { StoreTables } from '../tables/tables.ts'
+import { limited } from './bucketWait.ts'
+import type { PullRequest } from './pull.ts'
 
 /** The log as pulls need it. */
-export type MessageLog = Pick<LogReader, 'committedPosition' | 'peek' | 'read' | 'awaitingRepair'>
+export type MessageLog = Pick<LogReader, 'committedPosition' | 'peek'>
+
+type ReadOptions = Pick<
+  PullRequest,
+  'account' | 'group' | 'repairTimeoutMs' | 'bucketWait' | 'holdsChunks'
+>
 
 /** Consumers read in order; lookups by id, key or time read anywhere. */
 type Purpose = 'consume' | 'lookUp'
@@ -28,6 +35,7 @@ export interface BucketReader {
 
 export interface WholeLogHost {
   readonly tables: StoreTables
+  readonly pageReader: PageReader
   /**
    * Position before which this member's queues and key index do not cover tiered storage; 0 if they
    * are complete.
@@ -40,13 +48,7 @@ export interface WholeLogHost {
 
 export const NO_BUCKET = 'the group uses tiered storage, but this member has no objectStoreBucket'
 
-/** Number of scattered reads at a time. More would take the threads of the log's writes. */
-const SCATTERED_READS_MAX = 4
-/** Scattered reads within so many bytes run in turn, so that they can share a cached block. */
-const REGION_BYTES = 64 * 1024
-
 export class WholeLog implements MessageLog {
-  readonly #scatteredReads = Array.from({ length: SCATTERED_READS_MAX }, () => new Mutex())
   readonly #host: WholeLogHost
 
   constructor(host: WholeLogHost) {
@@ -85,43 +87,64 @@ export class WholeLog implements MessageLog {
     return this.#host.bucket()?.peek(position, length, hold) ?? null
   }
 
-  read(position: number, length: number, hold?: boolean): Promise<Buffer> {
-    return this.#read(position, length, 'consume', hold)
-  }
-
   /**
-   * Reads local bytes whose neighbours the caller does not need, without read-ahead. Resolves to a
-   * copy, because views would keep a block in memory for each message.
+   * Reads a list of ranges. Resolves to chunks that each have one or more of them, in order. They
+   * end before a range that is unreadable, or that would be a second wait for the bucket. Rejects
+   * if the first one is unreadable.
    */
-  async readScattered(position: number, length: number): Promise<Buffer> {
-    const log = this.#host.log()
-    const mutex = this.#scatteredReads[Math.floor(position / REGION_BYTES) % SCATTERED_READS_MAX]!
-    const read = (): Promise<Buffer> => log.readSized(position, length, () => length)
-    try {
-      return Buffer.from(log.peek(position, length) ?? (await mutex.run(read)))
-    } catch (error) {
-      if (!this.isRemote(position)) throw error
-      return await this.read(position, length)
+  async read(ranges: LogRanges, options: ReadOptions): Promise<Buffer[]> {
+    const { positions, lengths } = ranges
+    const { holdsChunks: hold } = options
+    const owner = options.account || (options.group ?? '')
+    const chunks: Buffer[] = []
+    this.prefetch(positions, 'consume')
+    for (let next = 0; next < positions.length; ) {
+      const position = positions[next]!
+      let chunk: Buffer | null
+      try {
+        chunk = this.peek(position, lengths[next]!, hold)
+        if (chunk === null && !this.isRemote(position))
+          chunk = await this.#host.pageReader.read(ranges, next, owner, hold)
+        if (chunk === null && next > 0 && this.isRemote(position)) break
+        chunk ??= await this.#readOne(position, lengths[next]!, options, next === 0)
+      } catch (error) {
+        if (next === 0) throw error
+        break
+      }
+      chunks.push(chunk)
+      // At least one, because a damaged unit without a checksum may have any length.
+      for (let bytes = lengths[next++]!; bytes < chunk.length; ) bytes += lengths[next++]!
     }
+    return chunks
   }
 
-  /** Reads for a lookup, which is queued for the bucket separately from consumers. */
-  lookUp(position: number, length: number): Promise<Buffer> {
-    return this.#read(position, length, 'lookUp')
+  /** As `read`, with a view for each range, which is not held. */
+  async readEach(ranges: LogRanges, options: ReadOptions): Promise<Buffer[]> {
+    return splitChunks(await this.read(ranges, { ...options, holdsChunks: false }), ranges.lengths)
   }
 
-  async #read(position: number, length: number, purpose: Purpose, hold?: boolean): Promise<Buffer> {
+  /** Reads with its whole entry, or from the bucket. Only the first range waits for a repair. */
+  async #readOne(
+    position: number,
+    length: number,
+    { holdsChunks: hold, repairTimeoutMs = 0, bucketWait }: ReadOptions,
+    isFirst: boolean
+  ): Promise<Buffer> {
+    const log = this.#host.log()
+    const timeoutMs = isFirst ? repairTimeoutMs : 0
     try {
-      if (!this.isRemote(position)) return await this.#host.log().read(position, length, hold)
+      if (!this.isRemote(position))
+        return await log.awaitingRepair(() => log.read(position, length, hold), timeoutMs)
     } catch (error) {
       // The segment may have been deleted locally during the read.
       if (!this.isRemote(position)) throw error
     }
-    return await this.#bucket.read(position, length, purpose, hold)
+    return await limited(this.#bucket.read(position, length, 'consume', hold), bucketWait)
   }
 
-  awaitingRepair<T>(read: () => Promise<T>, timeoutMs: number): Promise<T> {
-    return this.#host.log().awaitingRepair(read, timeoutMs)
+  /** Reads from the bucket for a lookup, which is queued separately from consumers. */
+  async lookUp(position: number, length: number): Promise<Buffer> {
+    return await this.#bucket.read(position, length, 'lookUp')
   }
 
   /** See `BucketReader`. */
@@ -144,4 +167,18 @@ export class WholeLog implements MessageLog {
     if (bucket === null) throw new Error(NO_BUCKET)
     return bucket
   }
+}
+
+/** Returns a view for each range in the result of `WholeLog.read`. */
+export function splitChunks(chunks: readonly Buffer[], lengths: readonly number[]): Buffer[] {
+  const views: Buffer[] = []
+  for (const chunk of chunks) {
+    let at = 0
+    do {
+      const end = at + lengths[views.length]!
+      views.push(chunk.subarray(at, end))
+      at = end
+    } while (at < chunk.length)
+  }
+  return views
 }

@@ -2,7 +2,7 @@
  * Executes a trim decided in the log, identically on every replica. First it raises the queues' min
  * offsets, so that no client requests trimmed messages. Then it writes a synced checkpoint, because
  * the state could not be rebuilt from a log without its start. Then it deletes the log's segments,
- * and finally the queue files and key index runs below them. Each step is idempotent.
+ * and finally the derived files below them. Each step is idempotent.
  *
  * With tiered storage, queues and key index follow its start instead of the local log's.
  */
@@ -11,6 +11,7 @@ import type { RaftNode } from '../../raft/index.ts'
 import type { Checkpoints } from '../checkpoint/checkpoint.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import type { Machine } from '../machine.ts'
+import type { PageIndex } from '../pages/pageIndex.ts'
 import type { ConsumeQueue } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
 import type { QueueTable } from '../queues/queueTable.ts'
@@ -27,6 +28,7 @@ export interface TrimmerHost {
   readonly queues: QueueTable
   readonly files: QueueFiles
   readonly index: KeyIndex | null
+  readonly pages: PageIndex
   readonly machine: Machine
   readonly lookups: Lookups
   readonly checkpoints: Checkpoints
@@ -125,6 +127,7 @@ export class Trimmer {
       moved.delete(queue)
     }
     await index?.trim(start)
+    await this.#host.pages.trim()
     this.#tieredStart = isTiered ? start : null
     if (isDue) logger.info('Log trimmed', { firstIndex, position, queues: count })
   }

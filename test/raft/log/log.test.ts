@@ -227,7 +227,7 @@ t.test('bytes of an entry are read from memory or disk, and only inside the entr
   await a.stop()
 })
 
-t.test('a read here and there takes little, one that goes on reads ahead', async t => {
+t.test('a read by position takes one small block, which serves its neighbours', async t => {
   const disk = new MemoryDisk()
   const segmentBytes = 4 * 1024 * 1024
   const a = await Process.start(disk, { segmentBytes, tailCacheBytes: 10_000 })
@@ -249,21 +249,18 @@ t.test('a read here and there takes little, one that goes on reads ahead', async
     asked = 0
     const reads = numbers.map(async i => {
       const { position, bytes } = made[i]!
-      const found = await a.log.readSized(position, 64, head => {
-        t.ok(head.equals(bytes.subarray(0, 64)))
-        return 500
-      })
+      const found = await a.log.read(position, 500)
       t.ok(found.equals(bytes.subarray(0, 500)))
     })
     await a.wait(Promise.all(reads))
     return asked
   }
-  for (const i of [290, 5, 150]) t.equal(await read(i), 16_384)
+  for (const i of [290, 5, 150]) t.equal(await read(i), 65_536)
   t.equal(await read(151, 5), 0, 'what came along is there')
-  t.ok((await read(156)) > 500_000, 'a little behind it')
+  t.equal(await read(165), 65_536, 'a read that follows another one is no larger')
   t.equal(await read(299), 0)
   const several = await read(60, 61, 62, 63)
-  t.ok(several > 1_000_000 && several < 1_100_000, 'at once: the second read serves the others')
+  t.equal(several, 65_536, 'at once: the first read serves the others')
   await a.stop()
 })
 

@@ -222,7 +222,7 @@ class Model {
       lent.push([await log.read(position, bytes.length), bytes])
       const { readBytes } = this.#trace
       deepStrictEqual(log.peek(endOf(entry) - 1, 1), bytes.subarray(-1))
-      deepStrictEqual(await log.readSized(position + 1, 1, () => 5), bytes.subarray(1, 6))
+      deepStrictEqual(await log.read(position + 1, 5), bytes.subarray(1, 6))
       deepStrictEqual(await codeOf(log.read(position + 1, bytes.length)), 'LMQ_LOG_NOT_THERE')
       deepStrictEqual(this.#trace.readBytes, readBytes, 'a second read needs no disk')
       const next = entries[index]

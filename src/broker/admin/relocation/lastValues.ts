@@ -4,7 +4,8 @@ import {
   deletedKey,
   type LastRef,
   lastCopy,
-  type MessageInput
+  type MessageInput,
+  PRELOAD_MESSAGES
 } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -64,7 +65,9 @@ export async function* lastCopies(
     const all = store.tables.groupsOf(topic)
     const keysToRemove: LastRef[] = []
     const unread = { groups: new Set<string>(), messages: 0 }
-    for (const position of positions) {
+    for (const [i, position] of positions.entries()) {
+      if (i % PRELOAD_MESSAGES === 0)
+        await store.lookups.preload(positions.slice(i, i + PRELOAD_MESSAGES))
       const stored = await store.lookups.messageAt(position)
       // A message that cannot be read now keeps its segment.
       if (stored === null) continue

@@ -5,7 +5,7 @@ import type { Settings } from '../../config/index.ts'
 /** Marker file that names the directory to which the next start moves the store. */
 const MARK = 'aheadOfMaster'
 /** Parts of a store. The log is moved last, so that an interrupted move can resume. */
-const PARTS = ['state', 'consumequeue', 'index', 'raft']
+const PARTS = ['state', 'consumequeue', 'index', 'pages', 'raft']
 
 /**
  * Records that this slave's log diverges from its master's: the master has lost messages, for

@@ -5,7 +5,12 @@ import {
   orderKeyOf,
   ordersKeylessByQueue
 } from '../../../protocol/index.ts'
-import { type QueueUnit, RETRY_QUEUE_ID, type Store } from '../../../store/index.ts'
+import {
+  PRELOAD_MESSAGES,
+  type QueueUnit,
+  RETRY_QUEUE_ID,
+  type Store
+} from '../../../store/index.ts'
 import { shortName } from '../../core/shortName.ts'
 
 /** Maximum bytes of messages in a slice. */
@@ -35,6 +40,8 @@ export interface TopicLog {
    * only until the caller returns or awaits.
    */
   peek?(position: number): Buffer | null
+  /** As `Lookups.preload`. */
+  preload?(positions: readonly number[]): Promise<void>
   /** Returns whether the queue is the key of a message that has none. */
   ordersKeyless(): boolean
   /** Renews the time that `message` may wait for tiered storage. */
@@ -70,6 +77,7 @@ export function topicLog(store: Store, topic: string, group = ''): TopicLog {
     endPosition: () => store.lookups.endPosition,
     units: (queueId, offset, max) => store.lookups.units(topic, queueId, offset, max),
     peek: position => (isGone(position) ? null : store.lookups.peekMessage(position)),
+    preload: positions => store.lookups.preload(positions),
     async message(position) {
       const stored = await store.lookups.messageAt(position, wait)
       if (isGone(position)) return null
@@ -149,11 +157,17 @@ export async function readSlice(
   const messages: { position: number; key: string }[] = []
   const ordersKeyless = log.ordersKeyless()
   let bytes = 0
-  for (const { position, size, queueId, offset } of units) {
+  let preloaded = 0
+  for (const [i, { position, size, queueId, offset }] of units.entries()) {
     if (position >= end) break
     if (bytes >= SLICE_BYTES) return { messages, end: position }
     try {
-      const stored = log.peek?.(position) ?? (await log.message(position))
+      let stored = log.peek?.(position) ?? null
+      if (stored === null && i >= preloaded) {
+        preloaded = i + PRELOAD_MESSAGES
+        await log.preload?.(units.slice(i, preloaded).map(unit => unit.position))
+      }
+      stored ??= await log.message(position)
       if (stored !== null)
         messages.push({
           position,

@@ -397,6 +397,7 @@ export class PopReader {
     const repairWaitMs = taken.count === 0 && taken.unreadable === null ? REPAIR_TIMEOUT_MS : 0
     // Followers' queues may be read at any time; a pop reads only the leader's.
     return this.#broker.store.reader.pull({
+      account: pop.account,
       // The messages of an LMQ must be consecutive, so `deliverablePrefix` skips completed ones.
       group: isLightQueue(topic) ? '' : pop.group,
       topic,

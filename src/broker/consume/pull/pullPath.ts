@@ -261,10 +261,7 @@ export class PullPath {
     if (reset !== null && this.#isReset(pull, reset)) return
     if (first && !pull.wasSlowed) this.#commit(pull)
     if (this.#redirectAfterFork(pull, first) || pull.connection.closed) return
-    if (pull.connection.bufferedBytes > UNREAD_BYTES_MAX) {
-      this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)
-      return
-    }
+    if (this.#redirectIfUnread(pull)) return
     if (usage !== null && !pull.wasSlowed && usage.readWaitMs(flowOf(pull)) > 0) {
       pull.wasSlowed = true
       usage.slowRead(flowOf(pull), rejection => {
@@ -274,6 +271,7 @@ export class PullPath {
       return
     }
     const result = this.#broker.store.reader.pull({
+      account: pull.account,
       group: pull.group,
       topic: pull.topic,
       queueId: pull.queueId,
@@ -295,9 +293,20 @@ export class PullPath {
       return
     }
     result.then(
-      read => this.#finish(pull, read, first),
+      read => {
+        // Other pulls of the connection have been served during the read.
+        if (this.#redirectIfUnread(pull)) this.#broker.store.reader.release(read.chunks)
+        else this.#finish(pull, read, first)
+      },
       (error: unknown) => this.#failed(pull, error)
     )
+  }
+
+  /** Returns true if it responded without messages, because the client has not read enough. */
+  #redirectIfUnread(pull: Pull): boolean {
+    if (pull.connection.bufferedBytes <= UNREAD_BYTES_MAX) return false
+    this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, 'ANSWERS_NOT_READ', pull.offset)
+    return true
   }
 
   /**

@@ -1,5 +1,6 @@
 import { endOfTick, reasonOf } from '../../../platform/index.ts'
 import type { AppendRejection, MessageInput } from '../../../store/index.ts'
+import { PRELOAD_MESSAGES } from '../../../store/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import { DueAlarm } from './alarm.ts'
 import { type DueContext, type Mark, storeOnce } from './storeOnce.ts'
@@ -36,6 +37,8 @@ export interface DueJob<T> {
   readonly moves?: boolean
   /** Number of items that are read concurrently; 1 by default. */
   readonly readsMax?: number
+  /** Returns the position of an item's message. For items that are prepared one at a time. */
+  positionOf?(item: T): number
 }
 
 export interface DueWorkOptions {
@@ -201,6 +204,10 @@ export class DueWork<T> {
       // Reads from memory resolve at once, so a backlog would block all clients.
       if (taken > 0 && taken % ITEMS_PER_TICK < readsMax)
         await endOfTick(this.#broker.platform.clock)
+      if (job.positionOf !== undefined && taken % PRELOAD_MESSAGES === 0) {
+        const positions = items.slice(taken, taken + PRELOAD_MESSAGES).map(job.positionOf)
+        await this.#broker.store.lookups.preload(positions)
+      }
       const some = items.slice(taken, taken + readsMax)
       const prepared = await Promise.all(some.map(item => job.messageOf(item)))
       this.signal.throwIfAborted()

@@ -145,6 +145,7 @@ export class DelayLevel {
 
   readonly #delivery: DueJob<Delayed> = {
     markOf: delayed => this.#markOf(delayed),
+    positionOf: delayed => delayed.physicalOffset,
     messageOf: async delayed => {
       const { physicalOffset } = delayed
       if (this.#postponed.has(physicalOffset)) return null
@@ -158,6 +159,7 @@ export class DelayLevel {
     moves: true,
     markerOf: message => relocatedMarker(this.#broker, message),
     markOf: delayed => this.#markOf(delayed),
+    positionOf: delayed => delayed.physicalOffset,
     messageOf: async ({ physicalOffset, tagsCode }) => {
       const { store, storeHost } = this.#broker
       const stored = await readPending(this.#broker, physicalOffset)
