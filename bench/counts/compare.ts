@@ -1,4 +1,11 @@
-const FIGURES = ['brokerCalls', 'clientCalls', 'requests', 'logEntries', 'logBytes'] as const
+const FIGURES = [
+  'brokerCalls',
+  'clientCalls',
+  'requests',
+  'logEntries',
+  'logBytes',
+  'readBytes'
+] as const
 
 /** The cost of one message. */
 export type Counts = Record<(typeof FIGURES)[number], number>

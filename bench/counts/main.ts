@@ -20,9 +20,10 @@ const { WORKLOADS } = await import('./workloads.ts')
 const counted: CountsByKind = {}
 console.log(COUNTS_HEAD.join('\n'))
 for (const workload of WORKLOADS) {
-  const counts = await count(workload, calls)
-  counted[workload.name] = counts
-  console.log(countsLine(workload.name, counts))
+  for (const [kind, counts] of Object.entries(await count(workload, calls))) {
+    counted[kind] = counts
+    console.log(countsLine(kind, counts))
+  }
 }
 
 if (values.write) {

@@ -5,7 +5,7 @@ import { ModelCluster, NAME_SERVER } from '../../test/programs/model/cluster.ts'
 import { guardGlobals } from '../../test/programs/sim/guard.ts'
 import type { Addresses } from '../harness/system.ts'
 import type { CallCounter } from './calls.ts'
-import type { Counts } from './compare.ts'
+import type { Counts, CountsByKind } from './compare.ts'
 
 /** The simulated disks are in memory, so their files are smaller than by default. */
 const SETTINGS = { mappedFileSizeCommitLog: '16777216', mappedFileSizeConsumeQueue: '60000' }
@@ -15,12 +15,14 @@ const START_MS = 3_000
 const RUN_MS_MAX = 300_000
 const DIGITS = 4
 
-/** Counts during `work`, and divides by the number of messages. */
-type Measure = (messages: number, work: () => Promise<void>) => Promise<Counts>
+/** Counts during `work`, and divides by the number of messages to which it resolves. */
+type Measure = (work: () => Promise<number>) => Promise<Counts>
 
 export interface Workload {
   readonly name: string
-  run(platform: Platform, target: Addresses, measure: Measure): Promise<Counts>
+  /** Additional settings of the brokers. */
+  readonly settings?: Readonly<Record<string, string>>
+  run(platform: Platform, target: Addresses, measure: Measure): Promise<CountsByKind>
 }
 
 /**
@@ -83,14 +85,15 @@ class RequestCounter {
 }
 
 /** Runs a workload on a new simulated group of three. Rejects if it fails or uses real time. */
-export async function count(workload: Workload, calls: CallCounter): Promise<Counts> {
-  let counts: Counts | undefined
+export async function count(workload: Workload, calls: CallCounter): Promise<CountsByKind> {
+  let counts: CountsByKind | undefined
   let cause: unknown
   const fail = (error: unknown): void => {
     cause ??= error
     scheduler.stop()
   }
-  const cluster = new ModelCluster({ members: 3, settings: SETTINGS }, new NoJitter(1), fail)
+  const settings = { ...SETTINGS, ...workload.settings }
+  const cluster = new ModelCluster({ members: 3, settings }, new NoJitter(1), fail)
   const { scheduler } = cluster
   const run = async (): Promise<void> => {
     counts = await countOn(cluster, workload, calls)
@@ -106,17 +109,18 @@ async function countOn(
   cluster: ModelCluster,
   workload: Workload,
   calls: CallCounter
-): Promise<Counts> {
+): Promise<CountsByKind> {
   await cluster.start()
   await cluster.scheduler.delay(START_MS)
   const { address, store } = await cluster.leader()
   const requests = new RequestCounter(cluster.platform.network)
   const platform = { ...cluster.platform, network: requests.network }
-  return workload.run(platform, { nameServer: NAME_SERVER, address }, async (messages, work) => {
+  return workload.run(platform, { nameServer: NAME_SERVER, address }, async work => {
     const before = { ...store.raft.status().counters }
     requests.take()
     calls.take()
-    await work()
+    const readBefore = cluster.readBytes
+    const messages = await work()
     const { brokerCalls, clientCalls } = calls.take()
     const after = store.raft.status().counters
     const each = (total: number): number => Number((total / messages).toPrecision(DIGITS))
@@ -125,7 +129,8 @@ async function countOn(
       clientCalls: each(clientCalls),
       requests: each(requests.take()),
       logEntries: each(after.entriesWritten - before.entriesWritten),
-      logBytes: each(after.writtenBytes - before.writtenBytes)
+      logBytes: each(after.writtenBytes - before.writtenBytes),
+      readBytes: each(cluster.readBytes - readBefore)
     }
   })
 }

@@ -1,5 +1,11 @@
 import type { Clock, Platform, Socket } from '../../src/platform/index.ts'
-import { CommandFlag, type Frame, FrameReader, ResponseCode } from '../../src/protocol/index.ts'
+import {
+  CommandFlag,
+  type Frame,
+  FrameReader,
+  RequestCode,
+  ResponseCode
+} from '../../src/protocol/index.ts'
 
 const CONNECT_TIMEOUT_MS = 10_000
 const PREFIX_BYTES = 8
@@ -70,6 +76,18 @@ export class LightConnection {
         else reject(new Error(`request ${code} got code ${response.code}: ${response.remark}`))
       }
       this.send(code, JSON.stringify(fields), settle, body)
+    })
+  }
+
+  async createTopic(topic: string, queues: number): Promise<void> {
+    await this.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+      topic,
+      defaultTopic: 'TBW102',
+      readQueueNums: String(queues),
+      writeQueueNums: String(queues),
+      perm: '6',
+      topicFilterType: 'SINGLE_TAG',
+      order: 'false'
     })
   }
 

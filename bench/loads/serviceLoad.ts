@@ -80,16 +80,7 @@ export class ServiceLoad {
 
   createTopics(): Promise<void> {
     return this.#whileConnected(async () => {
-      for (const topic of this.#topics)
-        await this.#producers[0]!.invoke(RequestCode.UPDATE_AND_CREATE_TOPIC, {
-          topic,
-          defaultTopic: 'TBW102',
-          readQueueNums: String(QUEUES),
-          writeQueueNums: String(QUEUES),
-          perm: '6',
-          topicFilterType: 'SINGLE_TAG',
-          order: 'false'
-        })
+      for (const topic of this.#topics) await this.#producers[0]!.createTopic(topic, QUEUES)
     })
   }
 

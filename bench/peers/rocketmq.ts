@@ -165,6 +165,11 @@ export class RocketMq implements System {
     }
   }
 
+  /** Contains the stores of all brokers. */
+  get directory(): string {
+    return this.#directory
+  }
+
   /** listenPorts of all brokers. */
   get addresses(): string[] {
     return [...this.#brokers.keys()].map(port => `127.0.0.1:${port}`)

@@ -50,6 +50,13 @@ export interface SavedJobs {
   series: { system: string; isBulk: boolean; tookMs: number[] }[]
 }
 
+/** The file of `scenarios/backlog.ts --json`. `rates` are by reader, a second. */
+export interface SavedBacklog {
+  machine: string
+  messages: number
+  runs: { system: string; rates: Record<string, number>; failedSends: number }[]
+}
+
 export function saved({ rows, cases, ...rest }: Result): Saved {
   return {
     ...rest,

@@ -32,7 +32,10 @@ import { measureServices } from './services.ts'
 import { STARTS_HEAD, startLine, startTimes } from './start.ts'
 
 /** RocketMQ rejects sends that have waited 200 ms, and its benchmark producer then sleeps for 3 s. */
-const NO_FAST_FAILURE = ['waitTimeMillsInSendQueue=10000', 'osPageCacheBusyTimeOutMills=10000']
+export const NO_FAST_FAILURE = [
+  'waitTimeMillsInSendQueue=10000',
+  'osPageCacheBusyTimeOutMills=10000'
+]
 
 const PEERS: Readonly<Record<PeerName, (options: Options) => System[]>> = {
   nats: () => [new Nats('always'), new Nats('default')],

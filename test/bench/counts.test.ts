@@ -2,7 +2,14 @@
 import t from 'tap'
 import { deviations } from '../../bench/counts/compare.ts'
 
-const plain = { brokerCalls: 500, clientCalls: 200, requests: 1, logEntries: 0.02, logBytes: 400 }
+const plain = {
+  brokerCalls: 500,
+  clientCalls: 200,
+  requests: 1,
+  logEntries: 0.02,
+  logBytes: 400,
+  readBytes: 5_000
+}
 
 t.test('each count may differ by 3 %, in either direction', async t => {
   for (const [figure, value] of Object.entries(plain)) {

@@ -534,6 +534,12 @@ function benchmark(
 
 /** The documents cite these. */
 const BENCHMARKS: Suite[] = [
+  benchmark('backlog', 'backlog', {
+    checks: 'consumers of 100 topics that catch up, and lookups, relative to RocketMQ',
+    after: 'src/store/read, src/store/pages',
+    needs: ['root', ...JAVA],
+    steps: [release(25)]
+  }),
   benchmark('delays', 'delays', {
     checks: 'that none of a million delayed messages is lost, repeated or early',
     after: 'src/broker/schedule',

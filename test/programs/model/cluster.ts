@@ -96,6 +96,11 @@ export class ModelCluster {
     return this.platform.clock.wallMs()
   }
 
+  /** Bytes that the first group has read from its files. */
+  get readBytes(): number {
+    return this.#members.reduce((sum, { disk }) => sum + disk.readBytes, 0)
+  }
+
   get network(): SimNetwork {
     return this.#network
   }
