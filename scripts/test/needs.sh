@@ -46,9 +46,14 @@ if [ "${CI:-}" = true ] && [ "${#debian[@]}" -gt 0 ]; then
 fi >/dev/null &
 
 conda="$(command -v micromamba || command -v mamba || command -v conda || echo micromamba)"
+# forge_install PACKAGE FOLDER: conda records a package after its files, so an interrupted installation is repeated.
+forge_install() {
+  compgen -G "$2/conda-meta/${1%=*}-[0-9]*.json" ||
+    { rm -rf "$2" && "$conda" create -q -y -p "$2" --override-channels -c conda-forge "$1"; }
+}
 for package in "${forge[@]}"; do
   folder="$cache/${package/=/-}"
-  if [ ! -d "$folder/bin" ] && ! "$conda" create -q -y -p "$folder" --override-channels -c conda-forge "$package" >/dev/null; then
+  if ! forge_install "$package" "$folder" >/dev/null; then
     echo "$package could not be installed." >&2
   elif [ "$package" = openjdk=8 ]; then
     printf 'export JAVA8_HOME=%q\n' "$folder"
