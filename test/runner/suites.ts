@@ -293,13 +293,7 @@ const COMPATIBILITY: Suite[] = [
     checks: "RocketMQ's Java client; --client all adds 5.3.3 and Go, --group selects scenarios",
     after: 'the protocol',
     needs: [...JAVA, 'go'],
-    steps: [
-      commit(
-        1.5,
-        '--group basic,consume/broadcasting,consume/orderly,consume/rebalance,consume/retry-later,consume/tag-filter,delay/tags-and-keys'
-      ),
-      night(25, '--client all', { maySkip: true })
-    ]
+    steps: [night(25, '--client all', { maySkip: true })]
   }),
   {
     name: 'client-faults',
@@ -401,7 +395,7 @@ const DOCUMENTS: Suite[] = [
     results: 'output',
     cores: 1,
     isIsolated: true,
-    steps: [commit(1.5)]
+    steps: [night(1.5)]
   },
   {
     name: 'examples',
