@@ -22,6 +22,7 @@ import * as brokers from './cluster/brokerCommands.ts'
 import { check } from './cluster/checkCommand.ts'
 import * as cluster from './cluster/clusterCommands.ts'
 import * as exports from './cluster/exportCommands.ts'
+import { upgradeFeatureLevel } from './cluster/featureLevelCommand.ts'
 import * as ha from './cluster/haCommands.ts'
 import * as lists from './cluster/listCommands.ts'
 import * as members from './cluster/memberCommands.ts'
@@ -167,6 +168,7 @@ export const COMMANDS: readonly Command[] = [
   members.raftUpdateMember,
   members.raftRemoveMember,
   members.raftTransferLeader,
+  upgradeFeatureLevel,
   members.raftForceRecover,
   raftCertificates,
   siteTakeOver,

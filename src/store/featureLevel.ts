@@ -1,8 +1,7 @@
 /**
  * The feature level of a group, like Kafka's `metadata.version`: the highest level that its log has
- * used. A leader raises it to that of the oldest supported version at once, and beyond that
- * when a feature is first used. So a group that uses nothing new can be downgraded
- * (docs/operating/upgrades.md).
+ * used. A leader raises it to that of the oldest supported version at once. An operator confirms
+ * each level beyond that, and can downgrade the group until then (docs/operating/upgrades.md).
  */
 
 import type { Logger } from '../platform/index.ts'
@@ -51,8 +50,16 @@ const LEVELS = [
     },
     capability: Capability.base,
     isImplied: tables => tables.epochs.current !== null
+  },
+  {
+    features: { sortedObjects: 'objects that are sorted by topic and queue' },
+    capability: Capability.level4,
+    isImplied: () => false
   }
 ] as const satisfies readonly Level[]
+
+/** The highest level that all supported versions have. It needs no confirmation. */
+const BASE_LEVEL = 3
 
 type KeysOf<T> = T extends unknown ? keyof T : never
 /** A feature that older members do not support. */
@@ -61,22 +68,22 @@ export type GatedFeature = KeysOf<(typeof LEVELS)[number]['features']>
 /** The highest level that this version supports. */
 export const FEATURE_LEVEL_MAX: number = LEVELS.length
 
-/** A feature cannot be used because members run a version that does not support it. */
+/** A feature cannot be used until members, or the group's feature level, are upgraded. */
 export class UpgradeRequiredError extends Error {
   readonly code = 'LMQ_UPGRADE_REQUIRED'
 
-  constructor(feature: GatedFeature, members: readonly string[]) {
+  constructor(feature: GatedFeature, remedy: string) {
     const { level, features } = levelOf(feature)
-    super(
-      `feature level ${level} is required for ${features[feature]}: upgrade ${members.join(', ')}`
-    )
+    super(`feature level ${level} is required for ${features[feature]}: ${remedy}`)
   }
 }
+
+type Peers = RaftStatus['peers']
 
 export interface FeatureLevelHost {
   readonly tables: StoreTables
   readonly logger: Logger
-  peers(): readonly Pick<RaftStatus['peers'][number], 'id' | 'capabilities'>[]
+  status(): Pick<RaftStatus, 'peers' | 'hasCreatedLog'>
   execute(command: Command): Promise<CommandResult>
 }
 
@@ -101,7 +108,7 @@ export class FeatureLevel {
    * them.
    */
   get supported(): number {
-    const peers = this.#host.peers()
+    const { peers } = this.#host.status()
     const lacking = LEVELS.findIndex(level => outdated(peers, level).length > 0)
     return lacking < 0 ? FEATURE_LEVEL_MAX : lacking
   }
@@ -113,19 +120,58 @@ export class FeatureLevel {
   }
 
   /**
-   * Resolves when the log has the feature's level, raising it if necessary. Leader only. Rejects
-   * with `UpgradeRequiredError` if a member does not support it, otherwise like
-   * `WritableStore.execute`.
+   * Resolves when the log has the feature's level, raising it if that needs no confirmation. Leader
+   * only. Rejects with `UpgradeRequiredError` if a member does not support the level or no operator
+   * has confirmed it, otherwise like `WritableStore.execute`.
    */
   async require(feature: GatedFeature): Promise<void> {
     if (this.has(feature)) return
-    const members = outdated(this.#host.peers(), levelOf(feature))
-    if (members.length > 0) throw new UpgradeRequiredError(feature, members)
+    const members = outdated(this.#host.status().peers, levelOf(feature))
+    if (members.length > 0) throw new UpgradeRequiredError(feature, `upgrade ${members.join(', ')}`)
     const { level } = levelOf(feature)
+    if (level > BASE_LEVEL)
+      throw new UpgradeRequiredError(feature, 'run mqadmin upgradeFeatureLevel')
     const raising =
       this.#raising.get(level) ?? this.#raise(feature).finally(() => this.#raising.delete(level))
     this.#raising.set(level, raising)
     await raising
+  }
+
+  /**
+   * Raises the level as far as a leader may on its own. A new group has no version to return to, so
+   * its first leader enables the highest level if all members support it. Rejects like `require`.
+   */
+  async initialize(): Promise<void> {
+    // The same process may lead again after older members were upgraded.
+    const isNew = this.#host.status().hasCreatedLog && !this.has('lightQueues')
+    await Promise.all([
+      this.require('lightQueues'),
+      this.require('epochs'),
+      isNew ? this.upgrade() : null
+    ])
+  }
+
+  /**
+   * Raises the level for good. Leader only. Resolves to the reason why that is not possible, or to
+   * null once the log has the level. Rejects like `WritableStore.execute`.
+   */
+  async upgrade(level: number = FEATURE_LEVEL_MAX): Promise<string | null> {
+    if (level === this.current) return null
+    if (level < this.current) return `the feature level is ${this.current}, and never decreases`
+    const target = LEVELS[level - 1]
+    if (target === undefined) return `the leader supports feature levels up to ${FEATURE_LEVEL_MAX}`
+    const { peers } = this.#host.status()
+    const older = outdated(peers, target)
+    const reasons = peers.flatMap(({ id, connected, capabilities }) => {
+      if (older.includes(id)) return `${id} runs an older version: upgrade it`
+      // A member that is down may return with another version.
+      if (connected && capabilities !== null) return []
+      return `the version of ${id} is unknown, because it is not connected: start or remove it`
+    })
+    if (reasons.length > 0) return `feature level ${level} is not possible: ${reasons.join('; ')}`
+    await this.#host.execute(RAISED.put(String(level), ''))
+    this.#host.logger.info('Feature level upgraded', { featureLevel: level })
+    return null
   }
 
   /** @throws Error if a newer version has raised the level beyond what this one supports. */
@@ -149,8 +195,8 @@ function levelOf(feature: GatedFeature): Level & { readonly level: number } {
   return { ...LEVELS[index]!, level: index + 1 }
 }
 
-/** Returns the members that lack a level. One that is unknown must not block it: it may be dead. */
-function outdated(peers: ReturnType<FeatureLevelHost['peers']>, { capability }: Level): string[] {
+/** Returns the members that are known to lack a level. */
+function outdated(peers: Peers, { capability }: Level): string[] {
   return peers
     .filter(({ capabilities }) => capabilities !== null && (capabilities & capability) === 0)
     .map(({ id }) => id)

@@ -206,7 +206,7 @@ export class OpenedStore implements StateMachine {
     this.featureLevel = new FeatureLevel({
       logger,
       tables,
-      peers: () => this.node.status().peers,
+      status: () => this.node.status(),
       execute: command => this.appender.execute(command)
     })
     this.#forkStart = new ForkStart({

@@ -56,7 +56,8 @@ export async function commandLines(t: Test) {
     exportMetadata -c C -f DIR; exportConfigs -c C -f DIR; exportMetrics -c C -f DIR; report -f DIR/report.zip
     updateTopicList -c C -f DIR/topics; updateSubGroupList -c C -f DIR/groups; spreadTopics -b b
     updateStaticTopic -c C -t Static -qn 2; remappingStaticTopic -c C -t Static; haStatus -c C
-    getBrokerEpoch -b b; raftStatus -c C; check; raftCertificates -d DIR/certificates -i n0
+    getBrokerEpoch -b b; raftStatus -c C; upgradeFeatureLevel -c C
+    check; raftCertificates -d DIR/certificates -i n0
     createUser -c C -u shop -p secret; updateUser -c C -u shop -t Super; getUser -c C -u shop; listUser -c C
     createAcl -c C -s User:shop -r Topic:T -a Pub -d Allow; updateAcl -c C -s User:shop -r Topic:T -a Sub -d Allow
     getAcl -c C -s User:shop; listAcl -c C; copyAcl -f ADDR -t ADDR; copyUser -f ADDR -t ADDR

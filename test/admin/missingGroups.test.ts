@@ -109,6 +109,7 @@ t.test('commands serve the other groups, name a missing one, and fail', async t 
     'resetOffsetByTime -g G -t T -s now': /^a +1 /m,
     'topicStatus -t T': /^a +1 /m,
     'raftStatus -c C': '#Leader',
+    'upgradeFeatureLevel -c C': 'the feature level is',
     'getConsumerConfig -g G': 'C:a'
   }
   await Promise.all(

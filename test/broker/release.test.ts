@@ -4,6 +4,7 @@ import { hash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { runMqadmin } from '../../src/admin/index.ts'
 import { FEATURE_LEVEL_MAX } from '../../src/store/featureLevel.ts'
 import { unpack } from '../store/archive.ts'
 import { serving, startBroker, until } from './helpers.ts'
@@ -51,6 +52,21 @@ for (const name of releases) {
     t.strictSame(again, ['popped'])
     t.equal((await client.send('Plain', 'new')).code, 0)
     t.not(store.tables.epochs.current, null, 'an unpacked store is a copy, and has an epoch (R-F1)')
+
+    const mqadmin = async (...words: string[]): Promise<string> => {
+      let out = ''
+      const stdout = (text: string): void => {
+        out += text
+      }
+      const io = { stdout, stderr: stdout, env: {}, platform: broker.platform }
+      const status = await runMqadmin([...words, '-b', broker.address], io)
+      return `${status} ${out}`
+    }
+    t.match(await mqadmin('raftStatus'), /#Feature level 3, .*\n.* run mqadmin upgradeFeatureLevel/)
+    t.match(await mqadmin('upgradeFeatureLevel', '-l', '99'), /^1 .*feature levels up to/)
+    t.match(await mqadmin('upgradeFeatureLevel'), /^0 .*the feature level is/)
+    t.equal(store.featureLevel.current, FEATURE_LEVEL_MAX)
+    t.notMatch(await mqadmin('raftStatus'), '#Upgrade')
   })
 }
 

@@ -29,10 +29,41 @@ t.test('the level rises at first use, as far as all members support it', async t
   t.strictSame([featureLevel.current, featureLevel.supported, log.entries.length], [0, 0, entries])
 
   setPeers(node, Capability.base, null)
-  t.strictSame([featureLevel.current, featureLevel.supported], [0, FEATURE_LEVEL_MAX])
+  t.strictSame([featureLevel.current, featureLevel.supported], [0, 3])
   await Promise.all([featureLevel.require('tieredStorage'), featureLevel.require('tieredStorage')])
   await featureLevel.require('tieredStorage')
   t.strictSame([featureLevel.current, log.entries.length], [2, entries + 1])
+})
+
+const NEWEST = Capability.base | Capability.level4
+
+t.test('level 4 needs an operator, and all members connected and upgraded', async t => {
+  const { store, node } = await leader(t)
+  const { featureLevel } = store
+  setPeers(node, NEWEST, NEWEST)
+  await featureLevel.initialize()
+  await t.rejects(featureLevel.require('sortedObjects'), /run mqadmin upgradeFeatureLevel/)
+  setPeers(node, Capability.base, null)
+  t.match(await featureLevel.upgrade(), /n1 runs an older version.*version of n2 is unknown/)
+  node.peerFacts = [{ capabilities: NEWEST }, { capabilities: NEWEST, connected: false }]
+  t.match(await featureLevel.upgrade(), /possible: the version of n2 is unknown/)
+  setPeers(node, NEWEST, NEWEST)
+  t.match(await featureLevel.upgrade(FEATURE_LEVEL_MAX + 1), /supports feature levels up to/)
+  t.equal(featureLevel.current, 3)
+  t.strictSame([await featureLevel.upgrade(4), await featureLevel.upgrade(4)], [null, null])
+  t.ok(featureLevel.has('sortedObjects'))
+  t.match(await featureLevel.upgrade(3), /never decreases/)
+})
+
+t.test('a group that was created with an older member waits for the operator', async t => {
+  const { store, node } = await leader(t)
+  const status = node.status.bind(node)
+  node.status = () => ({ ...status(), hasCreatedLog: true })
+  for (const capabilities of [Capability.base, NEWEST]) {
+    setPeers(node, NEWEST, capabilities)
+    await store.featureLevel.initialize()
+    t.equal(store.featureLevel.current, 3)
+  }
 })
 
 t.test('a feature of a lower level still gets its command, and the level stays', async t => {

@@ -12,6 +12,7 @@ import { isSlave, ResponseCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { value } from '../cli/options.ts'
 import {
+  availableUpgrade,
   catchUpText,
   hasNoSpareVoter,
   memberState,
@@ -160,7 +161,9 @@ async function checkGroup(
   findings.push(...(await findNonMembers(context, group, status)))
   if (findings.length > 0) return findings
   const text = `${brokerName} is led by ${leaderId}, ${members.length} of ${members.length} members are up`
-  return [{ level: 0, text }]
+  // This is no warning: an operator may keep the option of a downgrade for weeks.
+  const upgrade = availableUpgrade(status)
+  return [{ level: 0, text: upgrade === null ? text : `${text}, ${upgrade}` }]
 }
 
 /** Checks that clients can find the leader on every name server. */

@@ -96,6 +96,7 @@ type Group = ReturnType<typeof groupValue>
 
 function groupText(status: Group): string {
   const { members, electionTimeoutMs, featureLevel = 0, supportedFeatureLevel = 0 } = status
+  const upgrade = availableUpgrade(status)
   const lines = [
     `#Group         ${status.group}`,
     `#Reported by   ${status.selfId}, ${selfText(status)}`,
@@ -106,6 +107,7 @@ function groupText(status: Group): string {
       : [`#Timeout       ${electionTimeoutMs} ms until an election`]),
     `#Configuration ${status.configurationVersion}${status.configurationCommitted ? '' : ' (not committed yet)'}`,
     `#Feature level ${featureLevel}, members support ${supportedFeatureLevel}`,
+    ...(upgrade === null ? [] : [`#Upgrade       ${upgrade}`]),
     `#Log           last ${status.lastIndex}, committed ${status.commitIndex}, applied here ${status.appliedIndex}`
   ]
   const knowsProgress = ({ id }: { id: string }): boolean =>
@@ -128,6 +130,13 @@ function groupText(status: Group): string {
     memberProblems(each).map(problem => `#Trouble       ${each.id} ${problem}\n`)
   )
   return `${lines.join('\n')}\n${rows}${problems.join('')}`
+}
+
+/** Describes the feature level that an operator can confirm now; null if there is none. */
+export function availableUpgrade(status: Group | RaftStatus): string | null {
+  const { members, featureLevel = 0, supportedFeatureLevel = 0 } = status
+  if (supportedFeatureLevel <= featureLevel || members.some(each => !each.connected)) return null
+  return `feature level ${supportedFeatureLevel} is available: run mqadmin upgradeFeatureLevel`
 }
 
 /** Clock skew below this value is not reported, ms. */

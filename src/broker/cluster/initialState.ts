@@ -49,12 +49,7 @@ async function ensureInitialState(
   { secrets, platform, topics, groups, auth, audit }: ClusterContext,
   term: LeaderTerm
 ): Promise<void> {
-  // These make the highest level that all supported versions have.
-  const features = ['lightQueues', 'epochs'] as const
-  await Promise.all([
-    ...features.map(feature => term.requireFeature(feature)),
-    ensureKeys(term, secrets, platform.random)
-  ])
+  await Promise.all([term.initializeFeatureLevel(), ensureKeys(term, secrets, platform.random)])
   await Promise.all([
     topics.ensureSystemTopics(),
     groups.ensureBuiltIn(),

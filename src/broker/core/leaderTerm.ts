@@ -231,6 +231,18 @@ export class LeaderTerm {
     await this.#store.featureLevel.require(feature)
   }
 
+  /** Like `FeatureLevel.initialize`. Rejects with NotLeaderError if the term has ended. */
+  async initializeFeatureLevel(): Promise<void> {
+    this.throwIfEnded()
+    await this.#store.featureLevel.initialize()
+  }
+
+  /** Like `FeatureLevel.upgrade`. Rejects with NotLeaderError if the term has ended. */
+  async upgradeFeatureLevel(level?: number): Promise<string | null> {
+    this.throwIfEnded()
+    return await this.#store.featureLevel.upgrade(level)
+  }
+
   /** Like `OffsetCommits.commit`. */
   commitOffset(offset: ConsumerOffset, options?: OffsetCommitOptions): boolean {
     return this.isActive && this.#store.offsets.commit(offset, options)

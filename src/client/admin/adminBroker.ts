@@ -180,6 +180,16 @@ export class BrokerAdmin {
   }
 
   /**
+   * UPGRADE_FEATURE_LEVEL, by default to the highest level that the leader supports. Older versions
+   * cannot run in the group afterwards.
+   * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
+   *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.
+   */
+  upgradeFeatureLevel(broker: string, level?: number): Promise<Responses.RaftResponse> {
+    return this.#instance.caller.query(broker, RequestCode.UPGRADE_FEATURE_LEVEL, { level })
+  }
+
+  /**
    * RAFT_FORCE_RECOVER, for this node only.
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or
    *   `TIMEOUT` if it does not respond; `MALFORMED_ANSWER` if the response cannot be decoded.

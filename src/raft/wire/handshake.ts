@@ -5,7 +5,9 @@ export const WIRE_PROTOCOL = 1
 /** Bits of what a member's version supports. */
 export const Capability = {
   /** The bits that 0.3.0 announces, which is the oldest supported version. */
-  base: 1063
+  base: 1063,
+  /** Supports feature level 4. */
+  level4: 2048
 } as const
 export const OWN_CAPABILITIES: number = Object.values(Capability).reduce((all, bit) => all | bit, 0)
 

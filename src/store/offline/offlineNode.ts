@@ -194,6 +194,7 @@ export class OfflineNode implements RaftNode {
       membership: 'voter',
       configurationVersion: 0,
       logId: '',
+      hasCreatedLog: false,
       configurationCommitted: false,
       members: [],
       stopReason: null,

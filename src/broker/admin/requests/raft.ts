@@ -172,6 +172,18 @@ export const raftAdminHandlers: Handlers<ClusterContext> = {
     )
   },
 
+  async UPGRADE_FEATURE_LEVEL(request, _caller, { store, term }) {
+    const { level = '' } = request.header
+    if (level !== '' && !WHOLE_NUMBER.test(level))
+      return invalidParameter(request, `level = ${level}: use a whole number`)
+    const reason = await term.upgradeFeatureLevel(level === '' ? undefined : Number(level))
+    return raftResponse({
+      refusal: reason === null ? null : 'unsupportedLevel',
+      text: reason ?? `the feature level is ${store.featureLevel.current}`,
+      leaderId: store.raft.leaderId
+    })
+  },
+
   RAFT_FORCE_RECOVER(request, caller, broker) {
     const ids = (request.header.ids ?? '').split(',').map(id => id.trim())
     if (ids.length > IDS_MAX || !ids.every(id => ID.test(id)))

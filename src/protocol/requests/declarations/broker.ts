@@ -185,6 +185,11 @@ export const brokerRequests = {
     ...groupChange,
     fields: { id: optText }
   }),
+  /** Raises the feature level to `level`, by default the highest that the leader supports. */
+  UPGRADE_FEATURE_LEVEL: define(710_150, [...write, 'repeatable'], {
+    ...groupChange,
+    fields: { level: decimal }
+  }),
   /** `ids` are the permanently lost voters, separated by commas. */
   RAFT_FORCE_RECOVER: define(710_004, ['member', 'changes', 'errorCode', 'aboutThisMember'], {
     ...groupChange,
