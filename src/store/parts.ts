@@ -15,6 +15,7 @@ export {
   numbersOf,
   PART_BYTES,
   readCatalog,
+  SORTED_FOLDER,
   type StoredPart,
   statePart,
   withAttempt
@@ -26,6 +27,7 @@ export {
   readManifest,
   readPoints
 } from './backup/backupPoints.ts'
+export * from './backup/sortedWindow.ts'
 export * from './backup/verify.ts'
 export { encodeNumber } from './database/tablesCodec.ts'
 export { isEpochOffset } from './epochs/epochs.ts'

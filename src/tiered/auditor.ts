@@ -6,6 +6,7 @@
 import { crc32 } from 'node:zlib'
 import { reasonOf, withUptimeTimeout } from '../platform/index.ts'
 import {
+  Directory,
   damageOf,
   readCatalog,
   readIfExists,
@@ -26,8 +27,10 @@ import {
   markerName,
   PART_BYTES,
   partName,
+  partsFolder,
   sliceAt,
-  sumsName
+  sumsName,
+  windowAt
 } from './layout.ts'
 
 /** Pause between two scans, ms. A scan checks one part per second. */
@@ -263,17 +266,19 @@ export class Auditor implements TrimVerifier {
     const whole = { first: segment.firstPosition, end: this.#host.tables.tiered.endOf(segment) }
     const part = sliceAt(whole, first, PART_BYTES)
     const attempt = attemptAt(segment, first)
-    const name = sumsName(segment.folder, first, attempt)
+    const name = sumsName(partsFolder(segment), first, attempt)
     const found = await readIfExists(this.#bucket, name)
     const sums = found === null ? null : decodeSums(name, found)
     if (sums === null) return `${name} is ${found === null ? 'missing' : 'damaged'}`
+    const damage = await this.#windowDamageOf(segment, part.end, isDeep)
+    if (damage !== null) return damage
     const isValid = (chunk: Buffer, at: number): boolean => {
       for (let i = 0; i < chunk.length; i += BLOCK_BYTES)
         if (crc32(chunk.subarray(i, i + BLOCK_BYTES)) !== sums.crcs[(at + i) / BLOCK_BYTES])
           return false
       return true
     }
-    const object = partName(segment.folder, part, attempt)
+    const object = partName(partsFolder(segment), part, attempt)
     const size = part.end - first
     try {
       return await damageOf(this.#bucket, object, size, isDeep ? isValid : undefined)
@@ -286,6 +291,22 @@ export class Auditor implements TrimVerifier {
       }
       return `${object} cannot be read: ${reasonOf(error)}`
     }
+  }
+
+  /** Checks the objects that describe the sorted window that ends here, if there is one. */
+  async #windowDamageOf(
+    segment: StoredSegment,
+    end: number,
+    isDeep: boolean
+  ): Promise<string | null> {
+    const window = windowAt(segment, this.#host.tables.tiered.endOf(segment), end - 1)
+    if (segment.layout !== 'sorted' || window.end !== end) return null
+    const found = await readIfExists(this.#bucket, window.directory)
+    const directory = found && Directory.decode(window.first, found)
+    if (directory === null)
+      return `${window.directory} is ${found === null ? 'missing' : 'damaged'}`
+    const isValid = isDeep ? directory.hasPages.bind(directory) : undefined
+    return await damageOf(this.#bucket, window.positions, directory.rowsBytes, isValid)
   }
 
   /** Evicts parts whose segments have expired or were uploaded again, and returns the others. */

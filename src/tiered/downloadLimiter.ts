@@ -35,13 +35,13 @@ export class DownloadLimiter {
   }
 
   /**
-   * Accounts for a download and returns how long it must wait, ms. `atOnce` is the number of
-   * downloads that one consumer has in flight.
+   * Accounts for a download and returns how long it must wait, ms. While it waits, its
+   * consumer falls behind by the log's growth, and then advances by `logFactor` times its bytes.
    */
-  delayMs(bytes: number, concurrency: number): number {
+  delayMs(bytes: number, logFactor: number): number {
     if (!this.#isOn()) return 0
     const nowMs = this.#host.platform.clock.monotonicMs()
-    const catchUpMs = (1000 * concurrency * bytes) / (CATCH_UP_FACTOR * this.#sent.bytesPerSecond)
+    const catchUpMs = (1000 * logFactor * bytes) / (CATCH_UP_FACTOR * this.#sent.bytesPerSecond)
     const delayMs = Math.min(Math.max(0, this.#nextStartMs - nowMs), catchUpMs, DELAY_MS_MAX)
     this.#nextStartMs = nowMs + delayMs + (1000 * bytes) / this.#limit()
     return delayMs

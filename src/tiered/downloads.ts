@@ -1,6 +1,6 @@
 /** Downloads and verifies blocks of stored segments (R-H6), a limited number at a time. */
 import { crc32 } from 'node:zlib'
-import { BoundedMap, endOfTick, type Platform, pause } from '../platform/index.ts'
+import { BoundedMap, endOfTick, type Platform, pause, reasonOf } from '../platform/index.ts'
 import type { BucketReader, StoredSegment } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
 import {
@@ -9,12 +9,17 @@ import {
   decodeSums,
   type PartChecksums,
   partName,
+  partsFolder,
   type Range,
   sumsName
 } from './layout.ts'
 
 /** Maximum number of concurrent requests. */
 export const DOWNLOADS_MAX = 16
+/** Maximum size of one request, unless a message is larger. A part is a multiple of it. */
+export const RUN_BYTES = 4 * BLOCK_BYTES
+const FAILING_MS = 10_000
+const PROBLEM_MS = 60_000
 /** Maximum number of queued downloads, for consumers and for lookups each. */
 const WAITING_MAX = 256
 /** Corresponds to 16 GiB of the log. */
@@ -38,26 +43,49 @@ export class Downloads {
   #running = 0
   /** Downloads that have not joined `#waiting` yet, because of their delay. */
   readonly #delayed: Record<Purpose, number> = { consume: 0, lookUp: 0 }
+  #failure = { reason: '', atMs: Number.NEGATIVE_INFINITY }
 
   constructor(platform: Pick<Platform, 'blocks' | 'clock'>, bucket: Bucket) {
     this.#platform = platform
     this.#bucket = bucket
   }
 
-  /** Whether too many downloads are queued to accept another. */
-  isQueueFull(purpose: Purpose): boolean {
-    return this.#waiting[purpose].length + this.#delayed[purpose] >= WAITING_MAX
+  get isFailing(): boolean {
+    return this.#platform.clock.monotonicMs() - this.#failure.atMs < FAILING_MS
+  }
+
+  get problem(): string | null {
+    const { reason, atMs } = this.#failure
+    return this.#platform.clock.monotonicMs() - atMs < PROBLEM_MS ? reason : null
+  }
+
+  /** Whether there is capacity for a download that nobody waits for. */
+  get hasCapacity(): boolean {
+    return this.#running + this.#delayed.consume < DOWNLOADS_MAX / 2 && !this.isFailing
+  }
+
+  /** Records the failure of a read, and returns it. */
+  failed(error: unknown): unknown {
+    this.#failure = { reason: reasonOf(error), atMs: this.#platform.clock.monotonicMs() }
+    return error
+  }
+
+  /** @throws Error if `max` downloads are queued. */
+  throwIfQueueFull(purpose: Purpose, max: number = WAITING_MAX): void {
+    if (this.#waiting[purpose].length + this.#delayed[purpose] >= max)
+      throw new Error('too many reads wait for the bucket')
   }
 
   /**
-   * Downloads consecutive blocks of a part in one request, after `delayMs`. Each is held once in
-   * `platform.blocks`. Tries twice: stores reject a request now and then.
+   * Downloads consecutive blocks of a part in log order with one request. Each is held once in
+   * `platform.blocks`.
    */
-  async get(
-    locations: readonly BlockLocation[],
-    purpose: Purpose,
-    delayMs: number
-  ): Promise<Buffer[]> {
+  get(locations: readonly BlockLocation[], purpose: Purpose, delayMs = 0): Promise<Buffer[]> {
+    return this.run(purpose, delayMs, () => this.#downloadVerified(locations))
+  }
+
+  /** Queues a download after `delayMs`. Tries twice: stores reject a request now and then. */
+  async run<T>(purpose: Purpose, delayMs: number, download: () => Promise<T>): Promise<T> {
     if (delayMs > 0) {
       this.#delayed[purpose] += 1
       await pause(this.#platform.clock, delayMs)
@@ -66,7 +94,9 @@ export class Downloads {
     if (this.#running < DOWNLOADS_MAX) this.#running += 1
     else await new Promise<void>(resolve => this.#waiting[purpose].push(resolve))
     try {
-      return await this.#downloadVerified(locations).catch(() => this.#downloadVerified(locations))
+      return await download().catch(download)
+    } catch (error) {
+      throw this.failed(error)
     } finally {
       const last = this.#lastServed
       this.#lastServed = last === 'consume' ? 'lookUp' : 'consume'
@@ -104,7 +134,7 @@ export class Downloads {
   }
 
   sumsOf(segment: StoredSegment, part: Range): Promise<PartChecksums> {
-    const name = sumsName(segment.folder, part.first, attemptAt(segment, part.first))
+    const name = sumsName(partsFolder(segment), part.first, attemptAt(segment, part.first))
     const known = this.#sums.get(name)
     if (known !== undefined) return known
     const sums = this.#bucket.read(name).then(bytes => {

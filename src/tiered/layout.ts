@@ -1,11 +1,13 @@
 /**
  * Layout of a tiered storage folder, `<group>/<id>`. It is a backup target
- * (store/backup/backupFiles.ts) with three additions:
+ * (store/backup/backupFiles.ts) with these additions:
  *
  *    log/<position>-<bytes>    sealed segments are split every 16 MiB and padded with zeros, so
  *                              the bytes of a part follow from the log alone (R-H3)
  *    sums/<position>           checksums of such a part; written after it
  *    index/<position>          queues and keys of the messages in 128 MiB (indexObjects.ts)
+ *    sorted/…                  at feature level 4, `log` and `sums` of sealed segments are here,
+ *                              in the order of store/backup/sortedWindow.ts
  *
  * The first two end with `-<attempt>` unless that is 0 (R-H9). `<group>/histories/<id>` marks each
  * folder, and `<group>/latest/history` contains the id of the newest one. Checksums, big-endian:
@@ -15,10 +17,19 @@
  *   12  u32  …        CRC-32 of each block of 1 MiB
  */
 import { crc32 } from 'node:zlib'
-import { logPart, nameOf, PART_BYTES, type StoredSegment, withAttempt } from '../store/parts.ts'
+import {
+  logPart,
+  nameOf,
+  PART_BYTES,
+  SORTED_FOLDER,
+  type StoredSegment,
+  WINDOW_BYTES,
+  windowNames,
+  withAttempt
+} from '../store/parts.ts'
 
 export { PART_BYTES }
-/** Unit of reads. */
+/** Unit of audits, and of reads from parts in log order. */
 export const BLOCK_BYTES = 1024 * 1024
 /** Folder that contains a marker object for each of a group's tiered storage folders. */
 export const MARKERS = 'histories'
@@ -40,6 +51,20 @@ export interface PartChecksums {
 export function sliceAt(segment: Range, position: number, bytes: number): Range {
   const first = position - ((position - segment.first) % bytes)
   return { first, end: Math.min(segment.end, first + bytes) }
+}
+
+/** Returns the folder with the `log` and `sums` of a segment. */
+export function partsFolder({ folder, layout }: Pick<StoredSegment, 'folder' | 'layout'>): string {
+  return layout === 'sorted' ? `${folder}/${SORTED_FOLDER}` : folder
+}
+
+/** A window of a sorted segment, with the names of the objects that describe it. */
+export type Window = Range & ReturnType<typeof windowNames>
+
+export function windowAt(segment: StoredSegment, segmentEnd: number, position: number): Window {
+  const range = sliceAt({ first: segment.firstPosition, end: segmentEnd }, position, WINDOW_BYTES)
+  const attempt = attemptAt(segment, range.end - 1)
+  return { ...range, ...windowNames(partsFolder(segment), range.first, attempt) }
 }
 
 export function partName(folder: string, { first, end }: Range, attempt: number): string {

@@ -9,6 +9,8 @@ const READ_BYTES = 256 * 1024
 
 export interface Part extends Range, PartChecksums {
   readonly bytes: Buffer
+  /** The objects that describe a sorted window, if this is its last part. */
+  readonly window?: { first: number; directory: Buffer; positions: Buffer }
 }
 
 /** Consecutive entries of one segment. `end` is that of the last one, or of the segment. */
@@ -17,11 +19,12 @@ export interface EntryRange extends Range {
   readonly lastIndex: number
 }
 
-/** Yields the parts in order. `visit` sees each entry once. */
+/** Yields the parts in order. `visit` sees each entry once, and `allocate` provides the memory. */
 export async function* partsOf(
   { log, clock }: { readonly log: LogReader; readonly clock: Clock },
   range: EntryRange,
-  visit: (entry: Entry) => void = () => {}
+  visit: (entry: Entry) => void = () => {},
+  allocate = ({ first, end }: Range): Buffer => Buffer.allocUnsafeSlow(end - first)
 ): AsyncGenerator<Part> {
   let position = range.first
   let part: (Part & { readonly crcs: number[] }) | null = null
@@ -30,7 +33,7 @@ export async function* partsOf(
       const slice = sliceAt(range, position, PART_BYTES)
       part ??= {
         ...slice,
-        bytes: Buffer.allocUnsafeSlow(slice.end - slice.first),
+        bytes: allocate(slice),
         entryPosition,
         crcs: []
       }

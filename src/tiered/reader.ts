@@ -1,8 +1,9 @@
 /**
- * Reads stored segments in verified blocks of 1 MiB (R-H6). It has its own cache, so readers of
- * tiered storage evict nothing from the log's cache. Sequential access triggers read-ahead.
+ * Reads stored segments. It has its own cache, so readers of tiered storage evict nothing from the
+ * log's cache. Segments in log order are read in verified blocks of 1 MiB (R-H6), and sequential
+ * access triggers read-ahead. Sorted ones are left to `SortedReader`.
  */
-import { type Blocks, type Clock, endOfTick, type Platform, reasonOf } from '../platform/index.ts'
+import { type Blocks, type Clock, endOfTick, type Platform } from '../platform/index.ts'
 import {
   decodeEntry,
   ENTRY_HEADER_BYTES,
@@ -13,22 +14,26 @@ import {
 } from '../raft/index.ts'
 import type { BucketReader, StoredSegment, TieredView } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
+import { CacheBudget } from './cacheBudget.ts'
 import type { DownloadLimiter } from './downloadLimiter.ts'
-import { type BlockLocation, DOWNLOADS_MAX, Downloads, type Purpose } from './downloads.ts'
+import {
+  type BlockLocation,
+  DOWNLOADS_MAX,
+  Downloads,
+  type Purpose,
+  RUN_BYTES
+} from './downloads.ts'
 import { BLOCK_BYTES, PART_BYTES, type Range, sliceAt } from './layout.ts'
+import { SortedReader } from './sorted/sortedReader.ts'
 
 /** Read timeout, below the clients' request timeout of 3 s, ms. The download continues. */
 const READ_TIMEOUT_MS = 2_500
-/** Maximum size of one request. A part is a multiple of it. */
-const RUN_BYTES = 4 * BLOCK_BYTES
 /** Number of read-ahead requests per consumer. */
 const AHEAD_RUNS = 2
 /** How long requests stay small after the cache evicted unused read-ahead blocks, ms. */
 const THRASHING_MS = 10_000
 /** No entry, and so no message, is larger. */
 const READ_BYTES_MAX = 16 * 1024 * 1024
-const FAILING_MS = 10_000
-const PROBLEM_MS = 60_000
 
 interface Block {
   readonly bytes: Buffer
@@ -43,17 +48,12 @@ export class TieredReader implements BucketReader {
   readonly #tiered: TieredView
   readonly #downloads: Downloads
   readonly #limiter: DownloadLimiter
-  readonly #cacheBytes: number
-  /**
-   * Keyed by first position, oldest first. Eviction is FIFO, because otherwise used blocks would
-   * evict prefetched ones. The cache holds one reference to each block.
-   */
+  readonly #budget: CacheBudget
+  readonly #sorted: SortedReader
+  /** Keyed by first position. The cache holds one reference to each block. */
   readonly #cache = new Map<number, Block>()
-  #bytes = 0
   readonly #loading = new Map<number, Promise<Buffer>>()
-  #requests = 0
   #thrashedMs = Number.NEGATIVE_INFINITY
-  #failure = { reason: '', atMs: Number.NEGATIVE_INFINITY }
 
   constructor(
     platform: Pick<Platform, 'blocks' | 'clock'>,
@@ -67,19 +67,21 @@ export class TieredReader implements BucketReader {
     this.#tiered = tiered
     this.#downloads = new Downloads(platform, bucket)
     this.#limiter = limiter
-    this.#cacheBytes = cacheBytes
+    this.#budget = new CacheBudget(cacheBytes)
+    const shared = { clock: this.#clock, downloads: this.#downloads, budget: this.#budget }
+    this.#sorted = new SortedReader({ ...shared, tiered, bucket, limiter })
   }
 
   get isFailing(): boolean {
-    return this.#clock.monotonicMs() - this.#failure.atMs < FAILING_MS
+    return this.#downloads.isFailing
   }
 
   get problem(): string | null {
-    const { reason, atMs } = this.#failure
-    return this.#clock.monotonicMs() - atMs < PROBLEM_MS ? reason : null
+    return this.#downloads.problem
   }
 
   peek(position: number, length: number, hold = false): Buffer | null {
+    if (this.#isSorted(position, length)) return this.#sorted.peek(position, length)
     const locations = this.#locationsOf(position, length)
     const blocks = locations.map(location => this.#cached(location))
     if (locations.length === 0 || blocks.includes(null)) return null
@@ -87,6 +89,8 @@ export class TieredReader implements BucketReader {
   }
 
   async read(position: number, length: number, purpose: Purpose, hold = false): Promise<Buffer> {
+    if (this.#isSorted(position, length))
+      return await this.#withTimeout(this.#sorted.read(position, length, purpose))
     const locations = this.#locationsOf(position, length)
     if (locations.length === 0)
       throw new Error(`tiered storage has no ${length} bytes at ${position}`)
@@ -106,6 +110,9 @@ export class TieredReader implements BucketReader {
   prefetch(positions: readonly number[], purpose: Purpose): void {
     for (const position of positions.slice(0, DOWNLOADS_MAX / 2))
       this.#prefetch(position, 1, purpose)
+    const sorted = positions.filter(position => this.#isSorted(position, 1))
+    // The read that needs a message reports its failure.
+    this.#sorted.prefetch(sorted, purpose).catch(() => {})
   }
 
   async *entries(from: number, until: number): AsyncGenerator<readonly Entry[]> {
@@ -123,19 +130,14 @@ export class TieredReader implements BucketReader {
     const end = Math.min(until, whole.first + segment.bytes - ENTRY_HEADER_BYTES + 1)
     let position = (await this.#downloads.sumsOf(segment, part)).entryPosition
     let rest: Buffer = Buffer.alloc(0)
+    let ahead: Buffer = Buffer.alloc(0)
     while (position < end) {
       const next = position + rest.length
       if (next >= whole.end)
         throw new Error(`the entry at ${position} in tiered storage is truncated`)
-      const locations = this.#locationsOf(next, sliceAt(whole, next, RUN_BYTES).end - next)
-      if (locations.length === 0) throw new Error(`tiered storage has no entry at ${position}`)
-      const blocks = await this.#download(locations, 'consume')
-      rest = Buffer.concat([
-        rest,
-        blocks[0]!.subarray(next - locations[0]!.first),
-        ...blocks.slice(1)
-      ])
-      for (const block of blocks) this.#blocks.release(block)
+      if (ahead.length === 0) ahead = await this.#readUncached(next, until)
+      rest = Buffer.concat([rest, ahead.subarray(0, RUN_BYTES)])
+      ahead = ahead.length > RUN_BYTES ? ahead.subarray(RUN_BYTES) : Buffer.alloc(0)
       let entries: Entry[] = []
       let takenBytes = 0
       while (position < end && rest.length >= ENTRY_HEADER_BYTES) {
@@ -158,14 +160,35 @@ export class TieredReader implements BucketReader {
     }
   }
 
+  /** Resolves to the next bytes of a scan that ends with the entry at `until`. */
+  async #readUncached(first: number, until: number): Promise<Buffer> {
+    // Each range of a window may need all its blocks, so the scan takes it at once.
+    if (this.#isSorted(first, 1))
+      return await this.#sorted.objects.readLog({ first, end: Math.max(first, until) + RUN_BYTES })
+    const part = this.#locationAt(first)?.part
+    if (part === undefined) throw new Error(`tiered storage has no byte ${first}`)
+    const locations = this.#locationsOf(first, sliceAt(part, first, RUN_BYTES).end - first)
+    const blocks = await this.#downloads.get(locations, 'consume')
+    const bytes = Buffer.concat(blocks).subarray(first - locations[0]!.first)
+    for (const block of blocks) this.#blocks.release(block)
+    return bytes
+  }
+
+  /** Returns whether one sorted segment has all these bytes. */
+  #isSorted(position: number, length: number): boolean {
+    const segment = this.#tiered.segmentAt(position)
+    if (segment?.layout !== 'sorted' || length > READ_BYTES_MAX) return false
+    return position + length <= this.#tiered.endOf(segment)
+  }
+
   #rangeOf(segment: StoredSegment): Range {
     return { first: segment.firstPosition, end: this.#tiered.endOf(segment) }
   }
 
-  /** Returns the block that contains the position; undefined if the bucket has none. */
+  /** Returns the block with the position; undefined if the bucket has none in log order. */
   #locationAt(position: number): BlockLocation | undefined {
     const segment = this.#tiered.segmentAt(position)
-    if (segment === undefined) return undefined
+    if (segment === undefined || segment.layout === 'sorted') return undefined
     const whole = this.#rangeOf(segment)
     const { first, end } = sliceAt(whole, position, BLOCK_BYTES)
     return { first, end, segment, part: sliceAt(whole, position, PART_BYTES) }
@@ -217,7 +240,7 @@ export class TieredReader implements BucketReader {
 
   /** Starts one request for the missing part of this range, if there is download capacity. */
   #prefetch(position: number, length: number, purpose: Purpose): void {
-    if (this.#requests >= DOWNLOADS_MAX / 2 || this.isFailing) return
+    if (!this.#downloads.hasCapacity) return
     const locations = this.#locationsOf(position, length)
     const isMissing = ({ first }: BlockLocation): boolean =>
       !this.#cache.has(first) && !this.#loading.has(first)
@@ -232,8 +255,7 @@ export class TieredReader implements BucketReader {
    */
   #block(location: BlockLocation, purpose: Purpose): Promise<Buffer> {
     if (!this.#loading.has(location.first)) {
-      if (this.#downloads.isQueueFull(purpose))
-        throw new Error('too many reads wait for the bucket')
+      this.#downloads.throwIfQueueFull(purpose)
       this.#load([location], purpose, false)
     }
     return this.#loading.get(location.first)!
@@ -243,10 +265,7 @@ export class TieredReader implements BucketReader {
   #load(locations: readonly BlockLocation[], purpose: Purpose, isPrefetched: boolean): void {
     const bytes = locations.at(-1)!.end - locations[0]!.first
     const delayMs = purpose === 'consume' ? this.#limiter.delayMs(bytes, AHEAD_RUNS) : 0
-    this.#requests += 1
-    const blocks = this.#download(locations, purpose, delayMs).finally(() => {
-      this.#requests -= 1
-    })
+    const blocks = this.#downloads.get(locations, purpose, delayMs)
     for (const [i, { first }] of locations.entries()) {
       const loading = blocks
         .then(all => this.#addToCache(first, { bytes: all[i]!, isPrefetched, wasUsed: false }))
@@ -259,35 +278,25 @@ export class TieredReader implements BucketReader {
 
   #addToCache(first: number, added: Block): Buffer {
     this.#cache.set(first, added)
-    this.#bytes += added.bytes.length
-    for (const [oldest, { bytes, isPrefetched, wasUsed }] of this.#cache) {
-      if (this.#bytes <= this.#cacheBytes) break
-      this.#cache.delete(oldest)
-      this.#bytes -= bytes.length
-      if (isPrefetched && !wasUsed) this.#thrashedMs = this.#clock.monotonicMs()
+    this.#budget.add(added.bytes.length, () => {
+      this.#cache.delete(first)
+      if (added.isPrefetched && !added.wasUsed) this.#thrashedMs = this.#clock.monotonicMs()
       // Waiting reads take their references first.
-      this.#clock.atTickEnd(() => this.#blocks.release(bytes))
-    }
-    return added.bytes
-  }
-
-  #download(locations: readonly BlockLocation[], purpose: Purpose, delayMs = 0): Promise<Buffer[]> {
-    return this.#downloads.get(locations, purpose, delayMs).catch((error: unknown) => {
-      throw this.#failed(error)
+      this.#clock.atTickEnd(() => this.#blocks.release(added.bytes))
     })
+    return added.bytes
   }
 
   #withTimeout<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(READ_TIMEOUT_MS, () =>
-        reject(this.#failed(new Error(`the bucket has not responded for ${READ_TIMEOUT_MS} ms`)))
+        reject(
+          this.#downloads.failed(
+            new Error(`the bucket has not responded for ${READ_TIMEOUT_MS} ms`)
+          )
+        )
       )
       void work.then(resolve, reject).finally(() => timer.cancel())
     })
-  }
-
-  #failed(error: unknown): unknown {
-    this.#failure = { reason: reasonOf(error), atMs: this.#clock.monotonicMs() }
-    return error
   }
 }

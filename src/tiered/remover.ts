@@ -8,12 +8,18 @@ import {
   numbersOf,
   readIfExists,
   readIfIntact,
+  SORTED_FOLDER,
   type TieredHost
 } from '../store/parts.ts'
 import { type Bucket, inFolder } from './bucket.ts'
 
 /** Objects of one folder that a step checks. The oldest ones are listed first. */
 const PAGE = 200
+/** Folders whose names begin with a position. A part is removed after what describes it. */
+const BY_POSITION = [
+  ...['index', 'sums', 'log'],
+  ...['sums', 'directories', 'positions', 'log'].map(name => `${SORTED_FOLDER}/${name}`)
+]
 
 export class Remover {
   readonly #host: TieredHost
@@ -36,13 +42,11 @@ export class Remover {
     const { folder } = head
     // Restore points are removed first: none may be offered without its log.
     const oldestIndex = await this.#removePoints(folder, start)
-    const hasMore =
+    let hasMore =
       oldestIndex === null ||
       (await this.#removeBefore(`${folder}/state`, oldestIndex)) ||
-      (await this.#removeBefore(`${folder}/catalogs`, oldestIndex)) ||
-      (await this.#removeBefore(`${folder}/index`, start)) ||
-      (await this.#removeBefore(`${folder}/sums`, start)) ||
-      (await this.#removeBefore(`${folder}/log`, start))
+      (await this.#removeBefore(`${folder}/catalogs`, oldestIndex))
+    for (const name of BY_POSITION) hasMore ||= await this.#removeBefore(`${folder}/${name}`, start)
     if (!hasMore) this.#cleared = start
     return hasMore
   }

@@ -18,6 +18,7 @@ import {
   type TieredChange,
   type TieredHead,
   type TieredHost,
+  windowNames,
   writeVerified
 } from '../store/parts.ts'
 import type { SegmentAttempts } from './attempts.ts'
@@ -29,11 +30,13 @@ import {
   encodeSums,
   PART_BYTES,
   partName,
+  partsFolder,
   type Range,
   sliceAt,
   sumsName
 } from './layout.ts'
 import { type EntryRange, type Part, partsOf } from './logParts.ts'
+import { sortedPartsOf } from './sorted/sortedParts.ts'
 
 /** Number of parts in flight. One more is being read meanwhile. */
 const PARTS_AT_ONCE = 3
@@ -53,7 +56,8 @@ export async function uploadSegment(
   bucket: Bucket,
   { folder, beganAt }: TieredHead,
   range: EntryRange,
-  attempts: SegmentAttempts
+  attempts: SegmentAttempts,
+  isSorted: boolean
 ): Promise<Extract<TieredChange, { kind: 'stored' }>> {
   const deleted: [string, number][] = []
   const [last] = await host.log().readEntries(range.lastIndex, 1)
@@ -75,14 +79,15 @@ export async function uploadSegment(
         if (command.type === 'deleteTopic') deleted.push([command.topic, position])
     }
   }
+  const location = isSorted ? { folder, layout: 'sorted' as const } : { folder }
   const uploads: Promise<void>[] = []
   try {
-    for await (const part of partsOf(
+    for await (const part of (isSorted ? sortedPartsOf : partsOf)(
       { log: host.log(), clock: host.platform.clock },
       range,
       visit
     )) {
-      const upload = uploadPart(bucket, folder, part, attempts)
+      const upload = uploadPart(bucket, partsFolder(location), part, attempts)
       upload.catch(() => {})
       if (uploads.push(upload) >= PARTS_AT_ONCE) await uploads.shift()
       await indexer.upload()
@@ -99,7 +104,7 @@ export async function uploadSegment(
   const lastStoreMs = Math.max(before?.lastStoreMs ?? 0, ownMs)
   const used = attempts.publish()
   const segment = {
-    folder,
+    ...location,
     firstPosition: range.first,
     firstIndex: range.firstIndex,
     lastIndex: range.lastIndex,
@@ -128,19 +133,31 @@ async function uploadPart(
     throw new ForeignPartError(`${name} was written for another log`)
   }
   const last = attempts.last(part)
-  const lastName = partName(folder, part, last)
+  const lastObjects = objectsOf(folder, part, last)
+  let isComplete = await hasSums(last)
   // An object that cannot be read is replaced too.
-  const compare = () => differenceFrom(bucket, lastName, part.bytes).catch(String)
-  if ((await hasSums(last)) && (await compare()) === null) return
+  for (const [name, bytes] of lastObjects)
+    isComplete &&= (await differenceFrom(bucket, name, bytes).catch(String)) === null
+  if (isComplete) return
   if (attempts.isDisposable(part))
-    for (const name of [sumsName(folder, part.first, last), lastName])
+    for (const name of [sumsName(folder, part.first, last), ...lastObjects.keys()])
       await bucket.remove(name).catch(() => {})
   const attempt = attempts.next(part)
   // A copy of this member would choose the same number.
   if (attempt !== last) await hasSums(attempt)
-  await writeVerified(bucket, partName(folder, part, attempt), part.bytes)
+  for (const [name, bytes] of objectsOf(folder, part, attempt))
+    await writeVerified(bucket, name, bytes)
   const name = sumsName(folder, part.first, attempt)
   await writeVerified(bucket, name, encodeSums(name, part))
+}
+
+/** Returns what an attempt writes before the part's checksums, by name. */
+function objectsOf(folder: string, part: Part, attempt: number): Map<string, Buffer> {
+  const objects = new Map([[partName(folder, part, attempt), part.bytes]])
+  if (part.window === undefined) return objects
+  const { first, directory, positions } = part.window
+  const names = windowNames(folder, first, attempt)
+  return objects.set(names.directory, directory).set(names.positions, positions)
 }
 
 /** The messages of an entry have one store time, unless they were imported. */
@@ -164,6 +181,7 @@ export async function removeChunks(
   const { folder } = stored
   const isChunk = async (first: number, bytes: number, attempt: number): Promise<boolean> => {
     const part = sliceAt(segment, first, PART_BYTES)
+    if (stored.layout === 'sorted') return true
     if (part.first !== first || part.end - first !== bytes) return true
     if (attempt === 0 || attempt === attemptAt(stored, first) || attempt > lastAttempt) return false
     return (await readIfExists(bucket, sumsName(folder, first, attempt))) === null

@@ -17,7 +17,7 @@ import {
 import { Attempts } from './attempts.ts'
 import type { Auditor } from './auditor.ts'
 import { type Bucket, BucketError, inFolder, NOT_ENCRYPTED } from './bucket.ts'
-import { attemptAt, LATEST_FOLDER, markerName, sumsName } from './layout.ts'
+import { attemptAt, LATEST_FOLDER, markerName, partsFolder, sumsName } from './layout.ts'
 import type { EntryRange } from './logParts.ts'
 import type { Probe } from './probe.ts'
 import { ForeignPartError, removeChunks, uploadSegment } from './uploadSegment.ts'
@@ -161,7 +161,11 @@ export class Uploader {
     const last = own.at(-1)
     // Whatever the bucket lacks can still be uploaded from the disk.
     if (last === undefined || own[0]!.firstPosition >= this.#host.log().startPosition) return
-    const name = sumsName(folder, last.firstPosition, attemptAt(last, last.firstPosition))
+    const name = sumsName(
+      partsFolder(last),
+      last.firstPosition,
+      attemptAt(last, last.firstPosition)
+    )
     if ((await readIfExists(this.#bucket, name)) !== null) return
     // The right bucket may have lost that one object.
     const latest = await readLatest(inFolder(this.#bucket, folder))
@@ -184,7 +188,8 @@ export class Uploader {
 
   async #store(head: TieredHead, range: EntryRange): Promise<void> {
     const attempts = this.#attempts.of(head.folder, range.first, null)
-    const change = await uploadSegment(this.#host, this.#bucket, head, range, attempts)
+    const isSorted = this.#host.featureLevel.has('sortedObjects')
+    const change = await uploadSegment(this.#host, this.#bucket, head, range, attempts, isSorted)
     await this.#record(change)
     this.#attempts.advance()
     // A restore learns the names of parts with attempt numbers only from the next catalog.
@@ -202,7 +207,15 @@ export class Uploader {
       lastIndex
     }
     const attempts = this.#attempts.of(folder, firstPosition, stored)
-    const { segment } = await uploadSegment(this.#host, this.#bucket, head, range, attempts)
+    const isSorted = stored.layout === 'sorted'
+    const { segment } = await uploadSegment(
+      this.#host,
+      this.#bucket,
+      head,
+      range,
+      attempts,
+      isSorted
+    )
     if (segment.attempts?.some((attempt, i) => attempt !== (stored.attempts?.[i] ?? 0))) {
       await this.#record({ kind: 'repaired', folder, firstPosition, attempts: segment.attempts })
       this.#isCatalogStale = true

@@ -61,9 +61,12 @@ export async function writePoint(
     const state = await uploadState(host, target, at, path, saved.bytes)
     const earlier = earlierSegments(host, head, manifest.start.position)
     const sealed = [...earlier, ...manifest.segments.slice(0, -1)]
-    const log = [...sealed.flatMap(segment => storedParts(host, head, segment)), ...chunks]
+    const partsIn = (layout?: 'sorted'): StoredPart[] =>
+      sealed.flatMap(segment => storedParts(host, head, segment, layout))
+    const log = [...partsIn(), ...chunks]
+    const sorted = host.featureLevel.has('sortedObjects') ? partsIn('sorted') : undefined
     const write = (name: string, bytes: Buffer): Promise<void> => writeVerified(target, name, bytes)
-    await write(catalogName(at), encodeCatalog({ log, state, verifiedUntil: 0 }))
+    await write(catalogName(at), encodeCatalog({ log, sorted, state, verifiedUntil: 0 }))
     await publishPoint(target, write, at, { ...manifest, earlier, previous })
     const { index, endPosition: position, start } = manifest
     return { index, position, start: start.position, timeMs: node().timeMs() }
@@ -72,13 +75,16 @@ export async function writePoint(
   }
 }
 
+/** Returns the parts of a segment; none if it has another layout. */
 function storedParts(
   { tables }: TieredHost,
   { folder, segmentBytes }: TieredHead,
-  { firstPosition }: CopiedSegment
+  { firstPosition }: CopiedSegment,
+  layout: 'sorted' | undefined
 ): StoredPart[] {
   const stored = tables.tiered.segmentAt(firstPosition)
   if (stored?.folder !== folder) throw new Error('the log was trimmed concurrently')
+  if (stored.layout !== layout) return []
   const end = firstPosition + segmentBytes
   const parts: StoredPart[] = []
   for (let at = firstPosition; at < end; at += PART_BYTES)

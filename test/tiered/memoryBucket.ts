@@ -29,6 +29,15 @@ export class MemoryBucket {
 
   /** Returns a broker's `openTieredStore`, without a cache. It notes the names which it changes. */
   history(changed: string[] = []): OpenTieredStore {
+    const settings = { group: 'g', description: '', pointIntervalMs: () => 3_600_000 }
+    return createTieredStoreOpener({
+      ...settings,
+      cacheBytes: 0,
+      openBucket: () => this.open(changed)
+    })
+  }
+
+  open(changed: string[] = []): Bucket {
     const { objects } = this
     const bucket: Bucket = {
       list: async (folder, page) =>
@@ -53,8 +62,7 @@ export class MemoryBucket {
       },
       close() {}
     }
-    const settings = { group: 'g', description: '', pointIntervalMs: () => 3_600_000 }
-    return createTieredStoreOpener({ ...settings, cacheBytes: 0, openBucket: () => bucket })
+    return bucket
   }
 }
 

@@ -166,7 +166,7 @@ t.test('a restored group drops what the old one has expired since the restore po
   const plan = await planBackupRestore(target, null)
   old.config.update([['tieredStoreFileReservedTime', '2']])
   await old.store.cleanExpired()
-  await until(() => Number.parseInt(bucket.names(`${folderOf(old)}/sums`)[0]!, 10) > 0)
+  await until(() => Number.parseInt(bucket.names(`${folderOf(old)}/sorted/sums`)[0]!, 10) > 0)
   const { selfId } = old.store.raft.status()
   await halt(old)
 

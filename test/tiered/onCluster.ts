@@ -3,6 +3,7 @@ import type { Test } from 'tap'
 import { findings } from '../../src/broker/admin/conditions/index.ts'
 import type { Broker } from '../../src/broker/index.ts'
 import { newTopic } from '../../src/broker/metadata/topics/index.ts'
+import { FeatureLevel } from '../../src/store/featureLevel.ts'
 import type { WritableStore } from '../../src/store/index.ts'
 import { QueueDamagedError } from '../../src/store/queues/queueFiles.ts'
 import type { SimBucket } from '../programs/sim/bucket.ts'
@@ -142,6 +143,13 @@ export function byKey(
 
 export function names(name: string, from: number, to: number): string[] {
   return Array.from({ length: to - from }, (_, i) => `${name}${from + i}`)
+}
+
+/** Lets the test's groups start like upgraded ones, whose feature level is not confirmed. */
+export function startAtLevel3(t: Test): void {
+  t.capture(FeatureLevel.prototype, 'initialize', async function (this: FeatureLevel) {
+    await Promise.all([this.require('lightQueues'), this.require('epochs')])
+  })
 }
 
 /** The simulation's checks run too. */

@@ -1,7 +1,7 @@
 // tier: default
 import t from 'tap'
 import { messagesOf, pull } from '../store/helpers.ts'
-import { A_SEGMENT, byKey, names, onCluster, readAll } from './onCluster.ts'
+import { A_SEGMENT, byKey, names, onCluster, readAll, startAtLevel3 } from './onCluster.ts'
 
 const MANY = 3 * A_SEGMENT
 
@@ -103,25 +103,31 @@ t.test('the small limits for old messages on the disk do not hold for the bucket
   })
 )
 
-t.test('a damaged object is never delivered or skipped, and statistics do without it', t =>
-  onCluster(t, {}, async fixture => {
-    await fixture.send('Gone', 1)
-    const [gone] = messagesOf(await pull(fixture.store, { topic: 'Gone' }))
-    await fixture.send('T', MANY)
-    await fixture.store.execute({ type: 'deleteTopic', topic: 'Gone' })
-    await fixture.offload()
-    const { store, bucket } = fixture
-    const { folder } = store.tables.tiered.head!
-    const name = bucket.names(`${folder}/log`).find(each => each.endsWith('65536'))
-    const object = bucket.objects.get(`${folder}/log/${name}`)!
-    object[30_000]! ^= 1
-    await t.rejects(pull(store, {}), /is damaged/)
-    t.match(await byKey(store, 'T', 'T0'), { incomplete: /is damaged/ })
-    t.match(await fixture.conditions(), { objectStoreUnavailable: /is damaged/ })
-    t.ok((await store.lookups.storeTimeAt('T', 0, 0)) > 0)
-    t.ok((await fixture.leader.metrics()).some(({ name }) => name === 'ledgermq_tiered_bytes'))
-    object[30_000]! ^= 1
-    t.strictSame(await readAll(store, 'T'), names('T', 0, MANY))
-    t.equal(await store.lookups.messageAt(gone!.physicalOffset), null, 'its topic is deleted')
-  })
-)
+for (const parts of ['log', 'sorted/log'])
+  t.test(
+    `a damaged object in ${parts} is never delivered or skipped, and statistics do without it`,
+    t => {
+      if (parts === 'log') startAtLevel3(t)
+      return onCluster(t, {}, async fixture => {
+        await fixture.send('Gone', 1)
+        const [gone] = messagesOf(await pull(fixture.store, { topic: 'Gone' }))
+        await fixture.send('T', MANY)
+        await fixture.store.execute({ type: 'deleteTopic', topic: 'Gone' })
+        await fixture.offload()
+        const { store, bucket } = fixture
+        const { folder } = store.tables.tiered.head!
+        const name = bucket.names(`${folder}/${parts}`).find(each => each.endsWith('65536'))
+        const object = bucket.objects.get(`${folder}/${parts}/${name}`)!
+        const at = object.indexOf('T0  ')
+        object[at]! ^= 1
+        await t.rejects(pull(store, {}), /is damaged/)
+        t.match(await byKey(store, 'T', 'T0'), { incomplete: /is damaged/ })
+        t.match(await fixture.conditions(), { objectStoreUnavailable: /is damaged/ })
+        t.ok((await store.lookups.storeTimeAt('T', 0, 0)) > 0)
+        t.ok((await fixture.leader.metrics()).some(({ name }) => name === 'ledgermq_tiered_bytes'))
+        object[at]! ^= 1
+        t.strictSame(await readAll(store, 'T'), names('T', 0, MANY))
+        t.equal(await store.lookups.messageAt(gone!.physicalOffset), null, 'its topic is deleted')
+      })
+    }
+  )

@@ -98,12 +98,14 @@ for (const [program, name] of Object.entries(STORES)) {
     const { folder } = broker.store.tables.tiered.head!
     const bucket = objects.bucket()
     t.teardown(() => bucket.close())
-    const parts = await bucket.list(`${folder}/sums`)
+    const parts = await bucket.list(`${folder}/sorted/sums`)
     t.equal(parts.length, 2)
     // rclone lists by time of change, and the two parts are uploaded at once.
     if (name !== 'rclone') {
-      t.strictSame(await bucket.list(`${folder}/sums`, { max: 1 }), [parts[0]])
-      t.strictSame(await bucket.list(`${folder}/sums`, { after: parts[0]!, max: 9 }), [parts[1]])
+      t.strictSame(await bucket.list(`${folder}/sorted/sums`, { max: 1 }), [parts[0]])
+      t.strictSame(await bucket.list(`${folder}/sorted/sums`, { after: parts[0]!, max: 9 }), [
+        parts[1]
+      ])
     }
 
     platform.advance(3_600_000)
@@ -146,7 +148,11 @@ for (const [program, name] of Object.entries(STORES)) {
     )
     t.strictSame(earlier.slice(0, 24), all.slice(0, 24), 'or what was stored until a moment')
     t.ok(earlier.length < COUNT)
-    t.strictSame(await bucket.list(`${folder}/sums`), parts, 'they write to folders of their own')
+    t.strictSame(
+      await bucket.list(`${folder}/sorted/sums`),
+      parts,
+      'they write to folders of their own'
+    )
 
     const variables = {
       AWS_ACCESS_KEY_ID: KEYS.accessKeyId,
@@ -169,9 +175,9 @@ for (const [program, name] of Object.entries(STORES)) {
     const shown = String((await client.invoke(RequestCode.GET_BROKER_CONFIG)).body)
     await halt(broker)
     t.notMatch([rejection, shown, ...lines].join('\n'), /c0ffee/, 'no key is shown')
-    await bucket.remove(`${folder}/sums/${parts[0]}`)
-    await bucket.remove(`${folder}/sums/${parts[0]}`)
-    await t.rejects(bucket.read(`${folder}/sums/${parts[0]}`), /rejected: 404/)
+    await bucket.remove(`${folder}/sorted/sums/${parts[0]}`)
+    await bucket.remove(`${folder}/sorted/sums/${parts[0]}`)
+    await t.rejects(bucket.read(`${folder}/sorted/sums/${parts[0]}`), /rejected: 404/)
   })
 }
 

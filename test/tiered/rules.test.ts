@@ -191,7 +191,7 @@ t.test('expired segments are removed from queues and bucket, and the operator is
       Number(bucket.names(`${folder}/${name}`)[0]!.slice(0, 20)) >= position
     await fixture.until('the objects are gone', async () => {
       await fixture.store.cleanExpired()
-      return isCleared('log') && isCleared('sums')
+      return ['log', 'sums', 'directories', 'positions'].every(name => isCleared(`sorted/${name}`))
     })
     const first = fixture.store.losses.of('expired')!.total
     t.ok(first > 0 && first <= MANY)
@@ -259,7 +259,7 @@ t.test('a leader with another bucket uploads nothing, and one with a twin moves 
     )
     t.equal(bucket.objects.size, 0)
     for (const [name, bytes] of objects) bucket.objects.set(name, bytes)
-    const name = sumsName(folder, stored, 0)
+    const name = sumsName(`${folder}/sorted`, stored, 0)
     bucket.objects.set(name, encodeSums(name, { entryPosition: stored, crcs: [1] }))
     await fixture.offload()
     t.not(fixture.store.tables.tiered.head!.folder, folder)

@@ -21,8 +21,8 @@ async function stored(fixture: Fixture): Promise<string> {
   await fixture.send('T', MANY + 2)
   await fixture.until('stored', () => fixture.store.tables.tiered.head!.stored >= 3 * SEGMENT_BYTES)
   const { folder } = fixture.store.tables.tiered.head!
-  const name = fixture.bucket.names(`${folder}/log`).find(each => each.includes('65536'))
-  return `${folder}/log/${name}`
+  const name = fixture.bucket.names(`${folder}/sorted/log`).find(each => each.includes('65536'))
+  return `${folder}/sorted/log/${name}`
 }
 
 async function mustReadFromBucket(fixture: Fixture, count: number): Promise<void> {
@@ -63,7 +63,7 @@ t.test('a segment stays on the disks while the store keeps other bytes than it c
       })
       t.equal(store.tables.trim.position, 0)
       t.ok(
-        bucket.names(`${store.tables.tiered.head!.folder}/log`).length <= 3,
+        bucket.names(`${store.tables.tiered.head!.folder}/sorted/log`).length <= 3,
         'attempts do not pile up'
       )
       bucket.kept = (_name, bytes) => bytes
@@ -90,7 +90,9 @@ t.test('no part is written twice, by one leader or by two', t =>
       bucket.faults.clear()
       await fixture.offload()
       await cluster.scheduler.delay(20_000)
-      const writes = bucket.requests.filter(request => /^PUT .*\/(log|sums)\//.test(request))
+      const writes = bucket.requests.filter(request =>
+        /^PUT .*\/(log|sums|directories|positions)\//.test(request)
+      )
       t.equal(new Set(writes).size, writes.length)
       t.strictSame(await readAll(fixture.store, 'T'), names('T', 0, 2 * MANY))
       t.equal(await restoreUnlisted(fixture), fixture.store.tables.tiered.head!.point!.index)

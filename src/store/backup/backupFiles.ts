@@ -18,6 +18,8 @@ import { readIfExists } from './verify.ts'
 const DIGITS = 20
 /** Maximum size of a part. */
 export const PART_BYTES = 16 * 1024 * 1024
+/** Folder of the parts that tiered storage has sorted (sortedWindow.ts). */
+export const SORTED_FOLDER = 'sorted'
 
 /** A restore point: a moment to which the group can be restored. */
 export interface BackupPoint {
@@ -41,6 +43,8 @@ export interface StoredPart {
 /** The files of a point. Versions before this format wrote none. */
 export interface Catalog {
   readonly log: readonly StoredPart[]
+  /** Parts of sorted windows, with their names in `SORTED_FOLDER`. */
+  readonly sorted?: readonly StoredPart[] | undefined
   readonly state: readonly StoredPart[]
   /** Position of the log at which the next backup continues to compare checksums. */
   readonly verifiedUntil: number
@@ -88,8 +92,8 @@ export async function numbersIn(target: BackupTarget, folder: string): Promise<n
 }
 
 /** Returns the listed parts of the log, by position. */
-export async function readLogParts(target: BackupTarget): Promise<StoredPart[]> {
-  const parts = await numbersIn(target, 'log')
+export async function readLogParts(target: BackupTarget, folder = 'log'): Promise<StoredPart[]> {
+  const parts = await numbersIn(target, folder)
   return parts.map(([first, bytes, attempt = 0]) => logPart(first!, first! + bytes!, attempt, null))
 }
 
@@ -105,9 +109,14 @@ export async function readStateParts(
 }
 
 /** Returns a CRC-32 of four bytes, followed by JSON. */
-export function encodeCatalog({ log, state, ...rest }: Catalog): Buffer {
+export function encodeCatalog({ log, sorted, state, ...rest }: Catalog): Buffer {
   const row = ({ first, end, attempt, crc }: StoredPart): Row => [first, end, attempt, crc]
-  const json = JSON.stringify({ log: log.map(row), state: state.map(row), ...rest })
+  const json = JSON.stringify({
+    log: log.map(row),
+    sorted: sorted?.map(row),
+    state: state.map(row),
+    ...rest
+  })
   const bytes = Buffer.from(`    ${json}`)
   bytes.writeUInt32BE(crc32(json), 0)
   return bytes
@@ -121,13 +130,18 @@ export async function readCatalog(
   const bytes = await readIfExists(target, catalogName(point))
   if (bytes === null || bytes.length <= 4 || crc32(bytes.subarray(4)) !== bytes.readUInt32BE(0))
     return null
-  const found = JSON.parse(bytes.toString('utf8', 4)) as Omit<Catalog, 'log' | 'state'> & {
+  const found = JSON.parse(bytes.toString('utf8', 4)) as Omit<
+    Catalog,
+    'log' | 'sorted' | 'state'
+  > & {
     log: Row[]
+    sorted?: Row[]
     state: Row[]
   }
   return {
     ...found,
     log: found.log.map(row => logPart(...row)),
+    sorted: found.sorted?.map(row => logPart(...row)),
     state: found.state.map(row => statePart(point, ...row))
   }
 }

@@ -7,20 +7,28 @@ import {
   readCatalog,
   readLogParts,
   readStateParts,
+  SORTED_FOLDER,
   type StoredPart,
   statePart
 } from './backupFiles.ts'
 import { readLatest } from './backupPoints.ts'
 import type { BackupTarget } from './backupTarget.ts'
+import { Directory, inLogOrder, WINDOW_BYTES, windowNames } from './sortedWindow.ts'
 import { readIfExists } from './verify.ts'
+
+/** A part, or a sorted window under the name of its directory. */
+interface Source extends StoredPart {
+  /** Reads a window. Resolves to its bytes in log order, or to a description of its damage. */
+  load?(): Promise<Buffer | string>
+}
 
 /**
  * Reads ranges of bytes that are stored in parts. If a part is missing or damaged, another one with
- * the same bytes replaces it. Keeps the last part in memory.
+ * the same bytes replaces it. Keeps the last part or window in memory.
  */
 export class StoredBytes {
   readonly #target: BackupTarget
-  #parts: readonly StoredPart[]
+  #parts: readonly Source[]
   readonly #findMore: () => Promise<StoredPart[]>
   /** The damage found in each part, by part name. */
   readonly #damage = new Map<string, string>()
@@ -43,16 +51,31 @@ export class StoredBytes {
     manifest: Manifest,
     points: readonly BackupPoint[]
   ): Promise<StoredBytes> {
-    const catalogued = async (point: BackupPoint | null): Promise<readonly StoredPart[]> =>
-      point === null ? [] : ((await readCatalog(target, point))?.log ?? [])
+    const catalogs = await Promise.all(points.map(point => readCatalog(target, point)))
+    const catalogued = (kind: 'log' | 'sorted'): StoredPart[] =>
+      catalogs.flatMap(catalog => catalog?.[kind] ?? [])
     // Backups replace damaged parts, and tiered storage replaces the chunks of a segment once it is
     // sealed.
-    const findMore = async (): Promise<StoredPart[]> => [
-      ...(await catalogued(await readLatest(target))),
-      ...(await readLogParts(target)),
-      ...sealedParts(manifest)
-    ]
-    return new StoredBytes(target, (await Promise.all(points.map(catalogued))).flat(), findMore)
+    const findMore = async (kind: 'log' | 'sorted'): Promise<StoredPart[]> => {
+      const latest = await readLatest(target)
+      return [
+        ...((latest && (await readCatalog(target, latest)))?.[kind] ?? []),
+        ...(await readLogParts(target, kind === 'log' ? kind : `${SORTED_FOLDER}/log`)),
+        ...sealedParts(manifest)
+      ]
+    }
+    const inFolder = (parts: readonly StoredPart[]): StoredPart[] =>
+      parts.map(part => ({ ...part, name: `${SORTED_FOLDER}/${part.name}` }))
+    const sorted = new StoredBytes(target, inFolder(catalogued('sorted')), async () =>
+      inFolder(await findMore('sorted'))
+    )
+    const windows = (parts: readonly StoredPart[]): Source[] =>
+      parts.flatMap(part => windowEndingWith(part, manifest, target, sorted) ?? [])
+    return new StoredBytes(
+      target,
+      [...catalogued('log'), ...windows(catalogued('sorted'))],
+      async () => [...(await findMore('log')), ...windows(await findMore('sorted'))]
+    )
   }
 
   static async ofState(
@@ -96,22 +119,63 @@ export class StoredBytes {
     this.#parts = [...this.#parts, ...more]
     const found = await this.#firstIntact(position)
     if (found !== null) return found
-    const part = this.#parts.find(each => contains(each, position))
+    const tried = this.#parts.filter(each => contains(each, position))
+    // A missing name may be only a guess of `findMore`.
+    const part = tried.find(({ name }) => this.#damage.get(name) !== 'is missing') ?? tried[0]
     const reason = part === undefined ? '' : `: ${part.name} ${this.#damage.get(part.name)}`
     throw new Error(`the backup lacks the byte ${position}${reason}`)
   }
 
   async #firstIntact(position: number): Promise<{ part: StoredPart; bytes: Buffer } | null> {
     for (const part of this.#parts) {
-      const { name, first, end, crc } = part
-      if (!contains(part, position) || this.#damage.has(name)) continue
-      const bytes = await readIfExists(this.#target, name)
-      if (bytes?.length === end - first && (crc === null || crc32(bytes) === crc))
-        return { part, bytes }
-      this.#damage.set(name, bytes === null ? 'is missing' : 'is damaged')
+      if (!contains(part, position) || this.#damage.has(part.name)) continue
+      const bytes = await (part.load?.() ?? readPart(this.#target, part))
+      if (typeof bytes !== 'string') return { part, bytes }
+      this.#damage.set(part.name, bytes)
     }
     return null
   }
+}
+
+/** Resolves to the bytes of a part, or to a description of its damage. */
+async function readPart(
+  target: BackupTarget,
+  { name, first, end, crc }: StoredPart
+): Promise<Buffer | string> {
+  const bytes = await readIfExists(target, name)
+  if (bytes === null) return 'is missing'
+  return bytes.length === end - first && (crc === null || crc32(bytes) === crc)
+    ? bytes
+    : 'is damaged'
+}
+
+/** Returns null unless this is the last part of a window. `sorted` reads all sorted parts. */
+function windowEndingWith(
+  part: StoredPart,
+  { segmentBytes }: Manifest,
+  target: BackupTarget,
+  sorted: StoredBytes
+): Source | null {
+  const first = part.first - ((part.first % segmentBytes) % WINDOW_BYTES)
+  if (part.end !== first + WINDOW_BYTES && part.end % segmentBytes !== 0) return null
+  const names = windowNames(SORTED_FOLDER, first, part.attempt)
+  const load = async (): Promise<Buffer | string> => {
+    const found = await readIfExists(target, names.directory)
+    const directory = found && Directory.decode(first, found)
+    if (directory === null) return found === null ? 'is missing' : 'is damaged'
+    const rows = await readIfExists(target, names.positions)
+    if (rows?.length !== directory.rowsBytes || !directory.hasPages(rows, 0))
+      return `needs ${names.positions}, which is missing or damaged`
+    return await inLogOrder(directory, rows, directory, async (from, until) => {
+      const blocks: Buffer[] = []
+      for (let block = from; block < until; block++) {
+        blocks.push(await sorted.readAll(first + directory.startOf(block), directory.sizeOf(block)))
+        directory.verifyBlock(block, blocks.at(-1)!)
+      }
+      return Buffer.concat(blocks)
+    })
+  }
+  return { ...part, name: names.directory, first, load }
 }
 
 function contains({ first, end }: StoredPart, position: number): boolean {

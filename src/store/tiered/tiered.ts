@@ -41,6 +41,8 @@ export interface StoredSegment extends CopiedSegment {
   readonly lastStoreMs: number
   /** Attempt number in the object names of each part (R-H9). Absent if all are 0. */
   readonly attempts?: readonly number[]
+  /** Order of the bytes in its parts (R-H14). Absent for the log's own. Needs feature level 4. */
+  readonly layout?: 'sorted'
 }
 
 /** A restore point: a moment to which the group can be restored from the bucket. */

@@ -520,6 +520,15 @@ export const MUTANTS: readonly Mutant[] = [
     { test: 'tiered/reading.test.js' }
   ),
   one(
+    'R-H14',
+    'a sorted block from the bucket is used whatever its checksum',
+    'test',
+    'tiered/sorted/sortedObjects.js',
+    'directory.verifyBlock(from + i, block)',
+    '',
+    { test: 'tiered/reading.test.js' }
+  ),
+  one(
     'R-H9',
     'a repeated upload uses the name of the one that stalled',
     'test',

@@ -8,7 +8,7 @@ import { readPoints } from '../../../src/store/backup/backupPoints.ts'
 import { StoredBytes } from '../../../src/store/backup/storedBytes.ts'
 import { type BackupTarget, planBackupRestore, type Store } from '../../../src/store/index.ts'
 import { BucketError, scatter } from '../../../src/tiered/bucket.ts'
-import { attemptAt, partName, sumsName } from '../../../src/tiered/layout.ts'
+import { attemptAt, partName, partsFolder, sumsName, windowAt } from '../../../src/tiered/layout.ts'
 import { type Archived, archived } from './archive.ts'
 import type { SimBucket } from './bucket.ts'
 import type { SimGroup } from './group.ts'
@@ -52,7 +52,7 @@ export class TieredChecker {
     this.#bucket = bucket
     bucket.onChange = (name, bytes) => {
       this.#check()
-      if (bytes === null || !/\/(log|sums)\//.test(name)) return
+      if (bytes === null || !/\/(log|sums|directories|positions)\//.test(name)) return
       if ((this.#written.get(name) ?? crc32(bytes)) !== crc32(bytes))
         group.violation(`R-H3: ${name} is written with other bytes than before`)
       this.#written.set(name, crc32(bytes))
@@ -76,10 +76,12 @@ export class TieredChecker {
       if (tiered.gapFrom(tables.keptFrom(0)) >= 0 && losses.of('gap') === null)
         group.violation('R-H2: the history has a gap of which nobody was told')
       for (const segment of tiered.segments) {
-        const { folder, firstPosition: first } = segment
+        const [folder, first] = [partsFolder(segment), segment.firstPosition]
         const attempt = attemptAt(segment, first)
         const part = partName(folder, { first, end: tiered.endOf(segment) }, attempt)
-        for (const name of [part, sumsName(folder, first, attempt)])
+        const { directory, positions } = windowAt(segment, tiered.endOf(segment), first)
+        const ofWindow = segment.layout === 'sorted' ? [directory, positions] : []
+        for (const name of [part, sumsName(folder, first, attempt), ...ofWindow])
           if (first >= this.#start && !this.#bucket.objects.has(name))
             group.violation(`R-H1, R-H4, R-H9: ${name} is recorded as stored, and missing`)
       }
@@ -161,7 +163,7 @@ export class TieredChecker {
   }
 }
 
-async function isWhole(log: StoredBytes, { segments }: Manifest): Promise<boolean> {
+export async function isWhole(log: StoredBytes, { segments }: Manifest): Promise<boolean> {
   for (const { firstPosition, firstIndex, lastIndex, lastHeaderCrc, bytes } of segments) {
     const all = await log.readAll(firstPosition, bytes)
     for (let index = firstIndex, at = 0; index <= lastIndex; index++, at += entrySize(all, at)) {

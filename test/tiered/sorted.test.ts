@@ -1,0 +1,96 @@
+// tier: thorough (segments of hundreds of MiB)
+import t from 'tap'
+import type { Manifest } from '../../src/raft/index.ts'
+import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
+import { WINDOW_BYTES } from '../../src/store/parts.ts'
+import { targetOf } from '../programs/sim/tiered.ts'
+import { BODY_AT, MIB, QUEUES, sortedSegment } from './sortedSegment.ts'
+
+type Stored = Awaited<ReturnType<typeof sortedSegment>>
+
+/** Resolves to whether a restore, which has only the listing, gets the bytes of the log. */
+async function restores({ bucket, segment, log }: Stored): Promise<boolean> {
+  const manifest = { segments: [segment], segmentBytes: log.length } as unknown as Manifest
+  const restored = await StoredBytes.ofLog(targetOf(bucket, 'f'), manifest, [])
+  for (let at = 0; at < log.length; at += MIB)
+    if (!(await restored.readAll(at, MIB)).equals(log.subarray(at, at + MIB))) return false
+  return true
+}
+
+/** Resolves to whether a scan gets the entries of the log. */
+async function scans(
+  { open, entries, log }: Stored,
+  from = 0,
+  until = log.length
+): Promise<boolean> {
+  const left = entries.filter(
+    ({ position, bytes }) => position + bytes.length > from && position < until
+  )
+  for await (const found of open().reader.entries(from, until))
+    if (!found.every(({ bytes }) => left.shift()?.bytes.equals(bytes))) return false
+  return left.length === 0
+}
+
+for (const [topics, size, windows, queueCounts] of [
+  [100, 1200, 1, [1, QUEUES, 100 * QUEUES]],
+  [100, 250, 0.25, [1, QUEUES]],
+  [1000, 1200, 3, [QUEUES]],
+  [1, 1200, 0.25, [1, QUEUES]]
+] as const)
+  t.test(`a replay downloads little of ${topics} topics with ${size} bytes (R-H14)`, async t => {
+    const segmentBytes = windows * WINDOW_BYTES
+    const { replay, queues, open, bucket } = await sortedSegment({ segmentBytes, topics, size })
+    for (const count of queueCounts) {
+      const { factor, perRequest, bytes, throttledBytes } = await replay(queues.slice(0, count))
+      t.ok(factor <= 3, `${count} queues: ${factor} times their bytes`)
+      t.ok(perRequest >= 20, `${perRequest} messages for a request`)
+      t.equal(throttledBytes, bytes, 'the throttle counts what is downloaded')
+    }
+    const { reader, gets } = open()
+    for (const length of [BODY_AT, size]) await reader.read(queues[3]![7]!, length, 'lookUp')
+    t.ok(gets.done === 3 && gets.bytes < 160_000, `a lookup downloads ${gets.bytes} bytes`)
+    const stored = [...bucket.objects.values()].reduce((sum, { length }) => sum + length, 0)
+    t.ok(stored < 1.06 * segmentBytes, 'the bucket has one copy')
+  })
+
+t.test('messages that cross parts and windows are read, scanned and restored exactly', async t => {
+  const shape = { segmentBytes: WINDOW_BYTES + 20 * MIB, topics: 3, size: 300_001 }
+  const stored = await sortedSegment(shape)
+  t.ok((await stored.replay(stored.queues)).factor < 1.5)
+  t.ok(await restores(stored))
+  t.ok(await scans(stored))
+  t.ok(await scans(stored, WINDOW_BYTES + 5, WINDOW_BYTES + MIB))
+})
+
+t.test('any range of the log can be read, and a lookup is limited', async t => {
+  const { open, log } = await sortedSegment({ segmentBytes: MIB, topics: 5, size: 250 })
+  t.ok((await open().reader.read(7, MIB - 7, 'consume')).equals(log.subarray(7)))
+  await t.rejects(open().reader.read(7, MIB - 7, 'lookUp'), /no message of/)
+})
+
+t.test('a flipped bit is found by pulls, lookups, scans and restores (R-H6)', async t => {
+  const size = 1200
+  const stored = await sortedSegment({ segmentBytes: MIB, topics: 5, size })
+  const { bucket, log, queues, open } = stored
+  const objectIn = (folder: string): Buffer =>
+    bucket.objects.get(`f/sorted/${folder}/${bucket.names(`f/sorted/${folder}`)[0]}`)!
+  const position = queues[0]![3]!
+  const messageAt = objectIn('log').indexOf(log.subarray(position, position + size))
+  for (const [what, folder, at] of [
+    ['header', 'log', messageAt + 19],
+    ['body', 'log', messageAt + BODY_AT],
+    ['properties', 'log', messageAt + size - 2],
+    ['key of a block', 'directories', 25],
+    ['row', 'positions', 15]
+  ] as const) {
+    const { reader } = open()
+    objectIn(folder)[at]! ^= 1
+    for (const purpose of ['consume', 'lookUp'] as const)
+      await t.rejects(reader.read(position, size, purpose), /damaged/, what)
+    t.equal(reader.peek(position, size), null)
+    await t.rejects(scans(stored), /damaged/)
+    await t.rejects(restores(stored), /damaged/)
+    objectIn(folder)[at]! ^= 1
+    t.same(await reader.read(position, size, 'consume'), log.subarray(position, position + size))
+  }
+})
