@@ -74,7 +74,7 @@ export class RocketMq implements System {
   readonly #heap: string
   readonly #more: readonly string[]
   /** Processes of the brokers by port. */
-  readonly #brokers = new Map<number, { child: ChildProcess; start(): ChildProcess }>()
+  readonly #brokers = new Map<number, ChildProcess>()
 
   /**
    * `heap`: of each broker. `more`: lines for their configuration. `directory`: for the stores, which
@@ -126,8 +126,7 @@ export class RocketMq implements System {
       const file = join(this.#directory, `broker-n${i}.conf`)
       await writeFile(file, this.#config(i, port, this.#namesrvAddress, peers))
       const main = 'org.apache.rocketmq.broker.BrokerStartup'
-      const start = (): ChildProcess => this.#java(classPath.text, this.#heap, main, file)
-      this.#brokers.set(port, { child: start(), start })
+      this.#brokers.set(port, this.#java(classPath.text, this.#heap, main, file))
     }
     this.#admin = new Admin({
       nameServers: this.#namesrvAddress,
@@ -158,10 +157,10 @@ export class RocketMq implements System {
     return {
       nameServer: this.#namesrvAddress,
       address: `127.0.0.1:${leader}`,
-      leaderPid: this.#brokers.get(leader)!.child.pid!,
+      leaderPid: this.#brokers.get(leader)!.pid!,
       followerPids: [...this.#brokers]
         .filter(([port]) => port !== leader)
-        .map(([, { child }]) => child.pid!)
+        .map(([, child]) => child.pid!)
     }
   }
 
@@ -173,28 +172,6 @@ export class RocketMq implements System {
   /** listenPorts of all brokers. */
   get addresses(): string[] {
     return [...this.#brokers.keys()].map(port => `127.0.0.1:${port}`)
-  }
-
-  /** Kills the leader and starts it again. Resolves when another broker leads, and all are registered. */
-  async elect(): Promise<void> {
-    const before = await until(START_TIMEOUT_MS, () => this.#leaderPort())
-    const broker = this.#brokers.get(before)!
-    await ended(broker.child, 'SIGKILL')
-    await until(START_TIMEOUT_MS, async () => {
-      const port = await this.#leaderPort()
-      return port === before ? null : port
-    })
-    broker.child = broker.start()
-    await until(START_TIMEOUT_MS, async () => {
-      const groups = await this.#admin!.nameServers.clusterBrokers(LEDGER_CLUSTER)
-      const known = new Set(groups.flatMap(({ addresses }) => [...addresses.values()]))
-      return this.addresses.every(address => known.has(address)) ? true : null
-    })
-  }
-
-  /** Ends the brokers as `mqshutdown broker` does; the name server stays. */
-  async stopBrokers(): Promise<void> {
-    await Promise.all([...this.#brokers.values()].map(({ child }) => ended(child, 'SIGTERM')))
   }
 
   async stop(): Promise<void> {

@@ -2,7 +2,7 @@ import type { ChildProcess } from 'node:child_process'
 import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Children, freePorts, makeDirectory } from '../harness/system.ts'
-import { ended, JAVA_17_FLAGS, resolveClassPath, writeLogging } from './rocketmq.ts'
+import { JAVA_17_FLAGS, resolveClassPath, writeLogging } from './rocketmq.ts'
 
 export const MASTER_CLUSTER = 'DefaultCluster'
 export const MASTER_NAME = 'broker-a'
@@ -72,7 +72,7 @@ export class RocketMqMaster {
       kvConfigPath: join(directory, 'kvConfig.json')
     })
     if (options.topics !== undefined) await system.#writeTopics(options.topics)
-    await system.startMaster()
+    await system.#startMaster()
     return system
   }
 
@@ -86,7 +86,7 @@ export class RocketMqMaster {
   }
 
   /** Starts the master, again with its first configuration. */
-  async startMaster(): Promise<void> {
+  async #startMaster(): Promise<void> {
     const { store } = this
     this.#master = await this.#java('broker.BrokerStartup', this.#heap, {
       brokerClusterName: MASTER_CLUSTER,
@@ -145,11 +145,6 @@ export class RocketMqMaster {
     const program = ['-cp', this.#classPath, `org.apache.rocketmq.${main}`, option, file]
     const args = [...memory, ...JAVA_17_FLAGS, ...this.#javaOptions, ...program]
     return this.#children.spawn('java', args, `${file}.out`, { ROCKETMQ_HOME: this.#directory })
-  }
-
-  /** Ends the master as `mqshutdown broker` does; the name server stays. */
-  async stopMaster(): Promise<void> {
-    if (this.#master !== null) await ended(this.#master, 'SIGTERM')
   }
 
   async stop(signal?: NodeJS.Signals): Promise<void> {

@@ -4,21 +4,17 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { promisify } from 'node:util'
 import { HARNESS_ADDRESS, Links } from '../programs/chaos/links.ts'
+import { type Balancer, balancerCommands, leaderAddressOf } from './leaderAddress.ts'
 
 const exec = promisify(execFile)
 
 const MEMBERS = ['n0', 'n1', 'n2'] as const
 export type Member = (typeof MEMBERS)[number]
 
-/** Network of the sample files in deploy/ha. */
-const SAMPLE_NETWORK = '192.168.0.'
-const NETWORK = HARNESS_ADDRESS.replace(/\d+$/, '')
 const PORT = 10_911
 const HTTP_PORT = 10_913
 const POLL_MS = 50
 const PROBE_TIMEOUT_MS = 2_000
-
-export type Kind = 'haproxy' | 'keepalived'
 
 /**
  * Three machines with a member each, as network namespaces, and what leads clients to the leader,
@@ -30,41 +26,26 @@ export class Fixture {
   readonly #links = new Links()
   readonly #children: ChildProcess[] = []
   readonly #directory: string
-  readonly #kind: Kind
+  readonly #kind: Balancer
 
-  private constructor(directory: string, kind: Kind) {
+  private constructor(directory: string, kind: Balancer) {
     this.#directory = directory
     this.#kind = kind
   }
 
-  static async open(directory: string, kind: Kind): Promise<Fixture> {
+  static async open(directory: string, kind: Balancer): Promise<Fixture> {
     const fixture = new Fixture(directory, kind)
     await exec('ip', ['link', 'set', 'lo', 'up'])
     await fixture.#links.open()
     for (const member of MEMBERS) await fixture.#links.addNode(member)
     fixture.#run('namesrv', ['bin/mqnamesrv'])
     for (const member of MEMBERS) fixture.start(member)
-    if (kind === 'haproxy')
-      fixture.#run(kind, ['haproxy', '-db', '-f', fixture.#sample('haproxy.cfg')])
-    else {
-      const file = fixture.#sample('keepalived.conf')
-      for (const member of MEMBERS) {
-        const pids = [
-          '-p',
-          join(directory, `${member}.pid`),
-          '-r',
-          join(directory, `${member}.vrrp`)
-        ]
-        const argv = ['keepalived', '--dont-fork', '--log-console', '-f', file, ...pids]
-        fixture.#run(`keepalived-${member}`, ['ip', 'netns', 'exec', member, ...argv])
-      }
-    }
+    for (const [name, argv] of balancerCommands(kind, directory, MEMBERS)) fixture.#run(name, argv)
     return fixture
   }
 
   get leaderAddress(): string {
-    const host = this.#kind === 'haproxy' ? HARNESS_ADDRESS : `${NETWORK}9`
-    return `${host}:${PORT}`
+    return leaderAddressOf(this.#kind)
   }
 
   /** Starts a member's broker. */
@@ -143,14 +124,6 @@ export class Fixture {
     }
     await exec('ip', ['link', 'del', 'hub'])
     rmSync(this.#directory, { recursive: true })
-  }
-
-  /** Copies a file of deploy/ha with the addresses of this network. */
-  #sample(name: string): string {
-    const text = readFileSync(join('deploy/ha', name), 'utf8')
-    const path = join(this.#directory, name)
-    writeFileSync(path, text.replaceAll(SAMPLE_NETWORK, NETWORK))
-    return path
   }
 
   #run(name: string, [program, ...argv]: string[]): void {

@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import process from 'node:process'
 import t from 'tap'
 import { Producer, PushConsumer } from '../../src/client/index.ts'
-import { Fixture, type Kind } from './fixture.ts'
+import { Fixture } from './fixture.ts'
+import type { Balancer } from './leaderAddress.ts'
 import { missingForNamespaces, runInNamespaces } from './namespaces.ts'
 
 /** Time limit for clients to recover, ms. On their own, they look up the new leader after 30 s. */
@@ -24,7 +25,7 @@ else {
 }
 
 /** Kills the leader's processes, then cuts the next leader off. */
-async function survives(t: import('tap').Test, kind: Kind): Promise<void> {
+async function survives(t: import('tap').Test, kind: Balancer): Promise<void> {
   t.setTimeout(TIMEOUT_MS)
   const fixture = await Fixture.open(mkdtempSync(join(tmpdir(), 'ledgermq-')), kind)
   t.teardown(() => fixture.close())

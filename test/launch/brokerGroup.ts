@@ -39,8 +39,6 @@ export class BrokerGroup {
   readonly #t: Test
   readonly #members: readonly Member[]
   readonly #lines: readonly string[]
-  /** Folder with the `bin` of the version that is started next. */
-  programs = root
 
   private constructor(
     t: Test,
@@ -63,12 +61,7 @@ export class BrokerGroup {
   }
 
   /** All of them run, one leads, and the topic is there with one queue. `lines`: of the brokers' files, beside the usual. */
-  static async start(
-    t: Test,
-    lines: readonly string[],
-    access?: Access,
-    programs = root
-  ): Promise<BrokerGroup> {
+  static async start(t: Test, lines: readonly string[], access?: Access): Promise<BrokerGroup> {
     const port = await freePort()
     const directory = t.testdirName
     const members: Member[] = []
@@ -83,7 +76,6 @@ export class BrokerGroup {
       })
     }
     const group = new BrokerGroup(t, `127.0.0.1:${port}`, members, lines, access)
-    group.programs = programs
     t.testdir()
     for (const { id, home } of access === undefined ? [] : members) {
       mkdirSync(join(home, 'conf'), { recursive: true })
@@ -91,7 +83,7 @@ export class BrokerGroup {
     }
     const file = join(directory, 'namesrv.conf')
     writeFileSync(file, `listenPort=${port}\nkvConfigPath=${directory}/kv.json\n`)
-    await new Program(t, join(programs, 'bin/mqnamesrv'), ['-c', file]).says(/boot success/)
+    await new Program(t, join(root, 'bin/mqnamesrv'), ['-c', file]).says(/boot success/)
     await group.boot(...group.ids)
     await group.leader()
     await group.until('the topic', () =>
@@ -150,7 +142,7 @@ export class BrokerGroup {
     ]
     const file = join(home, `broker-${raftPort}.conf`)
     writeFileSync(file, `${lines.join('\n')}\n`)
-    member.program = new Program(this.#t, join(this.programs, 'bin/mqbroker'), ['-c', file], {
+    member.program = new Program(this.#t, join(root, 'bin/mqbroker'), ['-c', file], {
       env: { LEDGERMQ_LOG_DIR: join(home, 'logs'), ROCKETMQ_HOME: home, ...env }
     })
     return member.program

@@ -65,7 +65,7 @@ export class RpcClient {
   readonly #client: Client & Record<string, (...given: unknown[]) => unknown>
 
   /** `javaVersion`: as a Java client of that version. Clients share a connection unless `isAlone`. */
-  constructor(port: number, id: string, javaVersion: string = '', isAlone = false) {
+  constructor(port: number, id: string, javaVersion: string = '', isAlone = false, ca?: Buffer) {
     this.id = id
     this.#headers = new Metadata()
     if (javaVersion !== '') {
@@ -74,7 +74,13 @@ export class RpcClient {
     }
     this.#headers.set('x-mq-client-id', id)
     const address = `127.0.0.1:${port}`
-    this.#client = new Constructor(address, credentials.createInsecure(), {
+    // TLS allows no IP address as a server's name, so only the issuer is verified.
+    const security =
+      ca === undefined
+        ? credentials.createInsecure()
+        : credentials.createSsl(ca, null, null, { checkServerIdentity: () => undefined })
+    this.#client = new Constructor(address, security, {
+      ...(ca && { 'grpc.ssl_target_name_override': 'localhost' }),
       'grpc.use_local_subchannel_pool': Number(isAlone)
     }) as never
     if (followsChecklist) this.sign(SERVERS.accessKey, SERVERS.secretKey)

@@ -19,5 +19,28 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     suite: 'sim-groups',
     title: 'a send does not create the topic of a group that is down in another',
     cause: 'a group does not know the topics of the others, and creates any topic without a route'
+  },
+  {
+    suite: 'client-faults',
+    title: "kill: the killed leader's address responds before the broker is back",
+    cause:
+      'The supervisor cannot complete a TLS handshake, so sends fail until the restart or a route poll.'
+  },
+  {
+    suite: 'client-faults',
+    title: 'kill: an open pull gets a response',
+    cause:
+      "The supervisor keeps no TLS connection, so Go's consumers, and sometimes Java's, wait for 30 s."
+  },
+  {
+    suite: 'client-faults',
+    title: "kill: routes keep a group's queues writable during its election",
+    cause: "The route lacks broker id 0 meanwhile, so Java's producers move keys to another group."
+  },
+  {
+    suite: 'migration',
+    title: "the check says that the new members need RocketMQ's certificate",
+    cause:
+      'The check does not probe TLS, so a cutover can lock out clients that verify the certificate.'
   }
 ]

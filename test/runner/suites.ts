@@ -169,34 +169,34 @@ const SIMULATIONS: Suite[] = [
   }
 ]
 
+const CHAOS_FAULTS = [
+  'kill-leader,kill-all,pause-leader,restart-leader,name-server,stall-leader',
+  'hard-flip-log,hard-shorten-log,hard-zero-log,flip-log,state,queues,disk-full-leader,fail-sync-leader',
+  'partition-leader,partition-peers,one-way-out,one-way-in,slow-link-leader,clock-leader',
+  'bucket-killed-kill-leader,bucket-503 --bucket 4'
+]
+
 const FAULTS: Suite[] = [
   {
     name: 'chaos',
     checks: 'processes under load that are killed, partitioned or damaged: --minutes 20',
     after: 'recovery',
     command: program('chaos/main'),
-    needs: ['root', 'ip', 'nats-server'],
+    needs: ['root', 'ip', 'openssl', 'nats-server'],
     results: 'file',
-    cores: 1,
+    cores: 1.5,
     isIsolated: true,
     steps: [
       commit(
-        1,
-        '--minutes 4 --once --seed 1 --only kill-leader,kill-all,pause-leader,restart-leader,name-server,stall-leader --secure'
+        1.5,
+        '--minutes 10 --once --seed 5 --only kill-leader,hard-flip-log,disk-full-leader,partition-peers'
       ),
-      commit(
-        1,
-        '--minutes 4 --once --seed 2 --only hard-flip-log,hard-shorten-log,hard-zero-log,flip-log,state,queues,disk-full-leader,fail-sync-leader'
-      ),
-      commit(
-        1,
-        '--minutes 4 --once --seed 3 --only partition-leader,partition-peers,one-way-out,one-way-in,slow-link-leader,clock-leader'
-      ),
-      commit(
-        1,
-        '--minutes 4 --once --seed 4 --only bucket-killed-kill-leader,bucket-503 --bucket 4'
-      ),
-      night(21, '--minutes 20')
+      ...CHAOS_FAULTS.flatMap((faults, at) => [
+        night(3, `--minutes 10 --once --seed ${at + 1} --only ${faults}`),
+        night(1, `--minutes 10 --once --seed ${at + 1} --only ${faults} --plain`)
+      ]),
+      night(22, '--minutes 20'),
+      night(21, '--minutes 20 --plain')
     ]
   },
   {
@@ -221,12 +221,13 @@ const FAULTS: Suite[] = [
     checks: 'that memory, files and state level off: hours (of processes), year (of a moved clock)',
     after: 'caches, state by topic, group, key or client',
     command: program('soak/main'),
-    needs: ['root', 'ip'],
-    cores: 1,
+    needs: ['root', 'ip', 'openssl'],
+    cores: 1.5,
     isIsolated: true,
     steps: [
-      // Too short to judge growth: it checks the program, and that no message is lost.
-      commit(1.5, 'hours --minutes 1 --round-seconds 5'),
+      // Too short to judge growth: they check the program, and that no message is lost.
+      night(6, 'hours --minutes 5 --round-seconds 5'),
+      night(1.5, 'hours --minutes 1 --round-seconds 5 --plain --out build/soak-plain'),
       release(122, 'hours'),
       release(20, 'year --per-kind 3 --out build/soak-year', { cores: 'all' })
     ]
@@ -246,15 +247,6 @@ const FAULTS: Suite[] = [
     command: program('robustness/badClients'),
     cores: 'all',
     steps: [night(5)]
-  },
-  {
-    name: 'failover',
-    checks: "killed leaders under RocketMQ's Java clients with default settings",
-    after: 'elections, forwarding, src/launch/supervisor',
-    command: 'node build/bench/scenarios/failover.js',
-    needs: JAVA,
-    cores: 2,
-    steps: [night(10)]
   },
   {
     name: 'sites',
@@ -284,10 +276,16 @@ const COMPATIBILITY: Suite[] = [
     checks: 'the runbook docs/start/migration.md on a real RocketMQ, there and back: --seeds 1..5',
     after: 'src/migration, that page',
     command: program('migration/main'),
-    needs: ['root', 'ip', 'pgrep', ...JAVA],
-    cores: 1.5,
+    needs: ['root', 'ip', 'openssl', 'pgrep', ...JAVA],
+    results: 'output',
+    cores: 1,
     isIsolated: true,
-    steps: [commit(3, '--release 4.9.7 --source dledger --seeds 1'), night(20, '--seeds 1..5')]
+    steps: [
+      commit(2.5, '--release 4.9.7 --source master --seeds 1'),
+      night(4, '--release 4.9.7 --source dledger --seeds 1'),
+      night(3, '--release 4.9.7 --source dledger --seeds 1 --plain'),
+      night(20, '--seeds 1..5')
+    ]
   },
   interop('remoting', '', {
     checks: "RocketMQ's Java client; --client all adds 5.3.3 and Go, --group selects scenarios",
@@ -300,14 +298,21 @@ const COMPATIBILITY: Suite[] = [
     checks: 'what the official clients lose, repeat and wait under faults: --only kill',
     after: 'the supervisor, forwarding, temporary rejections',
     command: program('interop/faults/main'),
-    needs: ['root', 'ip', 'cc', 'go', ...JAVA],
+    needs: ['root', 'ip', 'openssl', 'cc', 'go', 'curl', 'haproxy', 'keepalived', ...JAVA],
     results: 'output',
-    cores: 1.5,
+    cores: 2,
     isIsolated: true,
     steps: [
-      // A consumer that misses the crash stalls for about 30 s.
-      commit(2, '--only kill --slack 17000'),
-      night(30, '--slack 17000')
+      // gRPC's simple consumer waits 5 s at each queue of a group that has no messages.
+      commit(2.5, '--only kill --clients java5,go,grpc --slack 30000'),
+      night(
+        30,
+        '--only kill,kill-all,machine,machine-poll,quorum,disks,restart,quota --slack 30000'
+      ),
+      // A consumer that misses the crash stalls for about 30 s, which is more than the slack.
+      night(30, '--plain --slack 17000'),
+      night(4, '--plain --address haproxy --only kill-all,machine --clients java5'),
+      night(4, '--plain --address keepalived --only kill-all,machine --clients java4,java5')
     ]
   },
   interop('remoting-acl', '--acl', {
@@ -445,13 +450,14 @@ const RELEASE: Suite[] = [
   },
   {
     name: 'upgrade',
-    checks: 'a group of the last release, upgraded under load',
+    checks: 'a cluster of the last release, upgraded and downgraded under load',
     after: 'wire and disk formats',
     command: program('release/upgrade'),
-    needs: ['git', ...JAVA],
+    needs: ['root', 'ip', 'openssl', 'git', ...JAVA],
     results: 'output',
-    cores: 1,
-    steps: [commit(3)]
+    cores: 1.5,
+    isIsolated: true,
+    steps: [commit(4), night(3, '--plain')]
   },
   {
     name: 'packages',

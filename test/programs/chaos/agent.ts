@@ -5,6 +5,7 @@
 import { randomInt } from 'node:crypto'
 import process from 'node:process'
 import { BucketRelay, type Misbehaviour, ObjectStore } from '../../helpers/objectStores.ts'
+import { checkMemory } from '../production/servers.ts'
 import { Bus, Recorder, Subject } from './bus.ts'
 import type { Damage } from './damage.ts'
 import type { InjectOrder } from './inject.ts'
@@ -99,6 +100,7 @@ bus.serve<AgentRequest>(Subject.agent, async request => {
     case 'inject':
       return nodes.inject(request.node, request.order)
     case 'state':
+      checkMemory()
       return { ended: nodes.ended() } satisfies NodesState
     case 'close': {
       await nodes.close()
@@ -109,7 +111,10 @@ bus.serve<AgentRequest>(Subject.agent, async request => {
   }
 })
 
-async function each(names: readonly string[], act: (node: string) => Promise<void>): Promise<null> {
+async function each(
+  names: readonly string[],
+  act: (node: string) => Promise<unknown>
+): Promise<null> {
   await Promise.all(names.map(act))
   return null
 }

@@ -1,4 +1,5 @@
 import type { HistoryEvent } from './events.ts'
+import { QUEUES } from './topics.ts'
 
 /** Acknowledgements are counted in pieces of this length, ms. */
 export const BUCKET_MS = 250
@@ -28,7 +29,9 @@ export function outages(events: readonly HistoryEvent[]): Outage[] {
   let lastMs = 0
   for (const event of events) {
     lastMs = Math.max(lastMs, event.at)
-    if (event.op === 'send' && event.kind === 'ok') acknowledged.push(event.at)
+    // The second group's acknowledgements would hide a gap.
+    if (event.op === 'send' && event.kind === 'ok' && (event.queue ?? 0) < QUEUES)
+      acknowledged.push(event.at)
     else if (event.op === 'leader') elections.push(event.at)
     else if (event.op === 'fault') {
       const known = found.get(event.number)

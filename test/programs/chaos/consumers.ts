@@ -7,24 +7,25 @@ import {
 } from '../../../src/client/index.ts'
 import { RequestCode } from '../../../src/protocol/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
+import { firstLeader } from '../production/contents.ts'
+import { asApplication, asOperator } from '../production/environment.ts'
 import type { Recorder } from './bus.ts'
 import { positionOf } from './check.ts'
 import { type PositionEvent, sharedNowMs } from './events.ts'
 import { valueIn } from './producers.ts'
-import { CLUSTER } from './systems.ts'
 import {
-  asApplication,
-  asOperator,
   CONCURRENT_GROUP,
   JAVA_CLIENTS,
   ORDERLY_GROUP,
+  PAUSE_FACTOR,
   pause,
   QUEUES,
+  queueNumber,
   RULES
 } from './topics.ts'
 
 const PERSIST_MS = 1000
-const SAMPLE_MS = 300
+const SAMPLE_MS = 300 * PAUSE_FACTOR
 const CALL_TIMEOUT_MS = 2000
 /** From the end of all faults to the delivery of everything; a member that died without a word is forgotten after 30 s. */
 const DELIVERY_TIMEOUT_MS = 60_000
@@ -112,7 +113,7 @@ export class Consumers {
   #take(group: string, messages: readonly ReceivedMessage[]): void {
     const head = { at: sharedNowMs(), client: group, op: 'deliver', kind: 'ok' } as const
     for (const { topic, queue, queueOffset, body } of messages) {
-      const position = { topic, queue: queue.queueId, offset: queueOffset }
+      const position = { topic, queue: queueNumber(queue), offset: queueOffset }
       this.#recorder.add({ ...head, ...position, value: valueIn(body) })
       this.#got.add(`${group} ${positionOf(position)}`)
       this.delivered += 1
@@ -130,7 +131,12 @@ export class Consumers {
         this.#reader.fetch(queue, offset, { maxMessages: PAGE_MESSAGES })
       )
       for (const { queueOffset, body } of page.messages) {
-        const event = { ...head, queue: queue.queueId, offset: queueOffset, value: valueIn(body) }
+        const event = {
+          ...head,
+          queue: queueNumber(queue),
+          offset: queueOffset,
+          value: valueIn(body)
+        }
         this.#recorder.add({ at: sharedNowMs(), ...event })
         positions.push(positionOf(event))
       }
@@ -161,7 +167,7 @@ export class Consumers {
   async #sample(): Promise<void> {
     while (this.#working) {
       try {
-        const [address] = await this.#admin.leaders(CLUSTER)
+        const address = await firstLeader(this.#admin)
         if (address !== undefined) await this.#sampleAt(address)
       } catch (error) {
         // No leader just now, or a group without an offset yet.

@@ -83,7 +83,8 @@ async function damageLog(
     await truncate(last.file, bytes)
     return `${last.file} has ${bytes} of ${last.bytes} written bytes`
   }
-  const { file, bytes } = random.pick(written)
+  // Most files hold the backlog, but the last has the entries that another member may lack.
+  const { file, bytes } = random.pick([last, random.pick(written)])
   const at = random.below(bytes)
   if (damage === 'flip-log') return flip(file, at, random)
   const start = at - (at % BLOCK_BYTES)

@@ -3,6 +3,7 @@
  * process. Reads one line of JSON per connection on the socket named by LEDGERMQ_CHAOS_SOCKET:
  * `{"stallMs": 500}` blocks the event loop, `{"clockOffsetMs": -60000}` shifts the wall clock,
  * `{"disk": {…}}` makes the disk slow or faulty, `{"disk": null}` restores it.
+ * The broker does not start while a file with the socket's name and the ending `.hold` exists.
  */
 import fs, { readlinkSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -82,6 +83,7 @@ if (path !== undefined) {
   patch('writev', 'write')
   patch('fdatasync', 'sync')
   const never = new Int32Array(new SharedArrayBuffer(4))
+  while (fs.existsSync(`${path}.hold`)) Atomics.wait(never, 0, 0, 100)
   rmSync(path, { force: true })
   createServer(socket => {
     socket.on('data', data => {

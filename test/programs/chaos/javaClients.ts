@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { defaultClientArgs } from '../interop/defaultClients.ts'
+import { APPLICATION, IS_PRODUCTION, JAVA_TLS } from '../production/environment.ts'
 import type { Recorder } from './bus.ts'
 import type { HistoryEvent } from './events.ts'
 import type { JavaClient } from './topics.ts'
@@ -44,11 +45,13 @@ export class JavaClients {
     report: (event: HistoryEvent) => void
   ): Promise<JavaClients> {
     const args = [
+      ...JAVA_TLS,
       ...defaultClientArgs(version, 'Chaos'),
       nameServers,
       topic,
       group,
-      String(senderMs)
+      String(senderMs),
+      ...(IS_PRODUCTION ? [APPLICATION.accessKey, APPLICATION.secretKey] : [])
     ]
     const clients = new JavaClients(args, recorder, report)
     await new Promise<void>(resolve => {

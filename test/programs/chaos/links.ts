@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 
 const exec = promisify(execFile)
 
-const PREFIX = '10.77.0'
+export const PREFIX = '10.77.0'
 /** Where the load runs and everything else that is not a node. */
 export const HARNESS_ADDRESS = `${PREFIX}.1`
 /** Nobody's: what is sent to it is lost without a word. */
@@ -56,6 +56,11 @@ export class Links {
     const neighbour = [this.address(to), 'lladdr', NOWHERE_MAC, 'nud', 'permanent']
     await ip(...inside(from), 'neigh', 'replace', ...neighbour, 'dev', device(from))
     this.#cuts.add(`${from}>${to}`)
+  }
+
+  /** Disconnects a node for good, which also drops its multicasts and virtual addresses. */
+  async unplug(name: string): Promise<void> {
+    await ip('link', 'set', `v-${name}`, 'nomaster')
   }
 
   /** Limits what the node sends, or receives, by a token bucket with these parameters of tc-tbf(8). */

@@ -4,6 +4,7 @@
  */
 import process from 'node:process'
 import { SeededRandom } from '../../helpers/seededRandom.ts'
+import { asApplication } from '../production/environment.ts'
 import { RESEND_TOPIC, Resends } from '../sim/resends.ts'
 import { Bus, Recorder, Subject } from './bus.ts'
 import { Consumers } from './consumers.ts'
@@ -11,7 +12,7 @@ import { type HistoryEvent, sharedNowMs } from './events.ts'
 import { JavaClients } from './javaClients.ts'
 import { Producers } from './producers.ts'
 import { OffsetRegister } from './register.ts'
-import { asApplication, JAVA_CLIENTS, LOOSE, ORDERED } from './topics.ts'
+import { JAVA_CLIENTS, LOOSE, ORDERED, PAUSE_FACTOR } from './topics.ts'
 
 export type LoadRequest =
   | { op: 'open'; nameServers: string; senderMs: number; looseMs: number }
@@ -32,7 +33,7 @@ export interface LoadCounts {
 /** The Java clients are secondary: their senders pause this many times as long as ours. */
 const JAVA_PAUSES = 10
 /** Mean pause of the resending clients, ms. */
-const RESEND_PAUSE_MS = 20
+const RESEND_PAUSE_MS = 20 * PAUSE_FACTOR
 
 const [server = '', withJava] = process.argv.slice(2)
 const bus = await Bus.open(server)

@@ -11,11 +11,12 @@ import { join, resolve } from 'node:path'
 import process from 'node:process'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { buildDefaultClients } from '../interop/defaultClients.ts'
+import { PLAIN_HELP, runOnCluster } from '../production/environment.ts'
 import { bucketFaults } from './bucketFaults.ts'
 import { check } from './check.ts'
 import { readHistory } from './events.ts'
 import { FAULTS } from './faults.ts'
-import { isInside, missing, runInside } from './isolation.ts'
+import { isInside, missing } from './isolation.ts'
 import { openChaosLines } from './openChaos.ts'
 import { runChaos } from './run.ts'
 import { healthyEpisodes } from './steadyLoad.ts'
@@ -41,7 +42,7 @@ interface Options {
   list?: true
   once?: true
   java?: true
-  secure?: true
+  plain?: true
   bucket?: number | true
   healthy?: true
   check?: string
@@ -62,12 +63,7 @@ const values = new Command('chaos')
     new Option('--flush <mode>').choices(['SYNC_FLUSH', 'ASYNC_FLUSH']).default('SYNC_FLUSH')
   )
   .option('--java', "with RocketMQ's Java clients too, in default settings (JDK 17, Maven)")
-  .addOption(
-    new Option(
-      '--secure',
-      'with TLS and accounts, as docs/operating/production.md builds it'
-    ).conflicts(['java', 'system'])
-  )
+  .option('--plain', PLAIN_HELP)
   .addOption(
     new Option(
       '--bucket [seconds]',
@@ -103,7 +99,6 @@ async function main(): Promise<number> {
   }
   // Picks a seed here if the user did not, so that it is printed and can be reused.
   if (!isInside()) {
-    if (values.secure) process.env['LEDGERMQ_CHAOS_SECURE'] = '1'
     if (values.bucket !== undefined) {
       process.env['LEDGERMQ_CHAOS_BUCKET'] = String(
         values.bucket === true ? BUCKET_SECONDS : values.bucket
@@ -113,10 +108,12 @@ async function main(): Promise<number> {
     }
     for (const { version } of values.java ? JAVA_CLIENTS : []) await buildDefaultClients(version)
     if (values.seed === undefined) process.argv.push('--seed', String(Date.now() % 1_000_000))
-    return runInside()
+    return runOnCluster({ plain: values.plain || values.system !== 'ledgermq' })
   }
   const { seed = 0, minutes } = values
-  const directory = resolve(values.directory ?? join(tmpdir(), `ledgermq-chaos-${seed}`))
+  const directory = resolve(
+    values.directory ?? join(tmpdir(), `ledgermq-chaos-${seed}${values.plain ? '-plain' : ''}`)
+  )
   await rm(directory, { recursive: true, force: true })
   await mkdir(directory, { recursive: true })
   const own = values.system === 'ledgermq'

@@ -1,4 +1,4 @@
-import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { type ChildProcess, execFile } from 'node:child_process'
 import { createWriteStream, type WriteStream } from 'node:fs'
 import { cp, mkdir, open, readdir, rm, statfs } from 'node:fs/promises'
 import { connect } from 'node:net'
@@ -8,6 +8,9 @@ import { promisify } from 'node:util'
 import { brokerOf } from '../../../src/launch/processList.ts'
 import { writeMemberCertificates } from '../../../src/platform/index.ts'
 import { SeededRandom } from '../../helpers/seededRandom.ts'
+import { FIRST_GROUP } from '../production/definition.ts'
+import { IS_PRODUCTION, platform } from '../production/environment.ts'
+import { reportMemory, spawnServer } from '../production/servers.ts'
 import { type Findings, NoiseAttacker } from '../robustness/attackers.ts'
 import { FrameMaker } from '../robustness/frames.ts'
 import { type Damage, damageStore } from './damage.ts'
@@ -16,16 +19,15 @@ import type { InjectOrder } from './inject.ts'
 import { Links } from './links.ts'
 import {
   BROKERS,
-  GROUP,
   injectSocket,
   NAME_SERVERS,
   nameServerList,
   type Position,
   portOf,
   RAFT_PORT,
+  SECOND_BROKERS,
   type System
 } from './systems.ts'
-import { platform } from './topics.ts'
 
 const exec = promisify(execFile)
 
@@ -36,6 +38,7 @@ const STOP_TIMEOUT_MS = 60_000
 /** Size of a disk that is filled. */
 const SMALL_DISK = '256m'
 const FILLER = 'filler'
+const FILLER_BLOCK_BYTES = 1_048_576
 const LAST_WORDS_LINES = 6
 const BACKUP = 'backup'
 const OUTSIDERS = 4
@@ -77,7 +80,7 @@ export class Nodes {
 
   /**
    * Starts all nodes with empty disks. `smallDisks`: brokers get some that can be filled.
-   * `encrypted`: TLS between the members.
+   * `encrypted`: TLS between the members of a plain cluster.
    */
   async open({
     episode,
@@ -88,7 +91,9 @@ export class Nodes {
     smallDisks: boolean
     encrypted: boolean
   }): Promise<{ nameServers: string; brokers: Record<string, string> }> {
-    const names = [...NAME_SERVERS, ...BROKERS]
+    // In this order, the first group has the addresses of the files in deploy/ha.
+    const members = [...BROKERS, ...SECOND_BROKERS]
+    const names = [...members, ...NAME_SERVERS]
     if (this.#nodes.size === 0) await this.#makeNodes(names)
     this.#positions = new Map()
     for (const node of this.#nodes.values()) {
@@ -96,7 +101,8 @@ export class Nodes {
       node.output = null
       node.boots = 0
     }
-    const certificates = encrypted ? join(this.#root, `episode-${episode}`, 'certificates') : null
+    const certificates =
+      encrypted && !IS_PRODUCTION ? join(this.#root, `episode-${episode}`, 'certificates') : null
     if (certificates !== null)
       await writeMemberCertificates(platform.disk, certificates, BROKERS, false)
     for (const name of names) {
@@ -109,17 +115,20 @@ export class Nodes {
         address: this.links.address(name),
         certificates
       })
-      if (!smallDisks || !BROKERS.some(broker => broker === name)) continue
+      if (!smallDisks || !members.includes(name)) continue
       await exec('mount', ['-t', 'tmpfs', '-o', `size=${SMALL_DISK}`, 'tmpfs', store])
       this.#mounted.push(store)
     }
     await Promise.all(NAME_SERVERS.map(name => this.start(name)))
-    await Promise.all(BROKERS.map(name => this.start(name)))
+    await Promise.all(members.map(name => this.start(name)))
     const brokers = BROKERS.map(name => [`${this.links.address(name)}:${portOf(name)}`, name])
     return { nameServers: nameServerList(this.#positions), brokers: Object.fromEntries(brokers) }
   }
 
-  /** Ends all nodes and takes their disks away. Only their output in `logs` and `out` stays. */
+  /**
+   * Ends all nodes and takes their disks away. Only their output in `logs` and `out` stays. Rejects
+   * if a server has reached its memory limit.
+   */
   async close(): Promise<void> {
     await this.links.heal()
     await Promise.all([...this.#nodes.keys()].map(name => this.end(name, 'SIGKILL')))
@@ -127,6 +136,7 @@ export class Nodes {
     this.#mounted = []
     for (const { store } of this.#positions.values())
       await rm(store, { recursive: true, force: true })
+    reportMemory()
   }
 
   /** Resolves when it accepts connections or has exited; see `ended`. */
@@ -136,7 +146,9 @@ export class Nodes {
     const { program, args, env } = await this.#system.prepare(name, this.#positions)
     const position = this.#position(name)
     node.output ??= createWriteStream(join(position.directory, 'out'), { flags: 'a' })
-    const child = spawn('ip', ['netns', 'exec', name, program, ...args], {
+    // `ip netns exec` would hide /sys/fs/cgroup, where Node.js finds the limit for its heap.
+    const argv = ['nsenter', `--net=/run/netns/${name}`, program, ...args]
+    const child = spawnServer(name, name.startsWith('ns') ? 'nameServers' : 'brokers', argv, {
       stdio: ['ignore', 'pipe', 'pipe'],
       // A group of its own: one with a stopped member gets SIGHUP when the shell that began it goes.
       detached: true,
@@ -144,7 +156,7 @@ export class Nodes {
     })
     node.child = child
     node.wanted = true
-    for (const stream of [child.stdout, child.stderr]) {
+    for (const stream of [child.stdout!, child.stderr!]) {
       stream.setEncoding('utf8').on('data', (text: string) => this.#received(node, text))
     }
     child.once('exit', () => {
@@ -157,8 +169,8 @@ export class Nodes {
     }
   }
 
-  /** Resolves when the process is gone. */
-  async end(name: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  /** Resolves to the exit status when the process is gone; to null if it has none. */
+  async end(name: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<number | null> {
     const node = this.#node(name)
     node.wanted = false
     const { child } = node
@@ -170,6 +182,7 @@ export class Nodes {
       await gone
       clearTimeout(timer)
     }
+    return child?.exitCode ?? null
   }
 
   /** To all processes of the node: a broker has a supervisor. */
@@ -186,6 +199,11 @@ export class Nodes {
   crash(name: string): void {
     const broker = brokerOf(this.#node(name).child?.pid ?? 0)
     if (broker !== null) process.kill(broker, 'SIGKILL')
+  }
+
+  /** Returns the path of a file that keeps the broker from starting while it exists. */
+  holdFile(name: string): string {
+    return `${injectSocket(this.#position(name))}.hold`
   }
 
   /** Nodes that should run and do not. */
@@ -215,7 +233,7 @@ export class Nodes {
     }
     const attackers = Array.from({ length: OUTSIDERS }, (_, n) => {
       const random = new SeededRandom(seed + n)
-      const maker = new FrameMaker(random, [GROUP])
+      const maker = new FrameMaker(random, [FIRST_GROUP])
       return new NoiseAttacker([RAFT_PORT], random, maker, findings, this.#position(name).address)
     })
     const working = attackers.map(attacker => attacker.run())
@@ -250,9 +268,9 @@ export class Nodes {
     const { store } = this.#position(name)
     const { bavail, bsize } = await statfs(store)
     const handle = await open(join(store, FILLER), 'w')
-    const block = Buffer.alloc(bsize, 1)
+    const block = Buffer.alloc(FILLER_BLOCK_BYTES, 1)
     try {
-      for (let blocks = 0; blocks < bavail + 1; blocks += 1) await handle.write(block)
+      for (let bytes = 0; bytes <= bavail * bsize; bytes += block.length) await handle.write(block)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
     }
@@ -295,7 +313,8 @@ export class Nodes {
     node.lastLines = [...node.lastLines, ...lines].slice(-LAST_WORDS_LINES)
     for (const line of lines) {
       const term = LEADS.exec(line)?.[1]
-      if (term !== undefined) this.#reportLeader(node.name, Number(term))
+      if (term !== undefined && BROKERS.includes(node.name))
+        this.#reportLeader(node.name, Number(term))
     }
   }
 

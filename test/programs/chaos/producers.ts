@@ -4,9 +4,11 @@ import {
   Producer,
   type SendOptions
 } from '../../../src/client/index.ts'
+import { SECOND_GROUP } from '../production/definition.ts'
+import { asApplication } from '../production/environment.ts'
 import type { Recorder } from './bus.ts'
 import { sharedNowMs } from './events.ts'
-import { asApplication, LOOSE, LOOSE_SENDER, ORDERED, pause, QUEUES, SENDER } from './topics.ts'
+import { LOOSE, LOOSE_SENDER, ORDERED, pause, QUEUES, queueNumber, SENDER } from './topics.ts'
 
 /** Pauses between sends, ms. */
 export interface Rate {
@@ -107,7 +109,15 @@ export class Producers {
       try {
         const { queue, queueOffset } = await this.#producer.send({ topic, body }, options)
         const at = sharedNowMs()
-        this.#recorder.add({ at, kind: 'ok', ...head, queue: queue.queueId, offset: queueOffset })
+        this.#recorder.add({
+          at,
+          kind: 'ok',
+          ...head,
+          queue: queueNumber(queue),
+          offset: queueOffset
+        })
+        // Faults wait for the progress of the group that they disturb.
+        if (queue.brokerName === SECOND_GROUP) return
         this.#acknowledged += 1
         this.#lastMs = at
         return

@@ -1,10 +1,11 @@
 import { ClientError, type MessageQueue } from '../../../src/client/index.ts'
 import { QueueReader } from '../../helpers/readers.ts'
+import { asApplication } from '../production/environment.ts'
 import type { Recorder } from './bus.ts'
 import { type OffsetEvent, sharedNowMs } from './events.ts'
-import { asApplication, ORDERED, pause, REGISTER_GROUP } from './topics.ts'
+import { ORDERED, PAUSE_FACTOR, pause, REGISTER_GROUP } from './topics.ts'
 
-const ROUND_MS = 100
+const ROUND_MS = 100 * PAUSE_FACTOR
 
 /** A group whose offsets are written and read one after the other, as registers; what it reads must be what was written. */
 export class OffsetRegister {

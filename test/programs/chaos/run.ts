@@ -11,14 +11,14 @@ import { writeReport } from './report.ts'
 import { StatusLine } from './statusLine.ts'
 import { summaryLines } from './summary.ts'
 import { writeTap } from './tap.ts'
-import { OUTAGE_MS } from './topics.ts'
+import { OUTAGE_MS, PAUSE_FACTOR } from './topics.ts'
 
 const exec = promisify(execFile)
 
 const NATS_PORT = 4222
 const MINUTE_MS = 60_000
 /** The checks hold a history in memory, so a fault that lasts over 20 minutes gets a slower load. */
-const SLOWER = Math.max(1, OUTAGE_MS / (20 * MINUTE_MS))
+const SLOWER = Math.max(PAUSE_FACTOR, OUTAGE_MS / (20 * MINUTE_MS))
 /** Pauses between sends: so many that the load is one of clients, not of a benchmark. */
 const RATE = { senderMs: 10 * SLOWER, looseMs: 5 * SLOWER }
 

@@ -1,18 +1,23 @@
 import { Admin, ClientError, Producer } from '../../../src/client/index.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
+import {
+  checkBacklog,
+  createInAllGroups,
+  createInFirstGroup,
+  firstLeader,
+  populate
+} from '../production/contents.ts'
+import { asApplication, asOperator, IS_PRODUCTION } from '../production/environment.ts'
 import { RESEND_GROUP, RESEND_TOPIC } from '../sim/resends.ts'
 import type { AgentRequest, NodesState, OpenResponse } from './agent.ts'
 import { type Bus, type Recorder, Subject } from './bus.ts'
 import { sharedNowMs } from './events.ts'
 import type { LoadCounts, LoadRequest } from './load.ts'
-import { BROKERS, CLUSTER, NAME_SERVERS } from './systems.ts'
+import { BROKERS, NAME_SERVERS } from './systems.ts'
 import {
-  APPLICATION,
-  asApplication,
-  asOperator,
   CONCURRENT_GROUP,
+  FULL,
   HAS_BUCKET,
-  IS_SECURE,
   JAVA_CLIENTS,
   LOOSE,
   ORDERED,
@@ -32,6 +37,14 @@ const CALL_TIMEOUT_MS = 2000
 const FRESH_MS = 300
 /** A cluster with its disks, links and processes in order is whole within this. */
 const WHOLE_TIMEOUT_MS = 60_000
+/** What the load's account may use. */
+const RESOURCES = [
+  ...[ORDERED, LOOSE, RESEND_TOPIC, PROBE, FULL].map(topic => `Topic:${topic}`),
+  ...[ORDERLY_GROUP, CONCURRENT_GROUP, REGISTER_GROUP, RESEND_GROUP, 'chaos_reader'].map(
+    group => `Group:${group}`
+  ),
+  ...JAVA_CLIENTS.flatMap(({ topic, group }) => [`Topic:${topic}`, `Group:${group}`])
+]
 
 export interface SceneOptions {
   episode: number
@@ -80,7 +93,7 @@ export class Fixture {
         op: 'open',
         episode,
         smallDisks,
-        encrypted: random.next() < 0.5 || IS_SECURE
+        encrypted: random.next() < 0.5
       } satisfies AgentRequest,
       ASK_TIMEOUT_MS
     )
@@ -90,37 +103,14 @@ export class Fixture {
     await fixture.#admin.close()
     fixture.#admin = new Admin({ nameServers, ...asOperator, callTimeoutMs: CALL_TIMEOUT_MS })
     await fixture.leader()
-    if (IS_SECURE) await fixture.#makeUser()
+    if (IS_PRODUCTION) await populate(nameServers, RESOURCES)
     const javaTopics = JAVA_CLIENTS.map(({ topic }) => topic)
-    for (const topic of [ORDERED, LOOSE, RESEND_TOPIC, ...javaTopics, PROBE])
+    for (const topic of [ORDERED, RESEND_TOPIC, ...javaTopics, PROBE])
       await fixture.makeTopic(topic, QUEUES)
+    await createInAllGroups(fixture.#admin, LOOSE, QUEUES)
     await fixture.load({ op: 'open', nameServers, ...rate })
     await fixture.until('the first acknowledgements', () => fixture.acknowledging())
     return fixture
-  }
-
-  /** Creates the user of the load, with its topics and groups by name. */
-  async #makeUser(): Promise<void> {
-    const { auth } = this.#admin
-    const { accessKey: username, secretKey: password } = APPLICATION
-    const leader = this.address(await this.leader())
-    const create = (): Promise<void> => auth.createUser(leader, { username, password })
-    // The leader creates the operator after it has registered.
-    await this.until('the operator', () =>
-      create().then(
-        () => true,
-        () => false
-      )
-    )
-    const entries = [
-      ...[ORDERED, LOOSE, RESEND_TOPIC, PROBE, ...JAVA_CLIENTS.map(({ topic }) => topic)].map(
-        topic => `Topic:${topic}`
-      ),
-      ...[ORDERLY_GROUP, CONCURRENT_GROUP, REGISTER_GROUP, RESEND_GROUP, 'chaos_reader'].map(
-        group => `Group:${group}`
-      )
-    ].map(resource => ({ resource, actions: ['Pub', 'Sub'], sourceIps: [], decision: 'Allow' }))
-    await auth.createAcl(leader, `User:${username}`, { policies: [{ entries }] })
   }
 
   agent<T = null>(request: AgentRequest): Promise<T> {
@@ -132,7 +122,7 @@ export class Fixture {
   }
 
   makeTopic(topic: string, queues: number): Promise<void> {
-    return this.#admin.createTopic(CLUSTER, topic, { queues })
+    return createInFirstGroup(this.#admin, topic, queues)
   }
 
   /** Where clients reach the node. */
@@ -264,7 +254,9 @@ export class Fixture {
     await this.agent({ op: 'start', nodes: [...NAME_SERVERS, ...BROKERS] })
   }
 
+  /** Rejects if the backlog is damaged, or if a server has reached its memory limit. */
   async close(): Promise<number> {
+    if (IS_PRODUCTION) await checkBacklog(this.#nameServers)
     await this.#admin.close()
     return this.agent<number>({ op: 'close' })
   }
@@ -308,7 +300,7 @@ export class Fixture {
 
   async #registeredLeader(): Promise<string | null> {
     try {
-      const [address] = await this.#admin.leaders(CLUSTER)
+      const address = await firstLeader(this.#admin)
       return this.#nodeOf.get(address ?? '') ?? null
     } catch (error) {
       if (!(error instanceof ClientError)) throw error

@@ -3,13 +3,13 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { text } from 'node:stream/consumers'
 import type { Report as BenchReport } from '../../../bench/loads/window.ts'
+import { IS_PRODUCTION } from '../production/environment.ts'
 import { sharedNowMs } from './events.ts'
 import type { Fault } from './fault.ts'
 import type { Fixture } from './scenario.ts'
 import { BROKERS } from './systems.ts'
-import { pause } from './topics.ts'
+import { FULL, pause } from './topics.ts'
 
-const TOPIC = 'Full'
 const QUEUES = 4
 const LOAD = ['--size', '128', '--connections', '4', '--inflight', '64', '--warmup', '1']
 const STALL_MS = 500
@@ -34,7 +34,7 @@ function healthy(minutes: number): Fault {
     ownOnly: true,
     calm: true,
     async run(fixture, began) {
-      await fixture.makeTopic(TOPIC, QUEUES)
+      await fixture.makeTopic(FULL, QUEUES)
       const seconds = Math.round(minutes * 60)
       const leader = await fixture.leader()
       began(...BROKERS)
@@ -62,7 +62,8 @@ async function stall(fixture: Fixture): Promise<void> {
 
 async function fullLoad(address: string, seconds: number): Promise<BenchReport> {
   const program = join(import.meta.dirname, '../../../bench/loads/sendLoad.js')
-  const args = ['--address', address, '--topic', TOPIC, '--queues', String(QUEUES), ...LOAD]
+  const args = ['--address', address, '--topic', FULL, '--queues', String(QUEUES), ...LOAD]
+  if (IS_PRODUCTION) args.push('--security', 'tls')
   const child = spawn(process.execPath, [program, ...args, '--seconds', String(seconds)], {
     stdio: ['ignore', 'pipe', 'inherit']
   })

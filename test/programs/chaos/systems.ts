@@ -11,16 +11,26 @@ import {
   writeLogging
 } from '../../../bench/peers/rocketmq.ts'
 import { tieredKeys } from '../../helpers/objectStores.ts'
+import { SMALL_CACHES } from '../production/contents.ts'
+import {
+  brokerFile,
+  CLUSTER,
+  FIRST_GROUP,
+  nameServerFile,
+  SECOND_GROUP
+} from '../production/definition.ts'
+import { IS_PRODUCTION, localized, SERVER_ENV } from '../production/environment.ts'
 import { HARNESS_ADDRESS } from './links.ts'
-import { HAS_BUCKET, IS_SECURE, OPERATOR } from './topics.ts'
+import { HAS_BUCKET } from './topics.ts'
 
-export const CLUSTER = 'ChaosCluster'
+/** The members of the first group, on which faults act. */
 export const BROKERS: readonly string[] = Array.from(
   { length: Number(process.env['LEDGERMQ_CHAOS_MEMBERS'] ?? 3) },
   (_, number) => `n${number}`
 )
+/** The members of the second group, which only the production cluster has. */
+export const SECOND_BROKERS = IS_PRODUCTION ? [0, 1, 2].map(n => `n${BROKERS.length + n}`) : []
 export const NAME_SERVERS = ['ns0', 'ns1'] as const
-export const GROUP = 'chaos'
 const BROKER_PORT = 10_911
 export const RAFT_PORT = 40_911
 const NAME_SERVER_PORT = 9876
@@ -40,7 +50,7 @@ export interface Position {
   /** Its data; what is damaged. */
   store: string
   address: string
-  /** Folder with the members' certificates; null if they do not use TLS. */
+  /** Folder with the members' certificates; null if they use none, or those of production. */
   certificates: string | null
 }
 
@@ -101,17 +111,20 @@ function brokerConfig(
   more: Readonly<Record<string, string | number>>
 ): string {
   const { store, address } = positions.get(node)!
-  const peers = BROKERS.map(id => `${id}-${positions.get(id)?.address}:${RAFT_PORT}`)
+  const [group, members] = BROKERS.includes(node)
+    ? [FIRST_GROUP, BROKERS]
+    : [SECOND_GROUP, SECOND_BROKERS]
+  const peers = members.map(id => `${id}-${positions.get(id)?.address}:${RAFT_PORT}`)
   const entries = {
     brokerClusterName: CLUSTER,
-    brokerName: GROUP,
+    brokerName: group,
     brokerIP1: address,
     listenPort: BROKER_PORT,
     namesrvAddr: nameServerList(positions),
     storePathRootDir: store,
     storePathCommitLog: join(store, 'commitlog'),
     enableDLegerCommitLog: 'true',
-    dLegerGroup: GROUP,
+    dLegerGroup: group,
     dLegerPeers: peers.join(';'),
     dLegerSelfId: node,
     ...more
@@ -124,19 +137,6 @@ function linesOf(entries: Readonly<Record<string, string | number>>): string {
     .map(([key, value]) => `${key}=${value}\n`)
     .join('')
 }
-
-/** Accounts of brokers and name servers. */
-const ACCOUNTS = {
-  initAuthenticationUser: JSON.stringify({
-    username: OPERATOR.accessKey,
-    password: OPERATOR.secretKey
-  }),
-  innerClientAuthenticationCredentials: JSON.stringify({
-    accessKey: 'inner',
-    secretKey: 'password of the servers'
-  })
-}
-export const CHECKS = { ...ACCOUNTS, authenticationEnabled: 'true', authorizationEnabled: 'true' }
 
 function tlsOf(node: string, certificates: string): Record<string, string> {
   return {
@@ -168,11 +168,10 @@ class LedgerMq implements System {
     await mkdir(logs, { recursive: true })
     const file = join(position.directory, 'conf')
     const inject = pathToFileURL(join(root, 'build/test/programs/chaos/inject.js')).href
-    const tls = IS_SECURE ? { JAVA_OPT_EXT: '-Dtls.server.mode=enforcing' } : {}
-    const env = { ROCKETMQ_HOME: root, LEDGERMQ_LOG_DIR: logs, ...tls }
+    const env = { ROCKETMQ_HOME: root, LEDGERMQ_LOG_DIR: logs, ...SERVER_ENV }
     if (node.startsWith('ns')) {
-      await writeFile(file, nameServerConfig(position) + linesOf(IS_SECURE ? ACCOUNTS : {}))
-      return { program: join(root, 'bin/mqnamesrv'), args: ['-c', file], env }
+      await writeFile(file, (IS_PRODUCTION ? nameServerFile() : '') + nameServerConfig(position))
+      return { program: 'bin/mqnamesrv', args: ['-c', file], env }
     }
     const more = {
       mappedFileSizeCommitLog: this.#segmentBytes,
@@ -183,13 +182,15 @@ class LedgerMq implements System {
       transactionTimeOut: 1000,
       transactionCheckInterval: 2000,
       transactionCheckMax: 1000,
-      ...(IS_SECURE ? CHECKS : {}),
+      ...(IS_PRODUCTION ? SMALL_CACHES : {}),
       ...(HAS_BUCKET ? HISTORY : {}),
       ...(position.certificates === null ? {} : tlsOf(node, position.certificates))
     }
-    await writeFile(file, brokerConfig(node, positions, more))
+    // Later lines override the guide's addresses and paths.
+    const guide = IS_PRODUCTION ? localized(brokerFile(node)) : ''
+    await writeFile(file, guide + brokerConfig(node, positions, more))
     return {
-      program: join(root, 'bin/mqbroker'),
+      program: 'bin/mqbroker',
       args: ['-c', file],
       env: {
         ...env,

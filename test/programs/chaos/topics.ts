@@ -1,10 +1,12 @@
 import process from 'node:process'
-import { createRealPlatform, TLS_DEFAULTS } from '../../../src/platform/index.ts'
+import type { MessageQueue } from '../../../src/client/index.ts'
+import { SECOND_GROUP } from '../production/definition.ts'
+import { IS_PRODUCTION } from '../production/environment.ts'
 import type { Rules } from './check.ts'
 
 /** One synchronous sender per queue. */
 export const ORDERED = 'Ordered'
-/** One sender over all queues with many sends in flight. */
+/** One sender over all queues of all groups, with many sends in flight. */
 export const LOOSE = 'Loose'
 /** RocketMQ's clients, as far as they run: each with one sender for each queue and an orderly consumer. */
 export const JAVA_CLIENTS = [
@@ -14,6 +16,8 @@ export const JAVA_CLIENTS = [
 export type JavaClient = (typeof JAVA_CLIENTS)[number]
 /** Topic of sends that only test whether one is accepted. */
 export const PROBE = 'Probe'
+/** Topic of the full load of `--healthy`. */
+export const FULL = 'Full'
 export const QUEUES = 4
 export const SENDER = 'lane'
 export const LOOSE_SENDER = 'loose'
@@ -34,18 +38,17 @@ export const RULES: Rules = {
   orderlyGroups: new Set<string>([ORDERLY_GROUP, ...JAVA_CLIENTS.map(({ group }) => group)])
 }
 
-/** Whether the cluster has TLS and accounts, as in docs/operating/production.md. */
-export const IS_SECURE = process.env['LEDGERMQ_CHAOS_SECURE'] === '1'
+/** Factor for the pauses of all clients. At the plain rate, six brokers with TLS overload two cores. */
+export const PAUSE_FACTOR = IS_PRODUCTION ? 8 : 1
 /** Whether the group uses tiered storage, and keeps almost nothing on its disks. */
 export const HAS_BUCKET = process.env['LEDGERMQ_CHAOS_BUCKET'] !== undefined
 /** Duration of each fault of the bucket; 0 without a bucket. */
 export const OUTAGE_MS = Number(process.env['LEDGERMQ_CHAOS_BUCKET'] ?? 0) * 1000
-export const platform = createRealPlatform({ ...TLS_DEFAULTS, connects: IS_SECURE })
-export const OPERATOR = { accessKey: 'admin', secretKey: 'password of the operator' }
-export const APPLICATION = { accessKey: 'load', secretKey: 'password of the load' }
-/** Options of the operator's clients, and of those that work with the load's topics and groups. */
-export const asOperator = { platform, ...(IS_SECURE ? OPERATOR : {}) }
-export const asApplication = { platform, ...(IS_SECURE ? APPLICATION : {}) }
+
+/** Returns a queue's number in a history. Those of the second group begin at `QUEUES`. */
+export function queueNumber({ brokerName, queueId }: MessageQueue): number {
+  return brokerName === SECOND_GROUP ? QUEUES + queueId : queueId
+}
 
 export function pause(ms: number): Promise<void> {
   return new Promise(resolve => setTimeout(resolve, ms))

@@ -28,8 +28,7 @@ export const SHORT_LEVEL_MAX = 16
 
 const platform = createRealPlatform()
 
-export function newClient(): RemotingClient {
-  const { clock, network } = platform
+export function newClient({ clock, network } = platform): RemotingClient {
   return new RemotingClient({ clock, network, logger: silentLogger, connectTimeoutMs: 60_000 })
 }
 

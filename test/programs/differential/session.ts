@@ -70,7 +70,7 @@ export class Session {
   requests = 0
   /** Requests that the brokers have sent to this client. */
   readonly #received: Both<RemotingCommand[]> = both(() => [])
-  readonly #clients: Both<RemotingClient> = both(newClient)
+  readonly #clients: Both<RemotingClient> = both(() => newClient())
   readonly #equivalents: Equivalents
   #names = 0
 

@@ -74,7 +74,7 @@ export interface DefaultResult {
 }
 
 /** Returns the beginning of the topics that clients of a version use. */
-export function prefixOf(version: string): string {
+function prefixOf(version: string): string {
   return `V${version.replaceAll('.', '_')}_`
 }
 

@@ -1,11 +1,17 @@
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
+import { openSync } from 'node:fs'
 import { appendFile, readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Admin, ClientError } from '../../../src/client/index.ts'
+import { type Balancer, balancerCommands, leaderAddressOf } from '../../deploy/leaderAddress.ts'
 import { sharedNowMs } from '../chaos/events.ts'
 import { Nodes } from '../chaos/nodes.ts'
-import { BROKERS, CLUSTER, openSystem, portOf, type System } from '../chaos/systems.ts'
+import { BROKERS, openSystem, portOf, type System } from '../chaos/systems.ts'
 import { pause, QUEUES } from '../chaos/topics.ts'
+import { firstLeader } from '../production/contents.ts'
+import { CLUSTER } from '../production/definition.ts'
+import { asOperator } from '../production/environment.ts'
+import { checkMemory } from '../production/servers.ts'
 
 const SEGMENT_BYTES = 16_777_216
 const POLL_MS = 200
@@ -16,11 +22,15 @@ export interface ClusterOptions {
   readonly system: 'ledgermq' | 'rocketmq' | 'controller'
   /** The account of `admin`, if the settings require one. */
   readonly operator?: { accessKey: string; secretKey: string }
-  /** Folder with the output of `buildTools`. */
-  readonly tools: string
+  /** Folder with the output of `buildTools`, for slow disks and links. */
+  readonly tools?: string
   readonly directory: string
   /** Further lines of the brokers' configuration. */
   readonly settings: readonly string[]
+  /** The program that gives the first group's leader a virtual address. */
+  readonly balancer?: Balancer | undefined
+  /** Returns the folder of the LedgerMQ version with which a node starts. */
+  readonly versionOf?: (node: string) => string
 }
 
 /** Compiles the library that slows disks and the program that delays packets. */
@@ -41,13 +51,20 @@ export class Cluster {
     this.#options = options
     this.nodes = nodes
     this.nameServers = nameServers
-    this.admin = new Admin({ nameServers, ...options.operator })
+    this.admin = new Admin({ nameServers, ...asOperator, ...options.operator })
   }
 
   static async open(options: ClusterOptions): Promise<Cluster> {
     const system = await openSystem(options.system, 'SYNC_FLUSH', SEGMENT_BYTES)
-    const nodes = new Nodes(withSlowDisks(system, options), options.directory)
+    const nodes = new Nodes(withOptions(system, options), options.directory)
     const { nameServers } = await nodes.open({ episode: 1, smallDisks: false, encrypted: false })
+    const { balancer, directory } = options
+    for (const [name, [program, ...args]] of balancer
+      ? balancerCommands(balancer, directory, BROKERS)
+      : []) {
+      const log = openSync(join(directory, `${name}.log`), 'w')
+      spawn(program!, args, { stdio: ['ignore', log, log] })
+    }
     return new Cluster(options, nodes, nameServers)
   }
 
@@ -63,6 +80,7 @@ export class Cluster {
   async until<T>(what: string, attempt: () => Promise<T | undefined | false>): Promise<T> {
     const deadlineMs = sharedNowMs() + UNTIL_TIMEOUT_MS
     while (sharedNowMs() < deadlineMs) {
+      checkMemory()
       const value = await attempt().catch(error => {
         if (!(error instanceof ClientError)) throw error
       })
@@ -72,10 +90,12 @@ export class Cluster {
     throw new Error(`${what}: not within ${UNTIL_TIMEOUT_MS} ms`)
   }
 
-  /** Resolves to the members, with the one first that the name servers list as leader. */
+  /** Resolves to the first group's members, beginning with the leader that the name servers list. */
   async members(): Promise<[leader: string, follower: string, ...others: string[]]> {
     const leader = await this.until('a leader', async () => {
-      const [address] = await this.admin.leaders(CLUSTER)
+      const address = await firstLeader(this.admin)
+      if (address !== undefined && this.#options.balancer !== undefined)
+        return (await this.admin.brokers.raftStatus(address)).leaderId || undefined
       return BROKERS.find(node => this.address(node) === address)
     })
     const [follower, ...others] = BROKERS.filter(node => node !== leader)
@@ -111,7 +131,7 @@ export class Cluster {
 
   /** Delays the packets between all members by `ms` each way. */
   async delayLinks(ms: number): Promise<void> {
-    const program = join(this.#options.tools, 'delayLink')
+    const program = join(this.#options.tools!, 'delayLink')
     for (const [at, one] of BROKERS.entries())
       for (const other of BROKERS.slice(at + 1))
         await this.nodes.links.delay(one, other, ms, program)
@@ -151,16 +171,22 @@ function syncFile({ directory }: ClusterOptions, node: string): string {
   return join(directory, `sync-ms-${node}`)
 }
 
-function withSlowDisks(system: System, options: ClusterOptions): System {
+function withOptions(system: System, options: ClusterOptions): System {
   return {
     name: system.name,
     startTimeoutMs: system.startTimeoutMs,
     logFolders: node => system.logFolders(node),
     async prepare(node, positions) {
       const command = await system.prepare(node, positions)
-      if (!BROKERS.includes(node)) return command
-      await appendFile(command.args.at(-1)!, options.settings.map(line => `${line}\n`).join(''))
-      const LD_PRELOAD = join(options.tools, 'slowSync.so')
+      const { balancer, tools, versionOf } = options
+      if (versionOf !== undefined) command.program = join(versionOf(node), command.program)
+      if (node.startsWith('ns')) return command
+      const lines = [...options.settings]
+      if (balancer !== undefined && BROKERS.includes(node))
+        lines.push(`leaderAddress=${leaderAddressOf(balancer)}`)
+      await appendFile(command.args.at(-1)!, lines.map(line => `${line}\n`).join(''))
+      if (tools === undefined || !BROKERS.includes(node)) return command
+      const LD_PRELOAD = join(tools, 'slowSync.so')
       const SLOW_SYNC_FILE = syncFile(options, node)
       return { ...command, env: { ...command.env, LD_PRELOAD, SLOW_SYNC_FILE } }
     }

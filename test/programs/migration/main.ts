@@ -2,7 +2,10 @@
  * Rehearses docs/start/migration.md with its own command lines, on a real RocketMQ with accounts:
  *
  *   scripts/suite.sh migration [--seeds 1..5] [--release 5.5.1] [--source dledger|master|controller]
- *                             [--rounds 1] [--jobs 1] [--java]
+ *                             [--rounds 1] [--jobs 1] [--java] [--plain]
+ *
+ * Without `--plain`, clients verify the servers' certificate, and the new members enforce TLS and
+ * have member certificates, as in docs/operating/production.md.
  *
  * Each seed makes a random history, replaces RocketMQ with three members while clients run, adds
  * more history, and rolls back; `--rounds` times. Then it stops RocketMQ and imports its store.
@@ -13,18 +16,19 @@
  * seed that fails keeps its logs and stores in TMPDIR.
  * Needs JDK 17, Maven, iproute2, procps and namespaces.
  */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { resolveClassPath } from '../../../bench/peers/rocketmq.ts'
-import { isInside, runInside } from '../chaos/isolation.ts'
+import { isInside } from '../chaos/isolation.ts'
 import { buildDefaultClients } from '../interop/defaultClients.ts'
+import { runOnCluster } from '../production/environment.ts'
 import { cost, log, logTo } from './log.ts'
 import { JAVA_CLIENT, Rehearsal } from './rehearsal.ts'
-import { Runbook } from './runbook.ts'
+import { NETWORK, Runbook } from './runbook.ts'
 import { Source, type SourceKind } from './source.ts'
 
 /** Ends a seed in which a command hangs. */
@@ -39,7 +43,10 @@ const { values: options } = parseArgs({
     source: { type: 'string' },
     rounds: { type: 'string', default: '1' },
     jobs: { type: 'string', default: '1' },
-    java: { type: 'boolean', default: false }
+    // The file in which a seed's process leaves its further results.
+    cases: { type: 'string' },
+    java: { type: 'boolean', default: false },
+    plain: { type: 'boolean', default: false }
   }
 })
 const { release, java } = options
@@ -50,20 +57,26 @@ if (!isInside()) {
   await resolveClassPath(release)
   await buildDefaultClients(JAVA_CLIENT)
   const [first = 1, last = first] = options.seeds.split('..').map(Number)
-  let [next, ended, failed] = [first, 0, 0]
+  let next = first
+  const results: boolean[] = []
+  const folder = mkdtempSync(join(tmpdir(), 'ledgermq-rehearsals-'))
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => (next = last + 1))
   const work = async (): Promise<void> => {
     while (next <= last) {
       const seed = next++
-      const isOk = (await runInside([...process.argv.slice(2), '--seeds', String(seed)])) === 0
-      if (!isOk) failed += 1
-      console.log(
-        `${isOk ? 'ok' : 'not ok'} ${++ended} - ${kindOf(seed)} of ${release}, seed ${seed}`
-      )
+      const file = join(folder, `${seed}.json`)
+      const args = [...process.argv.slice(2), '--seeds', String(seed), '--cases', file]
+      const isOk = (await runOnCluster({ plain: options.plain, network: NETWORK }, args)) === 0
+      const cases: Record<string, boolean> = isOk ? JSON.parse(readFileSync(file, 'utf8')) : {}
+      cases[`${kindOf(seed)} of ${release}, seed ${seed}`] = isOk
+      for (const [title, holds] of Object.entries(cases))
+        console.log(`${holds ? 'ok' : 'not ok'} ${results.push(holds)} - ${title}`)
     }
   }
   await Promise.all(Array.from({ length: jobs }, work))
-  process.exit(failed > 0 ? 1 : 0)
+  rmSync(folder, { recursive: true })
+  console.log(`1..${results.length}`)
+  process.exit(results.includes(false) ? 1 : 0)
 }
 
 const kind = kindOf(Number(options.seeds))
@@ -74,9 +87,9 @@ const runbook = await Runbook.open(directory)
 const source = new Source(release, kind, runbook.workstation, runbook.old)
 process.once('uncaughtException', fail)
 setTimeout(() => fail(new Error('the seed does not end')), SEED_MS_MAX)
-await new Rehearsal(runbook, source, Number(options.seeds), java)
-  .run(Number(options.rounds))
-  .catch(fail)
+const rehearsal = new Rehearsal(runbook, source, Number(options.seeds), java)
+await rehearsal.run(Number(options.rounds)).catch(fail)
+writeFileSync(options.cases!, JSON.stringify(rehearsal.cases))
 console.log(`# seed ${options.seeds} took ${cost()}`)
 await Promise.all([runbook.stop(), source.stop()])
 rmSync(directory, { recursive: true })

@@ -9,6 +9,7 @@ import {
 } from '../../../src/protocol/index.ts'
 import { newClient } from '../differential/servers.ts'
 import { until } from '../operating/machines.ts'
+import { platform } from '../production/environment.ts'
 import { ADMIN, BROKER_NAME, CONTROLLER_ADDRESS, NAME_SERVER } from './source.ts'
 
 const TIMEOUT_MS = 20_000
@@ -16,7 +17,7 @@ const TIMEOUT_MS = 20_000
 export type Fields = Readonly<Record<string, string | number | boolean>>
 
 export class MasterClient {
-  readonly client = newClient()
+  readonly client = newClient(platform)
   /** The master that was found last. */
   address = ''
 

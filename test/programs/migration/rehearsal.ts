@@ -5,6 +5,7 @@ import { SeededRandom } from '../../helpers/seededRandom.ts'
 import { JAVA_OPTIONS } from '../differential/servers.ts'
 import { DefaultClients, topicsOf } from '../interop/defaultClients.ts'
 import { until } from '../operating/machines.ts'
+import { IS_PRODUCTION, JAVA_TLS } from '../production/environment.ts'
 import { Faults } from './faults.ts'
 import { History } from './history.ts'
 import { log } from './log.ts'
@@ -50,6 +51,8 @@ const BORN_TIME_END = 47
 const SAMPLE_ADMIN = { accessKey: 'rocketmq2', secretKey: '12345678' }
 
 export class Rehearsal {
+  /** Results that do not end the rehearsal, by title. */
+  readonly cases: Record<string, boolean> = {}
   readonly #runbook: Runbook
   readonly #source: Source
   readonly #random: SeededRandom
@@ -68,7 +71,7 @@ export class Rehearsal {
     this.#runbook = runbook
     this.#source = source
     this.#random = SeededRandom.ofHistory(seed)
-    this.#javaOptions = hasDefaults ? [] : QUICK_JAVA
+    this.#javaOptions = [...JAVA_TLS, ...(hasDefaults ? [] : QUICK_JAVA)]
     this.#faults = new Faults(runbook, source, SeededRandom.ofHistory(-seed))
     if (source.release >= '5.5') source.storage = randomStorage(this.#random)
     this.#history = new History(this.#masterClient, this.#random, source)
@@ -81,6 +84,9 @@ export class Rehearsal {
     log(`storage: ${JSON.stringify(this.#source.storage.settings)}`)
     await this.#source.start()
     await this.#makeHistory()
+    if (IS_PRODUCTION)
+      this.cases["the check says that the new members need RocketMQ's certificate"] =
+        await this.#runbook.warnsOfTls()
     await this.#traffic.start(!this.#source.is4)
     for (let round = 0; round < rounds; round++) await this.#rollBack(await this.#replace())
     await this.#traffic.stop()

@@ -3,8 +3,11 @@ import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { Links } from '../chaos/links.ts'
 import { installRemoteShell, Machine, until } from '../operating/machines.ts'
 import { Page, type Values } from '../operating/pages.ts'
+import { brokerLines, tlsVariable } from '../production/definition.ts'
+import { IS_PRODUCTION, localized } from '../production/environment.ts'
 import { ADMIN } from './source.ts'
 
+export const NETWORK = '10.0.0'
 const FILES = '/etc/ledgermq'
 /** The programs do too little to repay the optimizing compiler. */
 const FRUGAL_NODE = "export LEDGERMQ_NODE_OPTIONS='--no-opt --single-threaded-gc'"
@@ -20,7 +23,7 @@ export class Runbook {
   settings = ''
 
   static async open(directory: string): Promise<Runbook> {
-    const links = new Links('10.0.0')
+    const links = new Links(NETWORK)
     await links.open()
     installRemoteShell(directory)
     const machines: Machine[] = []
@@ -37,7 +40,8 @@ export class Runbook {
     this.members = machines.slice(3)
     const keys = { '<admin account>': ADMIN.accessKey, '<its secret key>': ADMIN.secretKey }
     const profile = `${this.page.line('export LEDGERMQ_', keys)}\n${FRUGAL_NODE}`
-    for (const machine of machines) machine.profile = profile
+    const tls = IS_PRODUCTION ? `export ${localized(tlsVariable())}` : ''
+    for (const machine of [workstation, ...machines]) machine.profile = `${profile}\n${tls}`
   }
 
   /** Runs a line of the page on the first new machine. Rejects unless its exit status is 0. */
@@ -53,10 +57,18 @@ export class Runbook {
     for (const machine of others)
       cpSync(first.localize(FILES), machine.localize(FILES), { recursive: true })
     for (const name of files) {
-      const text = first.read(`${FILES}/${name}`) + this.settings
+      const certificates = IS_PRODUCTION ? brokerLines(/^raftTls/, /n\d/.exec(name)![0]) : []
+      const text = `${first.read(`${FILES}/${name}`)}${this.settings}${localized(certificates.join('\n'))}\n`
       for (const machine of this.members) machine.write(`${FILES}/${name}`, text)
     }
     return report
+  }
+
+  /** Resolves to whether the check mentions TLS to an operator who has not set it up. */
+  async warnsOfTls(): Promise<boolean> {
+    const line = this.page.line('migrate check -b 10.0.0.11:10911 -m', { [FILES]: 'unsecured' })
+    const { output } = await this.members[0]!.attempt(`unset JAVA_OPT_EXT\n${line}`)
+    return /\bTLS\b|\bcertificate\b/.test(output)
   }
 
   /** Starts the members with the given numbers. */

@@ -24,6 +24,8 @@ import {
 } from '../../../bench/peers/rocketmq.ts'
 import { FRUGAL, JAVA_OPTIONS } from '../differential/servers.ts'
 import { type Machine, until } from '../operating/machines.ts'
+import { tlsFile } from '../production/definition.ts'
+import { IS_PRODUCTION, localized } from '../production/environment.ts'
 import { DEFAULT_STORAGE } from './storage.ts'
 
 export type SourceKind = 'dledger' | 'master' | 'controller'
@@ -88,8 +90,12 @@ const SETTINGS = {
   endTransactionThreadPoolNums: 2
 }
 
-/** Without TLS, a server does not generate a key for each of its ports. */
-const SMALL_JVM = ['-Xmx256m', '-Xmn32m', '-Dtls.server.mode=disabled', ...JAVA_OPTIONS]
+/**
+ * RocketMQ has the certificate that clients verify, and its servers use plaintext among themselves.
+ * Without a certificate, TLS is off, so that a server does not generate a key for each of its ports.
+ */
+const TLS = IS_PRODUCTION ? localized(tlsFile()).trim().split('\n') : ['tls.server.mode=disabled']
+const SMALL_JVM = ['-Xmx256m', '-Xmn32m', ...TLS.map(line => `-D${line}`), ...JAVA_OPTIONS]
 /** RocketMQ 5 often scans its whole timer wheel. Only such loops are worth the optimizing compiler. */
 const HOT_LOOPS = [
   '-XX:TieredStopAtLevel=4',

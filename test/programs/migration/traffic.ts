@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Producer, PushConsumer } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { until } from '../operating/machines.ts'
+import { platform } from '../production/environment.ts'
 import { log } from './log.ts'
 import type { MasterClient } from './masterClient.ts'
 import { APPLICATION, NAME_SERVER } from './source.ts'
@@ -16,6 +17,7 @@ const DELAYS_MS = [1_500, 3_000, 7_000, 16_000]
 const [BUSY_PAUSE_MS, PAUSE_MS] = [100, 500]
 const CLIENT = {
   ...APPLICATION,
+  platform,
   nameServers: NAME_SERVER,
   logger: silentLogger,
   callTimeoutMs: 20_000,

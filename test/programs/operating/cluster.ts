@@ -1,15 +1,21 @@
 /** The cluster of "Three machines, step by step", set up with the lines of that page. */
-import { readFileSync } from 'node:fs'
 import { compareText } from '../../../src/protocol/index.ts'
 import { Links } from '../chaos/links.ts'
+import {
+  brokerFile,
+  certificateCommands,
+  installedFile,
+  nameServerFile,
+  OPERATOR,
+  operatorProfile,
+  productionPage as page,
+  tlsFile,
+  tlsVariable
+} from '../production/definition.ts'
 import { installRemoteShell, Machine, until } from './machines.ts'
-import type { Page } from './pages.ts'
 
 const BROKER_CONF = '/etc/ledgermq/broker.conf'
 const ENVIRONMENT = '/etc/ledgermq/environment'
-const PASSWORDS = { '<a long password>': 'password-of-admin', '<another one>': 'password-of-inner' }
-/** The page tells its readers to list every address. A fourth machine is needed later. */
-const ADDRESSES = { 'IP:10.0.0.13': 'IP:10.0.0.13,IP:10.0.0.14' }
 /** Keeps the test quick on a small disk. */
 const SMALL = 'mappedFileSizeCommitLog=8388608\n'
 
@@ -18,51 +24,44 @@ export class Cluster {
   readonly workstation: Machine
   /** 10.0.0.11 to 10.0.0.14. */
   readonly machines: readonly [Machine, Machine, Machine, Machine]
-  readonly #page: Page
 
-  static async open(directory: string, production: Page): Promise<Cluster> {
+  static async open(directory: string): Promise<Cluster> {
     const links = new Links('10.0.0')
     await links.open()
     installRemoteShell(directory)
     const machines: Machine[] = []
     for (const name of ['m0', 'm1', 'm2', 'm3'])
       machines.push(new Machine(directory, await links.addNode(name), name))
-    return new Cluster(links, new Machine(directory, '10.0.0.1', null), machines, production)
+    return new Cluster(links, new Machine(directory, '10.0.0.1', null), machines)
   }
 
-  private constructor(links: Links, workstation: Machine, machines: Machine[], page: Page) {
+  private constructor(links: Links, workstation: Machine, machines: Machine[]) {
     this.links = links
     this.workstation = workstation
     this.machines = machines as never
-    this.#page = page
   }
 
   /** Runs steps 1 to 6. */
   async setUp(): Promise<void> {
     const { workstation } = this
-    const page = this.#page
     await workstation.run('ip link set lo up')
-    await workstation.run(page.block('raftCertificates', ADDRESSES))
+    const addresses = this.machines.map(({ address }) => address)
+    await workstation.run(certificateCommands(['n0', 'n1', 'n2'], addresses))
     const members = this.machines.slice(0, 3)
     for (const [n, machine] of members.entries()) await this.install(machine, `n${n}`)
     await Promise.all(members.slice(0, 2).map(machine => machine.start('namesrv')))
     await Promise.all(members.map(machine => machine.start('broker')))
-    const steps = page.block('mqadmin context prod')
-    workstation.profile = steps.slice(0, steps.indexOf('\nmqadmin'))
+    workstation.profile = operatorProfile()
     await workstation.run(
-      'echo password-of-admin >admin-password.txt; echo of-shop >shop-password.txt'
+      `echo ${OPERATOR.secretKey} >admin-password.txt; echo of-shop >shop-password.txt`
     )
     await workstation.run(page.line('mqadmin context prod'))
     await this.healthy()
-    await workstation.run(steps)
+    await workstation.run(page.block('mqadmin context prod'))
   }
 
   /** Installs the files of the install script on a machine, and edits them for a member. */
   async install(machine: Machine, id: string): Promise<void> {
-    const page = this.#page
-    const script = readFileSync('scripts/install.sh', 'utf8')
-    const fileOf = (name: string) =>
-      new RegExp(`keep ${name} <<'END'\\n([^]*?)END`).exec(script)![1]!
     if (!/^n[012]$/.test(id))
       await this.workstation.run(page.line('raftCertificates', { 'n0,n1,n2': id }))
     const copy = page.block('raftCertificates', {
@@ -70,17 +69,12 @@ export class Cluster {
       'ssh 10.0.0.11': `ssh ${machine.address}`
     })
     await this.workstation.run(`cd ~/mq-certificates\n${copy.slice(copy.indexOf('tar -c'))}`)
-    const accounts = page.block('raftTlsKeyPath', { ...PASSWORDS, n0: id })
-    const group = fileOf('broker.conf')
-      .replace(/^#(?=\w+=)/gm, '')
-      .replace('dLegerSelfId=n0', `dLegerSelfId=${id}`)
-    machine.write(BROKER_CONF, group + accounts + SMALL)
-    const passwords = accounts.match(/^.*password-of.*\n/gm)!.join('')
-    machine.write('/etc/ledgermq/namesrv.conf', fileOf('namesrv.conf') + passwords)
-    machine.write('/etc/ledgermq/tls.properties', page.block('tls.server.keyPath'))
-    const tls = page.block('-Dtls.server.mode=enforcing')
+    machine.write(BROKER_CONF, brokerFile(id) + SMALL)
+    machine.write('/etc/ledgermq/namesrv.conf', nameServerFile())
+    machine.write('/etc/ledgermq/tls.properties', tlsFile())
+    const tls = tlsVariable()
     const nameServers = page.line('NAMESRV_ADDR=10')
-    const environment = fileOf('environment').replace(/^NAMESRV_ADDR=.*/m, nameServers)
+    const environment = installedFile('environment').replace(/^NAMESRV_ADDR=.*/m, nameServers)
     machine.write(ENVIRONMENT, environment + tls)
     machine.profile = machine.localize(`export ${tls.replace('="', '="-Dtls.enable=true ')}`)
   }

@@ -10,6 +10,7 @@ import process from 'node:process'
 import { findProgram } from '../../helpers/needs.ts'
 import { KEYS, ObjectStore } from '../../helpers/objectStores.ts'
 import { isInside, runInside } from '../chaos/isolation.ts'
+import { productionPage } from '../production/definition.ts'
 import { Cluster } from './cluster.ts'
 import { type Machine, until } from './machines.ts'
 import { Page } from './pages.ts'
@@ -19,8 +20,8 @@ const { default: t } = await import('tap')
 t.setTimeout(3_600_000)
 t.bail = true
 
-const NAMES = ['production', 'backup', 'raft', 'second-site', 'scaling', 'tiered-storage'] as const
-const pages = NAMES.map(name => new Page(name))
+const NAMES = ['backup', 'raft', 'second-site', 'scaling', 'tiered-storage'] as const
+const pages = [productionPage, ...NAMES.map(name => new Page(name))]
 const [production, backup, raft, site, scaling, tiered] = pages as [
   Page,
   Page,
@@ -35,7 +36,7 @@ const RECIPE = { timeout: 900_000 }
 
 const directory = mkdtempSync(join(tmpdir(), 'ledgermq-recipes-'))
 t.comment(`Logs: ${directory}`)
-const cluster = await Cluster.open(directory, production)
+const cluster = await Cluster.open(directory)
 const { workstation, machines, links } = cluster
 const [m0, m1, m2, spare] = machines
 const run = (script: string): Promise<string> => workstation.run(script)

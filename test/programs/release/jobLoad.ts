@@ -2,10 +2,12 @@
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client, connect } from '../../../src/client/index.ts'
-import { QueueReader } from '../../helpers/readers.ts'
+import { PAUSE_FACTOR } from '../chaos/topics.ts'
+import { APPLICATION, CLIENTS_CA, IS_PRODUCTION } from '../production/environment.ts'
+import { storedBodies } from './sendLoad.ts'
 
 const KINDS = ['plain', 'retried', 'delayed', 'step', 'long', 'unique'] as const
-const INTERVAL_MS = 20
+const INTERVAL_MS = 20 * PAUSE_FACTOR
 const DELAY_MS = 1_500
 /** Time for a send on a slow machine. */
 const RETRY_WITHIN_MS = 60_000
@@ -32,7 +34,9 @@ export class JobLoad {
 
   /** Starts one client with each `connect`. All of them send, and work in the same groups. */
   static async start(nameServers: string, versions: readonly (typeof connect)[]): Promise<JobLoad> {
-    const options = { nameServers, retryWithinMs: RETRY_WITHIN_MS, onError: () => {} }
+    // Each version has its own platform.
+    const security = IS_PRODUCTION && { ...APPLICATION, tls: { trustCertPath: CLIENTS_CA } }
+    const options = { nameServers, ...security, retryWithinMs: RETRY_WITHIN_MS, onError: () => {} }
     const load = new JobLoad(nameServers, await Promise.all(versions.map(each => each(options))))
     for (const mq of load.#clients) await load.#consume(mq)
     load.#sending = load.#send()
@@ -86,16 +90,7 @@ export class JobLoad {
    * itself: a consumer may also receive a message again, from its retry topic.
    */
   async doubledSteps(): Promise<number[]> {
-    const reader = new QueueReader({ nameServers: this.#nameServers, group: 'auditors' })
-    await reader.start()
-    const ids: number[] = []
-    for (const queue of await reader.queues('Results'))
-      for (let offset = 0, end = await reader.maxOffset(queue); offset < end; ) {
-        const { messages, nextOffset } = await reader.fetch(queue, offset)
-        ids.push(...messages.map(({ body }) => Number(body.toString())))
-        offset = nextOffset
-      }
-    await reader.close()
+    const ids = (await storedBodies(this.#nameServers, 'Results')).map(Number)
     assert.ok(ids.length >= Math.floor(this.sent / KINDS.length), 'each step has stored a message')
     return ids.filter((id, at) => ids.indexOf(id) !== at)
   }

@@ -1,8 +1,10 @@
 /** The run in real time: real processes with load, trims and faults. */
 import process from 'node:process'
 import { Admin } from '../../../src/client/index.ts'
-import { CLUSTER } from '../chaos/systems.ts'
-import { pause, platform } from '../chaos/topics.ts'
+import { pause } from '../chaos/topics.ts'
+import { CLUSTER } from '../production/definition.ts'
+import { asOperator, platform } from '../production/environment.ts'
+import { checkMemory, reportMemory } from '../production/servers.ts'
 import { Faults, SURVIVOR } from './faults.ts'
 import { ownUsage, type Usage } from './probe.ts'
 import type { Sample, Values } from './samples.ts'
@@ -37,7 +39,7 @@ export async function runHours(
   const { minutes, roundSeconds, perKind, diskMb, directory } = options
   const servers = await Servers.start(directory, diskMb)
   const { nameServers } = servers
-  const admin = new Admin({ nameServers })
+  const admin = new Admin({ nameServers, ...asOperator })
   const lengthMs = minutes * 60_000
   const faultMs = Math.max(lengthMs / FAULTS, FAULT_INTERVAL_MS_MIN)
   const faults = new Faults(servers, admin, faultMs === FAULT_INTERVAL_MS_MIN)
@@ -78,6 +80,7 @@ export async function runHours(
       const roundMs = elapsedMs()
       const lost = await workload.round(round)
       if (lost.length > 0) record({ problem: `lost: ${lost.join(', ')}` })
+      checkMemory()
       const ended = servers.ended()
       if (ended.length > 0) throw new Error(`${ended.join(', ')} ended unexpectedly`)
       // Between rounds, so that the samples are comparable.
@@ -99,6 +102,7 @@ export async function runHours(
   }
   try {
     await Promise.all([load(), injectFaults()])
+    reportMemory()
   } catch (error) {
     record({ problem: (error as Error).stack ?? String(error) })
   }

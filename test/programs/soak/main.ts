@@ -4,14 +4,16 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import process from 'node:process'
 import { parseArgs } from 'node:util'
-import { isInside, missingNamespaces, runInside } from '../chaos/isolation.ts'
+import { isInside, missingNamespaces } from '../chaos/isolation.ts'
+import { PLAIN_HELP, runOnCluster } from '../production/environment.ts'
 import { openSamples, problemsOf, readRun } from './samples.ts'
 
 const USAGE = `Usage: scripts/suite.sh soak hours|year|report [options]
   hours    real processes with trims and faults (Linux)
     --minutes 120        its length
     --round-seconds 10   the time from one round of the load to the next
-    --disk-mb 48         each member's disk, of which the store may fill 30 %
+    --disk-mb 112        each member's disk, of which the store may fill 30 %; 48 with --plain
+    --plain              ${PLAIN_HELP}
   year     one process with a moved clock, and one round each day
     --days 365           its length
   report   judges and plots the samples of a run, even while it lasts
@@ -26,7 +28,8 @@ const { values, positionals } = parseArgs({
   options: {
     minutes: { type: 'string', default: '120' },
     'round-seconds': { type: 'string', default: '10' },
-    'disk-mb': { type: 'string', default: '48' },
+    'disk-mb': { type: 'string', default: process.argv.includes('--plain') ? '48' : '112' },
+    plain: { type: 'boolean' },
     days: { type: 'string', default: '365' },
     'per-kind': { type: 'string', default: '6' },
     out: { type: 'string', default: 'build/soak' },
@@ -41,7 +44,7 @@ function fail(text: string): never {
   process.exit(2)
 }
 
-function positive(name: Exclude<keyof typeof values, 'out' | 'commit'>): number {
+function positive(name: Exclude<keyof typeof values, 'out' | 'commit' | 'plain'>): number {
   const value = Number(values[name])
   return value > 0 ? value : fail(`--${name} must be a positive number.`)
 }
@@ -58,7 +61,7 @@ const perKind = positive('per-kind')
 if (mode === 'hours') {
   if (!isInside()) {
     const missing = await missingNamespaces()
-    process.exit(missing === null ? await runInside() : fail(missing))
+    process.exit(missing === null ? await runOnCluster(values) : fail(missing))
   }
   const options = {
     minutes: positive('minutes'),

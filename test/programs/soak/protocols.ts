@@ -1,8 +1,12 @@
 /** The clients of the proxy and the gateways. Each round has new ones, with new ids. */
+
+import { readFileSync } from 'node:fs'
+import { connect as connectTls } from 'node:tls'
 import { Code } from '../../../src/proxy/wire/index.ts'
 import { connect, send } from '../../amqp/amqpClient.ts'
 import { MqttClient } from '../../mqtt/mqttClient.ts'
 import { RpcClient } from '../../proxy/rpcClient.ts'
+import { APPLICATION, CLIENTS_CA, IS_PRODUCTION } from '../production/environment.ts'
 import type { DeliveryChecker, Payload } from './deliveryChecker.ts'
 
 export interface GatewayPorts {
@@ -34,6 +38,8 @@ const MQTT = 'Devices'
 const AMQP = 'Jms'
 export const PROTOCOL_TOPICS = [GRPC, MQTT, AMQP]
 const SESSION_EXPIRY_SECONDS = 300
+const ca = IS_PRODUCTION ? readFileSync(CLIENTS_CA) : undefined
+const { accessKey: username, secretKey: password } = APPLICATION
 
 /** Each returns an attempt, to be repeated until it resolves. Only the first to connect sends. */
 export const PROTOCOLS = [
@@ -71,21 +77,22 @@ function attemptOf(kind: string, open: (visit: Visit, closer: Closer) => Promise
 }
 
 async function openGrpc({ ports, round, checker }: Visit, closer: Closer): Promise<Session> {
-  const client = new RpcClient(ports.grpc, `grpc-${round}`, '', true)
+  const client = new RpcClient(ports.grpc, `grpc-${round}`, '', true, ca)
+  if (IS_PRODUCTION) client.sign(username, password)
   closer.teardown(() => client.close())
   const [topic, group] = [{ name: GRPC }, { name: `Of${GRPC}` }]
   const route = await client.call('QueryRoute', {
     topic,
     endpoints: { scheme: 1, addresses: [{ host: '127.0.0.1', port: ports.grpc }] }
   })
-  const broker = { name: route.messageQueues[0]!.broker!.name }
-  const receive = async (seconds: number): Promise<number> => {
+  const brokers = [...new Set(route.messageQueues.map(({ broker }) => broker!.name))]
+  const receiveFrom = async (name: string): Promise<number> => {
     const parts = await client.receive({
       group,
-      messageQueue: { topic, broker },
+      messageQueue: { topic, broker: { name } },
       batchSize: 32,
       invisibleDuration: { seconds: 30, nanos: 0 },
-      longPollingTimeout: { seconds, nanos: 0 }
+      longPollingTimeout: { seconds: 5, nanos: 0 }
     })
     const entries = parts.flatMap(({ message }) => {
       if (message === undefined) return []
@@ -96,8 +103,9 @@ async function openGrpc({ ports, round, checker }: Visit, closer: Closer): Promi
     if (entries.length > 0) await client.call('AckMessage', { group, topic, entries })
     return entries.length
   }
+  const receive = async () => Math.max(...(await Promise.all(brokers.map(receiveFrom))))
   // A new group starts at the end of the topic.
-  if (round === 0) await receive(5)
+  if (round === 0) await receive()
   return {
     async send(payload) {
       const body = Buffer.from(JSON.stringify(payload))
@@ -106,15 +114,19 @@ async function openGrpc({ ports, round, checker }: Visit, closer: Closer): Promi
       if (status?.code !== Code.OK) throw new Error(status?.message)
     },
     async poll() {
-      while (!checker.isComplete('gRPC') && (await receive(5)) > 0);
+      while (!checker.isComplete('gRPC') && (await receive()) > 0);
     }
   }
 }
 
 async function openMqtt({ ports, round, checker }: Visit, closer: Closer): Promise<Session> {
-  const client = new MqttClient(closer, ports.mqtt)
+  const client = new MqttClient(
+    closer,
+    ca ? connectTls(ports.mqtt, '127.0.0.1', { ca }) : ports.mqtt
+  )
+  const account = IS_PRODUCTION && { username, password: Buffer.from(password) }
   const properties = { sessionExpiryInterval: SESSION_EXPIRY_SECONDS }
-  await client.connect({ clientId: `device-${round}`, clean: false, properties })
+  await client.connect({ clientId: `device-${round}`, clean: false, properties, ...account })
   const [granted] = await client.subscribe(`${MQTT}/${round}/#`)
   if (granted !== 1) throw new Error(`the subscription was rejected with ${granted}`)
   const receiveAll = async (): Promise<void> => {
@@ -132,7 +144,11 @@ async function openMqtt({ ports, round, checker }: Visit, closer: Closer): Promi
 }
 
 async function openAmqp({ ports, round, checker }: Visit, closer: Closer): Promise<Session> {
-  const connection = await connect(closer, ports.amqp, { container_id: `jms-${round}` })
+  const security = ca && { transport: 'tls' as const, ca, servername: 'mq', username, password }
+  const connection = await connect(closer, ports.amqp, {
+    container_id: `jms-${round}`,
+    ...security
+  })
   const queue = { address: AMQP, capabilities: ['queue'] }
   const receiver = connection.open_receiver({ source: queue })
   receiver.on('message', ({ message }) => checker.receive(JSON.parse(message!.body)))

@@ -1,12 +1,16 @@
 /** The processes of the run in real time: those of the chaos test, a proxy and both gateways. */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { type ChildProcess, execFileSync } from 'node:child_process'
 import { appendFileSync, cpSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import process from 'node:process'
 import { Level } from 'level'
 import { Nodes } from '../chaos/nodes.ts'
-import { BROKERS, openSystem, type System } from '../chaos/systems.ts'
+import { BROKERS, openSystem, SECOND_BROKERS, type System } from '../chaos/systems.ts'
+import { populate } from '../production/contents.ts'
+import { INNER } from '../production/definition.ts'
+import { IS_PRODUCTION, SERVER_ENV } from '../production/environment.ts'
+import { spawnServer } from '../production/servers.ts'
 import { type Usage, usageAt } from './probe.ts'
 import type { GatewayPorts } from './protocols.ts'
 import type { Values } from './samples.ts'
@@ -22,10 +26,16 @@ const SETTINGS = [
   'autoDeleteUnusedStats=true',
   'tailCacheBytes=4194304'
 ]
+const ACCOUNT = IS_PRODUCTION ? `accessKey=${INNER.accessKey}\nsecretKey=${INNER.secretKey}\n` : ''
+const PROXY = {
+  grpcServerPort: PORTS.grpc,
+  remotingListenPort: 0,
+  ...(IS_PRODUCTION && { innerClientAuthenticationCredentials: JSON.stringify(INNER) })
+}
 const GATEWAYS = {
-  proxy: ['mqproxy', '-pc', `{"grpcServerPort":${PORTS.grpc},"remotingListenPort":0}`],
-  mqtt: ['mqmqtt', '-c', `mqttPort=${PORTS.mqtt}\nmqttTlsPort=0\nmqttWebSocketPort=0\n`],
-  amqp: ['mqamqp', '-c', `amqpPort=${PORTS.amqp}\n`]
+  proxy: ['mqproxy', '-pc', JSON.stringify(PROXY)],
+  mqtt: ['mqmqtt', '-c', `mqttPort=${PORTS.mqtt}\nmqttTlsPort=0\nmqttWebSocketPort=0\n${ACCOUNT}`],
+  amqp: ['mqamqp', '-c', `amqpPort=${PORTS.amqp}\n${ACCOUNT}`]
 } as const
 
 export class Servers {
@@ -40,7 +50,7 @@ export class Servers {
     this.#root = root
     const prepare: System['prepare'] = async (node, positions) => {
       const command = await system.prepare(node, positions)
-      if (BROKERS.includes(node)) appendFileSync(command.args[1]!, `${SETTINGS.join('\n')}\n`)
+      if (!node.startsWith('ns')) appendFileSync(command.args[1]!, `${SETTINGS.join('\n')}\n`)
       const { LEDGERMQ_CHAOS_SOCKET: _, ...env } = command.env
       return { ...command, env: { ...env, ...this.#probed(node) } }
     }
@@ -54,10 +64,11 @@ export class Servers {
     const options = { episode: 0, smallDisks: true, encrypted: false }
     const { nameServers, brokers } = await servers.nodes.open(options)
     servers.nameServers = nameServers
-    for (const [address, name] of Object.entries(brokers)) {
-      servers.addresses.set(name, address)
+    for (const [address, name] of Object.entries(brokers)) servers.addresses.set(name, address)
+    for (const name of [...BROKERS, ...SECOND_BROKERS])
       execFileSync('mount', ['-o', `remount,size=${diskMb}m`, servers.#store(name)])
-    }
+    // Each round of the load has topics and groups with new names.
+    if (IS_PRODUCTION) await populate(nameServers, ['Topic:*', 'Group:*'])
     for (const name of Object.keys(GATEWAYS)) servers.#startGateway(name as keyof typeof GATEWAYS)
     return servers
   }
@@ -109,7 +120,10 @@ export class Servers {
     const env = { ...process.env, ...this.#probed(name), LEDGERMQ_LOG_DIR: directory }
     this.#gateways.set(
       name,
-      spawn(`bin/${program}`, args, { env, stdio: ['ignore', output, output] })
+      spawnServer(name, name === 'proxy' ? 'proxies' : name, [`bin/${program}`, ...args], {
+        env,
+        stdio: ['ignore', output, output]
+      })
     )
   }
 
@@ -118,8 +132,8 @@ export class Servers {
     return {
       LEDGERMQ_NODE_OPTIONS: `--import=${probe} --heapsnapshot-signal=SIGPWR --diagnostic-dir=${this.#root}`,
       LEDGERMQ_SOAK_SOCKET: this.#socket(name),
-      // Else each start spends 0.4 s on a key.
-      JAVA_OPT: '-Dtls.server.mode=disabled'
+      // Without a certificate, each start would spend 0.4 s on a key.
+      ...(IS_PRODUCTION ? SERVER_ENV : { JAVA_OPT: '-Dtls.server.mode=disabled' })
     }
   }
 

@@ -15,6 +15,7 @@ import {
   topic
 } from '../../../src/client/index.ts'
 import { type Platform, pause } from '../../../src/platform/index.ts'
+import { asApplication, asOperator } from '../production/environment.ts'
 import { DeliveryChecker, type Payload } from './deliveryChecker.ts'
 import { type GatewayPorts, PROTOCOL_TOPICS, PROTOCOLS } from './protocols.ts'
 
@@ -56,8 +57,9 @@ export class Workload {
 
   constructor(target: Target) {
     this.#target = target
-    this.#options = { nameServers: target.nameServers, platform: target.platform }
-    this.#admin = new Admin(this.#options)
+    const { nameServers, platform } = target
+    this.#options = { ...asApplication, nameServers, platform }
+    this.#admin = new Admin({ ...asOperator, nameServers, platform })
   }
 
   /** Creates the permanent topics and groups, and starts the resident clients. */

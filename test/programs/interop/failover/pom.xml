@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- An application with RocketMQ's own Java client, while leaders are killed. Built and run by bench/scenarios/failover.ts. -->
+<!-- An application with RocketMQ's own Java client, while leaders are killed. Built and run by test/programs/interop/defaultClients.ts. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>ledgermq</groupId>

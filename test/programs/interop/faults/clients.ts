@@ -11,6 +11,7 @@ import { execFile } from 'node:child_process'
 import process from 'node:process'
 import { promisify } from 'node:util'
 import { QUICK_JVM } from '../../chaos/systems.ts'
+import { CLIENTS_CA, IS_PRODUCTION, JAVA_TLS } from '../../production/environment.ts'
 import {
   buildDefaultClients,
   buildJava,
@@ -36,12 +37,15 @@ export interface Client {
   /** The kinds that it offers. */
   readonly kinds: readonly Kind[]
   readonly needsProxy?: true
+  /** Whether it can wait 30 s for the open pulls of a connection that was reset. */
+  readonly missesResets?: true
   install?(): Promise<unknown>
   command(): string[]
 }
 
 const GRPC_BUILD = interopFolder('grpc/java')
 const GO_PROGRAM = interopFolder('faults-go')
+const TUNNEL = [process.execPath, 'build/test/programs/interop/faults/tunnel.js', CLIENTS_CA]
 
 export function topicOf(client: Client, kind: string): string {
   return `${client.name}_${kind}`
@@ -56,8 +60,9 @@ function java(version: string, kinds: Kind[]): Client {
     name: `java${version[0]}`,
     title: `Java ${version}`,
     kinds,
+    missesResets: true,
     install: () => buildDefaultClients(version),
-    command: () => ['java', ...QUICK_JVM, ...defaultClientArgs(version, 'Faults')]
+    command: () => ['java', ...QUICK_JVM, ...JAVA_TLS, ...defaultClientArgs(version, 'Faults')]
   }
 }
 
@@ -68,11 +73,12 @@ export const CLIENTS: readonly Client[] = [
     name: 'go',
     title: 'Go v2.1.2',
     kinds: without('pop', 'batching'),
+    missesResets: true,
     install: () =>
       promisify(execFile)('go', ['build', '-buildvcs=false', '-o', GO_PROGRAM, './faults'], {
         cwd: 'test/programs/interop/remoting/go'
       }),
-    command: () => [GO_PROGRAM]
+    command: () => [...(IS_PRODUCTION ? TUNNEL : []), GO_PROGRAM]
   },
   {
     name: 'grpc',
@@ -81,7 +87,7 @@ export const CLIENTS: readonly Client[] = [
     needsProxy: true,
     install: () => buildJava('test/programs/interop/grpc/java', GRPC_BUILD),
     command: () => [
-      ...['java', ...QUICK_JVM, '-Xmx192m', `-Duser.home=${GRPC_BUILD}`],
+      ...['java', ...QUICK_JVM, ...JAVA_TLS, '-Xmx192m', `-Duser.home=${GRPC_BUILD}`],
       ...['-cp', classPathOf(GRPC_BUILD), 'Faults']
     ]
   },

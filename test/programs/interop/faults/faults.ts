@@ -1,7 +1,9 @@
 import { HARNESS } from '../../chaos/links.ts'
-import { BROKERS, NAME_SERVERS } from '../../chaos/systems.ts'
-import { APPLICATION, pause } from '../../chaos/topics.ts'
+import { BROKERS, NAME_SERVERS, SECOND_BROKERS } from '../../chaos/systems.ts'
+import { pause } from '../../chaos/topics.ts'
 import type { Cluster } from '../../lastingFaults/cluster.ts'
+import { APPLICATION } from '../../production/environment.ts'
+import { checkCrash } from './crashChecks.ts'
 
 export interface Fault {
   readonly name: string
@@ -15,6 +17,8 @@ export interface Fault {
   readonly deliveryMsMax?: number
   /** Resolves when the fault is over, or has become permanent. */
   inject(cluster: Cluster, leader: string): Promise<void>
+  /** Runs further cases after the applications have ended, and resolves to results by title. */
+  check?(cluster: Cluster): Promise<Record<string, boolean>>
 }
 
 async function isolate({ nodes }: Cluster, node: string, from: readonly string[]): Promise<void> {
@@ -25,7 +29,8 @@ async function isolate({ nodes }: Cluster, node: string, from: readonly string[]
 async function loseMachine(cluster: Cluster, leader: string): Promise<void> {
   // Stopped first, because the links are not all cut at the same moment.
   cluster.nodes.signal(leader, 'SIGSTOP')
-  await isolate(cluster, leader, [HARNESS, ...NAME_SERVERS, ...BROKERS])
+  await isolate(cluster, leader, [HARNESS, ...NAME_SERVERS, ...BROKERS, ...SECOND_BROKERS])
+  await cluster.nodes.links.unplug(leader)
   await cluster.kill(leader)
 }
 
@@ -48,6 +53,7 @@ export const FAULTS: readonly Fault[] = [
     name: 'kill',
     title: 'kill',
     deliveryMsMax: 3000,
+    check: checkCrash,
     async inject(cluster, leader) {
       cluster.nodes.crash(leader)
       await cluster.until('the restart', async () =>

@@ -6,15 +6,20 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
-import { Command } from 'commander'
-import { isInside, missingNamespaces, runInside } from '../../chaos/isolation.ts'
+import { Command, Option } from 'commander'
+import { BALANCERS, type Balancer } from '../../../deploy/leaderAddress.ts'
+import { isInside, missingNamespaces } from '../../chaos/isolation.ts'
 import { CONTROLLER_VERSION, rocketMqClassPath } from '../../chaos/systems.ts'
 import { buildTools } from '../../lastingFaults/cluster.ts'
+import { PLAIN_HELP, runOnCluster } from '../../production/environment.ts'
 import { CLIENTS, type Client, KINDS, type Kind, topicOf } from './clients.ts'
 import { FAULTS, type Fault } from './faults.ts'
-import { type Cells, measure } from './measure.ts'
+import { measure, type Outcome } from './measure.ts'
 import { recordCells } from './table.ts'
 import type { Figures } from './tally.ts'
+
+/** What an open pull without a response costs. With TLS, a case of `crashChecks.ts` reports that. */
+const PULL_TIMEOUT_MS = 33_000
 
 const namesOf = (all: readonly { name: string }[]): string => all.map(({ name }) => name).join()
 
@@ -22,13 +27,30 @@ const options = new Command('client-faults')
   .description('Runs the official clients through faults (root, Linux, cc, JDK 17, Maven, Go).')
   .option('--only <names>', 'the faults', namesOf(FAULTS))
   .option('--clients <names>', 'the clients', namesOf(CLIENTS))
+  .option('--plain', `${PLAIN_HELP}, as RocketMQ always does`)
+  .addOption(
+    new Option('--address <program>', 'give the leader a virtual address')
+      .choices(BALANCERS)
+      .conflicts('record')
+  )
   .option('--slack <ms>', 'added to the goals for times, on a busy machine', Number, 0)
   .option('--record', 'put the figures into the table')
   .option('--directory <directory>', 'keep events and logs there')
   .parse()
-  .opts<{ only: string; clients: string; slack: number; record?: true; directory?: string }>()
+  .opts<{
+    only: string
+    clients: string
+    plain?: true
+    address?: Balancer
+    slack: number
+    record?: true
+    directory?: string
+  }>()
 
-const faults = selected(FAULTS, options.only)
+// RocketMQ has no setting for a virtual address.
+const faults = selected(FAULTS, options.only).filter(
+  fault => !(fault.isRocketMq && options.address)
+)
 const clients = selected(CLIENTS, options.clients)
 
 process.exit(isInside() ? await runFault(faults[0]!, options.directory!) : await main())
@@ -57,8 +79,14 @@ async function main(): Promise<number> {
   const root = options.directory ?? (await mkdtemp(join(tmpdir(), 'ledgermq-client-faults-')))
   await mkdir(root, { recursive: true })
   buildTools(root)
-  let status = 0
-  for (const fault of faults) if (!(await report(fault, root))) status = 1
+  const results: boolean[] = []
+  for (const fault of faults)
+    await report(fault, root, (title, isOk) => {
+      results.push(isOk)
+      console.log(`${isOk ? 'ok' : 'not ok'} - ${title}`)
+    })
+  console.log(`1..${results.length}`)
+  const status = results.includes(false) ? 1 : 0
   if (options.directory === undefined && status === 0) await rm(root, { recursive: true })
   else console.error(`Events and logs are in ${root}.`)
   return status
@@ -66,37 +94,50 @@ async function main(): Promise<number> {
 
 async function runFault(fault: Fault, root: string): Promise<number> {
   const directory = join(root, fault.name)
-  const cells = await measure(fault, clientsOf(fault), root, directory)
-  await writeFile(join(directory, 'result.json'), JSON.stringify(cells))
+  const outcome = await measure(fault, clientsOf(fault), {
+    tools: root,
+    directory,
+    balancer: options.address
+  })
+  await writeFile(join(directory, 'result.json'), JSON.stringify(outcome))
   return 0
 }
 
-/** Runs the fault in namespaces of its own. Resolves to whether all cells met their goals. */
-async function report(fault: Fault, root: string): Promise<boolean> {
+/** Runs the fault in namespaces of its own, and prints its cases. */
+async function report(
+  fault: Fault,
+  root: string,
+  print: (title: string, isOk: boolean) => void
+): Promise<void> {
   await rm(join(root, fault.name), { recursive: true, force: true })
   const args = [...process.argv.slice(2), '--only', fault.name, '--directory', root]
-  if ((await runInside(args)) !== 0) {
-    console.log(`not ok - ${fault.title} ended early`)
-    return false
-  }
-  const cells: Cells = JSON.parse(await readFile(join(root, fault.name, 'result.json'), 'utf8'))
-  if (options.record) recordCells(fault.name, cells)
-  const results = clientsOf(fault).flatMap(client =>
-    client.kinds.map(kind => {
-      const figures = cells[topicOf(client, kind)]!
-      const isOk = fault.isRocketMq || meetsGoals(fault, client, kind, figures)
-      console.log(`${isOk ? 'ok' : 'not ok'} - ${fault.title}: ${client.title}, ${KINDS[kind]}`)
-      console.log(`# ${Object.entries(figures).flat().join(' ')}`)
-      return isOk
-    })
+  const plain = options.plain ?? fault.isRocketMq
+  const title = [fault.title, options.plain && 'plain', options.address].filter(Boolean).join(', ')
+  if ((await runOnCluster({ plain }, args)) !== 0) return print(`${title} ended early`, false)
+  const { cells, checks }: Outcome = JSON.parse(
+    await readFile(join(root, fault.name, 'result.json'), 'utf8')
   )
-  return !results.includes(false)
+  if (options.record) recordCells(plain ? 'plain' : 'production', fault.name, cells)
+  for (const client of clientsOf(fault)) {
+    for (const kind of client.kinds) {
+      const figures = cells[topicOf(client, kind)]!
+      const isIntact = figures.lost === 0 && (kind !== 'orderly' || figures.reordered === 0)
+      print(`${title}: ${client.title}, ${KINDS[kind]}`, fault.isRocketMq || isIntact)
+      console.log(`# ${Object.entries(figures).flat().join(' ')}`)
+    }
+    if (fault.deliveryMsMax === undefined) continue
+    // Times are cases of their own, so that a known delay never excuses a loss.
+    const keepsPulls = !client.missesResets || (plain && options.address === undefined)
+    const goalMs = fault.deliveryMsMax + (keepsPulls ? 0 : PULL_TIMEOUT_MS)
+    checks[`${client.title} gets messages again in time`] = client.kinds.every(
+      kind => waitedMs(client, kind, cells[topicOf(client, kind)]!) <= goalMs + options.slack
+    )
+  }
+  for (const [name, isOk] of Object.entries(checks)) print(`${title}: ${name}`, isOk)
 }
 
-function meetsGoals(fault: Fault, client: Client, kind: Kind, figures: Figures): boolean {
-  if (figures.lost > 0 || (kind === 'orderly' && figures.reordered > 0)) return false
+function waitedMs(client: Client, kind: Kind, figures: Figures): number {
   // A single message waits for its lease or transaction check if the crash takes a request along.
   const mayWait = client.needsProxy || kind === 'pop' || kind === 'transactional'
-  const waitedMs = mayWait ? figures.stallMs : figures.deliveryMs
-  return waitedMs <= (fault.deliveryMsMax ?? Number.POSITIVE_INFINITY) + options.slack
+  return mayWait ? figures.stallMs : figures.deliveryMs
 }

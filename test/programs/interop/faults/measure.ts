@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { appendFileSync, openSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -7,14 +7,23 @@ import { createInterface } from 'node:readline'
 import { JAVA_17_FLAGS } from '../../../../bench/peers/rocketmq.ts'
 import { sharedNowMs } from '../../chaos/events.ts'
 import {
-  CHECKS,
-  CLUSTER,
+  BROKERS,
   CONTROLLER_VERSION,
   QUICK_JVM,
-  rocketMqClassPath
+  rocketMqClassPath,
+  SECOND_BROKERS
 } from '../../chaos/systems.ts'
-import { APPLICATION, OPERATOR, pause, QUEUES } from '../../chaos/topics.ts'
-import { Cluster } from '../../lastingFaults/cluster.ts'
+import { pause, QUEUES } from '../../chaos/topics.ts'
+import { Cluster, type ClusterOptions } from '../../lastingFaults/cluster.ts'
+import {
+  checkBacklog,
+  createInAllGroups,
+  createInFirstGroup,
+  populate
+} from '../../production/contents.ts'
+import { brokerLines, CLUSTER, INNER, OPERATOR } from '../../production/definition.ts'
+import { APPLICATION, IS_PRODUCTION, SERVER_ENV } from '../../production/environment.ts'
+import { checkMemory, spawnServer } from '../../production/servers.ts'
 import { type Client, type Kind, topicOf } from './clients.ts'
 import type { Fault } from './faults.ts'
 import { type Figures, Tally } from './tally.ts'
@@ -22,11 +31,17 @@ import { type Figures, Tally } from './tally.ts'
 /** Figures by topic. */
 export type Cells = Record<string, Figures>
 
+export interface Outcome {
+  readonly cells: Cells
+  /** Results of the fault's further cases, by title. */
+  readonly checks: Record<string, boolean>
+}
+
 /** A message that takes longer counts as lost. POP's invisible time is a minute, ms. */
 const WAIT_MS = 180_000
 const START_MS = 400_000
 /** RocketMQ's defaults, in place of those of a chaos run. */
-const TRANSACTION_CHECKS = { transactionTimeOut: 6000, transactionCheckInterval: 30_000 }
+const TRANSACTION_CHECKS = ['transactionTimeOut=6000', 'transactionCheckInterval=30000']
 const MESSAGE_TYPES: Partial<Record<Kind, string>> = {
   orderly: 'FIFO',
   transactional: 'TRANSACTION'
@@ -36,14 +51,18 @@ const MESSAGE_TYPES: Partial<Record<Kind, string>> = {
 export async function measure(
   fault: Fault,
   clients: readonly Client[],
-  tools: string,
-  directory: string
-): Promise<Cells> {
+  options: Pick<ClusterOptions, 'tools' | 'directory' | 'balancer'>
+): Promise<Outcome> {
+  const { directory } = options
   const system = fault.isRocketMq ? 'controller' : 'ledgermq'
-  const values = { ...TRANSACTION_CHECKS, ...(fault.needsAccounts && CHECKS) }
-  const settings = Object.entries(values).map(each => each.join('='))
-  const operator = fault.needsAccounts && { operator: OPERATOR }
-  const cluster = await Cluster.open({ system, tools, directory, settings, ...operator })
+  const addsAccounts = fault.needsAccounts && !IS_PRODUCTION
+  const settings = [...TRANSACTION_CHECKS, ...(addsAccounts ? brokerLines(/^\w*auth/i) : [])]
+  const operator = addsAccounts && { operator: OPERATOR }
+  const cluster = await Cluster.open({ ...options, system, settings, ...operator })
+  const resources = clients.flatMap(each =>
+    ['Topic', 'Group'].map(type => `${type}:${topicOf(each, '*')}`)
+  )
+  if (IS_PRODUCTION) await populate(cluster.nameServers, resources)
   const tallies = new Map<string, Tally>()
   for (const client of clients) {
     for (const kind of client.kinds) {
@@ -51,13 +70,14 @@ export async function measure(
       tallies.set(topicOf(client, kind), new Tally())
     }
   }
-  if (fault.needsAccounts) await createAccount(cluster)
+  if (addsAccounts) await createAccount(cluster)
   if (clients.some(client => client.needsProxy)) await startProxy(cluster, fault)
-  for (const client of clients) startClient(cluster, fault, client, tallies)
+  const programs = clients.map(client => startClient(cluster, fault, client, tallies))
 
   /** Resolves to the topics for which the condition is still false after the timeout. */
   const waitFor = async (holds: (tally: Tally) => boolean, timeoutMs: number) => {
     for (const endMs = sharedNowMs() + timeoutMs; ; await pause(500)) {
+      checkMemory()
       const open = [...tallies].filter(([, tally]) => !holds(tally)).map(([topic]) => topic)
       if (open.length === 0 || sharedNowMs() > endMs) return open
     }
@@ -80,24 +100,44 @@ export async function measure(
   await waitFor(tally => tally.figures(fromMs, toMs).lost === 0, WAIT_MS)
   const [ended] = Object.entries(cluster.nodes.ended())
   if (ended !== undefined) throw new Error(`a node ended by itself: ${ended.join(': ')}`)
-  await cluster.nodes.close()
-  return Object.fromEntries(
+  const cells = Object.fromEntries(
     [...tallies].map(([topic, each]) => [topic, each.figures(fromMs, toMs)])
   )
+  for (const program of programs) process.kill(-program.removeAllListeners('exit').pid!, 'SIGKILL')
+  if (IS_PRODUCTION) await checkBacklog(cluster.nameServers)
+  // They concern the members' own addresses.
+  const checks = (options.balancer === undefined && (await fault.check?.(cluster))) || {}
+  await cluster.nodes.close()
+  return { cells, checks }
 }
 
 async function createTopic(cluster: Cluster, client: Client, kind: Kind): Promise<true> {
-  const { topics, brokers } = cluster.admin
-  const members = (await cluster.members()).map(node => cluster.address(node))
-  const [leader, topic] = [members[0]!, topicOf(client, kind)]
-  await topics.putGroup(leader, { groupName: topic, consumeMessageOrderly: kind === 'orderly' })
-  // A consumer would find its new retry topic only with the next route poll.
-  await topics.put(leader, { topicName: `%RETRY%${topic}`, readQueueNums: 1, writeQueueNums: 1 })
+  const { admin } = cluster
+  const topic = topicOf(client, kind)
+  for await (const leader of admin.eachLeader(CLUSTER)) {
+    await admin.topics.putGroup(leader, {
+      groupName: topic,
+      consumeMessageOrderly: kind === 'orderly'
+    })
+    // A consumer would find its new retry topic only with the next route poll.
+    await admin.topics.put(leader, {
+      topicName: `%RETRY%${topic}`,
+      readQueueNums: 1,
+      writeQueueNums: 1
+    })
+  }
   const attributes = client.needsProxy ? { '+message.type': MESSAGE_TYPES[kind] ?? 'NORMAL' } : {}
-  await cluster.admin.createTopic(CLUSTER, topic, { queues: QUEUES, attributes })
+  // An orderly application has one key, which must be in the group that the fault disturbs.
+  const create = kind === 'orderly' ? createInFirstGroup : createInAllGroups
+  await create(admin, topic, QUEUES, attributes)
   const mode = { topic, consumerGroup: topic, mode: 'POP', popShareQueueNum: 0 } as const
-  if (kind === 'pop') for (const member of members) await brokers.setRequestMode(member, mode)
+  for (const node of kind === 'pop' ? [...BROKERS, ...SECOND_BROKERS] : [])
+    await admin.brokers.setRequestMode(cluster.address(node), mode)
   return true
+}
+
+function hasAccounts(fault: Fault): boolean {
+  return IS_PRODUCTION || fault.needsAccounts === true
 }
 
 async function createAccount(cluster: Cluster): Promise<void> {
@@ -113,10 +153,11 @@ async function createAccount(cluster: Cluster): Promise<void> {
 async function startProxy(cluster: Cluster, fault: Fault): Promise<void> {
   const { directory, nameServers } = cluster
   const file = join(directory, 'proxy.json')
-  const { innerClientAuthenticationCredentials } = CHECKS
-  const account = fault.needsAccounts && { innerClientAuthenticationCredentials }
+  const account = hasAccounts(fault) && {
+    innerClientAuthenticationCredentials: JSON.stringify(INNER)
+  }
   await writeFile(file, JSON.stringify({ rocketMQClusterName: CLUSTER, ...account }))
-  const [program, ...args] = fault.isRocketMq
+  const argv = fault.isRocketMq
     ? [
         ...['java', ...QUICK_JVM, ...JAVA_17_FLAGS, '-Xmx512m', `-Duser.home=${directory}`],
         ...['-cp', await rocketMqClassPath(CONTROLLER_VERSION)],
@@ -127,9 +168,9 @@ async function startProxy(cluster: Cluster, fault: Fault): Promise<void> {
   const home = fault.isRocketMq ? { ROCKETMQ_HOME: directory } : { HOME: directory }
   // RocketMQ's proxy exits if it finds no master.
   await cluster.until('the proxy', () => {
-    const proxy = spawn(program!, [...args, '-pc', file, '-n', nameServers], {
+    const proxy = spawnServer('proxy', 'proxies', [...argv, '-pc', file, '-n', nameServers], {
       stdio: ['ignore', 'pipe', log],
-      env: { ...process.env, ...home }
+      env: { ...process.env, ...home, ...SERVER_ENV }
     })
     return new Promise<boolean>(resolve => {
       proxy.once('exit', () => resolve(false))
@@ -143,21 +184,24 @@ async function startProxy(cluster: Cluster, fault: Fault): Promise<void> {
 
 function startClient(
   { directory, nameServers }: Cluster,
-  { needsAccounts, routePollMs }: Fault,
+  fault: Fault,
   client: Client,
   tallies: ReadonlyMap<string, Tally>
-): void {
+): ChildProcess {
   const [program, ...args] = client.command()
   const child = spawn(program!, [...args, topicOf(client, ''), client.kinds.join()], {
     stdio: ['ignore', 'pipe', openSync(join(directory, `${client.name}.log`), 'w')],
+    detached: true,
     env: {
       ...process.env,
       HOME: directory,
       NAMESRV_ADDR: nameServers,
       PROXY_ADDR: '127.0.0.1:8081',
-      ROUTE_POLL_MS: routePollMs?.toString(),
-      ACCESS_KEY: needsAccounts && APPLICATION.accessKey,
-      SECRET_KEY: needsAccounts && APPLICATION.secretKey
+      ROUTE_POLL_MS: fault.routePollMs?.toString(),
+      ...(hasAccounts(fault) && {
+        ACCESS_KEY: APPLICATION.accessKey,
+        SECRET_KEY: APPLICATION.secretKey
+      })
     }
   })
   child.once('exit', () => {
@@ -170,4 +214,5 @@ function startClient(
     tallies.get(topicOf(client, kind))?.add(event, Number(number), atMs)
     appendFileSync(events, `${Math.round(atMs)} ${client.name} ${line}\n`)
   })
+  return child
 }

@@ -2,6 +2,7 @@
 import process from 'node:process'
 import { Producer, PushConsumer, TransactionProducer } from '../../../../src/client/index.ts'
 import { pause } from '../../chaos/topics.ts'
+import { platform } from '../../production/environment.ts'
 
 const PAUSE_MS = 200
 const REFUSED_EVERY = 5
@@ -10,7 +11,11 @@ const BATCH_MESSAGES = 3
 
 const [prefix = '', kinds = ''] = process.argv.slice(2)
 const { NAMESRV_ADDR: nameServers = '', ACCESS_KEY: accessKey, SECRET_KEY: secretKey } = process.env
-const cluster = { nameServers, ...(accessKey && secretKey ? { accessKey, secretKey } : {}) }
+const cluster = {
+  nameServers,
+  platform,
+  ...(accessKey && secretKey ? { accessKey, secretKey } : {})
+}
 
 for (const kind of kinds.split(',')) {
   await consume(kind, prefix + kind)

@@ -145,10 +145,10 @@ func (a *application) seek(options []consumer.Option) {
 			}
 		}
 	}
-	known := map[int]bool{}
+	known := map[primitive.MessageQueue]bool{}
 	a.stored = func(queue primitive.MessageQueue) {
-		if !known[queue.QueueId] {
-			known[queue.QueueId] = true
+		if !known[queue] {
+			known[queue] = true
 			go read(queue)
 		}
 	}

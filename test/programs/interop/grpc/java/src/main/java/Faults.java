@@ -45,7 +45,7 @@ public final class Faults {
 
     private static ClientConfiguration configuration() {
         ClientConfigurationBuilder builder =
-            ClientConfiguration.newBuilder().setEndpoints(System.getenv("PROXY_ADDR")).enableSsl(false);
+            ClientConfiguration.newBuilder().setEndpoints(System.getenv("PROXY_ADDR")).enableSsl(Boolean.getBoolean("tls.enable"));
         String user = System.getenv("ACCESS_KEY");
         if (user != null) builder.setCredentialProvider(new StaticSessionCredentialsProvider(user, System.getenv("SECRET_KEY")));
         return builder.build();

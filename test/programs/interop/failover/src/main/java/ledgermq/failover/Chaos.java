@@ -7,6 +7,8 @@ import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
@@ -17,9 +19,10 @@ import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.remoting.RPCHook;
 
 /**
- * {@code Chaos NAMESERVERS TOPIC GROUP PAUSE_MS}: one sender a queue, each waiting for its answers, and an orderly consumer, as lines of
+ * {@code Chaos NAMESERVERS TOPIC GROUP PAUSE_MS [ACCESS_KEY SECRET_KEY]}: one sender a queue, each waiting for its answers, and an orderly consumer, as lines of
  * history (test/programs/chaos/events.ts) on the standard output. "drain" on the standard input ends the senders, the end of it ends all.
  */
 public final class Chaos {
@@ -32,7 +35,10 @@ public final class Chaos {
 
     private Chaos() {}
 
+    private static RPCHook account;
+
     public static void main(String[] args) {
+        if (args.length > 4) account = new AclClientRPCHook(new SessionCredentials(args[4], args[5]));
         try {
             run(args);
             // Requests under way may wait for a broker; the process that asked for the end does not.
@@ -45,7 +51,7 @@ public final class Chaos {
 
     private static void run(String[] args) throws Exception {
         String topic = args[1];
-        DefaultMQProducer producer = new DefaultMQProducer("chaos_" + topic);
+        DefaultMQProducer producer = new DefaultMQProducer("chaos_" + topic, account);
         producer.setNamesrvAddr(args[0]);
         producer.start();
         DefaultMQPushConsumer consumer = consumer(args[0], topic, args[2]);
@@ -78,7 +84,7 @@ public final class Chaos {
     }
 
     private static DefaultMQPushConsumer consumer(String nameServers, String topic, String group) throws Exception {
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group);
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(null, group, account);
         consumer.setNamesrvAddr(nameServers);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe(topic, "*");

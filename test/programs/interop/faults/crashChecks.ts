@@ -1,0 +1,93 @@
+/**
+ * Checks the causes of failed sends, moved keys and stalled consumers directly. Whether an
+ * application meets them depends on the moment of its route poll, and on how fast the broker restarts.
+ */
+import { rm, writeFile } from 'node:fs/promises'
+import { silentLogger } from '../../../../src/platform/index.ts'
+import {
+  LanguageCode,
+  PullSysFlag,
+  RequestCode,
+  request,
+  signRequest
+} from '../../../../src/protocol/index.ts'
+import { RemotingClient } from '../../../../src/remoting/index.ts'
+import { sharedNowMs } from '../../chaos/events.ts'
+import { pause } from '../../chaos/topics.ts'
+import type { Cluster } from '../../lastingFaults/cluster.ts'
+import { createInAllGroups } from '../../production/contents.ts'
+import { FIRST_GROUP, OPERATOR } from '../../production/definition.ts'
+import { IS_PRODUCTION, platform } from '../../production/environment.ts'
+
+const TOPIC = 'Crash'
+/** As long as an election on slow disks. */
+const ELECTION_MS = 5000
+const RESPONSE_MS = 8000
+const TIMEOUT_MS = 120_000
+const POLL_MS = 50
+const LONG_POLL = {
+  ...{ consumerGroup: TOPIC, topic: TOPIC, queueId: '0', queueOffset: '0', maxMsgNums: '1' },
+  ...{ subscription: '*', suspendTimeoutMillis: String(TIMEOUT_MS) },
+  sysFlag: String(PullSysFlag.suspend | PullSysFlag.subscription)
+}
+
+/** Kills the leader's process, and delays its restart. Resolves to the results by their titles. */
+export async function checkCrash(cluster: Cluster): Promise<Record<string, boolean>> {
+  const { nodes, admin } = cluster
+  await createInAllGroups(admin, TOPIC, 1)
+  const [leader, follower] = await cluster.members()
+  const address = cluster.address(leader)
+  const consumer = connectionTo(address, TIMEOUT_MS)
+  const pull = consumer(RequestCode.PULL_MESSAGE, LONG_POLL)
+  // The supervisor has its copy of a connection when it has handed over a later one.
+  for (const responds of [consumer, connectionTo(address, TIMEOUT_MS)])
+    if (!(await responds(RequestCode.GET_BROKER_RUNTIME_INFO)))
+      throw new Error(`${leader} does not respond before the crash`)
+
+  await writeFile(nodes.holdFile(leader), '')
+  // Nobody wins the election while this follower is suspended.
+  nodes.signal(follower, 'SIGSTOP')
+  nodes.crash(leader)
+  // A plain cluster has no other group to which keys could move.
+  const routes = IS_PRODUCTION && {
+    "routes keep a group's queues writable during its election": await staysInRoute(cluster)
+  }
+  nodes.signal(follower, 'SIGCONT')
+  await cluster.until('another leader', async () => (await cluster.members())[0] !== leader)
+  const isRelayed = await connectionTo(address, RESPONSE_MS)(RequestCode.GET_BROKER_RUNTIME_INFO)
+  await rm(nodes.holdFile(leader))
+  return {
+    ...routes,
+    "the killed leader's address responds before the broker is back": isRelayed,
+    'an open pull gets a response': await pull
+  }
+}
+
+/** Returns a function that sends a request as Go's client, and resolves to whether it got a response. */
+function connectionTo(address: string, timeoutMs: number) {
+  const { clock, network } = platform
+  const client = new RemotingClient({
+    clock,
+    network,
+    logger: silentLogger,
+    connectTimeoutMs: timeoutMs
+  })
+  return (code: number, fields: Record<string, string> = {}): Promise<boolean> => {
+    const command = { ...request(code, { ...fields }), language: LanguageCode.GO }
+    signRequest(command, OPERATOR)
+    return client.invoke(address, command, timeoutMs).then(
+      () => true,
+      () => false
+    )
+  }
+}
+
+/** Resolves to whether the route keeps broker id 0, without which Java's producers skip a group. */
+async function staysInRoute(cluster: Cluster): Promise<boolean> {
+  for (const endMs = sharedNowMs() + ELECTION_MS; sharedNowMs() < endMs; await pause(POLL_MS)) {
+    const { brokers } = await cluster.until('the route', () => cluster.admin.route(TOPIC))
+    if (!brokers.some(each => each.brokerName === FIRST_GROUP && each.addresses.has(0)))
+      return false
+  }
+  return true
+}
