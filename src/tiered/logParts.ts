@@ -9,6 +9,8 @@ const READ_BYTES = 256 * 1024
 
 export interface Part extends Range, PartChecksums {
   readonly bytes: Buffer
+  /** Checksums of the same range in log order, if the part is sorted. */
+  readonly logCrcs?: readonly number[]
   /** The objects that describe a sorted window, if this is its last part. */
   readonly window?: { first: number; directory: Buffer; positions: Buffer }
 }

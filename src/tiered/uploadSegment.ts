@@ -87,7 +87,9 @@ export async function uploadSegment(
       range,
       visit
     )) {
-      const upload = uploadPart(bucket, partsFolder(location), part, attempts)
+      const upload = checkOtherLayout(bucket, folder, part).then(() =>
+        uploadPart(bucket, partsFolder(location), part, attempts)
+      )
       upload.catch(() => {})
       if (uploads.push(upload) >= PARTS_AT_ONCE) await uploads.shift()
       await indexer.upload()
@@ -116,6 +118,18 @@ export async function uploadSegment(
     ...(used.some(attempt => attempt > 0) ? { attempts: used } : {})
   }
   return { kind: 'stored', segment, deleted }
+}
+
+/** @throws ForeignPartError if a clone at another feature level has stored this range. */
+async function checkOtherLayout(bucket: Bucket, folder: string, part: Part): Promise<void> {
+  const { first, entryPosition, logCrcs: crcs } = part
+  const other = crcs === undefined ? partsFolder({ folder, layout: 'sorted' }) : folder
+  const name = sumsName(other, first, 0)
+  const found = await readIfExists(bucket, name)
+  if (found === null || decodeSums(name, found) === null) return
+  // The level never decreases, so a group's own upload in log order never follows a sorted one.
+  if (crcs === undefined || !found.equals(encodeSums(name, { entryPosition, crcs })))
+    throw new ForeignPartError(`${name} was written for another log`)
 }
 
 /** Skips a part that an earlier attempt, or an earlier leader, has completed. */
@@ -170,7 +184,8 @@ function lastStoreTime({ bytes, count }: Entry): number {
 
 /**
  * Removes the chunks that restore points added while the segment was growing. Its parts replace
- * them. Attempts above `lastAttempt` may belong to a later leader.
+ * them. Attempts above `lastAttempt` may belong to a later leader. Parts in log order stay even if
+ * the segment is sorted: a clone of this group may depend on them.
  */
 export async function removeChunks(
   bucket: Bucket,
@@ -181,7 +196,6 @@ export async function removeChunks(
   const { folder } = stored
   const isChunk = async (first: number, bytes: number, attempt: number): Promise<boolean> => {
     const part = sliceAt(segment, first, PART_BYTES)
-    if (stored.layout === 'sorted') return true
     if (part.first !== first || part.end - first !== bytes) return true
     if (attempt === 0 || attempt === attemptAt(stored, first) || attempt > lastAttempt) return false
     return (await readIfExists(bucket, sumsName(folder, first, attempt))) === null

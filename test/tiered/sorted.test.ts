@@ -3,7 +3,9 @@ import t from 'tap'
 import type { Manifest } from '../../src/raft/index.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { WINDOW_BYTES } from '../../src/store/parts.ts'
+import { ForeignPartError, removeChunks } from '../../src/tiered/uploadSegment.ts'
 import { targetOf } from '../programs/sim/tiered.ts'
+import { MemoryBucket } from './memoryBucket.ts'
 import { BODY_AT, MIB, QUEUES, sortedSegment } from './sortedSegment.ts'
 
 type Stored = Awaited<ReturnType<typeof sortedSegment>>
@@ -93,4 +95,19 @@ t.test('a flipped bit is found by pulls, lookups, scans and restores (R-H6)', as
     objectIn(folder)[at]! ^= 1
     t.same(await reader.read(position, size, 'consume'), log.subarray(position, position + size))
   }
+})
+
+t.test('a clone with the other layout is detected, and removes no parts', async t => {
+  const original = await sortedSegment({ segmentBytes: MIB, topics: 5, size: 250 })
+  const clone = await sortedSegment({ segmentBytes: MIB, topics: 4, size: 250 })
+  for (const isSorted of [false, true]) {
+    const shared = new MemoryBucket()
+    await original.uploadTo(shared, isSorted)
+    await t.rejects(clone.uploadTo(shared, !isSorted), ForeignPartError)
+  }
+  const bucket = new MemoryBucket()
+  await original.uploadTo(bucket, false)
+  const { segment } = await original.uploadTo(bucket, true)
+  await removeChunks(bucket.open(), { first: 0, end: MIB }, segment, 9)
+  t.equal(bucket.names('f/log').length, 1, 'a clone with equal bytes leaves the part')
 })

@@ -79,6 +79,11 @@ export async function sortedSegment(shape: Shape) {
   const attempts = new SegmentAttempts(0, [], false, () => ++attempt)
   const head = { folder: 'f' } as TieredHead
   const { segment } = await uploadSegment(host, bucket.open(), head, range, attempts, true)
+  /** Uploads the segment to another bucket, as a first attempt. */
+  const uploadTo = (other: MemoryBucket, isSorted: boolean) => {
+    const untouched = new SegmentAttempts(0, [], true, () => ++attempt)
+    return uploadSegment(host, other.open(), head, range, untouched, isSorted)
+  }
   const tiered = {
     segmentAt: (position: number) => (position < segmentBytes ? segment : undefined),
     storedFrom: (position: number) => (position < segmentBytes ? position : Infinity),
@@ -118,5 +123,5 @@ export async function sortedSegment(shape: Shape) {
     const messages = pulled.flat().length
     return { ...gets, factor: gets.bytes / (messages * size), perRequest: messages / gets.done }
   }
-  return { log, entries, queues, bucket, segment, open, replay }
+  return { log, entries, queues, bucket, segment, open, replay, uploadTo }
 }

@@ -113,11 +113,11 @@ class WindowSorter {
         crcs.push(crc32(chunk))
         await endOfTick(this.#clock)
       }
-      if (part.end < end) yield { ...part, bytes, crcs }
+      if (part.end < end) yield { ...part, bytes, crcs, logCrcs: part.crcs }
       else {
         const positions = await this.#rows(offsets)
         const directory = encodeDirectory(first, this.#blocks, positions)
-        yield { ...part, bytes, crcs, window: { first, directory, positions } }
+        yield { ...part, bytes, crcs, logCrcs: part.crcs, window: { first, directory, positions } }
       }
     }
   }
