@@ -20,12 +20,13 @@ export const DOWNLOADS_MAX = 16
 export const RUN_BYTES = 4 * BLOCK_BYTES
 const FAILING_MS = 10_000
 const PROBLEM_MS = 60_000
-/** Maximum number of queued downloads, for consumers and for lookups each. */
-const WAITING_MAX = 256
+/** Maximum number of queued downloads. In sorted segments, each message queue needs its own. */
+const WAITING_MAX = { consume: 256, consumeSorted: 8192, lookUp: 256 }
 /** Corresponds to 16 GiB of the log. */
 const CACHED_CHECKSUMS_MAX = 1024
 
 export type Purpose = Parameters<BucketReader['read']>[2]
+export type DownloadQueue = Purpose | 'consumeSorted'
 
 /** A block, with the part and the segment that it belongs to. */
 export interface BlockLocation extends Range {
@@ -37,12 +38,16 @@ export class Downloads {
   readonly #platform: Pick<Platform, 'blocks' | 'clock'>
   readonly #bucket: Bucket
   readonly #sums = new BoundedMap<string, Promise<PartChecksums>>(CACHED_CHECKSUMS_MAX)
-  /** The two queues are served round robin, so a flood of lookups cannot starve consumers. */
-  readonly #waiting: Record<Purpose, (() => void)[]> = { consume: [], lookUp: [] }
-  #lastServed: Purpose = 'consume'
+  /** The queues are served round robin, so a flood in one cannot starve the others. */
+  readonly #waiting: Record<DownloadQueue, (() => void)[]> = {
+    consume: [],
+    consumeSorted: [],
+    lookUp: []
+  }
+  readonly #turns: DownloadQueue[] = ['lookUp', 'consume', 'consumeSorted']
   #running = 0
   /** Downloads that have not joined `#waiting` yet, because of their delay. */
-  readonly #delayed: Record<Purpose, number> = { consume: 0, lookUp: 0 }
+  readonly #delayed: Record<DownloadQueue, number> = { consume: 0, consumeSorted: 0, lookUp: 0 }
   #failure = { reason: '', atMs: Number.NEGATIVE_INFINITY }
 
   constructor(platform: Pick<Platform, 'blocks' | 'clock'>, bucket: Bucket) {
@@ -61,7 +66,8 @@ export class Downloads {
 
   /** Whether there is capacity for a download that nobody waits for. */
   get hasCapacity(): boolean {
-    return this.#running + this.#delayed.consume < DOWNLOADS_MAX / 2 && !this.isFailing
+    const { consume, consumeSorted } = this.#delayed
+    return this.#running + consume + consumeSorted < DOWNLOADS_MAX / 2 && !this.isFailing
   }
 
   /** Records the failure of a read, and returns it. */
@@ -70,9 +76,9 @@ export class Downloads {
     return error
   }
 
-  /** @throws Error if `max` downloads are queued. */
-  throwIfQueueFull(purpose: Purpose, max: number = WAITING_MAX): void {
-    if (this.#waiting[purpose].length + this.#delayed[purpose] >= max)
+  /** @throws Error if the queue is full. */
+  throwIfQueueFull(queue: DownloadQueue): void {
+    if (this.#waiting[queue].length + this.#delayed[queue] >= WAITING_MAX[queue])
       throw new Error('too many reads wait for the bucket')
   }
 
@@ -85,25 +91,31 @@ export class Downloads {
   }
 
   /** Queues a download after `delayMs`. Tries twice: stores reject a request now and then. */
-  async run<T>(purpose: Purpose, delayMs: number, download: () => Promise<T>): Promise<T> {
+  async run<T>(queue: DownloadQueue, delayMs: number, download: () => Promise<T>): Promise<T> {
     if (delayMs > 0) {
-      this.#delayed[purpose] += 1
+      this.#delayed[queue] += 1
       await pause(this.#platform.clock, delayMs)
-      this.#delayed[purpose] -= 1
+      this.#delayed[queue] -= 1
     }
     if (this.#running < DOWNLOADS_MAX) this.#running += 1
-    else await new Promise<void>(resolve => this.#waiting[purpose].push(resolve))
+    else await new Promise<void>(resolve => this.#waiting[queue].push(resolve))
     try {
       return await download().catch(download)
     } catch (error) {
       throw this.failed(error)
     } finally {
-      const last = this.#lastServed
-      this.#lastServed = last === 'consume' ? 'lookUp' : 'consume'
-      const next = this.#waiting[this.#lastServed].shift() ?? this.#waiting[last].shift()
+      const next = this.#takeNext()
       if (next === undefined) this.#running -= 1
       else next()
     }
+  }
+
+  #takeNext(): (() => void) | undefined {
+    const at = this.#turns.findIndex(queue => this.#waiting[queue].length > 0)
+    if (at < 0) return undefined
+    const queue = this.#turns.splice(at, 1)[0]!
+    this.#turns.push(queue)
+    return this.#waiting[queue].shift()
   }
 
   /**

@@ -5,7 +5,7 @@ import type { Bucket } from '../bucket.ts'
 import type { CacheBudget } from '../cacheBudget.ts'
 import { CACHED_MESSAGE_BYTES, CachedMessages } from './cachedMessages.ts'
 import type { DownloadLimiter } from '../downloadLimiter.ts'
-import { type Downloads, type Purpose, RUN_BYTES } from '../downloads.ts'
+import { type DownloadQueue, type Downloads, type Purpose, RUN_BYTES } from '../downloads.ts'
 import {
   attemptAt,
   PART_BYTES,
@@ -19,8 +19,6 @@ import {
 
 /** Blocks that are parsed in one event loop tick. */
 const TICK_BLOCKS = 16
-/** Maximum number of queued downloads for consumers. Each queue needs its own. */
-const CONSUMERS_WAITING_MAX = 8192
 
 export interface SortedHost {
   readonly clock: Clock
@@ -110,8 +108,8 @@ export class SortedObjects {
     const known = cache.get(id)
     if (known !== undefined) return known
     const { downloads, limiter, budget } = this.#host
-    this.#throwIfQueueFull(purpose)
-    const loading = downloads.run(purpose, 0, read).then(([value, bytes]) => {
+    downloads.throwIfQueueFull(queueOf(purpose))
+    const loading = downloads.run(queueOf(purpose), 0, read).then(([value, bytes]) => {
       // The next blocks wait for these bytes, so that a read is delayed only once.
       if (purpose === 'consume') limiter.delayMs(bytes, Number.POSITIVE_INFINITY)
       budget.add(bytes, () => cache.delete(id))
@@ -122,18 +120,13 @@ export class SortedObjects {
     return loading
   }
 
-  #throwIfQueueFull(purpose: Purpose): void {
-    this.#host.downloads.throwIfQueueFull(
-      purpose,
-      purpose === 'consume' ? CONSUMERS_WAITING_MAX : undefined
-    )
-  }
-
   #download(directory: Directory, from: number, until: number, purpose: Purpose): void {
     const { downloads, budget, clock } = this.#host
-    this.#throwIfQueueFull(purpose)
+    downloads.throwIfQueueFull(queueOf(purpose))
     const delayMs = purpose === 'consume' ? this.#delayMs(directory, from, until) : 0
-    let all = downloads.run(purpose, delayMs, () => this.#readBlocks(directory, from, until))
+    let all = downloads.run(queueOf(purpose), delayMs, () =>
+      this.#readBlocks(directory, from, until)
+    )
     for (let number = from; number < until; number++) {
       if (number > from && (number - from) % TICK_BLOCKS === 0)
         all = all.then(blocks => endOfTick(clock).then(() => blocks))
@@ -193,6 +186,10 @@ export class SortedObjects {
     for (const [i, block] of blocks.entries()) directory.verifyBlock(from + i, block)
     return blocks
   }
+}
+
+function queueOf(purpose: Purpose): DownloadQueue {
+  return purpose === 'consume' ? 'consumeSorted' : purpose
 }
 
 /** Returns the numbers [from, until). */
