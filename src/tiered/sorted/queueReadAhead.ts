@@ -4,6 +4,7 @@ import { type Directory, isSameTopic } from '../../store/parts.ts'
 import type { QueueSlice } from './cachedMessages.ts'
 import { RUN_BYTES } from '../downloads.ts'
 import { BLOCK_BYTES } from '../layout.ts'
+import { PendingDownloads } from './pendingDownloads.ts'
 import { numbers, type SortedHost, type SortedObjects } from './sortedObjects.ts'
 
 /** Size of a queue's first request. Later ones grow with what was consumed. */
@@ -26,16 +27,16 @@ interface Progress {
 }
 
 export class QueueReadAhead {
+  readonly pending: PendingDownloads
   readonly #host: SortedHost
   readonly #objects: SortedObjects
   /** By the key of the queue. */
   readonly #queues = new BoundedMap<number, Progress>(QUEUES_MAX)
-  /** Downloads in flight, with the position of their window. They never reject. */
-  readonly #pending = new Map<Promise<unknown>, number>()
 
   constructor(host: SortedHost, objects: SortedObjects) {
     this.#host = host
     this.#objects = objects
+    this.pending = new PendingDownloads(host.clock)
   }
 
   /** Returns the largest request that the cache allows each of at least so many queues, bytes. */
@@ -43,11 +44,6 @@ export class QueueReadAhead {
     const nowMs = this.#host.clock.monotonicMs()
     this.#queues.evictWhile(({ atMs }) => nowMs - atMs > ACTIVE_MS)
     return this.#host.budget.limitBytes / CACHED_RUNS / Math.max(queues, this.#queues.size)
-  }
-
-  /** Returns the downloads in flight for the window that starts at `first`. */
-  pendingIn(first: number): Promise<unknown>[] {
-    return [...this.#pending].flatMap(([download, at]) => (at === first ? [download] : []))
   }
 
   /** Records that a consumer reads the slice, and requests what follows it in its queue. */
@@ -73,9 +69,9 @@ export class QueueReadAhead {
       if (directory.sizeOf(block.number + 1, ++next) >= Math.min(share, 2 * runBytes)) return
     if (next < until) {
       const blocks = numbers(next, Math.min(until, directory.blockAfter(next, runBytes)))
-      this.#track(directory.first, this.#load(directory, blocks))
+      this.pending.add(directory.first, this.#load(directory, blocks))
     } else if (tiered.segmentAt(directory.end)?.layout === 'sorted')
-      this.#track(directory.end, this.#enterNext(directory, key, runBytes))
+      this.pending.add(directory.end, this.#enterNext(directory, key, runBytes))
   }
 
   /** Requests a queue's start in the next window, and the small queues of its topic with it. */
@@ -99,13 +95,5 @@ export class QueueReadAhead {
 
   async #load(directory: Directory, blocks: readonly number[]): Promise<void> {
     await Promise.all(this.#objects.load(directory, blocks, 'consume'))
-  }
-
-  #track(first: number, download: Promise<void>): void {
-    // The read that needs the blocks tries again, and reports the failure.
-    const settled: Promise<unknown> = download
-      .catch(() => {})
-      .then(() => this.#pending.delete(settled))
-    this.#pending.set(settled, first)
   }
 }

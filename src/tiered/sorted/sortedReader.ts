@@ -63,7 +63,7 @@ export class SortedReader {
       // The first message brings the others, unless they are those of a light queue or a rare tag.
       await this.read(first, 1, purpose)
       const window = this.objects.windowAt(first)
-      await Promise.all(this.#ahead.pendingIn(window.first))
+      await this.#awaitReadAhead(positions.findLast(at => at >= first && at < window.end) ?? first)
       candidates = positions.filter(at => at > first && at < window.end && isMissing(at))
     }
     if (!downloads.hasCapacity) return
@@ -117,15 +117,10 @@ export class SortedReader {
     return [block, Math.min(last + 1, directory.blocksOf(key)[1])]
   }
 
-  /** Resolves when the read-ahead in flight has brought the message, or has ended without it. */
+  /** Resolves when the read-ahead in flight has brought the message, has ended, or is overdue. */
   #awaitReadAhead(position: number): Promise<unknown> {
-    const pending = this.#ahead.pendingIn(this.objects.windowAt(position).first)
-    return new Promise(resolve => {
-      const check = (): void => {
-        if (this.objects.messages.find(position) !== undefined) resolve(null)
-      }
-      void Promise.all(pending.map(download => download.then(check))).then(resolve)
-    })
+    const isCached = (): boolean => this.objects.messages.find(position) !== undefined
+    return this.#ahead.pending.wait(this.objects.windowAt(position).first, isCached)
   }
 }
 
