@@ -18,6 +18,8 @@ import {
 export const DOWNLOADS_MAX = 16
 /** Maximum size of one request, unless a message is larger. A part is a multiple of it. */
 export const RUN_BYTES = 4 * BLOCK_BYTES
+/** How long requests stay small after the cache evicted unused read-ahead blocks, ms. */
+export const THRASHING_MS = 10_000
 const FAILING_MS = 10_000
 const PROBLEM_MS = 60_000
 /** Maximum number of queued downloads. In sorted segments, each message queue needs its own. */

@@ -21,7 +21,8 @@ import {
   DOWNLOADS_MAX,
   Downloads,
   type Purpose,
-  RUN_BYTES
+  RUN_BYTES,
+  THRASHING_MS
 } from './downloads.ts'
 import { BLOCK_BYTES, PART_BYTES, type Range, sliceAt } from './layout.ts'
 import { SortedReader } from './sorted/sortedReader.ts'
@@ -30,8 +31,6 @@ import { SortedReader } from './sorted/sortedReader.ts'
 const READ_TIMEOUT_MS = 2_500
 /** Number of read-ahead requests per consumer. */
 const AHEAD_RUNS = 2
-/** How long requests stay small after the cache evicted unused read-ahead blocks, ms. */
-const THRASHING_MS = 10_000
 /** No entry, and so no message, is larger. */
 const READ_BYTES_MAX = 16 * 1024 * 1024
 

@@ -111,3 +111,15 @@ t.test('a clone with the other layout is detected, and removes no parts', async 
   await removeChunks(bucket.open(), { first: 0, end: MIB }, segment, 9)
   t.equal(bucket.names('f/log').length, 1, 'a clone with equal bytes leaves the part')
 })
+
+t.test('groups at different offsets of the same queues do not thrash the cache', async t => {
+  const shape = { segmentBytes: 2 * WINDOW_BYTES, topics: 1, size: 4000 }
+  const { replay, queues } = await sortedSegment(shape)
+  const groups = 6
+  const pulled = queues.flatMap(queue => {
+    const count = Math.ceil(queue.length / groups)
+    return Array.from({ length: groups }, (_, i) => queue.slice(i * count, (i + 1) * count))
+  })
+  const { factor } = await replay(pulled)
+  t.ok(factor < 2, `${factor} times their bytes`)
+})

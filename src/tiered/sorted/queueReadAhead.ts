@@ -2,7 +2,7 @@
 import { BoundedMap } from '../../platform/index.ts'
 import { type Directory, isSameTopic } from '../../store/parts.ts'
 import type { QueueSlice } from './cachedMessages.ts'
-import { RUN_BYTES } from '../downloads.ts'
+import { RUN_BYTES, THRASHING_MS } from '../downloads.ts'
 import { BLOCK_BYTES } from '../layout.ts'
 import { PendingDownloads } from './pendingDownloads.ts'
 import { numbers, type SortedHost, type SortedObjects } from './sortedObjects.ts'
@@ -16,6 +16,8 @@ const ACTIVE_MS = 30_000
 const QUEUES_MAX = 16_384
 /** The cache holds so many requests of each queue, so that none is evicted before its use. */
 const CACHED_RUNS = 4
+/** While the cache thrashes, a queue's share is divided among so many consumer groups. */
+const THRASHING_GROUPS = 8
 /** Queues of a topic share their requests while they are at most so many windows apart. */
 const NEAR_WINDOWS = 4
 
@@ -62,7 +64,11 @@ export class QueueReadAhead {
     if (share < Math.max(pullBytes, block.bytes.length) || downloads.isFailing) return
     // While producers are active, a large download and its pulls would be one long burst.
     const limit = Math.min(share, limiter.isSlow ? BLOCK_BYTES : RUN_BYTES)
-    const runBytes = Math.min(limit, Math.max(FIRST_RUN_BYTES, 2 * bytes))
+    const isThrashing = clock.monotonicMs() - this.#objects.thrashedMs < THRASHING_MS
+    const wanted = isThrashing
+      ? Math.max(pullBytes, Math.min(FIRST_RUN_BYTES, share / THRASHING_GROUPS))
+      : Math.max(FIRST_RUN_BYTES, 2 * bytes)
+    const runBytes = Math.min(limit, wanted)
     const [, until] = directory.blocksOf(key)
     let next = block.number + 1
     while (next < until && this.#objects.has(directory, next))

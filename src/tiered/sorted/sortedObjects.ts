@@ -31,6 +31,8 @@ export interface SortedHost {
 
 export class SortedObjects {
   readonly messages = new CachedMessages()
+  /** When the cache last evicted a consumer's block unread. Monotonic time, ms. */
+  thrashedMs: number = Number.NEGATIVE_INFINITY
   readonly #host: SortedHost
   /** What is cached or being downloaded, by the window's position plus the offset in its object. */
   readonly #directories = new Map<number, Promise<Directory>>()
@@ -148,6 +150,8 @@ export class SortedObjects {
     return () => {
       this.#blocks.delete(id)
       this.messages.remove(slices)
+      if (slices[0]?.block.purpose === 'consume' && !slices.some(slice => slice.wasConsumed))
+        this.thrashedMs = this.#host.clock.monotonicMs()
     }
   }
 
