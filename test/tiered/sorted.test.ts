@@ -3,6 +3,7 @@ import t from 'tap'
 import type { Manifest } from '../../src/raft/index.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { WINDOW_BYTES } from '../../src/store/parts.ts'
+import { PART_BYTES, partName } from '../../src/tiered/layout.ts'
 import { ForeignPartError, removeChunks } from '../../src/tiered/uploadSegment.ts'
 import { targetOf } from '../programs/sim/tiered.ts'
 import { MemoryBucket } from './memoryBucket.ts'
@@ -123,3 +124,20 @@ t.test('groups at different offsets of the same queues do not thrash the cache',
   const { factor } = await replay(pulled)
   t.ok(factor < 2, `${factor} times their bytes`)
 })
+
+t.test(
+  'a restore finds the intact attempt on either side of a block that crosses parts',
+  async t => {
+    const stored = await sortedSegment({ segmentBytes: PART_BYTES + MIB, topics: 3, size: 300_001 })
+    const { objects } = stored.bucket
+    for (const [part, attempt, at] of [
+      [{ first: 0, end: PART_BYTES }, 1, PART_BYTES - 1],
+      [{ first: PART_BYTES, end: PART_BYTES + MIB }, 2, 0]
+    ] as const) {
+      const damaged = Buffer.from(objects.get(partName('f/sorted', part, attempt))!)
+      damaged[at]! ^= 1
+      for (const other of [0, 9]) objects.set(partName('f/sorted', part, other), damaged)
+      t.ok(await restores(stored))
+    }
+  }
+)

@@ -146,9 +146,13 @@ export class Directory {
     return [this.blocksOf(first)[0], this.blocksOf(first + KEYS_PER_TOPIC - 2)[1]]
   }
 
+  hasBlock(block: number, bytes: Buffer): boolean {
+    return crc32(bytes) === this.bytes.readUInt32BE(recordAt(block) + 4)
+  }
+
   /** @throws Error if these are not the block's bytes (R-H6). */
   verifyBlock(block: number, bytes: Buffer): void {
-    if (crc32(bytes) === this.bytes.readUInt32BE(recordAt(block) + 4)) return
+    if (this.hasBlock(block, bytes)) return
     const at = this.startOf(block)
     const part = nameOf(this.first + at - (at % PART_BYTES))
     throw new Error(`sorted/log/${part} is damaged in the block from byte ${at % PART_BYTES} on`)

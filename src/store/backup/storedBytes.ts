@@ -22,6 +22,9 @@ interface Source extends StoredPart {
   load?(): Promise<Buffer | string>
 }
 
+/** No intact part has the bytes, although the target answers. */
+class MissingBytesError extends Error {}
+
 /**
  * Reads ranges of bytes that are stored in parts. If a part is missing or damaged, another one with
  * the same bytes replaces it. Keeps the last part or window in memory.
@@ -94,21 +97,46 @@ export class StoredBytes {
 
   /** Returns at least the byte at `position`, at most `length` bytes. Rejects if there is none. */
   async read(position: number, length: number): Promise<Buffer> {
-    if (this.#last === null || !contains(this.#last.part, position))
-      this.#last = await this.#load(position)
-    const at = position - this.#last.part.first
-    return this.#last.bytes.subarray(at, at + length)
+    const { part, bytes } = await this.#partAt(position)
+    const at = position - part.first
+    return bytes.subarray(at, at + length)
   }
 
-  /** Returns exactly `length` bytes, from one or more parts. */
-  async readAll(position: number, length: number): Promise<Buffer> {
+  /** Returns exactly `length` bytes, from one or more parts. Tries others until `isIntact`. */
+  async readAll(
+    position: number,
+    length: number,
+    isIntact: (bytes: Buffer) => boolean = () => true
+  ): Promise<Buffer> {
     const chunks: Buffer[] = []
+    const names: string[] = []
     for (let done = 0; done < length; ) {
-      const chunk = await this.read(position + done, length - done)
+      const { part, bytes } = await this.#partAt(position + done)
+      const chunk = bytes.subarray(position + done - part.first, position + length - part.first)
       chunks.push(chunk)
+      names.push(part.name)
       done += chunk.length
     }
-    return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)
+    const all = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)
+    if (isIntact(all)) return all
+    // A listed part has no checksum, so any of these may be the damaged one.
+    for (const name of names) {
+      this.#damage.set(name, 'is damaged')
+      this.#last = null
+      try {
+        return await this.readAll(position, length, isIntact)
+      } catch (error) {
+        this.#damage.delete(name)
+        if (!(error instanceof MissingBytesError)) throw error
+      }
+    }
+    throw new MissingBytesError(`${names.join(' or ')} is damaged`)
+  }
+
+  async #partAt(position: number): Promise<{ part: StoredPart; bytes: Buffer }> {
+    if (this.#last !== null && contains(this.#last.part, position)) return this.#last
+    this.#last = await this.#load(position)
+    return this.#last
   }
 
   async #load(position: number): Promise<{ part: StoredPart; bytes: Buffer }> {
@@ -123,7 +151,7 @@ export class StoredBytes {
     // A missing name may be only a guess of `findMore`.
     const part = tried.find(({ name }) => this.#damage.get(name) !== 'is missing') ?? tried[0]
     const reason = part === undefined ? '' : `: ${part.name} ${this.#damage.get(part.name)}`
-    throw new Error(`the backup lacks the byte ${position}${reason}`)
+    throw new MissingBytesError(`the backup lacks the byte ${position}${reason}`)
   }
 
   async #firstIntact(position: number): Promise<{ part: StoredPart; bytes: Buffer } | null> {
@@ -169,10 +197,14 @@ function windowEndingWith(
     return await inLogOrder(directory, rows, directory, async (from, until) => {
       const blocks: Buffer[] = []
       for (let block = from; block < until; block++) {
-        blocks.push(await sorted.readAll(first + directory.startOf(block), directory.sizeOf(block)))
-        directory.verifyBlock(block, blocks.at(-1)!)
+        const at = first + directory.startOf(block)
+        const isIntact = (bytes: Buffer): boolean => directory.hasBlock(block, bytes)
+        blocks.push(await sorted.readAll(at, directory.sizeOf(block), isIntact))
       }
       return Buffer.concat(blocks)
+    }).catch((error: unknown) => {
+      if (error instanceof MissingBytesError) return `lacks a block: ${error.message}`
+      throw error
     })
   }
   return { ...part, name: names.directory, first, load }
