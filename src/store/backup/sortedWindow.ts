@@ -213,11 +213,15 @@ export async function inLogOrder(
   const log = Buffer.allocUnsafeSlow(end - first)
   const view = new DataView(rows.buffer, rows.byteOffset, rows.length)
   const shift = first - directory.first
+  const rowAfter = (offset: number): number =>
+    ROW_BYTES *
+    partitionPoint(rows.length / ROW_BYTES, row => view.getUint32(row * ROW_BYTES) <= offset)
+  const [rowsAt, rowsEnd] = [rowAfter(shift) - ROW_BYTES, rowAfter(shift + log.length - 1)]
   for (let from = 0; from < directory.blocks; ) {
     const until = directory.blockAfter(from, READ_BYTES)
     const [readAt, readEnd] = [directory.startOf(from), directory.startOf(until)]
     let blocks: Buffer | null = null
-    for (let row = 0; row < rows.length; row += ROW_BYTES) {
+    for (let row = rowsAt; row < rowsEnd; row += ROW_BYTES) {
       const next = row + ROW_BYTES
       const rowAt = view.getUint32(row) - shift
       const rowEnd = next < rows.length ? view.getUint32(next) - shift : log.length
