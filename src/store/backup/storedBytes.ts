@@ -135,6 +135,8 @@ export class StoredBytes {
 
   async #partAt(position: number): Promise<{ part: StoredPart; bytes: Buffer }> {
     if (this.#last !== null && contains(this.#last.part, position)) return this.#last
+    // Otherwise two windows would be in memory.
+    this.#last = null
     this.#last = await this.#load(position)
     return this.#last
   }
