@@ -3,7 +3,6 @@ import { type Clock, endOfTick } from '../../platform/index.ts'
 import { Directory, inLogOrder, type StoredSegment, type TieredView } from '../../store/parts.ts'
 import type { Bucket } from '../bucket.ts'
 import type { CacheBudget } from '../cacheBudget.ts'
-import { CACHED_MESSAGE_BYTES, CachedMessages } from './cachedMessages.ts'
 import type { DownloadLimiter } from '../downloadLimiter.ts'
 import { type DownloadQueue, type Downloads, type Purpose, RUN_BYTES } from '../downloads.ts'
 import {
@@ -16,6 +15,7 @@ import {
   type Window,
   windowAt
 } from '../layout.ts'
+import { CACHED_MESSAGE_BYTES, CachedMessages } from './cachedMessages.ts'
 
 /** Blocks that are parsed in one event loop tick. */
 const TICK_BLOCKS = 16

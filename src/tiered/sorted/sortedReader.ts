@@ -3,8 +3,8 @@
  * after it, the read-ahead follows the queue.
  */
 import { type Directory, REST_KEY } from '../../store/parts.ts'
-import { bytesAt } from './cachedMessages.ts'
 import { DOWNLOADS_MAX, type Purpose } from '../downloads.ts'
+import { bytesAt } from './cachedMessages.ts'
 import { FIRST_RUN_BYTES, PULL_MESSAGES, QueueReadAhead } from './queueReadAhead.ts'
 import { numbers, type SortedHost, SortedObjects } from './sortedObjects.ts'
 
