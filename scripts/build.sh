@@ -80,6 +80,25 @@ changed() {
   [ ! -e "$since" ] ||
     [ -n "$(find "$@" src packages scripts/build.sh scripts/bundle tsconfig*.json package*.json -newer "$since" -print -quit)" ]
 }
+# The sources of the last transpilation. Timestamps reveal neither a deleted file nor those of a moved folder.
+listed=build/.sources
+# sources [TEST ...]: prints the sources that pass these tests of find.
+sources() {
+  find src test bench examples packages \( -name node_modules -o -path src/dashboard/browser \) -prune -o \
+    \( -name '*.ts' -o -name '*.js' \( -path 'src/*' -o -path 'examples/*' \) \) "$@" -print | LC_ALL=C sort
+}
+# compare OPTION: runs comm on the last and the current list of sources.
+compare() { LC_ALL=C comm "$1" "$listed" "$listed.new"; }
+# Removes the output of the sources that are gone.
+prune() {
+  compare -23 | while read -r file; do
+    output="build/${file%.*}"
+    rm -f "$output.js" "$output.js.map" "$output.d.ts" build/.tsbuildinfo*
+  done
+  # They count as added if they return, even if this build fails.
+  compare -12 >"$listed.kept"
+  mv "$listed.kept" "$listed"
+}
 # Transpiles each changed file on its own, because loading the whole project takes seconds.
 translate() {
   if [ ! -e "$translated" ] || [ -n "$(find tsconfig.json package-lock.json -newer "$translated")" ]; then
@@ -87,8 +106,7 @@ translate() {
     project=tsconfig.json
   else
     # Unlike -newer, -cnewer also finds a file that was moved.
-    files="$(find src test bench examples packages \( -name node_modules -o -path src/dashboard/browser \) -prune -o -cnewer "$translated" \
-      \( -name '*.ts' -o -name '*.js' \( -path 'src/*' -o -path 'examples/*' \) \) -print | sed 's|.*|"../&",|')"
+    files="$({ sources -cnewer "$translated" && compare -13; } | LC_ALL=C sort -u | sed 's|.*|"../&",|')"
     if [ -z "$files" ]; then return; fi
     project=build/.tsconfig-changed.json
     echo "{ \"extends\": \"../tsconfig.json\", \"include\": [], \"files\": [$files] }" >"$project"
@@ -140,7 +158,12 @@ if [ -z "$mode" ]; then
 fi
 
 if changed "$translated" test bench examples; then
+  mkdir -p build
+  touch "$listed"
+  sources >"$listed.new"
+  prune
   translate
+  mv "$listed.new" "$listed"
   copy_browser build/src/dashboard
   touch -r "$began" "$translated"
 fi
