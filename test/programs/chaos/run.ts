@@ -100,6 +100,7 @@ export async function runChaos(options: ChaosOptions): Promise<number> {
       episodes.push(episode)
       for (const text of wrongIn(episode)) status.tell(`VIOLATION ${text}`)
     }
+    if (options.once && !bag.isEmpty) ended = `not every fault ran within ${minutes} minutes`
   } catch (error) {
     ended = `the run ended early: ${(error as Error).message}`
   }
