@@ -51,10 +51,8 @@ export async function runSchedule(
     const result = resultOf(step, folder)
     return !result?.hasPassed || result.commit !== commit
   })
-  for (const step of open) {
-    rmSync(folderOf(step, folder), { recursive: true, force: true })
-    mkdirSync(folderOf(step, folder), { recursive: true })
-  }
+  removeResults(open, folder)
+  for (const step of open) mkdirSync(folderOf(step, folder), { recursive: true })
   const queue = new StepQueue(open, cores)
   const runNext = async (): Promise<void> => {
     if (signal.aborted) return
@@ -78,6 +76,11 @@ export async function runSchedule(
   const own = join(folder, 'schedule.tap')
   writeFileSync(own, problems.map(problem => `not ok - ${problem}\n`).join(''))
   return [own, ...steps.flatMap(step => reportsIn(folderOf(step, folder)))]
+}
+
+/** Removes the results of these steps from a schedule's folder, so that they run again. */
+export function removeResults(steps: readonly SuiteStep[], folder: string): void {
+  for (const step of steps) rmSync(folderOf(step, folder), { recursive: true, force: true })
 }
 
 async function runStep(step: SuiteStep, options: ScheduleOptions): Promise<void> {

@@ -1,12 +1,11 @@
 /** Runs a schedule of suites.ts: `scripts/suite.sh --schedule --help` shows the options. */
 import { spawnSync } from 'node:child_process'
-import { rmSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import process from 'node:process'
 import { Argument, Command } from 'commander'
 import { KNOWN_FAILURES } from './knownFailures.ts'
-import { runSchedule } from './runSchedule.ts'
+import { removeResults, runSchedule } from './runSchedule.ts'
 import { buildFor, missingFor } from './runSuite.ts'
 import { minutesOf, partsOf } from './stepQueue.ts'
 import { SCHEDULES, type Schedule, type SuiteStep, stepsOf } from './steps.ts'
@@ -56,7 +55,7 @@ function selectedSteps(): SuiteStep[] {
 /** Resolves to the exit status. */
 async function run(): Promise<number> {
   const folder = resolve('.tap/schedules', schedule)
-  if (!options.resume) rmSync(folder, { recursive: true, force: true })
+  if (!options.resume) removeResults(steps, folder)
   const interruption = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
     process.on(signal, () => interruption.abort())
