@@ -22,7 +22,9 @@ const IS_PRESENT: Record<string, () => boolean> = {
   postgres: () =>
     'PGHOST' in process.env ||
     findProgram('initdb') !== undefined ||
-    existsSync('/usr/lib/postgresql')
+    existsSync('/usr/lib/postgresql'),
+  // Virtual environments need this module, which Debian packages separately.
+  python3: () => spawnSync('python3', ['-c', 'import ensurepip']).status === 0
 }
 
 /** Returns the needs of a suite that this machine lacks. */

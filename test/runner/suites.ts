@@ -122,6 +122,7 @@ const SIMULATIONS: Suite[] = [
     checks: 'fresh seeds of all simulations, the model and the differential test: --minutes 10',
     after: 'src/raft, src/store, src/broker',
     command: `env TZ=UTC ${program('search/main')}`,
+    needs: JAVA,
     results: 'output',
     cores: 'all',
     steps: [night(120, '--minutes 120 --workers 2')]

@@ -75,7 +75,8 @@ async function main(): Promise<number> {
   }
   // The runs have no network for downloads.
   if (faults.some(fault => fault.isRocketMq)) await rocketMqClassPath(CONTROLLER_VERSION)
-  await Promise.all(clients.map(client => client.install?.()))
+  // Maven's local repository is not safe for concurrent downloads.
+  for (const client of clients) await client.install?.()
   const root = options.directory ?? (await mkdtemp(join(tmpdir(), 'ledgermq-client-faults-')))
   await mkdir(root, { recursive: true })
   buildTools(root)
