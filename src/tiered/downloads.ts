@@ -46,7 +46,7 @@ export class Downloads {
     consumeSorted: [],
     lookUp: []
   }
-  readonly #turns: DownloadQueue[] = ['lookUp', 'consume', 'consumeSorted']
+  readonly #roundRobin: DownloadQueue[] = ['lookUp', 'consume', 'consumeSorted']
   #running = 0
   /** Downloads that have not joined `#waiting` yet, because of their delay. */
   readonly #delayed: Record<DownloadQueue, number> = { consume: 0, consumeSorted: 0, lookUp: 0 }
@@ -113,10 +113,10 @@ export class Downloads {
   }
 
   #takeNext(): (() => void) | undefined {
-    const at = this.#turns.findIndex(queue => this.#waiting[queue].length > 0)
+    const at = this.#roundRobin.findIndex(queue => this.#waiting[queue].length > 0)
     if (at < 0) return undefined
-    const queue = this.#turns.splice(at, 1)[0]!
-    this.#turns.push(queue)
+    const queue = this.#roundRobin.splice(at, 1)[0]!
+    this.#roundRobin.push(queue)
     return this.#waiting[queue].shift()
   }
 

@@ -65,10 +65,10 @@ export class QueueReadAhead {
     // While producers are active, a large download and its pulls would be one long burst.
     const limit = Math.min(share, limiter.isSlow ? BLOCK_BYTES : RUN_BYTES)
     const isThrashing = clock.monotonicMs() - this.#objects.thrashedMs < THRASHING_MS
-    const wanted = isThrashing
+    const targetBytes = isThrashing
       ? Math.max(pullBytes, Math.min(FIRST_RUN_BYTES, share / THRASHING_GROUPS))
       : Math.max(FIRST_RUN_BYTES, 2 * bytes)
-    const runBytes = Math.min(limit, wanted)
+    const runBytes = Math.min(limit, targetBytes)
     const [, until] = directory.blocksOf(key)
     let next = block.number + 1
     while (next < until && this.#objects.has(directory, next))
