@@ -42,6 +42,7 @@ class Fixture {
             tagsCode: 0
           })),
         messageOfSize: async () => null,
+        preload: async () => {},
         messageAt: async (at: number) =>
           this.damaged.has(at) ? null : waitingMessage('SCHEDULE_TOPIC_XXXX', `m${at - 1_000}`)
       },
