@@ -50,11 +50,20 @@ export interface SavedJobs {
   series: { system: string; isBulk: boolean; tookMs: number[] }[]
 }
 
+/** The p99 from producer to consumer at 200 messages a second (`quietMs`), and at 1 000. */
+export interface BacklogDay {
+  quietMs: number
+  aloneMs: number
+  /** While ten services catch up, at `catchUpRate` messages a second. */
+  besideMs: number
+  catchUpRate: number
+}
+
 /** The file of `scenarios/backlog.ts --json`. `rates` are by reader, a second. */
 export interface SavedBacklog {
   machine: string
   messages: number
-  runs: { system: string; rates: Record<string, number>; failedSends: number }[]
+  runs: { system: string; rates: Record<string, number>; failedSends: number; day: BacklogDay }[]
 }
 
 export function saved({ rows, cases, ...rest }: Result): Saved {

@@ -12,11 +12,13 @@ import { parseArgs } from 'node:util'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { LedgerMq } from '../clusters/ledgermq.ts'
 import { onCloudDisks } from '../harness/cloudDisk.ts'
+import { SERVICE_SHAPE } from '../harness/options.ts'
 import { evictFiles, unmapFiles } from '../harness/pageCache.ts'
 import { orderOf } from '../harness/rounds.ts'
 import { BACKLOG_TOPICS, BacklogLoad, type Continues } from '../loads/backlogLoad.ts'
+import { ServiceLoad } from '../loads/serviceLoad.ts'
 import { RocketMq } from '../peers/rocketmq.ts'
-import type { SavedBacklog } from '../report/results.ts'
+import type { BacklogDay, SavedBacklog } from '../report/results.ts'
 import { machine, NO_FAST_FAILURE } from '../rows/table.ts'
 
 const { values } = parseArgs({
@@ -78,6 +80,26 @@ async function rateBesideSends(load: BacklogLoad, reader: Reader): Promise<numbe
   return (await Promise.all([reading, load.fill(() => isReading, 1)]))[0]
 }
 
+/** Measures consumers that are up to date, alone and beside ten services that catch up. */
+async function ordinaryDay(load: BacklogLoad, address: string): Promise<BacklogDay> {
+  const day = new ServiceLoad(createRealPlatform(), address, SERVICE_SHAPE)
+  const p99Ms = async (rate: number): Promise<number> =>
+    (await day.run(rate, 2 * seconds)).consumerP99Ms!
+  try {
+    await day.createTopics()
+    await day.subscribe()
+    await day.run(2_000, 3 * seconds)
+    await load.catchUp({ services: 10 }, () => true)
+    const alone = await p99Ms(1_000)
+    const catchUp: Reader = (_, go) =>
+      load.catchUp({ services: 10, repeats: true, rate: 20_000 }, go)
+    const [beside, rate] = await Promise.all([p99Ms(1_000), rateOf(load, catchUp, 2 * seconds)])
+    return { aloneMs: alone, besideMs: beside, catchUpRate: rate, quietMs: await p99Ms(200) }
+  } finally {
+    day.close()
+  }
+}
+
 async function measure(system: LedgerMq | RocketMq): Promise<SavedBacklog['runs'][number]> {
   const { address, leaderPid, followerPids } = await system.target()
   const pids = [leaderPid, ...followerPids]
@@ -114,7 +136,9 @@ async function measure(system: LedgerMq | RocketMq): Promise<SavedBacklog['runs'
       record(`${name}, from a cloud disk`, await onCloud(reader))
     }
     console.log(`| ${system.name} | failed sends on a cloud disk | ${load.failedSends} |`)
-    return { system: system.name, rates, failedSends: load.failedSends }
+    const day = await ordinaryDay(load, address)
+    console.log(`| ${system.name} | an ordinary day | ${JSON.stringify(day)} |`)
+    return { system: system.name, day, rates, failedSends: load.failedSends }
   } finally {
     load.close()
   }
