@@ -40,8 +40,8 @@ const tiers = (): Suite[] => [
     results: 'folder',
     cores: 'all',
     steps: [
-      commit(9),
-      night(15, '', {
+      commit(17),
+      night(22, '', {
         env: {
           RAFT_CORE_RUNS: '1500',
           CRASH_SEEDS: '20',
@@ -73,10 +73,10 @@ const SIMULATIONS: Suite[] = [
     cores: 'spare',
     steps: [
       // With --first, a batch does not count the rules, which saves a quarter of its time.
-      commit(1.5, '--seeds 1..8 --first'),
-      commit(1, '--seeds 2000000001..2000000002 --first'),
+      commit(1, '--seeds 1..4 --first'),
+      night(1, '--seeds 2000000001..2000000002 --first'),
       commit(0.5, '--seeds 1..2 --with bucket --first'),
-      night(4, '--seeds 9..24'),
+      night(5, '--seeds 5..24'),
       night(2, '--seeds 10000001..10000008'),
       night(3, '--seeds 1500000001..1500000008'),
       night(3, '--seeds 2000000003..2000000008'),
@@ -98,7 +98,7 @@ const SIMULATIONS: Suite[] = [
     after: 'order by key',
     command: program('sim/keyOrder/main'),
     cores: 'spare',
-    steps: [commit(0.5, '1..500'), night(2, '501..2000')]
+    steps: [night(2.5, '1..2000')]
   },
   {
     name: 'sim-forks',
@@ -106,7 +106,7 @@ const SIMULATIONS: Suite[] = [
     after: 'src/store/epochs, consumer offsets',
     command: program('sim/forks/main'),
     cores: 'spare',
-    steps: [commit(1, '1..10'), night(3, '11..40')]
+    steps: [night(4, '1..40')]
   },
   {
     name: 'exhaustive',
@@ -115,7 +115,7 @@ const SIMULATIONS: Suite[] = [
     command: program('exhaustive/main'),
     results: 'output',
     cores: 'spare',
-    steps: [commit(0.5, '--quick'), night(10, '--verify-keys')]
+    steps: [night(10, '--verify-keys')]
   },
   {
     name: 'search',
@@ -157,7 +157,7 @@ const SIMULATIONS: Suite[] = [
     after: 'src/broker, consumers',
     command: `env TZ=UTC ${program('model/main')}`,
     cores: 1,
-    steps: [night(5, '--seeds 26..120')]
+    steps: [night(5, '--seeds 6..120')]
   },
   {
     name: 'combinations',
@@ -270,7 +270,7 @@ const COMPATIBILITY: Suite[] = [
     needs: JAVA,
     results: 'output',
     cores: 1,
-    steps: [commit(1.5, '--release 5.5.1 --seeds 1..20 --steps 100'), night(10)]
+    steps: [night(1.5, '--release 5.5.1 --seeds 1..20 --steps 100'), night(10)]
   },
   {
     name: 'migration',
@@ -425,7 +425,7 @@ const DOCUMENTS: Suite[] = [
     results: 'output',
     cores: 0.5,
     isIsolated: true,
-    steps: [commit(6)]
+    steps: [night(6)]
   },
   {
     name: 'postgres',
@@ -435,7 +435,7 @@ const DOCUMENTS: Suite[] = [
     needs: ['postgres'],
     results: 'output',
     cores: 0.5,
-    steps: [commit(1)]
+    steps: [night(1)]
   }
 ]
 
@@ -460,7 +460,7 @@ const RELEASE: Suite[] = [
     results: 'output',
     cores: 1.5,
     isIsolated: true,
-    steps: [commit(4), night(3, '--plain')]
+    steps: [night(5), night(3, '--plain')]
   },
   {
     name: 'packages',
@@ -512,13 +512,20 @@ const RELEASE: Suite[] = [
     steps: [release(10)]
   },
   {
-    name: 'speed',
-    checks:
-      "calls, requests and log writes for a message; throughput, relative to this machine's capacity",
+    name: 'counts',
+    checks: 'calls, requests, log writes and bytes read for a message',
     after: 'a hot path',
-    command: 'node build/bench/counts/main.js && node build/bench/run.js --guard',
-    cores: 'all',
+    command: 'node build/bench/counts/main.js',
+    cores: 'spare',
     steps: [commit(1.5)]
+  },
+  {
+    name: 'speed',
+    checks: "throughput, relative to this machine's capacity",
+    after: 'a hot path',
+    command: 'node build/bench/run.js --guard',
+    cores: 'all',
+    steps: [night(1.5)]
   }
 ]
 

@@ -9,7 +9,7 @@ import { run, type Step, scenarioOf } from './run.ts'
 t.setTimeout(600_000)
 
 t.test('random scenarios of all features agree with the reference model', async t => {
-  for (let seed = 1; seed <= sized(2, 25); seed++) {
+  for (let seed = 1; seed <= sized(2, 5); seed++) {
     const { violation } = await run(scenarioOf(seed))
     t.equal(violation, null, `scripts/suite.sh model --seed ${seed}`)
   }
