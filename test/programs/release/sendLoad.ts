@@ -53,12 +53,17 @@ export class SendLoad {
   }
 }
 
-/** Resolves to the bodies in all queues of a topic. */
-export async function storedBodies(nameServers: string, topic: string): Promise<string[]> {
+/** Resolves to the bodies in all queues of a topic, or in those of one broker group. */
+export async function storedBodies(
+  nameServers: string,
+  topic: string,
+  brokerName?: string
+): Promise<string[]> {
   const reader = new QueueReader({ nameServers, ...asApplication, group: 'auditors' })
   await reader.start()
   const bodies: string[] = []
-  for (const queue of await reader.queues(topic))
+  const queues = await reader.queues(topic)
+  for (const queue of queues.filter(each => each.brokerName === (brokerName ?? each.brokerName)))
     for (let offset = 0, end = await reader.maxOffset(queue); offset < end; ) {
       const { messages, nextOffset } = await reader.fetch(queue, offset)
       bodies.push(...messages.map(({ body }) => body.toString()))
