@@ -414,7 +414,7 @@ const DOCUMENTS: Suite[] = [
     needs: ['mosquitto_pub'],
     results: 'output',
     cores: 0.5,
-    steps: [commit(3)]
+    steps: [night(6)]
   },
   {
     name: 'operating',
@@ -460,7 +460,7 @@ const RELEASE: Suite[] = [
     results: 'output',
     cores: 1.5,
     isIsolated: true,
-    steps: [night(5), night(3, '--plain')]
+    steps: [night(8), night(3, '--plain')]
   },
   {
     name: 'packages',
