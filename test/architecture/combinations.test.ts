@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (takes seconds)
 /** Keeps the table of test/programs/combinations complete when a kind of topic or a command is added. */
 import t from 'tap'
 import { COMMANDS as TOOL_COMMANDS } from '../../src/admin/index.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 import t from 'tap'
 import { LOADS, parseOptions } from '../../bench/harness/options.ts'
 import type { Report } from '../../bench/loads/window.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 import { copyFileSync, renameSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

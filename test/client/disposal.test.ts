@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 import t from 'tap'
 import { connect, PushConsumer } from '../../src/client/index.ts'
 import { Collector, startCluster } from './cluster.ts'

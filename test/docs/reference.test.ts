@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 import { readFileSync } from 'node:fs'
 import t from 'tap'
 import { serving, startBroker } from '../broker/helpers.ts'

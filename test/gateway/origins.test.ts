@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 import t from 'tap'
 import { type ClientInstance, readReceived, tagSubscription } from '../../src/client/parts.ts'
 import {

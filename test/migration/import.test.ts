@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 /** Stores of the running original (4.9.7, 5.3.3), imported, and read as ours. */
 import {
   cpSync,

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (takes seconds)
 /** Where `importStore` finds the log of a RocketMQ broker. */
 import {
   appendFileSync,

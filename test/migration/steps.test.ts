@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (takes seconds)
 import { readdirSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'

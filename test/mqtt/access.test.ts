@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 
 import { createHmac } from 'node:crypto'
 import type { IConnectPacket } from 'mqtt-packet'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 import { connect as connectTls } from 'node:tls'
 import t, { type Test } from 'tap'
 import { createWebSocketStream, WebSocket } from 'ws'

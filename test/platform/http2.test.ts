@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 import { once } from 'node:events'
 import { connect } from 'node:http2'
 import { connect as connectSocket, type Socket } from 'node:net'

@@ -1,4 +1,4 @@
-// tier: default; needs: disk
+// tier: thorough (takes seconds); needs: disk
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, rmSync } from 'node:fs'

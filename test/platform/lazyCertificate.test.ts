@@ -1,4 +1,4 @@
-// tier: default; needs: own-process
+// tier: thorough (takes seconds); needs: own-process
 // A file of its own: no other test may load the certificate library into this process.
 import crypto from 'node:crypto'
 import { once } from 'node:events'

@@ -1,4 +1,4 @@
-// tier: default; needs: own-process, disk
+// tier: thorough (takes seconds); needs: own-process, disk
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { status } from '@grpc/grpc-js'

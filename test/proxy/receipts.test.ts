@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 import t from 'tap'
 import { Producer } from '../../src/client/index.ts'
 import type { Clock, Timer } from '../../src/platform/index.ts'

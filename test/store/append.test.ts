@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (takes seconds)
 import t from 'tap'
 import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
 import { decodeStoredMessage } from '../../src/protocol/index.ts'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (takes seconds)
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 /** Segments in log order and sorted ones, in a group. */
 import t from 'tap'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'

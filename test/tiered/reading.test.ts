@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 import t from 'tap'
 import { messagesOf, pull } from '../store/helpers.ts'
 import { A_SEGMENT, byKey, names, onCluster, readAll, startAtLevel3 } from './onCluster.ts'

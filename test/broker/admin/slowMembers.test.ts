@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (takes seconds)
 /** `mqadmin check`, `raftStatus` and the metrics name the slow part of a group, with its figure. */
 import t, { type Test } from 'tap'
 import { runMqadmin } from '../../../src/admin/index.ts'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (takes seconds)
 import t from 'tap'
 import { decodeStoredMessages, RequestCode, ResponseCode } from '../../../src/protocol/index.ts'
 import { queryByTag } from '../../../src/store/index.ts'

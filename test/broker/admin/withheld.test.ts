@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (takes seconds)
 /** `ledgermq_messages_withheld_total`. */
 import t from 'tap'
 import { RequestCode } from '../../../src/protocol/index.ts'

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: thorough (takes seconds)
 import t from 'tap'
 import { PendingIndex } from '../../../src/broker/admin/tracking/pendingIndex.ts'
 import { Backpressure } from '../../../src/broker/core/quotas/backpressure.ts'

@@ -1,4 +1,4 @@
-// tier: default
+// tier: thorough (takes seconds)
 import t, { type Test } from 'tap'
 import {
   ENTRY_HEADER_BYTES,
