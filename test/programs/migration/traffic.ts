@@ -1,5 +1,6 @@
 /** Applications that keep running during a migration, with an ordinary account. */
 import { setTimeout as pause } from 'node:timers/promises'
+import { SLOW_MS } from '../../../src/client/cluster/leaderWatch.ts'
 import { Producer, PushConsumer } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { until } from '../operating/machines.ts'
@@ -30,11 +31,14 @@ export class Traffic {
   /** Reasons of the sends that have failed. */
   readonly failures: string[] = []
   readonly acknowledged = new Set<number>()
-  /** Numbers of the messages that were delivered again. */
+  /** Numbers of the messages that were delivered again, except for copies that a retry stored. */
   readonly repeated: number[] = []
   /** Duration of the slowest send since `busy` was last called, ms. */
   slowestMs = 0
-  readonly #received = new Set<number>()
+  /** The queue and offset of each number's last delivery. */
+  readonly #received = new Map<number, string>()
+  /** Sends that were pending long enough for the producer to retry them. */
+  readonly #slow = new Set<number>()
   readonly #producer = new Producer({ ...CLIENT, group: 'TrafficProducer' })
   #consumer: PushConsumer | null = null
   /** Due times of the acknowledged timer messages, which are also their bodies. */
@@ -59,10 +63,13 @@ export class Traffic {
       consumeFrom: 'first',
       rebalanceIntervalMs: 2_000,
       listener: messages => {
-        for (const { body } of messages) {
+        for (const { body, queue, queueOffset } of messages) {
           const number = Number(String(body))
-          if (this.#received.has(number)) this.repeated.push(number)
-          this.#received.add(number)
+          const [earlier, stored] = [this.#received.get(number), `${queue.queueId}/${queueOffset}`]
+          // RocketMQ does not recognize a retry, and stores it too.
+          const isRetry = earlier !== stored && this.#slow.has(number)
+          if (earlier !== undefined && !isRetry) this.repeated.push(number)
+          this.#received.set(number, stored)
         }
       }
     })
@@ -138,10 +145,12 @@ export class Traffic {
   async #send(): Promise<void> {
     for (let number = 0; this.#isSending; number++) {
       const beganMs = performance.now()
+      const slow = setTimeout(() => this.#slow.add(number), SLOW_MS)
       await this.#producer.send({ topic: TRAFFIC, body: String(number) }).then(
         () => this.acknowledged.add(number),
         (error: Error) => this.failures.push(error.message)
       )
+      clearTimeout(slow)
       this.slowestMs = Math.max(this.slowestMs, Math.round(performance.now() - beganMs))
       await pause(this.#isBusy ? BUSY_PAUSE_MS : PAUSE_MS)
     }
