@@ -40,7 +40,7 @@ const tiers = (): Suite[] => [
     results: 'folder',
     cores: 'all',
     steps: [
-      commit(17),
+      commit(19),
       night(22, '', {
         env: {
           RAFT_CORE_RUNS: '1500',
@@ -305,7 +305,7 @@ const COMPATIBILITY: Suite[] = [
     isIsolated: true,
     steps: [
       // gRPC's simple consumer waits 5 s at each queue of a group that has no messages.
-      commit(2.5, '--only kill --clients java5,go,grpc --slack 30000'),
+      commit(3, '--only kill --clients java5,go,grpc --slack 30000'),
       // With TLS, the goals allow for a pull that times out. Here they do not.
       commit(1.5, '--plain --only kill --clients java5,go --slack 17000'),
       night(
