@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import type { Report } from '../../bench/loads/window.ts'
 import { median, medianOf, ratio } from '../../bench/report/figures.ts'
 import { kindMedian } from '../../bench/report/kindFigures.ts'
-import type { Saved, SavedJobs } from '../../bench/report/results.ts'
+import type { Saved, SavedBacklog, SavedJobs } from '../../bench/report/results.ts'
 import { type ServiceSeries, serviceMedian } from '../../bench/report/serviceFigures.ts'
 import { generatedPage } from '../programs/interop/results.ts'
 import { code, table } from './markdown.ts'
@@ -138,6 +138,17 @@ function jobTimes(isBulk: boolean): [number, number] {
   return series.map(({ tookMs }) => median(tookMs)) as [number, number]
 }
 
+function backlogTable(): string {
+  const { runs } = json<SavedBacklog>('bench/results/backlog.json')
+  const rows = Object.keys(runs[0]!.rates).map(reader => {
+    const [own, other] = ['LedgerMQ', 'RocketMQ'].map(system =>
+      median(runs.filter(each => each.system.startsWith(system)).map(({ rates }) => rates[reader]!))
+    ) as [number, number]
+    return [reader, whole(own), whole(other), lost(rounded(own / other), own < other)]
+  })
+  return table(['reader, a second', 'LedgerMQ', 'RocketMQ', 'ratio'], rows)
+}
+
 function jobsTable(): string {
   const rows = [false, true].map(isBulk => {
     const [own, other] = jobTimes(isBulk)
@@ -216,6 +227,7 @@ const TABLES: Readonly<Record<string, () => string>> = {
   async: () => latencyTable('rocketmq5-async'),
   throughput: throughputTable,
   node: nodeTable,
+  backlog: backlogTable,
   jobs: jobsTable,
   kinds: kindsTable,
   sizing: sizingTable,
