@@ -4,7 +4,8 @@ import {
   type Logger,
   memberTlsSettings,
   type Platform,
-  reasonOf
+  reasonOf,
+  withMemoryBudget
 } from '../platform/index.ts'
 import { encodeHost, hostText } from '../protocol/index.ts'
 import { isDiverged, type RaftOptions, type RaftTimings } from '../raft/index.ts'
@@ -56,10 +57,11 @@ const VIP_PORT_OFFSET = 2
  */
 export async function openBroker(
   config: LiveConfig,
-  platform: Platform,
+  machine: Platform,
   logger: Logger,
   options: BrokerOptions = {}
 ): Promise<Broker> {
+  const platform = withMemoryBudget(machine, 'broker')
   reportKeys(config, logger)
   const { settings, values } = config
   const migrates = settings.rocketmqMasters.length > 0

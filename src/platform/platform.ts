@@ -3,6 +3,7 @@ import { type Blocks, ReusedBlocks } from './collections/blocks.ts'
 import type { Disk } from './disk.ts'
 import type { Host } from './host.ts'
 import type { Logger } from './logger.ts'
+import { MemoryBudget, type ServerKind } from './memory/memoryBudget.ts'
 import type { Network } from './network.ts'
 import type { Random } from './random.ts'
 import { backgroundClock, realClock } from './real/realClock.ts'
@@ -12,6 +13,9 @@ import { createRealNetwork } from './real/realNetwork.ts'
 import { realRandom } from './real/realRandom.ts'
 import type { TlsSettings } from './tls/tls.ts'
 
+/** Budget of tools and clients. They never inspect the host, which needs a permission in Deno. */
+const DEFAULT_MEMORY_BYTES = 2 ** 31
+
 /** Access to everything outside of the program. */
 export interface Platform {
   clock: Clock
@@ -20,6 +24,7 @@ export interface Platform {
   network: Network
   host: Host
   blocks: Blocks
+  memory: MemoryBudget
   /** TLS settings of `network` for RocketMQ's clients, if they are not the defaults. */
   tls?: TlsSettings | undefined
 }
@@ -36,8 +41,18 @@ export function createRealPlatform(tls?: TlsSettings, logger?: Logger): Platform
     network: createRealNetwork(tls, logger),
     host: realHost,
     blocks: new ReusedBlocks(),
+    memory: new MemoryBudget('broker', DEFAULT_MEMORY_BYTES),
     tls
   }
+}
+
+/** Returns the platform with a new budget for one server; by default, of all the host's memory. */
+export function withMemoryBudget(
+  platform: Platform,
+  kind: ServerKind,
+  totalBytes = platform.host.memoryBytes()
+): Platform {
+  return { ...platform, memory: new MemoryBudget(kind, totalBytes) }
 }
 
 /** Creates a real platform whose timers, ports and connections do not keep the process alive. */

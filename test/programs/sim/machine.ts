@@ -1,9 +1,17 @@
-import type { Clock, Disk, Platform, Timer } from '../../../src/platform/index.ts'
+import {
+  type Clock,
+  type Disk,
+  MemoryBudget,
+  type Platform,
+  type Timer
+} from '../../../src/platform/index.ts'
 import { MemoryDisk, type Unsynced } from '../../helpers/memoryDisk.ts'
 import { spoiltBlocks } from '../../helpers/poisonedBlocks.ts'
 import type { SeededRandom } from '../../helpers/seededRandom.ts'
 import type { Owner, Scheduler, SimEvent } from './scheduler.ts'
 import { StateDisk } from './stateDisk.ts'
+
+const MEMORY_BYTES = 2 ** 32
 
 /** Shorter timers do not exist in Node.js. */
 const TIMER_MIN_MS = 1
@@ -197,12 +205,13 @@ export class SimProcess implements Owner {
       clock: new SimClock(this),
       random: machine.random.fork(this.name),
       blocks: spoiltBlocks(),
+      memory: new MemoryBudget('broker', MEMORY_BYTES),
       disk,
       network: network(this),
       host: {
         name: () => machine.name,
         bootId: () => Promise.resolve(machine.bootId),
-        memoryBytes: () => 4_294_967_296,
+        memoryBytes: () => MEMORY_BYTES,
         busyMs: () => 0,
         openFilesMax: () => 2_048
       }

@@ -8,7 +8,7 @@ import type {
   Socket,
   Timer
 } from '../../../src/platform/index.ts'
-import { directoryBytes } from '../../../src/platform/index.ts'
+import { directoryBytes, MemoryBudget } from '../../../src/platform/index.ts'
 import { spoiltBlocks } from '../../helpers/poisonedBlocks.ts'
 
 const never = new Promise<never>(() => {})
@@ -30,6 +30,7 @@ export class Mortal implements Platform {
   readonly random: Platform['random']
   readonly host: Platform['host']
   readonly blocks: Platform['blocks'] = spoiltBlocks()
+  readonly memory = new MemoryBudget('broker', 2 ** 32)
   /**
    * Called before each write and sync: waits for the result, and fails with it unless it is null.
    */

@@ -1,0 +1,38 @@
+import { FairSemaphore } from '../time/fairSemaphore.ts'
+
+/**
+ * A named part of a `MemoryBudget`. Its permits are bytes: acquire them before allocating, and
+ * release them when the memory is unreachable.
+ */
+export class MemoryShare extends FairSemaphore {
+  readonly #gauges = new Set<() => number>()
+
+  /** Bytes that are acquired or tracked. */
+  get usedBytes(): number {
+    let bytes = this.permits - this.available
+    for (const gauge of this.#gauges) bytes += gauge()
+    return bytes
+  }
+
+  get limitBytes(): number {
+    return this.permits
+  }
+
+  /**
+   * Returns whether a client that holds `heldBytes` of this share may get more. It may hold as much
+   * as is free, so n stalled clients leave 1/(n + 1) to the others (Choudhury and Hahne's dynamic
+   * threshold).
+   */
+  admits(heldBytes: number): boolean {
+    return heldBytes < this.available
+  }
+
+  /**
+   * Includes memory in `usedBytes` whose owner counts and limits it, as a cache does. That takes
+   * no permits. Returns the function that ends the tracking.
+   */
+  track(bytes: () => number): () => void {
+    this.#gauges.add(bytes)
+    return () => void this.#gauges.delete(bytes)
+  }
+}
