@@ -12,7 +12,14 @@ import {
   ReadingOrigin,
   type SubscriptionStart
 } from '../gateway/index.ts'
-import { endOfTick, type Listener, reasonOf, type Socket, type Timer } from '../platform/index.ts'
+import {
+  endOfTick,
+  type Listener,
+  reasonOf,
+  type Socket,
+  type Timer,
+  withMemoryBudget
+} from '../platform/index.ts'
 import { popRetryTopics } from '../protocol/index.ts'
 import { Access, OVER_QUOTA, UNAUTHORIZED } from './access.ts'
 import { queueGroup, TEMPORARY_TOPIC } from './addresses.ts'
@@ -87,8 +94,8 @@ export class AmqpGateway {
   #stopping: Promise<void> | null = null
 
   constructor(options: AmqpGatewayOptions) {
-    this.#options = options
-    this.#engine = new Engine(options, TEMPORARY_TOPIC)
+    this.#options = { ...options, platform: withMemoryBudget(options.platform, 'gateway') }
+    this.#engine = new Engine(this.#options, TEMPORARY_TOPIC)
   }
 
   /** Port in use, also if 0 was configured. Throws before `start()`. */

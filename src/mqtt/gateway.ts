@@ -12,7 +12,8 @@ import {
   reasonOf,
   type Socket,
   type Timer,
-  type TlsSettings
+  type TlsSettings,
+  withMemoryBudget
 } from '../platform/index.ts'
 import { Access } from './access.ts'
 import { MqttConnection, OutputFlusher } from './connection.ts'
@@ -68,9 +69,9 @@ export class MqttGateway {
   }
 
   constructor(options: MqttGatewayOptions) {
-    this.#options = options
+    this.#options = { ...options, platform: withMemoryBudget(options.platform, 'gateway') }
     const { platform, settings } = options
-    this.#engine = new Engine(options, GATEWAY_TOPIC)
+    this.#engine = new Engine(this.#options, GATEWAY_TOPIC)
     this.#reader = new PacketReader(settings.packetBytesMax)
     this.#outputs = new OutputFlusher(platform.clock)
   }
