@@ -56,8 +56,10 @@ fi
 export UV_THREADPOOL_SIZE="${UV_THREADPOOL_SIZE:-8}"
 # With glibc's eight arenas for each core, freed memory stays with the process: 680 instead of 500 bytes for a lite topic.
 export MALLOC_ARENA_MAX="${MALLOC_ARENA_MAX:-2}"
+# shellcheck source=bin/heap-options.sh
+. "$here/heap-options.sh"
 # shellcheck disable=SC2086 # several options in one variable, as in JAVA_OPT
-set -- node --max-semi-space-size=32 ${LEDGERMQ_NODE_OPTIONS:-} "$program" "$@"
+set -- node $heap_options ${LEDGERMQ_NODE_OPTIONS:-} "$program" "$@"
 if [ "$name" = mqbroker ]; then
   # A parent that holds the broker's ports; the options are to keep it small.
   set -- node --max-semi-space-size=1 --v8-pool-size=1 "$root/build/launch/supervisor.js" "$@"

@@ -91,7 +91,7 @@ export async function openBroker(
     secondPort:
       settings.listenPort > VIP_PORT_OFFSET ? settings.listenPort - VIP_PORT_OFFSET : undefined,
     supervised: true,
-    limits: { ...serverLimitsOn(platform.host), idleMs: settings.idleMs }
+    limits: { ...serverLimitsOn(platform), idleMs: settings.idleMs }
   })
   try {
     // The client port is advertised to the peers, so a port chosen by the system must be known

@@ -1,12 +1,12 @@
 import { Command } from 'commander'
 import { type Broker, IMPORTANT_KEYS, openBroker, shownValue } from '../broker/index.ts'
 import {
-  allowGarbage,
   findSupervisor,
   OwnPorts,
   RESTART_STATUS,
   releaseExecutablePagesLater,
   restrictToOwner,
+  type ServerKind,
   useReadThreads
 } from '../platform/index.ts'
 import type { ProxyServer } from '../proxy/index.ts'
@@ -16,6 +16,7 @@ import { openLogging, readEnvironment, serverPlatform } from './startup/environm
 import { exemptMembers } from './startup/exemptMembers.ts'
 import { reportFallbackBrokers } from './startup/fallbackBrokers.ts'
 import { main, STOP_LIMIT_MS, serve } from './startup/lifetime.ts'
+import { manageMemory, withMemoryPart } from './startup/memory.ts'
 import { startMetrics } from './startup/metricsStart.ts'
 import { startProbes } from './startup/probeStart.ts'
 import { programOptions } from './startup/programOptions.ts'
@@ -24,10 +25,6 @@ import { assertPortsFree, recordSettingOrigin } from './startup/settingOrigins.t
 /** RocketMQ's exit statuses: -3 for a rejected start, -1 for a later failure. */
 const START_FAILED = 253
 const FATAL_ERROR = 255
-/**
- * Garbage allowed between collections, which avoids pauses; a broker's memory stays below 600 MB.
- */
-const GARBAGE_BYTES = 192 * 1024 * 1024
 
 interface Options {
   configFile?: string
@@ -54,7 +51,8 @@ await main(async () => {
   const environment = readEnvironment()
   const logging = openLogging(environment)
   const logger = logging.logger('broker')
-  const machine = await serverPlatform(logger)
+  const servers: ServerKind[] = options.enableProxy === true ? ['broker', 'proxy'] : ['broker']
+  const machine = withMemoryPart(await serverPlatform(logger), 'broker', servers)
   await useReadThreads(new URL('./readThread.js', import.meta.url), logger)
   const ownPorts = new OwnPorts()
   const platform =
@@ -76,7 +74,7 @@ await main(async () => {
     for (const key of IMPORTANT_KEYS) console.log(`${key}=${config.values[key]}`)
     return
   }
-  allowGarbage(GARBAGE_BYTES)
+  manageMemory(platform.host, servers, logger)
   releaseExecutablePagesLater()
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async fail => {
@@ -97,7 +95,7 @@ await main(async () => {
       }
       const { openProxy } = await import('./startup/proxyStart.ts')
       const proxyLogger = logging.logger('proxy')
-      proxy = await openProxy(start, platform, proxyLogger)
+      proxy = await openProxy(start, withMemoryPart(platform, 'proxy', servers), proxyLogger)
       logs.push(proxyLogger)
     }
     recordSettingOrigin('storePathRootDir', settings.rootDirectory)

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { initialUsers, OperatorsGate } from '../access/index.ts'
-import { reasonOf, useReadThreads } from '../platform/index.ts'
+import { reasonOf, useReadThreads, withMemoryBudget } from '../platform/index.ts'
 import {
   ConfigError,
   type KeySpec,
@@ -19,6 +19,7 @@ import { BrokerContainer } from './container/brokerContainer.ts'
 import { openBrokerConfig } from './startup/brokerConfig.ts'
 import { openLogging, readEnvironment, serverPlatform } from './startup/environment.ts'
 import { main, serve } from './startup/lifetime.ts'
+import { processMemoryBytes } from './startup/memory.ts'
 import { programOptions } from './startup/programOptions.ts'
 import { recordSettingOrigin } from './startup/settingOrigins.ts'
 
@@ -27,6 +28,8 @@ const START_FAILED = 253
 const LISTEN_PORT = 10_811
 /** Timeout for a graceful stop of all brokers, ms: a leader's is 35 s. */
 const STOP_LIMIT_MS = 60_000
+/** Memory of this process. The rest is for its brokers. */
+const OWN_MEMORY_BYTES = 64 * 1024 * 1024
 
 /** Keys of `BrokerContainerConfig` and `NettyServerConfig`. */
 const KEYS = new Map<string, KeySpec>(
@@ -69,7 +72,10 @@ await main(async () => {
   const configured = (name: string): string | undefined => values.get(name)?.toString() || undefined
   const nameServers = options.namesrvAddr ?? configured('namesrvAddr') ?? environment.namesrvAddress
   const port = Number(values.get('listenPort') ?? LISTEN_PORT)
-  const files = options.brokerConfigFiles ?? configured('brokerConfigPaths') ?? ''
+  const files = (options.brokerConfigFiles ?? configured('brokerConfigPaths') ?? '')
+    .split(':')
+    .map(file => file.trim())
+    .filter(file => file !== '')
   const host = configured('bindAddress')
   const problems: string[] = []
   const accounts = {
@@ -93,6 +99,8 @@ await main(async () => {
       home: process.env['LEDGERMQ_HOME'] ?? environment.rocketmqHome,
       logDirectory: environment.logDirectory,
       nameServers,
+      memoryBytes: processMemoryBytes(platform.host) - OWN_MEMORY_BYTES,
+      initialBrokers: files.length,
       readConfig: file => openBrokerConfig(file, undefined, environment, platform)
     })
     recordSettingOrigin('listenPort', port)
@@ -103,7 +111,7 @@ await main(async () => {
       host,
       port,
       secondPort: undefined,
-      limits: serverLimitsOn(platform.host)
+      limits: serverLimitsOn(withMemoryBudget(platform, 'nameServer', OWN_MEMORY_BYTES))
     })
     server.handle(RequestCode.ADD_BROKER, (request, connection) =>
       gate.pass(request, connection, () =>
@@ -125,13 +133,7 @@ await main(async () => {
     await server.start()
     try {
       // Members of one group may wait for each other.
-      await Promise.all(
-        files
-          .split(':')
-          .map(file => file.trim())
-          .filter(file => file !== '')
-          .map(file => container.add(file))
-      )
+      await Promise.all(files.map(file => container.add(file)))
     } catch (error) {
       await container.stop()
       throw error

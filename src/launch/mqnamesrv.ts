@@ -3,6 +3,7 @@ import { NameServer, NamesrvConfig } from '../namesrv/index.ts'
 import { parsePropertiesFile } from '../protocol/index.ts'
 import { openLogging, readEnvironment, serverPlatform } from './startup/environment.ts'
 import { main, serve } from './startup/lifetime.ts'
+import { manageMemory, withMemoryPart } from './startup/memory.ts'
 import { programOptions } from './startup/programOptions.ts'
 import { recordSettingOrigin } from './startup/settingOrigins.ts'
 
@@ -27,7 +28,7 @@ await main(async () => {
   const environment = readEnvironment()
   const logging = openLogging(environment)
   const logger = logging.logger('namesrv')
-  const platform = await serverPlatform(logger)
+  const platform = withMemoryPart(await serverPlatform(logger), 'nameServer')
   let entries: ReadonlyMap<string, string> = new Map()
   if (options.configFile !== undefined) {
     entries = parsePropertiesFile(await platform.disk.readFile(options.configFile)).entries
@@ -42,6 +43,7 @@ await main(async () => {
     for (const [key, value] of config.shownEntries()) console.log(`${key}=${value}`)
     return
   }
+  manageMemory(platform.host, ['nameServer'], logger)
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {
     const server = new NameServer(config, platform, logger, logging.lineFiles('audit-namesrv'))

@@ -1,15 +1,14 @@
 import process from 'node:process'
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { allowGarbage, createRealPlatform } from '../platform/index.ts'
+import { createRealPlatform } from '../platform/index.ts'
 import { openLogging, readEnvironment, serverPlatform } from './startup/environment.ts'
 import { main, serve } from './startup/lifetime.ts'
+import { manageMemory, withMemoryPart } from './startup/memory.ts'
 import { programOptions } from './startup/programOptions.ts'
 import { modeOfFile, openProxy } from './startup/proxyStart.ts'
 
 /** RocketMQ's exit status for a failed start, -1. */
 const START_FAILED = 255
-/** Garbage allowed to accumulate before a full collection. */
-const GARBAGE_BYTES = 64 * 1024 * 1024
 
 interface Options {
   proxyConfigPath?: string
@@ -44,10 +43,10 @@ await main(async () => {
     await import('./mqbroker.ts')
     return
   }
-  allowGarbage(GARBAGE_BYTES)
   const logging = openLogging(environment)
   const logger = logging.logger('proxy')
-  const platform = await serverPlatform(logger)
+  const platform = withMemoryPart(await serverPlatform(logger), 'proxy')
+  manageMemory(platform.host, ['proxy'], logger)
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async () => {
     const start = {

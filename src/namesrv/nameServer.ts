@@ -1,6 +1,13 @@
 import { dirname } from 'node:path'
 import { type AuditFiles, nameServerRules, OperatorsGate } from '../access/index.ts'
-import { type Logger, Mutex, type Platform, replaceFile, type Timer } from '../platform/index.ts'
+import {
+  type Logger,
+  Mutex,
+  type Platform,
+  replaceFile,
+  type Timer,
+  withMemoryBudget
+} from '../platform/index.ts'
 import {
   RequestCode,
   type RequestName,
@@ -50,7 +57,7 @@ export class NameServer {
       auditFiles
     })
     this.#config = config
-    this.#platform = platform
+    this.#platform = withMemoryBudget(platform, 'nameServer')
     this.#log = logger
     this.#table = new RouteTable({
       deleteMissingTopics: () => config.values.deleteTopicWithBrokerRegistration
@@ -82,7 +89,7 @@ export class NameServer {
       host: config.bindAddress,
       port: config.values.listenPort,
       limits: {
-        ...serverLimitsOn(this.#platform.host),
+        ...serverLimitsOn(this.#platform),
         idleMs: config.values.serverChannelMaxIdleTimeSeconds * 1_000
       }
     })

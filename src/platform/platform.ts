@@ -25,6 +25,8 @@ export interface Platform {
   host: Host
   blocks: Blocks
   memory: MemoryBudget
+  /** Memory for the server that is opened on this platform, if less than the host's. */
+  budgetBytes?: number
   /** TLS settings of `network` for RocketMQ's clients, if they are not the defaults. */
   tls?: TlsSettings | undefined
 }
@@ -46,11 +48,14 @@ export function createRealPlatform(tls?: TlsSettings, logger?: Logger): Platform
   }
 }
 
-/** Returns the platform with a new budget for one server; by default, of all the host's memory. */
+/** Returns the platform with a new budget for one server; by default, of all the memory for it. */
 export function withMemoryBudget(
   platform: Platform,
   kind: ServerKind,
-  totalBytes = platform.host.memoryBytes()
+  totalBytes = Math.min(
+    platform.host.memoryBytes(),
+    platform.budgetBytes ?? Number.POSITIVE_INFINITY
+  )
 ): Platform {
   return { ...platform, memory: new MemoryBudget(kind, totalBytes) }
 }

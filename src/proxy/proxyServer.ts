@@ -69,7 +69,7 @@ export class ProxyServer {
   constructor(options: ProxyServerOptions) {
     const { nameServers, platform, logger, settings } = options
     this.#options = options
-    this.#limits = serverLimitsOn(platform.host)
+    this.#limits = serverLimitsOn(platform)
     const credentials = settings.innerClientAuthenticationCredentials
     const resolved = resolveOptions({ nameServers, platform, logger, ...credentials })
     const backend = new ClientInstance(resolved, { producerGroups: [], consumer: null })

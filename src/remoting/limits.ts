@@ -1,4 +1,4 @@
-import { clientConnectionsMax, type Host } from '../platform/index.ts'
+import { clientConnectionsMax, type Platform } from '../platform/index.ts'
 
 /**
  * Limits of one connection, and of all connections of a server or client.
@@ -65,25 +65,29 @@ export const clientLimits: RemotingLimits = {
   invocationsMax: 65_535
 }
 
-/** Rough cost of a connection: objects here, and buffers in the kernel. */
-const CONNECTION_BYTES = 32 * 1024
+/** Rough cost of a connection here and in the kernel, without its input and output. */
+const CONNECTION_BYTES = 20 * 1024
 
 /**
- * Returns `serverLimits` as far as the machine or container can afford them. Clients get no
+ * Returns `serverLimits` as far as the server's memory budget can afford them. Clients get no
  * descriptors or memory that the server itself needs.
  */
-export function serverLimitsOn(
-  host: Host
-): Pick<RemotingLimits, 'connectionsMax' | 'outputTotalMaxBytes' | 'inputTotalMaxBytes'> {
-  const eighthBytes = Math.floor(host.memoryBytes() / 8)
+export function serverLimitsOn({
+  host,
+  memory
+}: Pick<Platform, 'host' | 'memory'>): Pick<
+  RemotingLimits,
+  'connectionsMax' | 'outputTotalMaxBytes' | 'inputTotalMaxBytes'
+> {
+  const { connections, input, output } = memory.shares
   const { connectionsMax, outputTotalMaxBytes, inputTotalMaxBytes } = serverLimits
   return {
     connectionsMax: Math.min(
       connectionsMax,
       clientConnectionsMax(host),
-      Math.floor(eighthBytes / CONNECTION_BYTES)
+      Math.floor(connections.limitBytes / CONNECTION_BYTES)
     ),
-    outputTotalMaxBytes: Math.min(outputTotalMaxBytes, eighthBytes),
-    inputTotalMaxBytes: Math.min(inputTotalMaxBytes, eighthBytes)
+    outputTotalMaxBytes: Math.min(outputTotalMaxBytes, output.limitBytes),
+    inputTotalMaxBytes: Math.min(inputTotalMaxBytes, input.limitBytes)
   }
 }

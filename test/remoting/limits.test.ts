@@ -2,7 +2,12 @@
 import { once } from 'node:events'
 import net from 'node:net'
 import t from 'tap'
-import { createRealPlatform, QUEUE_FILES_SHARE, silentLogger } from '../../src/platform/index.ts'
+import {
+  createRealPlatform,
+  QUEUE_FILES_SHARE,
+  silentLogger,
+  withMemoryBudget
+} from '../../src/platform/index.ts'
 import { RemotingServer, serverLimitsOn } from '../../src/remoting/index.ts'
 
 const platform = createRealPlatform()
@@ -12,7 +17,7 @@ const GIB = 1024 * MIB
 t.test('clients and consume queues leave descriptors for the rest of the server', async t => {
   for (const files of [1_024, 4_096, 65_536]) {
     const host = { ...platform.host, openFilesMax: () => files, memoryBytes: () => 64 * GIB }
-    const { connectionsMax } = serverLimitsOn(host)
+    const { connectionsMax } = serverLimitsOn(withMemoryBudget({ ...platform, host }, 'broker'))
     t.ok(connectionsMax >= files / 4 || connectionsMax === 20_000, `${connectionsMax} of ${files}`)
     t.ok(files - connectionsMax - files * QUEUE_FILES_SHARE >= 512, `${files}: enough are left`)
   }
@@ -20,10 +25,10 @@ t.test('clients and consume queues leave descriptors for the rest of the server'
 
 t.test('in a small container, client limits are a fraction of its memory', async t => {
   const host = { ...platform.host, openFilesMax: () => 1e6, memoryBytes: () => 512 * MIB }
-  t.same(serverLimitsOn(host), {
-    connectionsMax: 2_048,
-    outputTotalMaxBytes: 64 * MIB,
-    inputTotalMaxBytes: 64 * MIB
+  t.same(serverLimitsOn(withMemoryBudget({ ...platform, host }, 'broker')), {
+    connectionsMax: 2_097,
+    outputTotalMaxBytes: Math.floor(0.06 * 512 * MIB),
+    inputTotalMaxBytes: Math.floor(0.06 * 512 * MIB)
   })
 })
 
@@ -34,7 +39,7 @@ t.test('a connection more than the process can afford is rejected, the others st
     logger: silentLogger,
     host: '127.0.0.1',
     port: 0,
-    limits: serverLimitsOn(host)
+    limits: serverLimitsOn(withMemoryBudget({ ...platform, host }, 'broker'))
   })
   await server.start()
   const sockets: net.Socket[] = []

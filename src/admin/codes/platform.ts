@@ -235,5 +235,17 @@ export const platformCodes: LogCodes = {
     summary: 'A rejection is not sent, because the client would misread it.',
     remedy:
       'The client times out and tries again. If the line repeats while the group has a leader, remove the cause in `reason`.'
+  },
+  LMQ7070: {
+    level: 'warn',
+    summary: 'The server has too little memory, so load can kill it.',
+    remedy:
+      'Raise the limit of its container, `LEDGERMQ_MEMORY_MIB` or `--max-old-space-size`, until `memoryMib` reaches `neededMib`.'
+  },
+  LMQ7071: {
+    level: 'warn',
+    summary: "The memory budgets of a broker container's brokers exceed its memory.",
+    remedy:
+      'List all brokers in `brokerConfigPaths`, and restart the container: it divides its memory among those.'
   }
 }

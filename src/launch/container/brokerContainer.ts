@@ -4,7 +4,9 @@ import { join } from 'node:path'
 import process from 'node:process'
 import type { LiveConfig } from '../../broker/index.ts'
 import type { Logger } from '../../platform/index.ts'
+import { MEMORY_MIB_MIN, MEMORY_VARIABLE } from '../startup/memory.ts'
 
+const MIB = 1024 * 1024
 /** The line with which a broker reports that it is serving. */
 const BOOT_SUCCESS = /boot success/
 
@@ -16,12 +18,17 @@ export interface ContainerOptions {
   readonly logDirectory: string
   /** Name servers for brokers whose files name none; undefined if unknown. */
   readonly nameServers: string | undefined
+  /** Memory of all brokers together. */
+  readonly memoryBytes: number
+  /** Number of brokers that start with the container, and get equal parts of that memory. */
+  readonly initialBrokers: number
   /** Reads a broker's configuration. Rejects with an explanation if it is invalid. */
   readonly readConfig: (file: string) => Promise<LiveConfig>
 }
 
 interface ContainedBroker {
   readonly file: string
+  readonly memoryMib: number
   readonly child: ChildProcess
   readonly ended: Promise<void>
 }
@@ -51,18 +58,20 @@ export class BrokerContainer {
     if (known !== undefined) throw new Error(`${identity} is already running, from ${known.file}`)
     if (this.#isStopping) throw new Error('the container is stopping')
     const { home, logDirectory, nameServers, logger } = this.#options
+    const memoryMib = this.#nextMemoryMib()
     const child = spawn(join(home, 'bin', 'mqbroker'), ['-c', file], {
       // The IPC channel terminates the broker when this process dies.
       stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
       env: {
         ...process.env,
+        [MEMORY_VARIABLE]: String(memoryMib),
         LEDGERMQ_LOG_DIR:
           logDirectory === devNull ? devNull : join(logDirectory, identity.replaceAll(':', '-')),
         ...(nameServers === undefined ? {} : { NAMESRV_ADDR: nameServers })
       }
     })
     const ended = new Promise<void>(resolve => child.once('close', () => resolve()))
-    this.#brokers.set(identity, { file, child, ended })
+    this.#brokers.set(identity, { file, memoryMib, child, ended })
     child.stdout!.pipe(process.stdout, { end: false })
     try {
       await waitUntilServing(child)
@@ -74,8 +83,26 @@ export class BrokerContainer {
       if (!this.#brokers.delete(identity)) return
       logger.error('LMQ7002: Broker exited', { broker: identity, status, signal })
     })
-    logger.info('Broker added', { broker: identity, file })
+    logger.info('Broker added', { broker: identity, file, memoryMib })
     return identity
+  }
+
+  /** Returns an equal part of the memory. The budgets of running brokers cannot shrink. */
+  #nextMemoryMib(): number {
+    const { memoryBytes, initialBrokers, logger } = this.#options
+    const memoryMib = Math.floor(memoryBytes / MIB)
+    const count = Math.max(initialBrokers, this.#brokers.size + 1)
+    const partMib = Math.max(MEMORY_MIB_MIN, Math.floor(memoryMib / count))
+    const budgetsMib = [...this.#brokers.values()].reduce(
+      (sum, each) => sum + each.memoryMib,
+      partMib
+    )
+    if (budgetsMib > memoryMib)
+      logger.warn("LMQ7071: The brokers' memory budgets exceed the container's memory", {
+        budgetsMib,
+        memoryMib
+      })
+    return partMib
   }
 
   /** Stops a broker gracefully. Returns false if there is none of this identity. */

@@ -2,7 +2,6 @@ import { join } from 'node:path'
 import { Command } from 'commander'
 import { isRejection } from '../../client/index.ts'
 import {
-  allowGarbage,
   disableParallelScavenge,
   type Logger,
   type Platform,
@@ -11,12 +10,11 @@ import {
 import { ResponseCode } from '../../protocol/index.ts'
 import { openLogging, readEnvironment, serverPlatform } from './environment.ts'
 import { main, serve } from './lifetime.ts'
+import { manageMemory, withMemoryPart } from './memory.ts'
 import { programOptions } from './programOptions.ts'
 import { assertPortsFree } from './settingOrigins.ts'
 
 const START_FAILED = 255
-/** Garbage allowed to accumulate before a full collection. */
-const GARBAGE_BYTES = 64 * 1024 * 1024
 
 interface Options {
   configFile?: string
@@ -60,12 +58,12 @@ export async function runGateway<Settings extends { namesrvAddr?: string | undef
         .option('-n, --namesrvAddr <addresses>', 'Name servers, separated by ";"')
         .helpOption('-h, --help', 'Print help')
     )
-    allowGarbage(GARBAGE_BYTES)
     disableParallelScavenge()
     const environment = readEnvironment()
     const logging = openLogging(environment)
     const logger = logging.logger(program.protocol.toLowerCase())
-    const platform = await serverPlatform(logger)
+    const platform = withMemoryPart(await serverPlatform(logger), 'gateway')
+    manageMemory(platform.host, ['gateway'], logger)
     const { clock, disk, network } = platform
     const defaultFile = join(environment.rocketmqHome, 'conf', program.file)
     const file = options.configFile ?? ((await disk.exists(defaultFile)) ? defaultFile : null)

@@ -36,7 +36,7 @@ export function disableParallelScavenge(): void {
 /** V8 counts buffers until they are freed, and collects its whole heap at 64 MiB of them. */
 const DROPPED_BYTES_MAX = 32 * 1024 * 1024
 let droppedBytes = 0
-let collect: ((options: { type: 'minor' }) => void) | undefined
+let collect: ((options?: { type: 'minor' }) => void) | undefined
 
 /**
  * Counts short-lived buffers that Node.js has allocated, and frees them with a minor collection.
@@ -46,9 +46,23 @@ export function buffersDropped(bytes: number): void {
   droppedBytes += bytes
   if (droppedBytes < DROPPED_BYTES_MAX) return
   droppedBytes = 0
+  collector()({ type: 'minor' })
+}
+
+/** Collects the whole heap, which stops the event loop for about 1 ms for each live MiB. */
+export function collectGarbage(): void {
+  collector()()
+}
+
+function collector(): NonNullable<typeof collect> {
   if (collect === undefined) {
     setFlagsFromString('--expose-gc')
     collect = runInNewContext('gc')
   }
-  collect?.({ type: 'minor' })
+  return collect!
+}
+
+/** Returns the size of the heap at which V8 ends the process, bytes. */
+export function heapLimitBytes(): number {
+  return getHeapStatistics().heap_size_limit
 }

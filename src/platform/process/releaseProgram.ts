@@ -24,9 +24,17 @@ export function releaseExecutablePagesLater(): void {
   }, SETTLED_MS).unref()
 }
 
-async function release(): Promise<void> {
-  const trim = await systemFunction<(keptBytes: number) => number>('int malloc_trim(size_t pad)')
+let mallocTrim: Promise<((keptBytes: number) => number) | null> | undefined
+
+/** Returns the free memory of glibc's allocator to the system. Does nothing with another one. */
+export async function trimAllocator(): Promise<void> {
+  mallocTrim ??= systemFunction<(keptBytes: number) => number>('int malloc_trim(size_t pad)')
+  const trim = await mallocTrim
   trim?.(0)
+}
+
+async function release(): Promise<void> {
+  await trimAllocator()
   const advise = await systemFunction<(address: number, bytes: number, advice: number) => number>(
     'int madvise(uintptr_t address, size_t bytes, int advice)'
   )

@@ -59,7 +59,7 @@ export class RemotingProxy {
     this.#backend = backend
     this.#settings = settings
     this.#client = new RemotingClient({ clock, network, logger })
-    const limits = serverLimitsOn(platform.host)
+    const limits = serverLimitsOn(platform)
     this.#server = new RemotingServer({
       clock,
       network,
