@@ -1,15 +1,22 @@
 import type { MessageQueue, ReceivedMessage } from '../client/index.ts'
 import {
   LEADER_WITHIN_MS,
-  pull,
+  pullAs,
   queryBoundaryOffset,
   queryProgress,
   type Requester,
+  readCompressed,
   type Subscription,
   subscribeQueues,
   withFailoverRetries
 } from '../client/parts.ts'
-import type { Engine, GatewayPops, Origin, OriginPart } from '../gateway/index.ts'
+import {
+  type Engine,
+  type GatewayPops,
+  type Origin,
+  type OriginPart,
+  pullAgain
+} from '../gateway/index.ts'
 import { endOfTick } from '../platform/index.ts'
 import { GATEWAY_GROUP, popRetryTopics, RequestCode } from '../protocol/index.ts'
 
@@ -54,6 +61,10 @@ export class BrowsingOrigin implements Origin {
     for (const part of parts) if (part !== null) add(part)
   }
 
+  reread(message: ReceivedMessage): Promise<ReceivedMessage | null> {
+    return pullAgain(this.#requester, message, false)
+  }
+
   /** Resolves to null if the group has no offset in the queue, unless `beginsAnyway` is set. */
   async #part(queue: MessageQueue, startsWithoutOffset: boolean): Promise<OriginPart | null> {
     const progress = await this.#withRetries(() =>
@@ -81,13 +92,17 @@ export class BrowsingOrigin implements Origin {
     const [range] = ranges
     if (range === undefined) return null
     const { first, end } = range
-    const { messages, nextOffset } = await pull(this.#requester, {
-      group: GATEWAY_GROUP,
-      queue,
-      offset: first,
-      maxMessages: Math.min(MESSAGES_PER_PULL, end - first),
-      subscription: this.#subscription
-    })
+    const { messages, nextOffset } = await pullAs(
+      this.#requester,
+      {
+        group: GATEWAY_GROUP,
+        queue,
+        offset: first,
+        maxMessages: Math.min(MESSAGES_PER_PULL, end - first),
+        subscription: this.#subscription
+      },
+      readCompressed
+    )
     // A topic that was deleted and recreated ends earlier.
     range.first = nextOffset > first ? nextOffset : end
     return messages.filter(({ queueOffset }) => queueOffset < end)

@@ -48,8 +48,6 @@ const MIXED = 2
 /** Equal-length prefixes of the names under which `rhea` stores links. */
 const SENDER = '>'
 const RECEIVER = '<'
-/** Size limit of one client's incomplete messages, unless a single message may be larger, bytes. */
-const PARTIAL_BYTES_MAX = 64 * 1024 * 1024
 
 /** One client's connection: its sessions, producers, consumers and transactions. */
 export class ClientConnection {
@@ -68,8 +66,7 @@ export class ClientConnection {
   readonly #ended = new WeakSet<Link>()
   #isClosed: boolean = false
   /** Bytes of incomplete messages by link. */
-  readonly #partial = new Map<number, number>()
-  #partialBytes = 0
+  readonly #partial = new Map<Link, number>()
 
   constructor(
     context: GatewayContext,
@@ -87,6 +84,7 @@ export class ClientConnection {
     this.#transactions = new AmqpTransactions({
       clock: context.clock,
       settling: this.#settling,
+      memory: context.transactionMemory,
       openMax: SESSIONS_MAX,
       transact: (brokerName, together) => context.transact(socket, brokerName, together),
       groupOf: feed => context.groupOf(feed)
@@ -99,10 +97,16 @@ export class ClientConnection {
       this.#respondAttach(sender, this.#attachConsumer(sender))
     )
     connection.on('sender_close', ({ sender }: Context) => this.#onLinkEnded(sender))
-    connection.on('receiver_close', ({ receiver }: Context) => this.#respondDetach(receiver))
+    connection.on('receiver_close', ({ receiver }: Context) => {
+      this.#setPartial(receiver, 0)
+      this.#respondDetach(receiver)
+    })
     connection.on('sender_error', () => {})
     connection.on('receiver_error', () => {})
     connection.on('session_close', ({ session }: Context) => {
+      if (session.outgoing.deliveries instanceof Unsettled) session.outgoing.deliveries.close()
+      for (const link of this.#partial.keys())
+        if (link.session === session) this.#setPartial(link, 0)
       for (const link of this.#consumers.keys())
         if (link.session === session) this.#onLinkEnded(link)
     })
@@ -129,7 +133,9 @@ export class ClientConnection {
       this.#socket.destroy()
       return
     }
-    session.outgoing.deliveries = new Unsettled()
+    session.outgoing.deliveries = new Unsettled(session.outgoing, bytes =>
+      this.#socket.countUnsent(bytes)
+    )
     const { on_attach: onAttach } = session
     session.on_attach = frame => {
       const { performative } = frame
@@ -184,12 +190,8 @@ export class ClientConnection {
         return
       }
       const isPartial = more === true && aborted !== true
-      const key = session.local.channel * 2 ** 32 + handle
-      const before = this.#partial.get(key) ?? 0
-      const bytes = before + frame.payload.length
-      this.#partialBytes += (isPartial ? bytes : 0) - before
-      if (isPartial) this.#partial.set(key, bytes)
-      else this.#partial.delete(key)
+      const bytes = (this.#partial.get(link) ?? 0) + frame.payload.length
+      this.#setPartial(link, isPartial ? bytes : 0)
       if (aborted === true) {
         abandon(link, frame)
         ;(link as Receiver).add_credit(1)
@@ -199,10 +201,15 @@ export class ClientConnection {
       // Only closing the connection stops an incomplete message. One that is slightly larger than
       // allowed gets a response.
       const bytesMax = 2 * messageBytesMax + 65_536
-      if (bytes > bytesMax || this.#partialBytes > Math.max(bytesMax, PARTIAL_BYTES_MAX))
-        this.#socket.destroy()
+      if (bytes > bytesMax || this.#socket.exceedsInput(bytesMax)) this.#socket.destroy()
       else onTransfer.call(session, frame)
     }
+  }
+
+  #setPartial(link: Link, bytes: number): void {
+    this.#socket.incompleteBytes += bytes - (this.#partial.get(link) ?? 0)
+    if (bytes > 0) this.#partial.set(link, bytes)
+    else this.#partial.delete(link)
   }
 
   #respondAttach(link: Link, opening: Promise<void>): void {
@@ -382,6 +389,8 @@ export class ClientConnection {
       transactions: this.#transactions,
       clock: this.#context.clock,
       isBackpressured: () => this.#socket.isBackpressured,
+      hasOutput: () => this.#socket.hasOutput,
+      hasRoom: bytes => this.#socket.hasRoom(bytes),
       onRead: bytes => this.#socket.quota?.read(bytes)
     })
     try {

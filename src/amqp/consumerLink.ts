@@ -23,6 +23,10 @@ export interface ConsumerParts {
   readonly clock: Clock
   /** Whether the client is backpressured, and receives no more messages for now. */
   readonly isBackpressured: () => boolean
+  /** Whether the client has not read all that was sent. */
+  readonly hasOutput: () => boolean
+  /** See `Consumer.hasRoom`. */
+  readonly hasRoom: (bytes: number) => boolean
   /** Counts the bytes of a delivered message. */
   readonly onRead: (bytes: number) => void
 }
@@ -37,8 +41,8 @@ export class ConsumerLink implements Consumer {
   #isReady: boolean = false
   #isClosed: boolean = false
   #isTransacted: boolean = false
-  /** Messages sent in this event loop tick. */
-  #unsent = 0
+  /** Ids of the deliveries that the library may not have transferred yet. */
+  readonly #queued: number[] = []
   #tags = 0
 
   constructor(sender: Sender, parts: ConsumerParts) {
@@ -52,10 +56,23 @@ export class ConsumerLink implements Consumer {
   }
 
   get isReady(): boolean {
-    // Messages that are queued until the end of this tick have used no credit yet.
-    const isOpen =
-      this.#isReady && !this.#isClosed && this.#sender.is_open() && !this.#parts.isBackpressured()
-    return isOpen && this.#sender.credit > this.#unsent && this.#sender.sendable()
+    return this.#hasCredit && !this.#parts.isBackpressured() && this.#sender.sendable()
+  }
+
+  get isSending(): boolean {
+    return this.#hasCredit && this.#parts.hasOutput()
+  }
+
+  get #hasCredit(): boolean {
+    const isOpen = this.#isReady && !this.#isClosed && this.#sender.is_open()
+    return isOpen && this.#sender.credit > this.#unsent
+  }
+
+  /** Number of messages that the library has queued. They have used no credit yet. */
+  get #unsent(): number {
+    const next = this.#sender.session.outgoing.next_pending_delivery
+    while ((this.#queued[0] ?? next) < next) this.#queued.shift()
+    return this.#queued.length
   }
 
   /** Call it when the link is open. */
@@ -78,6 +95,10 @@ export class ConsumerLink implements Consumer {
     return message.bornHost !== ownHost && (selects === null || selects(lookupOf(message)))
   }
 
+  hasRoom(bytes: number): boolean {
+    return this.#parts.hasRoom(bytes)
+  }
+
   take(item: Item): void {
     const { feed, destination, clock } = this.#parts
     const nowMs = clock.wallMs()
@@ -88,11 +109,7 @@ export class ConsumerLink implements Consumer {
     const bytes = encodeMessage(item.message, destination, item.failures, nowMs)
     const delivery = this.#sender.send(bytes, this.#newTag(), 0)
     this.#parts.onRead(bytes.length)
-    if (this.#unsent === 0)
-      clock.atTickEnd(() => {
-        this.#unsent = 0
-      })
-    this.#unsent += 1
+    this.#queued.push(delivery.id)
     if (this.#sender.snd_settle_mode === PRE_SETTLED) feed.accepted(item)
     else this.#unsettled.set(delivery, item)
   }

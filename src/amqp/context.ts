@@ -1,6 +1,6 @@
 import type { Subscription } from '../client/parts.ts'
 import type { AtomicBatch, DedupMode, Feed, StoreRejection, StoreWaiter } from '../gateway/index.ts'
-import type { Clock, Logger } from '../platform/index.ts'
+import type { Clock, Logger, MemoryShare } from '../platform/index.ts'
 import type { GatewayMessage } from '../protocol/index.ts'
 import type { FrameSocket } from './frames.ts'
 import type { AmqpSettings } from './settings.ts'
@@ -12,6 +12,8 @@ export interface GatewayContext {
   readonly logger: Logger
   readonly settings: AmqpSettings
   readonly subscriptions: Subscriptions
+  /** Counts the messages of open transactions. */
+  readonly transactionMemory: MemoryShare
   /**
    * Resolves when the topic's broker groups are known, if it has any. Without them, the first
    * messages would be sent to a different group than later ones, or than at other gateways.

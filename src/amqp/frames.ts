@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events'
-import type { ClientQuota } from '../gateway/index.ts'
+import type { ClientQuota, Engine } from '../gateway/index.ts'
 import type { Clock, ReceiveBuffer, Socket } from '../platform/index.ts'
 
 const RECEIVE_BUFFER_BYTES = 64 * 1024
@@ -40,7 +40,18 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   readonly socket: Socket
   /** null without an account. */
   quota: ClientQuota | null = null
+  /** Bytes of the complete frames of incomplete messages. */
+  incompleteBytes = 0
   readonly #clock: Clock
+  readonly #memory: Pick<Engine, 'inputs' | 'outputs'>
+  /** Bytes of messages that the library has not framed yet. */
+  #unsentBytes = 0
+  /** Bytes of messages that it has framed in this tick. */
+  #framedBytes = 0
+  /** Bytes in the socket, if a drain will follow. */
+  #bufferedBytes = 0
+  /** Whether a consumer waits for the output to shrink. */
+  #needsDrain: boolean = false
   /** Beginning of a frame. */
   #parts: Buffer[] = []
   #partBytes = 0
@@ -52,22 +63,67 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   #protocol: 'unknown' | 'amqp' | 'foreign' = 'unknown'
   #ignoresInput: boolean = false
 
-  constructor(socket: Socket, clock: Clock) {
+  constructor(socket: Socket, clock: Clock, memory: Pick<Engine, 'inputs' | 'outputs'>) {
     super()
+    this.#memory = memory
     this.socket = socket
     this.#clock = clock
     socket.onData(this)
-    socket.onDrain(() => this.emit('drain'))
+    socket.onDrain(() => this.#written(0))
     socket.onClose(error => {
       this.#isClosed = true
       this.#parts = []
+      memory.inputs.set(socket, 0)
+      memory.outputs.closed(this)
       this.emit('end', error ?? undefined)
       this.emit('gone')
     })
   }
 
   get isBackpressured(): boolean {
-    return this.socket.bufferedBytes > BACKPRESSURE_BYTES || this.quota?.isReadBlocked === true
+    const bytes = this.#bufferedBytes + this.#framedBytes
+    const isFull =
+      bytes > BACKPRESSURE_BYTES || !this.#memory.outputs.admits(bytes + this.#unsentBytes)
+    this.#needsDrain ||= isFull
+    return isFull || this.quota?.isReadBlocked === true
+  }
+
+  get hasOutput(): boolean {
+    return this.#unsentBytes + this.#framedBytes + this.#bufferedBytes > 0
+  }
+
+  /** Returns whether a message of this size may be sent now. If not, `drain` follows. */
+  hasRoom(bytes: number): boolean {
+    return !this.#isClosed && this.#memory.outputs.hasRoom(this, bytes)
+  }
+
+  /** Counts messages that were passed to the library; negative when it has framed them. */
+  countUnsent(moreBytes: number): void {
+    this.#unsentBytes += moreBytes
+    if (moreBytes > 0) this.#countOutput()
+    else {
+      this.#framedBytes -= moreBytes
+      this.scheduleFlush()
+    }
+  }
+
+  #countOutput(): void {
+    const bytes = this.#unsentBytes + this.#framedBytes + this.#bufferedBytes
+    if (bytes === 0 || this.#isClosed) this.#memory.outputs.drained(this)
+    else this.#memory.outputs.set(this, bytes)
+  }
+
+  #written(bufferedBytes: number): void {
+    this.#bufferedBytes = bufferedBytes
+    this.#countOutput()
+    if (!this.#needsDrain || this.isBackpressured) return
+    this.#needsDrain = false
+    this.emit('drain')
+  }
+
+  /** Returns whether the incomplete messages exceed both this size and the whole share. */
+  exceedsInput(bytes: number): boolean {
+    return this.incompleteBytes > Math.max(bytes, this.#memory.inputs.share.limitBytes)
   }
 
   onReadable(): void {
@@ -80,6 +136,12 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
 
   received(bytes: number): void {
     if (this.#isClosed || this.#ignoresInput || this.#protocol === 'foreign') return
+    this.#parse(bytes)
+    if (!this.#isClosed)
+      this.#memory.inputs.set(this.socket, this.#partBytes + this.incompleteBytes)
+  }
+
+  #parse(bytes: number): void {
     this.#parts.push(Buffer.from(sharedBuffer.subarray(0, bytes)))
     this.#partBytes += bytes
     if (this.#protocol === 'unknown' && !this.#hasHeader()) return
@@ -143,8 +205,10 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
     this.#isFlushScheduled = false
     const output = this.#output
     this.#output = []
-    if (this.#isClosed || output.length === 0) return
-    this.socket.write(output)
+    this.#framedBytes = 0
+    if (this.#isClosed) return
+    if (output.length === 0) this.#written(this.#bufferedBytes)
+    else this.#written(this.socket.write(output) ? 0 : this.socket.bufferedBytes)
     if (this.socket.bufferedBytes > OUTPUT_BYTES_MAX) this.destroy()
   }
 

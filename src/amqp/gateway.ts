@@ -15,6 +15,7 @@ import {
 import {
   endOfTick,
   type Listener,
+  type MemoryBudget,
   reasonOf,
   type Socket,
   type Timer,
@@ -30,7 +31,7 @@ import { NOTICE_TAG, SelectorHandoff } from './exchange.ts'
 import { FRAME_BYTES_MAX, FrameSocket, protocolHeader } from './frames.ts'
 import { isJms } from './jms.ts'
 import { type AmqpConnection, createContainer, sasl, types } from './library.ts'
-import { groupOf, priorityOf, storedProperties } from './message.ts'
+import { groupOf, hasSectionsInBody, priorityOf, storedProperties } from './message.ts'
 import type { AmqpSettings } from './settings.ts'
 import { type FeedMembership, Subscriptions } from './subscriptions.ts'
 
@@ -52,11 +53,8 @@ const KEEP_MS = 14_000
 const KEPT_MAX = 64
 /** Deliveries of a message before it becomes a dead letter, as for RocketMQ's consumers. */
 const DELIVERIES_MAX = 16
-/**
- * Memory limit for the buffered messages of all queues, up to which selectors keep searching,
- * bytes.
- */
-const SEARCH_BYTES_MAX = 384 * 1024 * 1024
+/** Memory of a connection with a session and a link, bytes. */
+const CONNECTION_BYTES = 48 * 1024
 
 /** Tells a client that `close` follows `open` at once. */
 const OPEN_FAILED = { 'amqp:connection-establishment-failed': true }
@@ -95,7 +93,11 @@ export class AmqpGateway {
 
   constructor(options: AmqpGatewayOptions) {
     this.#options = { ...options, platform: withMemoryBudget(options.platform, 'gateway') }
-    this.#engine = new Engine(this.#options, TEMPORARY_TOPIC)
+    this.#engine = new Engine(this.#options, TEMPORARY_TOPIC, CONNECTION_BYTES)
+  }
+
+  get memory(): MemoryBudget {
+    return this.#options.platform.memory
   }
 
   /** Port in use, also if 0 was configured. Throws before `start()`. */
@@ -162,6 +164,7 @@ export class AmqpGateway {
       logger,
       settings,
       subscriptions,
+      transactionMemory: platform.memory.shares.state,
       findRoute: async topic => {
         await this.#engine.backend.routes.get(topic).catch(() => null)
       },
@@ -170,7 +173,7 @@ export class AmqpGateway {
         if (routes.known(message.topic) === null) routes.refreshSoon(message.topic)
         const { storage, spread } = storages.locate(message.topic, message.spread)
         storage.send({ ...message, spread }, [], waiter, identity)
-        if (storage.isFull) storages.pauseUntilStored(socket.socket)
+        if (storage.isFull) storages.pauseUntilStored(socket.socket, storage)
       },
       transact: async ({ quota }, brokerName, together) => {
         const waiting = together.messages.flatMap(
@@ -200,18 +203,13 @@ export class AmqpGateway {
     const { platform, logger } = this.#options
     const { clock } = platform
     const options = { clock, logger, skipsUnmatched: skipsUnmatched, deliveriesMax: DELIVERIES_MAX }
-    return new Feed(origin, { ...options, groupOf, priorityOf, ...more })
+    const memory = { deliveries: this.#engine.deliveries, needsBody: hasSectionsInBody }
+    return new Feed(origin, { ...options, ...memory, groupOf, priorityOf, ...more })
   }
 
   #redeliveryDelaysOf(topic: string): readonly number[] {
     const { pausesMsByTopic, redeliveryPausesMs } = this.#options.settings
     return pausesMsByTopic.get(topic) ?? redeliveryPausesMs
-  }
-
-  #maySearch(): boolean {
-    let bytes = 0
-    for (const { feed } of this.#feeds.values()) bytes += feed.memoryBytes
-    return bytes < SEARCH_BYTES_MAX
   }
 
   async #openHandoff(): Promise<SelectorHandoff> {
@@ -275,7 +273,6 @@ export class AmqpGateway {
       const listeners = isSubscription
         ? {}
         : {
-            maySearch: () => this.#maySearch(),
             onUnmatched: () => this.#handoff?.unmatched(group),
             joined: () => this.#handoff?.joined(group),
             onCapacity: () => this.#handoff?.capacityFreed(group)
@@ -348,7 +345,7 @@ export class AmqpGateway {
   #accept(context: GatewayContext, socket: Socket): void {
     const { platform, logger, settings } = this.#options
     const { admission } = this.#engine
-    const frames = new FrameSocket(socket, platform.clock)
+    const frames = new FrameSocket(socket, platform.clock, this.#engine)
     if (!admission.open(frames, socket.remoteAddress)) {
       socket.destroy()
       return

@@ -91,7 +91,7 @@ export interface Link extends EventEmitter {
   readonly remote: { readonly detach?: { readonly closed: boolean | null } }
   readonly state: { mark(): unknown }
   /** Message that has not arrived completely. */
-  _incomplete?: { settled: boolean } | undefined
+  _incomplete?: { settled: boolean; frames?: Buffer[] } | undefined
   open(): void
   is_open(): boolean
   /** Whether the client ended the link, its session or its connection, and not the network. */
@@ -156,7 +156,7 @@ export interface AmqpSession extends EventEmitter {
   on_transfer(frame: Transfer): void
   readonly remote: { readonly handles: Readonly<Record<number, Link>> }
   readonly incoming: Incoming
-  readonly outgoing: { deliveries: object }
+  readonly outgoing: { deliveries: object; readonly next_pending_delivery: number }
 }
 
 export interface AmqpConnection extends EventEmitter {
@@ -323,7 +323,7 @@ export function abandon(link: Link, { performative }: Transfer): void {
   const { incoming } = link.session
   incoming.next_transfer_id += 1
   if (link._incomplete === undefined) incoming.next_delivery_id = performative.delivery_id! + 1
-  else link._incomplete.settled = true
+  else Object.assign(link._incomplete, { settled: true, frames: [] })
   link._incomplete = undefined
   link.credit -= 1
   link.delivery_count += 1

@@ -1,4 +1,6 @@
+import { isUtf8 } from 'node:buffer'
 import type { ReceivedMessage } from '../client/index.ts'
+import { plainBody } from '../client/parts.ts'
 import {
   FIRST_POSITION,
   MessageProperty,
@@ -217,29 +219,36 @@ export function encodeMessage(
   failures: number,
   nowMs: number
 ): Buffer {
-  const { properties, body } = message
+  const { properties } = message
   const expires = properties.get(Name.expires)
   const ttlMs = expires === undefined ? null : Math.max(1, Number(expires) - nowMs)
   const durable = properties.get(Name.durable) !== 'false'
   const header = encodeHeader(durable, priorityOf(message), ttlMs, failures)
   const sections = sectionsOf(message)
-  if (sections === null) return Buffer.concat([header, encodeForeign(message, destination)])
+  if (sections === null) return Buffer.concat([header, ...encodeForeign(message, destination)])
   const kind = properties.get(Name.body)
   if (kind === 'whole') return Buffer.concat([header, sections])
-  const encoded = kind === 'sections' ? body : encodeBody(body, kind === 'text')
-  return Buffer.concat([header, sections, encoded])
+  const body = plainBody(message)
+  const encoded = kind === 'sections' ? [body] : encodeBody(body, kind === 'text')
+  return Buffer.concat([header, sections, ...encoded])
 }
 
 /**
  * Returns the encoded sections between header and body, maybe with the body; null for a message of
  * a RocketMQ producer.
  */
-function sectionsOf({ properties, body }: ReceivedMessage): Buffer | null {
-  if (properties.get(Name.body) === 'whole') return body
+function sectionsOf(message: ReceivedMessage): Buffer | null {
+  const { properties } = message
+  if (hasSectionsInBody(message)) return plainBody(message)
   // A message may consist of only a body.
   const none = properties.has(Name.body) ? '' : undefined
   const sections = properties.get(Name.sections) ?? none
   return sections === undefined ? null : Buffer.from(sections, 'base64')
+}
+
+/** Returns whether the stored body also has the properties, because they are large. */
+export function hasSectionsInBody({ properties }: ReceivedMessage): boolean {
+  return properties.get(Name.body) === 'whole'
 }
 
 /** Address of a message for a consumer. */
@@ -268,17 +277,21 @@ function encodeHeader(
 }
 
 /** Encodes a section with a string or binary. */
-function encodeBody(body: Buffer, isText: boolean): Buffer {
+function encodeBody(body: Buffer, isText: boolean): readonly Buffer[] {
   const head = Buffer.from([0x00, 0x53, isText ? Section.value : Section.data, 0, 0, 0, 0, 0])
   head[3] = isText ? 0xb1 : 0xb0
   head.writeUInt32BE(body.length, 4)
-  return Buffer.concat([head, body])
+  return [head, body]
 }
 
-function encodeForeign(message: ReceivedMessage, { address, isTopic }: Destination): Buffer {
-  const { body, messageId, bornTimestamp, tag } = message
+function encodeForeign(
+  message: ReceivedMessage,
+  { address, isTopic }: Destination
+): readonly Buffer[] {
+  const body = plainBody(message)
+  const { messageId, bornTimestamp, tag } = message
   const group = groupOf(message)
-  const isText = body.equals(Buffer.from(body.toString('utf8')))
+  const isText = isUtf8(body)
   const encoded = messages.encode({
     message_annotations: {
       'x-opt-jms-msg-type': types.wrap_byte(isText ? 5 : 3),
@@ -293,10 +306,10 @@ function encodeForeign(message: ReceivedMessage, { address, isTopic }: Destinati
     body: isText ? '' : messages.data_section(Buffer.alloc(0))
   })
   const kept = partsOf(encoded).filter(({ code }) => code !== Section.header && code < Section.data)
-  return Buffer.concat([
+  return [
     ...kept.map(({ start, end }) => encoded.subarray(start, end)),
-    encodeBody(body, isText)
-  ])
+    ...encodeBody(body, isText)
+  ]
 }
 
 /** Returns the properties that a RocketMQ producer's message has for consumers, with its keys. */

@@ -1,7 +1,7 @@
 import { batchAcksOf } from '../client/parts.ts'
 import type { AtomicBatch, Feed, Item, StoreRejection } from '../gateway/index.ts'
 import { isPopped } from '../gateway/index.ts'
-import { type Clock, endOfTick } from '../platform/index.ts'
+import { type Clock, endOfTick, type MemoryShare } from '../platform/index.ts'
 import { type GatewayMessage, ResponseCode } from '../protocol/index.ts'
 import {
   type Delivery,
@@ -16,8 +16,8 @@ import type { SettlementBatcher } from './settling.ts'
 
 /** Bytes of a transaction's messages, above which it can't be committed. */
 const BYTES_MAX = 16 * 1024 * 1024
-/** Bytes of the messages in all open transactions of a connection. */
-const ALL_BYTES_MAX = 8 * BYTES_MAX
+/** Memory of a message's objects, bytes. */
+const MESSAGE_BYTES = 256
 
 export interface Transaction {
   readonly id: string
@@ -32,6 +32,7 @@ export interface Transaction {
 
 export interface TransactionHost {
   readonly clock: Clock
+  readonly memory: MemoryShare
   readonly settling: SettlementBatcher
   /** Maximum number of open transactions. JMS clients keep one open for each transacted session. */
   readonly openMax: number
@@ -100,16 +101,16 @@ export class AmqpTransactions {
     const { id } = transaction
     if (transaction.failure === null) {
       const bytes = message.body.length + message.properties.length
+      const { memory } = this.#host
+      memory.forceAcquire(bytes + MESSAGE_BYTES)
       transaction.sent.push(message)
       transaction.bytes += bytes
       this.#bytes += bytes
       if (transaction.bytes > BYTES_MAX) transaction.failure = 'the transaction is too large'
-      else if (this.#bytes > ALL_BYTES_MAX)
-        transaction.failure = 'the open transactions of this connection are too large'
-      if (transaction.failure !== null) {
-        transaction.sent.length = 0
-        this.#release(transaction)
-      }
+      // Waiting for memory could deadlock with the other open transactions.
+      else if (!memory.admits(this.#bytes - transaction.bytes))
+        transaction.failure = "the open transactions are too large for the gateway's memory"
+      if (transaction.failure !== null) this.#release(transaction)
     }
     const state = described(Descriptor.transactionalState, [
       types.wrap_binary(Buffer.from(id)),
@@ -126,7 +127,11 @@ export class AmqpTransactions {
 
   /** Rolls everything back, because the connection is closed. */
   close(): void {
-    for (const transaction of this.#open.values()) rollBack(transaction)
+    for (const transaction of this.#open.values()) {
+      transaction.failure ??= 'the connection is closed'
+      this.#release(transaction)
+      rollBack(transaction)
+    }
     this.#open.clear()
   }
 
@@ -140,6 +145,8 @@ export class AmqpTransactions {
     }
     const rejection = fail || transaction.failure !== null ? null : await this.#commit(transaction)
     const reason = fail ? null : (rejection?.reason ?? transaction.failure)
+    // A message that arrives now must take no memory.
+    transaction.failure ??= 'the transaction has ended'
     this.#release(transaction)
     // A quota is not the fault of the received messages, so it must not make them dead letters.
     if (rejection?.code === ResponseCode.FLOW_CONTROL)
@@ -174,6 +181,8 @@ export class AmqpTransactions {
   /** Stops counting the messages of a transaction that has failed or ended. */
   #release(transaction: Transaction): void {
     this.#bytes -= transaction.bytes
+    this.#host.memory.release(transaction.bytes + transaction.sent.length * MESSAGE_BYTES)
+    transaction.sent.length = 0
     transaction.bytes = 0
   }
 

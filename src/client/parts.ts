@@ -22,7 +22,7 @@ export { LEADER_ID, publishGroups, subscribeQueues } from './cluster/route.ts'
 export { servingGroup } from './consume/callbacks.ts'
 export { runningInfoBody } from './consume/runningInfo.ts'
 export { unpackBody } from './message/compression.ts'
-export { type ReceivedMessage, readMessages } from './message/received.ts'
+export { plainBody, type ReceivedMessage, readMessages } from './message/received.ts'
 export {
   accepts,
   type Subscription,
@@ -49,7 +49,14 @@ export {
   popLite,
   popNotification
 } from './read/pop.ts'
-export { type PulledReader, type PullResult, pull, pullAs, readReceived } from './read/pull.ts'
+export {
+  type PulledReader,
+  type PullResult,
+  pull,
+  pullAs,
+  readCompressed,
+  readReceived
+} from './read/pull.ts'
 export { topicOrder } from './read/topicOrder.ts'
 export { queueOfGroup } from './send/queueOfGroup.ts'
 export { recallMessage } from './send/recall.ts'

@@ -1,4 +1,4 @@
-import { AnonymousConnections, type Clock } from '../platform/index.ts'
+import { AnonymousConnections, type Clock, type MemoryShare } from '../platform/index.ts'
 import type { QuotaLimits } from '../protocol/index.ts'
 import { type ClientConnection, ClientQuota } from './clientQuota.ts'
 
@@ -14,6 +14,8 @@ export class Admission {
   readonly #max: number
   readonly #limitsOf: (account: string) => QuotaLimits
   readonly #brokerGroups: () => number
+  /** Counts the messages that wait for a send rate. */
+  readonly #input: MemoryShare | undefined
   readonly #anonymous = new AnonymousConnections<ClientConnection>()
   /** Identified connections and their quotas; null if they need no account. */
   readonly #identified = new Map<ClientConnection, ClientQuota | null>()
@@ -26,8 +28,10 @@ export class Admission {
     clock: Clock,
     connectionsMax: number,
     limitsOf: (account: string) => QuotaLimits,
-    brokerGroups = (): number => 1
+    brokerGroups = (): number => 1,
+    input?: MemoryShare
   ) {
+    this.#input = input
     this.#brokerGroups = brokerGroups
     this.#clock = clock
     this.#max = connectionsMax
@@ -105,7 +109,13 @@ export class Admission {
   #getOrCreateQuota(account: string): ClientQuota {
     const quota =
       this.#accounts.get(account) ??
-      new ClientQuota(account, this.#clock, () => this.#limitsOf(account), this.#brokerGroups)
+      new ClientQuota(
+        account,
+        this.#clock,
+        () => this.#limitsOf(account),
+        this.#brokerGroups,
+        this.#input
+      )
     this.#accounts.set(account, quota)
     this.#idle.delete(account)
     return quota

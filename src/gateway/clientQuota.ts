@@ -1,4 +1,4 @@
-import { type Clock, Rate } from '../platform/index.ts'
+import { type Clock, type MemoryShare, Rate } from '../platform/index.ts'
 import type { QuotaLimits } from '../protocol/index.ts'
 import { SendThrottle } from './sendThrottle.ts'
 
@@ -32,9 +32,10 @@ export class ClientQuota {
     account: string,
     clock: Clock,
     limits: () => QuotaLimits,
-    brokerGroups: () => number
+    brokerGroups: () => number,
+    input?: MemoryShare
   ) {
-    this.sends = new SendThrottle(clock, limits, brokerGroups)
+    this.sends = new SendThrottle(clock, limits, brokerGroups, input)
     this.account = account
     this.#clock = clock
     this.#limits = limits

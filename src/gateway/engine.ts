@@ -11,6 +11,9 @@ import {
 import { encodeHost } from '../protocol/index.ts'
 import { AccessCheck } from './access.ts'
 import { Admission } from './admission.ts'
+import { Inputs } from './memory/inputs.ts'
+import { Outputs } from './memory/outputs.ts'
+import { SharedBytes } from './memory/sharedBytes.ts'
 import { GatewayNotices } from './notices.ts'
 import { GatewayPops } from './pops.ts'
 import { Tails } from './readingOrigin.ts'
@@ -39,9 +42,12 @@ export class Engine {
   readonly routes: Routes
   readonly pops: GatewayPops
   readonly tails: Tails
-  /** Maximum number of client connections, derived from the process's limit of open files. */
+  /** Maximum number of client connections, derived from the process's open files and memory. */
   readonly connectionsMax: number
   readonly admission: Admission
+  readonly inputs: Inputs
+  readonly outputs: Outputs
+  readonly deliveries: SharedBytes
   readonly #client: ClientInstance
   readonly #settings: GatewaySettings
   readonly #topic: string
@@ -49,8 +55,13 @@ export class Engine {
 
   /**
    * `topic` is the protocol's own topic. Its broker group stores the state that the gateways share.
+   * `connectionBytes` is the memory of an idle connection.
    */
-  constructor({ nameServers, settings, platform, logger }: GatewayOptions, topic: string) {
+  constructor(
+    { nameServers, settings, platform, logger }: GatewayOptions,
+    topic: string,
+    connectionBytes: number
+  ) {
     const { accessKey, secretKey } = settings
     const account =
       accessKey === undefined || secretKey === undefined ? {} : { accessKey, secretKey }
@@ -63,12 +74,20 @@ export class Engine {
     this.routes = new Routes(backend)
     this.pops = new GatewayPops(backend)
     this.tails = new Tails(backend)
-    this.connectionsMax = clientConnectionsMax(platform.host, 0)
+    const { connections, input, output, deliveries } = platform.memory.shares
+    this.inputs = new Inputs(input, platform.clock, logger)
+    this.outputs = new Outputs(output, platform.clock, logger)
+    this.deliveries = new SharedBytes(deliveries)
+    this.connectionsMax = Math.min(
+      clientConnectionsMax(platform.host, 0),
+      Math.floor(connections.limitBytes / connectionBytes)
+    )
     this.admission = new Admission(
       platform.clock,
       this.connectionsMax,
       user => this.check?.quotasOf(user) ?? {},
-      () => this.#storages?.size ?? 1
+      () => this.#storages?.size ?? 1,
+      input
     )
     this.#settings = settings
     this.#topic = topic

@@ -8,22 +8,23 @@ import {
   type Timer
 } from '../platform/index.ts'
 import { FIRST_POSITION, javaHash } from '../protocol/index.ts'
+import { BodyLoader, LOADED_MAX } from './memory/bodyLoader.ts'
+import { FeedMemory, isEvicted } from './memory/feedMemory.ts'
+import { LARGE_BYTES } from './memory/outputs.ts'
+import type { SharedBytes } from './memory/sharedBytes.ts'
 import type { Item, Origin } from './origin.ts'
 import { PartReads } from './partReads.ts'
 
-/** Number of buffered messages above which a feed stops reading. */
+/** Number of buffered messages beyond which prefetching is of no use. */
 const READY_MAX = 1_000
 const READY_BYTES_MAX = 16 * 1024 * 1024
 /**
- * Number of unmatched messages (which no consumer with capacity selects) above which a feed needs
- * `maySearch`.
+ * Number of unmatched messages (which no consumer with capacity selects) above which a feed only
+ * reads for a selector.
  */
 const UNMATCHED_MAX = 10_000
-const UNMATCHED_BYTES_MAX = 64 * 1024 * 1024
 /** Number of unmatched messages at which a feed starts reading faster for a selector. */
 const SEARCH_FROM = 256
-/** Memory that a waiting message takes besides its stored size, bytes. */
-const ITEM_BYTES = 2_048
 /**
  * Number of buckets that message group names are hashed into, a power of two. Each bucket goes to
  * one consumer.
@@ -33,11 +34,15 @@ const GROUP_BUCKETS = 1_024
 /** A client that receives messages from a feed. */
 export interface Consumer {
   readonly isReady: boolean
+  /** Whether it has credit, and will be ready when its output is written. */
+  readonly isSending?: boolean
   /** The client's selector expression; empty for none. */
   readonly selector: string
   /** This consumer has rejected all waiting messages up to this stamp. The feed sets it. */
   seen: number
   matches(message: ReceivedMessage): boolean
+  /** Returns whether it can send the message now. If not, it calls `Feed.offer` later. */
+  hasRoom?(bytes: number): boolean
   take(item: Item): void
   /** Called when `Feed.drain` completes. */
   idle?(): void
@@ -46,6 +51,7 @@ export interface Consumer {
 export interface FeedOptions {
   readonly clock: Clock
   readonly logger: Logger
+  readonly deliveries: SharedBytes
   /** Whether messages that match no selector are acknowledged, as in an unshared subscription. */
   readonly skipsUnmatched: boolean
   /** Number of deliveries after which a message is dead-lettered. */
@@ -64,8 +70,8 @@ export interface FeedOptions {
    * which leaves further messages to other gateways.
    */
   readonly consumerCapacity?: () => number
-  /** Returns whether the gateway has memory for more messages that match no selector. */
-  readonly maySearch?: () => boolean
+  /** Returns whether `matches` reads the message's body, which is then never evicted. */
+  readonly needsBody?: (message: ReceivedMessage) => boolean
   /** Called when new messages are buffered that none of the consumers selects. */
   readonly onUnmatched?: () => void
   /** Called when a consumer has joined. */
@@ -93,7 +99,11 @@ export class Feed {
   #isClosed: boolean = false
   #acksOnClose: boolean = false
   readonly #reads: PartReads
+  readonly #memory: FeedMemory
+  readonly #loader: BodyLoader
   #isOffering: boolean = false
+  /** Whether the last offer left a message that a ready consumer will get. */
+  #isBlocked: boolean = false
   /**
    * The first `count` buffered messages have no stamp above `stamp`, so most consumers can skip
    * them.
@@ -109,15 +119,33 @@ export class Feed {
   constructor(origin: Origin, options: FeedOptions) {
     this.#origin = origin
     this.#options = options
-    const { clock, logger, consumerCapacity } = options
+    const { clock, logger, consumerCapacity, deliveries } = options
+    const memory = new FeedMemory(deliveries, options.needsBody)
+    this.#memory = memory
+    this.#loader = new BodyLoader({
+      clock,
+      origin,
+      memory,
+      isClosed: () => this.#isClosed,
+      missing: item => {
+        if (this.#extract(each => each === item, 1).length > 0) origin.released?.(item)
+      },
+      loaded: wasSkipped => {
+        if (wasSkipped) this.#restamp(() => true)
+        this.offer()
+      }
+    })
     this.#reads = new PartReads({
       clock,
       logger,
+      memory,
+      share: deliveries.share,
       isClosed: () => this.#isClosed,
       isFull: () => this.consumers.size === 0 || this.#isFull,
       isSearching: () => this.#isSearching,
       capacity: () => consumerCapacity && consumerCapacity() - this.#ready.length,
-      arrived: messages => this.#arrived(messages),
+      itemOf: message => this.#itemOf(message),
+      arrived: items => this.#arrived(items),
       offer: () => this.offer()
     })
     this.opened = origin.open(part => void this.#reads.follow(part))
@@ -132,11 +160,6 @@ export class Feed {
 
   get byKey(): boolean {
     return this.#origin.byKey === true
-  }
-
-  /** Memory that the waiting messages take, bytes. */
-  get memoryBytes(): number {
-    return this.#readyBytes + this.#ready.length * ITEM_BYTES
   }
 
   /**
@@ -154,6 +177,7 @@ export class Feed {
   }
 
   #releaseOrAck(item: Item): void {
+    this.#memory.remove(item)
     if (this.#acksOnClose) this.#origin.accepted?.(item)
     else this.#origin.released?.(item)
   }
@@ -176,10 +200,12 @@ export class Feed {
   }
 
   accepted(item: Item): void {
+    this.#memory.remove(item)
     this.#origin.accepted?.(item)
   }
 
   dead(item: Item): void {
+    this.#memory.remove(item)
     this.#origin.dead?.(item)
   }
 
@@ -211,9 +237,10 @@ export class Feed {
 
   /** Returns whether the message was requeued locally. */
   #requeue(item: Item): boolean {
-    if (item.failures >= this.#options.deliveriesMax) this.#origin.dead?.(item)
+    if (item.failures >= this.#options.deliveriesMax) this.dead(item)
     else if (this.#isClosed) this.#releaseOrAck(item)
     else {
+      this.#memory.assign(item, null)
       this.#insert(item)
       return true
     }
@@ -234,14 +261,17 @@ export class Feed {
     const onBackoffEnd = (): void => {
       this.#paused.delete(item)
       countGroup(-1)
-      // Consumers have skipped it and the rest of its group, so restamp them.
-      this.#stamp += 1
-      for (const each of this.#ready)
-        if (each === item || (group !== null && each.group === group)) each.stamp = this.#stamp
-      this.#checked.count = 0
+      this.#restamp(each => each === item || (group !== null && each.group === group))
       this.offer()
     }
     this.#paused.set(item, clock.after(pauseMs, onBackoffEnd))
+  }
+
+  /** Makes the consumers consider messages again that they have skipped. */
+  #restamp(wasSkipped: (item: Item) => boolean): void {
+    this.#stamp += 1
+    for (const item of this.#ready) if (wasSkipped(item)) item.stamp = this.#stamp
+    this.#checked.count = 0
   }
 
   /** Delivers messages to ready consumers. Call it when a consumer gains capacity. */
@@ -255,6 +285,8 @@ export class Feed {
     const from = readyConsumers.every(({ seen }) => seen >= stamp) ? count : 0
     let kept = from
     let at = from
+    /** Consumers whose next message waits for memory or for its body. */
+    const blocked: Consumer[] = []
     for (; at < ready.length && readyConsumers.length > 0; at++) {
       const item = ready[at]!
       const receiver = this.#receiverOf(item, readyConsumers)
@@ -262,14 +294,24 @@ export class Feed {
         ready[kept++] = item
         continue
       }
+      if (receiver !== undefined && !this.#prepare(receiver, at)) {
+        blocked.push(receiver)
+        readyConsumers = readyConsumers.filter(each => each !== receiver)
+        at -= 1
+        continue
+      }
       this.#readyBytes -= item.message.storeSizeBytes
-      if (receiver === undefined) this.#origin.accepted?.(item)
+      if (receiver === undefined) this.accepted(item)
       else {
         // Move the consumer to the end, for round robin.
         this.consumers.delete(receiver)
         this.consumers.add(receiver)
+        this.#memory.assign(item, receiver)
         receiver.take(item)
+        if (!this.#memory.mayPrefetch) this.#memory.evict(item)
         readyConsumers = this.#readyConsumers
+        if (blocked.length > 0)
+          readyConsumers = readyConsumers.filter(each => !blocked.includes(each))
       }
     }
     ready.splice(kept, at - kept)
@@ -277,12 +319,25 @@ export class Feed {
     else this.#checked.count = from
     for (const consumer of readyConsumers) consumer.seen = this.#stamp
     this.#isOffering = false
+    this.#isBlocked = blocked.length > 0
     this.#notify(this.#notified >= stamp ? from : 0)
     this.#reads.wake()
   }
 
+  /** Returns whether the message at this index can be sent now. Reads its body if needed. */
+  #prepare(receiver: Consumer, at: number): boolean {
+    const item = this.#ready[at]!
+    const { undecoded, storeSizeBytes } = item.message
+    // The size of a compressed body is unknown, so it counts as large.
+    if (receiver.hasRoom?.(storeSizeBytes + (undecoded ? LARGE_BYTES : 0)) === false) return false
+    if (!isEvicted(item)) return true
+    void this.#loader.load(this.#ready.slice(at, at + LOADED_MAX))
+    return false
+  }
+
   #receiverOf(item: Item, readyConsumers: readonly Consumer[]): Consumer | undefined {
     const { message, group, stamp } = item
+    if (this.#loader.isUnreadable(item)) return undefined
     if (this.#paused.size > 0 && (this.#paused.has(item) || this.#pausedGroups.has(group)))
       return undefined
     const owner = group === null ? undefined : this.#owners.get(group)
@@ -309,7 +364,9 @@ export class Feed {
   }
 
   get #readyConsumers(): readonly Consumer[] {
-    return this.#isStopping ? [] : [...this.consumers].filter(({ isReady }) => isReady)
+    return this.#isStopping
+      ? []
+      : [...this.consumers].filter(each => each.isReady && this.#memory.admits(each))
   }
 
   /** Whether messages wait that none of the consumers selects. */
@@ -320,6 +377,7 @@ export class Feed {
   /** Number of messages that other gateways may forward to this feed. */
   get capacity(): number {
     if (this.#readyConsumers.length === 0 || this.#readyBytes >= READY_BYTES_MAX) return 0
+    if (!this.#memory.mayPrefetch) return Number(this.#memory.maySearch)
     return Math.max(0, READY_MAX - this.#ready.length)
   }
 
@@ -331,16 +389,23 @@ export class Feed {
    * Removes and returns messages for another gateway: those that match there, but no consumer here.
    */
   forward(isMatch: (message: ReceivedMessage) => boolean, countMax: number): readonly Item[] {
+    const items = this.#extract(item => isMatch(item.message) && this.#isUnmatched(item), countMax)
+    for (const item of items) this.#origin.forwarded?.(item)
+    return items
+  }
+
+  /** Removes and returns waiting messages. */
+  #extract(isMatch: (item: Item) => boolean, countMax: number): readonly Item[] {
     const passed = new Set<Item>()
     for (const item of this.#ready) {
       if (passed.size >= countMax) break
-      if (isMatch(item.message) && this.#isUnmatched(item)) passed.add(item)
+      if (isMatch(item)) passed.add(item)
     }
     this.#ready = this.#ready.filter(item => !passed.has(item))
     this.#checked.count = 0
     for (const item of passed) {
       this.#readyBytes -= item.message.storeSizeBytes
-      this.#origin.forwarded?.(item)
+      this.#memory.remove(item)
     }
     this.#reads.wake()
     return [...passed]
@@ -349,7 +414,7 @@ export class Feed {
   /** Accepts messages that another gateway has forwarded. */
   take(messages: readonly ReceivedMessage[]): void {
     this.#origin.taken?.(messages)
-    this.#arrived(messages)
+    this.#arrived(messages.map(message => this.#itemOf(message)))
   }
 
   /**
@@ -363,7 +428,8 @@ export class Feed {
       this.offer()
       const isRead =
         this.#origin.ends === true ? this.#reads.haveEnded : this.#reads.areRead(sinceMs)
-      if (!consumer.isReady || isRead || this.#isClosed) break
+      const isDone = consumer.isReady ? isRead && !this.#isBlocked : consumer.isSending !== true
+      if (isDone || this.#isClosed) break
       await pause(clock, 10)
     }
     consumer.idle?.()
@@ -387,16 +453,22 @@ export class Feed {
   get #isFull(): boolean {
     const { length } = this.#ready
     // A key buffered here is unavailable to idle consumers of other gateways.
-    if (this.#readyConsumers.length === 0)
-      return this.byKey || length >= READY_MAX || this.#readyBytes >= READY_BYTES_MAX
+    if (this.#readyConsumers.length === 0 || this.#isBlocked)
+      return (
+        this.byKey ||
+        !this.#memory.mayPrefetch ||
+        length >= READY_MAX ||
+        this.#readyBytes >= READY_BYTES_MAX
+      )
     // Messages that stay buffered although a consumer has capacity match no selector, or have
     // failed.
-    if (length < UNMATCHED_MAX && this.#readyBytes < UNMATCHED_BYTES_MAX) {
+    const { maySearch } = this.#memory
+    if (length === 0 || (length < UNMATCHED_MAX && maySearch)) {
       this.#fullWarning.reset()
       return false
     }
     if (!this.#isSearching) return true
-    if (this.#options.maySearch?.() === true) return false
+    if (maySearch) return false
     if (this.#fullWarning.isFirst())
       this.#options.logger.warn(
         'LMQ6101: A selector is stalled: consume the messages that it does not match',
@@ -408,24 +480,28 @@ export class Feed {
     return true
   }
 
-  #arrived(messages: readonly ReceivedMessage[]): void {
+  #itemOf(message: ReceivedMessage): Item {
     const { groupOf, priorityOf } = this.#options
-    for (const message of messages) {
-      const { reconsumeTimes: failures } = message
-      const name = this.byKey ? null : (groupOf?.(message) ?? null)
-      const group = name === null ? null : javaHash(name) & (GROUP_BUCKETS - 1)
-      const item = {
-        message,
-        priority: priorityOf?.(message) ?? 0,
-        group,
-        ...positionOf(message),
-        failures,
-        stamp: 0
-      }
+    const name = this.byKey ? null : (groupOf?.(message) ?? null)
+    const item = {
+      message,
+      priority: priorityOf?.(message) ?? 0,
+      group: name === null ? null : javaHash(name) & (GROUP_BUCKETS - 1),
+      ...positionOf(message),
+      failures: message.reconsumeTimes,
+      stamp: 0
+    }
+    this.#memory.add(item)
+    return item
+  }
+
+  #arrived(items: readonly Item[]): void {
+    for (const item of items) {
       if (this.#isClosed) this.#releaseOrAck(item)
       else this.#insert(item)
     }
     this.offer()
+    this.#memory.trim(items)
   }
 }
 

@@ -19,7 +19,6 @@ const REDELIVERY_DELAY_MS = 1
  * Maximum number of redelivered messages that are read together, to restore their original order.
  */
 const REDELIVERED_MAX = 10_000
-const REDELIVERED_BYTES_MAX = 64 * 1024 * 1024
 /** Maximum number of concurrent pops while a selector searches. They share the same commit. */
 const SEARCHING_POPS_MAX = 64
 /** Bytes of such a round, above which the next one has no more pops. */
@@ -158,37 +157,38 @@ export class GroupOrigin implements Origin, LeaseHolder {
     const { isSearching, countMax = REDELIVERED_MAX } = demand
     const all: PoppedMessage[] = []
     const invisibleMs = isSearching ? SEARCHED_INVISIBLE_MS : INVISIBLE_MS
+    let count = 0
     let bytes = 0
-    for (
-      let hasRedelivered = true;
-      hasRedelivered && all.length < countMax && bytes < REDELIVERED_BYTES_MAX;
-    ) {
+    let hasRoom = true
+    let hasRedelivered = true
+    const arrived = (messages: readonly PoppedMessage[]): void => {
+      const [first] = messages
+      hasRedelivered ||=
+        first !== undefined && decodePopHandle(first.handle).mark !== RetryMark.none
+      for (const message of messages) {
+        // The broker counts the deliveries of a key without storing its message again.
+        if (this.byKey) Object.assign(message, { reconsumeTimes: message.deliveryAttempt - 1 })
+        this.#hold(message, invisibleMs)
+        bytes += message.storeSizeBytes
+      }
+      count += messages.length
+      if (demand.stage && (hasRedelivered || popState.width > 1)) hasRoom = demand.stage(messages)
+      else all.push(...messages)
+    }
+    while (hasRedelivered && hasRoom && count < countMax) {
       while (targets.length < popState.width) targets.push({ ...targets[0]! })
-      const before = { count: all.length, bytes }
+      const before = { count, bytes }
+      hasRedelivered = false
       const results = await Promise.allSettled(
         targets
           .slice(0, popState.width)
-          .map(target => this.#pops.pop(this.#member, target, countMax - all.length, invisibleMs))
+          .map(target =>
+            this.#pops.pop(this.#member, target, countMax - count, invisibleMs).then(arrived)
+          )
       )
-      hasRedelivered = false
-      for (const result of results) {
-        if (result.status === 'rejected') {
-          // Brokers reject unordered pops as soon as the topic orders by key.
-          popState.checkMs = 0
-          continue
-        }
-        const [first] = result.value
-        hasRedelivered ||=
-          first !== undefined && decodePopHandle(first.handle).mark !== RetryMark.none
-        for (const message of result.value) {
-          // The broker counts the deliveries of a key without storing its message again.
-          if (this.byKey) Object.assign(message, { reconsumeTimes: message.deliveryAttempt - 1 })
-          this.#hold(message, invisibleMs)
-          bytes += message.storeSizeBytes
-          all.push(message)
-        }
-      }
-      const isFull = all.length - before.count === popState.width * MESSAGES_PER_POP
+      // Brokers reject unordered pops as soon as the topic orders by key.
+      if (results.some(({ status }) => status === 'rejected')) popState.checkMs = 0
+      const isFull = count - before.count === popState.width * MESSAGES_PER_POP
       // A pop without a response is retried, because the next leader may have its messages.
       if (results.every(({ status }) => status === 'fulfilled')) {
         if (!isSearching || !isFull) popState.width = 1
@@ -196,9 +196,9 @@ export class GroupOrigin implements Origin, LeaseHolder {
           popState.width = Math.min(2 * popState.width, SEARCHING_POPS_MAX)
       }
       if (this.#isClosed) return all
-      if (all.length === 0 && results[0]?.status === 'rejected') throw results[0].reason
+      if (count === 0 && results[0]?.status === 'rejected') throw results[0].reason
     }
-    if (all.length > 0) return all
+    if (count > 0) return all
     demand.waits?.()
     await this.#pops.notified(this.#member, targets[0]!)
     return all
@@ -208,6 +208,10 @@ export class GroupOrigin implements Origin, LeaseHolder {
     this.byKey = await this.#pops.ordersByKey(this.#member, popState.targets[0]!)
     for (const target of popState.targets) target.byKey = this.byKey
     popState.checkMs = this.#pops.clock.monotonicMs() + ORDER_CHECK_MS
+  }
+
+  reread(message: ReceivedMessage): Promise<ReceivedMessage | null> {
+    return this.#pops.reread(message)
   }
 
   accepted(item: Item): void {

@@ -13,6 +13,7 @@
  *   share messages among consumers     Feed with a GroupOrigin; each client is a Consumer
  *   deliver all messages to a client   Feed with a ReadingOrigin
  *   read queues directly               Engine.routes.follow, a Tail for each queue
+ *   stay within the memory budget      Engine.inputs, Engine.outputs, Engine.deliveries
  *   notify other gateways              Engine.notices
  *   take over from a dead gateway      Peers
  *
@@ -33,11 +34,14 @@ export {
   type FeedOptions
 } from './feed.ts'
 export { GroupOrigin, isPopped, type SubscriptionStart } from './groupOrigin.ts'
+export { Inputs } from './memory/inputs.ts'
+export { LARGE_BYTES, Outputs } from './memory/outputs.ts'
+export { SharedBytes } from './memory/sharedBytes.ts'
 export { GatewayNotices } from './notices.ts'
 export type { Item, Origin, OriginPart } from './origin.ts'
 export { Peers, type Positions } from './peers.ts'
 export { GatewayPops, type Member } from './pops.ts'
-export { ReadingOrigin, Tails } from './readingOrigin.ts'
+export { pullAgain, ReadingOrigin, Tails } from './readingOrigin.ts'
 export { type Added, type FollowedTopic, Routes } from './routes.ts'
 export { gatewaySettingsSchema, parseSettings, portSetting } from './settings.ts'
 export {

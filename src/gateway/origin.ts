@@ -2,7 +2,8 @@ import type { ReceivedMessage } from '../client/index.ts'
 
 /** A message on its way to a consumer. */
 export interface Item {
-  readonly message: ReceivedMessage
+  /** Its body may be compressed (see `plainBody`), and is only certain to be there in `take`. */
+  message: ReceivedMessage
   readonly priority: number
   /** Bucket of the message group; null for none. */
   readonly group: number | null
@@ -23,6 +24,8 @@ export interface Origin {
   readonly byKey?: boolean
   /** Calls `add` for each part, also for those that appear later. */
   open(add: (part: OriginPart) => void): Promise<void>
+  /** Reads a message again. Resolves to null if it is gone, and rejects if a retry may help. */
+  reread(message: ReceivedMessage): Promise<ReceivedMessage | null>
   close?(): void
   accepted?(item: Item): void
   /** Releases a message that no consumer here will receive. */
@@ -42,6 +45,13 @@ export interface Demand {
   readonly countMax?: number | undefined
   /** Called by the part when it has found nothing, before it waits for new messages. */
   readonly waits?: () => void
+  /** Reserves memory for a large read. Returns the number of messages that it may have. */
+  readonly reserve?: () => number
+  /**
+   * Takes messages that would wait for further responses, to count their memory. They are delivered
+   * with the result of the read. Returns whether there is room for more.
+   */
+  readonly stage?: (messages: readonly ReceivedMessage[]) => boolean
 }
 
 export interface OriginPart {

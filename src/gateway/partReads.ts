@@ -1,7 +1,8 @@
 import type { ReceivedMessage } from '../client/index.ts'
 import { LEADER_WITHIN_MS } from '../client/parts.ts'
-import { type Clock, type Logger, pause, reasonOf } from '../platform/index.ts'
-import type { OriginPart } from './origin.ts'
+import { type Clock, type Logger, type MemoryShare, pause, reasonOf } from '../platform/index.ts'
+import { type FeedMemory, MESSAGE_BYTES } from './memory/feedMemory.ts'
+import type { Item, OriginPart } from './origin.ts'
 
 const RETRY_MS = 200
 /** Time after which a waiting read is taken to mean that nothing is available, ms. */
@@ -13,6 +14,9 @@ const IDLE_AFTER_MS = 100
 const RESERVE_MS = 500
 /** A read that returns this many messages may have left more behind. */
 const FULL_BATCH_SIZE = 32
+const LARGE_BATCH_SIZE = 1_024
+/** Part of a feed's room that one read may reserve. */
+const RESERVED_FRACTION = 1 / 8
 
 /** State of a part's last read. Times are monotonic, ms. */
 interface Read {
@@ -29,6 +33,8 @@ interface Read {
 export interface PartReadsHost {
   readonly clock: Clock
   readonly logger: Logger
+  readonly share: MemoryShare
+  readonly memory: FeedMemory
   isClosed(): boolean
   /** Whether it currently accepts no more messages. */
   isFull(): boolean
@@ -38,7 +44,9 @@ export interface PartReadsHost {
    * Returns how many more messages the consumers can accept, or undefined if the feed prefetches.
    */
   capacity(): number | undefined
-  arrived(messages: readonly ReceivedMessage[]): void
+  /** Returns the item of a new message, which `memory` counts. */
+  itemOf(message: ReceivedMessage): Item
+  arrived(items: readonly Item[]): void
   /** See `Feed.offer`. */
   offer(): void
 }
@@ -95,9 +103,10 @@ export class PartReads {
       const capacity = host.capacity()
       const countMax = capacity === undefined ? undefined : capacity - this.#reserved
       if (host.isFull() || (countMax ?? 1) <= 0) {
-        // Poll, because clients also gain capacity when messages of other feeds are settled, and
-        // this feed is not notified.
-        const timer = capacity === undefined ? null : clock.after(RETRY_MS, () => host.offer())
+        // Poll, because clients also gain capacity and memory when messages of other feeds are
+        // settled, and this feed is not notified.
+        const polls = capacity !== undefined || !host.memory.mayPrefetch
+        const timer = polls ? clock.after(RETRY_MS, () => host.offer()) : null
         await new Promise<void>(resolve => this.#waiting.push(resolve))
         timer?.cancel()
         continue
@@ -107,12 +116,13 @@ export class PartReads {
       // Only redelivered messages are read in larger batches.
       read.reserved = Math.min(countMax ?? 0, FULL_BATCH_SIZE)
       try {
-        const messages = await part.read({ isSearching: host.isSearching(), countMax, waits })
-        if (messages === null) break
-        if (messages.length < FULL_BATCH_SIZE) read.endSeenMs = read.begunMs
+        const items = await this.#read(part, countMax, waits)
+        if (items === null) break
+        if (items.length < FULL_BATCH_SIZE) read.endSeenMs = read.begunMs
         deadlineMs = null
         release(read.begunMs + IDLE_AFTER_MS)
-        host.arrived(messages)
+        // The emptied list retains no message while this loop waits.
+        host.arrived(items.splice(0))
         // Parts that were waiting for capacity go first.
         if (capacity !== undefined) await Promise.resolve()
       } catch (error) {
@@ -124,6 +134,44 @@ export class PartReads {
       }
     }
     this.#reads.delete(read)
+  }
+
+  async #read(
+    part: OriginPart,
+    countMax: number | undefined,
+    waits: () => void
+  ): Promise<Item[] | null> {
+    const { share, memory, itemOf, isSearching } = this.#host
+    const staged: Item[] = []
+    let reservedBytes = 0
+    const reserve = (): number => {
+      const fitting = Math.floor((memory.roomBytes * RESERVED_FRACTION) / MESSAGE_BYTES)
+      const count = Math.max(0, Math.min(fitting, LARGE_BATCH_SIZE))
+      reservedBytes += count * MESSAGE_BYTES
+      share.forceAcquire(count * MESSAGE_BYTES)
+      return Math.max(count, FULL_BATCH_SIZE)
+    }
+    const stage = (messages: readonly ReceivedMessage[]): boolean => {
+      const items = messages.map(itemOf)
+      memory.trim(items)
+      staged.push(...items)
+      return memory.maySearch
+    }
+    try {
+      const messages = await part.read({
+        isSearching: isSearching(),
+        countMax,
+        waits,
+        reserve,
+        stage
+      })
+      return messages === null ? null : staged.concat(messages.map(itemOf))
+    } catch (error) {
+      if (staged.length === 0) throw error
+      return staged
+    } finally {
+      share.release(reservedBytes)
+    }
   }
 
   /** Wakes the parts that wait for capacity. */

@@ -1,4 +1,9 @@
-import { isRejection, type MessageQueue, TopicAdmin } from '../client/index.ts'
+import {
+  isRejection,
+  type MessageQueue,
+  type ReceivedMessage,
+  TopicAdmin
+} from '../client/index.ts'
 import {
   type Backend,
   commitOffset,
@@ -12,6 +17,7 @@ import {
   popNotification,
   queryOffset,
   type Requester,
+  readMessages,
   tagSubscription,
   topicOrder,
   waitAtMost,
@@ -186,7 +192,8 @@ export class GatewayPops {
       // A long poll could take messages after the last client has left.
       waitMs: 0,
       attemptId,
-      gateway: clientId
+      gateway: clientId,
+      keepsCompressed: true
     }
     const popping = this.#inGroup(member, target, requester =>
       pop(requester, optionsOf(member.group, target), target, call)
@@ -198,6 +205,24 @@ export class GatewayPops {
     this.#trackInFlight(popping.catch(() => {}))
     popping.catch(() => this.#backend.routes.refresh(target.topic)).catch(() => {})
     return popping
+  }
+
+  /** See `Origin.reread`. Reads by log position, because a retry does not name its queue. */
+  async reread({
+    queue,
+    commitLogOffset: offset
+  }: ReceivedMessage): Promise<ReceivedMessage | null> {
+    const { caller, routes } = this.#backend.actingFor(ITSELF)
+    try {
+      const address = await this.#backend.leader(ROUTE_TOPIC, queue.brokerName)
+      const { body } = await caller.request(address, RequestCode.VIEW_MESSAGE_BY_ID, { offset })
+      return readMessages(body, queue.brokerName, true)[0] ?? null
+    } catch (error) {
+      // The message is then released, and the broker redelivers it if it still exists.
+      if (!isFailoverError(error)) return null
+      routes.refreshSoon(ROUTE_TOPIC)
+      throw error
+    }
   }
 
   /** Resolves to whether the topic orders by key. Rejects with a ClientError. */

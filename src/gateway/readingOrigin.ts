@@ -1,6 +1,15 @@
-import { type MessageQueue, queueKey, type ReceivedMessage } from '../client/index.ts'
-import { type Backend, readReceived, type Subscription } from '../client/parts.ts'
+import { isRejection, type MessageQueue, queueKey, type ReceivedMessage } from '../client/index.ts'
+import {
+  type Backend,
+  ITSELF,
+  pullAs,
+  type Requester,
+  readCompressed,
+  type Subscription,
+  tagSubscription
+} from '../client/parts.ts'
 import { pushTo } from '../platform/index.ts'
+import { GATEWAY_GROUP, ResponseCode } from '../protocol/index.ts'
 import type { Origin, OriginPart } from './origin.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 import { startOffsetOf, Tail } from './tail.ts'
@@ -50,15 +59,38 @@ export class ReadingOrigin implements Origin {
       for (const [at, queue] of queues.entries()) {
         const reader = { queue, subscription, tag, offset: offsets[at]! }
         this.#readers.push(reader)
-        add({ read: ({ waits }) => tails.read(reader, waits) })
+        add({ read: ({ waits, reserve }) => tails.read(reader, waits, reserve) })
       }
     })
     return this.#followed.opened
   }
 
+  reread(message: ReceivedMessage): Promise<ReceivedMessage | null> {
+    return pullAgain(this.#parts.backend.actingFor(ITSELF), message, true)
+  }
+
   close(): void {
     this.#followed?.close()
     for (const reader of this.#readers) this.#parts.tails.leave(reader)
+  }
+}
+
+/** Implements `Origin.reread` for a message that was pulled with this value of `leaps`. */
+export async function pullAgain(
+  requester: Requester,
+  { queue, queueOffset: offset }: ReceivedMessage,
+  leaps: boolean
+): Promise<ReceivedMessage | null> {
+  const subscription = tagSubscription(queue.topic, '*', 0)
+  const options = { group: GATEWAY_GROUP, queue, offset, maxMessages: 1, subscription, leaps }
+  try {
+    const { messages, nextOffset } = await pullAs(requester, options, readCompressed)
+    if (nextOffset === offset) throw new Error(`the member does not have offset ${offset} yet`)
+    return messages.find(({ queueOffset }) => queueOffset === offset) ?? null
+  } catch (error) {
+    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
+    requester.routes.refreshSoon(queue.topic)
+    throw error
   }
 }
 
@@ -75,18 +107,22 @@ export class Tails {
    * Resolves to the reader's next messages, or to none. Calls `waits` if the reader is at the
    * queue's end. Rejects if older messages cannot be read now.
    */
-  async read(reader: Reader, waits?: () => void): Promise<readonly ReceivedMessage[]> {
+  async read(
+    reader: Reader,
+    waits?: () => void,
+    reserve?: () => number
+  ): Promise<readonly ReceivedMessage[]> {
     const { queue, offset, tag } = reader
     const known = this.#byQueue.get(queueKey(queue))
     if (known !== undefined && offset < known.tail.position) {
-      const result = await known.tail.readOld(offset, reader.subscription)
+      const result = await known.tail.readOld(offset, reader.subscription, reserve?.())
       if (result === null) throw new Error(`no messages of ${queue.topic} at offset ${offset}`)
       reader.offset = result.nextOffset
       return result.messages
     }
     waits?.()
     const waiting = known ?? {
-      tail: new Tail(this.#backend, queue, offset, readReceived),
+      tail: new Tail(this.#backend, queue, offset, readCompressed),
       byTag: new Map()
     }
     return new Promise(resolve => {
@@ -106,10 +142,11 @@ export class Tails {
   async #follow(waiting: Waiting): Promise<void> {
     const { tail, byTag } = waiting
     this.#byQueue.set(queueKey(tail.queue), waiting)
-    while (byTag.size > 0 && !tail.isClosed) {
-      const result = await tail.readNew()
-      if (result !== null) this.#arrived(waiting, result.messages, result.nextOffset)
-    }
+    while (byTag.size > 0 && !tail.isClosed)
+      // A variable of this loop would retain the messages during the next long poll.
+      await tail.readNew().then(result => {
+        if (result !== null) this.#arrived(waiting, result.messages, result.nextOffset)
+      })
     this.#byQueue.delete(queueKey(tail.queue))
   }
 

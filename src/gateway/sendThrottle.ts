@@ -1,8 +1,16 @@
-import { type Clock, FairRate, getOrInsert, type Timer } from '../platform/index.ts'
+import {
+  type Clock,
+  FairRate,
+  getOrInsert,
+  type MemoryShare,
+  type Timer
+} from '../platform/index.ts'
 import type { QuotaLimits } from '../protocol/index.ts'
 
 /** Memory of an account's waiting messages, above which further ones are rejected, bytes. */
 const WAITING_BYTES_MAX = 32 * 1024 * 1024
+/** An account may have this much waiting even if others have filled the share `input`, bytes. */
+const WAITING_BYTES_MIN = 256 * 1024
 /** Approximate bytes that a stored or waiting message has besides its content. */
 const EXTRA_BYTES = 200
 /** Maximum interval between checks of the limits, which may change, ms. */
@@ -32,6 +40,7 @@ export class SendThrottle {
   readonly #clock: Clock
   readonly #limits: () => QuotaLimits
   readonly #brokerGroups: () => number
+  readonly #input: MemoryShare | undefined
   readonly #messages = new FairRate()
   readonly #bytes = new FairRate()
   readonly #queues = new Map<string, WaitQueue>()
@@ -40,7 +49,13 @@ export class SendThrottle {
   #waitingBytes = 0
   #isStopped: boolean = false
 
-  constructor(clock: Clock, limits: () => QuotaLimits, brokerGroups: () => number) {
+  constructor(
+    clock: Clock,
+    limits: () => QuotaLimits,
+    brokerGroups: () => number,
+    input?: MemoryShare
+  ) {
+    this.#input = input
     this.#clock = clock
     this.#limits = limits
     this.#brokerGroups = brokerGroups
@@ -52,7 +67,11 @@ export class SendThrottle {
 
   /** Whether so many messages wait that further ones must be rejected. */
   get isFull(): boolean {
-    return this.#waitingBytes > WAITING_BYTES_MAX
+    const bytes = this.#waitingBytes
+    return (
+      bytes > WAITING_BYTES_MAX ||
+      (bytes > WAITING_BYTES_MIN && this.#input?.admits(bytes) === false)
+    )
   }
 
   /** Counts messages. Returns null if they may be stored now, else resolves when they may. */
@@ -63,6 +82,7 @@ export class SendThrottle {
     if (!this.#queues.has(topic) && this.#take(topic, messages, bytes) === 0) return null
     const queue = this.#queueOf(topic)
     this.#waitingBytes += bytes
+    this.#input?.forceAcquire(bytes)
     return new Promise(pass => {
       queue.waiting.add({ messages, bytes, pass })
       if (queue.timer === null) this.#advance(topic, queue)
@@ -86,6 +106,7 @@ export class SendThrottle {
       for (const { pass } of waiting) pass()
     }
     this.#queues.clear()
+    this.#input?.release(this.#waitingBytes)
     this.#waitingBytes = 0
   }
 
@@ -102,6 +123,7 @@ export class SendThrottle {
       if (waitMs > 0) break
       queue.waiting.delete(next)
       this.#waitingBytes -= next.bytes
+      this.#input?.release(next.bytes)
       next.pass()
     }
     const delayMs = Math.min(Math.ceil(waitMs), RECHECK_MS)

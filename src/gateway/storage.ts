@@ -1,6 +1,6 @@
 import { ClientError } from '../client/index.ts'
 import { type Backend, ITSELF, pause, readBody } from '../client/parts.ts'
-import { LogThrottle, reasonOf } from '../platform/index.ts'
+import { LogThrottle, type MemoryShare, reasonOf } from '../platform/index.ts'
 import {
   type BatchAck,
   type CodeOf,
@@ -28,8 +28,10 @@ const BODY_BYTES_MAX = 15 * 1024 * 1024
 const KEYS_PER_READ = 500
 /** Every broker group has it, so that its route names all leaders. */
 const ROUTE_TOPIC = SystemTopic.SELF_TEST
-/** Bytes of messages waiting to be stored, above which their publishers are paused. */
+/** Memory of waiting messages beyond which more would not speed up their storing, bytes. */
 const PENDING_BYTES_MAX = 32 * 1024 * 1024
+/** Memory of the objects of a waiting message, bytes. */
+const PENDING_EXTRA_BYTES = 512
 const CALL_TIMEOUT_MS = 5_000
 const RETRY_MS = 50
 /** Interval between log lines about a broker group that fails to store, ms. */
@@ -160,7 +162,18 @@ export class GatewayStorage {
 
   /** Whether publishers should wait. */
   get isFull(): boolean {
-    return this.#pendingBytes > PENDING_BYTES_MAX
+    const bytes = this.#pendingBytes
+    return bytes > PENDING_BYTES_MAX || (bytes > 0 && !this.#input.admits(bytes))
+  }
+
+  get #input(): MemoryShare {
+    return this.#backend.platform.memory.shares.input
+  }
+
+  #release(sending: PendingSend | Transaction): void {
+    const bytes = sizeOf(sending) + PENDING_EXTRA_BYTES
+    this.#pendingBytes -= bytes
+    this.#input.release(bytes)
   }
 
   /**
@@ -186,7 +199,9 @@ export class GatewayStorage {
 
   #add(sending: PendingSend | Transaction): void {
     this.#sending.push(sending)
-    this.#pendingBytes += sizeOf(sending)
+    const bytes = sizeOf(sending) + PENDING_EXTRA_BYTES
+    this.#pendingBytes += bytes
+    this.#input.forceAcquire(bytes)
     if (this.#isSending) return
     this.#isSending = true
     this.#begin(() => this.#sendAll())
@@ -302,7 +317,7 @@ export class GatewayStorage {
         this.#sending.shift()
         this.#possibleDuplicates = Math.max(0, this.#possibleDuplicates - 1)
         await this.#transact(first)
-        this.#pendingBytes -= sizeOf(first)
+        this.#release(first)
       } else await this.#sendPart(this.#takePart())
       this.#onStored()
     }
@@ -349,7 +364,7 @@ export class GatewayStorage {
     if (refused.length > 0) this.#logRejection(messages[refused[0]!.at]!.topic, refused[0]!.reason)
     const rejections = new Map(refused.map(rejection => [messages[rejection.at], rejection]))
     for (const sending of part) {
-      this.#pendingBytes -= sizeOf(sending)
+      this.#release(sending)
       const { message, waiter } = sending
       const rejection = message === null ? undefined : rejections.get(message)
       try {

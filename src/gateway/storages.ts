@@ -55,7 +55,7 @@ export class GatewayStorages {
   readonly #onSlowed: OnThrottled
   readonly #probing: Timer
   /** Connections that are paused for backpressure, because brokers store too slowly. */
-  readonly #paused = new Set<Readable>()
+  readonly #paused = new Map<Readable, GatewayStorage>()
 
   private constructor(backend: Backend, home: string, onSlowed: OnThrottled) {
     this.#onSlowed = onSlowed
@@ -146,10 +146,10 @@ export class GatewayStorages {
     return this.#used.values()
   }
 
-  /** Stops reading from a connection until the brokers have stored what is waiting. */
-  pauseUntilStored(connection: Readable): void {
+  /** Stops reading from a connection until the storage is no longer full. */
+  pauseUntilStored(connection: Readable, storage: GatewayStorage): void {
     connection.pause()
-    this.#paused.add(connection)
+    this.#paused.set(connection, storage)
   }
 
   /** Removes a connection that has ended. */
@@ -158,9 +158,11 @@ export class GatewayStorages {
   }
 
   #onStored(): void {
-    if (this.#paused.size === 0 || [...this.#used.values()].some(({ isFull }) => isFull)) return
-    for (const connection of this.#paused) connection.resume()
-    this.#paused.clear()
+    for (const [connection, { isFull }] of this.#paused) {
+      if (isFull) continue
+      this.#paused.delete(connection)
+      connection.resume()
+    }
   }
 
   /** Resolves when everything that was sent before is stored. */

@@ -69,8 +69,8 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   readonly #fetching = new Set<{ readonly first: number; readonly end: number }>()
   /** Whether the next pull is for the newest caller. */
   #isNewestNext: boolean = false
-  /** Messages of the last such pull. */
-  #page = new Map<number, Message>()
+  /** Messages of the last such pull. The reference is weak, because no share counts them. */
+  #page: WeakRef<ReadonlyMap<number, Message>> | null = null
   #isClosed: boolean = false
 
   constructor(
@@ -125,7 +125,7 @@ export class Tail<Message extends { readonly queueOffset: number }> {
   /** Resolves to one old message; null if it was deleted. Callers share their pulls. */
   async messageAt(offset: number): Promise<Message | null> {
     return (
-      this.#page.get(offset) ??
+      this.#page?.deref()?.get(offset) ??
       new Promise(resolve => {
         const others = this.#requested.get(offset)
         if (others !== undefined) return void others.push(resolve)
@@ -180,9 +180,10 @@ export class Tail<Message extends { readonly queueOffset: number }> {
     const range = { first, end }
     this.#fetching.add(range)
     const result = await this.#retry(() => this.readOld(first, this.#all, end - first))
-    this.#page = new Map(result?.messages.map(message => [message.queueOffset, message]))
-    for (const at of [first, ...this.#page.keys()]) {
-      for (const resolve of this.#requested.get(at) ?? []) resolve(this.#page.get(at) ?? null)
+    const page = new Map(result?.messages.map(message => [message.queueOffset, message]))
+    this.#page = new WeakRef(page)
+    for (const at of [first, ...page.keys()]) {
+      for (const resolve of this.#requested.get(at) ?? []) resolve(page.get(at) ?? null)
       this.#requested.delete(at)
     }
     this.#fetching.delete(range)

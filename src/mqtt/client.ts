@@ -1,8 +1,10 @@
 import type { IPublishPacket, QoS } from 'mqtt-packet'
+import { LARGE_BYTES } from '../gateway/index.ts'
 import type { Clock } from '../platform/index.ts'
 import type { MqttConnection } from './connection.ts'
+import type { BacklogCache } from './delivery/backlogCache.ts'
 import type { Grant } from './delivery/outbox.ts'
-import { encodePacket, type Version } from './packets/codec.ts'
+import { encodePacket, encodePublishHead, type Version } from './packets/codec.ts'
 import type { MqttMessage, PublishProperties } from './packets/message.ts'
 import { Reason } from './packets/reasons.ts'
 import type { SessionLink } from './sessions/session.ts'
@@ -43,6 +45,14 @@ export class Client implements SessionLink {
     return this.#connection.isBackpressured
   }
 
+  hasRoom(bytes: number, payload?: Buffer): boolean {
+    return this.#connection.hasRoom(bytes, payload)
+  }
+
+  get cache(): BacklogCache {
+    return this.#connection.cache
+  }
+
   takenOver(): void {
     this.#connection.close(Reason.TAKEN_OVER)
   }
@@ -73,14 +83,16 @@ export class Client implements SessionLink {
       packet.properties = properties
     }
     const alias = this.#aliasOf(packet)
-    const bytes = encoded(packet, this.#version)
-    if (bytes === null || bytes.length > this.#packetBytesMax) {
+    const sharedBytes = payload.length > LARGE_BYTES ? payload.length : 0
+    const bytes = encoded(packet, this.#version, sharedBytes > 0)
+    if (bytes === null || bytes.length + sharedBytes > this.#packetBytesMax) {
       // The packet is not sent, so the client never learns this alias.
       if (alias === 'new') this.#aliases?.delete(topic)
       return false
     }
     this.#connection.write(bytes)
-    this.#connection.quota?.read(bytes.length)
+    if (sharedBytes > 0) this.#connection.writeShared(payload)
+    this.#connection.quota?.read(bytes.length + sharedBytes)
     return true
   }
 
@@ -105,9 +117,9 @@ export class Client implements SessionLink {
  * Returns null if the message cannot be encoded, because a RocketMQ producer may have written
  * anything.
  */
-function encoded(packet: IPublishPacket, version: Version): Buffer | null {
+function encoded(packet: IPublishPacket, version: Version, isHead: boolean): Buffer | null {
   try {
-    return encodePacket(packet, version)
+    return isHead ? encodePublishHead(packet, version) : encodePacket(packet, version)
   } catch {
     return null
   }

@@ -1,5 +1,5 @@
 import type { Packet } from 'mqtt-packet'
-import type { ClientQuota } from '../gateway/index.ts'
+import type { ClientQuota, Engine } from '../gateway/index.ts'
 import {
   type Clock,
   type Logger,
@@ -7,6 +7,7 @@ import {
   reasonOf,
   type Socket
 } from '../platform/index.ts'
+import { BacklogCache } from './delivery/backlogCache.ts'
 import type { PacketReader, PacketReceiver, Version } from './packets/codec.ts'
 import { encodePacket, type PacketParser, PacketTooLargeError } from './packets/codec.ts'
 import { Reason } from './packets/reasons.ts'
@@ -17,7 +18,7 @@ const WAITING_MAX = 64
 const WAITING_BYTES_MAX = 1024 * 1024
 /** Unsent output above which a client receives no more messages (backpressure). */
 const BACKPRESSURE_BYTES = 128 * 1024
-/** Output within one event loop tick above which it also receives no more messages. */
+/** Output that is written without waiting for the end of the event loop tick. */
 const TICK_BYTES = 4 * 1024 * 1024
 /** Output above which the connection is closed: acknowledgements pile up too. */
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024
@@ -25,6 +26,8 @@ const OUTPUT_BYTES_MAX = 16 * 1024 * 1024
 const LINGER_MS = 3_000
 /** Timeout for CONNECT, ms. */
 const CONNECT_WITHIN_MS = 10_000
+
+type Memory = Pick<Engine, 'inputs' | 'outputs' | 'deliveries'>
 
 /** Handles the packets of one connection. */
 export interface PacketHandler {
@@ -71,6 +74,8 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   readonly #outputs: OutputFlusher
   readonly #logger: Logger
   readonly #clock: Clock
+  readonly #memory: Memory
+  #cache: BacklogCache | null = null
   #handler: PacketHandler | null = null
   #waiting: Packet[] | null = null
   #waitingBytes = 0
@@ -80,6 +85,10 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   #isClosed: boolean = false
   #output: Buffer[] = []
   #outputBytes = 0
+  /** Bytes in the socket, if a drain will follow. */
+  #bufferedBytes = 0
+  /** Bytes of `writeShared` since the last drain. */
+  #sharedBytes = 0
   /** Monotonic time of the last packet, ms. */
   #lastPacketMs: number
   /** Idle timeout, ms; infinite for a client without keep alive. */
@@ -87,9 +96,16 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
 
   constructor(
     socket: Socket,
-    parts: { reader: PacketReader; outputs: OutputFlusher; logger: Logger; clock: Clock }
+    parts: {
+      reader: PacketReader
+      outputs: OutputFlusher
+      logger: Logger
+      clock: Clock
+      memory: Memory
+    }
   ) {
     this.socket = socket
+    this.#memory = parts.memory
     this.#reader = parts.reader
     this.#outputs = parts.outputs
     this.#logger = parts.logger
@@ -104,9 +120,16 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
       this.#isClosed = true
       this.partial = null
       this.#waiting = null
+      this.#countWaiting(-this.#waitingBytes)
+      this.#memory.inputs.set(this, 0)
+      this.#memory.outputs.closed(this)
+      this.#cache?.close()
       handler.closed()
     })
-    socket.onDrain(() => handler.drained())
+    socket.onDrain(() => {
+      this.#written(0)
+      handler.drained()
+    })
     socket.onData(this)
   }
 
@@ -116,7 +139,20 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
 
   get isBackpressured(): boolean {
     if (this.quota?.isReadBlocked === true) return true
-    return this.socket.bufferedBytes > BACKPRESSURE_BYTES || this.#outputBytes > TICK_BYTES
+    const { outputs } = this.#memory
+    const bytes = this.#bufferedBytes
+    return bytes > BACKPRESSURE_BYTES || !outputs.admits(bytes) || outputs.isWaiting(this)
+  }
+
+  get cache(): BacklogCache {
+    this.#cache ??= new BacklogCache(this.#memory.deliveries)
+    if (this.#isClosed) this.#cache.close()
+    return this.#cache
+  }
+
+  /** Returns whether a message may be sent now. If not, `drained` follows. */
+  hasRoom(bytes: number, payload?: Buffer): boolean {
+    return this.#isClosed || this.#memory.outputs.hasRoom(this, bytes, payload)
   }
 
   onReadable(): void {
@@ -135,15 +171,16 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
     if (this.#isClosed) return
     // Copy the bytes, because payloads are views of them.
     this.#reader.read(Buffer.from(sharedBuffer.subarray(0, bytes)), this)
+    if (!this.#isClosed) this.#memory.inputs.set(this, this.partial?.bufferedBytes ?? 0)
   }
 
   packet(packet: Packet): void {
     this.#lastPacketMs = this.#clock.monotonicMs()
     if (packet.cmd === 'connect') this.version ??= packet.protocolVersion ?? 4
     if (!this.#isBusy) this.#handle(packet)
-    else {
+    else if (!this.#isClosed) {
       this.#waiting ??= []
-      this.#waitingBytes += packet.length ?? 0
+      this.#countWaiting(packet.length ?? 0)
       if (this.#waiting.push(packet) > WAITING_MAX || this.#waitingBytes > WAITING_BYTES_MAX)
         this.pause()
     }
@@ -196,23 +233,59 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   write(bytes: Buffer): void {
     if (this.#isClosed) return
     this.#outputBytes += bytes.length
-    if (this.#outputBytes > OUTPUT_BYTES_MAX) {
-      this.#isClosed = true
-      this.#output = []
-      this.socket.destroy()
-    } else if (this.#output.push(bytes) === 1) this.#outputs.add(this)
+    if (this.#output.push(bytes) === 1) this.#outputs.add(this)
+    this.#countOutput()
+    // The operating system usually takes it at once, which frees the memory.
+    if (this.#outputBytes > TICK_BYTES || !this.#memory.outputs.admits(this.#outputBytes))
+      this.#writeOutput()
+  }
+
+  /** Writes a payload that other connections may send too, without copying it. */
+  writeShared(payload: Buffer): void {
+    if (this.#isClosed) return
+    this.#memory.outputs.retain(this, payload)
+    this.#sharedBytes += payload.length
+    this.write(payload)
   }
 
   flush(): void {
+    const wasBackpressured = this.isBackpressured
+    this.#writeOutput()
+    // The OS accepted everything at once, in which case a WebSocket does not call back.
+    if (wasBackpressured && !this.isBackpressured) this.#handler?.drained()
+  }
+
+  #writeOutput(): void {
     const output = this.#output
     if (output.length === 0) return
-    const wasBackpressured = this.isBackpressured
     this.#output = []
     this.#outputBytes = 0
-    this.socket.write(output)
-    if (this.socket.bufferedBytes > OUTPUT_BYTES_MAX) this.socket.destroy()
-    // The OS accepted everything at once, in which case a WebSocket does not call back.
-    else if (wasBackpressured && !this.isBackpressured) this.#handler?.drained()
+    if (this.#isClosed) return
+    this.#written(this.socket.write(output) ? 0 : this.socket.bufferedBytes)
+    if (this.#bufferedBytes <= OUTPUT_BYTES_MAX) return
+    this.#isClosed = true
+    this.socket.destroy()
+  }
+
+  #written(bufferedBytes: number): void {
+    this.#bufferedBytes = bufferedBytes
+    if (bufferedBytes + this.#outputBytes > 0) this.#countOutput()
+    else {
+      this.#sharedBytes = 0
+      this.#memory.outputs.drained(this)
+    }
+  }
+
+  #countOutput(): void {
+    const bytes = this.#bufferedBytes + this.#outputBytes - this.#sharedBytes
+    this.#memory.outputs.set(this, Math.max(0, bytes))
+  }
+
+  #countWaiting(moreBytes: number): void {
+    const { share } = this.#memory.inputs
+    this.#waitingBytes += moreBytes
+    if (moreBytes > 0) share.forceAcquire(moreBytes)
+    else share.release(-moreBytes)
   }
 
   /** Ends the connection. MQTT 5 clients receive the reason. */
@@ -251,11 +324,11 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
     while (!this.#isBusy) {
       const packet = this.#waiting?.shift()
       if (packet === undefined) break
+      this.#countWaiting(-(packet.length ?? 0))
       this.#handle(packet)
     }
     if (this.#waiting?.length === 0) {
       this.#waiting = null
-      this.#waitingBytes = 0
       this.resume()
     }
   }

@@ -7,6 +7,7 @@ import {
 import {
   type Listener,
   listenForWebSockets,
+  type MemoryBudget,
   type Network,
   OPENING_MIN,
   reasonOf,
@@ -33,6 +34,8 @@ import type { MqttSettings } from './settings.ts'
 
 /** Interval at which keep alive timeouts are checked, ms. */
 const CHECK_MS = 1_000
+/** Memory of an idle connection with its session, bytes. */
+const CONNECTION_BYTES = 9 * 1024
 
 /**
  * A message between gateways: `owner` should release a client's session, or a topic may have been
@@ -71,9 +74,13 @@ export class MqttGateway {
   constructor(options: MqttGatewayOptions) {
     this.#options = { ...options, platform: withMemoryBudget(options.platform, 'gateway') }
     const { platform, settings } = options
-    this.#engine = new Engine(this.#options, GATEWAY_TOPIC)
+    this.#engine = new Engine(this.#options, GATEWAY_TOPIC, CONNECTION_BYTES)
     this.#reader = new PacketReader(settings.packetBytesMax)
     this.#outputs = new OutputFlusher(platform.clock)
+  }
+
+  get memory(): MemoryBudget {
+    return this.#options.platform.memory
   }
 
   /** Port in use, also if 0 was configured. Throws before `start()`. */
@@ -216,7 +223,7 @@ export class MqttGateway {
   #accept(context: GatewayContext, socket: Socket): void {
     const { platform, logger } = this.#options
     const parts = { reader: this.#reader, outputs: this.#outputs, logger, clock: platform.clock }
-    const connection = new MqttConnection(socket, parts)
+    const connection = new MqttConnection(socket, { ...parts, memory: this.#engine })
     if (!context.admission.open(connection, socket.remoteAddress)) {
       socket.destroy()
       return

@@ -97,7 +97,7 @@ export class Publishing {
     const { session } = this.#connected
     const { qos, messageId: id = 0 } = packet
     const { storage } = publisher.locate(to)
-    if (storage.isFull) this.#gateway.storages.pauseUntilStored(this.#connection)
+    if (storage.isFull) this.#gateway.storages.pauseUntilStored(this.#connection, storage)
     if (qos === 0) {
       this.#send(packet, to, [], null)
       return

@@ -11,13 +11,14 @@ import {
   provideTopic,
   TEAM
 } from '../helpers/checklist.ts'
-import { platform } from '../helpers/platform.ts'
+import { platform as real } from '../helpers/platform.ts'
 
 /** A gateway in this process; stopped with the test. `more`: of its file. */
 export async function startGateway(
   t: Pick<Test, 'teardown'>,
   nameServers: string,
-  more: Record<string, string | number> = {}
+  more: Record<string, string | number> = {},
+  platform = real
 ): Promise<AmqpGateway> {
   const text = Object.entries({ amqpPort: 0, ...gatewayAccount, ...more }).map(
     ([key, value]) => `${key}=${value}`

@@ -27,7 +27,7 @@ t.test('a frame has no more values than bytes', async t => {
 })
 
 t.test('delivery ids wrap at 2^32, and their dispositions find the delivery', async t => {
-  const unsettled = new Unsettled()
+  const unsettled = new Unsettled({ next_pending_delivery: 0 }, () => {})
   for (const [id, wrapped] of [
     [2 ** 32 - 1, 2 ** 32 - 1],
     [2 ** 32, 0],
@@ -41,13 +41,18 @@ t.test('delivery ids wrap at 2^32, and their dispositions find the delivery', as
   }
 })
 
-t.test('a client that settles nothing gets no more than 64 MB', async t => {
-  const unsettled = new Unsettled()
-  const data = [Buffer.alloc(1024 * 1024)]
-  let sent = 0
-  for (; unsettled.available() > 0; sent++) unsettled.push({ id: sent, data })
-  t.equal(sent, 64)
-  unsettled.by_id(7)
-  unsettled.pop_if(() => true)
-  t.ok(unsettled.available() > 0)
+t.test('a session keeps the bytes of a message only until they are sent', async t => {
+  const outgoing = { next_pending_delivery: 0 }
+  const counted: number[] = []
+  const unsettled = new Unsettled(outgoing, bytes => counted.push(bytes))
+  unsettled.push({ id: 0, data: [Buffer.alloc(1e6)] })
+  const process = (): number => {
+    unsettled.by_id(0)
+    unsettled.pop_if(() => false)
+    return unsettled.available()
+  }
+  t.equal(process(), 0, 'while the window is closed')
+  outgoing.next_pending_delivery = 1
+  t.ok(process() > 0)
+  t.strictSame([counted, unsettled.by_id(0)?.data], [[1e6, -1e6], []])
 })

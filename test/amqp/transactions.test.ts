@@ -1,14 +1,17 @@
 // tier: default
+
 import t from 'tap'
 import { type Delivery, Descriptor, OtherOutcome, types } from '../../src/amqp/library.ts'
 import type { SettlementBatcher } from '../../src/amqp/settling.ts'
 import { AmqpTransactions } from '../../src/amqp/transactions.ts'
 import type { Feed, Item } from '../../src/gateway/index.ts'
+import { MemoryShare } from '../../src/platform/index.ts'
 import type { GatewayMessage } from '../../src/protocol/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { control } from './amqpClient.ts'
 
 const delivery = { id: 1 } as Delivery
+const memory = new MemoryShare(240 * 1024 * 1024)
 
 t.test('a connection that ends during its commit rolls back, and no more', async t => {
   const transacted: unknown[] = []
@@ -16,6 +19,7 @@ t.test('a connection that ends during its commit rolls back, and no more', async
   const transactions = new AmqpTransactions({
     clock: platform.clock,
     settling: { settle: () => {} } as unknown as SettlementBatcher,
+    memory,
     openMax: 1,
     transact: async (_, together) => {
       transacted.push(together)
@@ -54,6 +58,7 @@ t.test('acknowledgements of keys follow their commit', async t => {
   const transactions = new AmqpTransactions({
     clock: platform.clock,
     settling: { settle: () => {} } as unknown as SettlementBatcher,
+    memory,
     openMax: 1,
     transact: async (_, together) => ({ code: 1, reason: String(transacted.push(together)) }),
     groupOf: () => 'g'
@@ -77,6 +82,7 @@ t.test('the transactions of a connection together have a limit', async t => {
   const transactions = new AmqpTransactions({
     clock: platform.clock,
     settling: { settle } as unknown as SettlementBatcher,
+    memory,
     openMax: 100,
     transact: async () => null,
     groupOf: () => null
@@ -99,4 +105,6 @@ t.test('the transactions of a connection together have a limit', async t => {
   t.match(await end(9), /^rejected/)
   t.equal(await end(1), 'accepted')
   t.equal(await begin(10), null, 'room is free again')
+  transactions.close()
+  t.equal(memory.usedBytes, 0)
 })

@@ -14,17 +14,22 @@ import {
   type Item,
   type Origin,
   type OriginPart,
+  SharedBytes,
   Tail,
   Tails
 } from '../../src/gateway/index.ts'
-import { pause, silentLogger } from '../../src/platform/index.ts'
+import { MemoryShare, pause, silentLogger } from '../../src/platform/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
+
+const body = Buffer.alloc(0)
+const memoryOf = (mib = 1_024): SharedBytes => new SharedBytes(new MemoryShare(mib * 2 ** 20))
 
 t.test('a consumer that leaves does not make the others rescan all messages', async t => {
   const waiting = Array.from({ length: 10 }, (_, commitLogOffset) => ({
     properties: new Map(),
     reconsumeTimes: 0,
+    body,
     storeSizeBytes: 1,
     storeTimestamp: 0,
     commitLogOffset
@@ -33,7 +38,13 @@ t.test('a consumer that leaves does not make the others rescan all messages', as
   const part: OriginPart = { read: async () => reads.shift() ?? null }
   const origin = { ends: true, open: async (add: (part: OriginPart) => void) => add(part) }
   const { clock } = platform
-  const options = { clock, logger: silentLogger, skipsUnmatched: false, deliveriesMax: 16 }
+  const options = {
+    clock,
+    logger: silentLogger,
+    skipsUnmatched: false,
+    deliveriesMax: 16,
+    deliveries: memoryOf()
+  }
   const feed = new Feed(origin as unknown as Origin, options)
   let checks = 0
   const consumer = (): Consumer => ({
@@ -62,7 +73,7 @@ async function fed(count: number, more: Partial<FeedOptions>, selects = (_: numb
   let next = 0
   const message = () => ({
     properties: new Map(next < 2 ? [['__SHARDINGKEY', 'g']] : []),
-    ...{ reconsumeTimes: 0, storeSizeBytes: 1, storeTimestamp: 0, commitLogOffset: next++ }
+    ...{ reconsumeTimes: 0, body, storeSizeBytes: 1, storeTimestamp: 0, commitLogOffset: next++ }
   })
   const read = async () =>
     next === count ? null : Array.from({ length: Math.min(32, count - next) }, message)
@@ -72,7 +83,13 @@ async function fed(count: number, more: Partial<FeedOptions>, selects = (_: numb
     dead: ({ position }: Item) => dead.push(position)
   }
   const clock = new FakeClock()
-  const options = { clock, logger: silentLogger, skipsUnmatched: false, deliveriesMax: 16 }
+  const options = {
+    clock,
+    logger: silentLogger,
+    skipsUnmatched: false,
+    deliveriesMax: 16,
+    deliveries: memoryOf()
+  }
   const feed = new Feed(origin as unknown as Origin, { ...options, groupOf, ...more })
   const taken: Item[] = []
   feed.join({
@@ -121,10 +138,10 @@ t.test(
   'a selector keeps scanning while the gateway has memory, and reports when it runs out',
   async t => {
     const isLast = (position: number): boolean => position === 30_000
-    t.equal((await fed(30_001, { maySearch: () => true }, isLast)).taken.length, 1)
+    t.equal((await fed(30_001, { deliveries: memoryOf(128) }, isLast)).taken.length, 1)
     const output: string[] = []
     const logger = { ...silentLogger, warn: (line: string) => void output.push(line) }
-    t.equal((await fed(30_001, { maySearch: () => false, logger }, isLast)).taken.length, 0)
+    t.equal((await fed(30_001, { deliveries: memoryOf(32), logger }, isLast)).taken.length, 0)
     t.match(output, [/^LMQ6101: A selector is stalled/])
   }
 )
@@ -148,7 +165,7 @@ async function shared(brokerNames: string[]) {
     if (brokerName === 'silent') await never()
     if (brokerName === 'empty') return []
     const handle = `0 1 1 0 0 b 0 ${popped.push(brokerName)}`
-    return [{ handle, queue: { brokerName }, properties: new Map(), storeSizeBytes: 1 }]
+    return [{ handle, queue: { brokerName }, properties: new Map(), body, storeSizeBytes: 1 }]
   }
   const pops = {
     clock,
@@ -163,7 +180,13 @@ async function shared(brokerNames: string[]) {
   })
   const engine = { pops, routes: { follow } } as unknown as Engine
   const origin = new GroupOrigin(engine, { group: 'G', user: '', topic: 'T', subscribed: null })
-  const options = { clock, logger: silentLogger, skipsUnmatched: true, deliveriesMax: 16 }
+  const options = {
+    clock,
+    logger: silentLogger,
+    skipsUnmatched: true,
+    deliveriesMax: 16,
+    deliveries: memoryOf()
+  }
   const client = {
     ...{ isReady: true, selector: '', seen: 0, matches: () => true },
     take: () => {
@@ -211,9 +234,16 @@ t.test('a drain takes neither a slow nor a failed read for the end of the queue'
   void tails.read({ ...reader, offset: 1 })
   const drained = async (offset: number, ms: number): Promise<boolean> => {
     const origin: Origin = {
+      reread: async () => null,
       open: async add => add({ read: ({ waits }) => tails.read({ ...reader, offset }, waits) })
     }
-    const options = { clock, logger: silentLogger, skipsUnmatched: true, deliveriesMax: 16 }
+    const options = {
+      clock,
+      logger: silentLogger,
+      skipsUnmatched: true,
+      deliveriesMax: 16,
+      deliveries: memoryOf()
+    }
     const feed = new Feed(origin, options)
     const client = { isReady: true, selector: '', seen: 0, matches: () => true, take() {} }
     feed.join(client)
@@ -229,3 +259,53 @@ t.test('a drain takes neither a slow nor a failed read for the end of the queue'
   t.notOk(await drained(0, LEADER_WITHIN_MS - 1_000))
   t.ok(await drained(0, LEADER_WITHIN_MS + 1_000), 'it gives up after the time for a new leader')
 })
+
+t.test(
+  'an evicted body is read again, and an unreadable broker group holds up no other',
+  async t => {
+    const clock = new FakeClock()
+    const messages = ['down', 'up', 'gone'].map((brokerName, commitLogOffset) => ({
+      ...{ queue: { brokerName }, properties: new Map(), body: Buffer.alloc(2 ** 20, brokerName) },
+      ...{
+        reconsumeTimes: 0,
+        storeSizeBytes: 2 ** 20,
+        storeTimestamp: 0,
+        commitLogOffset,
+        bodyCrc: 1
+      }
+    })) as unknown as ReceivedMessage[]
+    const reads = [messages]
+    const events: string[] = []
+    let isDown = true
+    const origin: Origin = {
+      open: async add => add({ read: async () => reads.shift() ?? null }),
+      released: ({ position }) => void events.push(`released ${position}`),
+      async reread({ commitLogOffset: at }) {
+        if (at === 0 && isDown) throw new Error('no leader')
+        return at === 2 ? null : messages[at]!
+      }
+    }
+    const deliveries = memoryOf(1)
+    const feed = new Feed(origin, {
+      clock,
+      logger: silentLogger,
+      skipsUnmatched: false,
+      deliveriesMax: 16,
+      deliveries
+    })
+    const take = (item: Item): void => {
+      events.push(item.message.body.toString('latin1', 0, 4))
+      feed.accepted(item)
+    }
+    const client = { isReady: false, selector: '', seen: 0, matches: () => true, take }
+    feed.join(client)
+    await turn()
+    t.equal(deliveries.share.usedBytes, 3 * 2_048)
+    client.isReady = true
+    feed.offer()
+    await pass(clock, 500)
+    isDown = false
+    await pass(clock, 500)
+    t.strictSame([events, deliveries.share.usedBytes], [['upup', 'released 2', 'down'], 0])
+  }
+)

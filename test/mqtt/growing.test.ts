@@ -1,6 +1,6 @@
 // tier: default
 import t from 'tap'
-import { GatewayPops, GatewayStorages, Routes } from '../../src/gateway/index.ts'
+import { GatewayPops, GatewayStorages, Routes, SharedBytes } from '../../src/gateway/index.ts'
 import { ReadTopics } from '../../src/mqtt/delivery/readTopics.ts'
 import { groupOfShare, SharedSubscriptions } from '../../src/mqtt/delivery/sharedSubscriptions.ts'
 import { MqttSession } from '../../src/mqtt/sessions/session.ts'
@@ -37,7 +37,12 @@ t.test('a broker group that is added later is read too, without its old messages
   t.equal(await readTopics.add('Plant/#'), true)
 
   const shares = new SharedSubscriptions(
-    { backend, routes, pops: new GatewayPops(backend) },
+    {
+      backend,
+      routes,
+      pops: new GatewayPops(backend),
+      deliveries: new SharedBytes(backend.platform.memory.shares.deliveries)
+    },
     storages.home
   )
   const taken: string[] = []

@@ -163,6 +163,12 @@ export const gatewaysCodes: LogCodes = {
     summary: "A starting gateway is waiting for the broker group that stores the gateways' state.",
     remedy: 'Start the logged broker group, and check that it has a leader.'
   },
+  LMQ6120: {
+    level: 'warn',
+    summary:
+      'A gateway closed a connection that stalled in a large message while others waited for its memory.',
+    remedy: 'The client reconnects. If this recurs, give the gateway more memory.'
+  },
   LMQ6201: {
     level: 'warn',
     summary: 'Handling an MQTT packet failed, and the connection was closed.',

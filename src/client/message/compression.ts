@@ -47,6 +47,12 @@ export function compressorOf(kind: 'zlib' | 'zstd', level: number): Compressor {
   }
 }
 
+/** Returns the compression of a stored body; null for none. */
+export function compressionOf(sysFlag: number): Compression | null {
+  if ((sysFlag & MessageSysFlag.compressed) === 0) return null
+  return KINDS[(sysFlag & MessageSysFlag.compressionMask) >> 8] ?? 'ZLIB'
+}
+
 /**
  * Decompresses a body. If that fails, `undecoded` names the compression and the body stays as it
  * was.
@@ -55,8 +61,8 @@ export function unpackBody(
   body: Buffer,
   sysFlag: number
 ): { body: Buffer; undecoded: Compression | null } {
-  if ((sysFlag & MessageSysFlag.compressed) === 0) return { body, undecoded: null }
-  const kind = KINDS[(sysFlag & MessageSysFlag.compressionMask) >> 8] ?? 'ZLIB'
+  const kind = compressionOf(sysFlag)
+  if (kind === null) return { body, undecoded: null }
   try {
     return { body: unpack(kind, body), undecoded: null }
   } catch {

@@ -9,7 +9,7 @@ import {
   type StoredMessage
 } from '../../protocol/index.ts'
 import { badArgument } from '../errors.ts'
-import { type Compression, unpackBody } from './compression.ts'
+import { type Compression, compressionOf, unpackBody } from './compression.ts'
 import { jsonOf } from './json.ts'
 
 /** A received message. */
@@ -63,10 +63,22 @@ export function checkReceived(message: ReceivedMessage): void {
   throw badArgument('a received message is needed, as consumers get them')
 }
 
-/** Decodes the messages in the response to a pull, query or view. */
-export function readMessages(body: Buffer | null, brokerName: string): ReceivedMessage[] {
+/** Returns the decompressed body of a message that was read with `keepsCompressed`. */
+export function plainBody({ body, undecoded, sysFlag }: ReceivedMessage): Buffer {
+  return undecoded ? unpackBody(body, sysFlag).body : body
+}
+
+/**
+ * Decodes the messages in the response to a pull, query or view. A server passes `keepsCompressed`,
+ * because a response can expand a thousandfold.
+ */
+export function readMessages(
+  body: Buffer | null,
+  brokerName: string,
+  keepsCompressed = false
+): ReceivedMessage[] {
   if (body === null) return []
-  return decodeStoredMessages(body).map(stored => received(stored, brokerName))
+  return decodeStoredMessages(body).map(stored => received(stored, brokerName, keepsCompressed))
 }
 
 /** Caches the forms of a host, which consecutive messages usually share. */
@@ -94,11 +106,17 @@ class LastHost implements Host {
 const [lastBornHost, lastStoreHost] = [new LastHost(), new LastHost()]
 
 /** Converts a stored message. A retry shows the topic that it was sent to first. */
-function received(stored: StoredMessage, brokerName: string): ReceivedMessage {
+function received(
+  stored: StoredMessage,
+  brokerName: string,
+  keepsCompressed: boolean
+): ReceivedMessage {
   const { properties } = stored
   const storeHost = lastStoreHost.of(stored.storeHost)
   const offsetId = offsetMessageId(storeHost.encoded, stored.physicalOffset)
-  const { body, undecoded } = unpackBody(stored.body, stored.sysFlag)
+  const { body, undecoded } = keepsCompressed
+    ? { body: stored.body, undecoded: compressionOf(stored.sysFlag) }
+    : unpackBody(stored.body, stored.sysFlag)
   const keys = properties.get(MessageProperty.KEYS)
   return {
     topic: properties.get(MessageProperty.RETRY_TOPIC) ?? stored.topic,

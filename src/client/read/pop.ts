@@ -62,6 +62,8 @@ export interface PopCall {
    * its messages are redelivered to others.
    */
   readonly gateway?: string
+  /** See `readMessages`. */
+  readonly keepsCompressed?: boolean
   /**
    * For ordering by key: identifies the consumer, so that keys stick to it. Defaults to its
    * connection.
@@ -155,7 +157,12 @@ export async function pop(
     return []
   succeeded(address, response)
   try {
-    return readPopped(response, target.brokerName, call.leases ? retryTopic(options.group) : null)
+    return readPopped(
+      response,
+      target.brokerName,
+      call.leases ? retryTopic(options.group) : null,
+      call.keepsCompressed
+    )
   } catch (error) {
     throw malformedResponse(address, error)
   }
@@ -225,7 +232,8 @@ export async function popLite(
 function readPopped(
   { header, body }: ResponseOf<typeof RequestCode.POP_MESSAGE>,
   brokerName: string,
-  groupRetries: string | null
+  groupRetries: string | null,
+  keepsCompressed = false
 ): PoppedMessage[] {
   const { popTime, invisibleTime: invisibleMs, reviveQid: reviveQueueId } = header
   const counts = parseOrderCounts(header.orderCountInfo ?? '')
@@ -249,7 +257,7 @@ function readPopped(
   const mayHaveHandles =
     groupRetries === null ||
     queues.some(({ mark }) => mark === RetryMark.v1 || mark === RetryMark.v2)
-  return readMessages(body, brokerName).map(message => {
+  return readMessages(body, brokerName, keepsCompressed).map(message => {
     const { properties, queue, queueOffset } = message
     const mark = queue.topic === groupRetries ? GROUP_RETRY_MARK : retryMarkOf(queue.topic)
     const stored = mayHaveHandles ? properties.get(MessageProperty.POP_CK) : undefined

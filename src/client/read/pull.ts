@@ -148,8 +148,18 @@ function readPullResponse<Message>(
 }
 
 /** Decodes pulled messages as consumers get them. */
-export const readReceived: PulledReader<ReceivedMessage> = (body, queue, offsetDelta) => {
-  const messages = readMessages(body, queue.brokerName)
+export const readReceived: PulledReader<ReceivedMessage> = (body, queue, offsetDelta) =>
+  inLogicalQueue(readMessages(body, queue.brokerName), queue, offsetDelta)
+
+/** Decodes pulled messages without decompressing them; see `plainBody`. */
+export const readCompressed: PulledReader<ReceivedMessage> = (body, queue, offsetDelta) =>
+  inLogicalQueue(readMessages(body, queue.brokerName, true), queue, offsetDelta)
+
+function inLogicalQueue(
+  messages: readonly ReceivedMessage[],
+  queue: MessageQueue,
+  offsetDelta: number | null
+): readonly ReceivedMessage[] {
   if (offsetDelta === null) return messages
   return messages.map(message => ({
     ...message,

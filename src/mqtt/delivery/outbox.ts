@@ -1,6 +1,7 @@
 import type { QoS } from 'mqtt-packet'
 import { rocketTopicOf } from '../names.ts'
 import type { MqttMessage } from '../packets/message.ts'
+import type { BacklogCache } from './backlogCache.ts'
 import type { Source } from './source.ts'
 
 /** Maximum number of packet identifiers in use, whatever the client allows. */
@@ -12,13 +13,10 @@ const RENEW_IDS = 2_048
 const BACKLOG_MAX = 256
 /** The same limit for a connected client, which needs them soon. */
 const CONNECTED_BACKLOG_MAX = 1_024
-/**
- * Number of backlog messages that are kept in memory regardless of size, rather than only as
- * positions.
- */
-const HELD_MAX = 32
-/** Size up to which the others are kept too, bytes. */
-const HELD_BYTES_MAX = 1_024
+/** Most messages that are read again together. */
+const FETCHED_MAX = 32
+/** Bytes of messages that are read together, or wait together for the session to be stored. */
+const BATCH_BYTES = 256 * 1024
 
 /** Options of a client's subscriptions for a message. */
 export interface Grant {
@@ -58,6 +56,9 @@ export interface Link {
   readonly receiveMaximum: number
   /** Whether the client reads more slowly than messages are sent to it. */
   readonly isBackpressured: boolean
+  readonly cache?: BacklogCache
+  /** Returns whether there is memory to send a message. If not, `pump` follows. */
+  hasRoom?(bytes: number, payload?: Buffer): boolean
   /** Sends a message. Returns false if it has expired or is too large for the client. */
   publish(
     message: MqttMessage,
@@ -98,6 +99,12 @@ export class Outbox<Reader> {
   #deferred: Promise<void> | null = null
   #link: Link | null = null
   #lastId = 0
+  /** Bytes of the messages that `#deferred` waits for. */
+  #deferredBytes = 0
+  /** Size of the last message that was not sent at once, which predicts the next ones. */
+  #lastBytes = 0
+  /** Continues a retransmission that waits for the client to read. */
+  #onWritable: (() => void) | null = null
   #reserved: Set<number> | null = null
   #isPumping: boolean = false
   #wasFull: boolean = false
@@ -110,7 +117,10 @@ export class Outbox<Reader> {
   offer(source: Source<Reader>, offset: number, message: MqttMessage, grant: Grant): boolean {
     const qos = Math.min(message.qos, grant.qos) as QoS
     const link = this.#link
-    if (qos === 0 && (link === null || this.#isIdle)) {
+    if (
+      qos === 0 &&
+      (link === null || (this.#isIdle && (link.isBackpressured || this.#fits(message))))
+    ) {
       if (link?.isBackpressured === false) this.#publish(link, message, grant, 0, false, false)
       return true
     }
@@ -122,10 +132,8 @@ export class Outbox<Reader> {
       this.#wasFull = true
       return false
     }
-    const isSmall = message.payload.length <= HELD_BYTES_MAX
-    const isHeld = link !== null && (isSmall || this.backlog.length < HELD_MAX)
-    if (isHeld && this.backlog.length > 0) message.detach?.()
-    this.#enqueue({
+    const isHeld = link !== null
+    const delivery = {
       source,
       offset,
       message: isHeld ? message : null,
@@ -133,8 +141,33 @@ export class Outbox<Reader> {
       grant: isHeld ? grant : null,
       qos,
       isReceived: false
-    })
+    }
+    this.#enqueue(delivery)
+    if (this.backlog.at(-1) === delivery) this.#cache(delivery)
     return true
+  }
+
+  /** Keeps a waiting message in memory if there is room, and otherwise only its position. */
+  #cache(delivery: Delivery<Reader>): void {
+    const { message, source } = delivery
+    if (message === null || source === null) return
+    if (this.#link?.cache?.add(message) !== false) {
+      this.#lastBytes = message.storeSizeBytes ?? 0
+      message.detach?.()
+      return
+    }
+    this.#lastBytes = BATCH_BYTES
+    delivery.message = null
+    delivery.isAllowed = false
+  }
+
+  /** Returns whether there is memory to send a message of this size now. */
+  hasRoom(bytes: number): boolean {
+    return this.#link?.hasRoom?.(bytes) !== false
+  }
+
+  #fits(message: MqttMessage): boolean {
+    return this.#link?.hasRoom?.(message.payload.length, message.payload) !== false
   }
 
   /** Whether a message can be sent now without overtaking another. */
@@ -176,7 +209,15 @@ export class Outbox<Reader> {
     const id = qos === 0 ? 0 : this.#newId()
     const retain = grant.retainAsPublished && message.retain
     const isSent = link.publish(message, { grant, qos, id, dup: false, retain })
-    const delivery = { source: null, offset: 0, message, grant, qos, isReceived: false, settled }
+    const delivery = {
+      source: null,
+      offset: 0,
+      message: null,
+      grant,
+      qos,
+      isReceived: false,
+      settled
+    }
     if (isSent && qos === 1) this.inFlight.set(id, delivery as Delivery<Reader>)
     else settled(true)
     return true
@@ -206,6 +247,7 @@ export class Outbox<Reader> {
 
   detach(): void {
     this.#link = null
+    this.#onWritable?.()
     // Messages of QoS 0 are for this connection only.
     this.backlog = this.backlog.filter(({ qos }) => qos > 0)
     // The next connection may have different permissions, so the messages are read again.
@@ -247,6 +289,7 @@ export class Outbox<Reader> {
 
   /** Sends as much as the client can receive. */
   pump(): void {
+    this.#onWritable?.()
     if (!this.#isPumping && this.#hasCapacity && this.backlog.length > 0) {
       this.#isPumping = true
       this.#pump()
@@ -255,6 +298,7 @@ export class Outbox<Reader> {
 
   /** Whether the client can receive the next message. QoS 0 needs no acknowledgement. */
   get #hasCapacity(): boolean {
+    if (this.#deferredBytes > BATCH_BYTES) return false
     return this.#window > 0 || (this.backlog[0]?.qos === 0 && this.#link?.isBackpressured === false)
   }
 
@@ -273,17 +317,22 @@ export class Outbox<Reader> {
       if (next.message === null || next.isAllowed !== true) {
         // Messages that are read together are sent with one write.
         const some = this.backlog
-          .slice(0, Math.max(1, Math.min(this.#window, HELD_MAX)))
+          .slice(0, Math.max(1, Math.min(this.#window, FETCHED_MAX, BATCH_BYTES / this.#lastBytes)))
           .filter(({ source, isAllowed }) => source === next.source && isAllowed !== true)
-        const fetched = Promise.all(Array.from(new Set([next, ...some]), each => this.#fetch(each)))
+        const fetched = Promise.all(
+          Array.from(new Set([next, ...some]), each => this.#fetch(each, some.length > 1))
+        )
         // A new connection starts with the unacknowledged messages.
         void fetched.then(() => (this.#link === link ? this.#pump() : undefined))
         return
       }
+      if (!this.#fits(next.message)) break
       this.backlog.shift()
+      link?.cache?.delete(next.message)
       if (next.source === null) this.#retained?.delete(next.message)
       this.#send(next, next.message)
     }
+    if (this.backlog.length > 0) this.#cache(this.backlog[0]!)
     this.#isPumping = false
     if (!this.#wasFull || this.backlog.length > BACKLOG_MAX / 2) return
     this.#wasFull = false
@@ -298,7 +347,7 @@ export class Outbox<Reader> {
     return may ? message : null
   }
 
-  async #fetch(delivery: Delivery<Reader>): Promise<void> {
+  async #fetch(delivery: Delivery<Reader>, waitsForOthers: boolean): Promise<void> {
     const link = this.#link
     const message = await this.#read(delivery)
     // The result only applies to the connection that requested it.
@@ -309,6 +358,8 @@ export class Outbox<Reader> {
     } else {
       delivery.message = message
       delivery.isAllowed = true
+      if (waitsForOthers) this.#cache(delivery)
+      else this.#lastBytes = Math.max(message.storeSizeBytes ?? 0, this.#lastBytes / 2)
     }
   }
 
@@ -317,7 +368,7 @@ export class Outbox<Reader> {
     if (grant === null) return
     if (delivery.qos === 0) {
       const isRetained = delivery.source === null
-      this.#inOrder(null, () => {
+      this.#inOrder(message, null, () => {
         if (this.#link !== null) this.#publish(this.#link, message, grant, 0, false, isRetained)
       })
       return
@@ -336,18 +387,22 @@ export class Outbox<Reader> {
         this.pump()
       } else if (delivery.source !== null) delivery.message = null
     }
-    this.#inOrder(delivery.qos === 2 ? this.#host.save() : null, transmit)
+    this.#inOrder(message, delivery.qos === 2 ? this.#host.save() : null, transmit)
   }
 
   /** Calls `transmit` when `saved` has resolved, and after those of earlier messages. */
-  #inOrder(saved: Promise<void> | null, transmit: () => void): void {
+  #inOrder(message: MqttMessage, saved: Promise<void> | null, transmit: () => void): void {
     if (saved === null && this.#deferred === null) {
       transmit()
       return
     }
+    const bytes = message.payload.length
+    this.#deferredBytes += bytes
     const deferred = Promise.all([this.#deferred, saved]).then(() => {
       if (this.#deferred === deferred) this.#deferred = null
+      this.#deferredBytes -= bytes
       transmit()
+      this.pump()
     })
     this.#deferred = deferred
   }
@@ -378,7 +433,16 @@ export class Outbox<Reader> {
         link.release(id)
         continue
       }
-      const message = await this.#read(delivery)
+      let message = await this.#read(delivery)
+      while (
+        this.#link === link &&
+        message !== null &&
+        (link.isBackpressured || !this.#fits(message))
+      ) {
+        message = null
+        await this.#writable(link)
+        message = await this.#read(delivery)
+      }
       if (this.#link !== link) return
       if (!this.inFlight.has(id)) continue
       const grant = message === null ? null : (delivery.grant ?? this.#host.grantOf(message))
@@ -389,6 +453,17 @@ export class Outbox<Reader> {
       if (!isSent) this.inFlight.delete(id)
     }
     this.#pump()
+  }
+
+  /** Resolves when the link is no longer backpressured, or has ended. */
+  #writable(link: Link): Promise<void> {
+    return new Promise(resolve => {
+      this.#onWritable = () => {
+        if (this.#link === link && link.isBackpressured) return
+        this.#onWritable = null
+        resolve()
+      }
+    })
   }
 
   #newId(): number {

@@ -22,6 +22,8 @@ import { EAGER_PROPERTIES, Name, ReadMessage } from '../packets/message.ts'
 
 const found = new PropertyFinder([...EAGER_PROPERTIES, Name.after, MessageProperty.RETRY_TOPIC])
 const range = new ByteRange()
+/** Only one decompressed payload is cached, because a response can expand a thousandfold. */
+let lastUnpacked: { readonly message: PulledMessage; readonly payload: Buffer } | null = null
 
 /** A message of a queue, with its position. */
 export class PulledMessage extends ReadMessage {
@@ -48,12 +50,14 @@ export class PulledMessage extends ReadMessage {
   }
 
   get payload(): Buffer {
-    if (this.#payload === null) {
-      getBodyRange(this.#bytes, this.#at, range)
-      const body = this.#bytes.subarray(range.start, range.end)
-      this.#payload = unpackBody(body, getSysFlag(this.#bytes, this.#at)).body
-    }
-    return this.#payload
+    if (this.#payload !== null) return this.#payload
+    if (lastUnpacked?.message === this) return lastUnpacked.payload
+    getBodyRange(this.#bytes, this.#at, range)
+    const body = this.#bytes.subarray(range.start, range.end)
+    const payload = unpackBody(body, getSysFlag(this.#bytes, this.#at)).body
+    if (payload === body) this.#payload = payload
+    else lastUnpacked = { message: this, payload }
+    return payload
   }
 
   detach(): void {

@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto'
 import type { ReceivedMessage } from '../../client/index.ts'
+import { plainBody } from '../../client/parts.ts'
 import {
   type Consumer,
   type Engine,
@@ -17,7 +18,7 @@ import type { Subscription } from './subscription.ts'
 /** Maximum number of unacknowledged messages per shared subscription on this gateway. */
 const OPEN_MAX = 1_024
 
-type SharedEngine = Pick<Engine, 'backend' | 'pops' | 'routes'>
+type SharedEngine = Pick<Engine, 'backend' | 'pops' | 'routes' | 'deliveries'>
 
 /** The clients of this gateway that share a subscription. */
 interface Share {
@@ -103,7 +104,11 @@ export class SharedSubscriptions {
       return Math.min(capacity, OPEN_MAX - origin.size)
     }
     const options = { clock, logger, skipsUnmatched: true, deliveriesMax: Number.POSITIVE_INFINITY }
-    const feed = new Feed(origin, { ...options, consumerCapacity })
+    const feed = new Feed(origin, {
+      ...options,
+      consumerCapacity,
+      deliveries: this.#engine.deliveries
+    })
     const start = async (): Promise<void> => {
       const [since] = await Promise.all([subscribed, origin.ready()])
       // Store the time only now, or another gateway would position the group by it, which is less
@@ -133,9 +138,15 @@ function consumerOf({ outbox }: MqttSession, subscription: Subscription, feed: F
     selector: '',
     seen: 0,
     matches: ({ properties }: ReceivedMessage) => matches(filter, mqttTopicOf(topic, properties)),
+    hasRoom: bytes => outbox.hasRoom(bytes),
     take: item => {
-      const { body, bornTimestamp, properties } = item.message
-      const message = readMessage({ topic, body, bornTimestamp, properties })
+      const { bornTimestamp, properties } = item.message
+      const message = readMessage({
+        topic,
+        body: plainBody(item.message),
+        bornTimestamp,
+        properties
+      })
       outbox.offerShared(message, subscription, isAcknowledged => {
         if (!isAcknowledged) return feed.requeue([item], false)
         feed.accepted(item)

@@ -79,19 +79,22 @@ export class Source<Reader> extends Tail<PulledMessage> {
 
   /** Delivers new messages until the source is closed. */
   async follow(): Promise<void> {
-    while (!this.isClosed) {
-      const result = await this.readNew()
-      if (result === null) continue
-      await this.#groupLog.merge.pass(this, result.messages)
-      if (this.isClosed) return
-      // In a recreated queue, the same offsets refer to different messages.
-      const isNew = result.nextOffset < this.position
-      this.position = result.nextOffset
-      for (const [reader, offset] of this.#ahead)
-        if (isNew || offset <= this.position) this.#ahead.delete(reader)
-      this.#groupLog.merge.moved()
-      for (const { offset, reached } of this.#offsetWaiters) if (offset <= this.position) reached()
-    }
+    // A variable of this loop would retain the messages during the next long poll.
+    while (!this.isClosed) await this.#passNew()
+  }
+
+  async #passNew(): Promise<void> {
+    const result = await this.readNew()
+    if (result === null) return
+    await this.#groupLog.merge.pass(this, result.messages)
+    if (this.isClosed) return
+    // In a recreated queue, the same offsets refer to different messages.
+    const isNew = result.nextOffset < this.position
+    this.position = result.nextOffset
+    for (const [reader, offset] of this.#ahead)
+      if (isNew || offset <= this.position) this.#ahead.delete(reader)
+    this.#groupLog.merge.moved()
+    for (const { offset, reached } of this.#offsetWaiters) if (offset <= this.position) reached()
   }
 
   override close(): void {

@@ -1,4 +1,4 @@
-import { type Packet, type Parser, parser, writeToStream } from 'mqtt-packet'
+import { type IPublishPacket, type Packet, type Parser, parser, writeToStream } from 'mqtt-packet'
 import { encodeFastPath, readFastPath } from './hotPackets.ts'
 
 /** Protocol levels of CONNECT: MQTT 3.1, 3.1.1 and 5. */
@@ -83,6 +83,8 @@ export class PacketParser {
   #receiver: PacketReceiver | null = null
   /** Whether it can read other connections' packets: CONNECT binds it to one protocol version. */
   isReusable: boolean
+  /** Bytes that it holds of an incomplete packet. */
+  bufferedBytes = 0
 
   constructor(version: Version | null, packetBytesMax: number) {
     this.version = version
@@ -104,6 +106,7 @@ export class PacketParser {
     this.#receiver = receiver
     const rest = this.#parser.parse(bytes)
     this.#receiver = null
+    this.bufferedBytes = rest
     const { cmd, length } = (this.#parser as unknown as Reading).packet
     return cmd === null && rest === 0 ? 0 : Math.max(length, rest, 1)
   }
@@ -198,4 +201,14 @@ export function encodePacket(packet: Packet, version: Version): Buffer {
     sink.destroy(error as Error)
   }
   return sink.take()
+}
+
+/** Encodes a PUBLISH up to its payload, which subscribers can then share. See `encodePacket`. */
+export function encodePublishHead(packet: IPublishPacket, version: Version): Buffer {
+  const empty = encodePacket({ ...packet, payload: Buffer.alloc(0) }, version)
+  const fields = empty.subarray(empty.findIndex((byte, at) => at > 0 && byte < 128) + 1)
+  const head = [empty[0]!]
+  for (let length = fields.length + packet.payload.length; length > 0; length >>= 7)
+    head.push(length > 127 ? (length & 127) | 128 : length)
+  return Buffer.concat([Buffer.from(head), fields])
 }

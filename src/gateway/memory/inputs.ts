@@ -1,0 +1,93 @@
+import type { Clock, Logger, MemoryShare, Timer } from '../../platform/index.ts'
+import { LARGE_BYTES, largeRoomBytes, logStall, STALL_MS } from './outputs.ts'
+
+const CHECK_MS = 20
+
+export interface InputConnection {
+  pause(): void
+  resume(): void
+  destroy(): void
+}
+
+/**
+ * Counts incomplete messages, and pauses the senders of large ones while the share is full. One at
+ * a time may then complete its message, because otherwise all could wait for each other.
+ */
+export class Inputs {
+  readonly share: MemoryShare
+  readonly #clock: Clock
+  readonly #logger: Logger
+  readonly #incomplete = new Map<InputConnection, number>()
+  #incompleteBytes = 0
+  /** Oldest first. */
+  readonly #paused = new Set<InputConnection>()
+  /** The connection that may exceed the share, with its bytes at its last progress. */
+  #exempt: { readonly connection: InputConnection; bytes: number; stalledMs: number } | null = null
+  #timer: Timer | null = null
+
+  constructor(share: MemoryShare, clock: Clock, logger: Logger) {
+    this.share = share
+    this.#clock = clock
+    this.#logger = logger
+  }
+
+  /** Sets the size of a connection's incomplete messages: after each read, and 0 at its end. */
+  set(connection: InputConnection, bytes: number): void {
+    const before = this.#incomplete.get(connection) ?? 0
+    if (bytes === before) return
+    if (bytes > 0) this.#incomplete.set(connection, bytes)
+    else this.#incomplete.delete(connection)
+    this.#incompleteBytes += bytes - before
+    this.share.forceAcquire(bytes)
+    this.share.release(before)
+    const exempt = this.#exempt
+    if (exempt?.connection === connection) {
+      if (bytes >= exempt.bytes + LARGE_BYTES) this.#exempt = { connection, bytes, stalledMs: 0 }
+      // A complete frame loses its header, which does not end the message.
+      if (bytes > Math.max(LARGE_BYTES, before - LARGE_BYTES)) return
+      this.#exempt = null
+    }
+    if (bytes > LARGE_BYTES && largeRoomBytes(this.share) <= 0) {
+      connection.pause()
+      this.#paused.add(connection)
+      this.#timer ??= this.#clock.every(CHECK_MS, () => this.#check())
+    } else if (this.#paused.delete(connection)) connection.resume()
+    if (this.#paused.size > 0) this.#resume()
+  }
+
+  #resume(): void {
+    let roomBytes = largeRoomBytes(this.share)
+    for (const connection of this.#paused) {
+      if (roomBytes <= 0) {
+        // Complete messages that fill the share will free it when they are stored.
+        if (this.#exempt !== null || roomBytes + this.#incompleteBytes <= 0) return
+        this.#exempt = { connection, bytes: this.#incomplete.get(connection)!, stalledMs: 0 }
+      }
+      roomBytes -= this.#incomplete.get(connection)!
+      this.#paused.delete(connection)
+      connection.resume()
+    }
+  }
+
+  /** Whether so much is not stored yet that a connection may be paused for that reason. */
+  get #waitsForBrokers(): boolean {
+    const bytes = this.share.usedBytes - this.#incompleteBytes
+    return bytes > 0 && !this.share.admits(bytes)
+  }
+
+  #check(): void {
+    const exempt = this.#exempt
+    if (this.#paused.size === 0) {
+      this.#timer?.cancel()
+      this.#timer = null
+    } else if (exempt !== null && !this.#waitsForBrokers) {
+      exempt.stalledMs += CHECK_MS
+      if (exempt.stalledMs >= STALL_MS) {
+        logStall(this.#logger, 'input')
+        this.set(exempt.connection, 0)
+        exempt.connection.destroy()
+      }
+    }
+    this.#resume()
+  }
+}

@@ -1,0 +1,159 @@
+import type { Clock, Logger, MemoryShare, Timer } from '../../platform/index.ts'
+import { SharedBytes } from './sharedBytes.ts'
+
+/** Messages above this size leave a quarter of a share to the smaller ones, bytes. */
+export const LARGE_BYTES = 16 * 1024
+/** Time without progress after which a full share closes a connection that holds it, ms. */
+export const STALL_MS = 5_000
+const CHECK_MS = 100
+
+export interface OutputConnection {
+  destroy(): void
+  /** Called when it may try again after `hasRoom` returned false. */
+  onReadable(): void
+}
+
+interface Unread {
+  /** Without `bodies`. */
+  bytes: number
+  /** Memory of bodies that other connections may send too. */
+  readonly bodies: ArrayBufferLike[]
+}
+
+/** Returns the free bytes for large messages. */
+export function largeRoomBytes(share: MemoryShare): number {
+  return share.available - share.limitBytes / 4
+}
+
+export function logStall(logger: Logger, share: 'input' | 'output'): void {
+  logger.warn('LMQ6120: Closing a stalled connection whose memory others wait for', { share })
+}
+
+/** Counts the output that clients have not read, and makes deliveries wait for room. */
+export class Outputs {
+  readonly #share: MemoryShare
+  readonly #bodies: SharedBytes
+  readonly #clock: Clock
+  readonly #logger: Logger
+  /** Oldest first. */
+  readonly #unread = new Map<OutputConnection, Unread>()
+  /** Sizes of the large messages that wait, oldest first. */
+  readonly #waiting = new Map<OutputConnection, number>()
+  /** Connections that have waited, and may pass the others with one large message. */
+  readonly #woken = new WeakSet<OutputConnection>()
+  #timer: Timer | null = null
+  #stalledMs = 0
+  #isWakeDue: boolean = false
+
+  constructor(share: MemoryShare, clock: Clock, logger: Logger) {
+    this.#share = share
+    this.#bodies = new SharedBytes(share)
+    this.#clock = clock
+    this.#logger = logger
+  }
+
+  /** Returns whether a connection with this much unread output may get more. */
+  admits(unreadBytes: number): boolean {
+    return unreadBytes === 0 || this.#share.admits(unreadBytes)
+  }
+
+  isWaiting(connection: OutputConnection): boolean {
+    return this.#waiting.size > 0 && this.#waiting.has(connection)
+  }
+
+  /** Returns whether a message may be sent now. If not, `onReadable` follows. */
+  hasRoom(connection: OutputConnection, bytes: number, body?: Buffer): boolean {
+    if (bytes <= LARGE_BYTES || (body !== undefined && this.#bodies.has(body.buffer))) return true
+    const isNext = this.#woken.has(connection) || this.#waiting.size === 0
+    if (isNext && largeRoomBytes(this.#share) > 0) return true
+    this.#waiting.set(connection, bytes)
+    this.#timer ??= this.#clock.every(CHECK_MS, () => this.#check())
+    this.#wakeSoon()
+    return false
+  }
+
+  /** Sets the size of a connection's unread output, without the bodies of `retain`. */
+  set(connection: OutputConnection, bytes: number): void {
+    const unread = this.#unreadOf(connection)
+    this.#share.forceAcquire(bytes)
+    this.#share.release(unread.bytes)
+    if (bytes < unread.bytes) this.#wakeSoon()
+    if (bytes > unread.bytes + LARGE_BYTES) this.#woken.delete(connection)
+    unread.bytes = bytes
+  }
+
+  /** Counts a body that is sent without a copy, until `drained`. */
+  retain(connection: OutputConnection, { buffer }: Buffer): void {
+    this.#woken.delete(connection)
+    this.#unreadOf(connection).bodies.push(buffer)
+    this.#bodies.retain(buffer, buffer.byteLength)
+  }
+
+  /** Releases all output of a connection. */
+  drained(connection: OutputConnection): void {
+    const unread = this.#unread.get(connection)
+    if (unread === undefined) return
+    this.#unread.delete(connection)
+    this.#share.release(unread.bytes)
+    for (const buffer of unread.bodies) this.#bodies.release(buffer, buffer.byteLength)
+    this.#wakeSoon()
+  }
+
+  closed(connection: OutputConnection): void {
+    this.#waiting.delete(connection)
+    this.drained(connection)
+  }
+
+  #unreadOf(connection: OutputConnection): Unread {
+    let unread = this.#unread.get(connection)
+    if (unread === undefined) {
+      unread = { bytes: 0, bodies: [] }
+      this.#unread.set(connection, unread)
+    }
+    return unread
+  }
+
+  #wakeSoon(): void {
+    if (this.#isWakeDue || this.#waiting.size === 0) return
+    this.#isWakeDue = true
+    this.#clock.atTickEnd(() => {
+      this.#isWakeDue = false
+      this.#wake()
+    })
+  }
+
+  /** Wakes only as many as fit, because each may have to read its message again. */
+  #wake(): void {
+    let roomBytes = largeRoomBytes(this.#share)
+    let left = this.#waiting.size
+    for (const [connection, bytes] of this.#waiting) {
+      if (roomBytes <= 0 || left-- === 0) return
+      this.#stalledMs = 0
+      this.#waiting.delete(connection)
+      this.#woken.add(connection)
+      connection.onReadable()
+      roomBytes = Math.min(roomBytes - bytes, largeRoomBytes(this.#share))
+    }
+  }
+
+  #check(): void {
+    this.#stalledMs += CHECK_MS
+    if (this.#waiting.size === 0) {
+      this.#timer?.cancel()
+      this.#timer = null
+      this.#stalledMs = 0
+    } else if (this.#stalledMs >= STALL_MS) this.#closeNewest()
+    this.#wake()
+  }
+
+  /** Makes room at the cost of the newest output, so that slow links complete the older ones. */
+  #closeNewest(): void {
+    for (const [connection, { bytes, bodies }] of [...this.#unread].reverse()) {
+      if (largeRoomBytes(this.#share) > 0) return
+      if (bytes <= LARGE_BYTES && bodies.length === 0) continue
+      logStall(this.#logger, 'output')
+      this.closed(connection)
+      connection.destroy()
+    }
+  }
+}

@@ -1,0 +1,47 @@
+import type { SharedBytes } from '../../gateway/index.ts'
+import type { MqttMessage } from '../packets/message.ts'
+
+/** Memory of a message besides its stored size, and of each reference to it, bytes. */
+const MESSAGE_BYTES = 512
+const REFERENCE_BYTES = 128
+
+/** Counts the messages that wait in memory for one connection, rather than as positions. */
+export class BacklogCache {
+  readonly #shared: SharedBytes
+  readonly #messages = new Set<MqttMessage>()
+  #bytes = 0
+  #isClosed: boolean = false
+
+  constructor(shared: SharedBytes) {
+    this.#shared = shared
+  }
+
+  /** Counts a message until `delete`. Returns false if there is no room for it. */
+  add(message: MqttMessage): boolean {
+    if (this.#messages.has(message)) return true
+    const bytes = bytesOf(message)
+    const neededBytes = this.#shared.has(message) ? 0 : this.#bytes + bytes
+    if (this.#isClosed || neededBytes >= this.#shared.cacheRoomBytes) return false
+    this.#messages.add(message)
+    this.#bytes += bytes
+    this.#shared.share.forceAcquire(REFERENCE_BYTES)
+    this.#shared.retain(message, bytes)
+    return true
+  }
+
+  delete(message: MqttMessage): void {
+    if (!this.#messages.delete(message)) return
+    this.#bytes -= bytesOf(message)
+    this.#shared.share.release(REFERENCE_BYTES)
+    this.#shared.release(message, bytesOf(message))
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const message of this.#messages) this.delete(message)
+  }
+}
+
+function bytesOf(message: MqttMessage): number {
+  return MESSAGE_BYTES + (message.storeSizeBytes ?? message.payload.length)
+}

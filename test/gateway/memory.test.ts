@@ -1,0 +1,124 @@
+// tier: default
+import type rhea from 'rhea'
+import t from 'tap'
+import { Inputs, Outputs } from '../../src/gateway/index.ts'
+import { type MemoryBudget, MemoryShare, silentLogger } from '../../src/platform/index.ts'
+import { connect, next, send, startGateway as startAmqp } from '../amqp/amqpClient.ts'
+import { type Cluster, provide, startCluster, until } from '../client/cluster.ts'
+import { FakeClock } from '../helpers/fakeClock.ts'
+import { platform } from '../helpers/platform.ts'
+import { MqttClient, startGateway as startMqtt } from '../mqtt/mqttClient.ts'
+
+const small = { ...platform, host: { ...platform.host, memoryBytes: () => 4 * 2 ** 20 } }
+/** The first is larger than any share. */
+const BODIES = Array.from({ length: 12 }, (_, n) => `${n}`.padEnd(n === 0 ? 1e6 : 1e5, '.'))
+const ALL = [...BODIES.keys()]
+let cluster: Cluster
+
+t.before(async () => {
+  cluster = await startCluster(t, 1)
+  await cluster.settled()
+  await provide(cluster, 'Documents', 'News', 'Firmware')
+})
+
+function released({ shares: { input, deliveries, output } }: MemoryBudget): Promise<unknown> {
+  return until(() => [input, deliveries, output].every(({ usedBytes }) => usedBytes === 0))
+}
+
+for (const [address, kind] of [
+  ['Documents', 'queue'],
+  ['News', 'topic']
+] as const)
+  t.test(
+    `a JMS client may leave more of a ${kind} unacknowledged than fits into memory`,
+    async t => {
+      const gateway = await startAmqp(t, cluster.nameServer, {}, small)
+      const connection = await connect(t, gateway.port)
+      const source = { address, capabilities: [kind] }
+      const receiver = connection.open_receiver({ source, autoaccept: false })
+      const got: rhea.EventContext[] = []
+      receiver.on('message', event => got.push(event))
+      await next(receiver, 'receiver_open')
+      const sender = connection.open_sender(address)
+      for (const body of BODIES) await send(sender, { body })
+      for (const outcome of ['release', 'accept'] as const) {
+        await until(() => got.length === BODIES.length)
+        t.strictSame(
+          got.map(({ message }) => BODIES.indexOf(message!.body)),
+          ALL
+        )
+        const { usedBytes, limitBytes } = gateway.memory.shares.deliveries
+        t.ok(usedBytes > 0 && usedBytes < limitBytes, `${usedBytes} bytes`)
+        for (const { delivery } of got.splice(0)) delivery![outcome]()
+      }
+      await released(gateway.memory)
+    }
+  )
+
+t.test('slow MQTT subscribers get a backlog that exceeds the memory', async t => {
+  const gateway = await startMqtt(t, cluster.nameServer, {}, small)
+  const clients = [0, 1, 2].map(() => new MqttClient(t, gateway.port))
+  for (const [n, client] of clients.entries()) {
+    await client.connect({ clientId: `c${n}`, properties: { receiveMaximum: 1 + n } })
+    await client.subscribe({ topic: n === 0 ? '$share/s/Firmware/a' : 'Firmware/a', qos: 1 })
+  }
+  for (const body of BODIES) await clients[0]!.publish('Firmware/a', body)
+  const { usedBytes, limitBytes } = gateway.memory.shares.deliveries
+  t.ok(usedBytes < limitBytes, `${usedBytes} bytes`)
+  for (const client of clients) {
+    const got: number[] = []
+    for (const _ of BODIES) got.push(BODIES.indexOf((await client.message()).text))
+    t.strictSame(got, ALL)
+  }
+  await released(gateway.memory)
+})
+
+function fakes() {
+  const events: string[] = []
+  const connection = (name: string) => {
+    const note = (event: string) => (): void => void events.push(`${event} ${name}`)
+    return {
+      pause: note('pause'),
+      resume: note('resume'),
+      destroy: note('destroy'),
+      onReadable: note('wake')
+    }
+  }
+  const [a, b, c] = [connection('a'), connection('b'), connection('c')]
+  return { events, a, b, c, share: new MemoryShare(1e6), clock: new FakeClock() }
+}
+
+t.test('a payload counts once, and stalled readers give way to those that wait', async t => {
+  const { events, a, b, c, share, clock } = fakes()
+  const outputs = new Outputs(share, clock, silentLogger)
+  const payload = Buffer.alloc(2e6)
+  for (const connection of [a, b]) {
+    t.ok(outputs.hasRoom(connection, payload.length, payload))
+    outputs.retain(connection, payload)
+  }
+  clock.advance(60_000)
+  t.strictSame(
+    [share.usedBytes, outputs.hasRoom(c, 100), outputs.hasRoom(c, 1e5)],
+    [2e6, true, false]
+  )
+  clock.advance(4_000)
+  t.strictSame(events, [])
+  clock.advance(2_000)
+  t.strictSame([events, share.usedBytes], [['destroy b', 'destroy a', 'wake c'], 0])
+})
+
+t.test('senders complete their large messages one at a time while the input is full', async t => {
+  const { events, a, b, c, share, clock } = fakes()
+  const inputs = new Inputs(share, clock, silentLogger)
+  for (const connection of [a, b]) inputs.set(connection, 8e5)
+  inputs.set(c, 100)
+  for (const bytes of [9e5, 1e6]) {
+    clock.advance(4_000)
+    inputs.set(a, bytes)
+  }
+  t.strictSame(events.splice(0), ['pause a', 'resume a', 'pause b'])
+  clock.advance(6_000)
+  t.strictSame(events, ['resume b', 'destroy a'])
+  for (const connection of [b, c]) inputs.set(connection, 0)
+  t.equal(share.usedBytes, 0)
+})
