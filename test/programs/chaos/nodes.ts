@@ -47,6 +47,8 @@ const LEADS = /Leader is ready, term (\d+)/
 interface Node {
   name: string
   child: ChildProcess | null
+  /** Resolves when all processes of its last start have closed their output. */
+  closed?: Promise<unknown>
   /** It was started and nobody has ended it. */
   wanted: boolean
   output: WriteStream | null
@@ -131,7 +133,11 @@ export class Nodes {
    */
   async close(): Promise<void> {
     await this.links.heal()
-    await Promise.all([...this.#nodes.keys()].map(name => this.end(name, 'SIGKILL')))
+    const names = [...this.#nodes.keys()]
+    // A broker that is still starting would outlive its supervisor, and write to its store.
+    for (const name of names) this.signal(name, 'SIGKILL')
+    await Promise.all(names.map(name => this.end(name, 'SIGKILL')))
+    await Promise.all([...this.#nodes.values()].map(node => node.closed))
     for (const store of this.#mounted) await exec('umount', [store])
     this.#mounted = []
     for (const { store } of this.#positions.values())
@@ -155,6 +161,7 @@ export class Nodes {
       env: { ...process.env, ...env, ...bootOf(node) }
     })
     node.child = child
+    node.closed = new Promise(resolve => child.once('close', resolve))
     node.wanted = true
     for (const stream of [child.stdout!, child.stderr!]) {
       stream.setEncoding('utf8').on('data', (text: string) => this.#received(node, text))

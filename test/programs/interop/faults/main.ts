@@ -18,7 +18,7 @@ import { measure, type Outcome } from './measure.ts'
 import { recordCells } from './table.ts'
 import type { Figures } from './tally.ts'
 
-/** What an open pull without a response costs. With TLS, a case of `crashChecks.ts` reports that. */
+/** Delay after a pull that gets no response. With TLS, a case of `crashChecks.ts` reports that. */
 const PULL_TIMEOUT_MS = 33_000
 
 const namesOf = (all: readonly { name: string }[]): string => all.map(({ name }) => name).join()
