@@ -1,5 +1,6 @@
 // tier: thorough (takes seconds); needs: own-process, disk
 import { randomBytes } from 'node:crypto'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import zlib from 'node:zlib'
@@ -13,6 +14,8 @@ import {
   silentLogger,
   useReadThreads
 } from '../../src/platform/index.ts'
+import { BatchReads } from '../../src/platform/real/batchReads.ts'
+import { SpanReader } from '../../src/platform/real/spanReader.ts'
 
 const MIB = 1024 * 1024
 const content = randomBytes(4 * MIB)
@@ -75,6 +78,32 @@ for (const [name, program] of Object.entries(PROGRAMS))
     t.equal(await read([short]), short, 'beyond the end')
     t.equal(warnings.length, name.includes('failed') ? 2 : 0)
   })
+
+t.test(
+  'a batch is read whole or reported as missed',
+  { skip: process.platform !== 'linux' },
+  async t => {
+    const file = await open(join(directory, 'batch'), 'w+')
+    t.teardown(() => file.close())
+    const target = Buffer.alloc(8_192)
+    const batch = (await BatchReads.open(target.subarray(0, 4_000)))!
+    const start = 2 ** 32 - 1_000
+    const read = (descriptor: number, ...positions: number[]): boolean => {
+      for (const position of positions) batch.add(descriptor, 2_000, start + position)
+      return batch.submit()
+    }
+    await file.write(content, 0, 10_000, start)
+    t.notOk(read(file.fd, 0, 0, 0), 'more than the target takes')
+    t.ok(target.every(byte => byte === 0))
+    t.notOk(read(file.fd, 0, 9_000), 'beyond the end')
+    t.notOk(read(-1, 0), 'no file')
+    // Some file systems, such as tmpfs, reject a read that must not wait.
+    if (!(await SpanReader.open('cache')).readInto(file.fd, Buffer.alloc(1), start)) return
+    t.ok(read(file.fd, 7_001, 3))
+    const expected = Buffer.concat([content.subarray(7_001, 9_001), content.subarray(3, 2_003)])
+    t.ok(target.subarray(0, 4_000).equals(expected))
+  }
+)
 
 t.test('the native CRC-32 equals that of zlib', async t => {
   t.not(crc32, zlib.crc32)

@@ -1,16 +1,20 @@
 import { readSync } from 'node:fs'
 import { constants } from 'node:os'
-import process from 'node:process'
 import { crc32 } from '../files/checksum.ts'
 import { SPAN_BYTES_MAX } from '../files/spans.ts'
-import { systemFunction } from '../process/systemFunction.ts'
+import { linuxFunction } from '../process/systemFunction.ts'
+import { BatchReads, RWF_NOWAIT } from './batchReads.ts'
 import { RequestCell, SpanCell, UNCACHED, VERIFIED } from './readRing.ts'
 
-/** From Linux's `fs.h` and `fadvise.h`. */
-const RWF_NOWAIT = 8
+/** From Linux's `fadvise.h`. */
 const POSIX_FADV_WILLNEED = 3
 /** Disk requests in flight. The log's writes share the device's queue with them. */
 const QUEUE_DEPTH = 32
+/**
+ * Cached requests in a row after which spans are read as a batch. Each span that misses starts a
+ * disk read, and only single reads can stop at the first.
+ */
+const BATCH_HITS_MIN = 16
 
 /** Reads into the start of the scratch memory. Returns the byte count, or `UNCACHED`. */
 type Read = (descriptor: number, length: number, position: number) => number
@@ -18,11 +22,13 @@ type Advise = (descriptor: number, position: number, length: number, advice: num
 
 /** Reads and verifies spans synchronously. */
 export class SpanReader {
-  /** A span, and then the parts. V8 would copy each part to shared memory byte by byte. */
+  /** Spans, and then the parts. V8 would copy each part to shared memory byte by byte. */
   readonly #scratch: Buffer
   readonly #memory: ArrayBufferLike
   readonly #read: Read
   readonly #advise: Advise | null
+  #batch: BatchReads | null = null
+  #hits = 0
   #partsEnd = 0
 
   private constructor(scratch: Buffer, read: Read, advise: Advise | null) {
@@ -39,7 +45,13 @@ export class SpanReader {
   static async open(source: 'cache' | 'cacheIfKnown' | 'disk'): Promise<SpanReader> {
     const scratch = Buffer.allocUnsafeSlow(2 * SPAN_BYTES_MAX)
     const other = source === 'cache' ? () => UNCACHED : blockingRead(scratch)
-    if (source !== 'disk') return new SpanReader(scratch, await cacheOnlyRead(scratch, other), null)
+    if (source !== 'disk') {
+      const reader = new SpanReader(scratch, await cacheOnlyRead(scratch, other), null)
+      // The kernel's context for batches delays the process's exit, so only a thread creates one.
+      if (source === 'cacheIfKnown')
+        reader.#batch = await BatchReads.open(scratch.subarray(0, SPAN_BYTES_MAX))
+      return reader
+    }
     const advise = await linuxFunction<Advise>('int posix_fadvise(int, int64_t, int64_t, int)')
     return new SpanReader(scratch, other, advise)
   }
@@ -63,21 +75,39 @@ export class SpanReader {
     const end = request[RequestCell.end]!
     let filled = SPAN_BYTES_MAX
     let startedUntil = 0
-    for (let at: number = RequestCell.spans, index = 0; at < end; index++) {
+    const hits = this.#hits
+    const isRead = hits >= BATCH_HITS_MIN && this.#readBatch(request)
+    this.#hits = 0
+    for (let at: number = RequestCell.spans, index = 0, offset = 0; at < end; index++) {
       if (at >= startedUntil) startedUntil = this.#startReads(request, at)
       const length = request[at + SpanCell.length]!
-      const count = this.#read(descriptor, length, request[at + SpanCell.position]!)
+      const position = request[at + SpanCell.position]!
+      const count = isRead ? length : this.#read(descriptor, length, position)
       if (count === UNCACHED) return UNCACHED
-      const crc = crc32(new Uint8Array(this.#memory, 0, length), request[at + SpanCell.seed]!)
+      const crc = crc32(new Uint8Array(this.#memory, offset, length), request[at + SpanCell.seed]!)
       if (count < length || crc !== request[at + SpanCell.crc]) return index
       const next = request[at + SpanCell.next]!
       for (at += SpanCell.parts; at < next; at += 2) {
-        scratch.copyWithin(filled, request[at]!, request[at]! + request[at + 1]!)
+        const from = offset + request[at]!
+        scratch.copyWithin(filled, from, from + request[at + 1]!)
         filled += request[at + 1]!
       }
+      if (isRead) offset += length
     }
+    this.#hits = hits + 1
     this.#partsEnd = filled
     return VERIFIED
+  }
+
+  /** Returns whether it has read all spans into the scratch memory, one after the other. */
+  #readBatch(request: Float64Array): boolean {
+    const descriptor = request[RequestCell.descriptor]!
+    const end = request[RequestCell.end]!
+    const isSingle = request[RequestCell.spans + SpanCell.next] === end
+    if (this.#batch === null || isSingle) return false
+    for (let at: number = RequestCell.spans; at < end; at = request[at + SpanCell.next]!)
+      this.#batch.add(descriptor, request[at + SpanCell.length]!, request[at + SpanCell.position]!)
+    return this.#batch.submit()
   }
 
   /** Lets the disk read the spans from `first` on in parallel. Returns the first one left out. */
@@ -124,10 +154,4 @@ async function cacheOnlyRead(scratch: Buffer, other: Read): Promise<Read> {
     const isUncached = count >= 0 || koffi.errno() === constants.errno.EAGAIN
     return isUncached ? UNCACHED : other(descriptor, length, position)
   }
-}
-
-/** As `systemFunction`, where the constants and layouts in this file hold. */
-async function linuxFunction<F>(declaration: string): Promise<F | null> {
-  const isKnown = process.platform === 'linux' && ['x64', 'arm64'].includes(process.arch)
-  return isKnown ? await systemFunction<F>(declaration) : null
 }
