@@ -53,6 +53,8 @@ export interface ProposalSource {
    * node. `atOnce`: do not linger for a larger entry.
    */
   take(atOnce?: boolean): Proposal | null
+  /** Whether writes are so rare that latency matters more than CPU time (R-R3). Default false. */
+  readonly isLightLoad?: boolean
 }
 
 /**

@@ -101,7 +101,9 @@ export class Effects {
         this.#parts.outgoing.deferred.committed(
           effect.index,
           // A slow commit would only begin later.
-          this.#parts.commits.quick ? this.#parts.core.votersBehindCommit() : []
+          this.#parts.commits.quick && !this.#parts.proposer.isLightLoad
+            ? this.#parts.core.votersBehindCommit()
+            : []
         )
         this.#parts.applier.commitTo(effect.index)
         this.#parts.snapshots.committed(effect.index)

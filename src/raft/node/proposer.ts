@@ -113,6 +113,11 @@ export class Proposer {
     this.#skipsLinger = true
   }
 
+  /** See `ProposalSource`. */
+  get isLightLoad(): boolean {
+    return this.#source.isLightLoad === true
+  }
+
   /** Whether a rejected proposal waits for space. */
   get hasPendingProposal(): boolean {
     return this.#pending !== null

@@ -299,6 +299,10 @@ export class Appender implements ProposalSource {
     return null
   }
 
+  get isLightLoad(): boolean {
+    return !this.#linger.spacing.isBusy
+  }
+
   take(atOnce = false): Proposal | null {
     if (!this.#ready || !this.#host.gate.tryPass()) return null
     if (!this.#pending.hasClosed) {

@@ -40,6 +40,11 @@ export class EntrySpacing {
     this.#complete = complete
   }
 
+  /** Whether the last window had `BUSY_WRITES_MIN` writes. */
+  get isBusy(): boolean {
+    return this.#isBusy
+  }
+
   /** Records that a write has joined the open batch, which may delay it by `lingerMs`. */
   joined(lingerMs: number): void {
     this.#writes += 1
