@@ -1,6 +1,13 @@
 /** Downloads and verifies blocks of stored segments (R-H6), a limited number at a time. */
 import { crc32 } from 'node:zlib'
-import { BoundedMap, endOfTick, type Platform, pause, reasonOf } from '../platform/index.ts'
+import {
+  BoundedMap,
+  endOfTick,
+  FairSemaphore,
+  type Platform,
+  pause,
+  reasonOf
+} from '../platform/index.ts'
 import type { BucketReader, StoredSegment } from '../store/parts.ts'
 import type { Bucket } from './bucket.ts'
 import {
@@ -41,13 +48,8 @@ export class Downloads {
   readonly #bucket: Bucket
   readonly #sums = new BoundedMap<string, Promise<PartChecksums>>(CACHED_CHECKSUMS_MAX)
   /** The queues are served round robin, so a flood in one cannot starve the others. */
-  readonly #waiting: Record<DownloadQueue, (() => void)[]> = {
-    consume: [],
-    consumeSorted: [],
-    lookUp: []
-  }
-  readonly #roundRobin: DownloadQueue[] = ['lookUp', 'consume', 'consumeSorted']
-  #running = 0
+  readonly #requests = new FairSemaphore(DOWNLOADS_MAX)
+  readonly #waiting: Record<DownloadQueue, number> = { consume: 0, consumeSorted: 0, lookUp: 0 }
   /** Downloads that have not joined `#waiting` yet, because of their delay. */
   readonly #delayed: Record<DownloadQueue, number> = { consume: 0, consumeSorted: 0, lookUp: 0 }
   #failure = { reason: '', atMs: Number.NEGATIVE_INFINITY }
@@ -69,7 +71,7 @@ export class Downloads {
   /** Whether there is capacity for a download that nobody waits for. */
   get hasCapacity(): boolean {
     const { consume, consumeSorted } = this.#delayed
-    return this.#running + consume + consumeSorted < DOWNLOADS_MAX / 2 && !this.isFailing
+    return this.#requests.available - consume - consumeSorted > DOWNLOADS_MAX / 2 && !this.isFailing
   }
 
   /** Records the failure of a read, and returns it. */
@@ -80,7 +82,7 @@ export class Downloads {
 
   /** @throws Error if the queue is full. */
   throwIfQueueFull(queue: DownloadQueue): void {
-    if (this.#waiting[queue].length + this.#delayed[queue] >= WAITING_MAX[queue])
+    if (this.#waiting[queue] + this.#delayed[queue] >= WAITING_MAX[queue])
       throw new Error('too many reads wait for the bucket')
   }
 
@@ -99,25 +101,15 @@ export class Downloads {
       await pause(this.#platform.clock, delayMs)
       this.#delayed[queue] -= 1
     }
-    if (this.#running < DOWNLOADS_MAX) this.#running += 1
-    else await new Promise<void>(resolve => this.#waiting[queue].push(resolve))
+    this.#waiting[queue] += 1
     try {
-      return await download().catch(download)
+      return await this.#requests.run(queue, () => {
+        this.#waiting[queue] -= 1
+        return download().catch(download)
+      })
     } catch (error) {
       throw this.failed(error)
-    } finally {
-      const next = this.#takeNext()
-      if (next === undefined) this.#running -= 1
-      else next()
     }
-  }
-
-  #takeNext(): (() => void) | undefined {
-    const at = this.#roundRobin.findIndex(queue => this.#waiting[queue].length > 0)
-    if (at < 0) return undefined
-    const queue = this.#roundRobin.splice(at, 1)[0]!
-    this.#roundRobin.push(queue)
-    return this.#waiting[queue].shift()
   }
 
   /**
