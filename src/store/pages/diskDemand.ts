@@ -1,5 +1,6 @@
 import { FairSemaphore, getOrInsert } from '../../platform/index.ts'
 import type { LogReader } from '../../raft/index.ts'
+import type { PageBlock } from './pageBlock.ts'
 import type { SegmentRead } from './readPlan.ts'
 
 /**
@@ -7,6 +8,8 @@ import type { SegmentRead } from './readPlan.ts'
  * 3 000 IOPS and 125 MB/s, 1 MiB takes as long as 25 requests.
  */
 const PREFETCH_RANGES_MIN = 24
+/** Fraction of a read's spans in such blocks from which its other blocks are read whole too. */
+const SHARED_FRACTION_MIN = 1 / 4
 const PREFETCHES_MAX = 2
 
 interface BlockDemand {
@@ -28,16 +31,32 @@ export class DiskDemand {
     this.#log = log
   }
 
-  add({ spans, blocks }: SegmentRead, owner: string): void {
-    for (const [i, { first, end }] of blocks.entries()) {
-      const demand = getOrInsert(this.#blocks, first, () => ({ ranges: 0, prefetch: null }))
-      demand.ranges += spans[i]!.parts.length / 2
-      if (demand.ranges < PREFETCH_RANGES_MIN) continue
-      demand.prefetch ??= this.#prefetches.run(owner, async () => {
-        await this.#log().prefetch(first, end - first)
-        demand.prefetch = 'done'
-      })
+  add(read: SegmentRead, owner: string): void {
+    for (const [i, block] of read.blocks.entries()) {
+      const demand = getOrInsert(this.#blocks, block.first, () => ({ ranges: 0, prefetch: null }))
+      demand.ranges += read.spans[i]!.parts.length / 2
+      if (demand.ranges >= PREFETCH_RANGES_MIN) this.#prefetch(block, owner)
     }
+  }
+
+  /**
+   * Prefetches all blocks of an added read if others wait for many of them. It is only ahead of
+   * those readers, and its single requests would use up the IOPS that their blocks need.
+   */
+  prefetchIfShared({ blocks }: SegmentRead, owner: string): void {
+    const shared = blocks.filter(
+      ({ first }) => this.#blocks.get(first)!.ranges >= PREFETCH_RANGES_MIN
+    )
+    if (shared.length >= blocks.length * SHARED_FRACTION_MIN)
+      for (const block of blocks) this.#prefetch(block, owner)
+  }
+
+  #prefetch({ first, end }: PageBlock, owner: string): void {
+    const demand = this.#blocks.get(first)!
+    demand.prefetch ??= this.#prefetches.run(owner, async () => {
+      await this.#log().prefetch(first, end - first)
+      demand.prefetch = 'done'
+    })
   }
 
   remove({ spans, blocks }: SegmentRead): void {

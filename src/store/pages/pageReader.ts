@@ -143,11 +143,15 @@ export class PageReader {
     demand.add(read, owner)
     try {
       while (result === 'uncached') {
+        demand.prefetchIfShared(read, owner)
         while (demand.pendingPrefetch(read) !== null) await demand.pendingPrefetch(read)
         if (demand.isPrefetched(read))
           result = await this.#cacheReads.run(owner, () => this.#submit(read, true, allocate))
         if (result === 'uncached')
-          result = await this.#diskReads.run(owner, () => this.#submit(read, false, allocate))
+          result = await this.#diskReads.run(owner, () => {
+            demand.prefetchIfShared(read, owner)
+            return this.#submit(read, false, allocate)
+          })
       }
       return result
     } finally {
