@@ -34,6 +34,10 @@ const messages = Number(values.messages)
 const seconds = Number(values.seconds)
 /** A reader is warm when a step of half a measurement gains less than this over the one before. */
 const WARM_GAIN_MAX = 1.1
+/** Length of a step of the ordinary day. A cold JVM's p99 is hundreds of milliseconds. */
+const DAY_SECONDS = 8
+const DAY_WARM_P99_MS = 100
+const DAY_WARM_STEPS_MAX = 7
 
 type Reader = (load: BacklogLoad, continues: Continues) => Promise<number>
 
@@ -84,16 +88,17 @@ async function rateBesideSends(load: BacklogLoad, reader: Reader): Promise<numbe
 async function ordinaryDay(load: BacklogLoad, address: string): Promise<BacklogDay> {
   const day = new ServiceLoad(createRealPlatform(), address, SERVICE_SHAPE)
   const p99Ms = async (rate: number): Promise<number> =>
-    (await day.run(rate, 2 * seconds)).consumerP99Ms!
+    (await day.run(rate, DAY_SECONDS)).consumerP99Ms!
   try {
     await day.createTopics()
     await day.subscribe()
-    await day.run(2_000, 3 * seconds)
+    for (let step = 0; step < DAY_WARM_STEPS_MAX; step++)
+      if ((await p99Ms(1_500)) < DAY_WARM_P99_MS && step > 0) break
     await load.catchUp({ services: 10 }, () => true)
     const alone = await p99Ms(1_000)
     const catchUp: Reader = (_, go) =>
       load.catchUp({ services: 10, repeats: true, rate: 20_000 }, go)
-    const [beside, rate] = await Promise.all([p99Ms(1_000), rateOf(load, catchUp, 2 * seconds)])
+    const [beside, rate] = await Promise.all([p99Ms(1_000), rateOf(load, catchUp, DAY_SECONDS)])
     return { aloneMs: alone, besideMs: beside, catchUpRate: rate, quietMs: await p99Ms(200) }
   } finally {
     day.close()
