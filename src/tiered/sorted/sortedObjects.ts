@@ -34,7 +34,7 @@ export class SortedObjects {
   /** When the cache last evicted a consumer's block unread. Monotonic time, ms. */
   thrashedMs: number = Number.NEGATIVE_INFINITY
   readonly #host: SortedHost
-  /** What is cached or being downloaded, by the window's position plus the offset in its object. */
+  /** Cached and pending downloads, by the window's position plus the offset in its object. */
   readonly #directories = new Map<number, Promise<Directory>>()
   readonly #pages = new Map<number, Promise<Buffer>>()
   readonly #blocks = new Map<number, Promise<Buffer>>()

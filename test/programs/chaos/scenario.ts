@@ -37,7 +37,7 @@ const CALL_TIMEOUT_MS = 2000
 const FRESH_MS = 300
 /** A cluster with its disks, links and processes in order is whole within this. */
 const WHOLE_TIMEOUT_MS = 60_000
-/** What the load's account may use. */
+/** Resources that the load's account may use. */
 const RESOURCES = [
   ...[ORDERED, LOOSE, RESEND_TOPIC, PROBE, FULL].map(topic => `Topic:${topic}`),
   ...[ORDERLY_GROUP, CONCURRENT_GROUP, REGISTER_GROUP, RESEND_GROUP, 'chaos_reader'].map(

@@ -1,4 +1,4 @@
-/** What the production cluster holds before a load starts: accounts, quotas, topics and a backlog. */
+/** The production cluster's initial contents: accounts, quotas, topics and a backlog. */
 import assert from 'node:assert/strict'
 import { Admin, type MessageQueue, Producer } from '../../../src/client/index.ts'
 import { LOG_DEFAULTS } from '../../../src/raft/log/logParts.ts'

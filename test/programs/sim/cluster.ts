@@ -12,7 +12,7 @@ export const BROKER_PORT = 10911
 /** Number of members with which a group begins. */
 export const FOUNDERS = 3
 
-/** What all broker groups of a run share: time, the network, machines and name servers. */
+/** The parts that all groups of a run share: time, the network, machines and name servers. */
 export class SimCluster {
   readonly plan: Plan
   readonly scheduler = new Scheduler()

@@ -9,7 +9,7 @@ export interface TimedAcknowledged extends Acknowledged {
   readonly returnMs: number
 }
 
-/** What the clients have observed of one broker group. */
+/** The clients' observations of one broker group. */
 export class History {
   readonly group: SimGroup
   /** The group's queues of the senders' topic. */
