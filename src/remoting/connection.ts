@@ -51,6 +51,9 @@ const DEFERRED_MAX = 1_024
  *   reading --(output over outputPauseBytes, handlingMax, muted, or the server is quiesced)--> held
  *   held --(output written, handlers done)--> reading
  *
+ * It is also held while its frame waits for the `InputBudget`, or while it has unread output and
+ * that of all connections is full.
+ *
  * While held, the socket is paused, and frames already received wait.
  */
 export class SocketConnection implements OwnedConnection {
@@ -67,7 +70,6 @@ export class SocketConnection implements OwnedConnection {
   attachment: unknown = null
   account: string | null = null
   accountedOutputBytes = 0
-  accountedInputBytes = 0
   /** Tick of the last traffic in either direction. */
   activeTick: number
   /** Outgoing requests that await responses. */
@@ -84,7 +86,7 @@ export class SocketConnection implements OwnedConnection {
   #flushedMs: number
   /** Bytes that the socket had not written when last checked. */
   #socketBytes = 0
-  #stalledSinceTick: number
+  stalledSinceTick: number
   #held = false
   #isMuted = false
   #pumping = false
@@ -102,10 +104,10 @@ export class SocketConnection implements OwnedConnection {
     this.id = endpoint.nextConnectionId()
     this.openedMs = endpoint.clock.monotonicMs()
     this.#flushedMs = this.openedMs
-    this.#input = new InputQueue(endpoint.limits.frameBytesMax)
+    this.#input = new InputQueue(endpoint, this)
     this.#output = new OutputBuffer(endpoint.pool)
     this.activeTick = endpoint.wheel.now
-    this.#stalledSinceTick = this.activeTick
+    this.stalledSinceTick = this.activeTick
     this.#connected = connectedTo === null
     this.remoteHost = socket.remoteAddress
     this.remotePort = socket.remotePort
@@ -116,7 +118,7 @@ export class SocketConnection implements OwnedConnection {
       if (connectedTo !== null) this.#closeSilent(ms)
     })
     endpoint.connections.add(this)
-    socket.onData({ nextSpace: () => endpoint.received, received: bytes => this.#received(bytes) })
+    socket.onData({ nextSpace: () => this.#input.nextSpace(), received: n => this.#received(n) })
     socket.onDrain(() => this.#drained())
     socket.onClose(error => this.#ended(error))
     if (connectedTo !== null) socket.onConnect(() => this.#established())
@@ -124,6 +126,10 @@ export class SocketConnection implements OwnedConnection {
 
   get connected(): boolean {
     return this.#connected
+  }
+
+  get accountedInputBytes(): number {
+    return this.#input.unreservedBytes
   }
 
   get bufferedBytes(): number {
@@ -324,7 +330,7 @@ export class SocketConnection implements OwnedConnection {
     const msOf = (sinceTick: number): number => (wheel.now - sinceTick) * TICK_MS
     if (this.#connected) {
       this.#checkSocket()
-      if (this.#socketBytes > 0 && msOf(this.#stalledSinceTick) >= limits.outputStallMs) {
+      if (this.#socketBytes > 0 && msOf(this.stalledSinceTick) >= limits.outputStallMs) {
         this.drop(`read none of ${this.bufferedBytes} pending bytes for ${limits.outputStallMs} ms`)
         return
       }
@@ -387,7 +393,7 @@ export class SocketConnection implements OwnedConnection {
     if (bytes === 0) this.#output.released()
     if (bytes + this.#output.pendingBytes === 0) this.#record?.flushed()
     if (bytes < this.#socketBytes || this.#socketBytes === 0) {
-      this.#stalledSinceTick = this.#endpoint.wheel.now
+      this.stalledSinceTick = this.#endpoint.wheel.now
     }
     this.#socketBytes = bytes
     const accounted = bytes === 0 ? 0 : bytes + this.#output.heldBytes
@@ -406,7 +412,8 @@ export class SocketConnection implements OwnedConnection {
   #mustHold(): boolean {
     const { isQuiesced, limits } = this.#endpoint
     const { outputPauseBytes, handlingMax } = limits
-    if (isQuiesced || this.#isMuted) return true
+    if (isQuiesced || this.#isMuted || this.#input.isWaiting) return true
+    if (this.#socketBytes > 0 && this.#endpoint.isOutputFull) return true
     return this.bufferedBytes > outputPauseBytes || this.#handling >= handlingMax
   }
 
@@ -454,7 +461,7 @@ export class SocketConnection implements OwnedConnection {
       this.#pumping = false
     }
     this.#record?.handled(this.#input.pendingBytes)
-    if (!this.closed) this.#accountInput(this.#input.pendingBytes)
+    if (!this.closed) this.#input.account()
   }
 
   /** Checks again whether to keep reading, after a change outside of this connection. */
@@ -472,17 +479,10 @@ export class SocketConnection implements OwnedConnection {
     }
   }
 
-  #accountInput(bytes: number): void {
-    const change = bytes - this.accountedInputBytes
-    this.accountedInputBytes = bytes
-    if (change !== 0) this.#endpoint.inputChanged(change)
-  }
-
   #discardInput(): void {
     this.#record?.close()
     this.#record = null
     this.#input.discard()
-    this.#accountInput(0)
   }
 
   responded(reply: RemotingCommand): void {

@@ -2,6 +2,7 @@ import type { Clock, Logger } from '../platform/index.ts'
 import { BoundedLog } from './boundedLog.ts'
 import { SharedResources } from './common.ts'
 import type { DeadlineWheel } from './deadlines.ts'
+import { InputBudget, SMALL_READ_BYTES } from './inputBudget.ts'
 import type { RemotingLimits } from './limits.ts'
 import type { ChunkPool } from './output.ts'
 import type {
@@ -14,6 +15,11 @@ import type {
 
 /** Ticks between checks for idle and stalled connections and totals. */
 const SWEEP_TICKS = 10
+/** Ticks for which a connection may read nothing while the output of all is full. */
+const FULL_STALL_TICKS = 20
+const OUTPUT_REASON = 'the output of all connections exceeds the limit, and this one has the most'
+const INPUT_REASON =
+  'the unfinished frames of all connections exceed the limit, and this one has the most'
 
 /**
  * Shared state of all connections of one server or client: handlers, limits, and the connections
@@ -29,6 +35,9 @@ export class Endpoint {
   readonly rateLimitedLog: BoundedLog
   readonly pool: ChunkPool
   readonly received: Buffer
+  /** The beginning of `received`. */
+  readonly smallReceived: Buffer
+  readonly input: InputBudget
   readonly wheel: DeadlineWheel
   readonly handlers = new Map<number, RequestHandler>()
   /** null if there are none, as in clients. */
@@ -45,7 +54,6 @@ export class Endpoint {
   #dirty: OwnedConnection[] = []
   #spare: OwnedConnection[] = []
   #outputBytes = 0
-  #inputBytes = 0
   #allClosed: (() => void) | null = null
   readonly #common: SharedResources
 
@@ -53,6 +61,10 @@ export class Endpoint {
     this.#common = SharedResources.of(clock)
     this.pool = this.#common.pool
     this.received = this.#common.received
+    this.smallReceived = this.received.subarray(0, SMALL_READ_BYTES)
+    this.input = new InputBudget(limits, () =>
+      this.#largest('accountedInputBytes')?.drop(INPUT_REASON)
+    )
     this.wheel = this.#common.wheel
     this.clock = clock
     this.logger = logger
@@ -63,6 +75,10 @@ export class Endpoint {
   /** Output that waits on all connections, as last counted. */
   get outputBytes(): number {
     return this.#outputBytes
+  }
+
+  get isOutputFull(): boolean {
+    return this.#outputBytes > this.limits.outputTotalMaxBytes
   }
 
   start(): void {
@@ -125,22 +141,8 @@ export class Endpoint {
 
   outputChanged(byBytes: number): void {
     this.#outputBytes += byBytes
-    if (byBytes > 0 && this.#outputBytes > this.limits.outputTotalMaxBytes) {
-      this.#closeLargest(
-        connection => connection.accountedOutputBytes,
-        'the output of all connections exceeds the limit, and this one has the most'
-      )
-    }
-  }
-
-  inputChanged(byBytes: number): void {
-    this.#inputBytes += byBytes
-    if (byBytes > 0 && this.#inputBytes > this.limits.inputTotalMaxBytes) {
-      this.#closeLargest(
-        connection => connection.accountedInputBytes,
-        'the unfinished frames of all connections exceed the limit, and this one has the most'
-      )
-    }
+    if (byBytes > 0 && this.#outputBytes > 2 * this.limits.outputTotalMaxBytes)
+      this.#largest('accountedOutputBytes')?.drop(OUTPUT_REASON)
   }
 
   readonly flushAll = (): void => {
@@ -154,15 +156,19 @@ export class Endpoint {
   readonly #ticked = (): void => {
     if (this.wheel.now % SWEEP_TICKS !== 0) return
     for (const connection of this.connections) connection.sweep()
+    this.input.sweep()
+    const largest = this.isOutputFull ? this.#largest('accountedOutputBytes') : null
+    if (largest !== null && this.wheel.now - largest.stalledSinceTick >= FULL_STALL_TICKS)
+      largest.drop(OUTPUT_REASON)
     this.onSwept()
   }
 
-  #closeLargest(bytesOf: (connection: OwnedConnection) => number, reason: string): void {
+  #largest(bytes: 'accountedInputBytes' | 'accountedOutputBytes'): OwnedConnection | null {
     let largest: OwnedConnection | null = null
     for (const connection of this.connections) {
       if (connection.closed) continue
-      if (largest === null || bytesOf(connection) > bytesOf(largest)) largest = connection
+      if (largest === null || connection[bytes] > largest[bytes]) largest = connection
     }
-    if (largest !== null) largest.drop(reason)
+    return largest
   }
 }

@@ -32,9 +32,12 @@ export interface RemotingLimits {
    * a second.
    */
   outputStallMs: number
-  /** Waiting output of all connections above which the one with the most is dropped. */
+  /**
+   * Waiting output of all connections above which those with any are not read. The one with the
+   * most is dropped if it stalls, or at twice this limit.
+   */
   outputTotalMaxBytes: number
-  /** Bytes of incomplete frames on all connections above which the one with the most is dropped. */
+  /** Bytes of incomplete frames on all connections; see `InputBudget`. Fixed at the start. */
   inputTotalMaxBytes: number
   /** Requests of a connection with pending handler promises, above which it is not read. */
   handlingMax: number
@@ -66,7 +69,7 @@ export const clientLimits: RemotingLimits = {
 }
 
 /** Rough cost of a connection here and in the kernel, without its input and output. */
-const CONNECTION_BYTES = 20 * 1024
+export const CONNECTION_BYTES = 20 * 1024
 
 /**
  * Returns `serverLimits` as far as the server's memory budget can afford them. Clients get no
@@ -88,6 +91,9 @@ export function serverLimitsOn({
       Math.floor(connections.limitBytes / CONNECTION_BYTES)
     ),
     outputTotalMaxBytes: Math.min(outputTotalMaxBytes, output.limitBytes),
-    inputTotalMaxBytes: Math.min(inputTotalMaxBytes, input.limitBytes)
+    inputTotalMaxBytes: Math.min(
+      inputTotalMaxBytes,
+      Math.max(input.limitBytes, serverLimits.frameBytesMax)
+    )
   }
 }

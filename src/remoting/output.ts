@@ -21,6 +21,13 @@ const EMPTY = Buffer.alloc(0)
 export class ChunkPool {
   readonly #large: Buffer[] = []
   readonly #small: Buffer[] = []
+  #fraction = 1
+
+  /** Limits the free chunks that are kept. */
+  limitTo(bytes: number): void {
+    const fullBytes = LARGE_CHUNKS_MAX * OUTPUT_CHUNK_BYTES + SMALL_CHUNKS_MAX * SMALL_CHUNK_BYTES
+    this.#fraction = Math.min(1, bytes / fullBytes)
+  }
 
   take(bytes: typeof OUTPUT_CHUNK_BYTES | typeof SMALL_CHUNK_BYTES): Buffer {
     const free = bytes === OUTPUT_CHUNK_BYTES ? this.#large : this.#small
@@ -29,8 +36,8 @@ export class ChunkPool {
 
   release(chunk: Buffer): void {
     if (chunk.length === OUTPUT_CHUNK_BYTES) {
-      if (this.#large.length < LARGE_CHUNKS_MAX) this.#large.push(chunk)
-    } else if (this.#small.length < SMALL_CHUNKS_MAX) this.#small.push(chunk)
+      if (this.#large.length < LARGE_CHUNKS_MAX * this.#fraction) this.#large.push(chunk)
+    } else if (this.#small.length < SMALL_CHUNKS_MAX * this.#fraction) this.#small.push(chunk)
   }
 }
 

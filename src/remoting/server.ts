@@ -3,6 +3,7 @@ import {
   type Clock,
   type Listener,
   type Logger,
+  type MemoryBudget,
   type Network,
   reasonOf,
   type Socket,
@@ -10,7 +11,7 @@ import {
 } from '../platform/index.ts'
 import { SocketConnection } from './connection.ts'
 import { Endpoint } from './endpoint.ts'
-import { type RemotingLimits, serverLimits } from './limits.ts'
+import { CONNECTION_BYTES, type RemotingLimits, serverLimits } from './limits.ts'
 import type {
   CloseListener,
   Connection,
@@ -47,6 +48,8 @@ export interface RemotingServerOptions {
   secondPort?: number | undefined
   /** Whether its ports outlive this process if it has a supervisor. */
   supervised?: boolean
+  /** The budget whose shares `connections`, `input` and `output` count this server's memory. */
+  memory?: MemoryBudget
   /** Overrides of `serverLimits`. */
   limits?: Partial<RemotingLimits>
 }
@@ -71,6 +74,13 @@ export class RemotingServer {
       ...serverLimits,
       ...options.limits
     })
+    if (options.memory !== undefined) {
+      const { connections, input, output } = options.memory.shares
+      connections.track(() => this.connections.size * CONNECTION_BYTES)
+      input.track(() => this.#endpoint.input.usedBytes)
+      output.track(() => this.#endpoint.outputBytes)
+      this.#endpoint.pool.limitTo(output.limitBytes / 2)
+    }
     this.#endpoint.onSwept = () => this.#closeAnonymous()
     this.#endpoint.closeListeners.push(connection => {
       this.#anonymous.delete(connection as OwnedConnection)

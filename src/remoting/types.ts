@@ -136,6 +136,8 @@ export interface OwnedConnection extends Connection {
   /** Bytes that its endpoint counts for this connection. */
   readonly accountedOutputBytes: number
   readonly accountedInputBytes: number
+  /** Tick from which the socket has written none of its pending output. */
+  readonly stalledSinceTick: number
   /** Receives the response to an outgoing request. */
   responded(response: RemotingCommand): void
   /** Hands the output of this tick to the socket. */

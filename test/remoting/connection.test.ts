@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
+import { createRealPlatform, MemoryBudget, silentLogger } from '../../src/platform/index.ts'
 import {
   decodeCommand,
   encodeCommand,
@@ -523,6 +523,61 @@ t.test('unfinished frames of all connections together are bounded', async t => {
   t.match(reason, /unfinished frames of all connections/)
   t.equal(server.connections.size, 1)
 })
+
+/** Starts a server for 2 MB of input, whose time stands still. */
+async function startSmallServer(t: Test) {
+  const clock = new FakeClock()
+  const memory = new MemoryBudget('broker', 2 ** 30)
+  const server = await startServer(t, { clock, memory, limits: { inputTotalMaxBytes: 2e6 } })
+  server.handle(BIG, () => response(0))
+  const frame = bytesOf(request(BIG, null, Buffer.alloc(900_000)))
+  return { clock, server, frame, input: memory.shares.input }
+}
+
+t.test('large frames that exceed the input limit together wait, and none is dropped', async t => {
+  const { server, frame, input } = await startSmallServer(t)
+  const peers: RawPeer[] = []
+  for (let n = 0; n < 20; n++) peers.push(await connect(t, server))
+  for (const peer of peers) peer.write(frame.subarray(0, -1))
+  const other = await connect(t, server)
+  for (let n = 0; n < 50; n++) await other.invoke(numbered(request(ECHO), n))
+  t.equal(server.connections.size, 21)
+  t.ok(input.usedBytes > 1e6 && input.usedBytes < 3e6, `${input.usedBytes} bytes`)
+  for (const peer of peers.splice(0, 5)) peer.destroy()
+  for (const peer of peers) peer.write(Buffer.concat([frame.subarray(-1), frame]))
+  await until(
+    () => peers.every(({ received }) => received.length === 2) && server.connections.size === 16
+  )
+  t.equal(input.usedBytes, 0)
+})
+
+t.test('a stalled frame passes its reservation on, and may still complete', async t => {
+  const { clock, server, frame, input } = await startSmallServer(t)
+  const [stalled, next] = [await connect(t, server), await connect(t, server)]
+  stalled.write(frame.subarray(0, 600_000))
+  await until(() => input.usedBytes === frame.length)
+  next.write(frame)
+  await until(() => input.usedBytes > frame.length + 500_000)
+  t.equal(next.received.length, 0)
+  clock.advance(3_000)
+  await until(() => next.received.length === 1)
+  stalled.write(frame.subarray(600_000))
+  await until(() => stalled.received.length === 1)
+  t.equal(input.usedBytes, 0)
+})
+
+t.test(
+  'a client that reads is not dropped when the output exceeds its limit for a moment',
+  async t => {
+    const server = await startServer(t, {
+      clock: new FakeClock(),
+      limits: { outputTotalMaxBytes: 8e6 }
+    })
+    server.handle(BIG, () => response(0, null, null, Buffer.alloc(14e6)))
+    const peer = await connect(t, server)
+    t.equal((await peer.invoke(numbered(request(BIG), 1))).body?.length, 14e6)
+  }
+)
 
 t.test('requests whose handlers are still at work are bounded for each connection', async t => {
   const server = await startServer(t, { limits: { handlingMax: 10 } })

@@ -75,6 +75,11 @@ export class FrameReader {
     return this.#partialBytes + this.#chunk.length - this.#at
   }
 
+  /** Size that the unfinished frame will have; 0 if that is not known. */
+  get expectedBytes(): number {
+    return this.#partialBytes < 4 ? 0 : getInt32(this.#partial!, 0) + 4
+  }
+
   /** Adds a chunk, which from now on belongs to the reader and its frames. */
   push(chunk: Buffer): void {
     // Only if the caller did not take all frames of the previous chunk.

@@ -1,0 +1,116 @@
+import { FairSemaphore } from '../platform/index.ts'
+import type { RemotingLimits } from './limits.ts'
+import type { OwnedConnection } from './types.ts'
+
+/** Smaller frames never wait. */
+const LARGE_FRAME_BYTES_MIN = 64 * 1024
+/** Size of a read that may begin a frame which has to wait. */
+export const SMALL_READ_BYTES = 8 * 1024
+/** A frame that grows by less between two sweeps is stalled. */
+const PROGRESS_BYTES_MIN = 64 * 1024
+
+/** The unhandled input of one connection. */
+export interface InputUsage {
+  readonly connection: OwnedConnection
+  bytes: number
+  reservation: Reservation | null
+}
+
+interface Reservation {
+  readonly bytes: number
+  isGranted: boolean
+  /** The connection's input at the last sweep; null before the first. */
+  sweptBytes: number | null
+}
+
+/**
+ * Limits the incomplete frames of all connections. Once they take a quarter of the limit, a large
+ * frame is read on only with a reservation of its whole size, so that it can complete. The others
+ * wait in their sockets, and accounts are served round-robin.
+ */
+export class InputBudget {
+  readonly #limits: RemotingLimits
+  readonly #permits: FairSemaphore
+  readonly #onOverflow: () => void
+  readonly #granted = new Set<InputUsage>()
+  #waiting = 0
+  /** Input of the connections without a granted reservation. */
+  #unreservedBytes = 0
+
+  /** `onOverflow` must close a connection: stalled frames alone exceed the limit. */
+  constructor(limits: RemotingLimits, onOverflow: () => void) {
+    this.#limits = limits
+    this.#permits = new FairSemaphore(Math.floor(limits.inputTotalMaxBytes / 2))
+    this.#onOverflow = onOverflow
+  }
+
+  get usedBytes(): number {
+    return this.#unreservedBytes + this.#permits.permits - this.#permits.available
+  }
+
+  get isScarce(): boolean {
+    return this.#unreservedBytes > this.#limits.inputTotalMaxBytes / 4
+  }
+
+  /** Records a connection's input, and the size that its incomplete frame will have, or 0. */
+  update(usage: InputUsage, bytes: number, frameBytes: number): void {
+    const change = bytes - usage.bytes
+    usage.bytes = bytes
+    if (usage.reservation?.isGranted === true) return
+    this.#unreservedBytes += change
+    const { inputTotalMaxBytes } = this.#limits
+    const isLarge = frameBytes >= LARGE_FRAME_BYTES_MIN && frameBytes <= inputTotalMaxBytes
+    // A length word alone reserves nothing.
+    if (isLarge && bytes >= SMALL_READ_BYTES && usage.reservation === null && this.isScarce)
+      this.#reserve(usage, frameBytes)
+    if (change > 0 && this.#unreservedBytes > inputTotalMaxBytes) this.#onOverflow()
+  }
+
+  /** Ends a connection's reservation, or its wait for one. */
+  release(usage: InputUsage): void {
+    const { reservation } = usage
+    usage.reservation = null
+    if (reservation?.isGranted !== true) return
+    this.#granted.delete(usage)
+    this.#unreservedBytes += usage.bytes
+    this.#permits.release(reservation.bytes)
+  }
+
+  /** Passes the reservations of slow frames on to waiting ones. Call it once a second. */
+  sweep(): void {
+    for (const usage of this.#granted) {
+      const { bytes, reservation } = usage
+      const { sweptBytes } = reservation!
+      reservation!.sweptBytes = bytes
+      if (this.#waiting === 0 || sweptBytes === null) continue
+      const fits = this.#unreservedBytes + bytes <= this.#limits.inputTotalMaxBytes / 2
+      if (fits || bytes - sweptBytes < PROGRESS_BYTES_MIN) this.release(usage)
+      if (this.#unreservedBytes > this.#limits.inputTotalMaxBytes) this.#onOverflow()
+    }
+  }
+
+  #reserve(usage: InputUsage, bytes: number): void {
+    const { connection } = usage
+    const reservation: Reservation = { bytes, isGranted: false, sweptBytes: null }
+    const grant = (): void => {
+      reservation.isGranted = true
+      this.#granted.add(usage)
+      this.#unreservedBytes -= usage.bytes
+    }
+    usage.reservation = reservation
+    if (this.#permits.tryAcquire(bytes)) {
+      grant()
+      return
+    }
+    this.#waiting += 1
+    connection.holdIfNeeded()
+    void this.#permits.acquire(connection.account || connection.remoteHost, bytes).then(() => {
+      this.#waiting -= 1
+      if (usage.reservation === reservation) {
+        grant()
+        // This also resumes reading.
+        connection.flush()
+      } else this.#permits.release(bytes)
+    })
+  }
+}
