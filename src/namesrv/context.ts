@@ -1,4 +1,4 @@
-import type { Logger } from '../platform/index.ts'
+import type { Logger, MemoryBudget } from '../platform/index.ts'
 import type { RemotingCommand, RequestName, RequestOf } from '../protocol/index.ts'
 import type { Connection } from '../remoting/index.ts'
 import type { NamesrvConfig } from './config.ts'
@@ -13,6 +13,7 @@ export interface NameServerContext {
   readonly table: RouteTable
   readonly claims: LogClaims
   readonly kv: KvTable
+  readonly memory: MemoryBudget
   readonly warmUp: WarmUp
   readonly log: Logger
   /** Monotonic time, ms. */

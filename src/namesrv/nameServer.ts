@@ -59,7 +59,10 @@ export class NameServer {
     this.#config = config
     this.#platform = withMemoryBudget(platform, 'nameServer')
     this.#log = logger
+    const { state } = this.#platform.memory.shares
+    state.track(() => this.#table.memoryBytes)
     this.#table = new RouteTable({
+      bytesMax: state.limitBytes,
       deleteMissingTopics: () => config.values.deleteTopicWithBrokerRegistration
     })
   }
@@ -88,6 +91,7 @@ export class NameServer {
       logger: this.#log,
       host: config.bindAddress,
       port: config.values.listenPort,
+      memory: this.#platform.memory,
       limits: {
         ...serverLimitsOn(this.#platform),
         idleMs: config.values.serverChannelMaxIdleTimeSeconds * 1_000
@@ -143,6 +147,7 @@ export class NameServer {
       table: this.#table,
       claims: new LogClaims(this.#log),
       kv,
+      memory: this.#platform.memory,
       warmUp: new WarmUp(clock, this.#config, () =>
         hasAllGroups({ kv, table: this.#table }, clock.wallMs())
       ),

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { LogOnce } from '../platform/index.ts'
+import { LogOnce, type MemoryShare } from '../platform/index.ts'
 import {
   decodeRegisterBrokerBody,
   fieldText,
@@ -43,7 +43,7 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
    * A rejection repeats with every registration, so each is logged once until another one occurs.
    */
   const rejections = new LogOnce(REJECTIONS_MAX)
-  const tableCache = new TopicTableCache()
+  const tableCache = new TopicTableCache(context.memory.shares.caches)
   const holders = new NameHolders()
 
   /** Logs topics that were skipped. The rest of the registration is accepted. */
@@ -219,8 +219,8 @@ function readRegistration(
 
 type Tables = Pick<Registration, 'version' | 'topics' | 'badTopics' | 'filterServers'>
 
-/** Maximum total size of cached registrations, bytes. */
-const CACHE_BYTES_MAX = 64 * 1024 * 1024
+/** Approximate memory of a topic in a parsed registration. */
+const PARSED_TOPIC_BYTES = 160
 /** Smaller bodies are parsed each time. */
 const CACHE_BODY_BYTES_MIN = 4_096
 
@@ -229,8 +229,17 @@ const CACHE_BODY_BYTES_MIN = 4_096
  * parsing ten thousand topics takes a tenth of a second.
  */
 class TopicTableCache {
-  readonly #byAddress = new Map<string, { body: Buffer; version: number; tables: Tables }>()
+  readonly #byAddress = new Map<
+    string,
+    { body: Buffer; version: number; tables: Tables; bytes: number }
+  >()
+  readonly #bytesMax: number
   #bytes = 0
+
+  constructor(share: MemoryShare) {
+    this.#bytesMax = share.limitBytes
+    share.track(() => this.#bytes)
+  }
 
   read(request: RequestOf<'REGISTER_BROKER'>): Tables {
     const { body, version, header } = request
@@ -240,9 +249,10 @@ class TopicTableCache {
     if (last !== undefined && last.version === version && last.body.equals(body)) return last.tables
     const tables = readTables(request)
     this.#remove(key)
-    if (this.#bytes + body.length > CACHE_BYTES_MAX) return tables
-    this.#byAddress.set(key, { body: Buffer.from(body), version, tables })
-    this.#bytes += body.length
+    const bytes = body.length + (tables.topics?.size ?? 0) * PARSED_TOPIC_BYTES
+    if (this.#bytes + bytes > this.#bytesMax) return tables
+    this.#byAddress.set(key, { body: Buffer.from(body), version, tables, bytes })
+    this.#bytes += bytes
     return tables
   }
 
@@ -252,7 +262,7 @@ class TopicTableCache {
   }
 
   #remove(key: string): void {
-    this.#bytes -= this.#byAddress.get(key)?.body.length ?? 0
+    this.#bytes -= this.#byAddress.get(key)?.bytes ?? 0
     this.#byAddress.delete(key)
   }
 }

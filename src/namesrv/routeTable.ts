@@ -20,6 +20,9 @@ const MEMBERS_MAX = 1_000
 const TOPICS_MAX = 500_000
 /** Maximum number of (topic, broker name) pairs. */
 const QUEUE_DATAS_MAX = 2_000_000
+/** Approximate memory of a topic, and of such a pair. */
+const TOPIC_BYTES = 320
+const QUEUE_DATA_BYTES = 160
 
 export interface RouteTableOptions {
   /**
@@ -29,6 +32,8 @@ export interface RouteTableOptions {
   deleteMissingTopics(): boolean
   /** Maximum number of topics across all brokers. Default 500 000; tests use fewer. */
   topicsMax?: number
+  /** Limit of `memoryBytes`. Default: none. */
+  bytesMax?: number
 }
 
 /**
@@ -52,6 +57,11 @@ export class RouteTable {
 
   constructor(options: RouteTableOptions) {
     this.#options = options
+  }
+
+  /** Approximate memory of the routes. */
+  get memoryBytes(): number {
+    return this.topics.size * TOPIC_BYTES + this.#queueDataCount * QUEUE_DATA_BYTES
   }
 
   register(
@@ -203,6 +213,9 @@ export class RouteTable {
 
   #hasCapacity(topic: string, offers: number): boolean {
     if (this.#queueDataCount + offers > QUEUE_DATAS_MAX) return false
+    const bytes = offers * QUEUE_DATA_BYTES + (this.topics.has(topic) ? 0 : TOPIC_BYTES)
+    if (this.memoryBytes + bytes > (this.#options.bytesMax ?? Number.POSITIVE_INFINITY))
+      return false
     return this.topics.size < (this.#options.topicsMax ?? TOPICS_MAX) || this.topics.has(topic)
   }
 

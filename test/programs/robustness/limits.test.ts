@@ -364,6 +364,13 @@ t.test('a full name server accepts a new broker without the topics that exceed i
   t.end()
 })
 
+t.test('a name server stores no more routes than fit into its memory', async t => {
+  const table = new RouteTable({ deleteMissingTopics: () => false, bytesMax: 1_000 })
+  t.equal(table.register(registrationOf('wide', ['a', 'b', 'c']), null, 0).overLimit, 1)
+  for (const topic of ['a', 'b']) table.deleteTopic(topic, null)
+  t.equal(table.memoryBytes, 0)
+})
+
 function registrationOf(brokerName: string, topics: readonly string[]): Registration {
   const queues: TopicQueues = {
     brokerName,
