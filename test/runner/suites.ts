@@ -219,13 +219,15 @@ const FAULTS: Suite[] = [
   },
   {
     name: 'soak',
-    checks: 'that memory, files and state level off: hours (of processes), year (of a moved clock)',
+    checks:
+      'that memory, files and state level off: hours (of processes), year and quiet (moved clock)',
     after: 'caches, state by topic, group, key or client',
     command: program('soak/main'),
     needs: ['root', 'ip', 'openssl'],
     cores: 1.5,
     isIsolated: true,
     steps: [
+      night(3, 'quiet --out build/soak-quiet'),
       // Too short to judge growth: they check the program, and that no message is lost.
       night(6, 'hours --minutes 5 --round-seconds 5'),
       night(1.5, 'hours --minutes 1 --round-seconds 5 --plain --out build/soak-plain'),

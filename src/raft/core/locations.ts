@@ -67,6 +67,12 @@ export class EntryLocations {
     this.#entriesLimit = entries
   }
 
+  /** Records that the entries before `index` have left the memory before the limits required it. */
+  setRecentFrom(index: number): void {
+    for (; this.#recentFrom < Math.min(index, this.#last); this.#recentFrom++)
+      this.#recentBytes -= this.sizeAt(this.#recentFrom)
+  }
+
   get recentFrom(): number {
     return this.#recentFrom
   }

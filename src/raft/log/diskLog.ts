@@ -278,6 +278,7 @@ export class DiskLog extends ReadableLog implements RaftLog {
     this.#queue.stop()
     this.#watermark.stop()
     this.waits.close()
+    this.untrack?.()
     await this.#queue.idle()
     await Promise.all([this.#repairer.idle(), this.#trims, this.#preallocator.stop()])
     try {
@@ -357,7 +358,10 @@ export class DiskLog extends ReadableLog implements RaftLog {
   #evict(): void {
     // `writtenIndex` may still count units of truncated entries whose replacements are not indexed
     // yet.
-    this.tail.evict(Math.min(this.#released, this.units.writtenIndex, this.#indexed))
+    const indexed = Math.min(this.units.writtenIndex, this.#indexed)
+    this.tail.evict(Math.min(this.#released, indexed))
+    if (this.tail.shrink(Math.min(this.commitIndex, indexed), this.#released))
+      this.index.locations.setRecentFrom(this.tail.first)
   }
 
   #onShortage(shortage: Error | null): void {

@@ -43,6 +43,7 @@ export abstract class ReadableLog {
   protected readonly files: LogFiles
   protected readonly reader: EntryReader
   protected readonly waits: RepairWaits
+  protected readonly untrack: (() => void) | undefined
 
   constructor(options: LogOptions, parts: LogParts) {
     const { index } = parts
@@ -61,6 +62,7 @@ export abstract class ReadableLog {
     const { tailCacheBytes, blocks = collectedBlocks } = options
     this.tail = new TailCache(index.lastIndex + 1, tailCacheBytes, blocks)
     this.reader = new EntryReader(this, options.readCacheBytes ?? LOG_DEFAULTS.readCacheBytes)
+    this.untrack = options.share?.track(() => this.tail.memoryBytes + this.reader.cachedBytes)
     this.waits = new RepairWaits(options.clock, this.faults)
     this.shipping = new SnapshotAccess(parts.segments, this.reader)
   }

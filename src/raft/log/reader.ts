@@ -22,7 +22,7 @@ import { DamagedEntryError, LogError, TrimmedError } from './errors.ts'
 import type { IndexFile } from './indexFile.ts'
 import type { Segments } from './segments.ts'
 import { ignoreShortage } from './shortage.ts'
-import type { TailCache } from './tailCache.ts'
+import { ENTRY_OVERHEAD_BYTES, type TailCache } from './tailCache.ts'
 import type { Fault } from './types.ts'
 
 /** Limit of a read of consecutive entries, bytes. */
@@ -82,6 +82,10 @@ export class EntryReader {
   constructor(host: LogReaderHost, cacheBytes: number) {
     this.#host = host
     this.#cacheBytes = cacheBytes
+  }
+
+  get cachedBytes(): number {
+    return this.#bytes
   }
 
   /** Drops cached blocks at or after `position`; all by default. */
@@ -361,7 +365,10 @@ export class EntryReader {
       crc = entryHeaderCrc(bytes)
       end += size
     }
-    const bytes = Math.max(buffer.buffer.byteLength, BLOCK_BYTES_MIN)
+    const bytes = Math.max(
+      buffer.buffer.byteLength + entries.length * ENTRY_OVERHEAD_BYTES,
+      BLOCK_BYTES_MIN
+    )
     return {
       entries,
       position: location.position,

@@ -5,6 +5,11 @@ import type { Entry } from './entry.ts'
  * Counted for each entry in addition to its bytes, which bounds the number of small entries too.
  */
 export const ENTRY_OVERHEAD_BYTES = 256
+/** Memory beyond the limit, for the partly used blocks at both ends. */
+const SLACK_BYTES = 8 * 1024 * 1024
+/** Older entries are evicted down to `QUIET_BYTES`, or a quiet member would grow for months. */
+const AGE_MS_MAX = 3_600_000
+const QUIET_BYTES = 1024 * 1024
 
 function containsPosition({ position: from, bytes }: Entry, position: number): boolean {
   return from <= position && position < from + bytes.length
@@ -28,6 +33,9 @@ export class TailCache {
   /** Elements before `#head` are unused; they are removed together once there are many. */
   readonly #entries: (Entry | null)[] = []
   #head = 0
+  /** Number of entries by the allocation that they are views of, and so retain as a whole. */
+  readonly #allocations = new Map<ArrayBufferLike, number>()
+  #allocatedBytes = 0
   /** Reads of neighbouring messages mostly hit the same entry. */
   #latestFound = 0
 
@@ -41,6 +49,11 @@ export class TailCache {
     return this.#entries.length - this.#head
   }
 
+  /** Memory that the entries retain. */
+  get memoryBytes(): number {
+    return this.#allocatedBytes + this.entries * ENTRY_OVERHEAD_BYTES
+  }
+
   get #last(): number {
     return this.first + this.entries - 1
   }
@@ -49,7 +62,7 @@ export class TailCache {
   push(entry: Entry): void {
     this.#entries.push(entry)
     this.blocks.hold(entry.bytes)
-    this.bytes += entry.bytes.length
+    this.#count(entry, 1)
   }
 
   entry(index: number): Entry | null {
@@ -99,8 +112,7 @@ export class TailCache {
    * still be using.
    */
   truncate(fromIndex: number): void {
-    while (this.entries > 0 && this.#last >= fromIndex)
-      this.bytes -= this.#entries.pop()!.bytes.length
+    while (this.entries > 0 && this.#last >= fromIndex) this.#count(this.#entries.pop()!, -1)
     this.first = Math.min(this.first, fromIndex)
   }
 
@@ -112,6 +124,35 @@ export class TailCache {
       this.bytes + this.entries * ENTRY_OVERHEAD_BYTES > this.#bytesMax
     )
       this.blocks.release(this.#shift().bytes)
+  }
+
+  /**
+   * Drops entries up to `storedTo` that `evict` has left, if they retain too much memory or are
+   * old. Returns whether there were any. Those after `appliedTo` are read again from the disk, and
+   * their memory is not reused: their proposer may still read it.
+   */
+  shrink(storedTo: number, appliedTo: number): boolean {
+    const { first } = this
+    while (this.entries > 1 && this.first <= storedTo && this.#mustShrink()) {
+      const { index, bytes } = this.#shift()
+      if (index <= appliedTo) this.blocks.release(bytes)
+    }
+    return this.first > first
+  }
+
+  #mustShrink(): boolean {
+    if (this.memoryBytes > this.#bytesMax + SLACK_BYTES) return true
+    const ageMs = this.#entries.at(-1)!.timeMs - this.#entries[this.#head]!.timeMs
+    return ageMs > AGE_MS_MAX && this.bytes + this.entries * ENTRY_OVERHEAD_BYTES > QUIET_BYTES
+  }
+
+  #count({ bytes: { buffer, length } }: Entry, change: 1 | -1): void {
+    const before = this.#allocations.get(buffer) ?? 0
+    const after = before + change
+    if (after === 0) this.#allocations.delete(buffer)
+    else this.#allocations.set(buffer, after)
+    if (before === 0 || after === 0) this.#allocatedBytes += change * buffer.byteLength
+    this.bytes += change * length
   }
 
   /**
@@ -128,7 +169,7 @@ export class TailCache {
     this.#entries[this.#head] = null
     this.#head += 1
     this.first += 1
-    this.bytes -= entry.bytes.length
+    this.#count(entry, -1)
     if (this.#head > 1024 && this.#head * 2 > this.#entries.length) {
       this.#entries.splice(0, this.#head)
       this.#head = 0

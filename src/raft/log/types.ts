@@ -1,4 +1,4 @@
-import type { Blocks, Clock, Disk, Logger, Random } from '../../platform/index.ts'
+import type { Blocks, Clock, Disk, Logger, MemoryShare, Random } from '../../platform/index.ts'
 import type { Fault } from '../core/index.ts'
 
 export type { Fault } from '../core/index.ts'
@@ -168,6 +168,8 @@ export interface LogOptions {
   readonly tailCacheBytes: number
   /** Bytes of older entries kept after reads. Default 16 MiB. */
   readonly readCacheBytes?: number
+  /** Counts the memory of both caches while the log is open. */
+  readonly share?: MemoryShare
   /** Pool for the memory of cached entries. By default nothing is reused. */
   readonly blocks?: Blocks
   /**

@@ -9,6 +9,7 @@
  */
 
 import type { Blocks, ReceiveBuffer } from '../../platform/index.ts'
+import { FrameType } from './frameType.ts'
 
 export const FRAME_PREFIX_BYTES = 8
 /** Large enough for one entry of the maximum size and its header. */
@@ -26,7 +27,10 @@ export class WireError extends Error {
 export interface Frame {
   readonly type: number
   readonly flags: number
-  /** Views of the received bytes. To use them after the call, hold or keep their block. */
+  /**
+   * Views of the received bytes. To use them after the call, hold or keep their block. The next
+   * read overwrites a heartbeat in any case.
+   */
   readonly header: Buffer
   readonly payload: Buffer
 }
@@ -61,6 +65,8 @@ export class PeerFrameReader implements ReceiveBuffer {
   #block: Buffer = EMPTY
   #start = 0
   #end = 0
+  /** End of the last frame in the block that is not a heartbeat. */
+  #retainedEnd = 0
 
   constructor(frameBytesMax: number, blocks: Blocks) {
     this.#frameBytesMax = frameBytesMax
@@ -77,6 +83,11 @@ export class PeerFrameReader implements ReceiveBuffer {
   }
 
   nextSpace(): Buffer {
+    // A cached entry retains its block, which heartbeats would otherwise fill in a quiet group.
+    if (this.#start === this.#end) {
+      this.#start = this.#retainedEnd
+      this.#end = this.#retainedEnd
+    }
     // `next` rejects a length above the limit; do not allocate for it.
     const frameBytes = Math.min(this.#frameBytes(), this.#frameBytesMax)
     if (
@@ -107,6 +118,7 @@ export class PeerFrameReader implements ReceiveBuffer {
     if (this.#end - this.#start < length) return null
     const frame = frameAt(this.#block, this.#start, length)
     this.#start += length
+    if (!isHeartbeat(frame)) this.#retainedEnd = this.#start
     return frame
   }
 
@@ -126,8 +138,13 @@ export class PeerFrameReader implements ReceiveBuffer {
     this.#block = bytes === blockBytes ? this.#blocks.take(bytes) : Buffer.allocUnsafeSlow(bytes)
     this.#end = rest.copy(this.#block)
     this.#start = 0
+    this.#retainedEnd = 0
     this.#blocks.release(before)
   }
+}
+
+function isHeartbeat({ type, payload }: Frame): boolean {
+  return payload.length === 0 && (type === FrameType.append || type === FrameType.ping)
 }
 
 function frameAt(buffer: Buffer, at: number, length: number): Frame {

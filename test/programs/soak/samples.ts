@@ -34,6 +34,8 @@ export interface Header {
   readonly unit: 'minutes' | 'days'
   readonly length: number
   readonly commit: string
+  /** Whether it writes too little for a trim. */
+  readonly isQuiet?: boolean
 }
 
 export interface Sample {
@@ -117,7 +119,7 @@ export function problemsOf(run: Run, judgesGrowth: boolean): string[] {
       problems.push(`nothing was acknowledged in the last third: ${kind}`)
   }
   if (!judgesGrowth) return problems
-  if (!samples.some(({ trimmedBytes = 0 }) => trimmedBytes > 0))
+  if (run.isQuiet !== true && !samples.some(({ trimmedBytes = 0 }) => trimmedBytes > 0))
     problems.push('nothing was trimmed')
   for (const { measure, series, thirds, isGrowing } of trendsOf(run))
     if (isGrowing)

@@ -27,7 +27,7 @@ import { Workload } from './workload.ts'
 
 const HOST = '127.0.0.1'
 const STORE = '/store'
-const SERIES = 'all in one process'
+export const SERIES = 'all in one process'
 /** Time that passes in each event loop tick, so that the host's speed causes no timeout. */
 const TICK_MS = 10
 const DAY_MS = 86_400_000
@@ -35,7 +35,7 @@ const DAY_MS = 86_400_000
 const JUMPS = 4
 const AFTER_JUMP_MS = 300
 const SAMPLE_DAYS = 5
-const SETTINGS = {
+export const SETTINGS = {
   brokerClusterName: 'Year',
   brokerName: 'year',
   brokerIP1: HOST,
@@ -135,7 +135,7 @@ async function startBroker(
   return broker
 }
 
-async function stop(broker: Broker): Promise<void> {
+export async function stop(broker: Broker): Promise<void> {
   // The second call ends it without waiting for clients.
   await Promise.all([broker.stop(), broker.stop()])
 }

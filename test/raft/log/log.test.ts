@@ -193,6 +193,21 @@ t.test('the tail cache is bounded, but keeps what is not written or not released
   await a.stop()
 })
 
+t.test('committed entries that wait for a slow state machine leave the memory', async t => {
+  const a = await Process.start(new MemoryDisk(), { segmentBytes: 2 ** 21, tailCacheBytes: 0 })
+  a.log.index.locations.limitRecent(2 ** 30, 100)
+  for (let i = 0; i < 12; i++) a.append(1_000_000)
+  await a.written()
+  await a.rest()
+  t.equal(a.log.statistics().cachedEntries, 12, 'nothing is committed')
+  a.log.commitTo(12)
+  a.log.release(1)
+  t.equal(a.log.statistics().cachedEntries, 8)
+  t.equal(a.log.index.locations.recentFrom, 5, 'a leader reads the others for its followers')
+  t.equal((await a.wait(a.log.readEntries(2, 1)))[0]?.index, 2)
+  await a.stop()
+})
+
 t.test('bytes of an entry are read from memory or disk, and only inside the entry', async t => {
   const disk = new MemoryDisk()
   const a = await Process.start(disk, { tailCacheBytes: 0 })

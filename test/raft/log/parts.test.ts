@@ -90,6 +90,26 @@ t.test('the tail cache keeps exactly its limit, over thousands of entries', asyn
   t.strictSame([found, tail.entries, tail.bytes], [[undefined, 2998, 3000, undefined], 3, 192])
 })
 
+t.test('the tail cache limits the blocks that its entries retain, and their age', async t => {
+  const MIB = 2 ** 20
+  const [template] = chain(1)
+  const filled = (bytesOf: () => Buffer, periodMs: number): TailCache => {
+    const tail = new TailCache(1, 4 * MIB)
+    for (let index = 1; index <= 30; index++) {
+      tail.push({ ...template!, index, bytes: bytesOf(), timeMs: index * periodMs })
+      tail.shrink(index, index)
+    }
+    return tail
+  }
+  const sparse = filled(() => Buffer.allocUnsafeSlow(MIB).subarray(0, 64), 0)
+  t.equal(sparse.memoryBytes, 11 * (MIB + 256))
+  sparse.truncate(25)
+  sparse.trim(25)
+  t.equal(sparse.memoryBytes, 0)
+  const entriesAt = (periodMs: number) => filled(() => Buffer.alloc(100_000), periodMs).entries
+  t.strictSame([1, 300_000, 86_400_000].map(entriesAt), [30, 13, 10])
+})
+
 t.test('a payload may fill its slot', async t => {
   const disk = new MemoryDisk().mount()
   const open = () => SlotFile.open(disk, '.', { names: ['slots'], slotBytes: 64, magic: 1 })

@@ -264,6 +264,27 @@ t.test('a block whose frames nobody holds is read into again; one that is held i
   t.ok(held!.equals(Buffer.alloc((100 * 7919) % 20_000, 100)))
 })
 
+t.test(
+  'the heartbeats between entries take no space in the blocks that entries retain',
+  async t => {
+    const reader = new PeerFrameReader(100_000, collectedBlocks)
+    const header = Buffer.alloc(100)
+    const payloads: Buffer[] = []
+    for (let i = 0; i < 20; i += 1) {
+      for (let beat = 0; beat < 200; beat += 1)
+        drain(
+          reader,
+          frameBytes(beat % 10 ? FrameType.append : FrameType.ping, header, Buffer.alloc(0))
+        )
+      payloads.push(
+        drain(reader, frameBytes(FrameType.append, header, Buffer.alloc(200, i)))[0]!.payload
+      )
+    }
+    t.equal(new Set(payloads.map(({ buffer }) => buffer)).size, 1)
+    t.ok(payloads.every((payload, i) => payload.equals(Buffer.alloc(200, i))))
+  }
+)
+
 t.test('a returned frame stays unchanged, however much data follows it', async t => {
   const reader = new PeerFrameReader(100_000, collectedBlocks)
   const frames: Frame[] = []
