@@ -111,7 +111,7 @@ export function createFeatures(
     // produce
     sending(sends, jobs.sendWithKey),
     requests(jobs.handler),
-    requests(requestReplyHandlers(sends, broker.limits)),
+    requests(requestReplyHandlers(sends, broker.limits, broker.platform.memory)),
     transactions(broker),
     { lead: term => void term.hold(new FailedMessages(broker, term, sends.validator)) },
     // schedule

@@ -1,9 +1,11 @@
 import type { AuditFiles } from '../access/index.ts'
 import {
+  bufferLimit,
   checkTls,
   type Logger,
   memberTlsSettings,
   type Platform,
+  ReusedBlocks,
   reasonOf,
   withMemoryBudget
 } from '../platform/index.ts'
@@ -21,7 +23,7 @@ import type { OpenMigration } from './cluster/migration.ts'
 import { assertUniqueBrokerName } from './cluster/registration/index.ts'
 import { SiteFile } from './cluster/sites/index.ts'
 import { markAheadOfMaster, openAsMaster, quarantineStore } from './cluster/slaves/index.ts'
-import { type LiveConfig, reportKeys, type Settings } from './config/index.ts'
+import { type LiveConfig, reportKeys, reportOversized, type Settings } from './config/index.ts'
 import { readKeyFile, Secrets } from './core/secrets/index.ts'
 import { AccessControl } from './security/acl/index.ts'
 
@@ -61,8 +63,9 @@ export async function openBroker(
   logger: Logger,
   options: BrokerOptions = {}
 ): Promise<Broker> {
-  const platform = withMemoryBudget(machine, 'broker')
+  const platform = withBrokerBudget(machine, config.settings)
   reportKeys(config, logger)
+  reportOversized(config.values, platform, logger)
   const { settings, values } = config
   const migrates = settings.rocketmqMasters.length > 0
   if (migrates && options.openMigration === undefined)
@@ -91,6 +94,7 @@ export async function openBroker(
     secondPort:
       settings.listenPort > VIP_PORT_OFFSET ? settings.listenPort - VIP_PORT_OFFSET : undefined,
     supervised: true,
+    memory: platform.memory,
     limits: { ...serverLimitsOn(platform), idleMs: settings.idleMs }
   })
   try {
@@ -145,6 +149,17 @@ export async function openBroker(
     await client.close()
     throw error
   }
+}
+
+/** Returns the platform with the broker's budget, which includes the pool of free blocks. */
+function withBrokerBudget(machine: Platform, { tiered }: Settings): Platform {
+  const platform = withMemoryBudget(machine, tiered === null ? 'broker' : 'tieredBroker')
+  const { blocks, memory } = platform
+  if (blocks instanceof ReusedBlocks) {
+    blocks.freeBytesMax = bufferLimit(memory, 'freeBlocks')
+    memory.shares.log.track(() => blocks.freeBytes)
+  }
+  return platform
 }
 
 /** Returns the store's settings that can change at run time. */

@@ -74,7 +74,8 @@ await main(async () => {
     for (const key of IMPORTANT_KEYS) console.log(`${key}=${config.values[key]}`)
     return
   }
-  manageMemory(platform.host, servers, logger)
+  const kind = config.settings.tiered === null ? 'broker' : 'tieredBroker'
+  manageMemory(platform.host, [kind, ...servers.slice(1)], logger)
   releaseExecutablePagesLater()
   const { clock } = platform
   await serve({ clock, logging, logger, failureStatus: START_FAILED }, async fail => {

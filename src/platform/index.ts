@@ -36,6 +36,7 @@ export {
 export { LogOnce, LogThrottle } from './logging/logOnce.ts'
 export { isConnectionReset, reasonOf } from './logging/reasonOf.ts'
 export { mapStackTraces } from './logging/stackTraces.ts'
+export { bufferLimit } from './memory/bufferLimits.ts'
 export * from './memory/memoryBudget.ts'
 export { MemoryShare } from './memory/memoryShare.ts'
 export {

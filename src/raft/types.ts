@@ -167,7 +167,7 @@ export interface RaftOptions {
   appliedIndex: number
   /** Bytes of the newest entries that are kept in memory. */
   tailCacheBytes: number
-  /** Bytes of older entries that are kept in memory after a read. Default 16 MiB. */
+  /** Bytes of older entries that are kept in memory after a read. Default: by the budget. */
   readCacheBytes?: number
   /**
    * Returns the disk usage ratio above which only commands are accepted. Called at every check.
@@ -204,6 +204,8 @@ export interface LogReader {
   readonly firstIndex: number
   /** End of the last committed entry. */
   readonly committedPosition: number
+  /** End of the last entry, committed or not. */
+  readonly endPosition: number
   /** Start of the tail cache: `peek` finds everything after it, the files have all before it. */
   readonly cachedPosition: number
   /**

@@ -7,7 +7,6 @@ export {
   type AppendRejection,
   type AppendWaiter,
   type BatchAppendWaiter,
-  PENDING_BYTES_MAX,
   PENDING_SENDS_MAX
 } from './append/append.ts'
 export { StoreError } from './append/failures.ts'

@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { bufferLimit } from '../platform/index.ts'
 import {
   entryBytesMax,
   finishDiscard,
@@ -14,6 +15,7 @@ import { loadState } from './checkpoint/stateDump.ts'
 import { StoreCounters } from './counters.ts'
 import { type KeyValueStore, StateDamagedError } from './database/keyValueStore.ts'
 import { openLevelStore } from './database/levelStore.ts'
+import { CHUNK_RECORDS } from './keys/indexChunk.ts'
 import { KeyIndex } from './keys/keyIndex.ts'
 import { StoreEvents } from './listeners.ts'
 import { OpenedStore } from './openedStore.ts'
@@ -231,7 +233,15 @@ async function openWithState(
   const files = new QueueFiles(platform, join(directory, 'consumequeue'), checks)
   let index: KeyIndex | null = null
   if (options.indexEnabled !== false) {
-    index = new KeyIndex(platform.disk, join(directory, 'index'), state, logger)
+    index = new KeyIndex(
+      platform.disk,
+      join(directory, 'index'),
+      state,
+      logger,
+      CHUNK_RECORDS,
+      bufferLimit(platform.memory, 'keyFilters'),
+      bufferLimit(platform.memory, 'unwrittenKeys')
+    )
     await index.open(restored.runs)
   }
   const store = new OpenedStore({

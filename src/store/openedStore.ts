@@ -1,6 +1,6 @@
 /** The parts of the store, wired together. They live from one opening to the next. */
 
-import { directoryBytes } from '../platform/index.ts'
+import { bufferLimit, directoryBytes } from '../platform/index.ts'
 import type { SendId } from '../protocol/index.ts'
 import type { RaftNode, RaftStatus, SavedState, StateMachine, StopOptions } from '../raft/index.ts'
 import type { AppendRejection } from './append/append.ts'
@@ -89,16 +89,18 @@ export class OpenedStore implements StateMachine {
   readonly #wholeLog: WholeLog
   readonly #tiered: TieredStore | null
   #node: RaftNode | null = null
+  #untrack: (() => void)[] = []
   #started = false
   #stopping: Promise<void> | null = null
 
   constructor(parts: StoreParts) {
     const { platform, logger, tables, queues, index, counters, restored, events } = parts
-    const { clock, disk, blocks } = platform
+    const { clock, disk, blocks, memory } = platform
     const node = (): RaftNode => this.node
     const log = (): RaftNode['log'] => this.node.log
     const leaderId = (): string | null => this.node.leaderId
     this.#parts = parts
+    tables.compacted.names.bytesMax = bufferLimit(memory, 'keyFilters')
     this.tables = tables
     this.segmentBytes = parts.segmentBytes
     const readable = new ReadableQueues(parts)
@@ -108,6 +110,7 @@ export class OpenedStore implements StateMachine {
       {
         clock,
         blocks,
+        pendingBytesMax: bufferLimit(memory, 'pendingAppends'),
         queues: readable,
         tables,
         light: tables.light,
@@ -122,7 +125,7 @@ export class OpenedStore implements StateMachine {
       },
       parts.entryBytesMax
     )
-    const pages = new PageIndex({ ...parts, clock, disk, log })
+    const pages = new PageIndex({ ...parts, clock, disk, memory, log })
     this.#pages = pages
     this.#machine = new Machine(
       {
@@ -154,6 +157,7 @@ export class OpenedStore implements StateMachine {
       clock,
       blocks,
       disk,
+      memory,
       machine,
       appender: this.appender,
       node,
@@ -258,6 +262,16 @@ export class OpenedStore implements StateMachine {
   /** Sets the Raft node. Called once, before `start`. */
   attach(node: RaftNode): void {
     this.#node = node
+    const { platform, files, index, tables } = this.#parts
+    const { log, caches } = platform.memory.shares
+    const owners = [this.#pages, this.lookups, files, index, tables.compacted.names]
+    // The log counts the pending bytes that it has taken.
+    const takenBytes = (): number => node.log.endPosition - this.#machine.appliedPosition
+    this.#untrack = [
+      log.track(() => Math.max(0, this.appender.pendingBytes - takenBytes())),
+      caches.track(() => owners.reduce((sum, owner) => sum + (owner?.memoryBytes ?? 0), 0)),
+      caches.track(() => this.#checkpoints.memoryBytes)
+    ]
   }
 
   get node(): RaftNode {
@@ -383,6 +397,7 @@ export class OpenedStore implements StateMachine {
   async #stop(options: StopOptions, checkpoint: boolean): Promise<void> {
     const { clock } = this.#parts.platform
     const { state, files, index, logger } = this.#parts
+    for (const untrack of this.#untrack) untrack()
     const retentionStopped = this.retention.stop()
     const tieredStopped = this.#tiered?.stop()
     if (this.appender.ready) this.offsets.flush()

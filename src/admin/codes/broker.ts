@@ -473,5 +473,11 @@ export const brokerCodes: LogCodes = {
       "A leader failed to record the cluster's broker groups in its log or at a name server.",
     remedy:
       'It retries every 5 s. If the reason names a file, let the name server write to its `kvConfigPath`.'
+  },
+  LMQ3640: {
+    level: 'warn',
+    summary:
+      'A configured size does not fit the memory budget. It applies, so load can kill the broker.',
+    remedy: 'Remove the setting, lower it to `bytesMax`, or add memory.'
   }
 }

@@ -6,6 +6,7 @@ export {
   LiveConfig,
   shownValue
 } from './liveConfig.ts'
+export { reportOversized } from './memoryDefaults.ts'
 export { nearestKey } from './nearestKey.ts'
 export { followerBrokerId, freeBrokerId } from './peers.ts'
 export { reportKeys, reportWithoutEffect } from './report.ts'

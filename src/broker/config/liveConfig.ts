@@ -7,6 +7,7 @@ import {
   parseValue
 } from '../../protocol/index.ts'
 import { ConfigFile } from './configFile.ts'
+import { memoryDefaults } from './memoryDefaults.ts'
 import { parseConfig, specOf } from './parse.ts'
 import { compileSettings, type Settings } from './settings.ts'
 import { type ConfigValues, keySpec } from './table.ts'
@@ -92,7 +93,7 @@ export class LiveConfig {
     defaults: Partial<ConfigValues>,
     platform: Platform
   ) {
-    const parsed = parseConfig(entries, defaults)
+    const parsed = parseConfig(entries, { ...memoryDefaults(platform), ...defaults })
     this.values = parsed.values
     this.unknown = parsed.unknown
     this.withoutEffect = parsed.withoutEffect

@@ -129,7 +129,7 @@ export const ownKeys = {
   forwardHoldMaxBytes: longKey(
     33_554_432,
     'now',
-    'Bytes of requests that may wait for a leader.',
+    'Bytes of requests that may wait for a leader. The default is lower with less than 1 GiB of memory.',
     0
   ),
   forwardTimeoutMillis: intKey(
@@ -175,7 +175,7 @@ export const ownKeys = {
   tailCacheBytes: longKey(
     67_108_864,
     'start',
-    'Newest part of the log kept in memory, bytes.',
+    'Newest part of the log kept in memory, bytes. The default is lower with less than 1 GiB of memory.',
     4_194_304
   ),
   snapshotBytesPerSecond: longKey(

@@ -59,7 +59,7 @@ export const tieredKeys = {
   tieredStoreCacheBytes: longKey(
     67_108_864,
     'start',
-    'Size of the read cache for tiered storage, bytes.',
+    'Size of the read cache for tiered storage, bytes. The default is lower with less than 1 GiB of memory.',
     16_777_216
   )
 } as const satisfies Keys

@@ -17,9 +17,9 @@ export const MEMORY_VARIABLE = 'LEDGERMQ_MEMORY_MIB'
 export const MEMORY_MIB_MIN = 128
 
 /** Memory in which a server's shares can be full at once, and hold the largest messages. */
-const NEEDED_MIB = { broker: 512, gateway: 256, proxy: 256, nameServer: 256 }
+const NEEDED_MIB = { broker: 512, tieredBroker: 768, gateway: 256, proxy: 256, nameServer: 256 }
 /** Garbage beyond which rarer collections save no time. A name server keeps V8's default. */
-const GARBAGE_MIB_MAX = { broker: 192, gateway: 64, proxy: 64, nameServer: 0 }
+const GARBAGE_MIB_MAX = { broker: 192, tieredBroker: 192, gateway: 64, proxy: 64, nameServer: 0 }
 const GARBAGE_FRACTION = 3 / 16
 /** Less than half of a budget is on the heap. */
 const BUDGET_PER_HEAP = 2

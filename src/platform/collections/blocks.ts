@@ -24,7 +24,6 @@ export interface Blocks {
 }
 
 const BLOCK_BYTES = 1024 * 1024
-/** Maximum free memory kept in the pool. Further free blocks are left to the garbage collector. */
 const FREE_BYTES_MAX = 32 * 1024 * 1024
 
 interface Block {
@@ -35,6 +34,8 @@ interface Block {
 /** `freed` is called for each released block. */
 export class ReusedBlocks implements Blocks {
   readonly blockBytes: number
+  /** Maximum free memory in the pool. Further free blocks are left to the garbage collector. */
+  freeBytesMax = FREE_BYTES_MAX
   readonly #used = new WeakMap<ArrayBufferLike, Block>()
   readonly #free: Block[] = []
   #freeBytes = 0
@@ -95,7 +96,7 @@ export class ReusedBlocks implements Blocks {
     this.#used.delete(memory.buffer)
     this.#latestBuffer = null
     this.#freed(memory)
-    if (this.#freeBytes + memory.length > FREE_BYTES_MAX) return
+    if (this.#freeBytes + memory.length > this.freeBytesMax) return
     this.#free.push(block)
     this.#freeBytes += memory.length
   }

@@ -12,9 +12,20 @@ export const MEMORY_SHARES = {
 } as const
 export type ShareName = keyof typeof MEMORY_SHARES
 
+const BROKER = {
+  connections: 8,
+  input: 6,
+  deliveries: 6,
+  output: 6,
+  log: 16,
+  caches: 10,
+  state: 16
+}
+
 /** Percent of the budget by kind of server. The rest is for Node.js, its code and its garbage. */
 const PERCENTAGES = {
-  broker: { connections: 8, input: 6, deliveries: 6, output: 6, log: 16, caches: 10, state: 16 },
+  broker: BROKER,
+  tieredBroker: { ...BROKER, caches: 26 },
   gateway: { connections: 16, input: 8, deliveries: 16, output: 6, state: 10 },
   proxy: { connections: 10, input: 14, deliveries: 12, output: 12, state: 4 },
   nameServer: { connections: 12, input: 12, output: 8, caches: 8, state: 20 }

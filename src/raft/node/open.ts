@@ -1,3 +1,4 @@
+import { bufferLimit } from '../../platform/index.ts'
 import {
   DEFAULT_LIMITS,
   ELECTION_TIMEOUT_MS,
@@ -58,7 +59,8 @@ export async function openRaft(
     ...(zerosAheadBytes === undefined ? {} : { prepare: { aheadBytes: zerosAheadBytes } }),
     ...(options.warmSegments === true ? { prepare: WARM } : {}),
     tailCacheBytes: options.tailCacheBytes,
-    ...(readCacheBytes === undefined ? {} : { readCacheBytes }),
+    readCacheBytes: readCacheBytes ?? bufferLimit(platform.memory, 'readCache'),
+    share: platform.memory.shares.log,
     blocks: platform.blocks,
     bootId: await platform.host.bootId()
   })
@@ -116,7 +118,11 @@ function makeCore(options: RaftOptions, timings: RaftTimings, log: RaftLog): Raf
     appliedIndex,
     recovering: recovery.recovering !== null,
     timings,
-    limits: tailLimits(options.tailCacheBytes)
+    limits: {
+      ...tailLimits(options.tailCacheBytes),
+      windowBytes: bufferLimit(platform.memory, 'sendWindow'),
+      uncommittedBytes: bufferLimit(platform.memory, 'pendingAppends')
+    }
   })
 }
 

@@ -43,8 +43,8 @@ export type AppendFailure = 'timeout' | 'notLeader' | 'notStarted'
 
 /**
  * The reason why an append was rejected. Nothing is stored, and the waiter is not notified.
- * `notLeader`: this node is not the leader, or not ready yet (R-E9). `busy`: 64 MiB or 10 000 sends
- * are pending, derived state lags behind, or the `WriteGate` is closed. `diskFull`: above
+ * `notLeader`: this node is not the leader, or not ready yet (R-E9). `busy`: too many bytes or
+ * sends are pending, derived state lags, or the `WriteGate` is closed. `diskFull`: above
  * `diskFullPercent`. `tooLarge`: the message or batch exceeds an entry, or a field exceeds its
  * limit. `illegal`: negative queue id, empty topic, or a host of the wrong length. `topicDeleted`:
  * a deletion of the topic is pending, and it has not been recreated. `stopped`: the store is
@@ -67,5 +67,4 @@ export const QUEUE_ID_MAX = 65_535
 export const APPEND_TIMEOUT_MS = 2_500
 /** Timeout of an append however slow the recent commits were, ms. */
 export const APPEND_TIMEOUT_MS_MAX = 60_000
-export const PENDING_BYTES_MAX = 64 * 1024 * 1024
 export const PENDING_SENDS_MAX = 10_000

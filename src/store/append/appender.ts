@@ -30,7 +30,6 @@ import {
   type AppendWaiter,
   type BatchAppendWaiter,
   type Copies,
-  PENDING_BYTES_MAX,
   PENDING_SENDS_MAX
 } from './append.ts'
 import {
@@ -65,6 +64,7 @@ const PENDING_COMMANDS_MAX = 10_000
 export interface AppenderHost {
   readonly clock: Clock
   readonly blocks: Blocks
+  readonly pendingBytesMax: number
   readonly queues: Pick<ReadableQueues, 'maxOffset' | 'queueIds'>
   readonly tables: StoreTables
   readonly light: LightTable
@@ -451,7 +451,7 @@ export class Appender implements ProposalSource {
     if (!this.#ready) return 'notLeader'
     if (bytes > this.#appendBytesMax) return 'tooLarge'
     if (this.#pendingSends >= PENDING_SENDS_MAX || this.#host.gate.rejects) return 'busy'
-    if (this.#pendingBytes + bytes > PENDING_BYTES_MAX) return 'busy'
+    if (this.#pendingBytes + bytes > this.#host.pendingBytesMax) return 'busy'
     return this.#host.validationRejection(freesSpace)
   }
 

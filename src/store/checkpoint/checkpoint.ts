@@ -11,10 +11,12 @@
  * index; no queue was removed since then.
  */
 import {
+  bufferLimit,
   type Clock,
   endOfTick,
   type Logger,
   LogThrottle,
+  type MemoryBudget,
   Mutex,
   pause,
   type Timer
@@ -25,7 +27,7 @@ import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts
 import { encodeQueue, queueKey } from '../database/tablesCodec.ts'
 import type { KeyIndex } from '../keys/keyIndex.ts'
 import type { Machine } from '../machine.ts'
-import type { ConsumeQueue } from '../queues/consumeQueue.ts'
+import { type ConsumeQueue, UNIT_BYTES } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
 import type { Tables } from '../tables/tables.ts'
 import { encodeMeta, type MetaRecord } from './metaRecord.ts'
@@ -53,12 +55,8 @@ const THROTTLED_MS_MAX = 20_000
 /** For rebuilt queues, which grow as fast as the log is read, and for busy compacted topics. */
 const SHORT_PAUSE_MS = 100
 const LOG_INTERVAL_MS = 30_000
-/** Limit of flushed units that stay in memory, over all active queues: 32 MiB. */
-const HOT_UNITS_ALL = (32 * 1024 * 1024) / 20
-/** Corresponds to 80 MB of units. */
-const UNFLUSHED_MESSAGES_MAX = 4_000_000
-/** Above this limit, no pause is longer than the checkpoint interval. */
-const UNFLUSHED_MESSAGES_URGENT = UNFLUSHED_MESSAGES_MAX / 4
+/** Above this fraction of the unwritten units' limit, no pause exceeds the checkpoint interval. */
+const URGENT_FRACTION = 1 / 4
 /**
  * The same for light message queues, whose records are encoded in one event loop tick, at 2 µs
  * each.
@@ -69,6 +67,7 @@ const HOT_UNITS_MAX = 4096
 
 export interface CheckpointHost {
   readonly clock: Clock
+  readonly memory: MemoryBudget
   readonly logger: Logger
   readonly state: KeyValueStore
   readonly files: QueueFiles
@@ -103,6 +102,7 @@ interface Capture {
 export class Checkpoints {
   readonly #host: CheckpointHost
   readonly #intervalMs: number
+  readonly #unflushedMax: number
   #timer: Timer | null = null
   readonly #mutex = new Mutex()
   #stopped = false
@@ -131,6 +131,7 @@ export class Checkpoints {
     queues: Iterable<ConsumeQueue>
   ) {
     this.#host = host
+    this.#unflushedMax = Math.floor(bufferLimit(host.memory, 'unwrittenUnits') / UNIT_BYTES)
     this.#intervalMs = intervalMs
     this.#failureLog = new LogThrottle(host.clock, LOG_INTERVAL_MS)
     this.checkpointIndex = restored.checkpointIndex
@@ -148,7 +149,14 @@ export class Checkpoints {
 
   /** Whether the disk is too slow, so that unwritten state would outgrow the memory. */
   get isBehind(): boolean {
-    return this.#unflushedMessages > UNFLUSHED_MESSAGES_MAX
+    return this.#unflushedMessages > this.#unflushedMax
+  }
+
+  /** Approximate memory of the units of active queues. */
+  get memoryBytes(): number {
+    let bytes = 0
+    for (const queue of this.#warm) bytes += queue.memoryBytes
+    return Math.max(bytes, this.#unflushedMessages * UNIT_BYTES)
   }
 
   get #unflushedMessages(): number {
@@ -224,7 +232,7 @@ export class Checkpoints {
   get #isUrgent(): boolean {
     const { tables, index } = this.#host
     return (
-      this.#unflushedMessages >= UNFLUSHED_MESSAGES_URGENT ||
+      this.#unflushedMessages >= this.#unflushedMax * URGENT_FRACTION ||
       tables.compacted.isUrgent ||
       tables.light.changes >= LIGHT_CHANGES_URGENT ||
       tables.timers.isUrgent ||
@@ -448,7 +456,8 @@ export class Checkpoints {
 
   /** Frees memory: active queues keep an equal portion of the budget, idle ones a few units. */
   #shrinkCaches(active: readonly ConsumeQueue[]): void {
-    const share = Math.floor(HOT_UNITS_ALL / Math.max(1, active.length))
+    const units = bufferLimit(this.#host.memory, 'queueTails') / UNIT_BYTES
+    const share = Math.floor(units / Math.max(1, active.length))
     const hotUnits = Math.max(HOT_UNITS_MIN, Math.min(HOT_UNITS_MAX, share))
     const warm = this.#warm
     this.#warm = new Set(active)

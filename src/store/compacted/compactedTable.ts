@@ -94,7 +94,7 @@ export class CompactedTable implements CompactedView {
   readonly #topics = new Map<string, Topic>()
   /** Deleted topics that still have records. */
   readonly #deleted = new Set<Topic>()
-  readonly #names = new NameFilter()
+  readonly names = new NameFilter()
   readonly #original = new StoredMessageView()
   #recent = new Changes()
   /** Changes that are being written to the state database. */
@@ -181,7 +181,7 @@ export class CompactedTable implements CompactedView {
   }
 
   #newTopic(id: number, name: string | null, { keys, bytes }: Totals): Topic {
-    const known = new KnownNames(id, this.#names)
+    const known = new KnownNames(id, this.names)
     return { id, name, keys, bytes, known, clearedTo: firstKey(id) }
   }
 

@@ -15,6 +15,9 @@ const END_NAME = Buffer.of(0xff, 0xff, 0xff)
 
 /** A filter of the key names of all compacted topics, which grows with them. */
 export class NameFilter {
+  /** Size beyond which it adds no filter. The first one is always added. */
+  bytesMax = Number.POSITIVE_INFINITY
+  memoryBytes = 0
   readonly #filters: BloomFilter[] = []
   /** Names that still fit into the last filter. */
   #free = 0
@@ -30,7 +33,11 @@ export class NameFilter {
     const filters = this.#filters
     if (this.#free <= 0 && filters.length < FILTERS_MAX) {
       this.#free = FIRST_CAPACITY * GROWTH ** filters.length
-      filters.push(new BloomFilter(this.#free))
+      const bytes = this.memoryBytes + BloomFilter.bytesFor(this.#free)
+      if (filters.length === 0 || bytes <= this.bytesMax) {
+        filters.push(new BloomFilter(this.#free))
+        this.memoryBytes = bytes
+      }
     }
     this.#free -= 1
     filters[filters.length - 1]!.add(hash)

@@ -26,7 +26,7 @@ import {
   searchRun
 } from './indexRun.ts'
 import type { KeySink } from './keySink.ts'
-import { RunSummaries, SUMMARY_BYTES_MAX } from './runSummaries.ts'
+import { RunSummaries } from './runSummaries.ts'
 
 const RUN_CHUNKS = 4
 /** Number of runs of a level that are merged into one of the next. */
@@ -43,6 +43,8 @@ const LEVEL_MAX = 3
 const RUN_LOG_BYTES = 256 * 1024 * 1024
 /** Above this limit the disk is too slow, and sends are rejected. */
 const SEALED_CHUNKS_MAX = 64
+/** Memory of a record in an `IndexChunk`. */
+const CHUNK_RECORD_BYTES = 28
 const OPEN_RUNS_MAX = 32
 /** Pages that are read at once to build a summary: 1 MiB, or 2 ms of work. */
 const SUMMARY_READ_PAGES = 256
@@ -59,6 +61,7 @@ export class KeyIndex implements KeySink {
   readonly #files: FileCache
   readonly #summaries: RunSummaries
   readonly #chunkRecords: number
+  readonly #sealedMax: number
   #chunk: IndexChunk
   #sealed: SealedChunk[] = []
   /** Oldest first. */
@@ -79,13 +82,18 @@ export class KeyIndex implements KeySink {
     state: KeyValueStore,
     logger: Logger,
     chunkRecords = CHUNK_RECORDS,
-    summaryBytesMax = SUMMARY_BYTES_MAX
+    summaryBytesMax = Number.POSITIVE_INFINITY,
+    sealedBytesMax = Number.POSITIVE_INFINITY
   ) {
     this.#disk = disk
     this.#directory = directory
     this.#state = state
     this.#logger = logger
     this.#chunkRecords = chunkRecords
+    this.#sealedMax = Math.min(
+      SEALED_CHUNKS_MAX,
+      sealedBytesMax / (chunkRecords * CHUNK_RECORD_BYTES)
+    )
     this.#chunk = new IndexChunk(chunkRecords)
     this.#files = new FileCache(disk, OPEN_RUNS_MAX)
     this.#summaries = new RunSummaries(
@@ -118,6 +126,11 @@ export class KeyIndex implements KeySink {
     }
   }
 
+  /** Memory of the summaries and the unwritten records. */
+  get memoryBytes(): number {
+    return this.summaryBytes + (this.#sealed.length + 1) * this.#chunkRecords * CHUNK_RECORD_BYTES
+  }
+
   /** Returns the damaged runs that `open` found. */
   get lost(): readonly RunRecord[] {
     return [...this.#lost]
@@ -143,12 +156,12 @@ export class KeyIndex implements KeySink {
 
   /** Whether `maintain` is needed soon, to keep unwritten chunks below their limit. */
   get isUrgent(): boolean {
-    return this.#sealed.length >= SEALED_CHUNKS_MAX / 4
+    return this.#sealed.length >= this.#sealedMax / 4
   }
 
   /** Whether the backlog of unwritten chunks exceeds its limit. */
   get isBehind(): boolean {
-    return this.#sealed.length >= SEALED_CHUNKS_MAX
+    return this.#sealed.length >= this.#sealedMax
   }
 
   /**

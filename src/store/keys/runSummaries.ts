@@ -3,8 +3,6 @@ import { BloomFilter } from './bloomFilter.ts'
 import type { RunRecord } from './indexRun.ts'
 import { RunSummary } from './runSummary.ts'
 
-/** Enough for the filters of 66 million keys. Older runs then have fences only, or nothing. */
-export const SUMMARY_BYTES_MAX = 128 * 1024 * 1024
 /** Reading this many records in sequence costs about as much as one search without a summary. */
 const SEARCH_RECORDS = 65_536
 

@@ -5,10 +5,12 @@
  */
 import {
   BoundedMap,
+  bufferLimit,
   type Clock,
   type Disk,
   getOrInsert,
   type Logger,
+  type MemoryBudget,
   PeriodicTask,
   reasonOf
 } from '../../platform/index.ts'
@@ -22,8 +24,9 @@ import {
 } from './pageBlock.ts'
 import { PageFiles } from './pageFiles.ts'
 
-/** 12 MiB, which describe 4 GiB of the log. */
-const CACHED_BLOCKS_MAX = 4096
+/** Memory of a cached block, with its objects. */
+const CACHED_BLOCK_BYTES = 3_500
+const MISSED_BLOCKS_MAX = 4096
 /** Leaves the broker time to start, unless a reader needs a block. */
 const BACKFILL_DELAY_MS = 5_000
 /** The backfill pauses for this multiple of its working time, so it adapts to a slow disk. */
@@ -36,6 +39,7 @@ const BACKFILL_RETRY_MS = 5_000
 export interface PageIndexHost {
   readonly clock: Clock
   readonly disk: Disk
+  readonly memory: MemoryBudget
   readonly logger: Logger
   readonly directory: string
   readonly segmentBytes: number
@@ -47,24 +51,32 @@ export class PageIndex {
   readonly #host: PageIndexHost
   readonly #files: PageFiles
   /** By position; null for a block that is known to be missing or wrong. */
-  readonly #cache = new BoundedMap<number, PageBlock | null>(CACHED_BLOCKS_MAX)
+  readonly #cache: BoundedMap<number, PageBlock | null>
   readonly #loading = new Map<number, Promise<PageBlock | null>>()
   #builder: PageBlockBuilder | null = null
   readonly #backfill: PeriodicTask
   /** Segments to check block by block, the newest last. Each element is the next block. */
   #unchecked: number[] = []
   /** Blocks that readers have missed. They come first. */
-  readonly #missed = new BoundedMap<number, null>(CACHED_BLOCKS_MAX)
+  readonly #missed = new BoundedMap<number, null>(MISSED_BLOCKS_MAX)
   /** By block: the monotonic time before which requests for it are ignored, ms. */
-  readonly #retryMs = new BoundedMap<number, number>(CACHED_BLOCKS_MAX)
+  readonly #retryMs = new BoundedMap<number, number>(MISSED_BLOCKS_MAX)
   #state: 'stopped' | 'idle' | 'backfilling' = 'stopped'
   #isWriteFailing = false
 
   constructor(host: PageIndexHost) {
     this.#host = host
+    this.#cache = new BoundedMap(
+      Math.floor(bufferLimit(host.memory, 'pageIndex') / CACHED_BLOCK_BYTES)
+    )
     this.geometry = new PageGeometry(host.segmentBytes)
     this.#files = new PageFiles(host.disk, host.directory, this.geometry, host.log)
     this.#backfill = new PeriodicTask(host.clock, () => this.#backfillStep())
+  }
+
+  /** Memory of the cached blocks. */
+  get memoryBytes(): number {
+    return this.#cache.size * CACHED_BLOCK_BYTES
   }
 
   /** Schedules the backfill of segments whose files are incomplete. Never rejects. */

@@ -100,6 +100,11 @@ export class ConsumeQueue implements Arrival {
     this.keySeed = keySeed
   }
 
+  /** Memory of the tail. */
+  get memoryBytes(): number {
+    return this.#tail.length
+  }
+
   /** Starts an empty queue at this offset. */
   beginAt(offset: number): void {
     this.restore({

@@ -8,17 +8,18 @@
 import { dirname, join } from 'node:path'
 import {
   BoundedMap,
+  bufferLimit,
   type Disk,
   forEachConcurrently,
-  type Host,
+  type Platform,
   QUEUE_FILES_SHARE
 } from '../../platform/index.ts'
 import { type ConsumeQueue, UNIT_BYTES, type UnitSpan } from './consumeQueue.ts'
 import { FileCache } from './fileCache.ts'
 import { type BlockGeometry, checkedCrc, type QueueChecksums } from './queueChecks.ts'
 
-/** Up to 40 MiB. Each queue that is catching up needs one. */
-const BLOCKS_MAX = 2048
+/** Memory of a full block in the cache. Each queue that is catching up needs one. */
+const CACHED_BLOCK_BYTES = 1024 * UNIT_BYTES + 384
 /**
  * A checkpoint of 2000 queues takes 348 ms of CPU, or 536 ms if each file has to be opened again.
  */
@@ -57,7 +58,7 @@ export class QueueFiles {
   readonly #fileUnits: number
   readonly #files: FileCache
   /** Keyed by queue serial and block, least recently used first. */
-  readonly #blocks = new BoundedMap<number, Uint8Array>(BLOCKS_MAX)
+  readonly #blocks: BoundedMap<number, Uint8Array>
   readonly #directories = new Set<string>()
   /** Written since the last `syncAll`. */
   readonly #unsynced = new Set<string>()
@@ -65,17 +66,25 @@ export class QueueFiles {
   readonly #dirSynced = new Set<string>()
 
   constructor(
-    { disk, host }: { disk: Disk; host: Host },
+    { disk, host, memory }: Pick<Platform, 'disk' | 'host' | 'memory'>,
     directory: string,
     checks: QueueChecksums
   ) {
     this.#disk = disk
+    this.#blocks = new BoundedMap(
+      Math.floor(bufferLimit(memory, 'queueBlocks') / CACHED_BLOCK_BYTES)
+    )
     this.#directory = directory
     this.checks = checks
     this.#geometry = checks.geometry
     this.#fileUnits = checks.geometry.fileUnits
     const filesMax = Math.floor(host.openFilesMax() * QUEUE_FILES_SHARE)
     this.#files = new FileCache(disk, Math.min(filesMax, OPEN_FILES_MAX))
+  }
+
+  /** Memory of the cached blocks, if all are full. */
+  get memoryBytes(): number {
+    return this.#blocks.size * CACHED_BLOCK_BYTES
   }
 
   /** Writes the units from `firstUnit` on. The bytes must not change before it resolves. */

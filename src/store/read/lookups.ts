@@ -102,6 +102,11 @@ export class Lookups {
     this.#singles = new SingleMessages(host)
   }
 
+  /** Memory of the cached messages. */
+  get memoryBytes(): number {
+    return this.#singles.memoryBytes
+  }
+
   /** End of the last applied entry in the log, bytes. */
   get endPosition(): number {
     return this.#host.appliedPosition()

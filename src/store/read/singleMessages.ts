@@ -2,7 +2,7 @@
  * Reads messages of the local log of which only the position is known, such as timers and the
  * results of a query. Concurrent calls become one list of ranges.
  */
-import { BoundedMap, type Clock } from '../../platform/index.ts'
+import { BoundedMap, bufferLimit, type Clock, type MemoryBudget } from '../../platform/index.ts'
 import { getUint32, STORED_MESSAGE_FIXED_BYTES } from '../../protocol/index.ts'
 import { findHeader, type LogReader } from '../../raft/index.ts'
 import type { PageIndex } from '../pages/pageIndex.ts'
@@ -13,10 +13,8 @@ import { isMessageAt } from '../storedMessageView.ts'
 const FIRST_READ_BYTES = 2048
 /** A longer message is read only after the log has confirmed that it lies in one entry. */
 const UNCHECKED_BYTES_MAX = 256 * 1024
-/** Order by key reads a message for its key, and again to deliver it. */
-const CACHE_BYTES_MAX = 8 * 1024 * 1024
 /** Counted for each cached message in addition to its bytes. */
-const CACHE_OVERHEAD_BYTES = 256
+const CACHE_OVERHEAD_BYTES = 384
 /** Limit of one list, which is read into one buffer. */
 const LIST_BYTES_MAX = 1024 * 1024
 /** All of these reads together take one turn among the accounts that pull. */
@@ -30,6 +28,7 @@ interface PendingRange {
 
 export interface SingleMessagesHost {
   readonly clock: Clock
+  readonly memory: MemoryBudget
   readonly pages: PageIndex
   readonly pageReader: PageReader
   readonly entryBytesMax: number
@@ -38,12 +37,18 @@ export interface SingleMessagesHost {
 
 export class SingleMessages {
   readonly #host: SingleMessagesHost
+  /** Order by key reads a message for its key, and again to deliver it. */
   readonly #cache = new BoundedMap<number, Buffer>(Number.POSITIVE_INFINITY)
   #cachedBytes = 0
   #pending: PendingRange[] = []
 
   constructor(host: SingleMessagesHost) {
     this.#host = host
+  }
+
+  /** Memory of the cached messages. */
+  get memoryBytes(): number {
+    return this.#cachedBytes
   }
 
   /** Returns the message if it was read a short while ago. */
@@ -138,7 +143,7 @@ export class SingleMessages {
     this.#cache.set(position, message)
     this.#cachedBytes += message.length + CACHE_OVERHEAD_BYTES
     this.#cache.evictWhile(({ length }) => {
-      if (this.#cachedBytes <= CACHE_BYTES_MAX) return false
+      if (this.#cachedBytes <= bufferLimit(this.#host.memory, 'singleMessages')) return false
       this.#cachedBytes -= length + CACHE_OVERHEAD_BYTES
       return true
     })

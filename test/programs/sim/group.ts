@@ -223,6 +223,8 @@ export class SimGroup {
       // Half a day from the start of a run, so that only a fault triggers a log trim.
       deleteWhen: '20'
     })
+    // With small caches, the members also have small budgets that differ.
+    if (plan.caches !== null) machine.memoryBytes = 2 ** 27 * (1 + this.brokers.indexOf(machine))
     const config = new LiveConfig(entries, {}, platform)
     const broker = await openBroker(config, platform, this.cluster.loggerOf(process), {
       ...(plan.raftTimings === null ? {} : { raftTimings: plan.raftTimings }),

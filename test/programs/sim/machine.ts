@@ -36,6 +36,8 @@ export class Machine {
   readonly settings: MachineSettings
   readonly scheduler: Scheduler
   readonly random: SeededRandom
+  /** Memory of the processes that start from now on. */
+  memoryBytes = MEMORY_BYTES
   powered = true
   /** Changes with each power loss: connections of before are unknown to it. */
   boot = 1
@@ -211,7 +213,7 @@ export class SimProcess implements Owner {
       host: {
         name: () => machine.name,
         bootId: () => Promise.resolve(machine.bootId),
-        memoryBytes: () => MEMORY_BYTES,
+        memoryBytes: () => machine.memoryBytes,
         busyMs: () => 0,
         openFilesMax: () => 2_048
       }

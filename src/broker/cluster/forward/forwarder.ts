@@ -1,4 +1,4 @@
-import { Link, LinkedSet, type Stalls, type Timer } from '../../../platform/index.ts'
+import { bufferLimit, Link, LinkedSet, type Stalls, type Timer } from '../../../platform/index.ts'
 import { isOneway, type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
 import { RemotingError, type ResponseReceiver } from '../../../remoting/index.ts'
 import { APPEND_TIMEOUT_MS_MAX, QuotaUsage } from '../../../store/index.ts'
@@ -99,6 +99,9 @@ export class Forwarder {
   readonly #requestLimit: FairLimit
   readonly #byteLimit: FairLimit
   readonly #inFlight = new LinkedSet<ForwardedRequest>()
+  /** Bytes of their bodies. A leader with more memory accepts more than this member can hold. */
+  #inFlightBytes = 0
+  readonly #inFlightBytesMax: number
   #timeoutTimer: Timer | null = null
   #timer: Timer | null = null
   #isPumpScheduled: boolean = false
@@ -119,6 +122,11 @@ export class Forwarder {
     }
   ) {
     this.#broker = broker
+    const { memory } = broker.platform
+    // They use the memory of pending appends, which only a leader has.
+    this.#inFlightBytesMax = bufferLimit(memory, 'pendingAppends')
+    memory.shares.log.track(() => this.#inFlightBytes)
+    memory.shares.input.track(() => this.#bytes.total)
     this.#stalls = o.stalls
     this.#broker.members.onOpen = () => this.roleChanged()
     this.#acceptsWrites = o.acceptsWrites
@@ -202,6 +210,8 @@ export class Forwarder {
     if (leaderId === this.#broker.config.settings.selfId || address === null) return false
     const link = this.#broker.members.find(address)
     if (link === null || this.#mayBeAbandoned(item)) return false
+    const bodyBytes = item.request.body?.length ?? 0
+    if (this.#inFlightBytes + bodyBytes > this.#inFlightBytesMax) return false
     const { connection } = link
     const longPollMs = item.handler.heldMs?.(item.request) ?? 0
     const command = wrapForwarded(item.request, {
@@ -209,12 +219,20 @@ export class Forwarder {
       heldMs: Math.max(heldMs, longPollMs - this.#pollMsMax)
     })
     this.#inFlight.add(item)
+    this.#inFlightBytes += bodyBytes
     const timeoutMs = this.#broker.config.values.forwardTimeoutMillis + longPollMs
     const { clock } = this.#broker.platform
     item.sentTo = address
     item.deadlineMs = clock.monotonicMs() + timeoutMs
     this.#timeoutTimer ??= clock.every(TIMEOUT_CHECK_MS, () => this.#checkTimeouts())
     connection.call(command, timeoutMs + APPEND_TIMEOUT_MS_MAX, item)
+    return true
+  }
+
+  /** Returns false if the request was no longer in flight. */
+  #endFlight(item: ForwardedRequest): boolean {
+    if (!this.#inFlight.delete(item)) return false
+    this.#inFlightBytes -= item.request.body?.length ?? 0
     return true
   }
 
@@ -232,7 +250,7 @@ export class Forwarder {
     const { leaderBrokerAddress } = this.#broker.store.raft
     for (const item of this.#inFlight) {
       if (item.sentTo === leaderBrokerAddress || item.deadlineMs > nowMs) continue
-      this.#inFlight.delete(item)
+      this.#endFlight(item)
       // A copy, so that a late response to this attempt is ignored.
       const { handler, request, caller, arrivedMs, bytes } = item
       const copy = new ForwardedRequest(this, handler, request, caller, arrivedMs, bytes)
@@ -311,13 +329,13 @@ export class Forwarder {
   }
 
   onResponse(item: ForwardedRequest, response: RemotingCommand): void {
-    if (!this.#inFlight.delete(item)) return
+    if (!this.#endFlight(item)) return
     if (isNotLeaderResponse(response)) this.#hold(item)
     else item.caller.connection.respond(item.request, response)
   }
 
   failed(item: ForwardedRequest, error: Error): void {
-    if (this.#inFlight.delete(item)) this.#retryOrReject(item, error)
+    if (this.#endFlight(item)) this.#retryOrReject(item, error)
   }
 
   #retryOrReject(item: ForwardedRequest, error: Error): void {

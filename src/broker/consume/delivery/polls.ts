@@ -30,7 +30,12 @@ export class PopPolls {
     this.#broker = broker
     this.resume = resume
     this.commits = new PopCommits(limits)
-    this.quota = new PollQuota(limits, 'maxPopPollingSize', () => config.values.maxPopPollingSize)
+    this.quota = new PollQuota(
+      limits,
+      'maxPopPollingSize',
+      () => config.values.maxPopPollingSize,
+      broker.platform.memory.shares.connections
+    )
     this.pops = new PopHolds(broker, this.quota, resume)
     this.notifications = new PopHolds(broker, this.quota, resume)
     store.onApplied(({ offsetsBack }) => {

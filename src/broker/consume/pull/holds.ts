@@ -34,7 +34,7 @@ export class PullHolds {
 
   /** `flush` writes the responses to woken pulls. */
   constructor(
-    { clock }: Platform,
+    { clock, memory }: Platform,
     config: LiveConfig,
     store: Store,
     limits: FairLimits,
@@ -47,7 +47,8 @@ export class PullHolds {
       'pullThreadPoolQueueCapacity',
       // In RocketMQ this key has nothing to do with held pulls: files that lower it must not limit
       // them.
-      () => Math.max(HOLD_CAPACITY_MIN, config.values.pullThreadPoolQueueCapacity)
+      () => Math.max(HOLD_CAPACITY_MIN, config.values.pullThreadPoolQueueCapacity),
+      memory.shares.connections
     )
     this.#polls = new LongPolls(clock, store, quota, {
       checkIntervalMs: CHECK_INTERVAL_MS,

@@ -1,3 +1,4 @@
+import type { MemoryShare } from '../../../platform/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
 import { type MessageFilter, QuotaUsage } from '../../../store/index.ts'
 import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
@@ -6,6 +7,8 @@ import { type FairLimit, type FairLimits, hostOf } from '../limits/index.ts'
 const POLLS_PER_CONNECTION_MAX = 16_384
 /** Maximum total characters in the expressions of waiting polls. One client may use half. */
 const CHARACTERS_MAX = 33_554_432
+/** Approximate memory of a waiting poll, without its expression. */
+const POLL_BYTES = 400
 /** A compiled filter takes this many times the memory of its text. */
 const FILTER_WEIGHT = 32
 
@@ -32,14 +35,19 @@ export class PollQuota {
   readonly #pollLimit: FairLimit
   readonly #characterLimit: FairLimit
 
-  /** `name` is the configuration key of the limit. */
-  constructor(limits: FairLimits, name: string, max: () => number) {
+  /** `name` is the key of the limit. Polls get at most half of `share`, expressions a quarter. */
+  constructor(limits: FairLimits, name: string, configured: () => number, share?: MemoryShare) {
+    const bytes = share?.limitBytes ?? Number.POSITIVE_INFINITY
+    const pollsMax = Math.ceil(bytes / 2 / POLL_BYTES)
+    const charactersMax = Math.min(CHARACTERS_MAX, Math.ceil(bytes / 4))
+    const max = (): number => Math.min(configured(), pollsMax)
+    share?.track(() => this.#polls.total * POLL_BYTES + this.#characters.total)
     this.#pollLimit = limits.add({ name, ownedBy: 'client', usage: () => this.#polls, max })
     this.#characterLimit = limits.add({
       name: `${name} (expressions)`,
       ownedBy: 'client',
       usage: () => this.#characters,
-      max: () => CHARACTERS_MAX
+      max: () => charactersMax
     })
   }
 

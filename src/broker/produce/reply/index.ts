@@ -1,3 +1,4 @@
+import type { MemoryBudget } from '../../../platform/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { FairLimits } from '../../core/limits/index.ts'
 import type { ProduceContext } from '../context.ts'
@@ -9,6 +10,10 @@ import { replyHandlers } from './replyHandler.ts'
  * Request-reply: stores replies from consumers and pushes them to the client that sent the request,
  * through the member that it is connected to.
  */
-export function requestReplyHandlers(path: SendPath, limits: FairLimits): Handlers<ProduceContext> {
-  return { ...replyHandlers(path, limits), ...relayedPush }
+export function requestReplyHandlers(
+  path: SendPath,
+  limits: FairLimits,
+  memory: MemoryBudget
+): Handlers<ProduceContext> {
+  return { ...replyHandlers(path, limits, memory), ...relayedPush }
 }

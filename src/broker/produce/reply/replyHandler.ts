@@ -1,5 +1,5 @@
 import type { Sender } from '../../../access/index.ts'
-import { pause } from '../../../platform/index.ts'
+import { bufferLimit, type MemoryBudget, pause } from '../../../platform/index.ts'
 import {
   decodeProperties,
   type FieldTexts,
@@ -46,10 +46,13 @@ const EMPTY = Buffer.alloc(0)
  * hanging client takes 10 s.
  */
 const waitingMax = 4_096
-const waitingBytesMax = 64 * 1_048_576
 
 /** SEND_REPLY_MESSAGE (324) and its short form (325), as RocketMQ's `ReplyMessageProcessor`. */
-export function replyHandlers(path: SendPath, limits: FairLimits): Handlers<ProduceContext> {
+export function replyHandlers(
+  path: SendPath,
+  limits: FairLimits,
+  memory: MemoryBudget
+): Handlers<ProduceContext> {
   const load = { replies: new QuotaUsage(), bytes: new QuotaUsage() }
   const limitOf = (name: string, usage: QuotaUsage, max: number): FairLimit =>
     limits.add({
@@ -60,7 +63,12 @@ export function replyHandlers(path: SendPath, limits: FairLimits): Handlers<Prod
       isOnlyForAccounts: true
     })
   const replyLimit = limitOf('pending replies', load.replies, waitingMax)
-  const byteLimit = limitOf('pending replies (bytes)', load.bytes, waitingBytesMax)
+  const byteLimit = limitOf(
+    'pending replies (bytes)',
+    load.bytes,
+    bufferLimit(memory, 'pendingReplies')
+  )
+  memory.shares.input.track(() => load.bytes.total)
   const handle: Handle<RemotingCommand, ProduceContext> = async (request, caller, broker) => {
     const bytes = request.body?.length ?? 0
     const { account: user } = caller

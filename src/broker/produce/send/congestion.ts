@@ -1,15 +1,8 @@
-import {
-  PENDING_BYTES_MAX,
-  PENDING_SENDS_MAX,
-  QuotaUsage,
-  type Store
-} from '../../../store/index.ts'
+import { bufferLimit, type MemoryBudget } from '../../../platform/index.ts'
+import { PENDING_SENDS_MAX, QuotaUsage, type Store } from '../../../store/index.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 
 type Needs = Pick<Store, 'pendingBytes' | 'pendingSends' | 'raft'>
-
-/** A small send uses as much of the limit of sends as these bytes do of the limit of bytes. */
-const SEND_BYTES_MIN = Math.floor(PENDING_BYTES_MAX / PENDING_SENDS_MAX)
 
 interface Counted {
   readonly account: string
@@ -25,19 +18,25 @@ interface Counted {
  */
 export class Congestion {
   readonly #store: Needs
+  readonly #halfBytes: number
+  /** A small send uses as much of the limit of sends as these bytes do of the limit of bytes. */
+  readonly #sendBytesMin: number
   readonly #limit: FairLimit
   /** Bytes by account of the sends in the upper half. */
   #admitted = new QuotaUsage()
   /** Those sends, oldest first. */
   #counted: Counted[] = []
 
-  constructor(store: Needs, limits: FairLimits) {
+  constructor(store: Needs, limits: FairLimits, memory: MemoryBudget) {
+    const bytesMax = bufferLimit(memory, 'pendingAppends')
+    this.#halfBytes = Math.floor(bytesMax / 2)
+    this.#sendBytesMin = Math.floor(bytesMax / PENDING_SENDS_MAX)
     this.#store = store
     this.#limit = limits.add({
       name: 'uncommitted sends',
       ownedBy: 'account',
       usage: () => this.#usage(),
-      max: () => PENDING_BYTES_MAX / 2
+      max: () => this.#halfBytes
     })
   }
 
@@ -45,7 +44,7 @@ export class Congestion {
   admits(account: string, bytes: number): boolean {
     if (!this.#isCongested()) return true
     this.#release()
-    const weight = Math.max(bytes, SEND_BYTES_MIN)
+    const weight = Math.max(bytes, this.#sendBytesMin)
     if (!this.#limit.admits(account, weight)) return false
     const { raft, pendingBytes } = this.#store
     const endPosition = raft.log.committedPosition + pendingBytes + bytes
@@ -65,7 +64,7 @@ export class Congestion {
    */
   #release(): void {
     const { raft, pendingBytes, pendingSends } = this.#store
-    const upperBytes = Math.max(pendingBytes, pendingSends * SEND_BYTES_MIN) - PENDING_BYTES_MAX / 2
+    const upperBytes = Math.max(pendingBytes, pendingSends * this.#sendBytesMin) - this.#halfBytes
     let released = 0
     for (const { account, weight, endPosition } of this.#counted) {
       if (endPosition > raft.log.committedPosition && this.#admitted.total - weight < upperBytes)
@@ -79,7 +78,7 @@ export class Congestion {
   /** Also resets the counts when the congestion has ended. */
   #isCongested(): boolean {
     const { pendingBytes, pendingSends } = this.#store
-    if (pendingBytes > PENDING_BYTES_MAX / 2 || pendingSends > PENDING_SENDS_MAX / 2) return true
+    if (pendingBytes > this.#halfBytes || pendingSends > PENDING_SENDS_MAX / 2) return true
     if (this.#admitted.total > 0) {
       this.#admitted = new QuotaUsage()
       this.#counted = []

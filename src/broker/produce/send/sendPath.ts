@@ -74,7 +74,7 @@ export class SendPath implements BatchSender {
     this.#signed = broker.gate.isOn ? new SignedValues() : null
     this.validator = new SendValidator(broker)
     this.light = new LmqNamer(broker.store, broker.config, broker.limits)
-    this.congestion = new Congestion(broker.store, broker.limits)
+    this.congestion = new Congestion(broker.store, broker.limits, broker.platform.memory)
     this.#largeSends = new LargeSends(broker.platform.clock, broker.store)
     this.#acceptsNewWrites = acceptsNewWrites
     const isSync =

@@ -1,0 +1,42 @@
+import type { MemoryBudget } from './memoryBudget.ts'
+
+const MIB = 1024 * 1024
+
+/**
+ * The buffers and caches of a broker, by share: percent of the whole budget, the least MiB with
+ * which each works, and the MiB beyond which more is of no use.
+ */
+const BUFFERS = {
+  // log
+  tailCache: [6.25, 4, 64],
+  /** Mostly within the tail cache. Half of it must hold the largest append. */
+  pendingAppends: [6.25, 24, 64],
+  /** For each follower. It is within the tail cache, unless the follower lags. */
+  sendWindow: [1.6, 2, 16],
+  freeBlocks: [3.125, 4, 32],
+  readCache: [1.6, 1, 16],
+  // input
+  heldRequests: [3.125, 16, 32],
+  pendingReplies: [3.125, 16, 64],
+  // caches
+  pageIndex: [1.2, 1, 12],
+  singleMessages: [0.8, 1, 8],
+  queueBlocks: [4, 1, 40],
+  queueTails: [1.2, 1, 32],
+  keyFilters: [2.8, 1, 128],
+  // caches, with tiered storage
+  tieredCache: [6.25, 16, 64],
+  tieredUpload: [9.5, 32, 176],
+  // Counted as caches, but beyond their share: these fill only while the disk lags.
+  unwrittenUnits: [4, 8, 80],
+  unwrittenKeys: [6, 14, 112]
+} as const
+
+/** Returns the limit of one of a broker's buffers or caches, in whole bytes. */
+export function bufferLimit(
+  { totalBytes }: Pick<MemoryBudget, 'totalBytes'>,
+  name: keyof typeof BUFFERS
+): number {
+  const [percent, minMib, maxMib] = BUFFERS[name]
+  return Math.min(Math.max(Math.floor((totalBytes * percent) / 100), minMib * MIB), maxMib * MIB)
+}
