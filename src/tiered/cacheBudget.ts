@@ -11,6 +11,10 @@ export class CacheBudget {
     this.limitBytes = limitBytes
   }
 
+  get usedBytes(): number {
+    return this.#bytes
+  }
+
   /** Accounts for an entry, and evicts the oldest ones above the limit, possibly this one too. */
   add(bytes: number, evict: () => void): void {
     this.#entries.add({ bytes, evict })

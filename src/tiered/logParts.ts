@@ -5,7 +5,7 @@ import { type Entry, encodeBlank, type LogReader } from '../raft/index.ts'
 import { BLOCK_BYTES, PART_BYTES, type PartChecksums, type Range, sliceAt } from './layout.ts'
 
 /** Small, because the entries are verified and copied in one event loop tick. */
-const READ_BYTES = 256 * 1024
+export const READ_BYTES = 256 * 1024
 
 export interface Part extends Range, PartChecksums {
   readonly bytes: Buffer
@@ -21,7 +21,10 @@ export interface EntryRange extends Range {
   readonly lastIndex: number
 }
 
-/** Yields the parts in order. `visit` sees each entry once, and `allocate` provides the memory. */
+/**
+ * Yields the parts in order. `visit` sees each entry once, and `allocate` provides the memory. A
+ * part with empty memory gets only its checksums.
+ */
 export async function* partsOf(
   { log, clock }: { readonly log: LogReader; readonly clock: Clock },
   range: EntryRange,
@@ -41,7 +44,7 @@ export async function* partsOf(
       }
       const block = Math.floor((position - slice.first) / BLOCK_BYTES)
       const piece = bytes.subarray(at, at + sliceAt(slice, position, BLOCK_BYTES).end - position)
-      part.bytes.set(piece, position - slice.first)
+      if (part.bytes.length > 0) part.bytes.set(piece, position - slice.first)
       part.crcs[block] = crc32(piece, part.crcs[block] ?? 0)
       at += piece.length
       position += piece.length

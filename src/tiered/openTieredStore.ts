@@ -34,6 +34,7 @@ export function createTieredStoreOpener(options: TieredStoreOptions): OpenTiered
       limiter,
       options.cacheBytes
     )
+    const untrack = host.platform.memory.shares.caches.track(() => reader.memoryBytes)
     const probe = new Probe(host, bucket, options.group)
     const auditor: Auditor = new Auditor(host, bucket, () => upload.persistentProblem !== null)
     const uploader = new Uploader(host, bucket, options, { probe, auditor })
@@ -77,6 +78,7 @@ export function createTieredStoreOpener(options: TieredStoreOptions): OpenTiered
       },
       async stop() {
         isStopped = true
+        untrack()
         const stopped = tasks.map(task => task.stop())
         backfill.stop()
         bucket.close()

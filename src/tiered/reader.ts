@@ -71,6 +71,11 @@ export class TieredReader implements BucketReader {
     this.#sorted = new SortedReader({ ...shared, tiered, bucket, limiter })
   }
 
+  /** Memory of the cache. */
+  get memoryBytes(): number {
+    return this.#budget.usedBytes
+  }
+
   get isFailing(): boolean {
     return this.#downloads.isFailing
   }

@@ -1,4 +1,5 @@
 /** Copies one sealed segment to the bucket, with its indexes. */
+import { bufferLimit } from '../platform/index.ts'
 import { getStoreTimestamp } from '../protocol/index.ts'
 import {
   BLANK_HEADER_BYTES,
@@ -38,7 +39,7 @@ import {
 import { type EntryRange, type Part, partsOf } from './logParts.ts'
 import { sortedPartsOf } from './sorted/sortedParts.ts'
 
-/** Number of parts in flight. One more is being read meanwhile. */
+/** Maximum number of parts in flight, with the one that is being read. */
 const PARTS_AT_ONCE = 3
 const PAGE = 1000
 
@@ -81,17 +82,20 @@ export async function uploadSegment(
   }
   const location = isSorted ? { folder, layout: 'sorted' as const } : { folder }
   const uploads: Promise<void>[] = []
+  const { clock, memory } = host.platform
+  const bytesMax = bufferLimit(memory, 'tieredUpload')
+  const partsAtOnce = Math.min(PARTS_AT_ONCE, Math.ceil(bytesMax / PART_BYTES / 2))
+  const source = { log: host.log(), clock, sortBytes: bytesMax - (partsAtOnce - 1) * PART_BYTES }
+  const untrack = memory.shares.caches.track(() =>
+    Math.min(bytesMax, 2 * (range.end - range.first))
+  )
   try {
-    for await (const part of (isSorted ? sortedPartsOf : partsOf)(
-      { log: host.log(), clock: host.platform.clock },
-      range,
-      visit
-    )) {
+    for await (const part of (isSorted ? sortedPartsOf : partsOf)(source, range, visit)) {
       const upload = checkOtherLayout(bucket, folder, part).then(() =>
         uploadPart(bucket, partsFolder(location), part, attempts)
       )
       upload.catch(() => {})
-      if (uploads.push(upload) >= PARTS_AT_ONCE) await uploads.shift()
+      if (uploads.push(upload) >= partsAtOnce) await uploads.shift()
       await indexer.upload()
       if (!host.node().ready) throw new Error('this member no longer leads')
     }
@@ -100,6 +104,7 @@ export async function uploadSegment(
   } finally {
     // The next attempt must not add its parts to these.
     await Promise.allSettled(uploads)
+    untrack()
   }
   const before = host.tables.tiered.segments.findLast(each => each.firstPosition < range.first)
   const ownMs = seen.messages === null ? 0 : lastStoreTime(seen.messages)

@@ -1,5 +1,6 @@
 // tier: thorough (segments of hundreds of MiB)
 import t from 'tap'
+import { MemoryBudget } from '../../src/platform/index.ts'
 import type { Manifest } from '../../src/raft/index.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { WINDOW_BYTES } from '../../src/store/parts.ts'
@@ -63,6 +64,23 @@ t.test('messages that cross parts and windows are read, scanned and restored exa
   t.ok(await restores(stored))
   t.ok(await scans(stored))
   t.ok(await scans(stored, WINDOW_BYTES + 5, WINDOW_BYTES + MIB))
+})
+
+t.test('a member with little memory uploads the same bytes, without holding a window', async t => {
+  const { uploadTo } = await sortedSegment({
+    segmentBytes: WINDOW_BYTES + 20 * MIB,
+    topics: 3,
+    size: 7_001
+  })
+  const [usual, small] = [new MemoryBucket(), new MemoryBucket()]
+  await uploadTo(usual, true)
+  const allocations = t.capture(Buffer, 'allocUnsafeSlow', Buffer.allocUnsafeSlow)
+  const memory = new MemoryBudget('tieredBroker', 512 * MIB)
+  await uploadTo(small, true, memory)
+  t.ok(allocations().every(({ args }) => args[0] <= PART_BYTES))
+  t.equal(memory.shares.caches.usedBytes, 0)
+  t.equal(small.objects.size, usual.objects.size)
+  for (const [name, bytes] of usual.objects) t.ok(small.objects.get(name)?.equals(bytes), name)
 })
 
 t.test('any range of the log can be read, and a lookup is limited', async t => {

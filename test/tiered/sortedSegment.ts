@@ -1,5 +1,5 @@
 /** A segment of any size and shape in a bucket, without a broker that would have to write it. */
-import { collectedBlocks } from '../../src/platform/index.ts'
+import { collectedBlocks, MemoryBudget } from '../../src/platform/index.ts'
 import { MAGIC_V1, putInt64 } from '../../src/protocol/index.ts'
 import { ENTRY_HEADER_BYTES, type Entry, EntryKind, encodeBlank } from '../../src/raft/index.ts'
 import { sealEntry } from '../../src/raft/log/entry.ts'
@@ -66,7 +66,11 @@ export async function sortedSegment(shape: Shape) {
   const { segmentBytes, size } = shape
   const { log, entries, queues } = logOf(shape)
   const bucket = new MemoryBucket()
-  const platform = { clock: new FakeClock(), blocks: collectedBlocks }
+  const platform = {
+    clock: new FakeClock(),
+    blocks: collectedBlocks,
+    memory: new MemoryBudget('tieredBroker', 4096 * MIB)
+  }
   const host = {
     platform,
     log: () => ({ readEntries: async (index: number) => entries.slice(index - 1, index + 7) }),
@@ -80,9 +84,16 @@ export async function sortedSegment(shape: Shape) {
   const head = { folder: 'f' } as TieredHead
   const { segment } = await uploadSegment(host, bucket.open(), head, range, attempts, true)
   /** Uploads the segment to another bucket, as a first attempt. */
-  const uploadTo = (other: MemoryBucket, isSorted: boolean) => {
+  const uploadTo = (other: MemoryBucket, isSorted: boolean, memory = platform.memory) => {
     const untouched = new SegmentAttempts(0, [], true, () => ++attempt)
-    return uploadSegment(host, other.open(), head, range, untouched, isSorted)
+    return uploadSegment(
+      { ...host, platform: { ...host.platform, memory } },
+      other.open(),
+      head,
+      range,
+      untouched,
+      isSorted
+    )
   }
   const tiered = {
     segmentAt: (position: number) => (position < segmentBytes ? segment : undefined),
