@@ -68,7 +68,7 @@ export const ignoredKeys = {
     loadBalanceProcessorThreadPoolNums: 32
   }),
   ...keysWithoutEffect(
-    'Capacity of a RocketMQ thread pool queue; the store accepts 10 000 sends or 64 MiB at a time.',
+    'Capacity of a RocketMQ thread pool queue; the store accepts 10 000 sends or up to 64 MiB at a time.',
     {
       sendThreadPoolQueueCapacity: 10_000,
       putThreadPoolQueueCapacity: 10_000,
