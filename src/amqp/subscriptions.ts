@@ -188,7 +188,7 @@ export class Subscriptions {
     const { home } = this.#host
     let length = 0
     await home.readAll(SPACE, (key, value) => {
-      if ((parse(value).user ?? '') === user) length += key.length + value.length
+      if ((parse(value).user ?? '') === user) length += Buffer.byteLength(key + value)
     })
     // An empty change refreshes the free space, because others may have freed space.
     if (length >= home.freeLength) await home.change({ space: SPACE, key: '', account: user })

@@ -1,6 +1,6 @@
 import { ClientError } from '../client/index.ts'
 import { type Backend, ITSELF, pause, readBody } from '../client/parts.ts'
-import { LogThrottle, type MemoryShare, reasonOf } from '../platform/index.ts'
+import { FairSemaphore, LogThrottle, type MemoryShare, reasonOf } from '../platform/index.ts'
 import {
   type BatchAck,
   type CodeOf,
@@ -26,6 +26,8 @@ const REQUEST_MESSAGES_MAX = 4_096
 const BODY_BYTES_MAX = 15 * 1024 * 1024
 /** Values are small, so one response can contain this many. */
 const KEYS_PER_READ = 500
+/** Pages that are read at the same time. Each may have a value of the largest size. */
+const PAGE_READS_MAX = 4
 /** Every broker group has it, so that its route names all leaders. */
 const ROUTE_TOPIC = SystemTopic.SELF_TEST
 /** Memory of waiting messages beyond which more would not speed up their storing, bytes. */
@@ -110,6 +112,7 @@ export class GatewayStorage {
   #sending: (PendingSend | Transaction)[] = []
   #changing: PendingChange[] = []
   #reading: PendingRead[] = []
+  readonly #pageReads = new FairSemaphore(PAGE_READS_MAX)
   #sequence = 0
   /**
    * Number of sends that were queued while a request timed out. Their clients may have retried them
@@ -127,7 +130,7 @@ export class GatewayStorage {
   #isForeign: boolean = false
   /** Bytes of messages that are not stored yet. */
   #pendingBytes = 0
-  /** Free space for sessions and subscriptions as of the last change, characters. */
+  /** Free space for sessions and subscriptions as of the last change, bytes. */
   freeLength = Number.POSITIVE_INFINITY
   onSlowed: (account: string, topic: string, ms: number) => void = () => {}
   /** Called whenever messages were stored. */
@@ -255,19 +258,34 @@ export class GatewayStorage {
 
   /** Visits all values of a namespace, some more than once if the leader changes. */
   async readAll(space: string, visit: (key: string, value: string) => void): Promise<void> {
+    for await (const values of this.pages(space))
+      for (const { key, value } of values) visit(key, value)
+  }
+
+  /** As `readAll`, for a caller that needs time for each page. */
+  async *pages(space: string, pageBytes?: number): AsyncGenerator<GatewayValues['values']> {
     let after: string | undefined
     let begunIn = 0
     for (;;) {
-      const { values, more, term } = await this.#readPart({ space, after })
+      const { values, more, term } = await this.#readPart({ space, after, pageBytes })
       if (after === undefined) begunIn = term
       else if (term !== begunIn) {
         after = undefined
         continue
       }
-      for (const { key, value } of values) visit(key, value)
+      yield values
       if (!more) return
       after = values.at(-1)?.key
     }
+  }
+
+  /** Reads one page. Owners are served round-robin. `last` is undefined for the last page. */
+  async readPage(
+    owner: string,
+    query: Pick<GatewayQuery, 'space' | 'after' | 'filter' | 'pageBytes'>
+  ): Promise<Pick<GatewayValues, 'values' | 'last'>> {
+    const { values, more, last } = await this.#pageReads.run(owner, () => this.#readPart(query))
+    return { values, last: more ? (last ?? values.at(-1)?.key) : undefined }
   }
 
   /** Resolves to the client ids of those gateways that the group's leader considers dead. */
@@ -292,11 +310,12 @@ export class GatewayStorage {
     while (this.#reading.length > 0 && !this.#closed) {
       const space = this.#reading[0]!.space
       const part = this.#reading.filter(each => each.space === space).slice(0, KEYS_PER_READ)
-      const { values, more } = await this.#readPart({ space, keys: part.map(({ key }) => key) })
+      const keys = [...new Set(part.map(({ key }) => key))]
+      const { values, more } = await this.#readPart({ space, keys })
       const found = new Map(values.map(({ key, value }) => [key, value]))
       // A truncated response ends with a value.
-      const end = more ? part.findLastIndex(({ key }) => found.has(key)) + 1 : part.length
-      const resolved = new Set(part.slice(0, end))
+      const unread = new Set(more ? keys.slice(keys.findLastIndex(key => found.has(key)) + 1) : [])
+      const resolved = new Set(part.filter(({ key }) => !unread.has(key)))
       this.#reading = this.#reading.filter(each => !resolved.has(each))
       for (const { key, resolve } of resolved) resolve(found.get(key))
     }

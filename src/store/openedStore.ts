@@ -34,6 +34,8 @@ import { encodeCommand } from './tables/commandCodec.ts'
 import type { Tables } from './tables/tables.ts'
 
 const STOP_GRACE_MS = 3_000
+/** Unwritten values get a quarter of the share `state`. More only makes checkpoints longer. */
+const UNWRITTEN_VALUE_BYTES_MAX = 24 * 1024 * 1024
 
 export interface StoreRuntime {
   /** Used fraction of the disk that holds the directory, 0…1. */
@@ -102,6 +104,8 @@ export class OpenedStore implements StateMachine {
     this.#parts = parts
     tables.compacted.names.bytesMax = bufferLimit(memory, 'keyFilters')
     this.tables = tables
+    const valueBytes = platform.memory.shares.state.limitBytes / 4
+    tables.diskValues.attach(parts.state, Math.min(valueBytes, UNWRITTEN_VALUE_BYTES_MAX))
     this.segmentBytes = parts.segmentBytes
     const readable = new ReadableQueues(parts)
     this.queues = readable
@@ -293,6 +297,7 @@ export class OpenedStore implements StateMachine {
 
   apply(entries: Parameters<StateMachine['apply']>[0]): void {
     this.#machine.apply(entries)
+    if (this.tables.diskValues.isUrgent) this.#checkpoints.runNow()
     this.featureLevel.throwIfUnsupported()
   }
 
@@ -309,7 +314,8 @@ export class OpenedStore implements StateMachine {
   mustWait(): boolean {
     const { index } = this.#parts
     // During a replay, no checkpoint captures changes of the tables.
-    if (!this.#machine.isReplaying) return this.tables.compacted.isFarBehind
+    if (!this.#machine.isReplaying)
+      return this.tables.compacted.isFarBehind || this.tables.diskValues.isFarBehind
     return this.#checkpoints.isBehind || index?.isBehind === true
   }
 

@@ -3,7 +3,6 @@
 import type rhea from 'rhea'
 import t, { type Test } from 'tap'
 import { Descriptor, type Typed, types } from '../../src/amqp/library.ts'
-import { gatewayValues } from '../../src/broker/consume/gateways/quotas.ts'
 import { Congestion } from '../../src/broker/produce/send/congestion.ts'
 import { GatewayStorage } from '../../src/gateway/index.ts'
 import {
@@ -103,7 +102,7 @@ t.test('a durable subscription that the quota of groups rejects does not remain'
   const receiver = (await jmsClient(t, 'news')).open_receiver({ source })
   await jms.next(receiver, 'receiver_error')
   t.match(receiver.error, { condition: 'amqp:resource-limit-exceeded' })
-  t.equal(gatewayValues(`${GATEWAY_SPACE}jms-subscriptions`).size(broker.store.tables), 0)
+  t.equal(broker.store.tables.diskValues.sessionUsage.of('jms-subscriptions'), 0)
 })
 
 t.test('a JMS commit that a quota rejects is no failed delivery', async t => {

@@ -280,10 +280,11 @@ t.test('retained messages go with their time, and with their topic', async t => 
   await device.connect({ clientId: 'hoarder' })
   await device.publish('Hoard/a', 'x', { retain: true })
   const broker = cluster.leader()
-  const capacity = broker.store.tables.values('gateway:retained:Hoard')
-  t.equal(capacity.size, 1)
+  const stored = async () =>
+    (await broker.store.tables.diskValues.scan('gateway:retained:Hoard', { bytes: 1e6 })).values
+  t.equal((await stored()).length, 1)
   await cluster.admin.topics.delete(broker.address, 'Hoard')
-  t.equal(broker.store.tables.values('gateway:retained:Hoard').size, 0)
+  t.equal((await stored()).length, 0)
 })
 
 t.test('a gateway that stops leaves shared messages to the others at once', async t => {

@@ -167,6 +167,13 @@ export class Checkpoints {
     this.#schedule(this.#intervalMs)
   }
 
+  /** Begins the next checkpoint without its pause, unless one is running or has failed. */
+  runNow(): void {
+    if (this.#stopped || this.#mutex.pending > 0 || this.#capture !== null) return
+    this.#timer?.cancel()
+    this.#runScheduled()
+  }
+
   /** The next checkpoint deletes the files of these queues. */
   queuesRemoved(queues: readonly ConsumeQueue[]): void {
     this.#removed.push(...queues)
@@ -219,6 +226,7 @@ export class Checkpoints {
 
   #schedule(restMs: number): void {
     if (this.#stopped) return
+    this.#timer?.cancel()
     const waitMs = Math.min(restMs, this.#intervalMs)
     this.#timer = this.#host.clock.after(waitMs, () => {
       if (this.#isUrgent) this.#runScheduled()
@@ -236,6 +244,7 @@ export class Checkpoints {
       tables.compacted.isUrgent ||
       tables.light.changes >= LIGHT_CHANGES_URGENT ||
       tables.timers.isUrgent ||
+      tables.diskValues.isUrgent ||
       index?.isUrgent === true
     )
   }
@@ -272,7 +281,8 @@ export class Checkpoints {
       .finally(() => {
         const tookMs = clock.monotonicMs() - startedMs
         const restMs = Math.min(tookMs * PAUSE_FACTOR, PAUSE_MAX_MS)
-        const isUrgent = machine.isRebuilding || tables.compacted.isUrgent
+        const isUrgent =
+          machine.isRebuilding || tables.compacted.isUrgent || tables.diskValues.isUrgent
         this.#schedule(
           isUrgent && this.#capture === null ? SHORT_PAUSE_MS : Math.max(this.#intervalMs, restMs)
         )
@@ -383,6 +393,7 @@ export class Checkpoints {
     capture.removedChecks ??= await this.#checksumRemovalsOf(capture.removed)
     const yieldTick = (): Promise<void> => endOfTick(clock)
     capture.compactedRecords ??= (await capture.compacted?.records(state, yieldTick)) ?? []
+    await this.#host.tables.diskValues.settle()
     for (let i = 0; i < capture.queues.length; i++) {
       const queue = capture.queues[i]!
       const end = capture.ends[i]!

@@ -134,6 +134,7 @@ export async function loadState(
   const file = await disk.open(install.statePath)
   try {
     let changes: KeyValueChange[] = []
+    let bytes = 0
     let meta: MetaRecord | null = null
     // The meta record comes before those of queues.
     const lacksTiered = (): boolean =>
@@ -143,9 +144,11 @@ export async function loadState(
       if (kind === RecordKind.meta) meta = JSON.parse(value.toString('utf8')) as MetaRecord
       else if (kind === RecordKind.queue) changes.push(endOfQueue(key, value, lacksTiered()))
       else changes.push({ key, value })
-      if (changes.length < BATCH_RECORDS) continue
+      bytes += key.length + value.length
+      if (changes.length < BATCH_RECORDS && bytes < BLOCK_BYTES) continue
       await state.write(changes, { sync: false })
       changes = []
+      bytes = 0
     }
     if (meta?.appliedIndex !== install.index)
       throw new Error(`${file.path} is not the state of snapshot ${install.snapshotId}`)

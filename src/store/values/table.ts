@@ -1,10 +1,11 @@
 /** The key-value space for state that needs no commands of its own. Use it through `ValueMap`. */
 import type { QuotaUsage, QuotaUsageView } from '../state/quotaUsage.ts'
 import { command, type Table } from '../state/table.ts'
+import { DiskValues, type DiskValuesView, isOnDisk } from './diskValues.ts'
 import { type OwnerOf, VALUE_RECORD, ValueTable } from './values.ts'
 
 export interface ValuesView {
-  /** Returns the encoded values of a namespace. */
+  /** Returns the encoded values of a namespace; none if it `isOnDisk`. */
   values(namespace: string): ReadonlyMap<string, string>
   /**
    * Returns the size in characters of the keys and values in each namespace whose name is `family`
@@ -19,6 +20,10 @@ export interface ValueTables {
   readonly valueTable: ValueTable
 }
 
+export interface Own extends ValueTables {
+  readonly diskValues: DiskValues
+}
+
 export interface ValueChange {
   /** The namespace. This name is part of the log's format. */
   room: string
@@ -28,8 +33,9 @@ export interface ValueChange {
 }
 
 export const valueTable = {
-  create: (): ValueTables => ({ valueTable: new ValueTable() }),
-  view: ({ valueTable }): ValuesView => ({
+  create: (): Own => ({ valueTable: new ValueTable(), diskValues: new DiskValues() }),
+  view: ({ valueTable, diskValues }): ValuesView & { readonly diskValues: DiskValuesView } => ({
+    diskValues,
     values: namespace => valueTable.of(namespace),
     valueUsage: family => valueTable.usage(family),
     valueCounts: (namespace, ownerOf) => valueTable.counts(namespace, ownerOf)
@@ -38,12 +44,23 @@ export const valueTable = {
     putValue: command({
       number: 12,
       sets: 'values',
-      apply: ({ valueTable }: ValueTables, { room, key, value }: ValueChange) =>
-        valueTable.put(room, key, value)
+      apply({ valueTable, diskValues }: Own, { room, key, value }: ValueChange) {
+        if (!isOnDisk(room)) return valueTable.put(room, key, value)
+        diskValues.put(room, key, value)
+        return true
+      }
     })
   },
   records: {
-    [VALUE_RECORD]: { load: ({ valueTable }, key, value) => valueTable.load(key, value) }
+    [VALUE_RECORD]: {
+      load({ valueTable, diskValues }, key, value) {
+        if (!diskValues.load(key, value)) valueTable.load(key, value)
+      }
+    }
   },
-  save: ({ valueTable }, into) => valueTable.save(into)
-} satisfies Table<ValueTables>
+  save({ valueTable, diskValues }, into) {
+    valueTable.save(into)
+    diskValues.save(into)
+  },
+  saved: ({ diskValues }) => diskValues.saved()
+} satisfies Table<Own>

@@ -45,8 +45,8 @@ import {
 
 /** Maximum number of topics in one request. */
 const TOPICS_MAX = 1_000
-/** Removals of retained messages that are proposed together. */
-const RETAINED_PER_ENTRY = 1_000
+/** Size of the retained messages that are deleted together. */
+const RETAINED_PAGE_BYTES = 1024 * 1024
 
 /** Returns the rejection if the topic may not be deleted, or null. */
 export function deletionRejection(
@@ -94,12 +94,15 @@ async function deleteRetained(
   topic: string,
   { store }: AdminContext
 ): Promise<void> {
-  const retained = gatewayValues(retainedSpace(topic))
-  const keys = [...retained.keys(store.tables)]
-  for (let at = 0; at < keys.length; at += RETAINED_PER_ENTRY)
+  const space = retainedSpace(topic)
+  let after: string | undefined
+  do {
+    const page = await store.tables.diskValues.scan(space, { after, bytes: RETAINED_PAGE_BYTES })
     await Promise.all(
-      keys.slice(at, at + RETAINED_PER_ENTRY).map(key => term.execute(retained.put(key, null)))
+      page.values.map(({ key }) => term.execute(gatewayValues(space).put(key, null)))
     )
+    after = page.last
+  } while (after !== undefined)
 }
 
 /** Deletes the topics with unacknowledged messages of POP groups (5.3). */

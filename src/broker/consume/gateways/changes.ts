@@ -15,6 +15,7 @@ import { chargeCommand, commandRejection } from '../../core/quotas/index.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { gatewayValues, sessionCapacity } from './quotas.ts'
+import { readValues } from './values.ts'
 
 /**
  * Maximum characters of conflicting values in one response; further changes are left unprocessed.
@@ -56,8 +57,9 @@ export async function applyChanges(
   let conflictsLength = 0
   /** Values after the earlier changes of this request. */
   const changed = new Map<string, string | undefined>()
+  const stored = await readValues(store.tables, changes)
   for (const [at, requested] of changes.entries()) {
-    if (conflictsLength > CONFLICTS_LENGTH) {
+    if (conflictsLength > CONFLICTS_LENGTH || at === stored.length) {
       result.left = changes.length - at
       break
     }
@@ -68,9 +70,7 @@ export async function applyChanges(
       continue
     }
     const changeKey = `${space}\0${key}`
-    const value = changed.has(changeKey)
-      ? changed.get(changeKey)
-      : gatewayValues(space).get(store.tables, key)
+    const value = changed.has(changeKey) ? changed.get(changeKey) : stored[at]
     // Already stored: the response to the first attempt was lost.
     if (value === requested.value) continue
     if (version === undefined || version === versionOf(value)) {
@@ -90,6 +90,7 @@ export async function applyChanges(
     }
   }
   await Promise.all(executing)
+  await store.tables.diskValues.settle()
   Object.assign(result, sessionCapacity(store.tables))
   result.overQuota = [...new Set(changes.map(({ account }) => account))].filter(account => {
     const usage = quotas.of(account)
@@ -111,7 +112,7 @@ export function charge(
   { account, space, key, value = '' }: GatewayChange,
   broker: Pick<ConsumeContext, 'quotas'>
 ): void {
-  chargeCommand(account, space.length + key.length + value.length, broker)
+  chargeCommand(account, space.length + Buffer.byteLength(key) + Buffer.byteLength(value), broker)
 }
 
 /** Describes a change for the audit trail. Returns null if it is not recorded. */

@@ -45,6 +45,7 @@ import type { GatewayPops } from './pops.ts'
 import { type GatewayQuotas, sessionCapacity } from './quotas.ts'
 import { Senders } from './senders.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
+import { untilWritable } from './values.ts'
 
 type Needs = Pick<
   ConsumeContext,
@@ -105,6 +106,8 @@ export function gatewayStore(
       pops.gateways.recordHeartbeat(crc32(head.gateway), connection, head.isStopping)
       const problem = changesProblem(head.changes)
       if (problem !== null) return response(ResponseCode.SYSTEM_ERROR, problem)
+      if (broker.store.tables.diskValues.isBehind && !(await untilWritable(broker, head.changes)))
+        return path.responses.rejected('busy', Version.V5_0_0)
       let result: RemotingCommand | null = null
       if (messages.length === 0 && head.acks.length === 0) {
         const { term } = broker
@@ -176,6 +179,7 @@ class GatewayRequest {
   ): Promise<RemotingCommand> {
     const broker = this.#broker
     const { term } = broker
+    const overQuota = await this.#quotas.rejectedMessages(changes)
     const topics = await this.#topics(messages)
     const isStored = (): boolean => storedRequest(broker.store.tables, gateway).sequence >= sequence
     const stored = await this.#stored(isStored() ? [] : repeated, messages)
@@ -187,9 +191,6 @@ class GatewayRequest {
     const inputs: MessageInput[] = []
     const rejected = new Set<number | undefined>()
     Object.assign(result, sessionCapacity(broker.store.tables))
-    const overQuota = new Set(
-      changes.filter(each => !this.#quotas.admits(each)).map(each => each.message)
-    )
     // A retried request was already counted.
     const senders = isStored() ? null : new Senders(broker.quotas, this.#path.congestion)
     for (const [at, message] of messages.entries()) {
@@ -241,7 +242,7 @@ class GatewayRequest {
         const usage = broker.quotas.of(messages[change.message ?? -1]?.account ?? '')
         if (usage === null) charge(change, broker)
         // A retained message is in the log a second time.
-        else broker.quotas.storage?.add(usage, change.value?.length ?? 0)
+        else broker.quotas.storage?.add(usage, Buffer.byteLength(change.value ?? ''))
       }
       if (!(await outcome)) return this.#path.responses.rejected('busy', Version.V5_0_0)
     } else {

@@ -1,5 +1,5 @@
 /**
- * Memory quotas for gateway values, which every member holds. Retained messages and sessions have
+ * Quotas for gateway values, which every snapshot contains. Retained messages and sessions have
  * separate quotas, so that neither can starve the other.
  */
 
@@ -7,18 +7,19 @@ import { GATEWAY_SPACE, type GatewayChange, RETAINED_SPACES } from '../../../pro
 import { type StoreTables, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { ConsumeContext } from '../context.ts'
+import { READ_BYTES_MAX } from './values.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'limits'>
 
 const MB = 1024 * 1024
-/** Quota for retained messages, in characters. One RocketMQ topic may use at most half of it. */
-const RETAINED_LENGTH_MAX = 512 * MB
+/** Quota for retained messages, in bytes. One RocketMQ topic may use at most half of it. */
+const RETAINED_BYTES_MAX = 512 * MB
 /** The quota counts as exhausted if a retained message of the default maximum size does not fit. */
-const RETAINED_MESSAGE_LENGTH = 6 * MB
-/** Quota for sessions, subscriptions and all other values, in characters. */
-const SESSIONS_LENGTH_MAX = 256 * MB
+const RETAINED_MESSAGE_BYTES = 6 * MB
+/** Quota for sessions, subscriptions and all other values, in bytes. */
+const SESSIONS_BYTES_MAX = 256 * MB
 
-/** Returns the values of a namespace. Their format is opaque to the broker. */
+/** Returns the values of a namespace, whose format is opaque. Read them with `readValues`. */
 export function gatewayValues(space: string): ValueMap<string> {
   return new ValueMap(space, TEXT_VALUES)
 }
@@ -33,41 +34,66 @@ export class GatewayQuotas {
     this.#retained = broker.limits.add({
       name: 'retainedMessages',
       ownedBy: 'topic',
-      usage: () => broker.store.tables.valueUsage(RETAINED_SPACES),
-      max: () => RETAINED_LENGTH_MAX
+      usage: () => broker.store.tables.diskValues.retainedUsage,
+      max: () => RETAINED_BYTES_MAX
     })
     broker.limits.add({
       name: 'gatewaySessions',
       ownedBy: 'kind',
-      usage: () => broker.store.tables.valueUsage(GATEWAY_SPACE),
-      max: () => SESSIONS_LENGTH_MAX
+      usage: () => broker.store.tables.diskValues.sessionUsage,
+      max: () => SESSIONS_BYTES_MAX
     })
   }
 
-  /** Returns whether the change fits. A retained message may always replace one of its size. */
-  admits({ space, key, value }: Omit<GatewayChange, 'account'>): boolean {
-    if (value === undefined || !space.startsWith(RETAINED_SPACES)) return true
-    const more =
-      value.length - (gatewayValues(space).get(this.#broker.store.tables, key)?.length ?? 0)
-    return more <= 0 || this.#retained.admits(space.slice(RETAINED_SPACES.length), more)
+  /**
+   * Resolves to the `message` of each change that does not fit. A retained message may always
+   * replace one of its size.
+   */
+  async rejectedMessages(
+    changes: readonly Omit<GatewayChange, 'account'>[]
+  ): Promise<ReadonlySet<number | undefined>> {
+    const { diskValues } = this.#broker.store.tables
+    const rejected = new Set<number | undefined>()
+    // Far from the limit, the replaced values need not be read.
+    const surelyFree = RETAINED_BYTES_MAX - 2 * diskValues.retainedUsage.total
+    const doubtful = changes.filter(
+      ({ space, value }) =>
+        value !== undefined &&
+        space.startsWith(RETAINED_SPACES) &&
+        Buffer.byteLength(value) > surelyFree
+    )
+    if (doubtful.length > 0) await diskValues.settle()
+    while (doubtful.length > 0)
+      for (const before of await diskValues.get(doubtful, READ_BYTES_MAX)) {
+        const { space, value = '', message } = doubtful.shift()!
+        const more = Buffer.byteLength(value) - (before?.length ?? 0)
+        if (more > 0 && !this.#retained.admits(space.slice(RETAINED_SPACES.length), more))
+          rejected.add(message)
+      }
+    return rejected
   }
+}
+
+/** Includes the few values that are in memory, such as the gateways' heartbeats. */
+function sessionBytes(tables: StoreTables): number {
+  return tables.diskValues.sessionUsage.total + tables.valueUsage(GATEWAY_SPACE).total
 }
 
 /** Returns whether gateways must reject new persistent sessions and subscriptions. */
 export function isFullOfSessions(tables: StoreTables): boolean {
-  return tables.valueUsage(GATEWAY_SPACE).total > SESSIONS_LENGTH_MAX
+  return sessionBytes(tables) > SESSIONS_BYTES_MAX
 }
 
 /** Returns the fields of `GatewayStored` that gateways use to divide the session quota. */
 export function sessionCapacity(tables: StoreTables): { full: boolean; free: number } {
-  const free = Math.max(0, SESSIONS_LENGTH_MAX - tables.valueUsage(GATEWAY_SPACE).total)
+  const free = Math.max(0, SESSIONS_BYTES_MAX - sessionBytes(tables))
   return { full: isFullOfSessions(tables), free }
 }
 
 /** Describes the top user of the session quota; returns null if it is not exhausted. */
 export function topSessionUsage(tables: StoreTables): string | null {
   if (!isFullOfSessions(tables)) return null
-  const { owner, count } = tables.valueUsage(GATEWAY_SPACE).largest()!
+  const { owner = '', count = 0 } = tables.diskValues.sessionUsage.largest() ?? {}
   return `${owner}: ${useOf(tables, `${GATEWAY_SPACE}${owner}`, count)}`
 }
 
@@ -75,16 +101,19 @@ export function topSessionUsage(tables: StoreTables): string | null {
  * Describes the topic that has exhausted its quota for retained messages; returns null if none has.
  */
 export function topRetainedUsage(tables: StoreTables): string | null {
-  const usage = tables.valueUsage(RETAINED_SPACES)
+  const usage = tables.diskValues.retainedUsage
   const { owner = '', count = 0 } = usage.largest() ?? {}
-  if (count + usage.total + RETAINED_MESSAGE_LENGTH <= RETAINED_LENGTH_MAX) return null
+  if (count + usage.total + RETAINED_MESSAGE_BYTES <= RETAINED_BYTES_MAX) return null
   return `topic ${owner}: ${useOf(tables, `${RETAINED_SPACES}${owner}`, count)}`
 }
 
-function useOf(tables: StoreTables, space: string, length: number): string {
-  const values = gatewayValues(space).encoded(tables)
-  let largest = { key: '', length: 0 }
-  for (const [key, { length }] of values) if (length > largest.length) largest = { key, length }
-  const use = `${values.size} take ${Math.round(length / MB)} MB`
-  return `${use}, the largest is ${largest.key} with ${Math.ceil(largest.length / 1024)} KB`
+function useOf(tables: StoreTables, space: string, bytes: number): string {
+  const {
+    count = 0,
+    largestKey = null,
+    largestBytes = 0
+  } = tables.diskValues.summaryOf(space) ?? {}
+  const use = `${count} take ${Math.round(bytes / MB)} MB`
+  if (largestKey === null) return use
+  return `${use}, the largest is ${largestKey} with ${Math.ceil(largestBytes / 1024)} KB`
 }

@@ -69,7 +69,7 @@ export const GatewayChange = bean('GatewayChange', {
   account: text(),
   /** A key of `GATEWAY_EVENTS`. Only in requests without messages. */
   event: optional(text()),
-  /** Instead of changing anything, queries whether the account may store this many characters. */
+  /** Instead of changing anything, queries whether the account may store this many bytes. */
   plannedLength: optional(integer())
 })
 export type GatewayChange = Of<typeof GatewayChange>
@@ -111,9 +111,9 @@ export const GatewayStored = bean('GatewayStored', {
   conflicts: list(bean('GatewayConflict', { at: integer(), value: optional(text()) })),
   /** Number of trailing changes that must be sent again because the response was full. */
   left: integer(),
-  /** Whether sessions take so much memory that gateways should add no more. */
+  /** Whether sessions take so much space that gateways should add no more. */
   full: boolean(),
-  /** Free capacity for sessions, in characters; missing from older brokers. */
+  /** Free capacity for sessions, in bytes; missing from older brokers. */
   free: optional(integer()),
   /** Accounts that exceed a quota, and how long their next message to a topic should wait. */
   slowed: list(bean('GatewaySlowed', { account: text(), topic: text(), ms: integer() })),
@@ -128,6 +128,10 @@ export const GatewayQuery = bean('GatewayQuestion', {
   keys: list(text()),
   /** Last key of the previous page; missing for the first. */
   after: optional(text()),
+  /** MQTT topic filter for the keys of a page of retained messages. Brokers of 0.4.0 ignore it. */
+  filter: optional(text()),
+  /** Size at which a page should end, if less than the broker's limit. */
+  pageBytes: optional(integer()),
   /** Names of gateways, as in `GatewayHead`. The response lists the dead ones among them. */
   gateways: list(text())
 })
@@ -141,7 +145,9 @@ export const GatewayValues = bean('GatewayValues', {
   values: list(bean('GatewayValue', { key: text(), value: text() })),
   /** Whether more values follow that did not fit into the response. */
   more: boolean(),
-  /** Term of the responding leader. Each leader has its own order. */
+  /** `after` for the next page. If it is missing, that is the key of the last value. */
+  last: optional(text()),
+  /** Term of the responding leader. Without `last`, each leader has its own order. */
   term: integer(),
   /** The queried gateways that have not contacted this leader for ten seconds. */
   dead: list(text())
