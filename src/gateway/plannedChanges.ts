@@ -1,6 +1,6 @@
 import type { Clock } from '../platform/index.ts'
 
-/** An account's changes need no query while they have this many characters together. */
+/** An account's changes need no query while they have this many bytes together. */
 const UNCHECKED_LENGTH_MAX = 128 * 1024
 /** Time after which plans are dropped, because some changes are never made, ms. */
 const KEPT_MS = 10_000
@@ -8,7 +8,7 @@ const KEPT_MS = 10_000
 /**
  * Tracks the changes that accounts were allowed to make, until a broker group has counted them.
  * Otherwise any number of concurrent clients could rely on the same rest of a quota. Lengths are in
- * characters.
+ * bytes.
  */
 export class PlannedChanges {
   readonly #clock: Clock

@@ -231,7 +231,7 @@ export class GatewayStorage {
   }
 
   /**
-   * Resolves to whether an account's quota allows a change of this many characters. Call it before
+   * Resolves to whether an account's quota allows a change of this many bytes. Call it before
    * anything that a client can repeat at will, because changes are counted but never rejected.
    */
   admits(account: string, plannedLength: number): Promise<boolean> {
@@ -431,7 +431,7 @@ export class GatewayStorage {
       this.#changing.unshift(...part.splice(part.length - left))
       const full = new Set(overQuota)
       for (const { account, value = '' } of changes.slice(0, part.length))
-        this.#planned.responded(account, value.length, full.has(account))
+        this.#planned.responded(account, Buffer.byteLength(value), full.has(account))
       for (const { at } of refused) part[at]?.reject(new RangeError('it is too large for the log'))
       const byIndex = new Map(conflicts.map(({ at, value }) => [at, { value }]))
       for (const [at, { resolve }] of part.entries()) resolve(byIndex.get(at) ?? null)

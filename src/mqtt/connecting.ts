@@ -6,8 +6,7 @@ import type { GatewayContext } from './context.ts'
 import { isSupported, isTopicName, NOT_UTF8 } from './names.ts'
 import { areStorable, isStorable } from './packets/message.ts'
 import { Reason, returnCode } from './packets/reasons.ts'
-import type { MqttSession } from './sessions/session.ts'
-import { expiryOf } from './sessions/sessions.ts'
+import { type MqttSession, NEVER_SECONDS } from './sessions/session.ts'
 import { willOf } from './sessions/will.ts'
 
 const CLIENT_ID_BYTES_MAX = 1_024
@@ -87,7 +86,7 @@ export async function connect(
     aliasesMax: properties.topicAliasMaximum ?? 0
   }
   let connected: Connected | null = null
-  const isOpen = await sessions.open(sessionRequest, (session, isPresent) => {
+  const outcome = await sessions.open(sessionRequest, (session, isPresent) => {
     const client = new Client(connection, limits, platform.clock)
     const response = connack(packet, Reason.SUCCESS, isPresent)
     if (packet.protocolVersion === 5)
@@ -104,7 +103,7 @@ export async function connect(
     connected = { session, client, account, isBridge: 'bridgeMode' in packet }
     return client
   })
-  if (!isOpen) return reject(Reason.CLIENT_ID_INVALID)
+  if (outcome !== Reason.SUCCESS) return reject(outcome)
   connection.silenceMs = keepAlive === 0 ? Number.POSITIVE_INFINITY : keepAlive * 1_500
   return connected
 }
@@ -117,6 +116,12 @@ type User = Parameters<GatewayContext['access']['login']>[1]
 function keepAliveOf({ protocolVersion, keepalive = 0 }: IConnectPacket, max: number): number {
   if (protocolVersion !== 5 || max === 0) return keepalive
   return keepalive === 0 ? max : Math.min(keepalive, max)
+}
+
+/** Returns the requested expiry. MQTT 3.1.1 has no expiry, only persistent and clean sessions. */
+function expiryOf({ protocolVersion, clean, properties }: IConnectPacket): number {
+  if (protocolVersion === 5) return properties?.sessionExpiryInterval ?? 0
+  return clean === false ? NEVER_SECONDS : 0
 }
 
 function connack(packet: IConnectPacket, reason: Reason, sessionPresent: boolean): IConnackPacket {

@@ -109,7 +109,7 @@ export class MqttGateway {
     const accept = (socket: Socket): void => this.#accept(context, socket)
     this.#context = context
     await context.readTopics.add(GATEWAY_TOPIC)
-    await context.sessions.gateways.start()
+    await context.sessions.start()
     const listen = async (network: Network, port: number): Promise<void> => {
       this.#listeners.push(await this.#engine.listen(network, port, accept))
     }
@@ -190,7 +190,7 @@ export class MqttGateway {
       arrived: (source, offset, message) => {
         if (message.topic === NOTICE_TOPIC && source.queue.topic === GATEWAY_TOPIC)
           return onNotice(message.payload)
-        if (message.retain) readTopics.keep(source.queue.topic, message)
+        readTopics.arrived(source, message)
         router.arrived(source, offset, message)
       },
       hasSubscriber: (source, message) => router.hasSubscriber(source, message),

@@ -3,6 +3,7 @@ import {
   GatewayTopic,
   isForbiddenForSending,
   isSystemTopic,
+  javaHash,
   MessageProperty,
   ORIGIN_MQTT_TOPIC,
   topicProblem
@@ -55,6 +56,11 @@ function rocketTopicOfLevel(first: string): string {
   const rocketTopic = isName ? first : GATEWAY_TOPIC
   known.set(first, rocketTopic)
   return rocketTopic
+}
+
+/** Returns the number that chooses the broker group and queue of an MQTT topic; not negative. */
+export function spreadOf(topic: string): number {
+  return javaHash(topic) & 0x7fff_ffff
 }
 
 export function firstLevelOf(topic: string): string {

@@ -7,8 +7,8 @@ import type {
   StoreWaiter
 } from '../gateway/index.ts'
 import { BoundedMap } from '../platform/index.ts'
-import { GATEWAY_SPACE, type GatewayChange, javaHash, retainedSpace } from '../protocol/index.ts'
-import { rocketTopicOf } from './names.ts'
+import { GATEWAY_SPACE, type GatewayChange, retainedSpace } from '../protocol/index.ts'
+import { rocketTopicOf, spreadOf } from './names.ts'
 import { storedProperties } from './packets/message.ts'
 import { retainedChange } from './retained.ts'
 
@@ -40,7 +40,7 @@ export interface Destination {
 }
 
 export function destinationOf(topic: string): Destination {
-  return { rocketTopic: rocketTopicOf(topic), hash: javaHash(topic) & 0x7fff_ffff }
+  return { rocketTopic: rocketTopicOf(topic), hash: spreadOf(topic) }
 }
 
 export interface PublisherHost {

@@ -1,6 +1,17 @@
-import { decodeProperties, type GatewayChange, retainedSpace } from '../protocol/index.ts'
-import { LevelTree } from './delivery/levelTree.ts'
-import { type MqttMessage, readMessage } from './packets/message.ts'
+import { ITSELF } from '../client/parts.ts'
+import type { GatewayStorages } from '../gateway/index.ts'
+import {
+  decodeProperties,
+  type GatewayChange,
+  type GatewayValues,
+  retainedSpace
+} from '../protocol/index.ts'
+import { matches } from './delivery/levelTree.ts'
+import { isTopicName, spreadOf } from './names.ts'
+import { type MqttMessage, Name, readMessage } from './packets/message.ts'
+
+/** Size of the retained messages that are read for a subscriber at a time, bytes. */
+export const PAGE_BYTES = 16 * 1024
 
 /** Form of a retained message in the log, besides the message in its queue. */
 interface StoredRetained {
@@ -27,66 +38,125 @@ export function retainedChange(
   return { space: retainedSpace(rocketTopic), key: topic, value, account }
 }
 
-/** Retained messages of a RocketMQ topic, up to date as long as its queues are read. */
+/** Reads the retained messages of a RocketMQ topic from the brokers. It keeps none of them. */
 export class Retained {
-  readonly #rocketTopic: string
-  readonly #messages = new LevelTree<MqttMessage>()
-  /** Times at which messages expire, by MQTT topic. */
-  readonly #expiring = new Map<string, number>()
+  readonly rocketTopic: string
+  /** Broker groups that may have some. Up to date as long as the topic's queues are read. */
+  readonly groups: string[] = []
+  readonly #space: string
+  readonly #storages: GatewayStorages
+  /** By broker group, the time before which no message expires, ms since 1970. */
+  readonly #expiryMs = new Map<string, number>()
+  /** Lets the subscribers that read a large message at the same time share its body. */
+  #decoded: WeakRef<{ readonly value: string; readonly message: MqttMessage }> | null = null
 
-  constructor(rocketTopic: string) {
-    this.#rocketTopic = rocketTopic
+  constructor(rocketTopic: string, storages: GatewayStorages) {
+    this.rocketTopic = rocketTopic
+    this.#space = retainedSpace(rocketTopic)
+    this.#storages = storages
   }
 
-  /**
-   * Keeps a stored message, unless a newer one is known: when a topic gets a further broker group,
-   * a later message may be stored in another group than an earlier one.
-   */
-  load(value: string): void {
+  /** Queries whether a broker group has any, so that other subscriptions need no request. */
+  async open(brokerName: string): Promise<void> {
+    const query = { space: this.#space, pageBytes: 1 }
+    const { values } = await this.#storages.of(brokerName).readPage(this.rocketTopic, query)
+    this.#expiresAt(brokerName, null)
+    if (values.length > 0) this.published(brokerName, 0)
+  }
+
+  knows(brokerName: string): boolean {
+    return this.#expiryMs.has(brokerName)
+  }
+
+  /** Records that a broker group has stored one. `expiresMs`: as in `MqttMessage`. */
+  published(brokerName: string, expiresMs: number | null): void {
+    if (!this.groups.includes(brokerName)) this.groups.push(brokerName)
+    this.#expiresAt(brokerName, expiresMs)
+  }
+
+  /** Resolves to the message of an MQTT topic; null if there is none. */
+  async get(topic: string): Promise<MqttMessage | null> {
+    const values = await Promise.all(this.groups.map(name => this.#read(name, topic)))
+    const [newest] = values.sort((a, b) => bornMsOf(b) - bornMsOf(a))
+    return newest === undefined ? null : this.decode(newest)
+  }
+
+  /** Resolves to a page of a broker group's values for a filter; see `GatewayStorage.readPage`. */
+  async find(
+    brokerName: string,
+    filter: string,
+    after: string | undefined
+  ): Promise<Pick<GatewayValues, 'values' | 'last'>> {
+    const { values, last } = await this.#readPage(brokerName, filter, after)
+    const found = values.filter(({ key }) => matches(filter, key))
+    if (this.groups.length === 1) return { values: found, last }
+    // When a topic gets a further broker group, a later message may be stored in another one.
+    const isOutdated = await Promise.all(
+      found.map(async ({ key, value }) => {
+        const current = this.#storages.locate(this.rocketTopic, spreadOf(key)).storage.brokerName
+        return current !== brokerName && bornMsOf(await this.#read(current, key)) > bornMsOf(value)
+      })
+    )
+    return { values: found.filter((_, at) => !isOutdated[at]), last }
+  }
+
+  decode(value: string): MqttMessage {
+    const known = this.#decoded?.deref()
+    if (known?.value === value) return known.message
     const stored = JSON.parse(value.slice(value.indexOf(' ') + 1)) as StoredRetained
-    const message = readMessage({
-      topic: this.#rocketTopic,
+    const decoded = readMessage({
+      topic: this.rocketTopic,
       body: Buffer.from(stored.body, 'base64'),
       bornTimestamp: stored.bornTimestamp,
       properties: decodeProperties(Buffer.from(stored.properties))
     })
-    if ((this.get(message.topic)?.bornMs ?? 0) <= message.bornMs) this.put(message)
+    const message = Object.assign(decoded, { storeSizeBytes: value.length })
+    if (value.length > PAGE_BYTES) this.#decoded = new WeakRef({ value, message })
+    return message
   }
 
-  /** Keeps a message that was published as a retained one. */
-  put(message: MqttMessage): void {
-    message.detach?.()
-    const { topic, payload, expiresMs } = message
-    if (payload.length === 0) this.#delete(topic)
-    else {
-      this.#messages.set(topic, message)
-      if (expiresMs === null) this.#expiring.delete(topic)
-      else this.#expiring.set(topic, expiresMs)
+  /** Removes the messages of a broker group that have expired. Reads nothing if none can have. */
+  async removeExpired(brokerName: string, nowMs: number): Promise<void> {
+    if (!this.knows(brokerName) || this.#expiryMs.get(brokerName)! > nowMs) return
+    this.#expiryMs.set(brokerName, Number.POSITIVE_INFINITY)
+    const storage = this.#storages.of(brokerName)
+    const space = this.#space
+    for await (const values of storage.pages(space)) {
+      const removals: Promise<unknown>[] = []
+      for (const { key, value } of values) {
+        if (!value.includes(Name.expirySeconds)) continue
+        const { expiresMs, bornMs } = this.decode(value)
+        if (expiresMs === null || expiresMs > nowMs) this.#expiresAt(brokerName, expiresMs)
+        else removals.push(storage.change({ space, key, account: ITSELF, version: String(bornMs) }))
+      }
+      await Promise.all(removals)
     }
   }
 
-  get(topic: string): MqttMessage | undefined {
-    return this.#messages.get(topic)
-  }
-
-  find(filter: string, visit: (message: MqttMessage) => void): void {
-    this.#messages.matchFilter(filter, visit)
-  }
-
-  /** Removes the messages that have expired, and returns them. */
-  takeExpired(nowMs: number): readonly MqttMessage[] {
-    const expired: MqttMessage[] = []
-    for (const [topic, expiresMs] of this.#expiring) {
-      if (expiresMs > nowMs) continue
-      const message = this.get(topic)
-      if (message !== undefined) expired.push(message)
-      this.#delete(topic)
+  async #readPage(
+    brokerName: string,
+    filter: string,
+    after: string | undefined
+  ): Promise<Pick<GatewayValues, 'values' | 'last'>> {
+    if (!isTopicName(filter)) {
+      const query = { space: this.#space, filter, after, pageBytes: PAGE_BYTES }
+      return await this.#storages.of(brokerName).readPage(this.rocketTopic, query)
     }
-    return expired
+    // Reads of single keys share their requests.
+    const value = after === undefined ? await this.#read(brokerName, filter) : undefined
+    return { values: value === undefined ? [] : [{ key: filter, value }], last: undefined }
   }
 
-  #delete(topic: string): void {
-    this.#messages.delete(topic)
-    this.#expiring.delete(topic)
+  #read(brokerName: string, topic: string): Promise<string | undefined> {
+    return this.#storages.of(brokerName).read(this.#space, topic)
   }
+
+  #expiresAt(brokerName: string, timeMs: number | null): void {
+    const known = this.#expiryMs.get(brokerName) ?? Number.POSITIVE_INFINITY
+    this.#expiryMs.set(brokerName, timeMs !== null && timeMs < known ? timeMs : known)
+  }
+}
+
+function bornMsOf(value = '0'): number {
+  return Number.parseInt(value, 10)
 }

@@ -1,11 +1,13 @@
 import type { ISubscribePacket, ISubscription, IUnsubscribePacket } from 'mqtt-packet'
 import { isRejection } from '../client/index.ts'
+import { waitAtMost } from '../client/parts.ts'
 import { reasonOf } from '../platform/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
 import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
 import { beginsWithWildcard } from './delivery/readTopics.ts'
+import { RetainedScans } from './delivery/retainedScans.ts'
 import type { Subscription } from './delivery/subscription.ts'
 import {
   isShared,
@@ -18,8 +20,11 @@ import {
 } from './names.ts'
 import { Reason } from './packets/reasons.ts'
 import { sourcesOf } from './sessions/restore.ts'
+import { bytesOfSubscription } from './sessions/sessionMemory.ts'
 
 const SUBSCRIPTIONS_MAX = 1_000
+/** Longest delay of a SUBACK for retained messages, ms. Those of a slower group follow later. */
+const RETAINED_WITHIN_MS = 2_000
 
 /**
  * Handles SUBSCRIBE. The SUBACK confirms that the subscriptions are active, and stored if the
@@ -44,7 +49,7 @@ export async function subscribe(
     connection.close(Reason.MALFORMED)
     return
   }
-  const length = subscriptions.reduce((sum, { topic }) => sum + topic.length, 0)
+  const length = subscriptions.reduce((sum, { topic }) => sum + Buffer.byteLength(topic), 0)
   if (!(await gateway.sessions.maySave(session, length))) {
     connection.close(Reason.QUOTA_EXCEEDED)
     return
@@ -52,7 +57,7 @@ export async function subscribe(
   const granted: number[] = []
   const added: string[] = []
   const own: Subscription[] = []
-  const retained: Subscription[] = []
+  const retained: string[] = []
   const reject = (filter: string, reason: Reason, why: string | null): void => {
     // One line for each packet: it may have thousands of filters.
     if (granted.every(code => code < Reason.UNSPECIFIED))
@@ -71,6 +76,10 @@ export async function subscribe(
       continue
     }
     const isNew = !session.subscriptions.has(requested.topic)
+    if (isNew && !gateway.sessions.memory.grow(session, bytesOfSubscription(subscription))) {
+      reject(requested.topic, Reason.QUOTA_EXCEEDED, "the gateway's memory for sessions is full")
+      continue
+    }
     if (subscription.share !== null) {
       try {
         await gateway.sharedSubscriptions.join(session, subscription)
@@ -100,25 +109,34 @@ export async function subscribe(
     own.push(subscription)
     if (isNew) added.push(subscription.filter)
     const { rh = 0 } = requested
-    if (rh === 0 || (rh === 1 && isNew)) retained.push(subscription)
+    if (rh === 0 || (rh === 1 && isNew)) retained.push(subscription.filter)
   }
+  // Releases the memory of those that failed.
+  gateway.sessions.memory.recount(session)
   // New subscriptions get nothing that was published before, unless it is retained.
   await gateway.readTopics.caughtUp(added)
   if (session.isOver) return
   for (const filter of added)
     for (const source of gateway.readTopics.sourcesOf(filter)) source.subscribed(session, filter)
   for (const subscription of own) gateway.router.add(session, subscription)
+  const reading = readRetained(gateway, session, retained)
   await session.save()
+  await reading
   connection.send({ cmd: 'suback', messageId, granted })
-  for (const subscription of retained)
-    for (const read of gateway.readTopics.of(subscription.filter)) {
-      await gateway.access.check(session, read.topic)
-      // The client may have reconnected meanwhile. If it is offline, its outbox checks later.
-      if (gateway.access.known(session, read.topic) !== true) continue
-      read.retained.find(subscription.filter, message =>
-        session.outbox.offerRetained(message, subscription)
-      )
-    }
+  session.retained?.start()
+}
+
+async function readRetained(
+  { readTopics, platform }: GatewayContext,
+  session: Connected['session'],
+  filters: readonly string[]
+): Promise<void> {
+  const needed = filters.filter(filter =>
+    readTopics.retainedOf(filter).some(({ groups }) => groups.length > 0)
+  )
+  if (needed.length === 0) return
+  session.retained ??= new RetainedScans(session, readTopics)
+  await waitAtMost(platform.clock, RETAINED_WITHIN_MS, session.retained.add(new Set(needed)))
 }
 
 /** Returns the subscription, or the reason for rejecting it. */
@@ -184,6 +202,7 @@ export async function unsubscribe(
     }
     const { filter } = subscription
     router.remove(session, filter)
+    session.retained?.unsubscribed(filter)
     session.parked?.unsubscribed(filter)
     const late = [...readTopics.sourcesOf(filter)].filter(source => source.isLate(session))
     if (late.length > 0) {
@@ -192,6 +211,7 @@ export async function unsubscribe(
     }
     readTopics.remove(filter)
   }
+  sessions.memory.recount(session)
   await session.save()
   connection.send({ cmd: 'unsuback', messageId, granted })
 }

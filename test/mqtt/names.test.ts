@@ -1,5 +1,6 @@
 // tier: default
 import t from 'tap'
+import { filterSeek } from '../../src/broker/consume/gateways/filterSeek.ts'
 import { LevelTree, matches } from '../../src/mqtt/delivery/levelTree.ts'
 import {
   GATEWAY_TOPIC,
@@ -34,15 +35,17 @@ t.test('filters match topics as MQTT 4.7 specifies', async t => {
   ]
   for (const [filter, topic, isMatch] of cases) {
     t.equal(matches(filter, topic), isMatch, `${filter} and ${topic}`)
-    const topics = new LevelTree<string>()
-    topics.set(topic, topic)
+    // Gateways exclude `$SYS` themselves.
+    t.equal(
+      filterSeek(filter)(topic) === topic,
+      isMatch || topic[0] === '$',
+      `${filter} finds ${topic}`
+    )
     const found: string[] = []
-    topics.matchFilter(filter, each => found.push(each))
-    t.strictSame(found, isMatch ? [topic] : [], `${filter} finds ${topic}`)
     const filters = new LevelTree<string>()
     filters.set(filter, filter)
     filters.matchTopic(topic, each => found.push(each))
-    t.equal(found.length, isMatch ? 2 : 0, `${topic} finds ${filter}`)
+    t.equal(found.length, isMatch ? 1 : 0, `${topic} finds ${filter}`)
   }
 })
 

@@ -32,11 +32,13 @@ function gateway(id: string, brokers: Brokers) {
     readTopics: {} as ReadTopics<MqttSession>,
     gateways: { id, round: 1 } as Peers,
     lost: session => lost.push(session),
+    released: () => {},
     tooLarge: () => {}
   })
   const session = new MqttSession('device', {
     save: each => log.save(each),
     onCapacity: () => {},
+    readRetained: async () => null,
     linked: () => {},
     mayRead: async () => true
   })
@@ -77,7 +79,10 @@ t.test('another gateway does not repeat retained messages of QoS 0', async t => 
   session.attach({ ...link, takenOver() {}, confirm() {} }, {} as Account)
   const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
   for (const qos of [0, 1] as const)
-    session.outbox.offerRetained({ topic: `qos${qos}`, qos } as MqttMessage, grant)
+    session.outbox.offerRetained(
+      { topic: `qos${qos}`, qos, payload: Buffer.alloc(1) } as MqttMessage,
+      grant
+    )
   await session.save()
   t.strictSame((await log.read('device'))?.record.backlog, [['qos1', -1, 1]])
 })

@@ -5,10 +5,7 @@ class Node<Value> {
   value: Value | undefined = undefined
 }
 
-/**
- * Values by the levels of their names: topics, which are found by a filter, or topic filters, which
- * are found by a topic. The depth is limited by `isSupported`.
- */
+/** Values by topic filter, which are found by a topic. The depth is limited by `isSupported`. */
 export class LevelTree<Value> {
   readonly #root = new Node<Value>()
 
@@ -35,11 +32,6 @@ export class LevelTree<Value> {
   /** Visits the values of all filters that match the topic. */
   matchTopic(topic: string, visit: (value: Value) => void): void {
     visitFilters(this.#root, topic, 0, visit)
-  }
-
-  /** Visits the values of all topics that match the filter. */
-  matchFilter(filter: string, visit: (value: Value) => void): void {
-    visitTopics(this.#root, filter.split('/'), 0, true, visit)
   }
 }
 
@@ -83,27 +75,6 @@ function visitFilters<Value>(
   if (named !== undefined) visitFilters(named, topic, end + 1, visit)
   const any = takesWildcards ? children.get('+') : undefined
   if (any !== undefined) visitFilters(any, topic, end + 1, visit)
-}
-
-function visitTopics<Value>(
-  { children, value }: Node<Value>,
-  levels: readonly string[],
-  at: number,
-  isRoot: boolean,
-  visit: (value: Value) => void
-): void {
-  const level = levels[at]
-  if ((level === undefined || level === '#') && value !== undefined) visit(value)
-  if (level === undefined || children === null) return
-  if (level !== '+' && level !== '#') {
-    const child = children.get(level)
-    if (child !== undefined) visitTopics(child, levels, at + 1, false, visit)
-    return
-  }
-  for (const [name, child] of children) {
-    if (isRoot && name.startsWith('$')) continue
-    visitTopics(child, levels, level === '#' ? at : at + 1, false, visit)
-  }
 }
 
 /** Whether a topic filter matches a topic. */

@@ -30,6 +30,8 @@ export interface Delivery<Reader> {
   /** Queue and offset of the message; null for a retained message. */
   readonly source: Source<Reader> | null
   readonly offset: number
+  /** MQTT topic of a retained message. */
+  readonly topic?: string | undefined
   /** null to read it again. */
   message: MqttMessage | null
   /**
@@ -79,6 +81,10 @@ export interface OutboxHost {
   save(): Promise<void> | null
   /** Resolves to whether the client may read a RocketMQ topic. */
   mayRead(rocketTopic: string): Promise<boolean>
+  /** Resolves to the retained message of an MQTT topic; null if there is none. */
+  readRetained(topic: string): Promise<MqttMessage | null>
+  /** Called when `acceptsRetained` may have become true. */
+  onIdle?(): void
   /** Called when something was acknowledged. */
   changed(): void
   /** Called when there is capacity again after `offer` returned false. */
@@ -90,8 +96,6 @@ export class Outbox<Reader> {
   readonly #host: OutboxHost
   inFlight = new Map<number, Delivery<Reader>>()
   backlog: Delivery<Reader>[] = []
-  /** Retained messages in `backlog`. */
-  #retained: Set<MqttMessage> | null = null
   /**
    * Resolves when the last message that waits for its session to be stored is sent; null if none
    * does.
@@ -143,14 +147,13 @@ export class Outbox<Reader> {
       isReceived: false
     }
     this.#enqueue(delivery)
-    if (this.backlog.at(-1) === delivery) this.#cache(delivery)
     return true
   }
 
   /** Keeps a waiting message in memory if there is room, and otherwise only its position. */
   #cache(delivery: Delivery<Reader>): void {
-    const { message, source } = delivery
-    if (message === null || source === null) return
+    const { message } = delivery
+    if (message === null) return
     if (this.#link?.cache?.add(message) !== false) {
       this.#lastBytes = message.storeSizeBytes ?? 0
       message.detach?.()
@@ -186,6 +189,7 @@ export class Outbox<Reader> {
   #enqueue(delivery: Delivery<Reader>): void {
     this.backlog.push(delivery)
     this.pump()
+    if (this.backlog.at(-1) === delivery) this.#cache(delivery)
   }
 
   /** Number of messages that could be sent immediately. */
@@ -223,20 +227,22 @@ export class Outbox<Reader> {
     return true
   }
 
+  /** Whether all earlier messages are sent, so that a page of retained ones may follow. */
+  get acceptsRetained(): boolean {
+    return this.#isIdle && this.#link?.isBackpressured === false
+  }
+
   /** Accepts a retained message for a new subscription. */
   offerRetained(message: MqttMessage, grant: Grant): void {
     const qos = Math.min(message.qos, grant.qos) as QoS
     const link = this.#link
-    if (qos === 0 && (link === null || (this.#isIdle && !link.isBackpressured))) {
+    if (qos === 0 && (link === null || (this.acceptsRetained && this.#fits(message)))) {
       if (link !== null) this.#publish(link, message, grant, 0, false, true)
       return
     }
-    // Deduplicate, because a client may subscribe repeatedly without reading anything.
-    this.#retained ??= new Set()
-    if (this.#retained.has(message)) return
-    this.#retained.add(message)
     const isAllowed = link !== null
-    this.#enqueue({ source: null, offset: 0, message, isAllowed, grant, qos, isReceived: false })
+    const held = { topic: message.topic, message: isAllowed ? message : null, isAllowed }
+    this.#enqueue({ source: null, offset: 0, ...held, grant, qos, isReceived: false })
   }
 
   /** Retransmits the unacknowledged messages, then continues. */
@@ -253,11 +259,7 @@ export class Outbox<Reader> {
     // The next connection may have different permissions, so the messages are read again.
     for (const delivery of [...this.backlog, ...this.inFlight.values()]) {
       delivery.isAllowed = false
-      if (delivery.source !== null) delivery.message = null
-    }
-    if (this.#retained !== null) {
-      const waiting = this.backlog.filter(({ source }) => source === null)
-      this.#retained = new Set(waiting.map(({ message }) => message!))
+      delivery.message = null
     }
     for (const [id, { settled }] of this.inFlight) {
       if (settled === undefined) continue
@@ -293,7 +295,7 @@ export class Outbox<Reader> {
     if (!this.#isPumping && this.#hasCapacity && this.backlog.length > 0) {
       this.#isPumping = true
       this.#pump()
-    }
+    } else this.#host.onIdle?.()
   }
 
   /** Whether the client can receive the next message. QoS 0 needs no acknowledgement. */
@@ -318,7 +320,10 @@ export class Outbox<Reader> {
         // Messages that are read together are sent with one write.
         const some = this.backlog
           .slice(0, Math.max(1, Math.min(this.#window, FETCHED_MAX, BATCH_BYTES / this.#lastBytes)))
-          .filter(({ source, isAllowed }) => source === next.source && isAllowed !== true)
+          .filter(
+            ({ source, isAllowed }) =>
+              source !== null && source === next.source && isAllowed !== true
+          )
         const fetched = Promise.all(
           Array.from(new Set([next, ...some]), each => this.#fetch(each, some.length > 1))
         )
@@ -329,22 +334,24 @@ export class Outbox<Reader> {
       if (!this.#fits(next.message)) break
       this.backlog.shift()
       link?.cache?.delete(next.message)
-      if (next.source === null) this.#retained?.delete(next.message)
       this.#send(next, next.message)
     }
     if (this.backlog.length > 0) this.#cache(this.backlog[0]!)
     this.#isPumping = false
+    this.#host.onIdle?.()
     if (!this.#wasFull || this.backlog.length > BACKLOG_MAX / 2) return
     this.#wasFull = false
     this.#host.onCapacity()
   }
 
   /** Reads a message again. Returns null if it was deleted, or the client may no longer read it. */
-  async #read({ source, offset, message }: Delivery<Reader>): Promise<MqttMessage | null> {
+  async #read({ source, offset, topic, qos }: Delivery<Reader>): Promise<MqttMessage | null> {
     if (source !== null)
       return (await this.#host.mayRead(source.queue.topic)) ? source.messageAt(offset) : null
-    const may = message !== null && (await this.#host.mayRead(rocketTopicOf(message.topic)))
-    return may ? message : null
+    if (topic === undefined || !(await this.#host.mayRead(rocketTopicOf(topic)))) return null
+    const message = await this.#host.readRetained(topic)
+    // A replacement of QoS 0 would never be acknowledged. It is in its queue too.
+    return message?.qos === 0 && qos > 0 ? null : message
   }
 
   async #fetch(delivery: Delivery<Reader>, waitsForOthers: boolean): Promise<void> {
@@ -354,7 +361,6 @@ export class Outbox<Reader> {
     if (this.#link !== link) return
     if (message === null) {
       this.backlog = this.backlog.filter(each => each !== delivery)
-      if (delivery.message !== null) this.#retained?.delete(delivery.message)
     } else {
       delivery.message = message
       delivery.isAllowed = true
@@ -385,7 +391,7 @@ export class Outbox<Reader> {
       if (!isSent) {
         this.inFlight.delete(id)
         this.pump()
-      } else if (delivery.source !== null) delivery.message = null
+      } else delivery.message = null
     }
     this.#inOrder(message, delivery.qos === 2 ? this.#host.save() : null, transmit)
   }

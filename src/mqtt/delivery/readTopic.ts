@@ -6,7 +6,6 @@ import {
   startOffsetOf
 } from '../../gateway/index.ts'
 import { Mutex } from '../../platform/index.ts'
-import { retainedSpace } from '../../protocol/index.ts'
 import { Retained } from '../retained.ts'
 import { type GroupLog, Source, type SourceHost } from './source.ts'
 
@@ -30,6 +29,8 @@ export class ReadTopic<Reader> {
   readonly #groupLogOf: (brokerName: string) => GroupLog<Reader>
   /** Number of filters that need it, excluding those that begin with a wildcard. */
   users = 0
+  /** The first `QuietFilters.sequence` that covers it, and the monotonic time of the last, ms. */
+  watched: { readonly since: number; readonly lastMs: number } | null = null
   #closed: boolean = false
   /** Serializes checks for messages that subscribers may have missed. One more can be queued. */
   readonly #catchingUp = new Mutex()
@@ -44,7 +45,7 @@ export class ReadTopic<Reader> {
   ) {
     this.#groupLogOf = groupLogOf
     this.topic = topic
-    this.retained = new Retained(topic)
+    this.retained = new Retained(topic, host.storages)
     this.#host = host
     this.followed = host.routes.follow(topic, added => this.#read(added), createdMs)
   }
@@ -59,12 +60,10 @@ export class ReadTopic<Reader> {
   }
 
   async #read({ queues, brokerNames, sinceMs }: Added): Promise<void> {
-    const { backend, storages } = this.#host
+    const { backend } = this.#host
     const offsets = await Promise.all(queues.map(queue => startOffsetOf(backend, queue, sinceMs)))
     // Fetch the offsets first, so that no message is missed between them and the retained messages.
-    const space = retainedSpace(this.topic)
-    const load = (_: string, value: string): void => this.retained.load(value)
-    await Promise.all(brokerNames.map(name => storages.of(name).readAll(space, load)))
+    await Promise.all(brokerNames.map(name => this.retained.open(name)))
     if (this.#closed) return
     const sources = queues.map(
       (queue, at) => new Source(queue, offsets[at]!, this.#host, this.#groupLogOf(queue.brokerName))

@@ -1,11 +1,13 @@
 import { NameServerAdmin } from '../../client/index.ts'
 import { ITSELF } from '../../client/parts.ts'
-import { PeriodicTask, reasonOf, type Timer } from '../../platform/index.ts'
-import { replyTopic, retainedSpace } from '../../protocol/index.ts'
+import { type Logger, PeriodicTask, reasonOf, type Timer } from '../../platform/index.ts'
+import { replyTopic } from '../../protocol/index.ts'
 import { firstLevelOf, rocketTopicOf } from '../names.ts'
 import type { MqttMessage } from '../packets/message.ts'
+import type { Retained } from '../retained.ts'
 import { CatchUp } from './catchUp.ts'
 import { Merge } from './merge.ts'
+import { QuietFilters } from './quietFilters.ts'
 import { ReadTopic, type ReadTopicHost } from './readTopic.ts'
 import type { GroupLog, Source } from './source.ts'
 
@@ -13,9 +15,14 @@ import type { GroupLog, Source } from './source.ts'
 const POLL_MS = 1_000
 /** Interval at which unused topics are closed and expired messages removed, ms. */
 const SWEEP_MS = 60_000
+/** Time for which a topic is read for evicted sessions only, ms. */
+const WATCHED_MS = 7 * 24 * 3_600_000
+/** Memory of a topic that is read, without its messages, bytes. */
+const TOPIC_BYTES = 2_500
 /**
  * Maximum number of RocketMQ topics that a gateway reads for wildcards and for clients without an
- * account. Accounts share as many again, and none may use more of them than remain free.
+ * account. Accounts share as many again, and none may use more of them than remain free. Each
+ * kind gets at most a quarter of the share `state`.
  */
 const TOPICS_MAX = 10_000
 
@@ -35,13 +42,17 @@ export class ReadTopics<Reader> {
    * there are no such filters.
    */
   #all: Promise<void> | null = null
+  readonly #quiet: QuietFilters
+  /** Broker groups whose expired messages are being removed. */
+  readonly #expiring = new Set<string>()
   readonly #timers: readonly Timer[]
   /** Wall-clock time of the last list of topics, ms. Topics that were missing there are new. */
   #polledMs: number
 
   constructor(host: ReadTopicHost<Reader>) {
     this.#host = host
-    const { clock } = host.backend.platform
+    const { clock, memory } = host.backend.platform
+    this.#quiet = new QuietFilters(memory.shares.state.limitBytes / 8)
     this.#polledMs = clock.wallMs()
     this.#timers = [
       new PeriodicTask(clock, () => this.#poll()).every(POLL_MS),
@@ -52,6 +63,15 @@ export class ReadTopics<Reader> {
   close(): void {
     for (const timer of this.#timers) timer.cancel()
     for (const read of this.#byName.values()) read.close()
+  }
+
+  get logger(): Logger {
+    return this.#host.backend.logger
+  }
+
+  /** Memory that counts against the share `state`. */
+  get bytes(): number {
+    return this.#byName.size * TOPIC_BYTES + this.#quiet.bytes
   }
 
   get all(): Iterable<ReadTopic<Reader>> {
@@ -72,14 +92,33 @@ export class ReadTopics<Reader> {
     for (const read of this.of(filter)) yield* read.sources
   }
 
-  /** Keeps a retained message that was read from a RocketMQ topic. */
-  keep(rocketTopic: string, message: MqttMessage): void {
-    this.#byName.get(rocketTopic)?.retained.put(message)
+  /** Records a new message of a queue. */
+  arrived({ queue }: Source<Reader>, message: MqttMessage): void {
+    this.#quiet.arrived(message.topic)
+    if (message.retain)
+      this.#byName.get(queue.topic)?.retained.published(queue.brokerName, message.expiresMs)
   }
 
-  /** Returns the retained message of an MQTT topic that is read; null if there is none. */
-  retained(topic: string): MqttMessage | null {
-    return this.#byName.get(rocketTopicOf(topic))?.retained.get(topic) ?? null
+  retainedOf(filter: string): Retained[] {
+    return Array.from(this.of(filter), ({ retained }) => retained)
+  }
+
+  /** Watches the filters of a session that is evicted. Returns the number to pass to `isQuiet`. */
+  watch(filters: readonly string[]): number {
+    const named = filters.filter(filter => !beginsWithWildcard(filter))
+    const sequence = this.#quiet.watch(named)
+    const lastMs = this.#host.backend.platform.clock.monotonicMs()
+    for (const filter of named)
+      for (const read of this.of(filter))
+        read.watched = { since: read.watched?.since ?? sequence, lastMs }
+    return sequence
+  }
+
+  /** Returns true if the filter's topic was read ever since `watch`, and no message matched. */
+  isQuiet(filter: string, sequence: number): boolean {
+    const since =
+      this.#byName.get(rocketTopicOf(filter))?.watched?.since ?? Number.POSITIVE_INFINITY
+    return !beginsWithWildcard(filter) && since <= sequence && this.#quiet.isQuiet(filter, sequence)
   }
 
   /**
@@ -139,7 +178,7 @@ export class ReadTopics<Reader> {
 
   /** Returns null if too many topics are read. */
   #open(topic: string, createdMs: number | null, account = ''): ReadTopic<Reader> | null {
-    if (this.#isFull(account)) this.#closeUnused()
+    if (this.#isFull(account)) this.#closeUnused(0)
     if (this.#isFull(account)) {
       this.#host.backend.logger.error('LMQ6204: Too many topics: one is not read', { topic })
       return null
@@ -155,8 +194,10 @@ export class ReadTopics<Reader> {
 
   #isFull(account: string): boolean {
     const ofAccounts = this.#openedBy.size
-    if (account === '') return this.#byName.size - ofAccounts >= TOPICS_MAX
-    return (this.#countByAccount.get(account) ?? 0) >= TOPICS_MAX - ofAccounts
+    const { limitBytes } = this.#host.backend.platform.memory.shares.state
+    const max = Math.min(TOPICS_MAX, limitBytes / 4 / TOPIC_BYTES)
+    if (account === '') return this.#byName.size - ofAccounts >= max
+    return (this.#countByAccount.get(account) ?? 0) >= max - ofAccounts
   }
 
   #groupLogOf(brokerName: string): GroupLog<Reader> {
@@ -180,18 +221,28 @@ export class ReadTopics<Reader> {
   }
 
   #sweep(): void {
-    this.#closeUnused()
-    const { backend, storages } = this.#host
-    const nowMs = backend.platform.clock.wallMs()
-    for (const { topic, retained } of this.#byName.values())
-      for (const { topic: key, bornMs } of retained.takeExpired(nowMs))
-        for (const storage of storages.hosting(topic))
-          storage.remove(retainedSpace(topic), key, ITSELF, String(bornMs))
+    this.#closeUnused(WATCHED_MS)
+    for (const brokerName of this.#groupLogs.keys())
+      if (!this.#expiring.has(brokerName)) void this.#removeExpired(brokerName)
   }
 
-  #closeUnused(): void {
+  async #removeExpired(brokerName: string): Promise<void> {
+    const { clock } = this.#host.backend.platform
+    this.#expiring.add(brokerName)
+    // Requests fail only if the gateway closes.
+    for (const { retained } of this.#byName.values())
+      await retained.removeExpired(brokerName, clock.wallMs()).catch(() => {})
+    this.#expiring.delete(brokerName)
+  }
+
+  /** Keeps the topics of sessions that were evicted within `watchedMs`. */
+  #closeUnused(watchedMs: number): void {
     if (this.#wildcards > 0) return
-    for (const read of this.#byName.values()) if (read.users === 0) this.#close(read)
+    const nowMs = this.#host.backend.platform.clock.monotonicMs()
+    for (const read of this.#byName.values()) {
+      const isWatched = read.watched !== null && nowMs - read.watched.lastMs < watchedMs
+      if (read.users === 0 && !isWatched) this.#close(read)
+    }
   }
 
   #close(read: ReadTopic<Reader>): void {

@@ -106,7 +106,6 @@ export class ParkedState<Session extends Resumed<Session>> {
         if (!this.#filters.has(filter)) source.subscribed(session, filter)
     }
     this.missing.delete(topic)
-    // Retained messages that are still absent were removed.
     if (![...this.offsets.keys()].some(key => topicOfKey(key) === topic)) this.#drop(topic)
     session.changed()
     session.outbox.pump()
@@ -134,9 +133,10 @@ export function deliveryAt<Session>(
   isReceived: boolean
 ): Delivery<Session> | null {
   const source = sources.get(key) ?? null
-  const message = offset < 0 ? readTopics.retained(key) : null
-  if (source === null && message === null && !isReceived) return null
-  return { source, offset, message, grant: null, qos, isReceived }
+  const topic = offset < 0 ? key : undefined
+  const isRead = topic === undefined ? source !== null : [...readTopics.sourcesOf(topic)].length > 0
+  if (!isRead && !isReceived) return null
+  return { source, offset, topic, message: null, grant: null, qos, isReceived }
 }
 
 /** See `Source.key`. */

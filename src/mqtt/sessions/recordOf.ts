@@ -6,7 +6,7 @@ import { type SessionRecord, type StoredPosition, storedWill } from './sessionRe
 /** Returns a session as it is stored. `sources`: queues that its subscriptions need. */
 export function recordOf(
   session: MqttSession,
-  { owner, round }: Pick<SessionRecord, 'owner' | 'round'>,
+  { owner, round, evicted }: Pick<SessionRecord, 'owner' | 'round' | 'evicted'>,
   sources: Iterable<Source<MqttSession>>
 ): SessionRecord {
   const { user, expirySeconds, leftMs, isDurable } = session
@@ -42,6 +42,7 @@ export function recordOf(
   return {
     owner,
     user,
+    address: owner === '' && user === '' ? session.address : undefined,
     expirySeconds,
     leftMs,
     will,
@@ -50,11 +51,18 @@ export function recordOf(
     positions,
     late,
     sinceMs: parked !== null && parked.missing.size > 0 ? parked.sinceMs : undefined,
+    evicted,
+    retained: isDurable ? session.retained?.positions : undefined,
     backlog,
     inFlight
   }
 }
 
-function storedPositionOf({ source, offset, message, qos }: Delivery<MqttSession>): StoredPosition {
-  return source === null ? [message?.topic ?? '', -1, qos] : [source.key, offset, qos]
+function storedPositionOf({
+  source,
+  offset,
+  topic = '',
+  qos
+}: Delivery<MqttSession>): StoredPosition {
+  return source === null ? [topic, -1, qos] : [source.key, offset, qos]
 }

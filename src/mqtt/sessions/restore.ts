@@ -1,5 +1,6 @@
 import type { GatewayStorages } from '../../gateway/index.ts'
 import type { ReadTopics } from '../delivery/readTopics.ts'
+import { RetainedScans } from '../delivery/retainedScans.ts'
 import type { Router } from '../delivery/router.ts'
 import type { Source } from '../delivery/source.ts'
 import type { Subscription } from '../delivery/subscription.ts'
@@ -27,7 +28,7 @@ export function sourcesOf(
 }
 
 /**
- * Resumes a stored session on this gateway. In queues that the session does not know, it starts
+ * Resumes a stored session on this `gateway`. In queues that the session does not know, it starts
  * with the messages stored since `sinceMs` (wall clock). Its state in queues that this gateway does
  * not know is kept in `session.parked`, and the session is added to `waiting`.
  */
@@ -35,7 +36,7 @@ export async function restore(
   { readTopics, router, storages }: RestoreHost,
   session: MqttSession,
   record: SessionRecord,
-  sinceMs: number,
+  { sinceMs, gateway }: { readonly sinceMs: number; readonly gateway: string },
   waiting: Set<MqttSession>
 ): Promise<void> {
   const own = record.subscriptions.filter(({ share }) => share === null)
@@ -48,7 +49,8 @@ export async function restore(
   }
   for (const subscription of record.subscriptions)
     session.subscriptions.set(textOf(subscription), subscription)
-  for (const storage of storages.all()) {
+  const { evicted, retained = [] } = record
+  for (const storage of evicted?.hasReceived === false ? [] : storages.all()) {
     const marks = await storage.read(RECEIVED_SPACE, session.clientId)
     if (marks === undefined) continue
     for (const id of readIds(marks)) session.received.set(id, { storage, isStored: true })
@@ -91,7 +93,14 @@ export async function restore(
   }
   session.parked = parked.isEmpty ? null : parked
   if (!parked.isEmpty) waiting.add(session)
-  for (const [source, offset] of offsets) source.continueAt(session, offset, false)
+  if (retained.length > 0) session.retained = new RetainedScans(session, readTopics, retained)
+  const isQuiet =
+    evicted?.gateway === gateway &&
+    own.every(({ filter }) => readTopics.isQuiet(filter, evicted.sequence))
+  for (const [source, offset] of offsets) {
+    const hasMissedNothing = isQuiet && source.key in record.late && offset <= source.position
+    if (!hasMissedNothing) source.continueAt(session, offset, false)
+  }
   for (const subscription of own) router.add(session, subscription)
   session.restored = null
   session.changed()

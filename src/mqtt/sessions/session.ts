@@ -4,6 +4,7 @@ import type { GatewayEvent } from '../../protocol/index.ts'
 import type { Account } from '../account.ts'
 import { matches } from '../delivery/levelTree.ts'
 import { type Grant, type Link, Outbox } from '../delivery/outbox.ts'
+import type { RetainedScans } from '../delivery/retainedScans.ts'
 import type { Source } from '../delivery/source.ts'
 import { joinGrants, type Subscription } from '../delivery/subscription.ts'
 import type { MqttMessage } from '../packets/message.ts'
@@ -13,6 +14,16 @@ import type { Will } from './will.ts'
 
 /** Session Expiry Interval that means "never". */
 export const NEVER_SECONDS = 0xffff_ffff
+
+/** The session that a client requests in CONNECT. */
+export interface SessionRequest {
+  readonly clientId: string
+  readonly account: Account
+  readonly address: string
+  readonly clean: boolean
+  readonly expirySeconds: number
+  readonly will: Will | null
+}
 
 /** A QoS 2 message from the client. */
 export interface Received {
@@ -40,6 +51,8 @@ export interface SessionHost {
   linked(session: MqttSession): void
   /** Resolves to whether the client may read a RocketMQ topic. */
   mayRead(session: MqttSession, rocketTopic: string): Promise<boolean>
+  /** See `OutboxHost`. */
+  readRetained(topic: string): Promise<MqttMessage | null>
 }
 
 /** A client's state, which outlives its connections if the client requests that. */
@@ -72,6 +85,8 @@ export class MqttSession {
   restored: SessionRecord | null = null
   /** Stored state for queues that this gateway does not read yet; null if there is none. */
   parked: ParkedState<MqttSession> | null = null
+  /** null until a subscription needs retained messages. */
+  retained: RetainedScans | null = null
   #outbox: Outbox<MqttSession> | null = null
 
   constructor(clientId: string, host: SessionHost) {
@@ -108,6 +123,7 @@ export class MqttSession {
     this.account = account
     this.leftMs = null
     this.#outbox?.attach(link)
+    this.retained?.pump()
     this.#host.linked(this)
   }
 
@@ -116,11 +132,13 @@ export class MqttSession {
     this.account = null
     this.leftMs = nowMs
     this.#outbox?.detach()
+    this.retained?.detach()
     this.#host.linked(this)
   }
 
-  /** Returns false if the outbox is full. */
+  /** Returns false if the message has to be offered again after `onCapacity`. */
   offer(source: Source<MqttSession>, offset: number, message: MqttMessage, grant: Grant): boolean {
+    if (this.retained?.delays(source.queue.brokerName, message.topic)) return false
     return this.outbox.offer(source, offset, message, grant)
   }
 
@@ -142,6 +160,14 @@ export class MqttSession {
 
   mayRead(rocketTopic: string): Promise<boolean> {
     return this.#host.mayRead(this, rocketTopic)
+  }
+
+  readRetained(topic: string): Promise<MqttMessage | null> {
+    return this.#host.readRetained(topic)
+  }
+
+  onIdle(): void {
+    this.retained?.pump()
   }
 
   changed(): void {

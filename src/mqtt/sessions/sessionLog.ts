@@ -6,7 +6,7 @@ import { recordOf } from './recordOf.ts'
 import { sourcesOf } from './restore.ts'
 import type { MqttSession } from './session.ts'
 import { SessionQuota } from './sessionQuota.ts'
-import type { SessionRecord } from './sessionRecord.ts'
+import type { Eviction, SessionRecord } from './sessionRecord.ts'
 
 const SESSIONS_SPACE = `${GATEWAY_SPACE}sessions`
 
@@ -16,6 +16,8 @@ export interface SessionLogHost {
   readonly gateways: Peers
   /** Called when another gateway has taken over the session. */
   lost(session: MqttSession): void
+  /** Called when a session is stored without an owner, with `length` bytes. */
+  released(clientId: string, record: SessionRecord, length: number): void
   /** The session is too large for the log, and ends. */
   tooLarge(session: MqttSession): void
 }
@@ -23,6 +25,8 @@ export interface SessionLogHost {
 export interface StoredSession {
   readonly version: string
   readonly record: SessionRecord
+  /** Size of the value, bytes. */
+  readonly length: number
 }
 
 /** Stores sessions in the log. Every change increments a session's version. */
@@ -43,13 +47,10 @@ export class SessionLog {
     return parse(await this.#host.storages.home.read(SESSIONS_SPACE, clientId))
   }
 
-  /** Resolves to the ids of the clients whose sessions a gateway has. */
-  async clientsOf(gateway: string): Promise<readonly string[]> {
-    const clientIds: string[] = []
-    await this.#host.storages.home.readAll(SESSIONS_SPACE, (clientId, value) => {
-      if (parse(value)?.record.owner === gateway) clientIds.push(clientId)
-    })
-    return clientIds
+  /** Reads all sessions, some more than once if the leader changes. */
+  async *pages(pageBytes: number): AsyncGenerator<(readonly [clientId: string, StoredSession])[]> {
+    for await (const values of this.#host.storages.home.pages(SESSIONS_SPACE, pageBytes))
+      yield values.map(({ key, value }) => [key, parse(value)!] as const)
   }
 
   /** Stores a session. Resolves when its current state is in the log. */
@@ -94,9 +95,9 @@ export class SessionLog {
    * Stores a session for the gateway that takes it over. Later saves are ignored, because they
    * would make this gateway the owner again although it no longer delivers anything.
    */
-  async release(session: MqttSession): Promise<void> {
+  async release(session: MqttSession, evicted?: Eviction): Promise<void> {
     this.#released.add(session)
-    if ((await this.put(session, '')) !== null) await this.releaseStored(session.clientId)
+    if ((await this.put(session, '', evicted)) !== null) await this.releaseStored(session.clientId)
   }
 
   /**
@@ -108,7 +109,8 @@ export class SessionLog {
     if (stored?.record.owner !== this.#host.gateways.id) return
     const { version, record } = stored
     // The record is older than this release, so all of a queue that it does not know may be new.
-    const released = { ...record, owner: '', sinceMs: record.sinceMs ?? record.leftMs ?? 0 }
+    const sinceMs = record.sinceMs ?? record.leftMs ?? 0
+    const released = { ...record, owner: '', sinceMs, evicted: undefined }
     const value = `${this.#versionAfter(version)} ${JSON.stringify(released)}`
     const change = { space: SESSIONS_SPACE, key: clientId, version, value, account: record.user }
     await this.#host.storages.home.change(change)
@@ -120,12 +122,13 @@ export class SessionLog {
    */
   async put(
     session: MqttSession,
-    owner = this.#host.gateways.id
+    owner = this.#host.gateways.id,
+    evicted?: Eviction
   ): Promise<{ readonly present: StoredSession | null } | null> {
     const { gateways, readTopics, storages } = this.#host
     const record = recordOf(
       session,
-      { owner, round: gateways.round },
+      { owner, round: gateways.round, evicted },
       sourcesOf(readTopics, session)
     )
     const { version, user: account, event } = session
@@ -142,7 +145,13 @@ export class SessionLog {
         account,
         event
       })
-      const conflict = await this.quota.count(session, key.length + value.length, storing)
+      const length = Buffer.byteLength(value)
+      const conflict = await this.quota.count(session, Buffer.byteLength(key) + length, storing)
+      if (conflict === null && owner === '') {
+        this.quota.remove(session)
+        this.quota.released.add(record, length)
+        this.#host.released(key, record, length)
+      }
       if (conflict === null) return null
       this.quota.remove(session)
       return { present: parse(conflict.value) }
@@ -170,8 +179,13 @@ export class SessionLog {
   async remove(session: MqttSession): Promise<void> {
     await this.#saving.get(session)?.running
     const { clientId: key, version, user: account, event } = session
-    await this.#host.storages.home.change({ space: SESSIONS_SPACE, key, version, account, event })
-    if (session.received.size > 0) this.clearReceived(session)
+    const removal = { space: SESSIONS_SPACE, key, version, account, event }
+    const conflict = await this.#host.storages.home.change(removal)
+    this.quota.remove(session)
+    // The markers of a session that was never resumed here are unknown.
+    const { restored, isDurable } = session
+    const isUnknown = restored !== null && isDurable && restored.evicted?.hasReceived !== false
+    if (session.received.size > 0 || (isUnknown && conflict === null)) this.clearReceived(session)
   }
 
   /**
@@ -189,6 +203,7 @@ function parse(value: string | undefined): StoredSession | null {
   const end = value.indexOf(' ')
   return {
     version: value.slice(0, end),
+    length: Buffer.byteLength(value),
     record: JSON.parse(value.slice(end + 1)) as SessionRecord
   }
 }

@@ -1,12 +1,38 @@
 import type { GatewayStorage } from '../../gateway/index.ts'
 import type { MqttSession } from './session.ts'
+import type { SessionRecord } from './sessionRecord.ts'
+
+const OWNERS_MAX = 4_096
+
+/** Bytes of sessions by owner. Small owners are dropped, because each device may be one. */
+export class LargestOwners {
+  #lengths = new Map<string, number>()
+
+  of(owner: string): number {
+    return this.#lengths.get(owner) ?? 0
+  }
+
+  /** Counts a session; a negative `length` removes it. */
+  add({ user, address = '' }: Pick<SessionRecord, 'user' | 'address'>, length: number): void {
+    const owner = user || address
+    this.#lengths.set(owner, Math.max(0, this.of(owner) + length))
+    if (this.#lengths.size <= OWNERS_MAX) return
+    this.#lengths = new Map(
+      [...this.#lengths].sort(([, a], [, b]) => b - a).slice(0, OWNERS_MAX / 2)
+    )
+  }
+}
 
 /**
  * Enforces fair use of the brokers' session storage: on each gateway, no owner may use more than is
  * still free. An owner is a user, or an address if there is no access control. Lengths are in
- * characters.
+ * bytes.
  */
 export class SessionQuota {
+  /** Sessions that no gateway owns. Changes by other gateways are missing until a recount. */
+  released = new LargestOwners()
+  /** Whether `released` has contributed much to an owner's usage. */
+  needsRecount: boolean = false
   readonly #home: Pick<GatewayStorage, 'freeLength'>
   readonly #sessions = new Map<MqttSession, { readonly owner: string; readonly length: number }>()
   readonly #byOwner = new Map<string, number>()
@@ -19,7 +45,10 @@ export class SessionQuota {
 
   /** Returns whether the owner may add a session, a will or a subscription. */
   admits(owner: string): boolean {
-    return (this.#byOwner.get(owner) ?? 0) + this.#pending < this.#home.freeLength
+    const released = this.released.of(owner)
+    // Recount early, so that an outdated number rejects nobody.
+    this.needsRecount ||= 2 * released > this.#home.freeLength
+    return (this.#byOwner.get(owner) ?? 0) + released + this.#pending < this.#home.freeLength
   }
 
   /** Returns the length with which a session was last stored. */

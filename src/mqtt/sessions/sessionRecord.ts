@@ -1,5 +1,6 @@
 import type { QoS } from 'mqtt-packet'
 import type { Positions } from '../../gateway/index.ts'
+import type { ScanPosition } from '../delivery/retainedScans.ts'
 import type { Subscription } from '../delivery/subscription.ts'
 import type { Will } from './will.ts'
 
@@ -8,10 +9,12 @@ export type StoredPosition = readonly [key: string, offset: number, qos: QoS]
 
 /** A session in the log. */
 export interface SessionRecord {
-  /** The gateway that serves the session; empty if it was released to another one. */
+  /** The gateway that serves the session; empty if it was released, so that any may take it. */
   readonly owner: string
   /** User who may continue it. */
   readonly user: string
+  /** Address that a released session without a user counts for. */
+  readonly address?: string | undefined
   readonly expirySeconds: number
   /** End of the last connection, ms since 1970; null while connected. */
   readonly leftMs: number | null
@@ -31,12 +34,24 @@ export interface SessionRecord {
    * checkpoints provide it.
    */
   readonly sinceMs?: number | undefined
+  /** Set if a gateway released the offline session to free memory. */
+  readonly evicted?: Eviction | undefined
+  /** Retained messages that new subscriptions have yet to receive. */
+  readonly retained?: readonly ScanPosition[] | undefined
   readonly backlog: readonly StoredPosition[]
   readonly inFlight: readonly (readonly [
     id: number,
     isReceived: boolean,
     position: StoredPosition
   ])[]
+}
+
+export interface Eviction {
+  readonly gateway: string
+  /** Result of that gateway's `ReadTopics.watch`; 0 if the session lagged. */
+  readonly sequence: number
+  /** Whether the client has QoS 2 messages that it has not released. */
+  readonly hasReceived: boolean
 }
 
 interface StoredWill {

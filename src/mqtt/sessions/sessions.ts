@@ -1,52 +1,37 @@
-import type { IConnectPacket } from 'mqtt-packet'
-import { type Backend, pause, waitAtMost } from '../../client/parts.ts'
+import type { Backend } from '../../client/parts.ts'
 import { type GatewayStorages, Peers, type Positions } from '../../gateway/index.ts'
-import { backoffMs, KeyedMutex, type Timer } from '../../platform/index.ts'
+import { KeyedMutex, PeriodicTask, type Timer } from '../../platform/index.ts'
 import { GATEWAY_SPACE } from '../../protocol/index.ts'
 import type { Access } from '../access.ts'
-import type { Account } from '../account.ts'
 import type { ReadTopics } from '../delivery/readTopics.ts'
 import type { Router } from '../delivery/router.ts'
 import type { SharedSubscriptions } from '../delivery/sharedSubscriptions.ts'
 import type { Source } from '../delivery/source.ts'
 import type { Subscription } from '../delivery/subscription.ts'
 import { rocketTopicOf } from '../names.ts'
+import type { MqttMessage } from '../packets/message.ts'
+import { Reason } from '../packets/reasons.ts'
 import type { Publisher } from '../publisher.ts'
 import { eventOf } from './audit.ts'
+import { awaitRelease, evictionOf, withLastCheckpoint } from './handover.ts'
+import { ReleasedSessions, SWEEP_MS } from './releasedSessions.ts'
 import { restore, sourcesOf } from './restore.ts'
-import { MqttSession, NEVER_SECONDS, type SessionHost, type SessionLink } from './session.ts'
+import { MqttSession, type SessionHost, type SessionLink, type SessionRequest } from './session.ts'
 import { SessionLog, type StoredSession } from './sessionLog.ts'
+import { SessionMemory } from './sessionMemory.ts'
 import { type SessionRecord, willOfRecord } from './sessionRecord.ts'
-import { lengthOfWill, type Will } from './will.ts'
+import { lengthOfWill } from './will.ts'
 import { Wills } from './wills.ts'
 
-/** Time for another gateway to release a session, ms. */
-const RELEASE_WITHIN_MS = 1_500
-/**
- * The same including the time that reads take, ms. A CONNECT must get its response within ten
- * seconds.
- */
-const RELEASE_MAX_MS = 7_000
-/** The first and the longest interval at which this gateway polls for the release. */
-const RELEASE_POLL_MS = { first: 20, longest: 200 }
-/** Interval at which expired sessions and due wills are processed, ms. */
-const SWEEP_MS = 500
-/** Sessions of a dead gateway that are taken over at the same time. */
-const ADOPTIONS_MAX = 500
-/**
- * Time after which the next batch starts regardless, because some sessions may wait for a broker
- * group, ms.
- */
-const ADOPTIONS_WITHIN_MS = 10_000
+/** Sessions that resume in a new queue at the same time. */
+const RESUMES_MAX = 500
 /**
  * Number of changed sessions that are stored concurrently. A connecting client has to wait for
  * them.
  */
 const SAVES_MAX = 1_000
-/** Approximate characters of a stored session without subscriptions or a will. */
+/** Approximate bytes of a stored session without subscriptions or a will. */
 const SESSION_LENGTH = 256
-/** Number of backlog positions that all offline sessions share. */
-const OFFLINE_POSITIONS_MAX = 200_000
 
 export interface SessionsHost {
   readonly backend: Backend
@@ -62,34 +47,24 @@ export interface SessionsHost {
   requestRelease(clientId: string, owner: string): void
 }
 
-/** The session that a client requests in CONNECT. */
-export interface SessionRequest {
-  readonly clientId: string
-  readonly account: Account
-  readonly address: string
-  readonly clean: boolean
-  readonly expirySeconds: number
-  readonly will: Will | null
-}
-
-/** Returns the requested expiry. MQTT 3.1.1 has no expiry, only persistent and clean sessions. */
-export function expiryOf({ protocolVersion, clean, properties }: IConnectPacket): number {
-  if (protocolVersion === 5) return properties?.sessionExpiryInterval ?? 0
-  return clean === false ? NEVER_SECONDS : 0
+interface Opened {
+  readonly session: MqttSession
+  readonly isPresent: boolean
 }
 
 /**
- * The sessions that this gateway owns, connected or not. Each is stored in the log with the name of
- * its gateway. Only that gateway serves it, and another one that takes it over changes the name
- * first.
+ * The sessions that this gateway owns: the connected ones, and the last that went offline. Each is
+ * stored in the log with the name of its gateway. Only that gateway serves it, and another one that
+ * takes it over changes the name first.
  */
 export class Sessions implements SessionHost {
   readonly gateways: Peers
+  readonly memory: SessionMemory
   readonly #host: SessionsHost
   readonly #sessions = new Map<string, MqttSession>()
   /** Sessions that wait for queues, see `Parked`. */
   readonly #parked = new Set<MqttSession>()
-  /** Clients whose sessions moved to another gateway, with the checkpoint round of the move. */
+  /** Clients whose sessions were released or taken over, with the checkpoint round of that. */
   readonly #moved = new Map<string, number>()
   /** Serializes opening, ending and releasing a session, by client id. */
   readonly #mutex = new KeyedMutex()
@@ -97,6 +72,8 @@ export class Sessions implements SessionHost {
   #isClosed: boolean = false
   readonly #log: SessionLog
   readonly #wills: Wills
+  readonly #released: ReleasedSessions
+  readonly #evicting: PeriodicTask
 
   constructor(host: SessionsHost) {
     this.#host = host
@@ -105,7 +82,7 @@ export class Sessions implements SessionHost {
       backend: host.backend,
       storages: host.storages,
       checkpoint: () => this.#checkpoint(),
-      adopt: gateway => this.#adopt(gateway),
+      adopt: gateway => this.#released.scan(gateway),
       lost: () => {
         for (const session of [...this.#sessions.values()]) this.#dropTakenOver(session)
       }
@@ -118,6 +95,7 @@ export class Sessions implements SessionHost {
         this.#moved.set(session.clientId, this.gateways.round)
         this.#dropTakenOver(session)
       },
+      released: (clientId, record, length) => this.#released.watch(clientId, record, length),
       tooLarge: session => {
         const { clientId } = session
         host.backend.logger.error('LMQ6206: A session is too large for the log and was ended', {
@@ -126,14 +104,30 @@ export class Sessions implements SessionHost {
         this.#dropTakenOver(session)
       }
     })
-    this.#wills = new Wills(host.publisher, host.access, host.backend.platform.clock)
-    this.#sweeping = host.backend.platform.clock.every(SWEEP_MS, () => this.#sweep())
+    const { clock, memory } = host.backend.platform
+    this.#wills = new Wills(host.publisher, host.access, clock)
+    this.#released = new ReleasedSessions({
+      ...host,
+      log: this.#log,
+      settle: (clientId, owner) => this.#mutex.run(clientId, () => this.#settle(clientId, owner))
+    })
+    this.memory = new SessionMemory(memory.shares.state)
+    memory.shares.state.track(() => this.#released.bytes + host.readTopics.bytes)
+    this.#evicting = new PeriodicTask(clock, () => this.#evictSurplus())
+    this.#sweeping = clock.every(SWEEP_MS, () => this.#sweep())
+  }
+
+  /** Resolves when the other gateways know this one. */
+  async start(): Promise<void> {
+    await this.gateways.start()
+    if (!this.#isClosed) this.#released.start()
   }
 
   /** Stores all sessions. Other gateways handle their connections from now on. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#sweeping.cancel()
+    this.#released.close()
     await this.#mutex.settled()
     // Sessions that have ended meanwhile leave wills and markers to be written.
     await this.#wills.sent()
@@ -144,17 +138,13 @@ export class Sessions implements SessionHost {
     for (const session of this.#sessions.values()) session.detach(this.#nowMs())
   }
 
-  get size(): number {
-    return this.#sessions.size
-  }
-
   /** Returns whether a client of this user is connected here with this id. */
   isConnected(clientId: string, user: string): boolean {
     return this.#sessions.get(clientId)?.account?.name === user
   }
 
   get offlinePositionsMax(): number {
-    return Math.floor(OFFLINE_POSITIONS_MAX / this.#sessions.size)
+    return this.memory.offlinePositionsMax
   }
 
   /**
@@ -179,7 +169,7 @@ export class Sessions implements SessionHost {
     return ((await this.#log.read(clientId))?.record.expirySeconds ?? 0) > 0
   }
 
-  /** Resolves to whether its user's quota allows a change that adds this many characters. */
+  /** Resolves to whether its user's quota allows a change that adds this many bytes. */
   async maySave(session: MqttSession, addedLength = 0): Promise<boolean> {
     const length = this.#log.quota.lengthOf(session) + addedLength
     return !session.isDurable || (await this.#host.storages.home.admits(session.user, length))
@@ -191,38 +181,38 @@ export class Sessions implements SessionHost {
   }
 
   /**
-   * Opens a client's session for a new connection. An older connection is closed. Resolves to false
-   * if the client id belongs to another user. Rejects while the gateway stops.
+   * Opens a client's session for a new connection. An older connection is closed. Resolves to the
+   * reason code for the CONNACK. Rejects while the gateway stops.
    */
   open(
     request: SessionRequest,
     connect: (session: MqttSession, isPresent: boolean) => SessionLink
-  ): Promise<boolean> {
+  ): Promise<Reason> {
     return this.#mutex.run(request.clientId, async () => {
       if (this.#isClosed) throw new Error('the gateway is stopping')
       const { access } = this.#host
       const present = this.#sessions.get(request.clientId)
       if (present !== undefined && !(await access.mayReplace(request.account, present.user)))
-        return false
-      let opened = present === undefined ? null : await this.#reopen(present, request)
+        return Reason.CLIENT_ID_INVALID
+      if (present !== undefined && !this.memory.reserve(present, request.will))
+        return Reason.QUOTA_EXCEEDED
+      let opened: Opened | Reason | null =
+        present === undefined ? null : await this.#reopen(present, request)
       // Another gateway may have taken the session over without this one having noticed.
       if (opened === null || this.#sessions.get(request.clientId) !== opened.session)
         opened = await this.#claim(request)
-      if (opened === null) return false
+      if (typeof opened === 'number') return opened
       const { session, isPresent } = opened
       const link = connect(session, isPresent)
       // The gateway may have started over meanwhile. The client would wait for messages forever.
       if (session.isOver) link.takenOver()
       else session.attach(link, request.account)
-      return true
+      return Reason.SUCCESS
     })
   }
 
   /** Continues a session that this gateway has, or replaces it. */
-  async #reopen(
-    present: MqttSession,
-    request: SessionRequest
-  ): Promise<{ session: MqttSession; isPresent: boolean }> {
+  async #reopen(present: MqttSession, request: SessionRequest): Promise<Opened> {
     const opened = this.#renewed(present, request)
     const { session } = opened
     session.event = eventOf(present, { ...request, user: request.account.name }, opened.isPresent)
@@ -231,14 +221,12 @@ export class Sessions implements SessionHost {
     session.expirySeconds = request.expirySeconds
     session.will = request.will
     session.leftMs = null
+    this.memory.recount(session)
     await this.save(session)
     return opened
   }
 
-  #renewed(
-    present: MqttSession,
-    request: SessionRequest
-  ): { session: MqttSession; isPresent: boolean } {
+  #renewed(present: MqttSession, request: SessionRequest): Opened {
     const isPresent = !request.clean && present.isDurable && present.user === request.account.name
     const { link } = present
     if (link !== null) {
@@ -255,12 +243,8 @@ export class Sessions implements SessionHost {
     return { session, isPresent }
   }
 
-  /**
-   * Takes a session from the log or puts a new one there. Resolves to null if it is another user's.
-   */
-  async #claim(
-    request: SessionRequest
-  ): Promise<{ session: MqttSession; isPresent: boolean } | null> {
+  /** Takes a session from the log or puts a new one there, or resolves to a rejection. */
+  async #claim(request: SessionRequest): Promise<Opened | Reason> {
     const { clientId } = request
     let stored: StoredSession | null = null
     for (;;) {
@@ -272,20 +256,29 @@ export class Sessions implements SessionHost {
       const continues =
         !request.clean &&
         stored?.record.user === session.user &&
-        !isExpired(stored.record, this.#nowMs())
+        !this.#released.isExpired(stored.record)
       const record = continues ? stored : null
-      session.restored = record === null ? null : this.#withLastCheckpoint(record.record)
+      session.restored =
+        record === null ? null : withLastCheckpoint(record.record, this.gateways, this.#nowMs())
       session.version = stored?.version ?? ''
       session.event = eventOf(stored?.record ?? null, session, continues)
+      if (!this.memory.reserve(session)) return Reason.QUOTA_EXCEEDED
       const conflict = await this.#log.put(session)
       if (conflict === null) {
         this.#sessions.set(clientId, session)
+        this.#released.unwatch(clientId)
+        if (stored?.record.owner === '') this.#log.quota.released.add(stored.record, -stored.length)
         if (stored !== null)
-          await this.#wills.publishStoredIfDue(stored.record, clientId, record === null)
+          await this.#wills.publishStoredIfDue(
+            stored.record,
+            clientId,
+            record === null || this.#released.isDue(stored.record)
+          )
         if (record !== null) await this.#restore(session, session.restored!)
         else if ((stored?.record.expirySeconds ?? 0) > 0) this.#log.clearReceived(session)
         return { session, isPresent: record !== null }
       }
+      this.memory.release(session)
       if (session.isOver) throw new Error('the session is too large')
       const { present } = conflict
       if (
@@ -293,42 +286,15 @@ export class Sessions implements SessionHost {
         this.#isInUse(present.record) &&
         !(await this.#host.access.mayReplace(request.account, present.record.user))
       )
-        return null
-      stored = present === null ? null : await this.#awaitRelease(clientId, present)
+        return Reason.CLIENT_ID_INVALID
+      const host = { ...this.#host, gateways: this.gateways, log: this.#log }
+      stored = present === null ? null : await awaitRelease(host, clientId, present)
     }
-  }
-
-  /** Waits until a live gateway has released the session. Returns the session as stored then. */
-  async #awaitRelease(clientId: string, present: StoredSession): Promise<StoredSession | null> {
-    let stored: StoredSession | null = present
-    const { backend, requestRelease } = this.#host
-    const { clock } = backend.platform
-    const { owner } = present.record
-    if (!this.gateways.isResponsive(owner)) return present
-    requestRelease(clientId, owner)
-    let polls = 0
-    const endMs = clock.monotonicMs() + RELEASE_MAX_MS
-    // Count the pauses rather than elapsed time, because a slow broker also delays the other
-    // gateway.
-    let pausedMs = 0
-    while (stored?.record.owner === owner && this.gateways.isResponsive(owner)) {
-      const pollMs = backoffMs(polls++, RELEASE_POLL_MS.first, RELEASE_POLL_MS.longest)
-      await pause(clock, pollMs)
-      pausedMs += pollMs
-      stored = await this.#log.read(clientId)
-      const isLate = pausedMs >= RELEASE_WITHIN_MS || clock.monotonicMs() >= endMs
-      if (isLate && stored?.record.owner === owner) this.gateways.markUnresponsive(owner)
-    }
-    if (stored === null) return null
-    // Another user may have started a session there meanwhile, or a third gateway may have taken it
-    // over. Returning the stale version makes the caller retry.
-    const isMoved = stored.record.owner !== '' && stored.record.owner !== owner
-    return isMoved || stored.record.user !== present.record.user ? present : stored
   }
 
   #isInUse(record: SessionRecord): boolean {
     const isConnected = record.leftMs === null && this.gateways.isAlive(record.owner)
-    return isConnected || !isExpired(record, this.#nowMs())
+    return isConnected || !this.#released.isExpired(record)
   }
 
   /** Releases a session, because its client has connected to a gateway other than `owner`. */
@@ -370,6 +336,7 @@ export class Sessions implements SessionHost {
     this.#wills.publishIfDue(session, !session.isDurable, true)
     if (session.isDurable) session.isChanged = true
     else this.#end(session)
+    void this.#evicting.run()
   }
 
   save(session: MqttSession): Promise<void> {
@@ -378,6 +345,7 @@ export class Sessions implements SessionHost {
 
   linked(session: MqttSession): void {
     const { sharedSubscriptions } = this.#host
+    this.memory.setOffline(session, session.link === null)
     for (const subscription of session.subscriptions.values()) {
       if (subscription.share === null) continue
       if (session.link === null) sharedSubscriptions.leave(session, subscription)
@@ -400,6 +368,10 @@ export class Sessions implements SessionHost {
     return this.#host.access.check(session, rocketTopic)
   }
 
+  async readRetained(topic: string): Promise<MqttMessage | null> {
+    return (await this.#host.readTopics.retainedOf(topic)[0]?.get(topic)) ?? null
+  }
+
   onCapacity(session: MqttSession): void {
     for (const source of sourcesOf(this.#host.readTopics, session)) source.resume(session)
   }
@@ -420,27 +392,19 @@ export class Sessions implements SessionHost {
       this.#parked.delete(session)
     }
     const waiting = [...this.#parked].filter(({ parked }) => parked?.waitsFor(topic))
-    for (let at = 0; at < waiting.length; at += ADOPTIONS_MAX)
-      await Promise.all(waiting.slice(at, at + ADOPTIONS_MAX).map(resume))
-  }
-
-  /** Returns a session of another gateway, updated with that gateway's last checkpoint. */
-  #withLastCheckpoint(record: SessionRecord): SessionRecord {
-    const { owner, round, positions, late } = record
-    const newer = this.gateways.positionsOf(owner, round)
-    // Its former gateway knew all queues of that time.
-    const sinceMs = record.sinceMs ?? this.gateways.timeOf(owner) ?? record.leftMs ?? this.#nowMs()
-    // Give the session a position of its own in every queue: this gateway may be further ahead.
-    return { ...record, sinceMs, positions: {}, late: { ...positions, ...newer, ...late } }
+    for (let at = 0; at < waiting.length; at += RESUMES_MAX)
+      await Promise.all(waiting.slice(at, at + RESUMES_MAX).map(resume))
   }
 
   /** If it fails, the log keeps the session, and the client's next connection tries again. */
   async #restore(session: MqttSession, record: SessionRecord): Promise<void> {
     try {
-      await restore(this.#host, session, record, record.sinceMs ?? this.#nowMs(), this.#parked)
+      const start = { sinceMs: record.sinceMs ?? this.#nowMs(), gateway: this.gateways.id }
+      await restore(this.#host, session, record, start, this.#parked)
     } catch (error) {
       if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
       this.#log.quota.remove(session)
+      this.memory.release(session)
       throw error
     }
   }
@@ -465,6 +429,7 @@ export class Sessions implements SessionHost {
     session.isOver = true
     this.#parked.delete(session)
     this.#log.quota.remove(session)
+    this.memory.release(session)
     if (this.#sessions.get(session.clientId) === session) this.#sessions.delete(session.clientId)
     for (const source of sourcesOf(this.#host.readTopics, session)) source.removeReader(session)
     for (const { filter, share } of session.subscriptions.values()) {
@@ -476,20 +441,41 @@ export class Sessions implements SessionHost {
   }
 
   #sweep(): void {
-    const nowMs = this.#nowMs()
     for (const session of this.#sessions.values()) {
-      if (session.leftMs === null) continue
-      const goneSeconds = (nowMs - session.leftMs) / 1_000
-      // The limit may have been lowered to free up space.
-      const expirySeconds = Math.min(session.expirySeconds, this.#host.expiryMaxSeconds)
-      if (expirySeconds !== NEVER_SECONDS && goneSeconds >= expirySeconds) {
+      if (session.leftMs === null || !this.#released.isDue(session)) continue
+      if (this.#released.isExpired(session)) {
         session.event = 'EXPIRE_SESSION'
         this.#end(session)
-      } else if (session.will !== null && goneSeconds >= session.will.delaySeconds) {
+      } else {
         this.#wills.publishIfDue(session, true, false)
         session.isChanged = true
       }
     }
+    void this.#evicting.run()
+  }
+
+  async #evictSurplus(): Promise<void> {
+    // The next gateway must know of all that was received.
+    const isIdle = ({ clientId, received }: MqttSession): boolean =>
+      this.#mutex.pending(clientId) === 0 && [...received.values()].every(each => each.isStored)
+    while (!this.#isClosed) {
+      const surplus = this.memory.surplus(isIdle)
+      if (surplus.length === 0) return
+      await Promise.all(
+        surplus.map(each => this.#mutex.run(each.clientId, () => this.#evict(each)))
+      )
+    }
+  }
+
+  /** Leaves an offline session in the log only, from which any gateway can resume it. */
+  async #evict(session: MqttSession): Promise<void> {
+    if (session.isOver) return
+    const evicted = evictionOf(session, this.#host.readTopics, this.gateways.id)
+    // The record is complete before the first await.
+    const released = this.#log.release(session, evicted)
+    this.#remove(session)
+    await released
+    this.#moved.set(session.clientId, this.gateways.round)
   }
 
   /**
@@ -521,44 +507,32 @@ export class Sessions implements SessionHost {
     return positions
   }
 
-  async #adopt(gateway: string): Promise<void> {
-    const clientIds = await this.#log.clientsOf(gateway)
-    const batches: Promise<unknown>[] = []
-    for (let at = 0; at < clientIds.length; at += ADOPTIONS_MAX) {
-      const some = clientIds.slice(at, at + ADOPTIONS_MAX)
-      batches.push(Promise.all(some.map(clientId => this.#adoptOne(clientId, gateway))))
-      await waitAtMost(this.#host.backend.platform.clock, ADOPTIONS_WITHIN_MS, batches.at(-1)!)
-    }
-    await Promise.all(batches)
-  }
-
-  #adoptOne(clientId: string, gateway: string): Promise<void> {
-    return this.#mutex.run(clientId, async () => {
-      const stored = await this.#log.read(clientId)
-      if (stored?.record.owner !== gateway || this.#sessions.has(clientId)) return
-      const { record, version } = stored
-      const session = new MqttSession(clientId, this)
-      session.version = version
-      session.user = record.user
-      session.expirySeconds = record.expirySeconds
-      session.will = willOfRecord(record)
-      session.leftMs = record.leftMs ?? this.#nowMs()
-      session.restored = this.#withLastCheckpoint(record)
+  /** See `ReleasedHost.settle`. The session is not resumed, and leaves nothing in memory. */
+  async #settle(clientId: string, owner: string): Promise<void> {
+    const stored = await this.#log.read(clientId)
+    if (stored?.record.owner !== owner || this.#sessions.has(clientId)) return
+    const { record, version, length } = stored
+    const session = new MqttSession(clientId, this)
+    session.version = version
+    session.user = record.user
+    session.expirySeconds = record.expirySeconds
+    session.will = willOfRecord(record)
+    session.leftMs = record.leftMs ?? this.#nowMs()
+    session.restored = withLastCheckpoint(record, this.gateways, this.#nowMs())
+    const isExpired = this.#released.isExpired(session)
+    const isDue = isExpired || this.#released.isDue(session)
+    if (owner === '' && !isDue) return this.#released.watch(clientId, record, length)
+    if (owner === '') this.#log.quota.released.add(record, -length)
+    if (isDue && session.will !== null) {
+      // Only the gateway that owns a session may publish its will.
       if ((await this.#log.put(session)) !== null) return
-      this.#sessions.set(clientId, session)
-      this.#wills.publishIfDue(session, !session.isDurable, record.leftMs === null)
-      if (session.isDurable) await this.#restore(session, session.restored)
-      else this.#end(session)
-    })
+      this.#wills.publishIfDue(session, true, false)
+    }
+    if (isExpired && session.isDurable) session.event = 'EXPIRE_SESSION'
+    await (isExpired ? this.#log.remove(session) : this.#log.release(session))
   }
 
   #nowMs(): number {
     return Math.round(this.#host.backend.platform.clock.wallMs())
   }
-}
-
-function isExpired({ expirySeconds, leftMs }: SessionRecord, nowMs: number): boolean {
-  if (expirySeconds === 0) return true
-  if (leftMs === null || expirySeconds === NEVER_SECONDS) return false
-  return nowMs - leftMs >= expirySeconds * 1_000
 }

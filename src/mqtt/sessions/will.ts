@@ -26,9 +26,9 @@ export function willOf({ will }: IConnectPacket, claimant: ClientCredentials | n
   }
 }
 
-/** Returns the approximate characters that a will adds to its stored session. */
+/** Returns the approximate bytes that a will adds to its stored session. */
 export function lengthOfWill(will: Will | null): number {
   if (will === null) return 0
   const { topic, properties, payload } = will.publication
-  return topic.length + JSON.stringify(properties).length + payload.length
+  return Buffer.byteLength(topic + JSON.stringify(properties)) + payload.length
 }

@@ -1,0 +1,209 @@
+// tier: default
+/** Retained messages and offline sessions are in the brokers' state database, not in a heap. */
+import t, { type Test } from 'tap'
+import { GatewayStorages } from '../../src/gateway/index.ts'
+import { Source } from '../../src/mqtt/delivery/source.ts'
+import { Reason } from '../../src/mqtt/packets/reasons.ts'
+import { Retained } from '../../src/mqtt/retained.ts'
+import { ReleasedSessions } from '../../src/mqtt/sessions/releasedSessions.ts'
+import { MqttSession } from '../../src/mqtt/sessions/session.ts'
+import { SessionMemory } from '../../src/mqtt/sessions/sessionMemory.ts'
+import type { SessionRecord } from '../../src/mqtt/sessions/sessionRecord.ts'
+import { MemoryBudget } from '../../src/platform/index.ts'
+import { eventually, until } from '../broker/helpers.ts'
+import { backendOf, startCluster } from '../client/cluster.ts'
+import { platform } from '../helpers/platform.ts'
+import { MqttClient, startGateway } from './mqttClient.ts'
+
+const cluster = await startCluster(t, 1)
+await cluster.settled()
+const storages = await GatewayStorages.open(backendOf(t, cluster), 'MQTT_GATEWAY')
+const MEMORY_BYTES = 16 * 1024 * 1024
+
+/** Starts a gateway with little memory, whose time of day the test can advance. */
+async function smallGateway(t: Test) {
+  const time = { aheadMs: 0 }
+  const clock = { ...platform.clock, wallMs: () => platform.clock.wallMs() + time.aheadMs }
+  const host = { ...platform.host, memoryBytes: () => MEMORY_BYTES }
+  const gateway = await startGateway(t, cluster.nameServer, {}, { ...platform, clock, host })
+  const client = async (request: Parameters<MqttClient['connect']>[0]) => {
+    const each = new MqttClient(t, gateway.port)
+    return Object.assign(each, { connack: await each.connect(request) })
+  }
+  return { gateway, time, client }
+}
+
+function lasting(clientId: string, more = {}) {
+  return { clientId, clean: false, properties: { sessionExpiryInterval: 1_000, ...more } }
+}
+
+/** Returns filters that take this part of the share `state`, at about 30 KB each. */
+function deepFilters(topic: string, part: number): string[] {
+  const { limitBytes } = new MemoryBudget('gateway', MEMORY_BYTES).shares.state
+  const length = Math.ceil((limitBytes * part) / 30_000)
+  return Array.from({ length }, (_, i) => `${topic}/${i}${'/x'.repeat(120)}`)
+}
+
+async function stored(clientId: string): Promise<SessionRecord | undefined> {
+  const value = await storages.home.read('gateway:sessions', clientId)
+  return value === undefined ? undefined : JSON.parse(value.slice(value.indexOf(' ')))
+}
+
+/** Disconnects a session that is too large to stay in memory. */
+async function evict(client: MqttClient, clientId: string, topic: string): Promise<void> {
+  await client.subscribe(...deepFilters(topic, 1 / 8))
+  client.drop()
+  await eventually(async () => (await stored(clientId))?.owner === '')
+}
+
+t.test(
+  'retained messages are read as a client takes them, on any gateway, before newer ones',
+  async t => {
+    await cluster.topic('Paged', 1)
+    const [first, second] = await Promise.all([smallGateway(t), smallGateway(t)])
+    const camera = await first.client({ clientId: 'camera' })
+    const topics = Array.from({ length: 30 }, (_, i) => `Paged/车间/${10 + i}`)
+    const sizeOf = (at: number): number => (at % 10 === 4 ? 50_000 : 4_000)
+    await Promise.all(
+      topics.map((topic, at) => camera.publish(topic, Buffer.alloc(sizeOf(at)), { retain: true }))
+    )
+    await cluster.leader().store.checkpoint()
+    const pages = t.capture(Retained.prototype, 'find', Retained.prototype.find)
+    const request = lasting('viewer', { receiveMaximum: 1 })
+    const before = await first.client(request)
+    await before.subscribe('Paged/+/#')
+    await before.next('publish')
+    await camera.publish(topics.at(-1)!, 'newer')
+    t.equal(pages().length, 1)
+    const after = await second.client(request)
+    const got: unknown[] = []
+    while (got.length <= topics.length) {
+      const { topic, payload, retain } = await after.message()
+      got.push([topic, payload.length, retain])
+    }
+    t.strictSame(got, [
+      ...topics.map((topic, at) => [topic, sizeOf(at), true]),
+      [topics.at(-1), 5, false]
+    ])
+  }
+)
+
+t.test('only retained messages that have expired are removed', async t => {
+  const device = await (await smallGateway(t)).client({ clientId: 'expiring' })
+  for (const messageExpiryInterval of [100, 10_000])
+    await device.publish(`Old/${messageExpiryInterval}`, 'x', {
+      retain: true,
+      properties: { messageExpiryInterval }
+    })
+  await device.publish('Old/never', 'x', { retain: true })
+  const { brokerName } = storages.home
+  const retained = new Retained('Old', storages)
+  await retained.open(brokerName)
+  const leftAfter = async (seconds: number): Promise<string[]> => {
+    await retained.removeExpired(brokerName, Date.now() + seconds * 1_000)
+    return (await retained.find(brokerName, '#', undefined)).values.map(({ key }) => key)
+  }
+  t.strictSame(await leftAfter(200), ['Old/10000', 'Old/never'])
+  t.strictSame(await leftAfter(20_000), ['Old/never'])
+})
+
+t.test('a truncated response loses no key that waits between two reads of a large one', async t => {
+  const space = 'gateway:retained:Large'
+  await storages.home.change({ space, key: 'a', value: 'x'.repeat(2_200_000), account: '' })
+  await storages.home.change({ space, key: 'b', value: 'x', account: '' })
+  const values = await Promise.all(['a', 'b', 'a'].map(key => storages.home.read(space, key)))
+  t.strictSame(
+    values.map(value => value?.length),
+    [2_200_000, 1, 2_200_000]
+  )
+})
+
+t.test(
+  "an evicted session gets its messages, and reads no other device's if it has none",
+  async t => {
+    await cluster.topic('Fleet', 1)
+    const { client } = await smallGateway(t)
+    for (const name of ['idle', 'busy']) {
+      const device = await client(lasting(name))
+      await device.subscribe(`Fleet/${name}/#`)
+      await evict(device, name, 'Fleet')
+    }
+    const control = await client({ clientId: 'control' })
+    await control.subscribe('Fleet/#')
+    await control.publish('Fleet/busy/task', 'missed')
+    await control.message()
+    const reads = t.capture(Source.prototype, 'readPast', Source.prototype.readPast)
+    const idle = await client(lasting('idle'))
+    await control.publish('Fleet/idle', 'new')
+    t.equal((await idle.message()).text, 'new')
+    t.equal(reads().length, 0)
+    t.equal((await (await client(lasting('busy'))).message()).text, 'missed')
+  }
+)
+
+for (const isReplaced of [false, true])
+  t.test(
+    `an evicted session sends its will and expires${isReplaced ? ' without its gateway' : ''}`,
+    async t => {
+      await cluster.topic('Wills', 1)
+      const first = await smallGateway(t)
+      const { time, client } = isReplaced ? await smallGateway(t) : first
+      const watcher = await client({ clientId: 'watcher' })
+      await watcher.subscribe('Wills/gone')
+      const will = {
+        topic: 'Wills/gone',
+        payload: Buffer.from('bye'),
+        properties: { willDelayInterval: 500 }
+      }
+      await evict(await first.client({ ...lasting('gone'), will }), 'gone', 'Wills')
+      if (isReplaced) await first.gateway.stop()
+      t.ok((await stored('gone'))?.will)
+      time.aheadMs = 500_000
+      t.equal((await watcher.message()).text, 'bye')
+      await eventually(async () => (await stored('gone'))?.will === null)
+      time.aheadMs = 1_000_000
+      await eventually(async () => (await stored('gone')) === undefined)
+    }
+  )
+
+t.test('sessions expire although their deadlines do not fit into memory', async t => {
+  const record = { owner: '', user: '', expirySeconds: 500, leftMs: Date.now(), will: null }
+  const value = `1 ${JSON.stringify(record)}`
+  const keys = Array.from({ length: 200 }, (_, i) => String(i).padEnd(1_000, 'x'))
+  await Promise.all(
+    keys.map(key => storages.home.change({ space: 'gateway:sessions', key, value, account: '' }))
+  )
+  const { prototype } = ReleasedSessions
+  const watched = t.capture(prototype, 'watch', prototype.watch)
+  const { time } = await smallGateway(t)
+  await until(() => watched.calls.length >= keys.length)
+  time.aheadMs = 500_000
+  await t.resolves(eventually(async () => !(await Promise.all(keys.map(stored))).some(Boolean)))
+})
+
+t.test('subscriptions and sessions that do not fit are rejected until others leave', async t => {
+  const { client } = await smallGateway(t)
+  await evict(await client(lasting('large')), 'large', 'Fleet')
+  const greedy = await client({ clientId: 'greedy' })
+  const granted = await greedy.subscribe(...deepFilters('Fleet', 1))
+  t.strictSame([granted[0], granted.at(-1)], [1, Reason.QUOTA_EXCEEDED])
+  t.equal((await client(lasting('large'))).connack.reasonCode, Reason.QUOTA_EXCEEDED)
+  await client({ clientId: 'greedy' })
+  t.match((await client(lasting('large'))).connack, { reasonCode: 0, sessionPresent: true })
+})
+
+t.test("one user's sessions leave memory for others, and return all of theirs", async t => {
+  const { state } = new MemoryBudget('gateway', MEMORY_BYTES).shares
+  const memory = new SessionMemory(state)
+  const sessions: MqttSession[] = []
+  const admits = (user: string): boolean => {
+    sessions.push(Object.assign(new MqttSession('device', {} as never), { user }))
+    return memory.reserve(sessions.at(-1)!)
+  }
+  while (admits('alice')) memory.grow(sessions.at(-1)!, 10_000)
+  t.ok(admits('bob'))
+  for (const session of sessions) memory.release(session)
+  t.equal(state.usedBytes, 0)
+})
+
+t.teardown(() => storages.close())
