@@ -10,6 +10,7 @@ import { MqttSession } from '../../src/mqtt/sessions/session.ts'
 import { SessionMemory } from '../../src/mqtt/sessions/sessionMemory.ts'
 import type { SessionRecord } from '../../src/mqtt/sessions/sessionRecord.ts'
 import { MemoryBudget } from '../../src/platform/index.ts'
+import { DiskValues } from '../../src/store/values/diskValues.ts'
 import { eventually, until } from '../broker/helpers.ts'
 import { backendOf, startCluster } from '../client/cluster.ts'
 import { platform } from '../helpers/platform.ts'
@@ -204,6 +205,28 @@ t.test("one user's sessions leave memory for others, and return all of theirs", 
   t.ok(admits('bob'))
   for (const session of sessions) memory.release(session)
   t.equal(state.usedBytes, 0)
+})
+
+t.test('a broker writes values before they exceed their part of its memory', async t => {
+  const limitBytes = 400_000
+  const { attach, put } = DiskValues.prototype
+  t.capture(DiskValues.prototype, 'attach', function (this: DiskValues, state) {
+    attach.call(this, state, limitBytes)
+  })
+  let peakBytes = 0
+  t.capture(DiskValues.prototype, 'put', function (this: DiskValues, ...change) {
+    put.apply(this, change)
+    peakBytes = Math.max(peakBytes, this.unwrittenBytes)
+  })
+  const { term, store } = await (await startCluster(t, 1)).settled()
+  const change = {
+    type: 'putValue',
+    room: 'gateway:retained:T',
+    value: 'x'.repeat(300_000)
+  } as const
+  for (let i = 0; i < 10; i++) await term.execute({ ...change, key: String(i) })
+  t.equal(store.tables.diskValues.retainedUsage.total, 3_000_010)
+  t.ok(peakBytes < 2 * limitBytes, `${peakBytes} bytes`)
 })
 
 t.teardown(() => storages.close())

@@ -53,6 +53,13 @@ t.test('a dump of several blocks is loaded in batches, of which the last is sync
   t.ok(records.every(({ value }, at) => value.equals(values[at + 1]!)))
 })
 
+t.test('large records are not collected in one batch', async t => {
+  const { disk } = await dumped({}, [1_200_000, 1_200_000])
+  const state = new MemoryState()
+  await loadState(disk, state, INSTALL, 'boot')
+  t.equal(state.writes, 3)
+})
+
 t.test('a damaged dump is rejected before any of it counts', async t => {
   for (const [at, value, error] of [
     [0, 0, /not a snapshot state file/],

@@ -66,7 +66,14 @@ interface Change extends KeyValueChange {
 
 export type DiskValuesView = Pick<
   DiskValues,
-  'retainedUsage' | 'sessionUsage' | 'summaryOf' | 'get' | 'scan' | 'settle' | 'isBehind'
+  | 'retainedUsage'
+  | 'sessionUsage'
+  | 'summaryOf'
+  | 'get'
+  | 'scan'
+  | 'settle'
+  | 'isBehind'
+  | 'unwrittenBytes'
 >
 
 /** Usage and counts are upper bounds: a replaced record counts until `settle` has read its size. */

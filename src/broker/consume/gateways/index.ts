@@ -14,5 +14,6 @@ export function gatewayHandlers(
   path: SendPath,
   pops: GatewayPops
 ): Handlers<ConsumeContext> {
+  broker.platform.memory.shares.state.track(() => broker.store.tables.diskValues.unwrittenBytes)
   return { ...gatewayStore(path, pops, new GatewayQuotas(broker)), ...gatewayRead(pops) }
 }
