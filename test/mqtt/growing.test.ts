@@ -50,6 +50,7 @@ t.test('a broker group that is added later is read too, without its old messages
     save: async () => {},
     onCapacity: () => {},
     linked: () => {},
+    readRetained: async () => null,
     mayRead: async () => true
   })
   session.link = {

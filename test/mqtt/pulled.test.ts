@@ -5,7 +5,6 @@ import { readReceived } from '../../src/client/parts.ts'
 import { Outbox } from '../../src/mqtt/delivery/outbox.ts'
 import { readPulled } from '../../src/mqtt/delivery/pulled.ts'
 import { type MqttMessage, readMessage } from '../../src/mqtt/packets/message.ts'
-import { Retained } from '../../src/mqtt/retained.ts'
 import { encodeHost, encodeProperties, MessageSysFlag } from '../../src/protocol/index.ts'
 import { storedMessageSize, writeStoredMessage } from '../../src/protocol/storedMessage.ts'
 
@@ -65,16 +64,14 @@ t.test('messages that are read in place equal those that are decoded', async t =
   t.throws(() => readPulled(body.subarray(0, -1), QUEUE, null), { code: 'LMQ_BAD_BODY' })
 })
 
-t.test('a message that is retained or waits for a client keeps only its own bytes', async t => {
+t.test('a message that waits for a client keeps only its own bytes', async t => {
   const body = Buffer.concat(PROPERTIES.map(stored))
   const pulled = readPulled(body, QUEUE, null)
   const before = readPulled(body, QUEUE, null).map(fieldsOf)
   const outbox = new Outbox<object>({} as never)
   outbox.attach({ receiveMaximum: 1, isBackpressured: true } as never)
   const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
-  for (const at of [0, 2]) outbox.offer({} as never, at, pulled[at]!, grant)
-  const retained = new Retained(QUEUE.topic)
-  for (const at of [3, 4]) retained.put(pulled[at]!)
+  for (const at of [0, 2, 3, 4]) outbox.offer({} as never, at, pulled[at]!, grant)
   body.fill(0)
   t.strictSame(pulled.slice(2).map(fieldsOf), before.slice(2))
 })

@@ -214,8 +214,8 @@ t.test('a broker writes values before they exceed their part of its memory', asy
     attach.call(this, state, limitBytes)
   })
   let peakBytes = 0
-  t.capture(DiskValues.prototype, 'put', function (this: DiskValues, ...change) {
-    put.apply(this, change)
+  t.capture(DiskValues.prototype, 'put', function (this: DiskValues, space, key, value) {
+    put.call(this, space, key, value)
     peakBytes = Math.max(peakBytes, this.unwrittenBytes)
   })
   const { term, store } = await (await startCluster(t, 1)).settled()

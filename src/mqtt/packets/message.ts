@@ -28,7 +28,7 @@ export interface MqttMessage {
   readonly expiresMs: number | null
   /** Properties except for expiry, topic alias and subscription identifiers. */
   readonly properties: PublishProperties | null
-  /** Size in the log, where its payload may be compressed; undefined unless it was pulled. */
+  /** Size in the log, where its payload may be compressed; undefined if it is unknown. */
   readonly storeSizeBytes?: number
   /** Copies its bytes, so that keeping it does not retain the whole pull response. */
   detach?(): void
