@@ -13,8 +13,9 @@ import type { Handlers } from '../../core/handler.ts'
 import type { ConsumeContext } from '../context.ts'
 import { filterSeek } from './filterSeek.ts'
 import type { GatewayPops } from './pops.ts'
+import { gatewayValues, READ_BYTES_MAX } from './quotas.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
-import { READ_BYTES_MAX, readValues } from './values.ts'
+import { readValues } from './values.ts'
 
 /** A value that is read exists as a record, as text, as JSON, and in the response. */
 const COPIES = 4
@@ -36,7 +37,8 @@ export const gatewayRead = (pops: GatewayPops): Handlers<ConsumeContext> => ({
     if (keys.length > 0) return respond(await readKeys(store.tables, space, keys))
     const bytes = Math.max(1, Math.min(query.pageBytes ?? READ_BYTES_MAX, READ_BYTES_MAX))
     const respondWith = (page: ValuePage) => respond({ ...page, more: page.last !== undefined })
-    if (!isOnDisk(space)) return respondWith(pageOf(store.tables.values(space), after, bytes))
+    if (!isOnDisk(space))
+      return respondWith(pageOf(gatewayValues(space).encoded(store.tables), after, bytes))
     const { diskValues } = store.tables
     const seek = filter === undefined ? undefined : filterSeek(filter)
     // A gateway reads keys in one request at a time, but several pages at once.

@@ -7,11 +7,12 @@ import { GATEWAY_SPACE, type GatewayChange, RETAINED_SPACES } from '../../../pro
 import { type StoreTables, TEXT_VALUES, ValueMap } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { READ_BYTES_MAX } from './values.ts'
 
 type Needs = Pick<ConsumeContext, 'store' | 'limits'>
 
 const MB = 1024 * 1024
+/** Size of values above which the remaining ones are left for the next read, bytes. */
+export const READ_BYTES_MAX = MB
 /** Quota for retained messages, in bytes. One RocketMQ topic may use at most half of it. */
 const RETAINED_BYTES_MAX = 512 * MB
 /** The quota counts as exhausted if a retained message of the default maximum size does not fit. */

@@ -2,9 +2,8 @@ import { pause } from '../../../platform/index.ts'
 import type { GatewayChange } from '../../../protocol/index.ts'
 import { isOnDisk, type StoreTables } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
+import { gatewayValues, READ_BYTES_MAX } from './quotas.ts'
 
-/** Size of values above which the remaining ones are left for the next request, bytes. */
-export const READ_BYTES_MAX = 1024 * 1024
 const CHECKPOINT_POLL_MS = 5
 /** Polls after which a request is rejected. Gateways retry indefinitely. */
 const CHECKPOINT_POLLS_MAX = 400
@@ -17,7 +16,7 @@ export async function readValues(
   const found = await tables.diskValues.get(keys, READ_BYTES_MAX)
   return found.map((value, at) => {
     const { space, key } = keys[at]!
-    return isOnDisk(space) ? value?.toString('utf8') : tables.values(space).get(key)
+    return isOnDisk(space) ? value?.toString('utf8') : gatewayValues(space).get(tables, key)
   })
 }
 
