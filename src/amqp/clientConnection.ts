@@ -32,6 +32,7 @@ import {
 import { LinkError } from './linkError.ts'
 import { ProducerLink } from './producerLink.ts'
 import { parseSelector } from './selector.ts'
+import { distance, useSerialNumbers } from './serialNumbers.ts'
 import { SettlementBatcher } from './settling.ts'
 import { belongsTo, type FeedMembership } from './subscriptions.ts'
 import { AmqpTransactions } from './transactions.ts'
@@ -136,6 +137,7 @@ export class ClientConnection {
     session.outgoing.deliveries = new Unsettled(session.outgoing, bytes =>
       this.#socket.countUnsent(bytes)
     )
+    useSerialNumbers(session)
     const { on_attach: onAttach } = session
     session.on_attach = frame => {
       const { performative } = frame
@@ -175,8 +177,8 @@ export class ClientConnection {
       const { first, last } = frame.performative
       const end = last ?? first
       // Bounds the work that one frame can cause.
-      const isCountable = Number.isSafeInteger(first) && Number.isSafeInteger(end)
-      if (isCountable && end - first <= UNSETTLED_MAX) onDisposition.call(session, frame)
+      const isCountable = first >>> 0 === first && end >>> 0 === end
+      if (isCountable && distance(first, end) <= UNSETTLED_MAX) onDisposition.call(session, frame)
       else this.#socket.destroy()
     }
     const { messageBytesMax } = this.#context.settings

@@ -303,13 +303,18 @@ types.Reader.prototype.read_array_items = function (
 
 interface FrameCodec {
   transfer(fields: { delivery_id: number }): object
+  flow(fields: { delivery_count?: number }): object
 }
 
 /**
- * Wraps delivery ids at 2^32 (RFC 1982). The library keeps counting, and then cannot encode them.
+ * Wraps delivery ids and counts at 2^32. The library keeps counting, and then cannot encode them.
  */
 const codecOfFrames = frameCodec as FrameCodec
-const { transfer } = codecOfFrames
+const { transfer, flow } = codecOfFrames
+codecOfFrames.flow = fields => {
+  if (fields.delivery_count !== undefined) fields.delivery_count >>>= 0
+  return flow(fields)
+}
 codecOfFrames.transfer = fields => {
   fields.delivery_id >>>= 0
   return transfer(fields)
