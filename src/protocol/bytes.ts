@@ -4,6 +4,7 @@
  */
 
 const TWO_32 = 4_294_967_296
+const TWO_48 = 2 ** 48
 
 export function getInt16(bytes: Uint8Array, at: number): number {
   return (((bytes[at]! << 8) | bytes[at + 1]!) << 16) >> 16
@@ -48,12 +49,13 @@ export function putInt64(bytes: Uint8Array, at: number, value: number): void {
   putInt32(bytes, at + 4, value - high * TWO_32)
 }
 
-/** Reads an unsigned 48-bit integer: log positions (up to 256 TiB) and times in the key index. */
 export function getUint48(bytes: Uint8Array, at: number): number {
   return getUint16(bytes, at) * TWO_32 + getUint32(bytes, at + 2)
 }
 
+/** Throws a RangeError from 2^48 on. */
 export function putUint48(bytes: Uint8Array, at: number, value: number): void {
+  if (value >= TWO_48) throw new RangeError(`${value} does not fit into 48 bits`)
   const high = Math.floor(value / TWO_32)
   putInt16(bytes, at, high)
   putInt32(bytes, at + 2, value - high * TWO_32)

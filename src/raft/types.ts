@@ -169,6 +169,8 @@ export interface RaftOptions {
   tailCacheBytes: number
   /** Bytes of older entries that are kept in memory after a read. Default: by the budget. */
   readCacheBytes?: number
+  /** Position at which a new log begins, for simulations; the same on all members. Default 0. */
+  firstPosition?: number
   /**
    * Returns the disk usage ratio above which only commands are accepted. Called at every check.
    * Default 0.9.

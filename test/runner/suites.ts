@@ -73,10 +73,13 @@ const SIMULATIONS: Suite[] = [
     cores: 'spare',
     steps: [
       // With --first, a batch does not count the rules, which saves a quarter of its time.
-      commit(1, '--seeds 1..4 --first'),
+      commit(0.5, '--seeds 1..2 --first'),
+      // Their logs begin just below 2^32 and 2^48.
+      commit(0.25, '--seeds 33..33 --first'),
+      commit(0.25, '--seeds 49..49 --first'),
       night(1, '--seeds 2000000001..2000000002 --first'),
       commit(0.5, '--seeds 1..2 --with bucket --first'),
-      night(5, '--seeds 5..24'),
+      night(5, '--seeds 3..24'),
       night(2, '--seeds 10000001..10000008'),
       night(3, '--seeds 1500000001..1500000008'),
       night(3, '--seeds 2000000003..2000000008'),

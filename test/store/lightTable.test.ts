@@ -136,3 +136,14 @@ t.test('the table of light message queues', async t => {
     t.equal(countOf(state, 'Y'), 14)
   })
 })
+
+t.test('records and the journal keep positions up to 2^53', async t => {
+  const [state, table] = [new MemoryState(), new LightTable()]
+  for (const physicalOffset of [2 ** 48, 2 ** 53 - 2 ** 25]) {
+    const queue = table.obtain('%LMQ%far')
+    table.append(queue, queue.maxOffset, { physicalOffset, size: 2 ** 24, storeTimestamp: 1 }, -1)
+    await checkpoint(table, state)
+  }
+  t.equal(countOf(state, 'Z'), 1)
+  t.strictSame(contentOf(await load(state)), contentOf(table))
+})

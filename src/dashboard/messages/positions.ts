@@ -21,6 +21,6 @@ export function positionsOf(text: string): (queue: MessageQueue) => number | nul
   )
   return ({ brokerName, queueId }) => {
     const offset = brokers.get(brokerName)?.[queueId] ?? ''
-    return /^\d{1,15}$/.test(offset) ? Number(offset) : null
+    return /^\d+$/.test(offset) && Number.isSafeInteger(Number(offset)) ? Number(offset) : null
   }
 }

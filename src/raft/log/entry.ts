@@ -99,9 +99,11 @@ export const entryHeaderCrc = (b: Buffer, at = 0): number => b.readUInt32BE(at +
 /**
  * Writes the header into the first 64 bytes of `bytes` and returns the entry. The rest of `bytes`
  * must be the finished body, with physical offsets and store times, because its CRC is computed
- * here.
+ * here. Throws a RangeError if it would end at 2^53 or later, where positions are not exact.
  */
 export function sealEntry(bytes: Buffer, header: EntryHeader): Entry {
+  if (header.position + bytes.length > Number.MAX_SAFE_INTEGER)
+    throw new RangeError('the log has reached 8 PiB: move its topics to a new broker group')
   bytes.writeUInt32BE(ENTRY_MAGIC, 0)
   bytes.writeUInt32BE(bytes.length, 4)
   putUint64(bytes, header.index, 8)

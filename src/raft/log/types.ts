@@ -185,4 +185,6 @@ export interface LogOptions {
   readonly watermarkIntervalMs?: number
   /** Units of 32 bytes in an index file. Default 1 048 576. */
   readonly unitsPerIndexFile?: number
+  /** Position at which a new log begins, a multiple of `segmentBytes`. Default 0. */
+  readonly firstPosition?: number | undefined
 }

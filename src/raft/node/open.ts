@@ -54,6 +54,7 @@ export async function openRaft(
     logger,
     directory: options.directory,
     segmentBytes: options.segmentBytes,
+    firstPosition: options.firstPosition,
     flushMode: options.flushMode,
     flushIntervalMs: options.flushIntervalMs,
     ...(zerosAheadBytes === undefined ? {} : { prepare: { aheadBytes: zerosAheadBytes } }),

@@ -4,11 +4,13 @@
  *
  * A record of the key index: 16 bytes, big-endian; sorted by hash, then by position.
  *    0  u32  hash            of topic # key
- *    4  u48  physicalOffset  of the message
+ *    4  u48  physicalOffset  of the message; its higher bits are in the next field
  *   10  u48  storeTimestamp  ms
  */
+
 import { partitionPoint } from '../../platform/index.ts'
-import { getUint32, getUint48, putInt32, putUint48 } from '../../protocol/index.ts'
+import { getUint32, putInt32 } from '../../protocol/index.ts'
+import { getPosition, getTimeAfter, putPositionAndTime } from '../database/packedPosition.ts'
 
 export const RECORD_BYTES = 16
 export const CHUNK_RECORDS = 65_536
@@ -18,8 +20,8 @@ const BLOCK_RECORDS = 1_024
 const INSERTION_SORT_MAX = 16
 
 export const recordHash = (bytes: Uint8Array, at: number): number => getUint32(bytes, at)
-export const recordPosition = (bytes: Uint8Array, at: number): number => getUint48(bytes, at + 4)
-export const recordTime = (bytes: Uint8Array, at: number): number => getUint48(bytes, at + 10)
+export const recordPosition = (bytes: Uint8Array, at: number): number => getPosition(bytes, at + 4)
+export const recordTime = (bytes: Uint8Array, at: number): number => getTimeAfter(bytes, at + 4)
 
 /** Range of records in time and in the log. */
 export class RecordRange {
@@ -146,8 +148,7 @@ export class IndexChunk {
     for (let i = from; i < order.length && at < into.length; i++, at += RECORD_BYTES) {
       const record = order[i]!
       putInt32(into, at, this.#hashes[record]!)
-      putUint48(into, at + 4, this.#positions[record]!)
-      putUint48(into, at + 10, this.#times[record]!)
+      putPositionAndTime(into, at + 4, this.#positions[record]!, this.#times[record]!)
     }
     return into.subarray(0, at)
   }

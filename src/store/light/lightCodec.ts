@@ -6,7 +6,10 @@
  *                      · (u16 length, group · i64 offset · u32 clients · (u16 length, id) …) …
  *   Y name 00 u48 no   a block of units before those: u32 first unit · units as above.
  *                      Not read at the start.
+ *
+ * A size also has the higher bits of its position.
  */
+
 import {
   getInt32,
   getInt64,
@@ -16,6 +19,7 @@ import {
   putInt64,
   putUint48
 } from '../../protocol/index.ts'
+import { getPosition, getSizeAfter, putPositionAndSize } from '../database/packedPosition.ts'
 import { UNIT_BYTES } from '../queues/consumeQueue.ts'
 import type { LightClient, LightQueue, LightReader } from './lightQueue.ts'
 import { NO_UNIT, type UnitPool } from './unitPool.ts'
@@ -93,8 +97,7 @@ export class LightEncoder {
     this.#reserve(count * LIGHT_UNIT_BYTES)
     let unit = first
     for (let i = 0; i < count; i++) {
-      putUint48(this.#bytes, this.#at, units.position(unit))
-      putInt32(this.#bytes, this.#at + 6, units.size(unit))
+      putPositionAndSize(this.#bytes, this.#at, units.position(unit), units.size(unit))
       putInt32(this.#bytes, this.#at + 10, units.tags(unit))
       this.#at += LIGHT_UNIT_BYTES
       unit = units.next(unit)
@@ -151,7 +154,7 @@ export function decodeLightQueue(
   queue.storedS = getUint32(value, 24)
   let at = HEAD_BYTES
   for (let left = getUint32(value, 34); left > 0; left--) {
-    queue.appendUnit(getUint48(value, at), getUint32(value, at + 6), getInt32(value, at + 10))
+    queue.appendUnit(getPosition(value, at), getSizeAfter(value, at), getInt32(value, at + 10))
     at += LIGHT_UNIT_BYTES
   }
   while (at < value.length) {
@@ -178,7 +181,7 @@ export function decodeBlock(value: Buffer): { first: number; bytes: Uint8Array }
   const bytes = new Uint8Array(count * UNIT_BYTES)
   for (let i = 0; i < count; i++) {
     const at = BLOCK_HEAD_BYTES + i * LIGHT_UNIT_BYTES
-    putUnit(bytes, i, getUint48(value, at), getUint32(value, at + 6), getInt32(value, at + 10))
+    putUnit(bytes, i, getPosition(value, at), getSizeAfter(value, at), getInt32(value, at + 10))
   }
   return { first: getInt64(value, 0), bytes }
 }

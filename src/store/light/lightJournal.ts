@@ -5,9 +5,13 @@
  *
  *   Z u48 sequence   (u48 queue's number · u48 offset · u48 position · u32 size · i32 tags
  *                    · u32 stored, s) …, big-endian
+ *
+ * A size also has the higher bits of its position.
  */
+
 import { getInt32, getUint32, getUint48, putInt32, putUint48 } from '../../protocol/index.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
+import { getPosition, getSizeAfter, putPositionAndSize } from '../database/packedPosition.ts'
 import type { LightQueue } from './lightQueue.ts'
 
 export const LIGHT_JOURNAL_RECORD = 'Z'
@@ -41,8 +45,7 @@ export class LightJournal {
     const at = this.#at
     putUint48(bytes, at, queue.number)
     putUint48(bytes, at + 6, (queue.maxOffset - 1) % 2 ** 48)
-    putUint48(bytes, at + 12, position)
-    putInt32(bytes, at + 18, size)
+    putPositionAndSize(bytes, at + 12, position, size)
     putInt32(bytes, at + 22, tags)
     putInt32(bytes, at + 26, queue.storedS)
     this.#at = at + ITEM_BYTES
@@ -73,8 +76,12 @@ export class LightJournal {
     if (this.sequence === 0) this.#first = getUint48(key, 1)
     this.sequence = getUint48(key, 1) + 1
     for (let at = 0; at + ITEM_BYTES <= value.length; at += ITEM_BYTES) {
-      const position = getUint48(value, at + 12)
-      const message = { position, size: getUint32(value, at + 18), tags: getInt32(value, at + 22) }
+      const position = getPosition(value, at + 12)
+      const message = {
+        position,
+        size: getSizeAfter(value, at + 12),
+        tags: getInt32(value, at + 22)
+      }
       item(getUint48(value, at), getUint48(value, at + 6), message, getUint32(value, at + 26))
     }
   }

@@ -96,6 +96,8 @@ class PopWriter {
     if (offsets.length > 255) throw new RangeError(`${offsets.length} offsets of a pop, limit 255`)
     this.u8(offsets.length)
     if (offsets.length === 0) return
+    const span = offsets.at(-1)! - offsets[0]!
+    if (span >= 2 ** 32) throw new RangeError(`the offsets of a pop span ${span}, limit 2^32`)
     this.i64(offsets[0]!)
     for (let i = 1; i < offsets.length; i++) this.u32(offsets[i]! - offsets[0]!)
   }

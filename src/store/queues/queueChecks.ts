@@ -158,6 +158,7 @@ export function checkedCrc(
 export function blockRecordKey(topic: string, queueId: number, first: number): Buffer {
   const name = Buffer.from(`${RecordKind.queueBlock}${topic}\0..........`)
   putInt32(name, name.length - KEY_TAIL_BYTES, queueId)
-  putUint48(name, name.length - 6, first)
+  // An imported queue can begin anywhere, but never has two blocks that are 2^48 units apart.
+  putUint48(name, name.length - 6, first % 2 ** 48)
   return name
 }

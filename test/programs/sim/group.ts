@@ -10,7 +10,7 @@ import { BROKER_PORT, CLUSTER, describe, FOUNDERS, type SimCluster } from './clu
 import { Checker } from './invariants.ts'
 import type { Machine, SimProcess } from './machine.ts'
 import type { SimNetwork } from './network.ts'
-import { mayTrim, type Plan } from './plan.ts'
+import { firstPositionOf, mayTrim, type Plan } from './plan.ts'
 import type { Scheduler } from './scheduler.ts'
 import type { LogRecorder } from './simLogger.ts'
 
@@ -238,7 +238,11 @@ export class SimGroup {
           const small = { ...options, tailCacheBytes: plan.segmentBytes / 8, ...plan.caches }
           // The simulated load is too light for deferred entries (R-R3).
           const busy = { take: source.take.bind(source) }
-          const node = await openRaft(small, busy, this.checker.watched(machine, store))
+          const node = await openRaft(
+            { ...small, firstPosition: firstPositionOf(plan) },
+            busy,
+            this.checker.watched(machine, store)
+          )
           if (process.alive) this.checker.opened(machine, node)
           return node
         }

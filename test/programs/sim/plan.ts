@@ -316,3 +316,18 @@ export function describePlan(plan: Plan): string {
   )
   return `${rounded.join(' ')} ${raftTimings === null ? '' : 'storm '}faults=${kinds.join(',') || 'none'}`
 }
+
+/**
+ * Returns the position at which the logs of a run begin: one segment before 2^32 for seeds that end
+ * in 32 or 33, before 2^48 for 48 or 49, and before 2^52 for 52 or 53.
+ */
+export function firstPositionOf({
+  seed,
+  segmentBytes
+}: {
+  seed: number
+  segmentBytes: number
+}): number {
+  const bits = (seed % 100) - (seed % 2)
+  return [32, 48, 52].includes(bits) ? (Math.ceil(2 ** bits / segmentBytes) - 1) * segmentBytes : 0
+}

@@ -200,7 +200,7 @@ function freshState(options: LogOptions): StoredState {
     recovering: false,
     watermark: 0,
     weakestMode: options.flushMode,
-    start: { index: 0, term: 0, headerCrc: 0, position: 0 },
+    start: { index: 0, term: 0, headerCrc: 0, position: options.firstPosition ?? 0 },
     commit: 0,
     install: '',
     fileIdentity: ''
