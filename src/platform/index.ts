@@ -51,7 +51,7 @@ export * from './platform.ts'
 export { endProcess } from './process/endProcess.ts'
 export { environment, setEnvironmentDefault } from './process/environment.ts'
 export { allowGarbage, disableParallelScavenge, heapLimitBytes } from './process/garbage.ts'
-export { collectUnderPressure } from './process/memoryPressure.ts'
+export { collectUnderPressure, processMemoryUsage } from './process/memoryPressure.ts'
 export { ownVersion } from './process/ownVersion.ts'
 export { releaseExecutablePagesLater } from './process/releaseProgram.ts'
 export {

@@ -38,6 +38,8 @@ t.test('all metrics of the alert rules and of the board exist', async t => {
   const response = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
   const known = new Set([...response.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name))
   t.match(response, /^ledgermq_raft_leads\{.*\} 1$/m)
+  t.match(response, /^ledgermq_memory_used_bytes\{.*share="log".*\} \d+$/m)
+  t.match(response, /^ledgermq_memory_limit_bytes\{.*share="state".*\} [1-9]\d+$/m)
   t.match(response, /^process_resident_memory_bytes\{.*node_id="b".*\} \d+$/m)
   const texts = [
     readFileSync(RULES, 'utf8'),

@@ -265,6 +265,12 @@ export const conditionsCodes: LogCodes = {
     summary: 'The leader is saturated (`leaderSaturated`).',
     remedy: 'Set slaveReadEnable=true so that followers serve the consumers, or add a broker group.'
   },
+  LMQ4044: {
+    level: 'warn',
+    summary: 'Memory is nearly full (`memoryFillsUp`).',
+    remedy:
+      'Give each member more memory, or remove the topics, groups or connections that are not needed.'
+  },
   LMQ4050: {
     level: 'warn',
     summary: 'Connected clients can lose messages (`clientsAtRisk`).',

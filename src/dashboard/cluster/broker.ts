@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { compareText } from '../../client/index.ts'
+import { MEMORY_SHARES } from '../../platform/index.ts'
 import { NotFoundError } from '../errors.ts'
 import { matchesSearch, type PageQuery } from '../page.ts'
 import type { ClusterSource } from '../source.ts'
@@ -10,6 +11,9 @@ export const brokerResponse = z.object({
   address: z.string().describe('host:port'),
   cluster: z.string(),
   broker: z.string().describe('name of its broker group'),
+  memory: z
+    .array(z.object({ share: z.string(), usedBytes: z.number(), limitBytes: z.number() }))
+    .describe('shares of its memory; `process` is the whole process'),
   settings: pairs.describe('names and values; secrets are hidden'),
   stats: pairs.describe("runtime statistics by RocketMQ's names")
 })
@@ -34,7 +38,24 @@ export async function loadBroker(source: ClusterSource, query: PageQuery): Promi
       .filter(([name]) => matchesSearch(name, query))
       .map(([name, value]): [string, string] => [name, redactedValue(name, value)])
       .sort(([a], [b]) => compareText(a, b))
-  return { address, cluster, broker, settings: sorted(config), stats: sorted(stats) }
+  return {
+    address,
+    cluster,
+    broker,
+    memory: memoryOf(stats),
+    settings: sorted(config),
+    stats: sorted(stats)
+  }
+}
+
+function memoryOf(stats: ReadonlyMap<string, string>): BrokerDetails['memory'] {
+  return [...Object.keys(MEMORY_SHARES), 'process']
+    .map(share => ({
+      share,
+      usedBytes: Number(stats.get(`memoryUsedBytes_${share}`)),
+      limitBytes: Number(stats.get(`memoryLimitBytes_${share}`))
+    }))
+    .filter(({ limitBytes }) => limitBytes > 0)
 }
 
 export function redactedValue(name: string, value: string): string {

@@ -15,9 +15,25 @@ export const BROKER_PAGES = [
 ]
 
 type Pair = BrokerDetails['settings'][number]
+type Share = BrokerDetails['memory'][number]
+
+function memoryTable(shares: readonly Share[], view: View): Html {
+  const mib = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(1)} MiB`
+  const columns = [
+    { title: 'Share', of: ({ share }: Share) => share },
+    {
+      title: 'Used',
+      of: ({ usedBytes, limitBytes }: Share) =>
+        `${mib(usedBytes)} (${Math.round((100 * usedBytes) / limitBytes)} %)`
+    },
+    { title: 'Limit', of: ({ limitBytes }: Share) => mib(limitBytes) }
+  ] as const
+  return html`<h2>${view.translate('Memory')}</h2>
+${table(view, columns, shares, 'Nothing matches.')}`
+}
 
 function brokerBody(
-  { address, cluster, broker, settings, stats }: BrokerDetails,
+  { address, cluster, broker, memory, settings, stats }: BrokerDetails,
   view: View
 ): Html {
   const { translate } = view
@@ -31,6 +47,7 @@ function brokerBody(
     [translate('Cluster'), cluster],
     [translate('Broker'), broker]
   ])}
+${memory.length === 0 ? '' : memoryTable(memory, view)}
 ${search(view, 'Search by name')}
 <h2>${translate('Runtime statistics')}</h2>
 ${table(view, [name, value], stats, 'Nothing matches.')}

@@ -8,6 +8,10 @@ export const CHINESE_QUOTAS = {
   'Read bytes per second': '每秒读取字节数',
   'Stored bytes': '存储字节数',
   'Rejected requests': '被拒绝的请求',
+  Memory: '内存',
+  Share: '份额',
+  Used: '已用',
+  Limit: '上限',
   'Usage / quota. Each broker group counts for itself.': '用量 / 配额。每个 Broker 组单独计算。',
   'Quotas have no effect on brokers without access control.':
     '未启用访问控制的 Broker 上，配额不生效。',

@@ -32,6 +32,11 @@ const PERCENTAGES = {
 } satisfies Record<string, Partial<Record<ShareName, number>>>
 export type ServerKind = keyof typeof PERCENTAGES
 
+export interface MemoryUsage {
+  readonly usedBytes: number
+  readonly limitBytes: number
+}
+
 /** Divides a server's memory into shares, so that their limits together fit into it. */
 export class MemoryBudget {
   readonly totalBytes: number

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { getHeapStatistics } from 'node:v8'
 import type { Clock } from '../clock.ts'
+import type { MemoryUsage } from '../memory/memoryBudget.ts'
 import { backgroundClock } from '../real/realClock.ts'
 import { collectGarbage } from './garbage.ts'
 import { trimAllocator } from './releaseProgram.ts'
@@ -45,6 +46,15 @@ const realMemory: ProcessMemory = {
   trim: () => void trimAllocator()
 }
 
+let processLimitBytes: number | null = null
+
+/** Returns the unreclaimable memory of this process and its limit; null in an embedded server. */
+export function processMemoryUsage(): MemoryUsage | null {
+  return processLimitBytes === null
+    ? null
+    : { usedBytes: realMemory.residentBytes(), limitBytes: processLimitBytes }
+}
+
 /**
  * Frees garbage whenever the process approaches `limitBytes`, like Go's soft memory limit. V8 knows
  * only the limit of its heap, which excludes buffers.
@@ -54,6 +64,7 @@ export function collectUnderPressure(
   memory: ProcessMemory = realMemory,
   clock: Pick<Clock, 'after' | 'monotonicMs'> = backgroundClock
 ): void {
+  if (memory === realMemory) processLimitBytes = limitBytes
   let liveBytes = 0
   let nextTrimMs = 0
   const check = (): void => {

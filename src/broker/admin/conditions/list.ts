@@ -14,6 +14,7 @@ import {
   unreadable
 } from './certificates.ts'
 import { clientsAtRisk } from './clientsAtRisk.ts'
+import { memoryUsages, nearlyFullMemory } from './memory.ts'
 import {
   failingPreferredLeader,
   recurringStalls,
@@ -424,6 +425,13 @@ export const conditions: readonly Condition[] = [
     severity: 'warning',
     says: 'The leader is saturated',
     find: saturatedLeader
+  },
+  {
+    code: 'LMQ4044',
+    name: 'memoryFillsUp',
+    severity: 'warning',
+    says: 'Memory is nearly full',
+    find: ({ platform }) => nearlyFullMemory(memoryUsages(platform.memory))
   },
   {
     code: 'LMQ4050',

@@ -4,7 +4,7 @@ import type { Feature } from '../../core/feature.ts'
 import { clientMetrics } from './clients.ts'
 import { conditionMetrics, lossMetrics } from './conditions.ts'
 import { lagMetrics } from './lag.ts'
-import { limitMetrics } from './limits.ts'
+import { limitMetrics, memoryMetrics } from './limits.ts'
 import { messageMetrics } from './messages.ts'
 import { quotaMetrics } from './quotas.ts'
 import { raftMetrics } from './raft.ts'
@@ -24,6 +24,7 @@ export function brokerMetrics(broker: ClusterContext & ConsumeContext): Feature 
       requestMetrics(broker, families)
       clientMetrics(broker, families)
       limitMetrics(broker, families)
+      memoryMetrics(broker, families)
       quotaMetrics(broker, families)
       lossMetrics(broker, families)
       tieredMetrics(broker, families)

@@ -1,6 +1,7 @@
 import type { CoreContext } from '../../core/context.ts'
 import type { Labels, MetricFamilies, Values } from '../../core/families.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
+import { memoryUsages } from '../conditions/index.ts'
 
 /** Adds the usage of the shared quotas and their top owners. RocketMQ has no such quotas. */
 export function limitMetrics({ limits }: CoreContext, families: MetricFamilies): void {
@@ -21,6 +22,20 @@ export function limitMetrics({ limits }: CoreContext, families: MetricFamilies):
     'ledgermq_limit_rejections_total',
     'Requests rejected by a limit',
     each(limit => limit.rejections)
+  )
+}
+
+export function memoryMetrics({ platform }: CoreContext, families: MetricFamilies): void {
+  const usages = memoryUsages(platform.memory)
+  families.gauge(
+    'ledgermq_memory_used_bytes',
+    'Memory that a share uses; `process` is the whole process',
+    usages.map(([share, { usedBytes }]) => [{ share }, usedBytes] as const)
+  )
+  families.gauge(
+    'ledgermq_memory_limit_bytes',
+    'Limit of a share of the memory, or of the process',
+    usages.map(([share, { limitBytes }]) => [{ share }, limitBytes] as const)
   )
 }
 

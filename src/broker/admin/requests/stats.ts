@@ -8,7 +8,7 @@ import {
 } from '../../../protocol/index.ts'
 import { PENDING_SENDS_MAX, PUT_LATENCY_BUCKETS } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
-import { findings } from '../conditions/index.ts'
+import { findings, memoryUsages } from '../conditions/index.ts'
 import type { AdminContext } from '../context.ts'
 import { systemError } from './rejections.ts'
 
@@ -31,6 +31,7 @@ export const statsAdminHandlers: Handlers<AdminContext> = {
       ...queues(broker),
       ...delays(broker),
       ...timers(broker),
+      ...memory(broker),
       ...pending(broker),
       earliestMessageTimeStamp: await broker.store.lookups.earliestLogTime(),
       commitLogDirCapacity: await capacity(broker),
@@ -128,6 +129,15 @@ function rates({ rates }: AdminContext): Part {
     getTransferedTps: transferred,
     getTransferredTps: transferred
   }
+}
+
+function memory({ platform }: AdminContext): Part {
+  const part: Part = {}
+  for (const [name, { usedBytes, limitBytes }] of memoryUsages(platform.memory)) {
+    part[`memoryUsedBytes_${name}`] = Math.round(usedBytes)
+    part[`memoryLimitBytes_${name}`] = limitBytes
+  }
+  return part
 }
 
 function log(broker: AdminContext): Part {

@@ -1,0 +1,30 @@
+import { type MemoryBudget, type MemoryUsage, processMemoryUsage } from '../../../platform/index.ts'
+
+const MIB = 1024 * 1024
+/**
+ * Fractions from which memory is nearly full. The leader rejects a table's only owner from 70 % of
+ * `state`. The other shares evict or apply backpressure, so they are full in normal operation.
+ */
+const NEARLY_FULL: Readonly<Record<string, number>> = { state: 0.6, connections: 0.8, process: 0.9 }
+
+type Usages = readonly (readonly [name: string, usage: MemoryUsage])[]
+
+/** Returns the usage of each share, and as `process` that of the whole process if it is known. */
+export function memoryUsages({ shares }: MemoryBudget, whole = processMemoryUsage()): Usages {
+  return Object.entries<MemoryUsage>({ ...shares, ...(whole === null ? {} : { process: whole }) })
+}
+
+/** Describes the memory that is nearly full; null if there is none. */
+export function nearlyFullMemory(usages: Usages): string | null {
+  const mib = (bytes: number): number => Math.round(bytes / MIB)
+  const texts = usages
+    .filter(
+      ([name, { usedBytes, limitBytes }]) =>
+        name in NEARLY_FULL && usedBytes > limitBytes * NEARLY_FULL[name]!
+    )
+    .map(
+      ([name, { usedBytes, limitBytes }]) =>
+        `${name} uses ${mib(usedBytes)} of ${mib(limitBytes)} MiB`
+    )
+  return texts.join(', ') || null
+}
