@@ -26,6 +26,7 @@ import {
   FORMAT_ENCODED,
   type Link,
   type Receiver,
+  respondToDrains,
   type Sender,
   type Terminus
 } from './library.ts'
@@ -157,19 +158,8 @@ export class ClientConnection {
       return link
     }
     const { create_sender: createSender, create_receiver: createReceiver } = session
-    session.create_sender = (name, options) => {
-      const sender = postpone(createSender.call(session, name, options))
-      sender._get_drain = () => {
-        // The response sets `drain` even if no credit was left (AMQP 1.0 part 2, 2.6.7).
-        const isDrained = sender._draining && sender._drained
-        if (isDrained && sender.credit > 0) {
-          sender.delivery_count += sender.credit
-          sender.credit = 0
-        }
-        return isDrained
-      }
-      return sender
-    }
+    session.create_sender = (name, options) =>
+      respondToDrains(postpone(createSender.call(session, name, options)))
     session.create_receiver = (name, options) =>
       postpone(createReceiver.call(session, name, options))
     const { on_disposition: onDisposition, on_transfer: onTransfer } = session
@@ -392,7 +382,7 @@ export class ClientConnection {
       clock: this.#context.clock,
       isBackpressured: () => this.#socket.isBackpressured,
       hasOutput: () => this.#socket.hasOutput,
-      hasRoom: bytes => this.#socket.hasRoom(bytes),
+      hasMemory: bytes => this.#socket.hasMemory(bytes),
       onRead: bytes => this.#socket.quota?.read(bytes)
     })
     try {

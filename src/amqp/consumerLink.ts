@@ -25,8 +25,8 @@ export interface ConsumerParts {
   readonly isBackpressured: () => boolean
   /** Whether the client has not read all that was sent. */
   readonly hasOutput: () => boolean
-  /** See `Consumer.hasRoom`. */
-  readonly hasRoom: (bytes: number) => boolean
+  /** See `Consumer.hasMemory`. */
+  readonly hasMemory: (bytes: number) => boolean
   /** Counts the bytes of a delivered message. */
   readonly onRead: (bytes: number) => void
 }
@@ -95,8 +95,8 @@ export class ConsumerLink implements Consumer {
     return message.bornHost !== ownHost && (selects === null || selects(lookupOf(message)))
   }
 
-  hasRoom(bytes: number): boolean {
-    return this.#parts.hasRoom(bytes)
+  hasMemory(bytes: number): boolean {
+    return this.#parts.hasMemory(bytes)
   }
 
   take(item: Item): void {

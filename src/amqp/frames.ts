@@ -93,8 +93,8 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   }
 
   /** Returns whether a message of this size may be sent now. If not, `drain` follows. */
-  hasRoom(bytes: number): boolean {
-    return !this.#isClosed && this.#memory.outputs.hasRoom(this, bytes)
+  hasMemory(bytes: number): boolean {
+    return !this.#isClosed && this.#memory.outputs.hasMemory(this, bytes)
   }
 
   /** Counts messages that were passed to the library; negative when it has framed them. */

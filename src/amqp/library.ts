@@ -334,6 +334,20 @@ export function abandon(link: Link, { performative }: Transfer): void {
   link.delivery_count += 1
 }
 
+/** Patches a new sender, and returns it. */
+export function respondToDrains(sender: Sender): Sender {
+  sender._get_drain = () => {
+    // The response sets `drain` even if no credit was left (AMQP 1.0 part 2, 2.6.7).
+    const isDrained = sender._draining && sender._drained
+    if (isDrained && sender.credit > 0) {
+      sender.delivery_count += sender.credit
+      sender.credit = 0
+    }
+    return isDrained
+  }
+  return sender
+}
+
 /** Stubs out disabled debug logs, which the library would otherwise check for each message. */
 const lines = log as Record<string, { readonly enabled: boolean }>
 for (const [name, { enabled }] of Object.entries(lines))

@@ -42,7 +42,7 @@ export interface Consumer {
   seen: number
   matches(message: ReceivedMessage): boolean
   /** Returns whether it can send the message now. If not, it calls `Feed.offer` later. */
-  hasRoom?(bytes: number): boolean
+  hasMemory?(bytes: number): boolean
   take(item: Item): void
   /** Called when `Feed.drain` completes. */
   idle?(): void
@@ -329,7 +329,7 @@ export class Feed {
     const item = this.#ready[at]!
     const { undecoded, storeSizeBytes } = item.message
     // The size of a compressed body is unknown, so it counts as large.
-    if (receiver.hasRoom?.(storeSizeBytes + (undecoded ? LARGE_BYTES : 0)) === false) return false
+    if (receiver.hasMemory?.(storeSizeBytes + (undecoded ? LARGE_BYTES : 0)) === false) return false
     if (!isEvicted(item)) return true
     void this.#loader.load(this.#ready.slice(at, at + LOADED_MAX))
     return false

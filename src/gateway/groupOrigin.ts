@@ -159,7 +159,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
     const invisibleMs = isSearching ? SEARCHED_INVISIBLE_MS : INVISIBLE_MS
     let count = 0
     let bytes = 0
-    let hasRoom = true
+    let hasMemory = true
     let hasRedelivered = true
     const arrived = (messages: readonly PoppedMessage[]): void => {
       const [first] = messages
@@ -172,10 +172,10 @@ export class GroupOrigin implements Origin, LeaseHolder {
         bytes += message.storeSizeBytes
       }
       count += messages.length
-      if (demand.stage && (hasRedelivered || popState.width > 1)) hasRoom = demand.stage(messages)
+      if (demand.stage && (hasRedelivered || popState.width > 1)) hasMemory = demand.stage(messages)
       else all.push(...messages)
     }
-    while (hasRedelivered && hasRoom && count < countMax) {
+    while (hasRedelivered && hasMemory && count < countMax) {
       while (targets.length < popState.width) targets.push({ ...targets[0]! })
       const before = { count, bytes }
       hasRedelivered = false

@@ -145,7 +145,7 @@ export class PartReads {
     const staged: Item[] = []
     let reservedBytes = 0
     const reserve = (): number => {
-      const fitting = Math.floor((memory.roomBytes * RESERVED_FRACTION) / MESSAGE_BYTES)
+      const fitting = Math.floor((memory.freeBytes * RESERVED_FRACTION) / MESSAGE_BYTES)
       const count = Math.max(0, Math.min(fitting, LARGE_BATCH_SIZE))
       reservedBytes += count * MESSAGE_BYTES
       share.forceAcquire(count * MESSAGE_BYTES)

@@ -45,8 +45,8 @@ export class Client implements SessionLink {
     return this.#connection.isBackpressured
   }
 
-  hasRoom(bytes: number, payload?: Buffer): boolean {
-    return this.#connection.hasRoom(bytes, payload)
+  hasMemory(bytes: number, payload?: Buffer): boolean {
+    return this.#connection.hasMemory(bytes, payload)
   }
 
   get cache(): BacklogCache {

@@ -151,8 +151,8 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   }
 
   /** Returns whether a message may be sent now. If not, `drained` follows. */
-  hasRoom(bytes: number, payload?: Buffer): boolean {
-    return this.#isClosed || this.#memory.outputs.hasRoom(this, bytes, payload)
+  hasMemory(bytes: number, payload?: Buffer): boolean {
+    return this.#isClosed || this.#memory.outputs.hasMemory(this, bytes, payload)
   }
 
   onReadable(): void {

@@ -93,12 +93,12 @@ t.test('a payload counts once, and stalled readers give way to those that wait',
   const outputs = new Outputs(share, clock, silentLogger)
   const payload = Buffer.alloc(2e6)
   for (const connection of [a, b]) {
-    t.ok(outputs.hasRoom(connection, payload.length, payload))
+    t.ok(outputs.hasMemory(connection, payload.length, payload))
     outputs.retain(connection, payload)
   }
   clock.advance(60_000)
   t.strictSame(
-    [share.usedBytes, outputs.hasRoom(c, 100), outputs.hasRoom(c, 1e5)],
+    [share.usedBytes, outputs.hasMemory(c, 100), outputs.hasMemory(c, 1e5)],
     [2e6, true, false]
   )
   clock.advance(4_000)

@@ -41,7 +41,7 @@ export class BodyLoader {
     this.#isLoading = true
     const host = this.#host
     const { brokerName } = next[0]!.message.queue
-    let leftBytes = Math.min(host.memory.roomBytes, LOADED_BYTES_MAX)
+    let leftBytes = Math.min(host.memory.freeBytes, LOADED_BYTES_MAX)
     const items = next.filter((item, at) => {
       if (!isEvicted(item) || item.message.queue.brokerName !== brokerName) return false
       leftBytes -= item.message.storeSizeBytes

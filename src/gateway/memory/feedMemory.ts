@@ -41,13 +41,13 @@ export class FeedMemory {
   }
 
   /** Bytes of further bodies that this feed may cache; negative if it has too many. */
-  get roomBytes(): number {
-    return this.#shared.cacheRoomBytes - this.#bodyBytes
+  get freeBytes(): number {
+    return this.#shared.cacheFreeBytes - this.#bodyBytes
   }
 
   /** Whether there is room to read ahead, with a margin so that the bodies need no eviction. */
   get mayPrefetch(): boolean {
-    return this.roomBytes > this.#bodyBytes + this.#fixedBytes
+    return this.freeBytes > this.#bodyBytes + this.#fixedBytes
   }
 
   /** Whether the feed may read past messages that it cannot deliver: up to 4/5 of the share. */
@@ -97,7 +97,7 @@ export class FeedMemory {
 
   /** Evicts the bodies of these messages, last first, while the feed has too many. */
   trim(items: readonly Item[]): void {
-    for (let at = items.length - 1; at >= 0 && this.roomBytes < 0; at--) this.evict(items[at]!)
+    for (let at = items.length - 1; at >= 0 && this.freeBytes < 0; at--) this.evict(items[at]!)
   }
 
   /** Drops the body. One that must stay is copied, so that it retains no other memory. */

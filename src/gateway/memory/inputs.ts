@@ -1,5 +1,5 @@
 import type { Clock, Logger, MemoryShare, Timer } from '../../platform/index.ts'
-import { LARGE_BYTES, largeRoomBytes, logStall, STALL_MS } from './outputs.ts'
+import { LARGE_BYTES, largeFreeBytes, logStall, STALL_MS } from './outputs.ts'
 
 const CHECK_MS = 20
 
@@ -47,7 +47,7 @@ export class Inputs {
       if (bytes > Math.max(LARGE_BYTES, before - LARGE_BYTES)) return
       this.#exempt = null
     }
-    if (bytes > LARGE_BYTES && largeRoomBytes(this.share) <= 0) {
+    if (bytes > LARGE_BYTES && largeFreeBytes(this.share) <= 0) {
       connection.pause()
       this.#paused.add(connection)
       this.#timer ??= this.#clock.every(CHECK_MS, () => this.#check())
@@ -56,14 +56,14 @@ export class Inputs {
   }
 
   #resume(): void {
-    let roomBytes = largeRoomBytes(this.share)
+    let freeBytes = largeFreeBytes(this.share)
     for (const connection of this.#paused) {
-      if (roomBytes <= 0) {
+      if (freeBytes <= 0) {
         // Complete messages that fill the share will free it when they are stored.
-        if (this.#exempt !== null || roomBytes + this.#incompleteBytes <= 0) return
+        if (this.#exempt !== null || freeBytes + this.#incompleteBytes <= 0) return
         this.#exempt = { connection, bytes: this.#incomplete.get(connection)!, stalledMs: 0 }
       }
-      roomBytes -= this.#incomplete.get(connection)!
+      freeBytes -= this.#incomplete.get(connection)!
       this.#paused.delete(connection)
       connection.resume()
     }

@@ -9,7 +9,7 @@ const CHECK_MS = 100
 
 export interface OutputConnection {
   destroy(): void
-  /** Called when it may try again after `hasRoom` returned false. */
+  /** Called when it may try again after `hasMemory` returned false. */
   onReadable(): void
 }
 
@@ -21,7 +21,7 @@ interface Unread {
 }
 
 /** Returns the free bytes for large messages. */
-export function largeRoomBytes(share: MemoryShare): number {
+export function largeFreeBytes(share: MemoryShare): number {
   return share.available - share.limitBytes / 4
 }
 
@@ -62,10 +62,10 @@ export class Outputs {
   }
 
   /** Returns whether a message may be sent now. If not, `onReadable` follows. */
-  hasRoom(connection: OutputConnection, bytes: number, body?: Buffer): boolean {
+  hasMemory(connection: OutputConnection, bytes: number, body?: Buffer): boolean {
     if (bytes <= LARGE_BYTES || (body !== undefined && this.#bodies.has(body.buffer))) return true
     const isNext = this.#woken.has(connection) || this.#waiting.size === 0
-    if (isNext && largeRoomBytes(this.#share) > 0) return true
+    if (isNext && largeFreeBytes(this.#share) > 0) return true
     this.#waiting.set(connection, bytes)
     this.#timer ??= this.#clock.every(CHECK_MS, () => this.#check())
     this.#wakeSoon()
@@ -124,15 +124,15 @@ export class Outputs {
 
   /** Wakes only as many as fit, because each may have to read its message again. */
   #wake(): void {
-    let roomBytes = largeRoomBytes(this.#share)
+    let freeBytes = largeFreeBytes(this.#share)
     let left = this.#waiting.size
     for (const [connection, bytes] of this.#waiting) {
-      if (roomBytes <= 0 || left-- === 0) return
+      if (freeBytes <= 0 || left-- === 0) return
       this.#stalledMs = 0
       this.#waiting.delete(connection)
       this.#woken.add(connection)
       connection.onReadable()
-      roomBytes = Math.min(roomBytes - bytes, largeRoomBytes(this.#share))
+      freeBytes = Math.min(freeBytes - bytes, largeFreeBytes(this.#share))
     }
   }
 
@@ -149,7 +149,7 @@ export class Outputs {
   /** Makes room at the cost of the newest output, so that slow links complete the older ones. */
   #closeNewest(): void {
     for (const [connection, { bytes, bodies }] of [...this.#unread].reverse()) {
-      if (largeRoomBytes(this.#share) > 0) return
+      if (largeFreeBytes(this.#share) > 0) return
       if (bytes <= LARGE_BYTES && bodies.length === 0) continue
       logStall(this.#logger, 'output')
       this.closed(connection)

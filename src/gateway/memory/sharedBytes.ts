@@ -10,7 +10,7 @@ export class SharedBytes {
   }
 
   /** Free bytes for messages that can be read again. Those may fill half of the share. */
-  get cacheRoomBytes(): number {
+  get cacheFreeBytes(): number {
     return this.share.available - this.share.limitBytes / 2
   }
 

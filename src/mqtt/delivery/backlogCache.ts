@@ -21,7 +21,7 @@ export class BacklogCache {
     if (this.#messages.has(message)) return true
     const bytes = bytesOf(message)
     const neededBytes = this.#shared.has(message) ? 0 : this.#bytes + bytes
-    if (this.#isClosed || neededBytes >= this.#shared.cacheRoomBytes) return false
+    if (this.#isClosed || neededBytes >= this.#shared.cacheFreeBytes) return false
     this.#messages.add(message)
     this.#bytes += bytes
     this.#shared.share.forceAcquire(REFERENCE_BYTES)

@@ -60,7 +60,7 @@ export interface Link {
   readonly isBackpressured: boolean
   readonly cache?: BacklogCache
   /** Returns whether there is memory to send a message. If not, `pump` follows. */
-  hasRoom?(bytes: number, payload?: Buffer): boolean
+  hasMemory?(bytes: number, payload?: Buffer): boolean
   /** Sends a message. Returns false if it has expired or is too large for the client. */
   publish(
     message: MqttMessage,
@@ -165,12 +165,12 @@ export class Outbox<Reader> {
   }
 
   /** Returns whether there is memory to send a message of this size now. */
-  hasRoom(bytes: number): boolean {
-    return this.#link?.hasRoom?.(bytes) !== false
+  hasMemory(bytes: number): boolean {
+    return this.#link?.hasMemory?.(bytes) !== false
   }
 
   #fits(message: MqttMessage): boolean {
-    return this.#link?.hasRoom?.(message.payload.length, message.payload) !== false
+    return this.#link?.hasMemory?.(message.payload.length, message.payload) !== false
   }
 
   /** Whether a message can be sent now without overtaking another. */

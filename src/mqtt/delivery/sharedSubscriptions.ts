@@ -138,7 +138,7 @@ function consumerOf({ outbox }: MqttSession, subscription: Subscription, feed: F
     selector: '',
     seen: 0,
     matches: ({ properties }: ReceivedMessage) => matches(filter, mqttTopicOf(topic, properties)),
-    hasRoom: bytes => outbox.hasRoom(bytes),
+    hasMemory: bytes => outbox.hasMemory(bytes),
     take: item => {
       const { bornTimestamp, properties } = item.message
       const message = readMessage({
