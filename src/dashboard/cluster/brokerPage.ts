@@ -47,8 +47,8 @@ function brokerBody(
     [translate('Cluster'), cluster],
     [translate('Broker'), broker]
   ])}
-${memory.length === 0 ? '' : memoryTable(memory, view)}
 ${search(view, 'Search by name')}
+${memory.length === 0 ? '' : memoryTable(memory, view)}
 <h2>${translate('Runtime statistics')}</h2>
 ${table(view, [name, value], stats, 'Nothing matches.')}
 <h2>${translate('Settings')}</h2>
