@@ -36,9 +36,11 @@ export {
 export { LogOnce, LogThrottle } from './logging/logOnce.ts'
 export { isConnectionReset, reasonOf } from './logging/reasonOf.ts'
 export { mapStackTraces } from './logging/stackTraces.ts'
+export type { MemoryOwner, MemoryPool } from './memory/allocator.ts'
 export { bufferLimit } from './memory/bufferLimits.ts'
 export * from './memory/memoryBudget.ts'
 export { MemoryShare } from './memory/memoryShare.ts'
+export { MemoryReservation } from './memory/reservation.ts'
 export {
   type ConnectOptions,
   type Listener,

@@ -2,6 +2,7 @@ import {
   type Blocks,
   type ConnectionRecord,
   collectedBlocks,
+  type MemoryReservation,
   reasonOf,
   type Socket
 } from '../platform/index.ts'
@@ -11,20 +12,20 @@ import {
   encodeHost,
   isLongPoll,
   OWN_LANGUAGE,
-  OWN_VERSION,
   type RemotingCommand,
   ResponseCode,
   response,
   safeResponse
 } from '../protocol/index.ts'
 import { TICK_MS } from './deadlines.ts'
-import { dispatch } from './dispatch.ts'
+import { dispatch, encodeResponse } from './dispatch.ts'
 import type { Endpoint } from './endpoint.ts'
 import { RemotingError } from './errors.ts'
 import { InputQueue } from './input.ts'
 import { Invocations, PromiseReceiver } from './invocation.ts'
 import { OutputBuffer } from './output.ts'
 import { lengthOf, overloadError, sizeError } from './requestLimits.ts'
+import { ReservedOutput } from './reservedOutput.ts'
 import type {
   OwnedConnection,
   RequestHead,
@@ -79,6 +80,7 @@ export class SocketConnection implements OwnedConnection {
   readonly #socket: Socket
   readonly #input: InputQueue
   readonly #output: OutputBuffer
+  #reserved: ReservedOutput | null = null
   #remoteHostBytes: Buffer | null = null
   #connected: boolean
   #flushScheduled = false
@@ -179,12 +181,7 @@ export class SocketConnection implements OwnedConnection {
   }
 
   #respond(request: RequestHead, reply: RemotingCommand): void {
-    reply.opaque = request.opaque
-    reply.serializeType = request.serializeType
-    reply.flag = CommandFlag.response
-    reply.language = OWN_LANGUAGE
-    reply.version = OWN_VERSION
-    const parts = encodeCommand(reply)
+    const parts = encodeResponse(request, reply)
     const bytes = lengthOf(parts)
     if (bytes <= this.#endpoint.limits.frameBytesMax) {
       this.writeChunks(parts)
@@ -222,6 +219,15 @@ export class SocketConnection implements OwnedConnection {
     if (this.closed) return
     for (const chunk of chunks) this.#output.append(chunk, blocks)
     this.#written(true)
+  }
+
+  releaseWhenWritten(memory: MemoryReservation): void {
+    if (this.closed || memory.grantedBytes === 0) memory.release()
+    else {
+      this.#reserved ??= new ReservedOutput()
+      this.#reserved.add(memory)
+      this.#scheduleFlush()
+    }
   }
 
   invoke(command: RemotingCommand, timeoutMs: number): Promise<RemotingCommand> {
@@ -320,6 +326,7 @@ export class SocketConnection implements OwnedConnection {
       this.#flushedMs = this.#endpoint.clock.monotonicMs()
       this.#write(true)
     }
+    this.#reserved?.flushed()
     this.#checkSocket()
     this.#resumeIfPossible()
   }
@@ -340,13 +347,8 @@ export class SocketConnection implements OwnedConnection {
   }
 
   #rejectionError(): RemotingError | null {
-    if (this.closed) {
-      return new RemotingError(
-        'LMQ_CONNECTION_CLOSED',
-        `${this.remoteAddress}: ${this.#closeReason}`
-      )
-    }
-    return overloadError(this, this.invocations.size, this.#endpoint.limits)
+    if (!this.closed) return overloadError(this, this.invocations.size, this.#endpoint.limits)
+    return new RemotingError('LMQ_CONNECTION_CLOSED', `${this.remoteAddress}: ${this.#closeReason}`)
   }
 
   #established(): void {
@@ -363,6 +365,7 @@ export class SocketConnection implements OwnedConnection {
   #write(endsFrame: boolean): void {
     this.activeTick = this.#endpoint.wheel.now
     this.#record?.writing(this.#output.pendingBytes, endsFrame)
+    this.#reserved?.submitted(this.#output.pendingBytes)
     this.#socket.write(this.#output.take())
   }
 
@@ -382,21 +385,25 @@ export class SocketConnection implements OwnedConnection {
       this.drop(`${this.bufferedBytes} bytes of output pending, limit ${outputMaxBytes}`)
       return
     }
-    if (!this.#flushScheduled) {
-      this.#flushScheduled = true
-      this.#endpoint.scheduleFlush(this)
-    }
+    this.#scheduleFlush()
+  }
+
+  #scheduleFlush(): void {
+    if (!this.#flushScheduled) this.#endpoint.scheduleFlush(this)
+    this.#flushScheduled = true
   }
 
   #checkSocket(): void {
     const bytes = this.#socket.bufferedBytes
+    this.#reserved?.release(bytes)
     if (bytes === 0) this.#output.released()
     if (bytes + this.#output.pendingBytes === 0) this.#record?.flushed()
     if (bytes < this.#socketBytes || this.#socketBytes === 0) {
       this.stalledSinceTick = this.#endpoint.wheel.now
     }
     this.#socketBytes = bytes
-    const accounted = bytes === 0 ? 0 : bytes + this.#output.heldBytes
+    const unreserved = Math.max(0, bytes - (this.#reserved?.bytes ?? 0))
+    const accounted = bytes === 0 ? 0 : unreserved + this.#output.heldBytes
     const change = accounted - this.accountedOutputBytes
     this.accountedOutputBytes = accounted
     if (change !== 0) this.#endpoint.outputChanged(change)
@@ -473,10 +480,7 @@ export class SocketConnection implements OwnedConnection {
     if (this.#held || this.closed) return
     this.#held = true
     this.#socket.pause()
-    if (!this.#flushScheduled) {
-      this.#flushScheduled = true
-      this.#endpoint.scheduleFlush(this)
-    }
+    this.#scheduleFlush()
   }
 
   #discardInput(): void {
@@ -487,10 +491,8 @@ export class SocketConnection implements OwnedConnection {
 
   responded(reply: RemotingCommand): void {
     if (this.invocations.responded(reply)) return
-    this.#endpoint.logger.debug('Unexpected or late response', {
-      remote: this.remoteAddress,
-      opaque: reply.opaque
-    })
+    const fields = { remote: this.remoteAddress, opaque: reply.opaque }
+    this.#endpoint.logger.debug('Unexpected or late response', fields)
   }
 
   #await(handler: Promise<void>): void {
@@ -507,6 +509,7 @@ export class SocketConnection implements OwnedConnection {
     this.#closeReason = reason
     this.#output.discard()
     this.#discardInput()
+    this.#reserved?.releaseAll()
     const output = this.accountedOutputBytes
     this.accountedOutputBytes = 0
     this.#socketBytes = 0

@@ -3,8 +3,11 @@ import { reasonOf } from '../platform/index.ts'
 import {
   CommandFlag,
   decodeCommand,
+  encodeCommand,
   type Frame,
   fieldText,
+  OWN_LANGUAGE,
+  OWN_VERSION,
   ProtocolError,
   peekCode,
   type RemotingCommand,
@@ -98,4 +101,14 @@ function respondWithError(
     error instanceof ProtocolError ? { opaque, flag, serializeType } : request,
     response(ResponseCode.SYSTEM_ERROR, message.slice(0, REMARK_CHARACTERS_MAX))
   )
+}
+
+/** Fills in the fields that make `reply` the response to a request, and encodes it. */
+export function encodeResponse(request: RequestHead, reply: RemotingCommand): Buffer[] {
+  reply.opaque = request.opaque
+  reply.serializeType = request.serializeType
+  reply.flag = CommandFlag.response
+  reply.language = OWN_LANGUAGE
+  reply.version = OWN_VERSION
+  return encodeCommand(reply)
 }

@@ -1,4 +1,4 @@
-import type { Blocks } from '../platform/index.ts'
+import type { Blocks, MemoryReservation } from '../platform/index.ts'
 import type { Deferrable, Frame, RemotingCommand } from '../protocol/index.ts'
 
 /** Fields of a request that its response needs. Every RemotingCommand has them. */
@@ -108,6 +108,11 @@ export interface Connection {
    * view is held there and released when it is written; a broken connection releases the rest too.
    */
   writeChunks(chunks: readonly Buffer[], blocks?: Blocks): void
+  /**
+   * Releases `memory` when the output of this tick is written, or the connection is closed. Its
+   * bytes do not count for `outputTotalMaxBytes`, so call it before the response is added.
+   */
+  releaseWhenWritten(memory: MemoryReservation): void
   /**
    * Sends a request and resolves to the response. Rejects with RemotingError. The timeout is
    * accurate to 100 ms.

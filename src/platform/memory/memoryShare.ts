@@ -1,15 +1,18 @@
 import { FairSemaphore } from '../time/fairSemaphore.ts'
+import { MemoryAllocator } from './allocator.ts'
 
 /**
  * A named part of a `MemoryBudget`. Its permits are bytes: acquire them before allocating, and
  * release them when the memory is unreachable.
  */
 export class MemoryShare extends FairSemaphore {
+  /** Serves its `MemoryReservation`s. */
+  readonly allocator: MemoryAllocator = new MemoryAllocator(this)
   readonly #gauges = new Set<() => number>()
 
   /** Bytes that are acquired or tracked. */
   get usedBytes(): number {
-    let bytes = this.permits - this.available
+    let bytes = this.permits - this.available + this.allocator.overdraftBytes
     for (const gauge of this.#gauges) bytes += gauge()
     return bytes
   }

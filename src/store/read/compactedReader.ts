@@ -12,6 +12,7 @@ import { getStoreTimestamp } from '../../protocol/index.ts'
 import type { LastMessage } from '../compacted/records.ts'
 import { originalOf } from '../state/relocated.ts'
 import { firstMismatch } from '../storedMessageView.ts'
+import { poolAt } from './deliveryPools.ts'
 import {
   BULK_BYTES_MAX,
   FILTER_WORK_MAX,
@@ -100,14 +101,19 @@ export class CompactedReader {
     let position = this.#host.log().committedPosition
     const tagged = latestMessages.filter(({ tags }) => tagHashes?.has(tags) ?? true)
     let unused: Buffer[] = []
+    const earlierBytes = request.memory?.bytes ?? 0
     for (const [i, last] of tagged.entries()) {
       const isFull = chunks.length >= count || (bytes > 0 && bytes + last.size > bytesMax)
       const isFirst = last === latestMessages[0]
       const ends = isFull || last.offset - offset >= maxSpan || (filter?.work ?? 0) > workMax
       if (ends && !isFirst) unused = []
       else if (unused.length === 0) {
-        const batch = tagged.slice(i, i + Math.max(1, count - chunks.length))
-        unused = await this.#read(request, queue, firstWithin(batch, bytesMax - bytes), bytes === 0)
+        const following = tagged.slice(i, i + Math.max(1, count - chunks.length))
+        const batch = firstWithin(following, bytesMax - bytes)
+        const total = batch.reduce((sum, { size }) => sum + size, earlierBytes + bytes)
+        if (request.memory?.tryResize(total, poolAt(this.#host.whole, last.position)) !== false)
+          unused = await this.#read(request, queue, batch, bytes === 0)
+        else if (isFirst) return withZeroMinOffset(emptyResult(PullStatus.NO_MEMORY, queue, offset))
       }
       const message = unused.shift()
       if (message === undefined) {

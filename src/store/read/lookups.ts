@@ -3,7 +3,7 @@
  * rare, so promises are fine here.
  */
 
-import { type Blocks, reasonOf } from '../../platform/index.ts'
+import { type Blocks, type MemoryReservation, reasonOf } from '../../platform/index.ts'
 import {
   getStoreTimestamp,
   getUint32,
@@ -25,6 +25,7 @@ import {
 import type { Tables } from '../tables/tables.ts'
 import { pendingTimers, readTimers, readTimersBefore, type TimerRef } from '../timers/timers.ts'
 import { BucketWait, limited } from './bucketWait.ts'
+import { DeliveryPool, LARGE_MESSAGE_BYTES } from './deliveryPools.ts'
 import { hashesOf, KeyCandidates, type KeySelection } from './keyCandidates.ts'
 import { type PullLimits, REPAIR_TIMEOUT_MS } from './pull.ts'
 import { NOT_INDEXED, type ReadableQueue, type ReadableQueues } from './readableQueues.ts'
@@ -62,6 +63,8 @@ export interface KeyQuery extends KeySelection {
   beforePosition?: number | undefined
   /** Receives the messages one by one, newest first, instead of the result. */
   visit?: (message: Buffer) => unknown
+  /** Grows with the result, which is cut if that is denied. */
+  memory?: MemoryReservation
 }
 
 export interface KeyQueryResult {
@@ -124,9 +127,16 @@ export class Lookups {
    */
   messageAt(position: number, wait?: BucketWait): Promise<Buffer | null> {
     const recent = this.peekMessage(position)
-    // A view would exclude its block of the log's memory from reuse, which costs more than a copy.
-    if (recent !== null) return Promise.resolve(Buffer.from(recent))
+    if (recent !== null) return Promise.resolve(this.retain(recent))
     return this.messageAtOrThrow(position, wait).catch(() => null)
+  }
+
+  /** Returns a result of `peekMessage` that stays valid. It must not be changed. */
+  retain(message: Buffer): Buffer {
+    // A view excludes its block of the log's memory from reuse, which costs more than a small copy.
+    if (message.length <= LARGE_MESSAGE_BYTES) return Buffer.from(message)
+    this.#host.blocks.keep(message)
+    return message
   }
 
   /**
@@ -138,7 +148,7 @@ export class Lookups {
     try {
       if (!this.#isLocal(current)) return null
       const head = this.#peek(current, MESSAGE_HEAD_BYTES)
-      const bytes = head ? this.#peek(current, messageSize(head)) : this.#singles.peek(current)
+      const bytes = head ? this.#peek(current, getUint32(head, 0)) : this.#singles.peek(current)
       const message = this.#checked(bytes, current)
       return message && originalOf(message)
     } catch {
@@ -188,7 +198,7 @@ export class Lookups {
   /** Like `messageAt` on the local disk, for a guessed position: reads no more than `bytes`. */
   async messageOfSize(position: number, bytes: number): Promise<Buffer | null> {
     const found = await this.#localMessage(position, REPAIR_TIMEOUT_MS, bytes).catch(() => null)
-    return found !== null && messageSize(found) === bytes ? found : null
+    return found !== null && getUint32(found, 0) === bytes ? found : null
   }
 
   /** Whether retention has deleted the position from both the disk and tiered storage. */
@@ -214,7 +224,7 @@ export class Lookups {
     if (!Number.isSafeInteger(position) || this.isDeleted(position)) return null
     const head = await limited(whole.lookUp(position, STORED_MESSAGE_FIXED_BYTES), wait)
     if (!isMessageAt(head, 0, position)) return null
-    const message = await limited(whole.lookUp(position, messageSize(head)), wait)
+    const message = await limited(whole.lookUp(position, getUint32(head, 0)), wait)
     return (await this.#isQueued(message)) ? message : null
   }
 
@@ -558,6 +568,7 @@ export class Lookups {
       }
       bytes += message.length
       isCut = bytes > bytesMax && count > 0
+      isCut ||= query.memory?.tryResize(bytes, DeliveryPool.disk) === false
       if (isCut) break
       // A visitor returns false for a message that is not to count for `maxMessages`.
       if (visit(message) !== false) count += 1
@@ -606,8 +617,4 @@ function offsetAfter({ gaps = NO_GAPS }: ReadableQueue, offset: number, messages
 /** Whether the unit exists, but is still to be built from the bucket on this member. */
 function isUnbuilt(queue: ReadableQueue | undefined, offset: number): boolean {
   return queue !== undefined && offset >= queue.minOffset && offset < (queue.builtOffset ?? 0)
-}
-
-function messageSize(head: Buffer): number {
-  return getUint32(head, 0)
 }

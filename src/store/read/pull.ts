@@ -2,6 +2,8 @@
  * Request and result of a pull. Statuses and next offsets are those of RocketMQ's
  * `DefaultMessageStore.getMessage`.
  */
+
+import type { MemoryReservation } from '../../platform/index.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
 import { tagsHash } from '../tagsCode.ts'
 import type { BucketWait } from './bucketWait.ts'
@@ -58,6 +60,8 @@ export interface PullRequest {
    * late.
    */
   holdsChunks?: boolean
+  /** Grows by the messages before they are read. If it cannot, the result is NO_MEMORY. */
+  memory?: MemoryReservation
 }
 
 /** Size limit of a pull for a server that reads for many clients. */
@@ -87,7 +91,9 @@ export const PullStatus = {
   OFFSET_OVERFLOW_ONE: 'OFFSET_OVERFLOW_ONE',
   OFFSET_TOO_SMALL: 'OFFSET_TOO_SMALL',
   NO_MATCHED_LOGIC_QUEUE: 'NO_MATCHED_LOGIC_QUEUE',
-  NO_MESSAGE_IN_QUEUE: 'NO_MESSAGE_IN_QUEUE'
+  NO_MESSAGE_IN_QUEUE: 'NO_MESSAGE_IN_QUEUE',
+  /** Not one of RocketMQ's: see `PullRequest.memory`. */
+  NO_MEMORY: 'NO_MEMORY'
 } as const
 export type PullStatus = (typeof PullStatus)[keyof typeof PullStatus]
 

@@ -33,6 +33,11 @@ export function boundaryResult(
   }
 }
 
+/** Returns the result of a pull at the offset `first` whose reservation was denied. */
+export function noMemory(queue: ReadableQueue, { first }: { readonly first: number }): PullResult {
+  return emptyResult(PullStatus.NO_MEMORY, queue, first)
+}
+
 export function emptyResult(
   status: PullStatus,
   queue: ReadableQueue | undefined,

@@ -17,8 +17,9 @@ import {
 import { QueueDamagedError } from '../queues/queueFiles.ts'
 import { invariant } from '../state/table.ts'
 import { subjectIn, Visibility } from '../state/visibility.ts'
-import { firstMismatch, isMessageAt } from '../storedMessageView.ts'
+import { isMessageAt } from '../storedMessageView.ts'
 import { CompactedReader } from './compactedReader.ts'
+import { DeliveryPool, poolAt } from './deliveryPools.ts'
 import {
   BULK_BYTES_MAX,
   FILTER_WORK_MAX,
@@ -28,11 +29,10 @@ import {
   type PullResult,
   PullStatus
 } from './pull.ts'
-import { boundaryResult, boundaryStatus, emptyResult } from './pullResults.ts'
+import { boundaryResult, boundaryStatus, emptyResult, noMemory } from './pullResults.ts'
 import type { ReadableQueue } from './readableQueues.ts'
 import type { StoreReaderHost } from './readerHost.ts'
 import { Selection } from './selection.ts'
-import { splitChunks } from './wholeLog.ts'
 
 export const DEFAULT_PULL_LIMITS: PullLimits = {
   memoryBytes: 262_144,
@@ -119,7 +119,7 @@ export class Reader {
         return this.#atEnd(request, queue)
       return boundaryResult(boundary ?? PullStatus.NO_MESSAGE_IN_QUEUE, queue, offset)
     }
-    const selection = new Selection(offset)
+    const selection = new Selection(offset, request.memory)
     if (!this.#select(request, queue, selection)) return this.#pullCold(request, queue, selection)
     return this.#read(request, queue, selection)
   }
@@ -227,7 +227,9 @@ export class Reader {
   ): Promise<PullResult | null> {
     const position = lacked.positions[0]!
     const isFirst = selection.next === selection.first
+    selection.done = !selection.tryReserve(poolAt(this.#host.whole, position))
     selection.lacked = null
+    if (selection.done) return isFirst ? noMemory(queue, selection) : null
     selection.diskReads += 1
     try {
       const options = isFirst ? request : { ...request, repairTimeoutMs: 0 }
@@ -443,18 +445,25 @@ export class Reader {
       }
     }
     const loaded = selection.loaded && selection.loadedChunk()
-    if (loaded !== null) return this.#found(queue, selection, [loaded])
+    if (loaded !== null)
+      return selection.tryReserve(DeliveryPool.disk)
+        ? this.#found(queue, selection, [loaded])
+        : noMemory(queue, selection)
     const log = this.#host.log()
     const chunks: Buffer[] = []
     for (let i = 0; i < selection.positions.length; i++) {
       const chunk = log.peek(selection.positions[i]!, selection.lengths[i]!, request.holdsChunks)
       if (chunk === null) {
         if (request.holdsChunks) this.release(chunks)
+        const pool = poolAt(this.#host.whole, selection.positions[i]!)
+        if (!selection.tryReserve(pool)) return noMemory(queue, selection)
         return this.#readCold(request, queue, selection)
       }
       chunks.push(chunk)
     }
-    return this.#found(queue, selection, chunks)
+    if (selection.tryReserve(DeliveryPool.cache)) return this.#found(queue, selection, chunks)
+    if (request.holdsChunks) this.release(chunks)
+    return noMemory(queue, selection)
   }
 
   async #readCold(
@@ -479,26 +488,9 @@ export class Reader {
     return this.#found(queue, selection, chunks)
   }
 
-  /**
-   * Units without checksums (`checkedFrom`) may be wrong, so verify that the messages belong to the
-   * queue.
-   */
-  #assertBelongToQueue(
-    queue: ReadableQueue,
-    selection: Selection,
-    chunks: readonly Buffer[]
-  ): void {
-    for (const [i, run] of splitChunks(chunks, selection.lengths).entries()) {
-      const count = selection.counts[i]! - (i === 0 ? 0 : selection.counts[i - 1]!)
-      const problem = firstMismatch(run, queue, selection.nexts[i]! - count)
-      if (problem !== -1)
-        throw this.#host.queues.damaged(queue, problem, 'point to the wrong messages')
-    }
-  }
-
   #found(queue: ReadableQueue, selection: Selection, chunks: Buffer[]): PullResult {
-    if (selection.cold && selection.first < queue.checkedFrom)
-      this.#assertBelongToQueue(queue, selection, chunks)
+    const wrong = selection.firstMismatch(queue, chunks)
+    if (wrong !== -1) throw this.#host.queues.damaged(queue, wrong, 'point to the wrong messages')
     let last = -1
     let bytes = 0
     for (const chunk of chunks) {

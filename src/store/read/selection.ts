@@ -1,4 +1,9 @@
+import type { MemoryPool, MemoryReservation } from '../../platform/index.ts'
 import type { LogRanges } from '../pages/pageReader.ts'
+import { firstMismatch } from '../storedMessageView.ts'
+import { LARGE_MESSAGE_BYTES } from './deliveryPools.ts'
+import type { ReadableQueue } from './readableQueues.ts'
+import { splitChunks } from './wholeLog.ts'
 
 /** Messages selected by a pull, as runs of adjacent ones. */
 export class Selection {
@@ -28,13 +33,25 @@ export class Selection {
   lacked: LogRanges | null = null
   /** The messages that were read for the filter and not rejected by it, by position. */
   loaded: Map<number, Buffer> | null = null
+  readonly #memory: MemoryReservation | undefined
+  /** Bytes of earlier pulls in the same reservation. */
+  readonly #earlierBytes: number
 
-  constructor(offset: number) {
+  constructor(offset: number, memory: MemoryReservation | undefined) {
+    this.#memory = memory
+    this.#earlierBytes = memory?.bytes ?? 0
     this.first = offset
     this.next = offset
   }
 
-  /** Returns a copy of the selected messages if the filter has read them all; otherwise null. */
+  /** Returns whether there is memory for the selected messages, and those that the filter needs. */
+  tryReserve(pool: MemoryPool): boolean {
+    let bytes = this.#earlierBytes + this.bytes
+    if (this.lacked !== null) for (const length of this.lacked.lengths) bytes += length
+    return this.#memory?.tryResize(bytes, pool) ?? true
+  }
+
+  /** Returns the selected messages, joined, if the filter has read them all; otherwise null. */
   loadedChunk(): Buffer | null {
     const messages: Buffer[] = []
     for (const [run, first] of this.positions.entries())
@@ -43,7 +60,22 @@ export class Selection {
         if (!message?.length) return null
         messages.push(message)
       }
-    return Buffer.concat(messages)
+    const isLarge = messages.length === 1 && this.bytes > LARGE_MESSAGE_BYTES
+    return isLarge ? messages[0]! : Buffer.concat(messages)
+  }
+
+  /**
+   * Returns the offset of the first read message that does not belong to the queue, or -1. Only
+   * units without checksums (`checkedFrom`) may be wrong.
+   */
+  firstMismatch(queue: ReadableQueue, chunks: readonly Buffer[]): number {
+    if (!this.cold || this.first >= queue.checkedFrom) return -1
+    for (const [i, run] of splitChunks(chunks, this.lengths).entries()) {
+      const count = this.counts[i]! - (i === 0 ? 0 : this.counts[i - 1]!)
+      const wrong = firstMismatch(run, queue, this.nexts[i]! - count)
+      if (wrong !== -1) return wrong
+    }
+    return -1
   }
 
   /** Adds the message of the next unit. */

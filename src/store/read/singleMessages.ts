@@ -2,12 +2,19 @@
  * Reads messages of the local log of which only the position is known, such as timers and the
  * results of a query. Concurrent calls become one list of ranges.
  */
-import { BoundedMap, bufferLimit, type Clock, type MemoryBudget } from '../../platform/index.ts'
+import {
+  BoundedMap,
+  bufferLimit,
+  type Clock,
+  type MemoryBudget,
+  MemoryReservation
+} from '../../platform/index.ts'
 import { getUint32, STORED_MESSAGE_FIXED_BYTES } from '../../protocol/index.ts'
 import { findHeader, type LogReader } from '../../raft/index.ts'
 import type { PageIndex } from '../pages/pageIndex.ts'
 import type { PageReader } from '../pages/pageReader.ts'
 import { isMessageAt } from '../storedMessageView.ts'
+import { DeliveryPool, LARGE_MESSAGE_BYTES } from './deliveryPools.ts'
 
 /** The first read covers this much, and the rest of the page. A longer message takes a second. */
 const FIRST_READ_BYTES = 2048
@@ -67,7 +74,7 @@ export class SingleMessages {
     const head = await log.read(position, STORED_MESSAGE_FIXED_BYTES)
     const size = getUint32(head, 0)
     return size <= bytesMax && isMessageAt(head, 0, position)
-      ? await log.read(position, size)
+      ? await this.#reserving(size, () => log.read(position, size))
       : null
   }
 
@@ -84,7 +91,7 @@ export class SingleMessages {
     const isLong = size > UNCHECKED_BYTES_MAX
     if (isLong && (await log.indexAt(position)) !== (await log.indexAt(position + size - 1)))
       return null
-    const message = await this.#readRest(position, size, start)
+    const message = await this.#reserving(size, () => this.#readRest(position, size, start))
     if (message === null || (!isLong && findHeader(message, position) >= 0)) return undefined
     this.#addToCache(position, message)
     return message
@@ -93,6 +100,15 @@ export class SingleMessages {
   /** Resolves to the first `length` bytes of a message. Rejects like `LogReader.read`. */
   async readHead(position: number, length: number): Promise<Buffer> {
     return (await this.#readRange(position, length)) ?? this.#host.log().read(position, length)
+  }
+
+  /** Reads a large message when there is memory. A caller that retains it must reserve it too. */
+  #reserving<T>(size: number, read: () => Promise<T>): Promise<T> {
+    if (size <= LARGE_MESSAGE_BYTES) return read()
+    const owner = { connection: this, account: OWNER }
+    const memory = new MemoryReservation(this.#host.memory.shares.deliveries, owner)
+    const reading = memory.tryResize(size, DeliveryPool.lookup) ? read() : memory.wait().then(read)
+    return reading.finally(() => memory.release())
   }
 
   async #readStart(position: number): Promise<Buffer | null> {

@@ -1,3 +1,4 @@
+import type { MemoryReservation } from '../../platform/index.ts'
 import {
   ByteRange,
   findProperty,
@@ -5,6 +6,7 @@ import {
   javaHash,
   MessageProperty
 } from '../../protocol/index.ts'
+import { DeliveryPool } from './deliveryPools.ts'
 import { type Lookups, PRELOAD_MESSAGES } from './lookups.ts'
 import type { QueuePositions } from './queuePositions.ts'
 
@@ -24,6 +26,8 @@ export interface TagQuery {
   readonly maxMessages: number
   readonly beginTimestamp: number
   readonly endTimestamp: number
+  /** Grows with the result, which is cut if that is denied. */
+  readonly memory?: MemoryReservation
 }
 
 interface Source {
@@ -57,8 +61,9 @@ export async function queryByTag(
       await source.lookups.preload(positions.slice(at, at + query.maxMessages - messages.length))
     const message = await source.lookups.messageAt(position)
     if (message === null || tagOf(message) !== query.tag) continue
-    messages.push(Buffer.from(message))
     bytes += message.length
+    if (query.memory?.tryResize(bytes, DeliveryPool.disk) === false) break
+    messages.push(message)
   }
   return { messages: messages.reverse(), isComplete }
 }

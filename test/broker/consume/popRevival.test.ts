@@ -9,7 +9,7 @@ import { Workers } from '../../../src/broker/consume/pop/workers.ts'
 import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import { FailedMessages } from '../../../src/broker/produce/failed/index.ts'
 import { SendValidator } from '../../../src/broker/produce/validation/index.ts'
-import { silentLogger } from '../../../src/platform/index.ts'
+import { MemoryBudget, silentLogger } from '../../../src/platform/index.ts'
 import {
   encodeProperties,
   type MessageFields,
@@ -129,7 +129,7 @@ class Fixture {
     }
     const broker = {
       store,
-      platform: { clock: this.clock },
+      platform: { clock: this.clock, memory: new MemoryBudget('broker', 2 ** 30) },
       storeHost: host,
       logger: silentLogger,
       stats: { put: (topic: string) => this.counted.push(topic), sentToDeadLetters: () => {} },

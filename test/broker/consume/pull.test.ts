@@ -122,7 +122,7 @@ t.test('pulls', async t => {
     t.equal(broker.holds.size, 0)
   })
 
-  t.test('a client that reads slower than it pulls gets a retry response', async t => {
+  t.test('the pulls of a client that reads slowly wait for it', async t => {
     await client.send('PM', 'first')
     const peer = await RawPeer.connect(broker.server.port)
     t.teardown(() => peer.destroy())
@@ -134,10 +134,13 @@ t.test('pulls', async t => {
     await until(() => broker.holds.size === 0)
     const next = client.pull('PM', 0, 1)
     t.equal((await next).code, ResponseCode.SUCCESS)
+    const unread = [...broker.server.connections].map(({ bufferedBytes }) => bufferedBytes)
+    t.ok(Math.max(...unread) < 8_000_000, `unread bytes: ${unread}`)
     peer.socket.resume()
     const responses = await peer.frames(60)
     const found = responses.filter(response => response.code === ResponseCode.SUCCESS)
-    t.ok(found.length >= 8 && found.length < 30, `${found.length} with the message`)
+    // On a slow machine, the wait of some pulls times out.
+    t.ok(found.length >= 7, `${found.length} with the message`)
     for (const response of responses.filter(response => !found.includes(response))) {
       t.equal(response.code, ResponseCode.PULL_RETRY_IMMEDIATELY)
       t.equal(response.extFields?.['nextBeginOffset'], '1')

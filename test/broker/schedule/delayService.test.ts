@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import { DelayLevels } from '../../../src/broker/schedule/delay/index.ts'
-import { silentLogger } from '../../../src/platform/index.ts'
+import { MemoryBudget, silentLogger } from '../../../src/platform/index.ts'
 import type { BatchAppendWaiter, Command, MessageInput } from '../../../src/store/index.ts'
 import { createTables } from '../../../src/store/tables/tables.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
@@ -69,7 +69,7 @@ class Fixture {
     }
     const broker = {
       store,
-      platform: { clock: this.clock },
+      platform: { clock: this.clock, memory: new MemoryBudget('broker', 2 ** 30) },
       config: { settings: { delayLevelsMs: [1] } },
       storeHost: HOST,
       logger: silentLogger,

@@ -5,7 +5,7 @@ import type { LeaderTerm } from '../../../src/broker/core/leaderTerm.ts'
 import { recallHandle } from '../../../src/broker/produce/validation/recallHandle.ts'
 import { TimerService } from '../../../src/broker/schedule/timer/index.ts'
 import { recallMessage } from '../../../src/broker/schedule/timer/recall.ts'
-import { silentLogger } from '../../../src/platform/index.ts'
+import { MemoryBudget, silentLogger } from '../../../src/platform/index.ts'
 import {
   type RemotingCommand,
   RequestCode,
@@ -63,6 +63,8 @@ class Fixture {
         }
       },
       lookups: {
+        preload: async () => {},
+        peekMessage: () => Buffer.alloc(1),
         timers: async (from: TimerRef, untilMs: number, max: number) => {
           this.looks += 1
           return this.waiting
@@ -108,7 +110,7 @@ class Fixture {
     }
     const broker = {
       store,
-      platform: { clock: this.clock },
+      platform: { clock: this.clock, memory: new MemoryBudget('broker', 2 ** 30) },
       storeHost: HOST,
       config: { settings: { delayLevelsMs: [] } },
       topics: {

@@ -1,4 +1,5 @@
 import { topicNeed } from '../../../access/index.ts'
+import type { MemoryReservation } from '../../../platform/index.ts'
 import {
   type ConsumeQueueData,
   FRAME_BYTES_MAX,
@@ -6,12 +7,14 @@ import {
   READ,
   type RemotingCommand,
   RequestCode,
+  type RequestOf,
   ResponseCode,
   responseTo
 } from '../../../protocol/index.ts'
-import { queryByTag } from '../../../store/index.ts'
+import { DeliveryPool, queryByTag } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
+import { withReservation } from '../../core/reserving.ts'
 import { isTagType, type Subscription } from '../../metadata/clients/index.ts'
 import type { MetadataContext } from '../../metadata/context.ts'
 import { shownMessage, storedOffset } from '../../metadata/offsets/index.ts'
@@ -24,52 +27,35 @@ export const messageAdminHandlers: Handlers<MetadataContext> = {
    * Sent to the address in the message id, which may be a follower by now,
    * so any member can respond.
    */
-  async VIEW_MESSAGE_BY_ID(request, caller, broker) {
-    const { offset } = request.header
-    const message = await broker.store.lookups.messageAtOrThrow(offset)
-    if (message === null) return systemError(`can not find message by the offset, ${offset}`)
-    const sender = clientOf(request, caller)
-    const rejection = await messageRejection(message, sender, broker, topic => [
-      topicNeed(topic, READ)
-    ])
-    return rejection ?? success(shownMessage(request, broker.store, message))
-  },
+  VIEW_MESSAGE_BY_ID: (request, caller, broker) =>
+    withReservation(broker, caller, async memory => {
+      const { offset } = request.header
+      const message = await memory.load(DeliveryPool.disk, () =>
+        broker.store.lookups.messageAtOrThrow(offset)
+      )
+      if (message === null) return systemError(`can not find message by the offset, ${offset}`)
+      const sender = clientOf(request, caller)
+      const rejection = await messageRejection(message, sender, broker, topic => [
+        topicNeed(topic, READ)
+      ])
+      return rejection ?? success(shownMessage(request, broker.store, message))
+    }),
 
   /**
    * By key, or by unique key with `_UNIQUE_KEY_QUERY`. `indexType` (5.5) is K for
    * a key, U for a unique key, or T for a tag.
    */
-  async QUERY_MESSAGE(request, _caller, broker) {
-    const { header } = request
-    const { defaultQueryMaxNum, maxMsgsNumBatch } = broker.config.values
-    const requested = header._UNIQUE_KEY_QUERY === true ? defaultQueryMaxNum : header.maxNum
-    const indexType = header.indexType || 'K'
-    if (!['K', 'U', 'T'].includes(indexType))
-      return invalidParameter(request, `indexType is ${indexType}, allowed are K, U and T`)
-    const query = {
-      topic: header.topic,
-      key: header.key,
-      maxMessages: Math.max(1, Math.min(requested, maxMsgsNumBatch)),
-      beginTimestamp: header.beginTimestamp,
-      endTimestamp: header.endTimestamp
-    }
-    const shown = (message: Buffer): Buffer => shownMessage(request, broker.store, message)
-    if (indexType === 'T') {
-      const { messages, isComplete } = await queryByTag(broker.store, { ...query, tag: query.key })
-      const remark = isComplete
-        ? null
-        : 'only the newest messages were searched: narrow the time range'
-      // Clients require the index's position, although no index is involved.
-      return queryResponse(messages.map(shown), remark, {
-        lastUpdateTimestamp: 0,
-        lastUpdatePhysicalOffset: 0
-      })
-    }
-    const found = await broker.store.lookups.query({ ...query, includeTiered: true })
-    const remark =
-      found.incomplete === undefined ? null : `tiered storage was not searched: ${found.incomplete}`
-    return queryResponse(found.messages.map(shown), remark, found)
-  },
+  QUERY_MESSAGE: (request, caller, broker) =>
+    withReservation(broker, caller, async memory => {
+      for (;;) {
+        const found = await queryMessages(request, broker, memory)
+        if (found !== null) return found
+        // Clients would take a part of the result for all of it. Doubling limits the repetitions.
+        const bytes = Math.max(memory.denied!.bytes, Math.min(2 * memory.bytes, FRAME_BYTES_MAX))
+        memory.release()
+        if (!memory.tryResize(bytes, DeliveryPool.disk)) await memory.wait()
+      }
+    }),
 
   /** Units of a queue, and whether a group's filter accepts them. */
   async QUERY_CONSUME_QUEUE(request, _caller, broker) {
@@ -97,6 +83,46 @@ export const messageAdminHandlers: Handlers<MetadataContext> = {
     } else if (group !== '') body.filterData = `${group}@${topic} is not online!`
     return responseTo(request, {}, body)
   }
+}
+
+/** Resolves to null if the memory for the result was denied. */
+async function queryMessages(
+  request: RequestOf<'QUERY_MESSAGE'>,
+  broker: MetadataContext,
+  memory: MemoryReservation
+): Promise<RemotingCommand | null> {
+  const { header } = request
+  const { defaultQueryMaxNum, maxMsgsNumBatch } = broker.config.values
+  const requested = header._UNIQUE_KEY_QUERY === true ? defaultQueryMaxNum : header.maxNum
+  const indexType = header.indexType || 'K'
+  if (!['K', 'U', 'T'].includes(indexType))
+    return invalidParameter(request, `indexType is ${indexType}, allowed are K, U and T`)
+  const query = {
+    topic: header.topic,
+    key: header.key,
+    maxMessages: Math.max(1, Math.min(requested, maxMsgsNumBatch)),
+    beginTimestamp: header.beginTimestamp,
+    endTimestamp: header.endTimestamp,
+    memory
+  }
+  const shown = (message: Buffer): Buffer => shownMessage(request, broker.store, message)
+  if (indexType === 'T') {
+    const { messages, isComplete } = await queryByTag(broker.store, { ...query, tag: query.key })
+    if (memory.denied !== null) return null
+    const remark = isComplete
+      ? null
+      : 'only the newest messages were searched: narrow the time range'
+    // Clients require the index's position, although no index is involved.
+    return queryResponse(messages.map(shown), remark, {
+      lastUpdateTimestamp: 0,
+      lastUpdatePhysicalOffset: 0
+    })
+  }
+  const found = await broker.store.lookups.query({ ...query, includeTiered: true })
+  if (memory.denied !== null) return null
+  const remark =
+    found.incomplete === undefined ? null : `tiered storage was not searched: ${found.incomplete}`
+  return queryResponse(found.messages.map(shown), remark, found)
 }
 
 /** Bytes of a frame reserved for the response header. */

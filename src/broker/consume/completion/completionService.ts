@@ -31,6 +31,8 @@ import { leaseOf, listedSteps, type Source, type Step, type StepFields } from '.
 import { StepMarkers } from './stepMarkers.ts'
 import { stepName } from './stepName.ts'
 
+const WITHOUT_BODY = { body: Buffer.alloc(0) }
+
 /**
  * COMPLETE_MESSAGE: one step of a chain of jobs, exactly once. One entry contains
  *
@@ -94,7 +96,10 @@ export class CompletionService implements Feature<ConsumeContext> {
     const steps: (Step | string)[] = []
     for (const each of listed) {
       const bytes = this.#read(header, each)
-      steps.push(this.#stepOf(header, each, bytes instanceof Promise ? await bytes : bytes))
+      const step = this.#stepOf(header, each, bytes instanceof Promise ? await bytes : bytes)
+      // Only a step that has a marker needs its body, and a batch skips those.
+      if (typeof step !== 'string') Object.assign(step.message, WITHOUT_BODY)
+      steps.push(step)
     }
     const next = new NextMessages(this.#path, broker, request, caller)
     const inputs = await next.inputs()
@@ -158,7 +163,7 @@ export class CompletionService implements Feature<ConsumeContext> {
   ): Buffer | Promise<Buffer | null> {
     const { store } = this.#broker
     const recent = store.lookups.peekMessage(offset)
-    if (recent !== null) return Buffer.from(recent)
+    if (recent !== null) return store.lookups.retain(recent)
     const position = relocatedPosition(store, consumerGroup, topic, extraInfo) ?? offset
     return store.lookups.messageAtOrThrow(position)
   }

@@ -1,15 +1,20 @@
+import type { MemoryReservation } from '../../../platform/index.ts'
 import { ResponseCode, type ResponseTexts, response, responseTo } from '../../../protocol/index.ts'
 import { PullStatus } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
+import { withReservation } from '../../core/reserving.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkLiteGroup, checkRead } from './checks.ts'
 import type { PopHolds } from './holds.ts'
+import { POP_BYTES_MAX } from './popMemory.ts'
 
 /** The same maximum as for one pop; in RocketMQ only the client limits it. */
 const MESSAGES_MAX = 32
 
 interface Peeked {
+  readonly memory: MemoryReservation
+  /** Held in `platform.blocks`. */
   readonly chunks: Buffer[]
   count: number
   bytes: number
@@ -42,13 +47,17 @@ export const peekMessage: Handlers<ConsumeContext> = {
     if (requested.queueId < 0) addAll(topic.topicName, topic.readQueueNums)
     else queues.push([topic.topicName, requested.queueId])
     if (!retryFirst && retry !== undefined) addAll(retry.topicName, retry.readQueueNums)
-    const peeked: Peeked = { chunks: [], count: 0, bytes: 0, restNum: 0 }
-    for (const [name, queueId] of queues)
-      await peek(broker, requested.group, name, queueId, maxMessages, peeked)
-    const restNum: ResponseTexts<'PEEK_MESSAGE'> = { restNum: String(peeked.restNum) }
-    if (peeked.count === 0)
-      return response(ResponseCode.PULL_NOT_FOUND, PullStatus.NO_MESSAGE_IN_QUEUE, restNum)
-    return response(ResponseCode.SUCCESS, PullStatus.FOUND, restNum, Buffer.concat(peeked.chunks))
+    return await withReservation(broker, caller, async memory => {
+      const peeked: Peeked = { memory, chunks: [], count: 0, bytes: 0, restNum: 0 }
+      for (const [name, queueId] of queues)
+        await peek(broker, requested.group, name, queueId, maxMessages, peeked)
+      const restNum: ResponseTexts<'PEEK_MESSAGE'> = { restNum: String(peeked.restNum) }
+      if (peeked.count === 0)
+        return response(ResponseCode.PULL_NOT_FOUND, PullStatus.NO_MESSAGE_IN_QUEUE, restNum)
+      const body = Buffer.concat(peeked.chunks)
+      broker.store.reader.release(peeked.chunks)
+      return response(ResponseCode.SUCCESS, PullStatus.FOUND, restNum, body)
+    })
   }
 }
 
@@ -66,16 +75,22 @@ async function peek(
   peeked.restNum += Math.max(0, store.queues.count(topic, queueId, offset))
   const missing = maxMessages - peeked.count
   if (missing <= 0) return
-  const request = { group, topic, queueId, offset, maxMessages: missing, tagHashes: null }
+  const { memory } = peeked
+  if (peeked.count > 0) memory.bytesMax = POP_BYTES_MAX
+  const limits = { maxMessages: missing, maxBytes: POP_BYTES_MAX - peeked.bytes, memory }
+  const request = { group, topic, queueId, offset, ...limits, tagHashes: null, holdsChunks: true }
   let result = await store.reader.pull(request)
   if (
     result.status === PullStatus.OFFSET_TOO_SMALL ||
     result.status === PullStatus.OFFSET_OVERFLOW_BADLY
   )
     result = await store.reader.pull({ ...request, offset: result.nextBeginOffset })
+  while (result.status === PullStatus.NO_MEMORY && peeked.count === 0) {
+    await memory.wait()
+    result = await store.reader.pull({ ...request, offset: result.nextBeginOffset })
+  }
   if (result.messageCount === 0) return
-  // Chunks are views of the log's memory and valid only in this event loop tick.
-  for (const chunk of result.chunks) peeked.chunks.push(Buffer.from(chunk))
+  peeked.chunks.push(...result.chunks)
   peeked.count += result.messageCount
   peeked.bytes += result.bytes
   stats.recordGet(group, topic, queueId, {

@@ -4,12 +4,11 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { PollQuota } from '../../core/longPolling/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkRead, setFilter } from './checks.ts'
-import { PopCommits } from './commits.ts'
 import { PopHolds } from './holds.ts'
 import { type PopRequest, pollMsOf } from './popRequest.ts'
 import { notificationResponse } from './responses.ts'
 
-/** The pops and notifications that wait for messages or for a commit. All modes share them. */
+/** The pops and notifications that wait for messages. All modes share them. */
 export class PopPolls {
   readonly #broker: ConsumeContext
   /**
@@ -21,7 +20,6 @@ export class PopPolls {
   readonly quota: PollQuota
   readonly pops: PopHolds
   readonly notifications: PopHolds
-  readonly commits: PopCommits
   /** Runs a held request again, and sends its response. */
   readonly resume: (pop: PopRequest) => void
 
@@ -29,7 +27,6 @@ export class PopPolls {
     const { limits, config, store } = broker
     this.#broker = broker
     this.resume = resume
-    this.commits = new PopCommits(limits)
     this.quota = new PollQuota(
       limits,
       'maxPopPollingSize',

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib'
+import type { Platform } from '../../../platform/index.ts'
 import {
   BULK_POP_MESSAGES_MAX,
   fieldText,
@@ -12,6 +13,7 @@ import type { MessageFilter } from '../../../store/index.ts'
 import type { Caller } from '../../core/handler.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { FromMax } from './fromMax.ts'
+import { PopMemory } from './popMemory.ts'
 
 export type PollRequest = RequestOf<'POP_MESSAGE' | 'POP_LITE_MESSAGE' | 'NOTIFICATION'>
 
@@ -79,6 +81,7 @@ export class PopRequest implements RequestHead {
   readonly startTimestamp: number | null
   /** Monotonic, ms. */
   readonly arrivedMs: number
+  readonly memory: PopMemory
   /** The tags and filter to match, set by the last check. */
   tagHashes: ReadonlySet<number> | null = null
   filter: MessageFilter | null = null
@@ -91,10 +94,12 @@ export class PopRequest implements RequestHead {
   constructor(
     request: RequestOf<'POP_MESSAGE' | 'NOTIFICATION'>,
     caller: Caller,
-    nowMs: number,
+    platform: Platform,
     wallMs: number
   ) {
     const { header } = request
+    const nowMs = platform.clock.monotonicMs()
+    this.memory = new PopMemory(platform, caller, header.maxBytes ?? Number.POSITIVE_INFINITY)
     this.connection = caller.connection
     this.account = caller.account
     this.code = request.code
@@ -155,7 +160,8 @@ export class PopRequest implements RequestHead {
 
   /** Returns whether it must not be held (any longer); `nowMs` is monotonic. */
   isOver(nowMs: number): boolean {
-    return this.deadlineMs - POLL_CHECK_MS <= nowMs
+    // One that has found a message waits for memory instead.
+    return this.deadlineMs - POLL_CHECK_MS <= nowMs || this.memory.denied !== null
   }
 }
 

@@ -30,6 +30,8 @@ import { RetryLimits } from './retryLimits.ts'
 
 /** Time after the end of its last poll for which a group counts as popping, ms. */
 const POPPING_MS = 10_000
+/** Time for which a pop that does not poll may wait for memory, ms. Clients allow 3 s or more. */
+const MEMORY_WAIT_MS = 2_000
 
 /**
  * Handles the requests of POP (5.x), which delivers individual messages to any member of a group
@@ -116,7 +118,7 @@ export class PopService implements Feature<ConsumeContext> {
       // The lite mode has claimed POP_LITE_MESSAGE.
       request as RequestOf<'POP_MESSAGE' | 'NOTIFICATION'>,
       caller,
-      platform.clock.monotonicMs(),
+      platform,
       store.storeClock.wallMs()
     )
     if (!takes || pop.gateway === undefined) return pop
@@ -158,11 +160,30 @@ export class PopService implements Feature<ConsumeContext> {
       const rejection = await untilReadable(usage, flowOf(pop))
       if (rejection !== null || pop.connection.closed) return rejection
     }
+    let result: RemotingCommand | null = null
+    try {
+      do result = await this.#takeOnce(pop)
+      while (lacksMemory(pop, result) && (await this.#awaitMemory(pop)))
+      return result
+    } finally {
+      pop.memory.finish(result)
+    }
+  }
+
+  /** Resolves to whether the pop has got the memory that it was denied, and is still awaited. */
+  async #awaitMemory(pop: PopRequest): Promise<boolean> {
+    const { clock } = this.#broker.platform
+    const ms = Math.max(pop.deadlineMs, pop.arrivedMs + MEMORY_WAIT_MS) - clock.monotonicMs()
+    if (ms > 0 && (await pop.memory.wait({ clock, ms })) && !pop.connection.closed) return true
+    // The message has woken only this pop of its group.
+    this.polls.pops.wakeOne(pop.topic, pop.group, Math.max(-1, pop.queueId))
+    return false
+  }
+
+  async #takeOnce(pop: PopRequest): Promise<RemotingCommand | null> {
     const mode = this.#broker.modes.forPop(pop)
     const topic = mode.check(pop)
     if ('code' in topic) return topic
-    if (!this.polls.commits.admits(pop.account))
-      return response(ResponseCode.SYSTEM_BUSY, 'too many pops wait for the log, try again')
     if (pop.gateway !== undefined && this.gateways.holdsBack(pop.group, topic))
       return response(ResponseCode.SYSTEM_BUSY, 'another gateway has earlier messages, try again')
     this.#running.add(pop.group)
@@ -175,7 +196,7 @@ export class PopService implements Feature<ConsumeContext> {
         await leasedGroups.end(term, store.tables, pop.topic, pop.group)
       const result = await mode.take(pop, topic)
       if (pop.language === LanguageCode.JAVA && result?.body)
-        await this.#retryLimits.cap(pop, result.body)
+        result.body = await this.#retryLimits.cap(pop, result.body)
       return result
     } finally {
       this.#running.remove(pop.group)
@@ -197,4 +218,14 @@ export class PopService implements Feature<ConsumeContext> {
         else respond(response(ResponseCode.SYSTEM_ERROR, reasonOf(error)))
       })
   }
+}
+
+/** Returns whether a pop is empty only because this broker has no memory for its first message. */
+function lacksMemory({ memory }: PopRequest, result: RemotingCommand | null): boolean {
+  const { denied, acceptedBytes } = memory
+  return (
+    denied !== null &&
+    denied.bytes <= acceptedBytes &&
+    result?.code === ResponseCode.POLLING_TIMEOUT
+  )
 }

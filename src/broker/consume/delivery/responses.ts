@@ -11,6 +11,7 @@ import {
   responseTo,
   startOffsetInfo
 } from '../../../protocol/index.ts'
+import { LARGE_MESSAGE_BYTES } from '../../../store/index.ts'
 import type { PopRequest } from './popRequest.ts'
 
 /** Header fields of a pop's response, with or without messages. */
@@ -39,13 +40,19 @@ export function foundResponse(
   messages: readonly Buffer[]
 ): RemotingCommand {
   const fields = fieldsOf(pop, head, queues)
-  return response(ResponseCode.SUCCESS, 'FOUND', fields, Buffer.concat(messages))
+  const first = messages[0]!
+  // All groups share a large message.
+  const isShared = messages.length === 1 && first.length > LARGE_MESSAGE_BYTES
+  return response(ResponseCode.SUCCESS, 'FOUND', fields, isShared ? first : Buffer.concat(messages))
 }
 
 /** `isFull` is whether a limit prevented the pop from being held. */
 export function emptyResponse(pop: PopRequest, head: PopHead, isFull = false): RemotingCommand {
   const code = isFull ? ResponseCode.POLLING_FULL : ResponseCode.POLLING_TIMEOUT
-  return response(code, 'NO_MESSAGE_IN_QUEUE', fieldsOf(pop, head, []))
+  const bytes = pop.memory.denied?.bytes ?? 0
+  const needed: ResponseTexts<'POP_MESSAGE'> =
+    bytes > pop.memory.acceptedBytes ? { neededBytes: String(bytes) } : {}
+  return response(code, 'NO_MESSAGE_IN_QUEUE', Object.assign(fieldsOf(pop, head, []), needed))
 }
 
 /** Returns the head of a mode that delivers in order, and doesn't count what remains. */

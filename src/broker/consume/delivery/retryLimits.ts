@@ -37,8 +37,10 @@ export class RetryLimits {
     this.#broker = broker
   }
 
-  /** Lowers the retry counts in the body of a response to a Java client. */
-  async cap(pop: PopRequest, body: Buffer): Promise<void> {
+  /** Resolves to the body of a response to a Java client, with lowered retry counts. */
+  async cap(pop: PopRequest, body: Buffer): Promise<Buffer> {
+    // The body may be a view of the log's memory.
+    let copy: Buffer | undefined
     const nowMs = this.#broker.platform.clock.wallMs()
     let limit: number | undefined
     for (let at = 0; at < body.length; at += getTotalSize(body, at)) {
@@ -46,8 +48,11 @@ export class RetryLimits {
       if (count === 0) continue
       limit ??= await this.#limitFor(pop)
       const max = nowMs - getBornTimestamp(body, at) > OLD_MS ? limit - 1 : limit
-      if (count > max) putReconsumeTimes(body, at, Math.max(0, max))
+      if (count <= max) continue
+      copy ??= Buffer.from(body)
+      putReconsumeTimes(copy, at, Math.max(0, max))
     }
+    return copy ?? body
   }
 
   async #limitFor({ connection, group, isForwarded }: PopRequest): Promise<number> {

@@ -1,4 +1,4 @@
-import { LogThrottle, reasonOf } from '../../../platform/index.ts'
+import { LogThrottle, MemoryReservation, reasonOf } from '../../../platform/index.ts'
 import {
   boundedFailure,
   decodeStoredMessage,
@@ -12,6 +12,7 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import {
+  DeliveryPool,
   failureBytes,
   passesFilter,
   QuotaUsage,
@@ -84,6 +85,7 @@ export class KeyDispatcherPool {
   readonly #term: LeaderTerm
   readonly #limit: FairLimit
   readonly #notifications: PopHolds
+  readonly #resume: PopPolls['resume']
   readonly #polls: LongPolls<PopRequest>
   /** Callbacks that cancel each held pop. */
   readonly #cancels = new Map<PopRequest, () => void>()
@@ -96,7 +98,7 @@ export class KeyDispatcherPool {
   constructor(
     broker: Needs,
     term: LeaderTerm,
-    { quota, notifications }: PopPolls,
+    { quota, notifications, resume }: PopPolls,
     limit: FairLimit
   ) {
     const { store, platform } = broker
@@ -104,6 +106,7 @@ export class KeyDispatcherPool {
     this.#term = term
     this.#limit = limit
     this.#notifications = notifications
+    this.#resume = resume
     this.#polls = new LongPolls(platform.clock, store, quota, {
       checkIntervalMs: POLL_CHECK_MS,
       isOver: (pop, nowMs) => pop.isOver(nowMs),
@@ -215,7 +218,12 @@ export class KeyDispatcherPool {
         entry.held -= 1
         this.#cancels.delete(pop)
         this.#polls.wake(pop)
-        if (!connection.closed) connection.respond(pop, response)
+        const isDenied = pop.memory.denied !== null && response.body === null
+        pop.memory.finish(response)
+        if (connection.closed) return
+        // The new pass waits for memory.
+        if (isDenied) this.#resume(pop)
+        else connection.respond(pop, response)
       }
       const request: KeyedPop = {
         worker: shortName(pop.worker ?? connection.remoteAddress),
@@ -230,6 +238,11 @@ export class KeyDispatcherPool {
           const passes = passesFilter(stored, pop)
           if (!passes) this.#broker.store.counters.withheld.filter += 1
           return passes
+        },
+        tryAdd: stored => {
+          const fits = pop.memory.tryAdd(stored)
+          if (!fits) entry.dispatcher.cancel(request)
+          return fits
         },
         // A pop that requests no messages would starve the others.
         isGone: () =>
@@ -324,6 +337,7 @@ export class KeyDispatcherPool {
 
   #hostOf(topic: string, group: string): KeyedHost {
     const { store, platform, logger } = this.#broker
+    const owner = { connection: this, account: '' }
     const throttle = new LogThrottle(platform.clock, LOG_INTERVAL_MS)
     const warn = (text: string, error: unknown): void => {
       if (throttle.isDue()) logger.warn(text, { topic, group, reason: reasonOf(error) })
@@ -358,6 +372,13 @@ export class KeyDispatcherPool {
       admitsKeys: () =>
         store.tables.keyed.usage.of(group) < KEYED_LIMITS.slice || this.#limit.admits(group),
       commit: async change => (await this.#term.execute({ type: 'keyedChange', change })).changed,
+      withMessage: async (read, use) => {
+        const memory = new MemoryReservation(platform.memory.shares.deliveries, owner)
+        await memory
+          .load(DeliveryPool.deadLetter, read)
+          .then(use)
+          .finally(() => memory.release())
+      },
       deadLetter: (stored, failures, failure) => this.#deadLetter(stored, group, failures, failure),
       changed: () => this.#notifications.wakeAll(topic, group),
       warn

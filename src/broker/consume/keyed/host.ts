@@ -44,6 +44,11 @@ export interface KeyedHost {
   admitsKeys(): boolean
   /** Resolves to whether the change had an effect. Rejects like `LeaderTerm.execute`. */
   commit(change: KeyedChange): Promise<boolean>
+  /** Passes the result of `read` to `use`, and reserves its memory until that has settled. */
+  withMessage?(
+    read: () => Promise<Buffer | null>,
+    use: (stored: Buffer | null) => Promise<void>
+  ): Promise<void>
   /**
    * Stores a copy of a message in the group's dead letter queue. Rejects unless it is certainly
    * stored.

@@ -26,6 +26,8 @@ export interface KeyedPop {
   readonly mayWait: boolean
   /** Returns whether a message passes the pop's filter. Others count as done. */
   accepts(stored: Buffer): boolean
+  /** Returns whether the response may include a message. If not, the pop ends with what it has. */
+  tryAdd?(stored: Buffer): boolean
   /** Returns whether the pop must not receive messages any more. */
   isGone(): boolean
   /** Called once if no messages are available yet. Returns false if the pop cannot wait. */
@@ -58,6 +60,8 @@ export class RoundSelector {
   readonly #policy: KeyPolicy
   /** Keys whose first message has exhausted its retries. */
   readonly #exhausted: Key[] = []
+  /** The last pop for which `tryAdd` has failed. */
+  #denied: KeyedPop | null = null
   #reads = 0
   #bytes = 0
 
@@ -96,6 +100,7 @@ export class RoundSelector {
       const stored = await this.#next(key, request, capacity, bytesMax)
       if (stored.length > 0) picks.push({ key, stored })
       capacity -= stored.length
+      if (this.#denied === request) break
     }
     for (const { key, stored } of picks)
       key.notBeforeMs = this.#registry.nowMs + stored.length * this.#policy.restMs
@@ -116,7 +121,8 @@ export class RoundSelector {
       const stored: Buffer[] = []
       for (const { position } of messages.slice(0, given)) {
         const message = await this.#host.log.message(position).catch(() => null)
-        if (message !== null) stored.push(this.#copy(message))
+        if (message === null || request.tryAdd?.(message) === false) break
+        stored.push(this.#retain(message))
       }
       if (stored.length < given) continue
       picks.push({ key, stored })
@@ -172,10 +178,13 @@ export class RoundSelector {
         const { log } = this.#host
         const message = log.peek?.(position) ?? (await log.message(position))
         if (message === null || !request.accepts(message)) registry.finish(key, i)
-        else {
+        else if (request.tryAdd?.(message) === false) {
+          this.#denied = request
+          break
+        } else {
           if (outstanding === undefined)
             registry.checkOut(key, getQueueId(message, 0), getQueueOffset(message, 0))
-          stored.push(this.#copy(message))
+          stored.push(this.#retain(message))
         }
       } catch (error) {
         this.#postpone(key, 'LMQ3043: Failed to read the message of a key; retrying later', error)
@@ -218,9 +227,9 @@ export class RoundSelector {
     return { popTime, messages: messages.sort((a, b) => a.position - b.position) }
   }
 
-  #copy(message: Buffer): Buffer {
+  #retain(message: Buffer): Buffer {
     this.#bytes += message.length
-    return Buffer.from(message)
+    return this.#host.log.retain?.(message) ?? Buffer.from(message)
   }
 
   #postpone(key: Key, text: string, error: unknown): void {
@@ -234,9 +243,12 @@ export class RoundSelector {
  * in between, the next leader finds it (`EarlierDeadLetters`).
  */
 export async function deadLetter(host: KeyedHost, registry: KeyRegistry, key: Key): Promise<void> {
-  const stored = await host.log.message(registry.positionOf(key, 0)!)
+  const read = () => host.log.message(registry.positionOf(key, 0)!)
   const { deliveries = 0, failure = null } = key.out?.messages[0] ?? {}
-  if (stored !== null) await host.deadLetter(Buffer.from(stored), deliveries, failure)
+  const store = async (stored: Buffer | null): Promise<void> => {
+    if (stored !== null) await host.deadLetter(stored, deliveries, failure)
+  }
+  await (host.withMessage?.(read, store) ?? read().then(store))
   registry.finish(key, 0)
   if (key.out === undefined) registry.classify(key)
   else registry.update(key, { state: 'given', given: 0 })

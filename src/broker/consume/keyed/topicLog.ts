@@ -40,6 +40,8 @@ export interface TopicLog {
    * only until the caller returns or awaits.
    */
   peek?(position: number): Buffer | null
+  /** As `Lookups.retain`. Without it, messages are copied. */
+  retain?(message: Buffer): Buffer
   /** As `Lookups.preload`. */
   preload?(positions: readonly number[]): Promise<void>
   /** Returns whether the queue is the key of a message that has none. */
@@ -77,6 +79,7 @@ export function topicLog(store: Store, topic: string, group = ''): TopicLog {
     endPosition: () => store.lookups.endPosition,
     units: (queueId, offset, max) => store.lookups.units(topic, queueId, offset, max),
     peek: position => (isGone(position) ? null : store.lookups.peekMessage(position)),
+    retain: message => store.lookups.retain(message),
     preload: positions => store.lookups.preload(positions),
     async message(position) {
       const stored = await store.lookups.messageAt(position, wait)

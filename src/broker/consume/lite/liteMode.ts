@@ -24,6 +24,7 @@ import type { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { LongPolls } from '../../core/longPolling/index.ts'
 import type { ConsumeContext } from '../context.ts'
+import { committedQueues } from '../delivery/commits.ts'
 import type {
   BlockingFailure,
   DeliveryMode,
@@ -164,12 +165,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     const { platform, store } = this.broker
     if (request.code === RequestCode.POP_MESSAGE) return null
     if (request.code === RequestCode.NOTIFICATION && !request.header.isLiteConsumer) return null
-    return new LitePopRequest(
-      request,
-      caller,
-      platform.clock.monotonicMs(),
-      store.storeClock.wallMs()
-    )
+    return new LitePopRequest(request, caller, platform, store.storeClock.wallMs())
   }
 
   override accepts(pop: PopRequest): boolean {
@@ -311,7 +307,8 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     try {
       const reader = this.broker.term.get(PopReader)
       const taken = await reader.takeLight(pop, this.#names(pop, subscriber, scanned))
-      const committed = await this.polls.commits.wait(pop.account, taken)
+      for (const name of taken.deferred) subscriber.add(scanned.get(name)!)
+      const committed = await committedQueues(taken.queues)
       return { taken, delivered: committed.filter(queue => taken.light!.isTaken(queue)) }
     } finally {
       // Also after an error: their commands may be in the log.

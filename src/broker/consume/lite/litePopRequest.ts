@@ -1,4 +1,5 @@
 import type { Sender } from '../../../access/index.ts'
+import type { Platform } from '../../../platform/index.ts'
 import {
   type FieldTexts,
   missing,
@@ -18,7 +19,7 @@ export class LitePopRequest extends PopRequest {
   constructor(
     request: RequestOf<'POP_LITE_MESSAGE' | 'NOTIFICATION'>,
     caller: Caller,
-    nowMs: number,
+    platform: Platform,
     wallMs: number
   ) {
     // Lite topics are not released when a gateway dies, so it is not named.
@@ -32,7 +33,12 @@ export class LitePopRequest extends PopRequest {
       maxMsgNums,
       order: 'true'
     } satisfies FieldTexts<'NOTIFICATION'>
-    super(typedRequest(RequestCode.NOTIFICATION, { ...request, extFields }), caller, nowMs, wallMs)
+    super(
+      typedRequest(RequestCode.NOTIFICATION, { ...request, extFields }),
+      caller,
+      platform,
+      wallMs
+    )
     this.clientId = request.header.clientId ?? missing(request.header, 'clientId')
     this.origin = { sender: clientOf(request, caller), caller }
   }

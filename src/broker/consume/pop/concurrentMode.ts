@@ -17,6 +17,7 @@ import { leasedGroups, mayHaveRun } from '../../metadata/groups/index.ts'
 import { earlierFailures } from '../../produce/failed/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { ackOf } from '../delivery/acks.ts'
+import { committedQueues } from '../delivery/commits.ts'
 import type {
   BlockingFailure,
   DeliveryMode,
@@ -31,7 +32,7 @@ import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { queuePositionOf, wallMsOf } from '../delivery/queueProgress.ts'
 import { remainingRetryTopic, type TakeRetries } from '../delivery/remainingRetries.ts'
-import { changedResponse, notInFlightResponse } from '../delivery/responses.ts'
+import { changedResponse, emptyResponse, notInFlightResponse } from '../delivery/responses.ts'
 import { PopReplayer } from './formerPops.ts'
 import { InFlight, positionOf } from './inFlight.ts'
 import { LeaseStart } from './leaseStart.ts'
@@ -212,6 +213,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     if (preparing !== null) await preparing
     const reviveQueueId = this.#nextReviveQueue()
     const replayed = await this.broker.term.get(PopReplayer).replay(pop, reviveQueueId)
+    if (replayed !== null && pop.memory.denied !== null) return emptyResponse(pop, replayed)
     if (replayed !== null) return this.found(pop, replayed, replayed.queues)
     return await this.takeFromQueues(pop, topic, reviveQueueId)
   }
@@ -248,7 +250,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
   async #takeRetries(pop: PopRequest, retry: TopicSettings): Promise<RemotingCommand | null> {
     const reader = this.broker.term.get(PopReader)
     const taken = await reader.takeRetries(pop, retry, this.#nextReviveQueue())
-    const delivered = await this.polls.commits.wait(pop.account, taken)
+    const delivered = await committedQueues(taken.queues)
     return delivered.length === 0 ? null : this.found(pop, taken, delivered)
   }
 

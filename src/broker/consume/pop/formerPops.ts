@@ -1,6 +1,6 @@
 import { pushTo } from '../../../platform/index.ts'
 import { getStoreTimestamp } from '../../../protocol/index.ts'
-import type { PopCheckpoint } from '../../../store/index.ts'
+import { DeliveryPool, type PopCheckpoint } from '../../../store/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import { withFailures } from '../delivery/retryMessage.ts'
@@ -45,7 +45,8 @@ export class PopReplayer {
 
   /**
    * Returns the messages that a former leader popped for this attempt; null if there are none, or
-   * if the client has shown that it received them.
+   * if the client has shown that it received them. They must not be delivered if `pop.memory` was
+   * denied.
    */
   async replay(pop: PopRequest, reviveQueueId: number): Promise<PopResult | null> {
     if (pop.leases ? !pop.isRepeated : this.#attempts.size === 0) return null
@@ -64,6 +65,8 @@ export class PopReplayer {
     if (!last.every(batch => batch.isUntouched && lasts(batch))) return null
     const taken = new PopResult(popTime, reviveQueueId)
     for (const batch of last) await this.#read(pop, taken, batch)
+    pop.memory.prepareRead(0)
+    pop.memory.tryResize(taken.bytes, DeliveryPool.cache)
     return taken.queues.length === 0 ? null : taken
   }
 

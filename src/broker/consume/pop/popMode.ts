@@ -8,6 +8,7 @@ import type { PopCheckpoint, StoreTables, TopicSettings } from '../../../store/i
 import { flowOf } from '../../core/quotas/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { checkPop } from '../delivery/checks.ts'
+import { committedQueues } from '../delivery/commits.ts'
 import type { MessageState, QueuePosition, Tracked } from '../delivery/mode.ts'
 import type { PopPolls } from '../delivery/polls.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
@@ -58,13 +59,13 @@ export abstract class PopMode extends QueueProgress {
     topic: TopicSettings,
     reviveQueueId: number
   ): Promise<RemotingCommand | null> {
-    const { pops, commits } = this.polls
+    const { pops } = this.polls
     const { found: taken, missed } = await pops.scanning(pop, () =>
       this.#read(pop, topic, reviveQueueId)
     )
     if (taken.queues.length === 0) return this.#holdOrRespond(pop, taken, missed)
     if (taken.restNum > 0) pops.wakeOne(pop.topic, pop.group, Math.max(-1, pop.queueId))
-    const delivered = await commits.wait(pop.account, taken)
+    const delivered = await committedQueues(taken.queues)
     if (delivered.length === 0) return this.#holdOrRespond(pop, taken, missed)
     return this.found(pop, taken, delivered)
   }

@@ -277,11 +277,12 @@ export class PopReader {
     if (orderUnblockAtMs(store.tables.popOrder(queue)) > store.raft.timeMs()) return false
     const retry = retries.find(each => nextOffsetOf(store, each) !== null)
     const { count } = taken
+    const deferred = taken.deferred.length
     if (retry !== undefined)
       await this.#positions.exclusively(retry, () =>
         this.#read(pop, taken, retry, this.#positions.next(retry))
       )
-    return taken.count > count
+    return taken.count > count || taken.deferred.length > deferred
   }
 
   /** Returns whether the queue may be read now. Throws NotLeaderError. */
@@ -367,6 +368,7 @@ export class PopReader {
 
   #applyRead(pop: PopRequest, taken: PopResult, queue: PopQueueRef, read: QueueRead): void {
     const { known, offset, result } = read
+    if (result.status === PullStatus.NO_MEMORY) taken.deferred.push(queue.topic)
     const next = skippingStatuses.includes(result.status)
       ? Math.max(offset, result.nextBeginOffset)
       : offset
@@ -404,6 +406,8 @@ export class PopReader {
       queueId,
       offset,
       maxMessages: isSingle ? 1 : Math.min(POP_MESSAGES_MAX, pop.maxMessages - taken.count),
+      maxBytes: pop.memory.prepareRead(taken.bytes),
+      memory: pop.memory,
       maxSpan: SPAN_MAX,
       tagHashes,
       filter,
@@ -416,7 +420,8 @@ export class PopReader {
   #addMessages(pop: PopRequest, taken: PopResult, queue: PopQueueRef, read: QueueRead): void {
     const { offset: startOffset, result } = read
     const { group, topic, queueId } = queue
-    const all = messagesIn(result, this.#broker.platform.blocks)
+    pop.memory.adopt(result.chunks)
+    const all = messagesIn(result)
     const stored = isLightQueue(topic) ? deliverablePrefix(all, pop, this.#broker.store) : all
     if (stored.length === 0) {
       taken.moved = true

@@ -1,10 +1,14 @@
 import { POP_ORDER_REVIVE_QUEUE } from '../../../protocol/index.ts'
-import type { BucketWait, PopQueueRef, Store } from '../../../store/index.ts'
+import {
+  type BucketWait,
+  DeliveryPool,
+  type PopQueueRef,
+  type Store
+} from '../../../store/index.ts'
+import { POP_BYTES_MAX } from '../delivery/popMemory.ts'
 import type { PopRequest } from '../delivery/popRequest.ts'
 import type { LightBatch } from './lightBatch.ts'
 
-/** Size from which the response to a bulk pop takes no further queue, bytes. */
-const BULK_BYTES = 1_048_576
 /** How long a pop waits for tiered storage, across all of its queues, in ms. */
 const BUCKET_WAIT_MS = 2_500
 
@@ -27,6 +31,8 @@ export class PopResult {
   popTime: number
   readonly reviveQueueId: number
   readonly queues: PoppedQueue[] = []
+  /** Topics of the queues whose next message did not fit into the response, or into memory. */
+  readonly deferred: string[] = []
   count = 0
   bytes = 0
   /** Messages that remain in all queues together. */
@@ -64,6 +70,9 @@ export class PopResult {
 
   /** Returns whether the pop must not read further queues. */
   isFull(pop: PopRequest): boolean {
-    return this.busy || this.count >= pop.maxMessages || (pop.isBulk && this.bytes >= BULK_BYTES)
+    const { denied } = pop.memory
+    // A slow bucket must not block the other queues.
+    const isDenied = denied !== null && denied.pool !== DeliveryPool.bucket
+    return this.busy || this.count >= pop.maxMessages || this.bytes >= POP_BYTES_MAX || isDenied
   }
 }

@@ -1,5 +1,4 @@
 /** Turns what a pop has read into the messages that it delivers. */
-import type { Blocks } from '../../../platform/index.ts'
 import {
   ByteRange,
   GROUP_RETRY_MARK,
@@ -19,17 +18,16 @@ import { underOwnTopic, underTopic } from '../delivery/retryMessage.ts'
 
 const range = new ByteRange()
 
-/** Returns copies of the messages, and releases the chunks, which the pull must have held. */
-export function messagesIn({ chunks }: PullResult, blocks: Blocks): Buffer[] {
-  // Queues that are written in turns have a chunk for each message.
-  const bytes = Buffer.concat(chunks)
-  for (const chunk of chunks) blocks.release(chunk)
+/** Returns a view of each message. */
+export function messagesIn({ chunks }: PullResult): Buffer[] {
   const stored: Buffer[] = []
-  for (let at = 0; at < bytes.length; ) {
-    const end = at + getTotalSize(bytes, at)
-    stored.push(bytes.subarray(at, end))
-    at = end
-  }
+  for (const chunk of chunks)
+    for (let at = 0; at < chunk.length; ) {
+      const size = getTotalSize(chunk, at)
+      // Queues that are written in turns have a chunk for each message.
+      stored.push(size === chunk.length ? chunk : chunk.subarray(at, at + size))
+      at += size
+    }
   return stored
 }
 

@@ -47,7 +47,7 @@ interface Popped {
   readonly offset: number
   /** Whether it is a job that stays in its queue. */
   stays?: boolean
-  copy?: FailedCopy
+  onStored?: FailedCopy['stored']
 }
 
 /**
@@ -211,8 +211,8 @@ export class Revival {
     } finally {
       if (!signal.aborted) {
         this.#inFlight.open(due)
-        for (const { checkpoint, offset, copy } of popped)
-          if (!checkpoint.has(offset)) copy?.stored()
+        for (const { checkpoint, offset, onStored } of popped)
+          if (!checkpoint.has(offset)) onStored?.()
         for (const checkpoint of due)
           if (waiting.has(checkpoint)) this.#wait(checkpoint)
           else if (checkpoint.remaining > 0) this.#due.add(raft.timeMs() + RETRY_MS, checkpoint)
@@ -343,7 +343,7 @@ export class Revival {
     })
     if (copy === null) return null
     if ('input' in copy) {
-      popped.copy = copy
+      popped.onStored = copy.stored
       return Object.assign(copy.input, { original: stored })
     }
     // Timers may be congested, or switched off.

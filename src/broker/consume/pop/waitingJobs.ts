@@ -74,6 +74,10 @@ export class WaitingJobs {
         ready.delete(checkpoint)
         const message = checkpoint.remaining === 0 ? null : await this.#read(checkpoint, taken)
         if (message === null) continue
+        if (!pop.memory.tryAdd(message)) {
+          this.add(checkpoint)
+          break
+        }
         read.push({ checkpoint, message })
         taken.count += 1
         taken.bytes += message.length

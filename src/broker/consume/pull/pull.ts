@@ -1,3 +1,4 @@
+import type { MemoryReservation } from '../../../platform/index.ts'
 import {
   logicalOffset,
   type PullHeader,
@@ -54,8 +55,10 @@ export class Pull implements RequestHead {
   deadlineMs = 0
   /** Whether messages arrived during the hold that the filter has not evaluated. */
   unchecked: boolean = false
-  /** Whether it was just throttled by its account's read rate limit. */
+  /** Whether it has just waited for its account's read rate limit, or for memory. */
   wasSlowed: boolean = false
+  /** The memory that it has waited for, until its read begins. */
+  memory: MemoryReservation | null = null
   /** The offset that the client sent. */
   readonly requestedOffset: number
   readonly numbering = new PullNumbering()

@@ -1,4 +1,4 @@
-import { reasonOf } from '../../../platform/index.ts'
+import { MemoryReservation, reasonOf } from '../../../platform/index.ts'
 import {
   COPYING_GROUP,
   CommandFlag,
@@ -72,6 +72,13 @@ type Needs = Pick<
 const UNREAD_BYTES_MAX = 8_388_608
 /** A consumer with more unread messages in a queue reads a backlog. One pull returns as many. */
 const TAIL_MESSAGES_MAX = 32
+/**
+ * Size up to which a response only counts as output. It is written in the tick in which its read
+ * ends, and few reads run at once.
+ */
+const UNRESERVED_BYTES_MAX = 65_536
+/** Time after which a pull without memory returns to its client, which times out at 10 s, ms. */
+const MEMORY_WAIT_MS = 5_000
 
 /** Reused for each response. */
 interface HeadFields {
@@ -98,6 +105,7 @@ function pullCode(status: PullStatus, offset: number): number {
       return ResponseCode.SUCCESS
     case PullStatus.NO_MATCHED_MESSAGE:
     case PullStatus.MESSAGE_WAS_REMOVING:
+    case PullStatus.NO_MEMORY:
       return ResponseCode.PULL_RETRY_IMMEDIATELY
     case PullStatus.NO_MATCHED_LOGIC_QUEUE:
     case PullStatus.NO_MESSAGE_IN_QUEUE:
@@ -233,6 +241,8 @@ export class PullPath {
     } catch (error) {
       this.#failed(pull, error)
     }
+    pull.memory?.release()
+    pull.memory = null
   }
 
   #run(pull: Pull, first: boolean): void {
@@ -270,6 +280,9 @@ export class PullPath {
       })
       return
     }
+    const { deliveries } = this.#broker.platform.memory.shares
+    const memory = pull.memory ?? new MemoryReservation(deliveries, pull, UNRESERVED_BYTES_MAX)
+    pull.memory = null
     const result = this.#broker.store.reader.pull({
       account: pull.account,
       group: pull.group,
@@ -286,20 +299,43 @@ export class PullPath {
       tagHashes: pull.tagHashes,
       filter: pull.filter,
       repairTimeoutMs: REPAIR_TIMEOUT_MS,
-      holdsChunks: true
+      holdsChunks: true,
+      memory
     })
     if (!(result instanceof Promise)) {
-      this.#finish(pull, result, first)
+      this.#onRead(pull, result, memory, first)
       return
     }
     result.then(
       read => {
         // Other pulls of the connection have been served during the read.
-        if (this.#redirectIfUnread(pull)) this.#broker.store.reader.release(read.chunks)
-        else this.#finish(pull, read, first)
+        if (memory.grantedBytes === 0 && this.#redirectIfUnread(pull))
+          this.#broker.store.reader.release(read.chunks)
+        else this.#onRead(pull, read, memory, first)
       },
-      (error: unknown) => this.#failed(pull, error)
+      (error: unknown) => {
+        memory.release()
+        this.#failed(pull, error)
+      }
     )
+  }
+
+  #onRead(pull: Pull, result: PullResult, memory: MemoryReservation, first: boolean): void {
+    if (result.status === PullStatus.NO_MEMORY) void this.#awaitMemory(pull, memory, first)
+    else {
+      pull.connection.releaseWhenWritten(memory)
+      this.#finish(pull, result, first)
+    }
+  }
+
+  async #awaitMemory(pull: Pull, memory: MemoryReservation, first: boolean): Promise<void> {
+    const { clock } = this.#broker.platform
+    if (await memory.wait({ clock, ms: MEMORY_WAIT_MS })) {
+      pull.wasSlowed = true
+      pull.memory = memory
+      this.#submit(pull, first)
+    } else
+      this.#redirect(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, PullStatus.NO_MEMORY, pull.offset)
   }
 
   /** Returns true if it responded without messages, because the client has not read enough. */

@@ -1,5 +1,5 @@
 import { redeliveryNeeds, type Sender, topicNeed } from '../../../access/index.ts'
-import { pause } from '../../../platform/index.ts'
+import { type MemoryReservation, pause } from '../../../platform/index.ts'
 import {
   decodeStoredMessage,
   failureIn,
@@ -17,12 +17,13 @@ import {
   TopicPerm,
   Version
 } from '../../../protocol/index.ts'
-import { StoreError } from '../../../store/index.ts'
-import { clientOf } from '../../core/caller.ts'
+import { DeliveryPool, StoreError } from '../../../store/index.ts'
+import { type Caller, clientOf } from '../../core/caller.ts'
 import { awaitsDeletion, deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { quotaResponse, untilReadable } from '../../core/quotas/index.ts'
+import { withReservation } from '../../core/reserving.ts'
 import { abortFailure } from '../../metadata/groups/index.ts'
 import { hasForked } from '../../metadata/offsets/index.ts'
 import { retryTopicsOfPop } from '../../metadata/topics/index.ts'
@@ -60,79 +61,88 @@ interface SendBack extends Failed {
  * workers.
  */
 export const consumerSendBack: Handlers<ConsumeContext> = {
-  async CONSUMER_SEND_MSG_BACK(request, caller, broker) {
-    const { header } = request
-    const { offset, group: groupName, delayLevel, originTopic: origin = null } = header
-    const group = broker.groups.findOrDefault(groupName)
-    if (group === undefined)
-      return response(
-        ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
-        `subscription group not exist, ${groupName}`
-      )
-    const { settings, values } = broker.config
-    const isRepeatable = header.attemptId !== undefined
-    const forbidden = `the broker[${settings.publicHost}] sending message is forbidden`
-    const isReadOnly = (settings.permission & TopicPerm.write) === 0
-    if (isReadOnly && !isRepeatable) return response(ResponseCode.NO_PERMISSION, forbidden)
-    const handle = header.extraInfo || null
-    const position = relocatedPosition(broker.store, groupName, origin, handle) ?? offset
-    const bytes = await broker.store.lookups.messageAtOrThrow(position)
-    const message = bytes === null ? null : decodeStoredMessage(bytes)
-    const keyOrder =
-      delayLevel < 0 && message !== null
-        ? broker.modes.forGroup(poppedTopicOf(message.topic, groupName), groupName).keyOrder
-        : undefined
-    // RocketMQ drops the message. A worker has its own `retries`, and also defers jobs this way.
-    const isDropped = group.retryQueueNums <= 0 && !isRepeatable
-    if (isDropped && keyOrder === undefined) return response(ResponseCode.SUCCESS)
-    if (bytes === null || message === null || isOfLostTail(header, message, broker))
-      return response(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`)
-    const sender = clientOf(request, caller)
-    const needsOf = (topic: string) => redeliveryNeeds(groupName, topic)
-    const rejection = await messageRejection(bytes, sender, broker, needsOf)
-    if (rejection !== null) return rejection
-    const usage = broker.quotas.of(caller.account)
-    usage?.read(groupName, bytes.length)
-    // Its worker may not have learned of the abort.
-    const abort = abortFailure(broker.store.tables, groupName, offset)
-    const failure = abort ?? failureIn(header)
-    if (!keepsOrigin(message, sender, broker))
-      message.properties.delete(MessageProperty.RETRY_TOPIC)
-    // A message in a retry topic of POP does not name the topic that it was popped from.
-    if (origin !== null && retryTopicsOfPop(origin, groupName, broker).includes(message.topic))
-      message.properties.set(MessageProperty.RETRY_TOPIC, origin)
-    const retried = Math.min(header.reconsumeTimes ?? 0, RECONSUME_TIMES_MAX)
-    // A pulling consumer continues the count of another group's dead letter, as with RocketMQ.
-    const earlier = Math.max(retried, handle ? earlierFailures(message) : message.reconsumeTimes)
-    const isDeferred = header.isDeferred === true && abort === null
-    const ms = values.timerWheelEnable ? header.delayMs : undefined
-    const requested = request.version >= Version.V3_4_9 ? header.maxReconsumeTimes : null
-    const back: SendBack = {
-      ...{ group, bytes, message, isDeferred, isRepeatable },
-      failure: isDeferred ? undefined : failure,
-      failures: isDeferred ? earlier : earlier + 1,
-      retries: isDeferred ? earlier : requested,
-      isAbandoned: abort !== null || (delayLevel < 0 && !isDeferred),
-      delay: ms === undefined ? { level: delayLevel || retryDelayLevel(earlier) } : { ms },
-      keepsOrigin: true,
-      unitMode: header.unitMode ?? false,
-      owner: header.Owner
-    }
-    if (isReadOnly && !isLastResort(back)) return response(ResponseCode.NO_PERMISSION, forbidden)
-    if (await keyOrder?.holdsKey({ group: groupName, message, handle, failure }))
-      return responseTo(request, { held: true })
-    const { term } = broker
-    const run = () =>
-      term.get(RepeatedRequests).tracked(groupName, offset, async isFirst => {
-        // Only the first copy preserves work, so quotas apply to further ones.
-        const isSlowed = !isFirst && usage !== null && usage.readWaitMs(groupName) > 0
-        const overQuota = isSlowed ? await untilReadable(usage, groupName) : null
-        return overQuota ?? (await putBack(broker, term, back, isFirst))
-      })
-    return await (header.attemptId === undefined
-      ? run()
-      : term.get(RepeatedRequests).once(groupName, header.attemptId, run))
+  CONSUMER_SEND_MSG_BACK: (request, caller, broker) =>
+    withReservation(broker, caller, memory => sendBack(request, caller, broker, memory))
+}
+
+async function sendBack(
+  request: RequestOf<'CONSUMER_SEND_MSG_BACK'>,
+  caller: Caller,
+  broker: ConsumeContext,
+  memory: MemoryReservation
+): Promise<RemotingCommand> {
+  const { header } = request
+  const { offset, group: groupName, delayLevel, originTopic: origin = null } = header
+  const group = broker.groups.findOrDefault(groupName)
+  if (group === undefined)
+    return response(
+      ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
+      `subscription group not exist, ${groupName}`
+    )
+  const { settings, values } = broker.config
+  const isRepeatable = header.attemptId !== undefined
+  const forbidden = `the broker[${settings.publicHost}] sending message is forbidden`
+  const isReadOnly = (settings.permission & TopicPerm.write) === 0
+  if (isReadOnly && !isRepeatable) return response(ResponseCode.NO_PERMISSION, forbidden)
+  const handle = header.extraInfo || null
+  const position = relocatedPosition(broker.store, groupName, origin, handle) ?? offset
+  const bytes = await memory.load(DeliveryPool.append, () =>
+    broker.store.lookups.messageAtOrThrow(position)
+  )
+  const message = bytes === null ? null : decodeStoredMessage(bytes)
+  const keyOrder =
+    delayLevel < 0 && message !== null
+      ? broker.modes.forGroup(poppedTopicOf(message.topic, groupName), groupName).keyOrder
+      : undefined
+  // RocketMQ drops the message. A worker has its own `retries`, and also defers jobs this way.
+  const isDropped = group.retryQueueNums <= 0 && !isRepeatable
+  if (isDropped && keyOrder === undefined) return response(ResponseCode.SUCCESS)
+  if (bytes === null || message === null || isOfLostTail(header, message, broker))
+    return response(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`)
+  const sender = clientOf(request, caller)
+  const needsOf = (topic: string) => redeliveryNeeds(groupName, topic)
+  const rejection = await messageRejection(bytes, sender, broker, needsOf)
+  if (rejection !== null) return rejection
+  const usage = broker.quotas.of(caller.account)
+  usage?.read(groupName, bytes.length)
+  // Its worker may not have learned of the abort.
+  const abort = abortFailure(broker.store.tables, groupName, offset)
+  const failure = abort ?? failureIn(header)
+  if (!keepsOrigin(message, sender, broker)) message.properties.delete(MessageProperty.RETRY_TOPIC)
+  // A message in a retry topic of POP does not name the topic that it was popped from.
+  if (origin !== null && retryTopicsOfPop(origin, groupName, broker).includes(message.topic))
+    message.properties.set(MessageProperty.RETRY_TOPIC, origin)
+  const retried = Math.min(header.reconsumeTimes ?? 0, RECONSUME_TIMES_MAX)
+  // A pulling consumer continues the count of another group's dead letter, as with RocketMQ.
+  const earlier = Math.max(retried, handle ? earlierFailures(message) : message.reconsumeTimes)
+  const isDeferred = header.isDeferred === true && abort === null
+  const ms = values.timerWheelEnable ? header.delayMs : undefined
+  const requested = request.version >= Version.V3_4_9 ? header.maxReconsumeTimes : null
+  const back: SendBack = {
+    ...{ group, bytes, message, isDeferred, isRepeatable },
+    failure: isDeferred ? undefined : failure,
+    failures: isDeferred ? earlier : earlier + 1,
+    retries: isDeferred ? earlier : requested,
+    isAbandoned: abort !== null || (delayLevel < 0 && !isDeferred),
+    delay: ms === undefined ? { level: delayLevel || retryDelayLevel(earlier) } : { ms },
+    keepsOrigin: true,
+    unitMode: header.unitMode ?? false,
+    owner: header.Owner
   }
+  if (isReadOnly && !isLastResort(back)) return response(ResponseCode.NO_PERMISSION, forbidden)
+  if (await keyOrder?.holdsKey({ group: groupName, message, handle, failure }))
+    return responseTo(request, { held: true })
+  const { term } = broker
+  const run = () =>
+    term.get(RepeatedRequests).tracked(groupName, offset, async isFirst => {
+      // Only the first copy preserves work, so quotas apply to further ones.
+      const isSlowed = !isFirst && usage !== null && usage.readWaitMs(groupName) > 0
+      const overQuota = isSlowed ? await untilReadable(usage, groupName) : null
+      return overQuota ?? (await putBack(broker, term, back, isFirst))
+    })
+  return await (header.attemptId === undefined
+    ? run()
+    : term.get(RepeatedRequests).once(groupName, header.attemptId, run))
 }
 
 /** Returns whether it is a worker's dead letter. A worker has no other way to end that job. */

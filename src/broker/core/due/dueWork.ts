@@ -1,6 +1,6 @@
-import { endOfTick, reasonOf } from '../../../platform/index.ts'
+import { endOfTick, MemoryReservation, reasonOf } from '../../../platform/index.ts'
 import type { AppendRejection, MessageInput } from '../../../store/index.ts'
-import { PRELOAD_MESSAGES } from '../../../store/index.ts'
+import { DeliveryPool, LARGE_MESSAGE_BYTES, PRELOAD_MESSAGES } from '../../../store/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import { DueAlarm } from './alarm.ts'
 import { type DueContext, type Mark, storeOnce } from './storeOnce.ts'
@@ -35,9 +35,9 @@ export interface DueJob<T> {
   markOf(items: readonly T[], messages: readonly (MessageInput | null)[]): Mark
   /** Whether the messages are only relocated within the log. */
   readonly moves?: boolean
-  /** Number of items that are read concurrently; 1 by default. */
+  /** Number of small messages that are prepared concurrently; 1 by default. Needs `positionOf`. */
   readonly readsMax?: number
-  /** Returns the position of an item's message. For items that are prepared one at a time. */
+  /** Returns the position of an item's message, so that many are read as one list. */
   positionOf?(item: T): number
 }
 
@@ -141,16 +141,25 @@ export class DueWork<T> {
    * can never accept is dropped, because it would block the others.
    */
   async deliver(job: DueJob<T>, items: readonly T[]): Promise<number | AppendRejection> {
+    const { deliveries } = this.#broker.platform.memory.shares
+    const memory = new MemoryReservation(deliveries, { connection: this, account: '' })
     const { taken, done, messages } = await this.#pack(job, items)
     const present = messages.filter(message => message !== null)
     const records = job.markerOf === undefined ? present : await withMarkers(job, present)
+    const bytes = present.reduce((sum, { body }) => sum + body.length, 0)
+    if (!memory.tryResize(bytes, DeliveryPool.append)) await memory.wait()
+    if (this.signal.aborted || this.#outcome !== 'known') memory.release()
     this.signal.throwIfAborted()
     // An earlier entry has failed or become uncertain since this round began: nothing may overtake
     // it.
     if (this.#outcome !== 'known') return 0
     if (done.length === 0) return taken
-    const mark = job.markOf(done, messages)
-    const rejected = this.#send(job, records, mark, done)
+    let rejected: AppendRejection | null
+    try {
+      rejected = this.#send(job, records, job.markOf(done, messages), done, memory)
+    } finally {
+      if (!this.flights.has(done)) memory.release()
+    }
     if (rejected !== 'tooLarge' && rejected !== 'illegal') return rejected ?? taken
     if (taken > 1) return await this.deliver(job, items.slice(0, 1))
     if (job.moves === true) return rejected
@@ -196,19 +205,17 @@ export class DueWork<T> {
     items: readonly T[]
   ): Promise<{ taken: number; done: T[]; messages: (MessageInput | null)[] }> {
     const bytesMax = job.moves === true ? MOVE_BYTES_MAX : ENTRY_BYTES_MAX
-    const readsMax = job.readsMax ?? 1
     const done: T[] = []
     const messages: (MessageInput | null)[] = []
     let bytes = 0
     for (let taken = 0; taken < items.length; ) {
       // Reads from memory resolve at once, so a backlog would block all clients.
-      if (taken > 0 && taken % ITEMS_PER_TICK < readsMax)
-        await endOfTick(this.#broker.platform.clock)
+      if (taken > 0 && taken % ITEMS_PER_TICK === 0) await endOfTick(this.#broker.platform.clock)
       if (job.positionOf !== undefined && taken % PRELOAD_MESSAGES === 0) {
         const positions = items.slice(taken, taken + PRELOAD_MESSAGES).map(job.positionOf)
         await this.#broker.store.lookups.preload(positions)
       }
-      const some = items.slice(taken, taken + readsMax)
+      const some = items.slice(taken, this.#concurrentEnd(job, items, taken))
       const prepared = await Promise.all(some.map(item => job.messageOf(item)))
       this.signal.throwIfAborted()
       for (const [i, message] of prepared.entries()) {
@@ -226,11 +233,23 @@ export class DueWork<T> {
     return { taken: items.length, done, messages }
   }
 
+  /** Returns the end of the items to prepare at once. Only the last may be large or uncached. */
+  #concurrentEnd(job: DueJob<T>, items: readonly T[], from: number): number {
+    const preloaded = PRELOAD_MESSAGES - (from % PRELOAD_MESSAGES)
+    const end = Math.min(items.length, from + Math.min(job.readsMax ?? 1, preloaded))
+    for (let at = from; at < end - 1; at++) {
+      const message = this.#broker.store.lookups.peekMessage(job.positionOf!(items[at]!))
+      if (message === null || message.length > LARGE_MESSAGE_BYTES) return at + 1
+    }
+    return end
+  }
+
   #send(
     job: DueJob<T>,
     messages: readonly MessageInput[],
     mark: Mark,
-    items: readonly T[]
+    items: readonly T[],
+    memory?: MemoryReservation
   ): AppendRejection | null {
     const stored = storeOnce(this.#broker, this.#term, messages, mark, {
       moves: job.moves,
@@ -241,8 +260,12 @@ export class DueWork<T> {
     if (typeof stored === 'string') return stored
     this.flights.add(items)
     stored.then(
-      reachedLog => this.#complete(items, reachedLog),
+      reachedLog => {
+        memory?.release()
+        this.#complete(items, reachedLog)
+      },
       (error: unknown) => {
+        memory?.release()
         if (!this.signal.aborted) this.#warn(error)
         this.#complete(items, false)
       }

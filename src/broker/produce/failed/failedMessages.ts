@@ -142,10 +142,12 @@ export class FailedMessages {
     const bornHost = popRetry ? this.#broker.storeHost : encodeHost(address, port)
     const head = { ...message, reconsumeTimes: failed.failures }
     const input = this.#validator.copiedInput(target, head, bornHost, message.body)
+    // A revival keeps this function for a thousand messages, so it must not refer to their bodies.
+    const sent = { topic: input.topic, queueId: input.queueId, bytes: storedBytes(input) }
+    const { owner } = failed
     const stored = (): void => {
-      const { topic, queueId } = input
-      if (!popRetry) stats.sentBack(origin, group, { topic, queueId, bytes: storedBytes(input) })
-      if (isDead) stats.sentToDeadLetters(origin, group, failed.owner)
+      if (!popRetry) stats.sentBack(origin, group, sent)
+      if (isDead) stats.sentToDeadLetters(origin, group, owner)
     }
     return { input, isDead, stored }
   }

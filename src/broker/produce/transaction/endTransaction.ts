@@ -1,4 +1,5 @@
 import { type Sender, topicNeed } from '../../../access/index.ts'
+import type { MemoryReservation } from '../../../platform/index.ts'
 import {
   getQueueOffset,
   MessageProperty,
@@ -9,10 +10,11 @@ import {
   response,
   storedPropertyOf
 } from '../../../protocol/index.ts'
-import { type AppendRejection, QuotaUsage } from '../../../store/index.ts'
+import { type AppendRejection, DeliveryPool, QuotaUsage } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import { deletedTopicOf } from '../../core/deletedTopics.ts'
 import type { Handlers } from '../../core/handler.ts'
+import { withReservation } from '../../core/reserving.ts'
 import { forwardIfQueueMoved } from '../../metadata/staticTopics/lateMessages.ts'
 import type { ProduceContext } from '../context.ts'
 import type { TransactionCloser } from './endings.ts'
@@ -75,7 +77,9 @@ export function endTransaction(
       running.add(caller.account)
       return endings.exclusively(end.physicalOffset, async () => {
         try {
-          return await applyDecision(end, endings, broker)
+          return await withReservation(broker, caller, memory =>
+            applyDecision(end, endings, broker, memory)
+          )
         } finally {
           running.remove(caller.account)
         }
@@ -87,9 +91,12 @@ export function endTransaction(
 async function applyDecision(
   end: EndRequest,
   endings: TransactionCloser,
-  broker: ProduceContext
+  broker: ProduceContext,
+  memory: MemoryReservation
 ): Promise<RemotingCommand> {
-  const bytes = await broker.store.lookups.messageAt(end.physicalOffset)
+  const bytes = await memory.load(DeliveryPool.append, () =>
+    broker.store.lookups.messageAt(end.physicalOffset)
+  )
   const half = bytes === null ? null : readHalf(bytes)
   if (half === null || half.realTopic !== (end.onlyOfTopic ?? half.realTopic))
     return response(ResponseCode.SYSTEM_ERROR, NOT_FOUND)

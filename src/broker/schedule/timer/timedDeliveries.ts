@@ -177,6 +177,7 @@ export class TimedDeliveries {
 
   readonly #delivery: DueJob<TimerRef> = {
     readsMax: READS_MAX,
+    positionOf: timer => timer.position,
     markOf: this.#markOf,
     messageOf: async timer => {
       const message = await deliveryAt(this.#broker, timer.position, (delivery, stored) =>
@@ -195,6 +196,7 @@ export class TimedDeliveries {
     moves: true,
     markerOf: message => relocatedMarker(this.#broker, message),
     readsMax: READS_MAX,
+    positionOf: timer => timer.position,
     markOf: this.#markOf,
     messageOf: async timer => {
       const { store, storeHost } = this.#broker

@@ -22,10 +22,13 @@ const pull = {
   permission: consuming
 }
 
-/** Fields of all kinds of pop. Those from `bulkMsgNums` on are extensions. */
+/**
+ * Fields of all kinds of pop. Those from `bulkMsgNums` on are extensions. `maxBytes` limits the
+ * messages. If the first one is larger, the response is empty and has its size in `neededBytes`.
+ */
 const poll = {
   ...{ ...ofTopic, pollTime: long, bornTime: optLong, attemptId: optText, clientId: optText },
-  ...{ bulkMsgNums: optInt, maxKeys: optInt, retriesAlone: flag }
+  ...{ bulkMsgNums: optInt, maxKeys: optInt, maxBytes: optInt, retriesAlone: flag }
 }
 const queuePoll = {
   ...{ ...poll, queueId: int, order: flag, exp: optText, expType: optText },
@@ -66,14 +69,15 @@ export const consumeRequests = {
       msgOffsetInfo: text,
       orderCountInfo: optText,
       deadLetters: optText,
-      delayMsMax: optLong
+      delayMsMax: optLong,
+      neededBytes: optInt
     },
     permission: consuming
   }),
   /** `subscribed` is false if the broker has no subscription of the client. */
   POP_LITE_MESSAGE: define(200_070, ['leader', 'polls', 'errorCode'], {
     fields: { ...poll, clientId: text, maxMsgNum: int, invisibleTime: long },
-    response: { ...lease, orderCountInfo: text, subscribed: flag },
+    response: { ...lease, orderCountInfo: text, subscribed: flag, neededBytes: optInt },
     permission: consuming
   }),
   NOTIFICATION: define(200_054, ['leader', 'polls', 'errorCode', 'repeatable'], {
