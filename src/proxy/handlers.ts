@@ -1,3 +1,4 @@
+import type { MemoryReservation } from '../platform/index.ts'
 import type { Call } from './call.ts'
 import * as wire from './wire/index.ts'
 
@@ -39,7 +40,8 @@ export type ReceiveRequest = wire.Read<typeof wire.ReceiveMessageRequest>
 export type ReceivePart = wire.Draft<typeof wire.ReceiveMessageResponse>
 /** Responses of ReceiveMessage, in order. */
 export interface ReceiveResponse {
-  readonly parts: readonly ReceivePart[]
+  /** A function is called only when the client has read the parts before. */
+  readonly parts: readonly (ReceivePart | (() => ReceivePart))[]
   /** Called if the client disconnected before it received all of them. */
   lost(): void
 }
@@ -61,8 +63,12 @@ export interface TelemetryStream {
  * clients expect.
  */
 export type Handlers = { readonly [N in UnaryName]: UnaryHandler<N> } & {
-  /** Exceptions become a status. */
-  ReceiveMessage(request: ReceiveRequest, call: Call): Promise<ReceiveResponse>
+  /** Exceptions become a status. `memory` lasts until the client has read the response. */
+  ReceiveMessage(
+    request: ReceiveRequest,
+    call: Call,
+    memory: MemoryReservation
+  ): Promise<ReceiveResponse>
   /** Owns the stream while it is open. */
   Telemetry(stream: TelemetryStream, call: Call): void
 }

@@ -2,11 +2,13 @@ import { AnyBroker, ClientInstance, resolveOptions } from '../client/parts.ts'
 import { AccessCheck, Admission } from '../gateway/index.ts'
 import {
   type Logger,
+  type MemoryBudget,
   OPENING_MIN,
   type Platform,
   reasonOf,
   type Timer,
-  type TlsSettings
+  type TlsSettings,
+  withMemoryBudget
 } from '../platform/index.ts'
 import { serverLimitsOn } from '../remoting/index.ts'
 import { ProxyAccess } from './access.ts'
@@ -52,6 +54,7 @@ export interface ProxyServerOptions {
  * brokers. Clients of the remoting protocol have a port of their own.
  */
 export class ProxyServer {
+  readonly memory: MemoryBudget
   readonly #options: ProxyServerOptions
   readonly #context: ProxyContext
   readonly #client: ClientInstance
@@ -67,7 +70,9 @@ export class ProxyServer {
   #expiring: Timer | null = null
 
   constructor(options: ProxyServerOptions) {
-    const { nameServers, platform, logger, settings } = options
+    const { nameServers, logger, settings } = options
+    const platform = withMemoryBudget(options.platform, 'proxy')
+    this.memory = platform.memory
     this.#options = options
     this.#limits = serverLimitsOn(platform)
     const credentials = settings.innerClientAuthenticationCredentials
@@ -125,7 +130,7 @@ export class ProxyServer {
     const transactions = new ProxyTransactions(this.#context)
     this.#sending = new Sending(this.#context)
     this.#server = new GrpcServer(
-      platform.clock,
+      platform,
       implementation(
         {
           QueryRoute: routes.QueryRoute,
@@ -150,9 +155,10 @@ export class ProxyServer {
           }
         },
         access,
-        logger
+        logger,
+        { memory: platform.memory, sendBytesMax: this.#sending.bytesMax }
       ),
-      this.#limits.inputTotalMaxBytes
+      this.#limits.outputTotalMaxBytes
     )
   }
 

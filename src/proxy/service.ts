@@ -1,5 +1,5 @@
 import type { GrantedPermissions } from '../gateway/index.ts'
-import type { Logger } from '../platform/index.ts'
+import { type Logger, type MemoryBudget, MemoryReservation } from '../platform/index.ts'
 import type { ProxyAccess } from './access.ts'
 import { type Call, callOf } from './call.ts'
 import type { GrpcCall } from './grpc/grpcCall.ts'
@@ -15,9 +15,7 @@ import {
 import { failureStatus, type StatusDraft } from './status.ts'
 import * as wire from './wire/index.ts'
 
-/** Largest request to send messages: 32 bodies of 4 MiB, as in RocketMQ. */
-const SEND_BYTES_MAX = 130 * 1024 * 1024
-/** Largest other request. Some clients return a message. */
+/** Largest request that is not a send. Some clients return a message. */
 const REQUEST_BYTES_MAX = 8 * 1024 * 1024
 
 export const SERVICE = '/apache.rocketmq.v2.MessagingService/'
@@ -29,7 +27,8 @@ export const SERVICE = '/apache.rocketmq.v2.MessagingService/'
 export function implementation(
   handlers: Handlers,
   access: ProxyAccess | null,
-  logger: Logger
+  logger: Logger,
+  limits: { readonly memory: MemoryBudget; readonly sendBytesMax: number }
 ): ReadonlyMap<string, GrpcHandler> {
   const failure = (name: string, error: unknown): StatusDraft => {
     const status = failureStatus(error)
@@ -39,7 +38,8 @@ export function implementation(
   }
   const receive = async (
     request: wire.Read<typeof wire.ReceiveMessageRequest>,
-    grpc: GrpcCall
+    grpc: GrpcCall,
+    memory: MemoryReservation
   ): Promise<ReceiveResponse> => {
     const rejected = (error: unknown): ReceiveResponse => ({
       parts: [{ status: failure('ReceiveMessage', error) }],
@@ -50,10 +50,10 @@ export function implementation(
       const call = callOf(grpc)
       // A later response finds that the call has ended, and releases its messages.
       pass = access?.pass(call, rejection =>
-        grpc.respond(rejected(rejection).parts.map(wire.ReceiveMessageResponse.encode))
+        grpc.respond(rejected(rejection).parts.map(encodePart))
       )
       await access?.check('ReceiveMessage', request, call, pass)
-      return await handlers.ReceiveMessage(request, call)
+      return await handlers.ReceiveMessage(request, call, memory)
     } catch (error) {
       return rejected(error)
     } finally {
@@ -64,17 +64,16 @@ export function implementation(
     [
       `${SERVICE}ReceiveMessage`,
       grpc =>
-        readRequest(grpc, wire.ReceiveMessageRequest, request => {
-          void receive(request, grpc).then(({ parts, lost }) => {
-            if (grpc.isOver) {
-              lost()
-              return
-            }
-            grpc.onceClosed(isComplete => {
-              if (!isComplete) lost()
-            })
-            grpc.respond(parts.map(wire.ReceiveMessageResponse.encode))
-          })
+        readRequest(grpc, wire.ReceiveMessageRequest, REQUEST_BYTES_MAX, async request => {
+          const owner = { connection: grpc.peer, account: '' }
+          const memory = new MemoryReservation(limits.memory.shares.deliveries, owner)
+          try {
+            await deliver(grpc, await receive(request, grpc, memory))
+          } catch (error) {
+            grpc.end(GrpcStatus.INTERNAL, failure('ReceiveMessage', error).message)
+          } finally {
+            memory.release()
+          }
         })
     ],
     [
@@ -106,13 +105,29 @@ export function implementation(
         return { status, receiptHandle }
       }
     }
+    const bytesMax = name === 'SendMessage' ? limits.sendBytesMax : REQUEST_BYTES_MAX
     calls.set(SERVICE + name, grpc =>
-      readRequest(grpc, requestType, request => {
-        void respond(request, grpc).then(response => grpc.respond([responseType.encode(response)]))
-      })
+      readRequest(grpc, requestType, bytesMax, request =>
+        respond(request, grpc).then(response => grpc.respond([responseType.encode(response)]))
+      )
     )
   }
   return calls
+}
+
+async function deliver(grpc: GrpcCall, { parts, lost }: ReceiveResponse): Promise<void> {
+  if (grpc.isOver) return lost()
+  let isWritten = true
+  grpc.onceClosed(isComplete => {
+    if (!isComplete || !isWritten) lost()
+  })
+  if (parts.every(part => typeof part !== 'function')) return grpc.respond(parts.map(encodePart))
+  isWritten = false
+  isWritten = await grpc.stream(parts.map(part => () => encodePart(part)))
+}
+
+function encodePart(part: ReceiveResponse['parts'][number]): Buffer {
+  return wire.ReceiveMessageResponse.encode(typeof part === 'function' ? part() : part)
 }
 
 /** A message type whose fields are checked elsewhere. */
@@ -122,16 +137,17 @@ type AnyType = wire.Codec<wire.FieldTable>
 function readRequest<T extends wire.FieldTable>(
   grpc: GrpcCall,
   type: wire.Codec<T>,
-  handle: (request: wire.MessageOf<T>) => void
+  bytesMax: number,
+  handle: (request: wire.MessageOf<T>) => Promise<void>
 ): void {
   let isRead = false
   grpc.read(
-    type === (wire.SendMessageRequest as AnyType) ? SEND_BYTES_MAX : REQUEST_BYTES_MAX,
+    bytesMax,
     bytes => {
-      if (isRead) return
+      if (isRead) return null
       isRead = true
       const request = decoded(grpc, type, bytes)
-      if (request !== null) handle(request)
+      return request === null ? null : handle(request)
     },
     () => {
       if (!isRead) grpc.end(GrpcStatus.UNIMPLEMENTED, 'the call has no request')

@@ -12,7 +12,7 @@ import {
   status
 } from '@grpc/grpc-js'
 import t, { type Test } from 'tap'
-import { TLS_DEFAULTS } from '../../src/platform/index.ts'
+import { TLS_DEFAULTS, withMemoryBudget } from '../../src/platform/index.ts'
 import type { GrpcCall } from '../../src/proxy/grpc/grpcCall.ts'
 import { GrpcServer } from '../../src/proxy/grpc/grpcServer.ts'
 import { GrpcStatus } from '../../src/proxy/grpc/grpcStatus.ts'
@@ -52,7 +52,7 @@ interface Served {
 async function serve(t: Test, idleMs = 60_000, heldBytesMax = 64_000_000): Promise<Served> {
   const waiting: GrpcCall[] = []
   const server = new GrpcServer(
-    platform.clock,
+    withMemoryBudget(platform, 'proxy', 2 ** 32),
     new Map([
       [
         '/test.Test/Echo',
@@ -261,6 +261,32 @@ t.test('a stream whose client reads nothing is ended', async t => {
   for (let i = 0; i < 6; i++) stream.write(frame)
   await closed
   t.notOk(session.destroyed, 'others of the connection go on')
+})
+
+t.test('a stalled upload or streamed response loses its memory', async t => {
+  const { server, waiting } = await serve(t)
+  const session = connect(`http://127.0.0.1:${server.port}`).on('error', () => {})
+  t.teardown(() => session.destroy())
+  const headers = {
+    ':method': 'POST',
+    ':path': '/test.Test/Wait',
+    'content-type': 'application/grpc'
+  }
+  const [upload] = [0, 1].map(() => session.request(headers).on('error', () => {}))
+  await until(() => waiting.length === 2)
+  const shares = [server.memory.shares.input, server.memory.shares.output]
+  const message = Buffer.alloc(1_000_000)
+  waiting[0]!.read(
+    BYTES_MAX,
+    () => {},
+    () => {}
+  )
+  upload!.write(framed([message]).subarray(0, 100))
+  const streaming = waiting[1]!.stream([() => message])
+  await until(() => shares.every(({ available, permits }) => available < permits))
+  for (let seconds = 0; seconds < 31; seconds++) for (const each of waiting) each.check(0)
+  t.equal(await streaming, false)
+  t.ok(shares.every(({ available, permits }) => available === permits))
 })
 
 t.test('a connection without calls is closed', async t => {

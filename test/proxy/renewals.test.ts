@@ -2,6 +2,7 @@
 import t from 'tap'
 import { ClientError, rejectionError } from '../../src/client/errors.ts'
 import { PopLeases } from '../../src/client/parts.ts'
+import { MemoryShare } from '../../src/platform/index.ts'
 import { ResponseCode } from '../../src/protocol/index.ts'
 import type { Owner } from '../../src/proxy/receive/deliveries.ts'
 import { receiptText } from '../../src/proxy/receive/receipts.ts'
@@ -37,6 +38,7 @@ function start(isAlive: boolean | null = true) {
   }
   backend.respond = ({ fields }) => change(fields['extraInfo'], Number(fields['invisibleTime']))
   const renewals = new Renewals({
+    share: new MemoryShare(2 ** 30),
     clock,
     logger,
     leases: new PopLeases(backend.instance, LEASE_OPTIONS),

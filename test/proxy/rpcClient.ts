@@ -28,7 +28,8 @@ export async function startProxy(
   t: Test,
   nameServers: string,
   more: Record<string, unknown> = {},
-  clock: Clock = platform.clock
+  clock: Clock = platform.clock,
+  budgetBytes = Number.POSITIVE_INFINITY
 ): Promise<ProxyServer> {
   const account = followsChecklist
     ? { innerClientAuthenticationCredentials: JSON.stringify(SERVERS) }
@@ -38,7 +39,7 @@ export async function startProxy(
     settings: parseProxySettings(
       JSON.stringify({ grpcServerPort: 0, remotingListenPort: 0, ...account, ...more })
     ).settings,
-    platform: { ...platform, clock },
+    platform: { ...platform, clock, budgetBytes },
     logger: silentLogger,
     tls: TLS_DEFAULTS
   })

@@ -53,6 +53,10 @@ export interface PopCall {
   readonly maxMessages: number
   /** Replaces `maxMessages`, which is limited to 32, on brokers that know it. Others ignore it. */
   readonly bulkMessages?: number
+  /** Size limit of the stored messages. Brokers that do not know it ignore it. */
+  readonly maxBytes?: number
+  /** Called if the result is empty because the first message exceeds `maxBytes`. */
+  readonly onTooLarge?: (neededBytes: number) => void
   readonly invisibleMs: number
   readonly waitMs: number
   /** Identifies the attempt, so that repeating it returns the same messages; '' for none. */
@@ -121,6 +125,7 @@ export async function pop(
       queueId: -1,
       maxMsgNums: call.maxMessages,
       bulkMsgNums: call.bulkMessages,
+      maxBytes: call.maxBytes,
       invisibleTime: call.invisibleMs,
       pollTime: call.waitMs,
       // 0 makes the broker use its own time, because clocks differ.
@@ -146,6 +151,7 @@ export async function pop(
     },
     { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS, body: call.outcomes?.body ?? null }
   )
+  if (response.header.neededBytes !== undefined) call.onTooLarge?.(response.header.neededBytes)
   if (call.outcomes !== undefined) {
     const { deadLetters, delayMsMax = Number.POSITIVE_INFINITY } = response.header
     if (deadLetters !== undefined) call.outcomes.result = { deadLetters, delayMsMax }
@@ -193,6 +199,7 @@ export async function popLite(
       topic: target.topic,
       maxMsgNum: call.maxMessages,
       bulkMsgNums: call.bulkMessages,
+      maxBytes: call.maxBytes,
       maxKeys: call.maxKeys,
       invisibleTime: call.invisibleMs,
       pollTime: call.waitMs,
@@ -202,27 +209,30 @@ export async function popLite(
     },
     { timeoutMs: call.waitMs + RESPONSE_MARGIN_MS }
   )
+  if (response.header.neededBytes !== undefined) call.onTooLarge?.(response.header.neededBytes)
   if (response.header.subscribed === false) call.onUnsubscribed?.()
   if (response.code === ResponseCode.POLLING_TIMEOUT) return []
   succeeded(address, response)
   try {
     const { popTime, invisibleTime: invisibleMs } = response.header
     const counts = response.header.orderCountInfo.split(';')
-    return readMessages(response.body, target.brokerName).map((message, i) => {
-      // The message's own offset refers to its parent topic.
-      const offset = Number(message.properties.get(MessageProperty.INNER_MULTI_QUEUE_OFFSET))
-      const handle = encodePopHandle({
-        startOffset: offset,
-        popTime,
-        invisibleMs,
-        reviveQueueId: POP_ORDER_REVIVE_QUEUE,
-        mark: RetryMark.none,
-        brokerName: target.brokerName,
-        queueId: 0,
-        offset
-      })
-      return asPopped(message, handle, Number(counts[i] ?? 0) + 1)
-    })
+    return readMessages(response.body, target.brokerName, call.keepsCompressed).map(
+      (message, i) => {
+        // The message's own offset refers to its parent topic.
+        const offset = Number(message.properties.get(MessageProperty.INNER_MULTI_QUEUE_OFFSET))
+        const handle = encodePopHandle({
+          startOffset: offset,
+          popTime,
+          invisibleMs,
+          reviveQueueId: POP_ORDER_REVIVE_QUEUE,
+          mark: RetryMark.none,
+          brokerName: target.brokerName,
+          queueId: 0,
+          offset
+        })
+        return asPopped(message, handle, Number(counts[i] ?? 0) + 1)
+      }
+    )
   } catch (error) {
     throw malformedResponse(address, error)
   }

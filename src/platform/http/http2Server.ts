@@ -45,6 +45,8 @@ export interface Http2ListenOptions extends Omit<StreamListenOptions, 'protocol'
   readonly clock: Clock
   /** Maximum open streams per connection. */
   readonly streamsMax: number
+  /** Bytes that a client may send on a paused stream; 1 MiB by default. */
+  readonly streamWindowBytes?: number
   /** Time after which a connection without open streams, or without any input, is closed, ms. */
   readonly idleMs: number
   /** Bytes of all open streams and their headers above which the largest connection is closed. */
@@ -125,7 +127,7 @@ export async function listenForHttp2(
   const settings = {
     maxConcurrentStreams: streamsMax,
     maxHeaderListSize: HEADER_BYTES_MAX,
-    initialWindowSize: STREAM_WINDOW_BYTES
+    initialWindowSize: options.streamWindowBytes ?? STREAM_WINDOW_BYTES
   }
   const open = (
     connection: Http2Connection,

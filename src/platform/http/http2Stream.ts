@@ -23,6 +23,7 @@ export class Http2Stream {
   readonly #headers: readonly string[]
   #trailers: OutgoingHttpHeaders | null = null
   #isComplete = false
+  #onFlushed: () => void = ignore
 
   /** `onData` receives the length of each body chunk, even if no listener reads it. */
   constructor(
@@ -45,6 +46,7 @@ export class Http2Stream {
     })
     stream.on('close', () => {
       onClose()
+      this.#onFlushed()
       this.listener?.closed(this.#isComplete)
       // Node.js' map of streams keeps closed ones alive until a full collection, see `LinkedSet`.
       this.listener = null
@@ -75,6 +77,25 @@ export class Http2Stream {
     this.#stream.write(data)
   }
 
+  /** As `write`. Resolves when the socket has taken the data, or the stream is closed. */
+  writeAndFlush(headers: OutgoingHttpHeaders, data: Uint8Array): Promise<void> {
+    if (this.isOver) return Promise.resolve()
+    this.#begin(headers)
+    return new Promise(resolve => {
+      this.#onFlushed = resolve
+      this.#stream.write(data, () => resolve())
+    })
+  }
+
+  /** Stops reading the request. Its client can still fill the stream's window. */
+  pause(): void {
+    this.#stream.pause()
+  }
+
+  resume(): void {
+    this.#stream.resume()
+  }
+
   /** Ends the response. One without any data is a single frame of `headers` and `trailers`. */
   end(headers: OutgoingHttpHeaders, data: Uint8Array | null, trailers: OutgoingHttpHeaders): void {
     if (this.isOver) return
@@ -92,6 +113,7 @@ export class Http2Stream {
   /** Resets the stream of a client that does not read. */
   abort(): void {
     this.#stream.close(ENHANCE_YOUR_CALM)
+    this.#onFlushed()
   }
 
   #begin(headers: OutgoingHttpHeaders): void {

@@ -27,7 +27,7 @@ const PERCENTAGES = {
   broker: BROKER,
   tieredBroker: { ...BROKER, caches: 26 },
   gateway: { connections: 16, input: 8, deliveries: 16, output: 6, state: 10 },
-  proxy: { connections: 10, input: 14, deliveries: 12, output: 12, state: 4 },
+  proxy: { connections: 10, input: 16, deliveries: 8, output: 8, state: 12 },
   nameServer: { connections: 12, input: 12, output: 8, caches: 8, state: 20 }
 } satisfies Record<string, Partial<Record<ShareName, number>>>
 export type ServerKind = keyof typeof PERCENTAGES

@@ -36,6 +36,8 @@ export class ProxyClient {
   #stream: TelemetryStream | null = null
   /** Monotonic time of its last request, ms. */
   seenMs = 0
+  /** Stored size of the messages in its last response. */
+  receivedBytes = 0
   /** Whether its profile is from its settings, and not derived from its calls. */
   hasSettings = false
 

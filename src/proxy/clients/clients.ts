@@ -21,6 +21,8 @@ import { consumerSettings, producerSettings, type SettingsDraft } from './settin
 
 /** Maximum number of clients. Each has its own connection to every broker. */
 const CLIENTS_MAX = 10_000
+/** Estimated memory of a client and those connections. Clients may take half of `state`. */
+const CLIENT_BYTES = 24 * 1024
 /** Idle time after which a client is evicted, ms. */
 const IDLE_MS = 120_000
 const SWEEP_MS = 5_000
@@ -72,7 +74,9 @@ export class Clients {
     this.#backend = backend
     this.#metadata = metadata
     this.#settings = settings
-    this.#clientsMax = clientsMax
+    const { state } = options.platform.memory.shares
+    this.#clientsMax = Math.min(clientsMax, Math.floor(state.limitBytes / 2 / CLIENT_BYTES))
+    state.track(() => this.#clients.size * CLIENT_BYTES)
     this.#listener = listener
     this.#access = access
     this.#sweep = options.platform.clock.every(SWEEP_MS, () => this.#evictIdle())

@@ -2,10 +2,14 @@ import {
   type Http2Connection,
   type Http2Stream,
   type Http2StreamListener,
-  Link
+  Link,
+  type MemoryBudget,
+  MemoryReservation
 } from '../../platform/index.ts'
+import { CallPool } from './callMemory.ts'
 import { GrpcStatus } from './grpcStatus.ts'
 import { ENCODINGS, framed, MessageReader } from './messageReader.ts'
+import { RequestMemory } from './requestMemory.ts'
 
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc+proto' }
 /** For clients that compress. Each header costs both sides time in every call. */
@@ -16,6 +20,11 @@ const TEXT_BYTES_MAX = 4 * 1024
 
 /** Bytes of a stream that its client may leave unread, besides the last message. */
 const UNREAD_BYTES_MAX = 1024 * 1024
+
+/** Size of one write of a streamed response. TLS copies it. */
+const SLICE_BYTES = 128 * 1024
+/** Number of checks, a second apart, in which a call that holds memory must transfer a slice. */
+const STALLED_CHECKS = 30
 
 /** Units of `grpc-timeout`, ms. */
 const UNITS_MS: Readonly<Record<string, number>> = {
@@ -29,6 +38,7 @@ const UNITS_MS: Readonly<Record<string, number>> = {
 
 /** Observes its calls. */
 export interface CallOwner {
+  readonly memory: MemoryBudget
   /** Called when the response has ended. */
   ended(call: GrpcCall): void
   /** Called when a connection holds more or less memory. */
@@ -47,6 +57,12 @@ export class GrpcCall extends Link implements Http2StreamListener {
   #closeListeners: ((isComplete: boolean) => void)[] = []
   /** Bytes of an unfinished message, or of a response that the client has not read. */
   #heldBytes = 0
+  /** Memory of the message that is being received. */
+  #request: RequestMemory | null = null
+  /** Whether a streamed response waits for its client. */
+  #isWriting = false
+  #stalledChecks = 0
+  #transferredBytes = 0
 
   /** `nowMs`: since 1970. */
   constructor(stream: Http2Stream, peer: Http2Connection, nowMs: number, owner: CallOwner) {
@@ -70,11 +86,26 @@ export class GrpcCall extends Link implements Http2StreamListener {
 
   /**
    * Reads messages of at most `bytesMax` until the response has ended. `ended` is called when the
-   * client has finished sending.
+   * client has finished sending. A message keeps its memory until a promise of `handle` settles.
    */
-  read(bytesMax: number, message: (bytes: Buffer) => void, ended: () => void): void {
+  read(bytesMax: number, handle: (bytes: Buffer) => unknown, ended: () => void): void {
+    const admits = (bytes: number, isUnpacked: boolean): boolean => {
+      if (!RequestMemory.isNeededFor(bytes)) return true
+      if (this.isOver) return false
+      const owner = { connection: this.peer, account: '' }
+      this.#request ??= new RequestMemory(this.#owner.memory, owner, this.#stream)
+      return isUnpacked ? this.#request.admitUnpacked(bytes) : this.#request.admit(bytes)
+    }
+    const message = (bytes: Buffer): void => {
+      const memory = this.#request
+      this.#request = null
+      const handling = handle(bytes)
+      if (memory !== null && handling instanceof Promise)
+        void handling.finally(() => memory.release())
+      else memory?.release()
+    }
     const failed = (status: GrpcStatus, text: string): void => this.end(status, text)
-    const listener = { message, failed, ended }
+    const listener = { admits, message, failed, ended }
     const encoding = this.header('grpc-encoding')
     if (encoding !== '') this.#headers = HEADERS_WITH_ENCODINGS
     this.#reader = new MessageReader(encoding, bytesMax, listener)
@@ -89,7 +120,9 @@ export class GrpcCall extends Link implements Http2StreamListener {
     const reader = this.#reader
     if (reader === null) return
     reader.received(bytes)
-    if (!this.isOver) this.#hold(reader.pendingBytes)
+    this.#transferredBytes += bytes.length
+    const reservedBytes = this.#request === null ? 0 : reader.messageBytes
+    if (!this.isOver) this.#hold(Math.max(0, reader.pendingBytes - reservedBytes))
   }
 
   ended(): void {
@@ -97,6 +130,7 @@ export class GrpcCall extends Link implements Http2StreamListener {
   }
 
   closed(isComplete: boolean): void {
+    this.#discardRequest()
     this.#hold(0)
     for (const listener of this.#closeListeners) listener(isComplete)
   }
@@ -112,16 +146,82 @@ export class GrpcCall extends Link implements Http2StreamListener {
   respond(messages: readonly Uint8Array[]): void {
     if (this.isOver) return
     this.#stream.end(this.#headers, framed(messages), OK_TRAILERS)
+    this.#discardRequest()
     this.#hold(this.#stream.unsentBytes)
     this.#owner.ended(this)
+  }
+
+  /**
+   * As `respond`, but encodes each message only when the client has read the previous one, and
+   * there is memory. Resolves to whether all were written. Rejects like an encoder.
+   */
+  async stream(encoders: readonly (() => Uint8Array)[]): Promise<boolean> {
+    const owner = { connection: this.peer, account: '' }
+    const memory = new MemoryReservation(this.#owner.memory.shares.output, owner)
+    try {
+      for (let next = 0; next < encoders.length && !this.isOver; memory.release())
+        next = await this.#streamFrom(next, encoders, memory)
+    } finally {
+      memory.release()
+    }
+    if (this.isOver) return false
+    this.end()
+    return true
+  }
+
+  /** Writes messages up to the first that completes a slice. Resolves to the index after it. */
+  async #streamFrom(
+    first: number,
+    encoders: readonly (() => Uint8Array)[],
+    memory: MemoryReservation
+  ): Promise<number> {
+    let next = first
+    const frames = await memory.load(CallPool.response, () => {
+      const messages: Uint8Array[] = []
+      next = first
+      for (let bytes = 0; next < encoders.length && bytes < SLICE_BYTES && !this.isOver; next++) {
+        messages.push(encoders[next]!())
+        bytes += messages.at(-1)!.length
+      }
+      return framed(messages)
+    })
+    this.#isWriting = true
+    for (let at = 0; at < frames.length; at += SLICE_BYTES) {
+      await this.#stream.writeAndFlush(this.#headers, frames.subarray(at, at + SLICE_BYTES))
+      this.#stalledChecks = 0
+    }
+    this.#isWriting = false
+    return next
+  }
+
+  /** Ends the call if its deadline has passed, or it holds memory without progress. */
+  check(nowMs: number): void {
+    const awaitsClient = this.#isWriting || this.#request?.isWaiting === false
+    if (!awaitsClient || (!this.#isWriting && this.#transferredBytes >= SLICE_BYTES)) {
+      this.#stalledChecks = 0
+      this.#transferredBytes = 0
+    }
+    if (++this.#stalledChecks > STALLED_CHECKS || this.deadlineMs <= nowMs)
+      this.end(GrpcStatus.DEADLINE_EXCEEDED, 'Deadline exceeded')
+    // A paused stream does not report that its client has cancelled it.
+    if (this.isOver) this.#discardRequest()
   }
 
   /** Ends the response. Does nothing if the call is over. */
   end(status: GrpcStatus = GrpcStatus.OK, text = ''): void {
     if (this.isOver) return
-    this.#stream.end(this.#headers, null, trailersOf(status, text))
+    // Trailers cannot follow a part of a message.
+    if (this.#isWriting) this.#stream.abort()
+    else this.#stream.end(this.#headers, null, trailersOf(status, text))
+    this.#discardRequest()
     this.#hold(0)
     this.#owner.ended(this)
+  }
+
+  #discardRequest(): void {
+    this.#request?.release()
+    this.#request = null
+    this.#reader = null
   }
 
   #hold(bytes: number): void {

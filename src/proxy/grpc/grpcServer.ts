@@ -6,8 +6,11 @@ import {
   type Http2Stream,
   LinkedSet,
   listenForHttp2,
+  type MemoryBudget,
+  type Platform,
   type Timer
 } from '../../platform/index.ts'
+import { streamWindowBytes } from './callMemory.ts'
 import { type CallOwner, GrpcCall } from './grpcCall.ts'
 import { GrpcStatus } from './grpcStatus.ts'
 
@@ -22,6 +25,7 @@ export type GrpcHandler = (call: GrpcCall) => void
 
 /** Serves gRPC over HTTP/2. */
 export class GrpcServer implements CallOwner {
+  readonly memory: MemoryBudget
   readonly #clock: Clock
   readonly #handlers: ReadonlyMap<string, GrpcHandler>
   readonly #open = new LinkedSet<GrpcCall>()
@@ -34,11 +38,17 @@ export class GrpcServer implements CallOwner {
 
   /**
    * `handlers` are keyed by path, such as `/package.Service/Method`. `heldBytesMax` is the total
-   * size of unfinished requests and unread responses above which the connection with the most is
-   * closed.
+   * size of requests and responses without a reservation above which the connection with the most
+   * is closed.
    */
-  constructor(clock: Clock, handlers: ReadonlyMap<string, GrpcHandler>, heldBytesMax: number) {
+  constructor(
+    { clock, memory }: Pick<Platform, 'clock' | 'memory'>,
+    handlers: ReadonlyMap<string, GrpcHandler>,
+    heldBytesMax: number
+  ) {
     this.#clock = clock
+    this.memory = memory
+    memory.shares.output.track(() => this.#heldBytes)
     this.#handlers = handlers
     this.#heldBytesMax = heldBytesMax
   }
@@ -51,7 +61,11 @@ export class GrpcServer implements CallOwner {
 
   /** Rejects with the system error if it cannot listen (EADDRINUSE, EACCES …). */
   async start(options: Omit<Http2ListenOptions, 'clock' | 'streamBytesMax'>): Promise<void> {
-    const common = { clock: this.#clock, streamBytesMax: this.#heldBytesMax }
+    const common = {
+      clock: this.#clock,
+      streamBytesMax: this.#heldBytesMax,
+      streamWindowBytes: streamWindowBytes(this.memory)
+    }
     this.#listener = await listenForHttp2({ ...options, ...common }, (stream, peer) =>
       this.#accept(stream, peer)
     )
@@ -98,7 +112,7 @@ export class GrpcServer implements CallOwner {
   #endExpiredCalls(): void {
     const nowMs = this.#clock.wallMs()
     for (const call of this.#open) {
-      if (call.deadlineMs <= nowMs) call.end(GrpcStatus.DEADLINE_EXCEEDED, 'Deadline exceeded')
+      call.check(nowMs)
       if (call.isOver) this.#open.delete(call)
     }
   }

@@ -31,6 +31,8 @@ export function framed(messages: readonly Uint8Array[]): Buffer {
 }
 
 export interface MessageListener {
+  /** Announces the size of the next message, or that after its decompression. False rejects it. */
+  admits(bytes: number, isUnpacked: boolean): boolean
   message(bytes: Buffer): void
   /** The stream cannot be read any further. */
   failed(status: GrpcStatus, text: string): void
@@ -65,6 +67,11 @@ export class MessageReader {
     return this.#bytes + this.#packedBytes + this.#chunks.length * CHUNK_BYTES
   }
 
+  /** Size of the message that is being received or unpacked. */
+  get messageBytes(): number {
+    return this.#packedBytes || this.#neededBytes
+  }
+
   received(chunk: Buffer): void {
     this.#chunks.push(chunk)
     this.#bytes += chunk.length
@@ -88,6 +95,7 @@ export class MessageReader {
         )
         return
       }
+      if (this.#neededBytes === PREFIX_BYTES && !this.#admits(end, false)) return
       if (bytes.length < end) {
         this.#chunks = [bytes]
         this.#neededBytes = end
@@ -100,6 +108,15 @@ export class MessageReader {
       if (bytes[0] === 0) this.#listener.message(message)
       else this.#unpack(message)
     }
+  }
+
+  #admits(bytes: number, isUnpacked: boolean): boolean {
+    if (this.#listener.admits(bytes, isUnpacked)) return true
+    this.#listener.failed(
+      GrpcStatus.RESOURCE_EXHAUSTED,
+      'too many requests wait for memory, try again'
+    )
+    return false
   }
 
   /** Later messages wait meanwhile. */
@@ -116,6 +133,7 @@ export class MessageReader {
     const done = unpacking.run(() => unpack(message, { maxOutputLength: this.#bytesMax }))
     done.then(
       unpacked => {
+        if (!this.#admits((unpacked as Buffer).length, true)) return
         this.#isUnpacking = false
         this.#packedBytes = 0
         this.#listener.message(unpacked as Buffer)

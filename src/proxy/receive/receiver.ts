@@ -7,17 +7,19 @@ import {
   pop,
   popLite,
   type Requester,
-  type Subscription
+  type Subscription,
+  unpackBody
 } from '../../client/parts.ts'
-import { reasonOf } from '../../platform/index.ts'
+import { type MemoryReservation, reasonOf } from '../../platform/index.ts'
 import {
   MessageProperty,
+  MessageSysFlag,
   ResponseCode,
   type SubscriptionGroupConfig
 } from '../../protocol/index.ts'
 import { userOf } from '../access.ts'
 import type { Call } from '../call.ts'
-import { clientMessage } from '../clientMessage.ts'
+import { clientMessage, type Delivery } from '../clientMessage.ts'
 import { REQUEST_TIMEOUT_MS, subscriptionOf } from '../clients/clientProfile.ts'
 import { attemptsOf } from '../clients/retryPolicy.ts'
 import { RECEIVE_BATCH } from '../clients/settings.ts'
@@ -28,6 +30,7 @@ import { groupOf, topicOf } from '../names.ts'
 import { CallRejection, OK } from '../status.ts'
 import { timeOf } from '../times.ts'
 import { Code } from '../wire/index.ts'
+import { BoundedPop, POLL_BYTES_MAX } from './boundedPop.ts'
 import type { Deliveries, Owner } from './deliveries.ts'
 import { invisibleMsOf, pollingMs } from './polling.ts'
 import { readReceipt, receiptText } from './receipts.ts'
@@ -84,7 +87,11 @@ export class Receiver {
     this.#renewals = renewals
   }
 
-  async receive(request: ReceiveRequest, call: Call): Promise<ReceiveResponse> {
+  async receive(
+    request: ReceiveRequest,
+    call: Call,
+    memory: MemoryReservation
+  ): Promise<ReceiveResponse> {
     const { backend, clients, metadata } = this.#context
     const known = clients.find(call.clientId)?.consumer
     const requestTimeoutMs = known?.requestTimeoutMs ?? REQUEST_TIMEOUT_MS
@@ -124,7 +131,17 @@ export class Receiver {
     // messages for hours. Brokers return ordered and lite messages again on their own.
     if (last?.attemptId === requested.attemptId && !requested.isOrderly && !requested.isLite)
       this.#renewals.release(call.clientId, last.receipts)
-    const popped = await this.#poll(client.instance.actingFor(account), requested, waitMs, call)
+    const isGone = (): boolean => call.gone.aborted
+    const pops = new BoundedPop(backend.platform.clock, memory, client.receivedBytes, isGone)
+    const popped = await this.#poll(
+      client.instance.actingFor(account),
+      requested,
+      waitMs,
+      call,
+      pops
+    )
+    const bytes = popped.reduce((sum, { storeSizeBytes }) => sum + storeSizeBytes, 0)
+    client.receivedBytes = bytes
     if (popped.length === 0) return this.#emptyResponse('no new message')
     const delivered = await this.#filter(popped, requested, settings, request.autoRenew)
     if (delivered.length === 0) return this.#emptyResponse('no match message')
@@ -137,13 +154,7 @@ export class Receiver {
     return {
       parts: [
         { status: OK },
-        ...delivered.map(({ message, receipt }) => ({
-          message: clientMessage(message, {
-            topic: named,
-            receiptHandle: receipt,
-            deliveryAttempt: message.deliveryAttempt
-          })
-        })),
+        ...delivered.map(each => partOf(each, named, bytes > POLL_BYTES_MAX)),
         this.#end()
       ],
       lost: () => this.#release(delivered, owner, call.clientId)
@@ -155,7 +166,8 @@ export class Receiver {
     instance: Requester,
     requested: ValidatedRequest,
     waitMs: number,
-    call: Call
+    call: Call,
+    pops: BoundedPop
   ): Promise<PoppedMessage[]> {
     const { clock } = instance.platform
     const { owner, brokerNames, subscription, isOrderly, attemptId, invisibleMs } = requested
@@ -172,18 +184,16 @@ export class Receiver {
           subscription,
           maxMessages: requested.messages,
           invisibleMs,
-          waitMs: Math.max(0, Math.round(Math.min(roundMs, endMs - startMs))),
+          keepsCompressed: true,
           attemptId,
           ...(isOrderly ? { clientId: call.clientId, maxKeys: requested.maxKeys } : {})
         }
-        const messages = requested.isLite
-          ? await popLite(
-              instance,
-              { group: owner.group, clientId: call.clientId },
-              target,
-              popRequest
-            )
-          : await pop(instance, options, target, popRequest)
+        const consumer = { group: owner.group, clientId: call.clientId }
+        const messages = await pops.run(Math.min(startMs + roundMs, endMs), endMs, limits =>
+          requested.isLite
+            ? popLite(instance, consumer, target, { ...popRequest, ...limits })
+            : pop(instance, options, target, { ...popRequest, ...limits })
+        )
         if (messages.length > 0) return messages
         failingSinceMs = null
       } catch (error) {
@@ -280,6 +290,19 @@ export class Receiver {
     const fields = { ...owner, reason: reasonOf(error) }
     this.#context.backend.logger.warn(text, fields)
   }
+}
+
+/** Defers the conversion if it may take much memory: a body can grow a thousandfold. */
+function partOf(
+  { message, receipt }: Delivered,
+  topic: Delivery['topic'],
+  isLarge: boolean
+): ReceiveResponse['parts'][number] {
+  const { body, sysFlag, deliveryAttempt } = message
+  const delivery = { topic, receiptHandle: receipt, deliveryAttempt }
+  if (!isLarge && (sysFlag & MessageSysFlag.compressed) === 0)
+    return { message: clientMessage(message, delivery) }
+  return () => ({ message: clientMessage({ ...message, ...unpackBody(body, sysFlag) }, delivery) })
 }
 
 function rejectionOfPop(error: unknown): unknown {

@@ -4,7 +4,7 @@ import type { Call } from '../call.ts'
 import type { ProxyClient } from '../clients/client.ts'
 import { retryDelayMs } from '../clients/retryPolicy.ts'
 import type { ProxyContext } from '../context.ts'
-import type { ReceiveRequest, ReceiveResponse, UnaryCalls, UnaryHandler } from '../handlers.ts'
+import type { Handlers, UnaryCalls, UnaryHandler } from '../handlers.ts'
 import { groupOf, topicOf } from '../names.ts'
 import { CallRejection, commonStatus, failureStatus, OK } from '../status.ts'
 import { msOf } from '../times.ts'
@@ -41,6 +41,7 @@ export class Receiving {
     this.#renewals = new Renewals({
       clock: backend.platform.clock,
       logger: backend.logger,
+      share: backend.platform.memory.shares.state,
       leases,
       hide: (owner, receipt, ms) => this.#deliveries.changeInvisibility(owner, receipt, ms),
       isAlive: id => {
@@ -55,8 +56,8 @@ export class Receiving {
     this.#relays = new Relays(backend, context.metadata)
   }
 
-  readonly ReceiveMessage = (request: ReceiveRequest, call: Call): Promise<ReceiveResponse> =>
-    this.#receiver.receive(request, call)
+  readonly ReceiveMessage: Handlers['ReceiveMessage'] = (request, call, memory) =>
+    this.#receiver.receive(request, call, memory)
 
   /** Each entry has its own result. */
   readonly AckMessage: UnaryHandler<'AckMessage'> = async (request, call) => {

@@ -1,5 +1,5 @@
 import type { Lease, LeaseHolder, PopLeases } from '../../client/parts.ts'
-import { type Clock, type Logger, reasonOf } from '../../platform/index.ts'
+import { type Clock, type Logger, type MemoryShare, reasonOf } from '../../platform/index.ts'
 import type { Owner } from './deliveries.ts'
 import { RENEWED_INVISIBLE_MS } from './polling.ts'
 import { type Receipt, readReceipt, receiptText } from './receipts.ts'
@@ -23,6 +23,8 @@ export const RELEASED_MS = 1_000
  */
 const HELD_PER_CLIENT_MAX = 10_000
 const HELD_MAX = 200_000
+/** Estimated memory of a held message: its receipt in three forms, and its lease. */
+const HELD_BYTES = 768
 /** Maximum concurrent renewals, and releases, so that they do not saturate the connections. */
 const REQUESTS_MAX = 64
 
@@ -55,6 +57,8 @@ export interface RenewalsOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly leases: PopLeases
+  /** The held messages may take half of it. */
+  readonly share: MemoryShare
   /** Hides a message for `invisibleMs` from now. */
   readonly hide: (owner: Owner, receipt: Receipt, invisibleMs: number) => Promise<unknown>
   /**
@@ -74,6 +78,7 @@ export class Renewals {
   readonly #consumers = new Map<string, Consumer>()
   /** Messages that wait for their release, and the number of loops that release them. */
   readonly #releasable: Held[] = []
+  readonly #heldMax: number
   #releasers = 0
   #count = 0
   readonly #countByAccount = new Map<string, number>()
@@ -81,6 +86,8 @@ export class Renewals {
 
   constructor(options: RenewalsOptions) {
     this.#options = options
+    this.#heldMax = Math.min(HELD_MAX, options.share.limitBytes / 2 / HELD_BYTES)
+    options.share.track(() => this.#count * HELD_BYTES)
   }
 
   /** Number of held messages. */
@@ -91,7 +98,7 @@ export class Renewals {
   isFull(clientId: string, account = ''): boolean {
     const held = this.#consumers.get(clientId)?.held.size ?? 0
     const share = account === '' ? 0 : (this.#countByAccount.get(account) ?? 0)
-    return held >= HELD_PER_CLIENT_MAX || share + this.#count >= HELD_MAX
+    return held >= HELD_PER_CLIENT_MAX || share + this.#count >= this.#heldMax
   }
 
   /** Adds a message that was just delivered for `RENEWED_INVISIBLE_MS`. */

@@ -23,6 +23,8 @@ const RESPONSE_TIMEOUT_MS = 120_000
 const SILENCE_TIMEOUT_MS = 25_000
 /** Timeout for requests from brokers to clients, ms. */
 const CLIENT_TIMEOUT_MS = 10_000
+/** Unread output of a client above which its further responses stay at the broker, bytes. */
+const UNREAD_BYTES_MAX = 1_048_576
 
 interface Upstream {
   readonly address: string
@@ -103,9 +105,15 @@ export class BrokerRelay {
     await ready
     const timeoutMs = mayGetNoResponse(request) ? SILENCE_TIMEOUT_MS : RESPONSE_TIMEOUT_MS
     // Each connection assigns its own request numbers.
-    if (!isOneway(request)) return connection.invoke({ ...request }, timeoutMs)
-    connection.oneway({ ...request })
-    return null
+    if (isOneway(request)) {
+      connection.oneway({ ...request })
+      return null
+    }
+    const reply = await connection.invoke({ ...request }, timeoutMs)
+    const client = this.#client
+    if (client.bufferedBytes + (reply.body?.length ?? 0) > UNREAD_BYTES_MAX)
+      connection.mute(RESPONSE_TIMEOUT_MS, () => client.bufferedBytes <= UNREAD_BYTES_MAX)
+    return reply
   }
 
   async #upstream(brokerName: string): Promise<Upstream> {

@@ -5,6 +5,7 @@ import type { AccessCheck } from '../../gateway/index.ts'
 import {
   AccessField,
   declarations,
+  FRAME_BYTES_MAX,
   fieldText,
   hostText,
   type RemotingCommand,
@@ -58,7 +59,11 @@ export class RemotingProxy {
     const { clock, network } = platform
     this.#backend = backend
     this.#settings = settings
-    this.#client = new RemotingClient({ clock, network, logger })
+    const inputTotalMaxBytes = Math.max(
+      FRAME_BYTES_MAX,
+      platform.memory.shares.deliveries.limitBytes
+    )
+    this.#client = new RemotingClient({ clock, network, logger, limits: { inputTotalMaxBytes } })
     const limits = serverLimitsOn(platform)
     this.#server = new RemotingServer({
       clock,

@@ -12,6 +12,7 @@ import { DEDUPLICATION_KEY } from '../../protocol/index.ts'
 import { userOf } from '../access.ts'
 import { type Call, leaderTimeoutMs, typeFor } from '../call.ts'
 import type { ProxyContext } from '../context.ts'
+import { sendBytesMax } from '../grpc/callMemory.ts'
 import type { UnaryHandler } from '../handlers.ts'
 import { topicOf } from '../names.ts'
 import { CallRejection, commonStatus, failureStatus, noRoute, OK, statusOf } from '../status.ts'
@@ -36,6 +37,8 @@ const STATUS: Readonly<Record<SendResult['status'], Code>> = {
 
 /** Stores messages, across leader changes. */
 export class Sending {
+  /** Size limit of a request, and of an unpacked body. */
+  readonly bytesMax: number
   readonly #context: ProxyContext
   readonly #sender: Sender<Backend>
   readonly #anyQueue: QueueChoice
@@ -43,6 +46,7 @@ export class Sending {
   constructor(context: ProxyContext) {
     this.#context = context
     const { backend } = context
+    this.bytesMax = sendBytesMax(backend.platform.memory, context.settings.maxMessageSize)
     this.#sender = new Sender(backend, {
       group: 'LEDGERMQ_PROXY',
       sendTimeoutMs: SEND_TIMEOUT_MS,
@@ -131,7 +135,7 @@ export class Sending {
   ): Promise<Entry> {
     const messageId = message.systemProperties?.messageId ?? ''
     try {
-      const parts = await storedParts(message, topic, call.remoteAddress, nowMs)
+      const parts = await storedParts(message, topic, call.remoteAddress, nowMs, this.bytesMax)
       // A lite topic stays at one broker, like a message group in one queue.
       const { messageGroup, liteTopic, keys = [] } = message.systemProperties ?? {}
       // Only the broker group that has stored a deduplication key recognizes its repeat.

@@ -1,6 +1,7 @@
 import { promisify } from 'node:util'
 import { unzip } from 'node:zlib'
 import type { SendParts } from '../../client/parts.ts'
+import { Mutex } from '../../platform/index.ts'
 import {
   COMPRESSED_SYS_FLAG,
   compressBody,
@@ -17,13 +18,16 @@ const UNPACKED_BYTES_MAX = 64 * 1024 * 1024
 
 /** Clients declare GZIP, but the C++ client sends zlib format. */
 const unpack = promisify(unzip)
+/** Unpacks one body at a time, because each may grow a thousandfold. */
+const unpacking = new Mutex()
 
 /** Converts a checked message for the brokers. `remoteAddress` is the client's. */
 export async function storedParts(
   message: Message,
   topic: string,
   remoteAddress: string,
-  nowMs: number
+  nowMs: number,
+  unpackedBytesMax: number
 ): Promise<SendParts> {
   const { body, systemProperties: system } = message
   const isHalf = system?.messageType === MessageType.TRANSACTION
@@ -34,7 +38,9 @@ export async function storedParts(
   return {
     topic,
     uniqueKeys: system?.messageId ?? '',
-    body: isPacked ? await repacked(body) : Buffer.from(body.buffer, body.byteOffset, body.length),
+    body: isPacked
+      ? await repacked(body, unpackedBytesMax)
+      : Buffer.from(body.buffer, body.byteOffset, body.length),
     sysFlag: packedFlag | (isHalf ? MessageSysFlag.transactionPrepared : 0),
     flag: 0,
     propertiesText: propertiesText(properties),
@@ -82,9 +88,10 @@ function propertiesOf(
 /**
  * Compresses a gzip body in zlib's format, the only one that 4.x clients and some 5.x clients read.
  */
-async function repacked(body: Uint8Array): Promise<Buffer> {
+async function repacked(body: Uint8Array, bytesMax: number): Promise<Buffer> {
+  const maxOutputLength = Math.min(bytesMax, UNPACKED_BYTES_MAX)
   try {
-    return compressBody(await unpack(body, { maxOutputLength: UNPACKED_BYTES_MAX }))
+    return await unpacking.run(async () => compressBody(await unpack(body, { maxOutputLength })))
   } catch (error) {
     throw rejectionOf(Code.MESSAGE_CORRUPTED, error)
   }

@@ -1,0 +1,29 @@
+import type { MemoryBudget, MemoryPool } from '../../platform/index.ts'
+
+const MIB = 1024 * 1024
+
+/** The pools of gRPC calls. */
+export const CallPool = {
+  /** In `input`: large requests, from their length prefix until they are handled. */
+  request: { headroom: 1 / 2, connectionBytesMax: Number.POSITIVE_INFINITY },
+  /** In `input`: what clients may send unasked. A call for which it is denied is rejected. */
+  window: { headroom: 0, connectionBytesMax: Number.POSITIVE_INFINITY },
+  /** In `deliveries` and `output`: messages until their client has read them. */
+  response: { headroom: 0, connectionBytesMax: 6 * MIB }
+} as const satisfies Record<string, MemoryPool>
+
+/** Returns the flow control window of a stream, bytes. About 200 fit into half of `input`. */
+export function streamWindowBytes({ shares }: MemoryBudget): number {
+  return Math.max(65_535, Math.min(MIB, Math.floor(shares.input.limitBytes / 400)))
+}
+
+/**
+ * Returns the size limit of a request to send messages, bytes. With enough memory it is RocketMQ's:
+ * 32 bodies of 4 MiB.
+ */
+export function sendBytesMax({ shares }: MemoryBudget, maxMessageSize: number): number {
+  return Math.min(
+    130 * MIB,
+    Math.max(maxMessageSize + MIB, Math.floor(shares.input.limitBytes / 2))
+  )
+}

@@ -1,0 +1,82 @@
+// tier: default
+import t from 'tap'
+import { Producer } from '../../src/client/index.ts'
+import { type MemoryPool, MemoryReservation, type MemoryShare } from '../../src/platform/index.ts'
+import { CallPool } from '../../src/proxy/grpc/callMemory.ts'
+import { Code } from '../../src/proxy/wire/index.ts'
+import { startCluster, until } from '../client/cluster.ts'
+import { platform } from '../helpers/platform.ts'
+import { RpcClient, startProxy } from './rpcClient.ts'
+
+const LARGE = 600_000
+
+/** Takes all that a pool grants in this size. Returns the function that releases it. */
+function exhaust(share: MemoryShare, pool: MemoryPool, bytes = LARGE): () => void {
+  const held: MemoryReservation[] = []
+  do held.push(new MemoryReservation(share, { connection: {}, account: '' }))
+  while (held.at(-1)!.tryResize(bytes, pool))
+  return () => {
+    for (const each of held) each.release()
+  }
+}
+
+t.test('a proxy within its memory budget', async t => {
+  const cluster = await startCluster(t, 1)
+  await cluster.settled()
+  await cluster.topic('T', 1)
+  const settings = { enableTopicMessageTypeCheck: false }
+  const proxy = await startProxy(t, cluster.nameServer, settings, platform.clock, 64 * 2 ** 20)
+  const { input, deliveries, output } = proxy.memory.shares
+  const client = new RpcClient(proxy.port, 'one')
+  t.teardown(() => client.close())
+  const send = (bytes: number) =>
+    client.call('SendMessage', {
+      messages: [
+        { topic: { name: 'T' }, systemProperties: { messageId: 'A' }, body: Buffer.alloc(bytes) }
+      ]
+    })
+  const receive = async (): Promise<number[]> => {
+    const parts = await client.receive({
+      group: { name: 'G' },
+      messageQueue: { topic: { name: 'T' }, broker: { name: 'b' } },
+      batchSize: 32,
+      invisibleDuration: { seconds: 600 },
+      longPollingTimeout: { seconds: 20 }
+    })
+    return parts.flatMap(({ message }) => message?.body.length ?? [])
+  }
+  /** Resolves when the next reservation of the share waits. */
+  const nextWait = ({ allocator }: MemoryShare): Promise<void> => {
+    const waits = t.capture(allocator, 'enqueue', allocator.enqueue)
+    return until(() => waits.calls.length > 0).finally(waits.restore)
+  }
+
+  let release = exhaust(input, CallPool.request)
+  const sending = send(LARGE)
+  await nextWait(input)
+  t.equal((await send(5_000)).status?.code, Code.OK, 'a small send overtakes a waiting one')
+  const releaseWindows = exhaust(input, CallPool.window, 20_000)
+  await t.rejects(send(LARGE), /RESOURCE_EXHAUSTED/, 'the number of waiting sends is limited')
+  releaseWindows()
+  release()
+  t.equal((await sending).status?.code, Code.OK)
+
+  release = exhaust(deliveries, CallPool.response)
+  t.strictSame(await receive(), [5_000])
+  let receiving = receive()
+  await nextWait(deliveries)
+  t.equal(cluster.leader().store.tables.pops.count, 1, 'nothing is leased while a call waits')
+  release()
+  t.strictSame(await receiving, [LARGE])
+
+  const producer = new Producer({ group: 'PG', nameServers: cluster.nameServer })
+  t.teardown(() => producer.close())
+  await producer.start()
+  for (let i = 0; i < 3; i++) await producer.send({ topic: 'T', body: Buffer.alloc(LARGE) })
+  release = exhaust(output, CallPool.response)
+  receiving = receive()
+  await nextWait(output)
+  release()
+  t.strictSame(await receiving, [LARGE, LARGE, LARGE], 'compressed bodies count as unpacked')
+  await until(() => input.usedBytes + deliveries.usedBytes + output.usedBytes === 0)
+})
