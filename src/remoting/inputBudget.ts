@@ -34,6 +34,7 @@ export class InputBudget {
   readonly #onOverflow: () => void
   readonly #granted = new Set<InputUsage>()
   #waiting = 0
+  #retainedBytes = 0
   /** Input of the connections without a granted reservation. */
   #unreservedBytes = 0
 
@@ -49,7 +50,19 @@ export class InputBudget {
   }
 
   get isScarce(): boolean {
-    return this.#unreservedBytes > this.#limits.inputTotalMaxBytes / 4
+    return this.#unreservedBytes + this.#retainedBytes > this.#limits.inputTotalMaxBytes / 4
+  }
+
+  /** Counts a complete request until `handling` settles. Returns false if the limit is exceeded. */
+  retain(bytes: number, handling: Promise<unknown>): boolean {
+    const release = (): void => {
+      this.#retainedBytes -= bytes
+      this.#permits.release(bytes)
+    }
+    this.#retainedBytes += bytes
+    this.#permits.forceAcquire(bytes)
+    handling.then(release, release)
+    return this.#retainedBytes <= this.#limits.inputTotalMaxBytes
   }
 
   /** Records a connection's input, and the size that its incomplete frame will have, or 0. */

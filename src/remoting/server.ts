@@ -131,6 +131,19 @@ export class RemotingServer {
     this.#endpoint.defaultHandler = handler
   }
 
+  /**
+   * Counts bytes of a request as input until `handling` settles, so that large frames wait for it.
+   * Beyond the limit, its connection is not read either.
+   */
+  retainInput(connection: Connection, bytes: number, handling: Promise<unknown>): void {
+    if (this.#endpoint.input.retain(bytes, handling)) return
+    let isSettled = false
+    void Promise.allSettled([handling]).then(() => {
+      isSettled = true
+    })
+    connection.mute(this.#endpoint.limits.idleMs, () => isSettled)
+  }
+
   onConnection(listener: ConnectionListener): void {
     this.#endpoint.openListeners.push(listener)
   }

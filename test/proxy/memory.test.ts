@@ -1,9 +1,17 @@
 // tier: default
 import t from 'tap'
 import { Producer } from '../../src/client/index.ts'
-import { type MemoryPool, MemoryReservation, type MemoryShare } from '../../src/platform/index.ts'
+import {
+  FairSemaphore,
+  type MemoryPool,
+  MemoryReservation,
+  type MemoryShare
+} from '../../src/platform/index.ts'
+import { RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
 import { CallPool } from '../../src/proxy/grpc/callMemory.ts'
+import { BrokerRelay } from '../../src/proxy/remoting/relay.ts'
 import { Code } from '../../src/proxy/wire/index.ts'
+import { TestClient } from '../broker/helpers.ts'
 import { startCluster, until } from '../client/cluster.ts'
 import { platform } from '../helpers/platform.ts'
 import { RpcClient, startProxy } from './rpcClient.ts'
@@ -78,5 +86,20 @@ t.test('a proxy within its memory budget', async t => {
   await nextWait(output)
   release()
   t.strictSame(await receiving, [LARGE, LARGE, LARGE], 'compressed bodies count as unpacked')
+  const uncommitted: (() => void)[] = []
+  const code = RequestCode.SEND_MESSAGE
+  t.capture(
+    BrokerRelay.prototype,
+    'toBroker',
+    () => new Promise(resolve => uncommitted.push(() => resolve(response(ResponseCode.SUCCESS))))
+  )
+  const remoting = new TestClient(t, `127.0.0.1:${proxy.remotingPort}`)
+  const waits = t.capture(FairSemaphore.prototype, 'acquire', FairSemaphore.prototype.acquire)
+  const sends = [1, 2, 3].map(() => remoting.invoke(code, null, Buffer.alloc(3_000_000)))
+  await until(() => waits.calls.some(({ args }) => Number(args[1]) > 3_000_000))
+  t.equal(uncommitted.length, 2, 'a relayed send waits for the responses to earlier ones')
+  for (const at of sends.keys())
+    await until(() => at < uncommitted.length).then(() => uncommitted[at]!())
+  await Promise.all(sends)
   await until(() => input.usedBytes + deliveries.usedBytes + output.usedBytes === 0)
 })

@@ -8,6 +8,7 @@ import {
   FRAME_BYTES_MAX,
   fieldText,
   hostText,
+  isLongPoll,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -70,6 +71,7 @@ export class RemotingProxy {
       network,
       logger,
       port: settings.remotingListenPort,
+      memory: platform.memory,
       limits: {
         ...limits,
         connectionsMax: Math.floor(limits.connectionsMax * CONNECTIONS_FRACTION)
@@ -82,7 +84,7 @@ export class RemotingProxy {
     this.#server.handleDefault((request, connection) =>
       proxyRules.has(request.code)
         ? this.#queryNameServer(request, connection)
-        : relayOf(connection).toBroker(request)
+        : this.#relay(request, connection)
     )
     this.#server.onClose((connection, reason) => relayOf(connection).close(reason))
     this.#client.handleDefault((request, connection) => relayOf(connection).toClient(request))
@@ -101,6 +103,14 @@ export class RemotingProxy {
   async stop(): Promise<void> {
     await this.#server.stop()
     await this.#client.close()
+  }
+
+  #relay(request: RemotingCommand, connection: Connection): Promise<RemotingCommand | null> {
+    const reply = relayOf(connection).toBroker(request)
+    // A long poll would make the sends of other clients wait for as long as it likes.
+    if (request.body !== null && !isLongPoll(request.code))
+      this.#server.retainInput(connection, request.body.length, reply)
+    return reply
   }
 
   async #queryNameServer(
