@@ -18,11 +18,13 @@ const MESSAGES_PER_MS = 150
  */
 const PASS_MAX_MS = 5_000
 /**
- * A round keeps reading a queue until it has found this many messages or one per reader, or
- * all queues together have read this many bytes.
+ * A round keeps reading a queue until it has found this many messages or one per reader, or has
+ * read this many bytes.
  */
 const ROUND_MESSAGES = 512
-const ROUND_BYTES = 16 * 1_024 * 1_024
+const ROUND_BYTES = 4 * 1_024 * 1_024
+/** The same for all of its queues together. */
+const ALL_BYTES = 4 * ROUND_BYTES
 /**
  * A round serves many readers in slices (`shift`), one per event loop tick. Other clients wait
  * less, and the output is written before garbage collection has to copy it. Each shift scans all
@@ -217,7 +219,7 @@ export class CatchUp<Reader> {
           parts.set(source, { offset, nextOffset, messages, bytes })
           const last = part.messages.at(-1)?.commitLogOffset
           if (nextOffset >= source.position || last === undefined) return
-          if (messages.length >= messagesMax || roundBytes >= ROUND_BYTES)
+          if (messages.length >= messagesMax || bytes >= ROUND_BYTES || roundBytes >= ALL_BYTES)
             horizon = Math.min(horizon, last)
           if (last >= horizon) return
         }
