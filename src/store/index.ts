@@ -35,19 +35,22 @@ export { SPARK_QUERIES, sparkQueriesAt } from './epochs/sparkQueries.ts'
 export { offsetOfQueue } from './epochs/topicEpochs.ts'
 export { type GatedFeature, UpgradeRequiredError } from './featureLevel.ts'
 export {
+  CACHED_KEY_BYTES,
+  CACHED_KEYS_MIN,
   failureBytes,
   firstUnackedPosition,
   type KeyedChange,
   type KeyedProgress,
-  type KeyMessage,
-  type KeyOut,
-  type KeyState,
   RETRY_QUEUE_ID,
   SHORT_REASON,
   unackedCount
 } from './keyed/keyed.ts'
+export { KeyRecords, type KeyRecordsView } from './keyed/keyRecords.ts'
+export type { KeyMessage, KeyOut, KeyState } from './keyed/keyState.ts'
+export { PackedRows } from './keyed/packedRows.ts'
 export { STRANDED } from './keyed/stranded.ts'
 export { EVERY_MESSAGE_KEY } from './keys/origin.ts'
+export { HashSlots } from './light/hashSlots.ts'
 export type { TakenOver } from './light/lightChanges.ts'
 export type { LightQueue } from './light/lightQueue.ts'
 export { hasClients } from './light/lightTable.ts'

@@ -16,7 +16,22 @@ export function topicSeed(topic: Uint8Array, start: number = FNV_START): number 
 export function keyHash(seed: number, bytes: Uint8Array, start: number, end: number): number {
   let hash = seed
   for (let at = start; at < end; at++) hash = Math.imul(hash ^ bytes[at]!, FNV_PRIME)
-  hash ^= hash >>> 16
+  return mixed(hash)
+}
+
+/** Like `keyHash`, for the text's UTF-8. */
+export function textHash(seed: number, text: string): number {
+  let hash = seed
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code > 0x7f) return keyHash(seed, Buffer.from(text), 0, Buffer.byteLength(text))
+    hash = Math.imul(hash ^ code, FNV_PRIME)
+  }
+  return mixed(hash)
+}
+
+function mixed(state: number): number {
+  let hash = state ^ (state >>> 16)
   hash = Math.imul(hash, 0x85ebca6b)
   hash ^= hash >>> 13
   hash = Math.imul(hash, 0xc2b2ae35)

@@ -285,6 +285,10 @@ t.test(
     t.ok(away.said('is installed'), 'a snapshot came')
     const { keyed } = away.store.tables
     t.strictSame(keyed.find('keys', 'K'), leader.store.tables.keyed.find('keys', 'K'))
+    t.strictSame(
+      [...keyed.find('keys', 'K')!.keys],
+      [...leader.store.tables.keyed.find('keys', 'K')!.keys]
+    )
     t.strictSame([...keyed.find('keys', 'K')!.keys.keys(), keyed.usage.total], ['k@3', 1])
     const expected = await everything(leader.store, group.sent)
     for (const member of group.members)

@@ -6,7 +6,8 @@
  *   [key, next, waiting, delivery, position, queueId, offset, deliveries]    one message is
  *   [key, state]                                                             any other, or null
  */
-import type { KeyedChange, KeyOut, KeyState } from './keyed.ts'
+import type { KeyedChange } from './keyed.ts'
+import type { KeyOut, KeyState } from './keyState.ts'
 
 type Delivery = Omit<KeyOut, 'messages'>
 type Row =

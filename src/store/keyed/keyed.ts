@@ -14,60 +14,19 @@
  */
 import type { Failure } from '../../protocol/index.ts'
 import type { KeyValueChange } from '../database/keyValueStore.ts'
+import { topicSeed } from '../keyHash.ts'
 import { QuotaUsage, type QuotaUsageView } from '../state/quotaUsage.ts'
+import { KeyRecords, type KeyRecordsView } from './keyRecords.ts'
+import type { KeyState } from './keyState.ts'
 
 export const KEYED_RECORD = 'K'
-
-export interface KeyMessage {
-  /** Position in the log. */
-  readonly position: number
-  readonly queueId: number
-  readonly offset: number
-  deliveries: number
-  /** The attempt number that the last delivery counts as, once it was released. */
-  failures?: number | undefined
-  /** Its last failure, if its consumer reported one. */
-  failure?: Failure | undefined
-}
-
-/** The messages of a key that were delivered but not acknowledged. */
-export interface KeyOut {
-  /** At least one. In log order, except for resent dead letters, which are appended. */
-  readonly messages: KeyMessage[]
-  /** Number of leading messages that are still in flight in the last delivery. */
-  given: number
-  /**
-   * `given`: in flight. `paused`: the consumer released them. `held`: the key waits for an
-   * operator.
-   */
-  state: 'given' | 'paused' | 'held'
-  /** Wall-clock time of the last delivery, ms. Identifies it in receipt handles. */
-  popTime: number
-  /** Log time of the last delivery, ms. */
-  sinceMs: number
-  /** Log time at which its invisible time ends, ms. */
-  visibleMs: number
-  worker: string
-  /** The client's id for the pop, until the client shows that it received the response. */
-  attempt?: string | undefined
-  /** As in `PopTake`. */
-  gateway?: number | undefined
-  /**
-   * The key was rewound: these messages only block it until their delivery ends. Resent ones are
-   * then delivered again.
-   */
-  isVoid?: true | undefined
-}
-
-export interface KeyState {
-  /** The key's messages from this position on are awaiting delivery. */
-  readonly next: number
-  /** Number of those before the cursor. It may be too high after a trim. */
-  readonly waiting: number
-  /** `waiting` may be too low: the key was rewound, and its messages are not counted yet. */
-  readonly isRewound?: true | undefined
-  readonly out?: KeyOut | undefined
-}
+/** Memory of a key besides its record: spare bytes, and the indexes of the table and the leader. */
+const INDEX_BYTES = 130
+/** Number of a group's keys for which the leader may always have objects, and the size of one. */
+export const CACHED_KEYS_MIN = 256
+export const CACHED_KEY_BYTES = 800
+/** Number of unwritten changes from which a checkpoint is needed soon. */
+const URGENT_CHANGES = 20_000
 
 type Offsets = readonly (readonly [queueId: number, offset: number])[]
 
@@ -96,7 +55,7 @@ export interface KeyedProgress {
   readonly cursor: number
   /** Log time of the last change, ms. */
   readonly timeMs: number
-  readonly keys: ReadonlyMap<string, KeyState>
+  readonly keys: KeyRecordsView
 }
 
 /** Read-only view of `KeyedTable`. */
@@ -105,6 +64,8 @@ export interface KeyedView {
   readonly usage: QuotaUsageView
   /** `failureBytes` of those records, by group. */
   readonly failureUsage: QuotaUsageView
+  /** Memory that the keys take on a leader. */
+  readonly bytes: number
   find(topic: string, group: string): KeyedProgress | undefined
   all(): Iterable<KeyedProgress>
 }
@@ -113,11 +74,11 @@ interface Progress extends KeyedProgress {
   serial: number
   cursor: number
   timeMs: number
-  readonly keys: Map<string, KeyState>
+  readonly keys: KeyRecords
 }
 
 /** Changed records by key, null for the group's own, and whether the state database has them. */
-type Dirty = Map<string | null, { value: object | null; isStored: boolean }>
+type Dirty = Map<string | null, boolean>
 
 export class KeyedTable implements KeyedView {
   readonly #all = new Map<string, Progress>()
@@ -125,6 +86,20 @@ export class KeyedTable implements KeyedView {
   #dirty = new Map<string, Dirty>()
   readonly usage = new QuotaUsage()
   readonly failureUsage = new QuotaUsage()
+  bytes = 0
+  readonly #seed: number
+  /** Number of entries in `#dirty`. */
+  #changes = 0
+
+  /** `secret`: see `Table.create`. */
+  constructor(secret = '') {
+    this.#seed = topicSeed(Buffer.from(secret))
+  }
+
+  /** Whether unwritten changes take much memory. */
+  get isUrgent(): boolean {
+    return this.#changes >= URGENT_CHANGES
+  }
 
   find(topic: string, group: string): KeyedProgress | undefined {
     return this.#all.size === 0 ? undefined : this.#all.get(`${topic}@${group}`)
@@ -142,8 +117,9 @@ export class KeyedTable implements KeyedView {
     progress.cursor = cursor
     progress.timeMs = timeMs
     const dirty = this.#dirtyOf(progress)
-    markDirty(dirty, null, serial > 1, { serial, cursor, timeMs })
-    for (const [key, state] of keys) this.#put(progress, dirty, key, state)
+    this.#markDirty(dirty, null, serial > 1, true)
+    for (const [key, state] of keys)
+      this.#markDirty(dirty, key, this.#put(progress, key, state), state !== null)
     return true
   }
 
@@ -155,9 +131,15 @@ export class KeyedTable implements KeyedView {
     const progress = this.#all.size === 0 ? undefined : this.#all.get(`${topic}@${group}`)
     if (progress === undefined) return false
     const dirty = this.#dirtyOf(progress)
-    for (const key of progress.keys.keys()) this.#put(progress, dirty, key, null)
+    // The records stay intact, because a round of the leader may still read them.
+    for (const [key, state] of progress.keys) {
+      this.#countFailures(group, state, -1)
+      this.#markDirty(dirty, key, true, false)
+    }
+    this.usage.remove(group, progress.keys.size)
+    this.bytes -= bytesOf(progress.keys)
     this.#all.delete(`${topic}@${group}`)
-    markDirty(dirty, null, true, null)
+    this.#markDirty(dirty, null, true, false)
     return true
   }
 
@@ -169,12 +151,22 @@ export class KeyedTable implements KeyedView {
   }
 
   capture(into: KeyValueChange[]): void {
-    for (const [name, dirty] of this.#dirty)
-      for (const [key, { value }] of dirty)
+    for (const [name, dirty] of this.#dirty) {
+      const progress = this.#all.get(name)
+      const own = progress && {
+        serial: progress.serial,
+        cursor: progress.cursor,
+        timeMs: progress.timeMs
+      }
+      for (const key of dirty.keys()) {
+        const value = key === null ? own : progress?.keys.get(key)
         into.push({
           key: Buffer.from(KEYED_RECORD + (key === null ? name : `${name}@${key}`)),
-          value: value === null ? null : Buffer.from(JSON.stringify(value))
+          value: value === undefined ? null : Buffer.from(JSON.stringify(value))
         })
+      }
+    }
+    this.#changes = 0
     this.#dirty = new Map()
   }
 
@@ -183,11 +175,7 @@ export class KeyedTable implements KeyedView {
     const progress = this.#obtain(topic, group)
     const record = JSON.parse(value.toString('utf8'))
     if (rest.length === 0) Object.assign(progress, record)
-    else {
-      progress.keys.set(rest.join('@'), record as KeyState)
-      this.usage.add(group)
-      this.#countFailures(group, record as KeyState, 1)
-    }
+    else this.#put(progress, rest.join('@'), record as KeyState)
   }
 
   #obtain(topic: string, group: string): Progress {
@@ -198,28 +186,41 @@ export class KeyedTable implements KeyedView {
       serial: 0,
       cursor: 0,
       timeMs: 0,
-      keys: new Map()
+      keys: new KeyRecords(this.#seed)
     }
     this.#all.set(name, progress)
     return progress
   }
 
-  #put({ group, keys }: Progress, dirty: Dirty, key: string, state: KeyState | null): void {
-    const before = keys.get(key)
-    const existed = before !== undefined
-    this.#countFailures(group, before, -1)
-    this.#countFailures(group, state, 1)
+  /** Returns whether the key had a record. */
+  #put({ group, keys }: Progress, key: string, state: KeyState | null): boolean {
+    const { size } = keys
+    if (this.failureUsage.of(group) > 0) this.#countFailures(group, keys.get(key), -1)
+    this.bytes -= bytesOf(keys)
     if (state === null) keys.delete(key)
     else keys.set(key, state)
-    if (existed && state === null) this.usage.remove(group)
-    else if (!existed && state !== null) this.usage.add(group)
-    markDirty(dirty, key, existed, state)
+    this.bytes += bytesOf(keys)
+    // Counts the texts as they are stored: UTF-8 changes one that was cut within a character.
+    if (state?.out?.messages.some(({ failure }) => failure !== undefined))
+      this.#countFailures(group, keys.get(key), 1)
+    if (keys.size < size) this.usage.remove(group)
+    else if (keys.size > size) this.usage.add(group)
+    return state === null ? keys.size < size : keys.size === size
+  }
+
+  /** Marks a record as changed. One that lives only between two captures is never written. */
+  #markDirty(dirty: Dirty, key: string | null, existed: boolean, exists: boolean): void {
+    const isStored = dirty.get(key) ?? existed
+    this.#changes -= dirty.size
+    if (exists || isStored) dirty.set(key, isStored)
+    else dirty.delete(key)
+    this.#changes += dirty.size
   }
 
   #countFailures(group: string, state: KeyState | null | undefined, sign: 1 | -1): void {
     if (state?.out === undefined) return
     for (const { failure } of state.out.messages) {
-      if (failure === undefined) continue
+      if (failure === undefined || failureBytes(failure) === 0) continue
       if (sign > 0) this.failureUsage.add(group, failureBytes(failure))
       else this.failureUsage.remove(group, failureBytes(failure))
     }
@@ -233,14 +234,8 @@ export class KeyedTable implements KeyedView {
   }
 }
 
-/**
- * Marks a record as changed. One that was created and deleted between two captures is never
- * written.
- */
-function markDirty(dirty: Dirty, key: string | null, existed: boolean, value: object | null): void {
-  const isStored = dirty.get(key)?.isStored ?? existed
-  if (value === null && !isStored) dirty.delete(key)
-  else dirty.set(key, { value, isStored })
+function bytesOf({ bytes, size }: KeyRecords): number {
+  return bytes + size * INDEX_BYTES + Math.min(size, CACHED_KEYS_MIN) * CACHED_KEY_BYTES
 }
 
 /** Length of a reason that every key may keep, characters. */

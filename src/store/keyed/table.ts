@@ -60,7 +60,7 @@ function apply(tables: Needs, { change }: Change, { timeMs }: EntryInfo): boolea
 function clear({ keyed, valueTable }: Needs, topic: string, group: string): boolean {
   const progress = keyed.find(topic, group)
   if (progress === undefined) return false
-  for (const { out } of progress.keys.values())
+  for (const { out } of progress.keys.withoutTexts())
     for (const { queueId, position } of out?.messages ?? [])
       if (queueId === RETRY_QUEUE_ID)
         valueTable.apply(STRANDED.put(String(position), `${topic}@${group}`))
@@ -71,7 +71,7 @@ function clear({ keyed, valueTable }: Needs, topic: string, group: string): bool
 function backlogOf({ topic, group, keys }: KeyedProgress, from: number, to: number): Backlog {
   let messages = 0
   let firstPosition = to
-  for (const key of keys.values()) {
+  for (const key of keys.withoutTexts()) {
     const out = key.out?.messages.filter(({ position }) => position >= from && position < to) ?? []
     const waiting = key.next < to ? Math.max(key.waiting, key.isRewound ? 1 : 0) : 0
     messages += out.length + waiting
@@ -82,7 +82,7 @@ function backlogOf({ topic, group, keys }: KeyedProgress, from: number, to: numb
 }
 
 export const keyedTable = {
-  create: (): Own => ({ keyed: new KeyedTable() }),
+  create: (_: unknown, secret: string): Own => ({ keyed: new KeyedTable(secret) }),
   view: ({ keyed, orders }): View => ({
     keyed,
     groupsWithOrders() {

@@ -11,9 +11,15 @@ const LOAD_MAX = 0.75
  */
 export class HashSlots {
   /** Pairs of a hash and a record + 1, which is 0 in free slots. Their number is a power of two. */
-  #slots = new Int32Array(2 * SLOTS_MIN)
-  #mask = SLOTS_MIN - 1
+  #slots: Int32Array
+  #mask: number
   #size = 0
+
+  /** `slots`: their initial number, a power of two from 4. */
+  constructor(slots = SLOTS_MIN) {
+    this.#slots = new Int32Array(2 * slots)
+    this.#mask = slots - 1
+  }
 
   /**
    * Returns the first slot from `slot` on whose record may have the hash, or -1. Start with the
@@ -53,12 +59,13 @@ export class HashSlots {
       if (old[at + 1] !== 0) this.#put(old[at]!, old[at + 1]!)
   }
 
-  /** Removes an existing record. */
+  /** Removes an existing pair. A record may have several hashes. */
   remove(hash: number, record: number): void {
     const slots = this.#slots
     const mask = this.#mask
     let free = hash & mask
-    while (this.recordAt(free) !== record) free = (free + 1) & mask
+    while (this.recordAt(free) !== record || slots[2 * free] !== (hash | 0))
+      free = (free + 1) & mask
     // Shifts back the entries that would be unreachable past a free slot.
     for (let at = (free + 1) & mask; this.recordAt(at) !== NO_RECORD; at = (at + 1) & mask) {
       const fromHome = (at - slots[2 * at]!) & mask

@@ -1,16 +1,22 @@
 // tier: fast
+import process from 'node:process'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { KEYED_LIMITS, type KeyedHost } from '../../../src/broker/consume/keyed/host.ts'
 import type { KeyReader } from '../../../src/broker/consume/keyed/keyReader.ts'
 import { KeyRegistry } from '../../../src/broker/consume/keyed/keyRegistry.ts'
 import { endPause, release } from '../../../src/broker/consume/keyed/operations.ts'
 import type { KeyState } from '../../../src/store/index.ts'
+import { KeyedTable } from '../../../src/store/keyed/keyed.ts'
+import { KeyRecords } from '../../../src/store/keyed/keyRecords.ts'
 
 const limits = { ...KEYED_LIMITS, round: 2 }
 
 /** Returns a book of five keys. */
 function registryOf(state: (i: number) => KeyState): KeyRegistry {
-  const keys = new Map([0, 1, 2, 3, 4].map(i => [`k${i}`, state(i)]))
+  const keys = new KeyRecords()
+  for (let i = 0; i < 5; i++) keys.set(`k${i}`, state(i))
   return new KeyRegistry(
     { topic: 'T', group: 'G', serial: 1, cursor: 100, timeMs: 0, keys },
     limits,
@@ -55,10 +61,75 @@ t.test('keys whose messages were deleted end in commands of bounded size', async
 t.test(
   'a message that was recorded under its own key is found after its key has changed',
   async t => {
-    const keys = new Map([['@40', { next: 40, waiting: 1 }]])
+    const keys = new KeyRecords()
+    keys.set('@40', { next: 40, waiting: 1 })
     const progress = { topic: 'T', group: 'G', serial: 1, cursor: 100, timeMs: 0, keys }
     const registry = new KeyRegistry(progress, limits, 0)
     registry.refill(40, { messages: [{ position: 40, key: '@queue-0' }], end: 100 })
     t.strictSame(registry.find('@40')?.list, [40])
   }
 )
+
+function pausedKey(i: number): KeyState {
+  const failure = { reason: `order ${i} failed`, stack: '' }
+  const messages = [{ position: 2 ** 48 + i, queueId: 0, offset: i, deliveries: 1, failure }]
+  const lease = { popTime: 2 ** 40, sinceMs: 0.5, visibleMs: 1_000 + i, worker: 'wörker' }
+  return { next: 0, waiting: 0, out: { messages, given: 1, state: 'paused', ...lease } }
+}
+
+/** Returns a table as it is after a start. */
+function tableOf(keys: number): KeyedTable {
+  const table = new KeyedTable()
+  for (let i = 0; i < keys; i++) table.load(`T@G@k${i}`, Buffer.from(JSON.stringify(pausedKey(i))))
+  return table
+}
+
+t.test('a waiting key takes less than 150 bytes of the heap, also on the leader', async t => {
+  setFlagsFromString('--expose-gc')
+  const heapBytes = (): number => {
+    runInNewContext('gc')()
+    return process.memoryUsage().heapUsed
+  }
+  const keys = 20_000
+  const before = heapBytes()
+  const registry = new KeyRegistry(tableOf(keys).find('T', 'G'), { ...limits, cached: 256 }, 0)
+  registry.advance(1_000 + keys / 2)
+  const bytes = (heapBytes() - before) / keys
+  t.ok(bytes < 150, `${bytes}`)
+  t.strictSame(registry.ofMessage({ queueId: 0, offset: keys - 1 })?.out, {
+    ...pausedKey(keys - 1).out,
+    attempt: undefined
+  })
+})
+
+t.test('keys that are always ready do not starve the evicted ones', async t => {
+  const progress = tableOf(20).find('T', 'G')!
+  const registry = new KeyRegistry(progress, { ...limits, cached: 2 }, 0)
+  const served = new Set<string>()
+  for (let round = 0; round < 20; round++) {
+    registry.shrink(progress)
+    registry.advance(2_000 + round)
+    const key = registry.takeReady(registry.ready.worker('wörker'), true, 0)!
+    served.add(key.name)
+    registry.classify(key)
+  }
+  t.equal(served.size, 20)
+})
+
+t.test('an evicted key stays due, however often other keys are loaded', async t => {
+  const progress = tableOf(20).find('T', 'G')!
+  const registry = new KeyRegistry(progress, { ...limits, cached: 2 }, 0)
+  for (let i = 0; i < 2_000; i++) {
+    registry.find(`k${i % 10}`)
+    registry.shrink(progress)
+  }
+  const served = new Set<string | undefined>()
+  for (let round = 0; round < 20; round++) {
+    registry.shrink(progress)
+    registry.advance(2_000)
+    const key = registry.takeReady(registry.ready.worker('wörker'), true, 0)!
+    served.add(key.name)
+    registry.update(key, { state: 'held' })
+  }
+  t.equal(served.size, 20)
+})

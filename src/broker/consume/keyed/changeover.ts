@@ -35,7 +35,7 @@ export function blockerOf(broker: Needs, topic: string, group: string): string |
 /** Returns whether a group has unconsumed messages of its POP retry topic, in its keys or not. */
 export function hasRetries(broker: Needs, topic: string, group: string): boolean {
   const { tables } = broker.store
-  for (const { out } of tables.keyed.find(topic, group)?.keys.values() ?? [])
+  for (const { out } of tables.keyed.find(topic, group)?.keys.withoutTexts() ?? [])
     if (out?.messages.some(({ queueId }) => queueId === RETRY_QUEUE_ID)) return true
   for (const [, name] of STRANDED.entries(tables)) if (name === `${topic}@${group}`) return true
   return remainingRetryTopic(broker, topic, group) !== undefined

@@ -142,6 +142,8 @@ export class KeyDispatcher {
       if (this.hasPops) this.#alarm.set(host.timeMs() + CHANGEOVER_POLL_MS)
       return
     }
+    const progress = host.tables().keyed.find(host.topic, host.group)
+    if (progress?.serial === reading.serial) reading.registry.shrink(progress)
     reading.registry.advance(host.timeMs())
     await this.#runOperations(reading, deferred)
     const isRequested = this.hasPops
@@ -160,7 +162,7 @@ export class KeyDispatcher {
     for (const [request, delivery] of deferred.pops.splice(0)) request.respond(delivery)
     if (reading.serial === 0) this.#reading = null
     const { registry } = reading
-    const hasMore = isFull || reading.readMs <= registry.nowMs
+    const hasMore = isFull || Math.min(reading.readMs, registry.nextDueMs) <= registry.nowMs
     this.#holdFresh(hasMore, fresh)
     if (this.#operations.length > 0 || (this.hasPops && hasMore)) this.#needsRound = true
     const graceMs = registry.ready.size > 0 ? registry.nowMs + GRACE_MS : Number.POSITIVE_INFINITY

@@ -36,7 +36,7 @@ import { remainingRetryTopic } from '../delivery/remainingRetries.ts'
 import { emptyResponse, orderedHead } from '../delivery/responses.ts'
 import { blockerOf } from './changeover.ts'
 import { KeyDispatcher } from './dispatcher.ts'
-import { KEYED_LIMITS, type KeyedHost } from './host.ts'
+import { KEYED_LIMITS, type KeyedHost, limitsWithin } from './host.ts'
 import { type Operation, release } from './operations.ts'
 import { responseOf } from './response.ts'
 import type { KeyedDelivery, KeyedPop } from './serving.ts'
@@ -67,6 +67,8 @@ const FAILURE_BYTES_MAX = 4 * 1_048_576
  * it.
  */
 const SMALL_GROUP_FAILURE_BYTES = 32_768
+/** Fraction of the share `state` for the caches of all dispatchers. */
+const CACHE_FRACTION = 1 / 8
 /** Idle time after which a dispatcher frees its memory, in ms. */
 const UNUSED_MS = 300_000
 /** Minimum interval between two log lines about one group and topic, in ms. */
@@ -93,6 +95,10 @@ export class KeyDispatcherPool {
   readonly #topics = new Map<string, Map<string, Entry>>()
   /** Bytes of failure details that are not committed yet, by group. */
   readonly #pendingFailureBytes = new QuotaUsage()
+  /** The limits of each dispatcher, and the number of dispatchers that they allow for. */
+  readonly #limits = { ...KEYED_LIMITS }
+  #capacity = 0
+  #count = 0
 
   /** `limit` bounds the keys with open messages. */
   constructor(
@@ -183,7 +189,7 @@ export class KeyDispatcherPool {
    */
   release(gateway: number): void {
     for (const { topic, group, keys } of this.#broker.store.tables.keyed.all())
-      for (const { out } of keys.values()) {
+      for (const { out } of keys.withoutTexts()) {
         if (out?.gateway !== gateway) continue
         void this.#release(topic, group, gateway)
         break
@@ -311,6 +317,7 @@ export class KeyDispatcherPool {
   #getOrCreate(topic: string, group: string): Entry {
     this.#term.throwIfEnded()
     const groups = this.#topics.get(topic) ?? new Map<string, Entry>()
+    if (!groups.has(group)) this.#resize(1)
     const entry = groups.get(group) ?? {
       dispatcher: new KeyDispatcher(this.#hostOf(topic, group)),
       isUsed: true,
@@ -321,12 +328,28 @@ export class KeyDispatcherPool {
     return entry
   }
 
+  /** Divides the memory anew whenever the number of dispatchers has doubled or halved. */
+  #resize(by: 1 | -1): void {
+    this.#count += by
+    const capacity = 2 ** Math.ceil(Math.log2(Math.max(1, this.#count)))
+    if (capacity === this.#capacity) return
+    this.#capacity = capacity
+    const { limitBytes } = this.#broker.platform.memory.shares.state
+    const { idle } = this.#limits
+    Object.assign(this.#limits, limitsWithin((limitBytes * CACHE_FRACTION) / capacity))
+    if (this.#limits.idle >= idle) return
+    // Only a round evicts keys.
+    for (const groups of this.#topics.values())
+      for (const { dispatcher } of groups.values()) dispatcher.wake()
+  }
+
   #drop(shouldDrop: (entry: Entry, topic: string) => boolean): void {
     const term = this.#term
     for (const [topic, groups] of this.#topics) {
       for (const [group, entry] of groups) {
         if (!shouldDrop(entry, topic)) continue
         groups.delete(group)
+        this.#resize(-1)
         entry.dispatcher.stop(
           term.isActive ? new Error(`topic ${topic} is no longer ordered by key`) : term.notLeader()
         )
@@ -347,7 +370,7 @@ export class KeyDispatcherPool {
       group,
       clock: platform.clock,
       log: topicLog(store, topic, group),
-      limits: KEYED_LIMITS,
+      limits: this.#limits,
       tables: () => store.tables,
       timeMs: () => store.raft.timeMs(),
       wallMs: () => store.storeClock.wallMs(),

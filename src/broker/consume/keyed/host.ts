@@ -1,6 +1,12 @@
 import type { Clock } from '../../../platform/index.ts'
 import { type Failure, retriesOf } from '../../../protocol/index.ts'
-import type { GroupSettings, KeyedChange, StoreTables } from '../../../store/index.ts'
+import {
+  CACHED_KEY_BYTES,
+  CACHED_KEYS_MIN,
+  type GroupSettings,
+  type KeyedChange,
+  type StoreTables
+} from '../../../store/index.ts'
 import type { FromMax } from '../delivery/fromMax.ts'
 import type { RegistryLimits } from './keyRegistry.ts'
 import type { TopicLog } from './topicLog.ts'
@@ -16,9 +22,25 @@ export const KEYED_LIMITS: KeyedLimits = {
   listMin: 16,
   listed: 131_072,
   idle: 10_000,
+  cached: 4_096,
   slice: 256,
   readyLow: 256,
   round: 2_048
+}
+
+/** Memory of a dispatcher that has reached these limits. An idle key takes half of another. */
+const DISPATCHER_BYTES =
+  (2 * KEYED_LIMITS.cached + KEYED_LIMITS.idle / 2) * CACHED_KEY_BYTES + 8 * KEYED_LIMITS.listed
+
+/** Returns the limits for a dispatcher whose caches may take this many bytes. */
+export function limitsWithin(bytes: number): KeyedLimits {
+  const scaled = (max: number): number => Math.floor(max * Math.min(1, bytes / DISPATCHER_BYTES))
+  return {
+    ...KEYED_LIMITS,
+    listed: scaled(KEYED_LIMITS.listed),
+    idle: scaled(KEYED_LIMITS.idle),
+    cached: Math.max(CACHED_KEYS_MIN, scaled(KEYED_LIMITS.cached))
+  }
 }
 
 /**

@@ -1,5 +1,9 @@
 import type { KeyOut, KeyState } from '../../../store/index.ts'
 
+/** The states of a key that is not blocked and has messages: see `KeyRegistry`. */
+export const STAGES = ['ready', 'starving'] as const
+export type Stage = (typeof STAGES)[number]
+
 /** A key's state on the leader: its record in the log, plus state that can be rebuilt. */
 export class Key {
   readonly name: string
@@ -28,6 +32,23 @@ export class Key {
 
   constructor(name: string) {
     this.name = name
+  }
+
+  /** Returns the key of a record, whose objects it keeps. */
+  static of(name: string, { next, waiting, isRewound, out }: KeyState): Key {
+    const key = new Key(name)
+    key.resume = next
+    key.waiting = waiting
+    key.isRewound = isRewound === true
+    key.isStored = true
+    key.out = out
+    key.popTime = out?.popTime ?? 0
+    return key
+  }
+
+  /** Its state once it is not blocked, if it has messages. */
+  get stage(): Stage {
+    return this.out !== undefined || this.list.length > 0 ? 'ready' : 'starving'
   }
 
   /** Whether `list` has all waiting messages before the cursor. */

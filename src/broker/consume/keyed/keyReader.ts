@@ -89,7 +89,10 @@ export class KeyReader {
 
   get #needsAhead(): boolean {
     const { log, limits } = this.#host
-    return this.registry.ready.size < limits.readyLow && countFrom(log, this.#ahead) > 0
+    return (
+      this.registry.ready.size < Math.min(limits.readyLow, limits.cached) &&
+      countFrom(log, this.#ahead) > 0
+    )
   }
 
   /** Reads a slice for the starving keys and one at the cursor; more while no key is ready. */

@@ -4,10 +4,12 @@ import {
   type KeyedProgress,
   type KeyMessage,
   type KeyOut,
+  type KeyState,
   RETRY_QUEUE_ID
 } from '../../../store/index.ts'
 import { DueQueue } from '../../core/due/index.ts'
-import { Key, type Worker } from './key.ts'
+import { EvictedKeys } from './evictedKeys.ts'
+import { Key, STAGES, type Stage, type Worker } from './key.ts'
 import { ReadyKeys } from './readyKeys.ts'
 import { type Slice, syntheticKey } from './topicLog.ts'
 
@@ -19,6 +21,8 @@ export interface RegistryLimits {
   readonly listed: number
   /** Number of keys without messages that are kept for their worker affinity. */
   readonly idle: number
+  /** Number of keys that have objects between rounds, for each of: due, ready, starving. */
+  readonly cached: number
   /** Limit per round for each of: requests, changed keys, and messages read for pops. */
   readonly round: number
 }
@@ -50,6 +54,9 @@ export type Lease = Pick<KeyOut, 'popTime' | 'visibleMs' | 'attempt' | 'gateway'
  *   ready     its next message is known
  *   starving  its next message must be searched for in the log
  *   idle      it has no message
+ *
+ * Keys beyond `RegistryLimits.cached` are evicted. They are loaded when a request or a message
+ * refers to them, or in the order in which they became due.
  */
 export class KeyRegistry {
   readonly ready = new ReadyKeys()
@@ -69,6 +76,9 @@ export class KeyRegistry {
   /** Keys by the queue id and offset of their outstanding messages. */
   readonly #byMessage = new Map<number, Map<number, Key>>()
   readonly #byAttempt = new Map<string, Set<Key>>()
+  /** Keys that must queue behind the evicted ones. The next round evicts them. */
+  readonly #overflow = { ready: new Set<Key>(), starving: new Set<Key>() }
+  #evicted: EvictedKeys | null = null
   #listed = 0
   #sweepDueMs = 0
 
@@ -76,35 +86,56 @@ export class KeyRegistry {
     this.#limits = limits
     this.nowMs = nowMs
     this.cursor = progress?.cursor ?? 0
-    for (const [name, { next, waiting, isRewound, out }] of progress?.keys ?? []) {
-      const key = this.#getOrCreate(name)
-      key.resume = next
-      key.waiting = waiting
-      key.isRewound = isRewound === true
-      key.isStored = true
-      this.stored += 1
-      if (out !== undefined) {
-        key.out = { ...out, messages: out.messages.map(message => ({ ...message })) }
-        key.popTime = out.popTime
-        key.worker = this.ready.worker(out.worker)
-        for (const message of out.messages) this.#keysOf(message).set(message.offset, key)
-        this.#setAttempt(key, out.attempt)
-      }
-      this.classify(key)
+    if (progress === undefined) return
+    this.stored = progress.keys.size
+    for (const [name, state] of progress.keys) {
+      const key = Key.of(name, state)
+      if (this.#keys.size < limits.cached) this.#insert(key)
+      else this.#evictedOf(progress).add(key, nowMs)
     }
   }
 
   find(name: string): Key | undefined {
-    return this.#keys.get(name)
+    return this.#keys.get(name) ?? this.#load(this.#evicted?.idOf(name))
   }
 
-  all(): Iterable<Key> {
-    return this.#keys.values()
+  /** Returns the keys that have objects, and copies of those others whose record `matches`. */
+  *all(matches: (state: KeyState) => boolean = () => true): Iterable<Key> {
+    yield* this.#keys.values()
+    for (const id of this.#evicted?.ids(matches) ?? []) yield this.#evicted!.peek(id)
+  }
+
+  /** Returns up to `max` keys whose outstanding delivery matches. Its texts may be empty. */
+  select(matches: (out: KeyOut) => boolean, max: number): Key[] {
+    const isMatch = ({ out }: Pick<KeyState, 'out'>): boolean => out !== undefined && matches(out)
+    const names: string[] = []
+    for (const key of this.all(isMatch)) if (isMatch(key) && names.push(key.name) >= max) break
+    return names.map(name => this.find(name)!)
   }
 
   /** Log time at which a key may become free, ms. */
   get nextDueMs(): number {
-    return this.#due.nextDueMs
+    let dueMs = this.#due.nextDueMs
+    for (const stage of STAGES) {
+      if (this.#isFull(stage)) continue
+      if (this.#overflow[stage].size > 0) return this.nowMs
+      dueMs = Math.min(dueMs, this.#evicted?.nextDueMs(stage) ?? dueMs)
+    }
+    return dueMs
+  }
+
+  /** Evicts the keys beyond the limits. `progress` must have exactly the changes taken so far. */
+  shrink(progress: KeyedProgress): void {
+    if (this.#evicted?.size === 0) this.#evicted = null
+    this.#evicted?.follow(progress)
+    for (const stage of STAGES) for (const key of this.#overflow[stage]) this.#unload(key, progress)
+    const { cached } = this.#limits
+    const others = this.#idle.size + this.ready.size + this.starving.size
+    if (this.#keys.size - others <= cached) return
+    for (const key of this.#keys.values()) {
+      if (this.#keys.size - others <= cached * 0.75) break
+      if (!this.starving.has(key)) this.#unload(key, progress)
+    }
   }
 
   /** Sets the time, and frees the keys that are due. */
@@ -117,6 +148,8 @@ export class KeyRegistry {
       key.dueMs = Number.POSITIVE_INFINITY
       this.classify(key)
     }
+    for (const stage of STAGES)
+      while (!this.#isFull(stage) && this.#load(this.#evicted?.nextDue(stage, nowMs), true));
   }
 
   /** Adds the messages at the cursor to their keys, and advances the cursor past them. */
@@ -134,6 +167,15 @@ export class KeyRegistry {
    * Applies a slice before the cursor, which starts at `from`, to all keys that resume within it.
    */
   refill(from: number, { messages, end }: Slice): void {
+    const evicted = this.#evicted
+    if (evicted !== null) {
+      for (const { position, key } of messages) {
+        this.find(syntheticKey(position))
+        const id = evicted.idOf(key)
+        if (id !== undefined && evicted.resumesIn(id, from, end)) this.#load(id)
+      }
+      evicted.skip(from, end)
+    }
     const resuming = new Set<Key>()
     for (const key of this.#incomplete)
       if (key.resume >= from && key.resume <= end) resuming.add(key)
@@ -249,12 +291,16 @@ export class KeyRegistry {
 
   /** Returns the keys of a pop whose response may have been lost. */
   ofAttempt(attempt: string): Key[] {
+    for (const id of this.#evicted?.idsOfAttempt(attempt) ?? []) this.#load(id)
     return [...(this.#byAttempt.get(attempt) ?? [])]
   }
 
   /** Returns the key for which this message is outstanding. */
   ofMessage(message: Omit<Delivered, 'popTime'>): Key | undefined {
-    return this.#byMessage.get(message.queueId)?.get(message.offset)
+    return (
+      this.#byMessage.get(message.queueId)?.get(message.offset) ??
+      this.#load(this.#evicted?.idOfMessage(message))
+    )
   }
 
   #keysOf({ queueId }: MessageRef): Map<number, Key> {
@@ -284,7 +330,7 @@ export class KeyRegistry {
 
   /** Rewinds a key to a position. Returns false if none of its messages from there on is done. */
   rewind(name: string, position: number): boolean {
-    const state = this.#keys.get(name)?.state ?? null
+    const state = this.find(name)?.state ?? null
     if (position >= (state === null ? this.cursor : firstUnackedPosition(state))) return false
     const key = this.#getOrCreate(name)
     this.#listed -= key.list.length
@@ -298,8 +344,8 @@ export class KeyRegistry {
     return true
   }
 
-  /** Moves a key into the collection that matches its state. */
-  classify(key: Key): void {
+  /** Moves a key into the collection that matches its state. `isNext`: it has queued already. */
+  classify(key: Key, isNext = false): void {
     const { nowMs } = this
     const { unblockAtMs } = key
     if (key.out?.isVoid === true && unblockAtMs <= nowMs) this.#restart(key, key.out)
@@ -309,11 +355,16 @@ export class KeyRegistry {
     else this.#incomplete.add(key)
     const hasNext = out !== undefined || key.list.length > 0
     const isFree = unblockAtMs <= nowMs
-    if (isFree && !hasNext && !key.isComplete) this.starving.add(key)
+    const isRunnable = isFree && (hasNext || !key.isComplete)
+    const mustQueue = isRunnable && !isNext && this.#mustQueue(key)
+    for (const stage of STAGES)
+      if (mustQueue && stage === key.stage) this.#overflow[stage].add(key)
+      else this.#overflow[stage].delete(key)
+    if (isRunnable && !hasNext && !mustQueue) this.starving.add(key)
     else this.starving.delete(key)
     if (!isFree || hasNext || !key.isComplete) this.#idle.delete(key)
     else if (!this.#idle.has(key)) this.#idle.set(key, nowMs)
-    if (isFree && hasNext && key.readyMs < 0) this.ready.add(key, nowMs)
+    if (isFree && hasNext && key.readyMs < 0 && !mustQueue) this.ready.add(key, nowMs)
     if (isFree || unblockAtMs >= key.dueMs) return
     key.dueMs = unblockAtMs
     this.#due.add(unblockAtMs, key)
@@ -321,7 +372,7 @@ export class KeyRegistry {
 
   /** Returns a position before which all messages are done. */
   firstOpenPosition(): number {
-    let firstOpenPosition = this.cursor
+    let firstOpenPosition = Math.min(this.cursor, this.#evicted?.firstOpenPosition() ?? this.cursor)
     for (const { state } of this.#keys.values())
       if (state !== null)
         firstOpenPosition = Math.min(firstOpenPosition, firstUnackedPosition(state))
@@ -331,8 +382,9 @@ export class KeyRegistry {
   /** Returns a position before which no message waits, apart from those of one key. */
   firstWaiting(except: string): number {
     let first = this.cursor
-    for (const { name, state, waiting, isRewound } of this.#keys.values())
-      if (name !== except && (waiting > 0 || isRewound)) first = Math.min(first, state!.next)
+    const waits = (key: Omit<KeyState, 'next'> | Key) => key.waiting > 0 || key.isRewound === true
+    for (const key of this.all(waits))
+      if (key.name !== except && waits(key)) first = Math.min(first, key.state!.next)
     return first
   }
 
@@ -393,8 +445,52 @@ export class KeyRegistry {
     }
   }
 
+  #isFull(stage: Stage): boolean {
+    return this[stage].size >= this.#limits.cached
+  }
+
+  #mustQueue(key: Key): boolean {
+    const { stage } = key
+    if (key.readyMs >= 0 || (stage === 'starving' && this.starving.has(key))) return false
+    return this.#isFull(stage) || (this.#evicted?.nextDueMs(stage) ?? Infinity) <= this.nowMs
+  }
+
+  #evictedOf(progress: KeyedProgress): EvictedKeys {
+    this.#evicted ??= new EvictedKeys(progress)
+    return this.#evicted
+  }
+
+  #unload(key: Key, progress: KeyedProgress): void {
+    if (!key.isStored || key.readyMs >= 0 || this.#dirty.has(key)) return
+    this.#evictedOf(progress).add(key, this.nowMs)
+    this.#keys.delete(key.name)
+    this.#incomplete.delete(key)
+    this.#overflow[key.stage].delete(key)
+    this.#setLoad(key, false)
+    key.dueMs = Number.POSITIVE_INFINITY
+    if (key.out === undefined) return
+    for (const message of key.out.messages) this.#keysOf(message).delete(message.offset)
+    this.#setAttempt(key, undefined)
+  }
+
+  #load(id: number | undefined, isNext = false): Key | undefined {
+    return id === undefined ? undefined : this.#insert(this.#evicted!.take(id), isNext)
+  }
+
+  #insert(key: Key, isNext = false): Key {
+    const { out } = key
+    this.#keys.set(key.name, key)
+    if (out !== undefined) {
+      key.worker = this.ready.worker(out.worker)
+      for (const message of out.messages) this.#keysOf(message).set(message.offset, key)
+      this.#setAttempt(key, out.attempt)
+    }
+    this.classify(key, isNext)
+    return key
+  }
+
   #getOrCreate(name: string): Key {
-    let key = this.#keys.get(name)
+    let key = this.find(name)
     if (key === undefined) {
       key = new Key(name)
       this.#keys.set(name, key)

@@ -320,7 +320,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   async running(topic: string, group: string): Promise<number> {
     const nowMs = this.#broker.store.raft.timeMs()
     let count = 0
-    for (const { out } of this.#table.find(topic, group)?.keys.values() ?? [])
+    for (const { out } of this.#table.find(topic, group)?.keys.withoutTexts() ?? [])
       if (out?.state === 'given' && out.given > 0 && out.visibleMs > nowMs && !out.isVoid) count++
     return count
   }
@@ -338,7 +338,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   async failed(topic: string, group: string): Promise<BlockingFailure[]> {
     const nowMs = this.#broker.store.raft.timeMs()
     const failed: BlockingFailure[] = []
-    for (const { out } of this.#table.find(topic, group)?.keys.values() ?? []) {
+    for (const [, { out }] of this.#table.find(topic, group)?.keys ?? []) {
       const first = out?.isVoid === true ? undefined : out?.messages[0]
       if (out === undefined || first === undefined) continue
       const isPaused = out.state === 'paused' && out.visibleMs > nowMs && first.deliveries > 0
@@ -377,7 +377,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   finishedIn(topic: string, group: string): (at: QueuePosition, position: number) => boolean {
     const { cursor = 0, keys } = this.#table.find(topic, group) ?? {}
     const open = new Set<number>()
-    for (const { out } of keys?.values() ?? [])
+    for (const { out } of keys?.withoutTexts() ?? [])
       for (const { position } of out?.messages ?? []) open.add(position)
     return (_at, position) => position < cursor && !open.has(position)
   }
@@ -391,7 +391,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
 
   *gateways(): Iterable<number> {
     for (const { keys } of this.#table.all())
-      for (const { out } of keys.values()) if (out?.gateway !== undefined) yield out.gateway
+      for (const { out } of keys.withoutTexts()) if (out?.gateway !== undefined) yield out.gateway
   }
 
   release(gateway: number): void {

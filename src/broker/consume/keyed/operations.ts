@@ -88,9 +88,7 @@ export function hold(
  */
 export function release(gateway: number): Operation {
   return ({ registry }, { limits }) => {
-    const keys = [...registry.all()]
-      .filter(({ out }) => out?.gateway === gateway)
-      .slice(0, limits.round)
+    const keys = registry.select(out => out.gateway === gateway, limits.round)
     for (const key of keys) registry.update(key, { visibleMs: registry.nowMs, gateway: undefined })
     return keys.length > 0
   }
@@ -110,12 +108,13 @@ export function retry(name: string): Operation {
 /** Ends the pause of the key whose first message is at a log position. Keeps its delivery count. */
 export function endPause(position: number): Operation {
   return ({ registry }) => {
-    const key = [...registry.all()].find(
-      ({ out }) =>
-        out?.state === 'paused' &&
+    const [key] = registry.select(
+      out =>
+        out.state === 'paused' &&
         out.messages[0]?.position === position &&
         // A key keeps that state after its pause, until a consumer takes it.
-        out.visibleMs > registry.nowMs
+        out.visibleMs > registry.nowMs,
+      1
     )
     if (key !== undefined) registry.update(key, { visibleMs: registry.nowMs })
     return key !== undefined

@@ -4,6 +4,7 @@ import { getStoreTimestamp, type KeyInfo, type KeyProgress } from '../../../prot
 import {
   firstUnackedPosition,
   type KeyedProgress,
+  KeyRecords,
   type KeyState,
   type Store,
   unackedCount
@@ -15,6 +16,7 @@ import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
 
 /** A delivery that lasts longer counts as stuck, ms. */
 const SLOW_MS = 30_000
+const NO_KEYS = new KeyRecords()
 const STUCK_STATES = ['HELD', 'RETRYING', 'SLOW'] as const
 
 export interface KeySummary extends KeyProgress {
@@ -23,7 +25,8 @@ export interface KeySummary extends KeyProgress {
 }
 
 interface Listed {
-  readonly key: string
+  /** Id of the record. */
+  readonly id: number
   readonly record: KeyState
   readonly state: KeyInfo['state']
   readonly isStuck: boolean
@@ -33,7 +36,7 @@ interface Listed {
 export async function keyLag(store: Store, topic: string, group: string): Promise<number> {
   const { cursor = 0, keys } = store.tables.keyed.find(topic, group) ?? {}
   let open = 0
-  for (const record of keys?.values() ?? []) open += unackedCount(record)
+  for (const record of keys?.withoutTexts() ?? []) open += unackedCount(record)
   return await withUnread(store, topic, group, cursor, open)
 }
 
@@ -60,8 +63,7 @@ export async function keyProgress(
   limit: number,
   only: string | null = null
 ): Promise<KeySummary> {
-  const { cursor = 0, keys = new Map<string, KeyState>() } =
-    store.tables.keyed.find(topic, group) ?? {}
+  const { cursor = 0, keys = NO_KEYS } = store.tables.keyed.find(topic, group) ?? {}
   const nowMs = store.raft.timeMs()
   const sums = { inFlight: 0, keys: keys.size, stuckKeys: 0 }
   let open = 0
@@ -69,7 +71,10 @@ export async function keyProgress(
   let unread = cursor
   let listed: Listed[] = []
   let last: Listed | undefined
-  for (const [key, record] of keys) {
+  const onlyId = only === null ? null : keys.idOf(only)
+  for (let id = 0; id < keys.endId; id++) {
+    const record = keys.stateAt(id, false)
+    if (record === undefined) continue
     const state = stateOf(record, nowMs)
     const isStuck = state !== 'IN_FLIGHT' && state !== 'WAITING'
     const { out } = record
@@ -79,19 +84,23 @@ export async function keyProgress(
     open += unackedCount(record)
     floor = Math.min(floor, firstUnackedPosition(record))
     if (record.waiting > 0) unread = Math.min(unread, record.next)
-    if (limit === 0 || (only !== null && key !== only)) continue
-    const each = { key, record, state, isStuck }
+    if (limit === 0 || (onlyId !== null && id !== onlyId)) continue
+    const each = { id, record, state, isStuck }
     if (last !== undefined && byUrgency(each, last) >= 0) continue
     if (listed.push(each) < 2 * limit) continue
     listed = listed.sort(byUrgency).slice(0, limit)
     last = listed.at(-1)
   }
+  const urgent = listed
+    .sort(byUrgency)
+    .slice(0, limit)
+    .map(({ id, ...each }) => ({ key: keys.nameAt(id), ...each, record: keys.stateAt(id)! }))
   const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
   const lag = await withUnread(store, topic, group, cursor, open)
   const timeFrom = (position: number) => storeTimeFrom(store, topic, position, consumed)
   const list: KeyInfo[] = []
   const wait = store.lookups.bucketWait()
-  for (const { record, ...each } of listed.sort(byUrgency).slice(0, limit)) {
+  for (const { record, ...each } of urgent) {
     const stored = await store.lookups.messageAt(firstUnackedPosition(record), wait)
     const { out } = record
     const first = out?.isVoid === true ? undefined : out?.messages[0]
@@ -125,7 +134,7 @@ export async function keyUnfinished(
   const { cursor = 0, keys } = store.tables.keyed.find(topic, group) ?? {}
   const found: Unfinished = { delivered: [], unread: [], positions: [] }
   let first = cursor
-  for (const { out, next, waiting, isRewound } of keys?.values() ?? []) {
+  for (const { out, next, waiting, isRewound } of keys?.withoutTexts() ?? []) {
     for (const { position } of out?.messages ?? []) found.positions.push(position)
     if (waiting > 0 || isRewound === true) first = Math.min(first, next)
   }
@@ -151,7 +160,7 @@ export async function keyMetrics(
     await yielder.step(1 + keys.size)
     const nowMs = store.raft.timeMs()
     const counts: Partial<Record<KeyInfo['state'], number>> = {}
-    for (const record of keys.values()) {
+    for (const record of keys.withoutTexts()) {
       const state = stateOf(record, nowMs)
       counts[state] = (counts[state] ?? 0) + 1
     }
@@ -175,7 +184,8 @@ export async function stuckKeys(
     await yielder.step(1 + keys.size)
     const nowMs = store.raft.timeMs()
     let count = 0
-    for (const record of keys.values()) if (states.includes(stateOf(record, nowMs))) count += 1
+    for (const record of keys.withoutTexts())
+      if (states.includes(stateOf(record, nowMs))) count += 1
     if (count > 0) found.push({ topic, group, count })
   }
   return found

@@ -67,7 +67,8 @@ class Run {
         idle: this.#hasOperator ? random.pick([0, 2, 100]) : 100,
         slice: random.pick([2, 5, 64]),
         readyLow: random.pick([1, 3, 64]),
-        round: random.pick([3, 64])
+        round: random.pick([3, 64]),
+        cached: random.fork('cache').pick([1, 2, 64])
       },
       failures: random.pick([0, 0.02, 0.1]),
       slowReads: random.pick([0, 0, 0.1]),
