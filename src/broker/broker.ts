@@ -12,7 +12,7 @@ import type { LiveConfig } from './config/index.ts'
 import { PullHolds } from './consume/pull/index.ts'
 import { LargeResponses } from './core/largeResponses.ts'
 import type { LeaderTerm } from './core/leaderTerm.ts'
-import { FairLimits } from './core/limits/index.ts'
+import { FairLimits, StateMemory } from './core/limits/index.ts'
 import { MemberLinks } from './core/members/memberLinks.ts'
 import { Quotas } from './core/quotas/index.ts'
 import { BrokerStats, RuntimeRates } from './core/stats/index.ts'
@@ -98,10 +98,17 @@ export class Broker implements AdminContext {
     this.access = parts.access
     this.auth = new AuthService(this)
     this.gate = brokerGate(this)
-    this.limits = new FairLimits(platform.clock, logger, {
-      isOn: () => this.gate.isOn,
-      owners: kind => this.quotas.storage?.ownersOf(kind) ?? null
-    })
+    const memory = new StateMemory(platform, () => store.raft.status().peers)
+    memory.track(() => store.otherStateBytes)
+    this.limits = new FairLimits(
+      platform.clock,
+      logger,
+      {
+        isOn: () => this.gate.isOn,
+        owners: kind => this.quotas.storage?.ownersOf(kind) ?? null
+      },
+      memory
+    )
     this.quotas = new Quotas(this)
     this.topics = new TopicService(this, {
       owners: () => this.quotas.storage,
@@ -125,7 +132,8 @@ export class Broker implements AdminContext {
       platform.clock,
       config.settings.clusterName,
       store.storeClock,
-      config.values.metricsExporterType === 'PROM'
+      config.values.metricsExporterType === 'PROM',
+      memory
     )
     this.rates = new RuntimeRates(platform.clock, store.counters, platform.host.busyMs)
     this.filters = new FilterCache(logger)

@@ -27,6 +27,7 @@ import { type Handler, type Handlers, handlersOf } from './core/handler.ts'
 import { metered } from './core/quotas/index.ts'
 import { assignmentHandlers } from './metadata/assignment/index.ts'
 import { clientHandlers } from './metadata/clients/index.ts'
+import { groupCleanup } from './metadata/groups/groupCleanup.ts'
 import { lockHandlers } from './metadata/locks/index.ts'
 import { offsetHandlers } from './metadata/offsets/index.ts'
 import { withStaticTopics } from './metadata/staticTopics/index.ts'
@@ -98,6 +99,7 @@ export function createFeatures(
       lead: () => offsets.order.onBecameLeader()
     },
     requests(lockHandlers),
+    groupCleanup(broker),
     requests(assignmentHandlers(broker)),
     // security
     { start: () => access?.start(secrets), stop: () => access?.stop() },

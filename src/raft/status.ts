@@ -170,6 +170,8 @@ export interface PeerStatus {
   readonly paused: boolean
   /** Size of its disk, by its latest Hello; 0 if unknown. */
   readonly diskBytes: number
+  /** Limit of its memory share `state`, by its latest Hello; 0 if unknown. */
+  readonly stateBytes: number
   /** Address from its Hello; null before that. */
   readonly brokerAddress: string | null
   /** `Capability` bits of its version, by its latest Hello; null before that. */

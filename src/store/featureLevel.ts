@@ -52,7 +52,10 @@ const LEVELS = [
     isImplied: tables => tables.epochs.current !== null
   },
   {
-    features: { sortedObjects: 'objects that are sorted by topic and queue' },
+    features: {
+      sortedObjects: 'objects that are sorted by topic and queue',
+      expiredOffsets: 'the removal of expired offsets'
+    },
     capability: Capability.level4,
     isImplied: () => false
   }

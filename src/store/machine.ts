@@ -52,6 +52,8 @@ export interface QueueEnd {
 }
 
 export interface MachineHost {
+  /** Memory for the ids of recent sends. */
+  readonly sendIdBytes: number
   readonly queues: QueueTable
   readonly tables: Tables
   /** null if messageIndexEnable is off. */
@@ -76,7 +78,7 @@ export class Machine implements QueueChanges {
   /** End of the last applied entry in the log, in bytes. */
   appliedPosition: number
   /** The applied sends that have ids. Replayed entries count, so most survive a crash. */
-  readonly sends = new RecentSends()
+  readonly sends: RecentSends
   #ends: readonly QueueEnd[]
   #arrivals: ConsumeQueue[] = []
   #changes = new CollectedChanges()
@@ -85,6 +87,7 @@ export class Machine implements QueueChanges {
 
   constructor(host: MachineHost, restored: RestoredIndexes, appliedPosition: number) {
     this.#host = host
+    this.sends = RecentSends.within(host.sendIdBytes)
     this.#restored = restored
     this.appliedIndex = Math.min(restored.tables, restored.queues, restored.keys)
     this.appliedPosition = appliedPosition

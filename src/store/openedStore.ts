@@ -131,8 +131,11 @@ export class OpenedStore implements StateMachine {
     )
     const pages = new PageIndex({ ...parts, clock, disk, memory, log })
     this.#pages = pages
+    const stateBytes = platform.memory.shares.state.limitBytes
+    tables.timers.limitTo(stateBytes / 4)
     this.#machine = new Machine(
       {
+        sendIdBytes: stateBytes / 16,
         pages,
         queues,
         tables,
@@ -446,6 +449,12 @@ export class OpenedStore implements StateMachine {
   }
 
   /** See `Store.findSend`. */
+  get otherStateBytes(): number {
+    const { valueTable, timers } = this.#parts.tables
+    const sendIdBytes = this.#machine.sends.bytes + this.appender.sends.bytes
+    return valueTable.bytes + timers.bytes + sendIdBytes
+  }
+
   findSend(id: SendId): SendPosition | 'pending' | null {
     return this.#machine.sends.find(id) ?? (this.appender.sends.find(id) && 'pending')
   }

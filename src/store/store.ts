@@ -245,6 +245,11 @@ export class WritableStore {
     return this.#current.findSend(id)
   }
 
+  /** Memory of the values, unwritten timers and send ids. */
+  get otherStateBytes(): number {
+    return this.#current.otherStateBytes
+  }
+
   /** Time after which an append fails with `timeout`, ms: 2.5 s, or more while commits are slow. */
   get appendTimeoutMs(): number {
     return this.#current.appender.timeout.ms

@@ -428,6 +428,7 @@ export class FakeNode implements RaftNode {
         voter: true,
         paused: false,
         diskBytes: 0,
+        stateBytes: 0,
         brokerAddress: null,
         capabilities: null,
         problem: null,

@@ -255,6 +255,14 @@ const FAULTS: Suite[] = [
     steps: [night(5)]
   },
   {
+    name: 'full-tables',
+    checks: 'tables filled to their rejection within 512 MiB, then a failover and a restart',
+    after: 'tables, limits',
+    command: program('production/fullTables'),
+    cores: 'all',
+    steps: [night(20)]
+  },
+  {
     name: 'sites',
     checks: 'two sites 50 ms apart: switchover, partition, failover and failback under load',
     after: 'src/broker/cluster/sites, src/broker/cluster/slaves',

@@ -287,7 +287,8 @@ export const brokerCodes: LogCodes = {
     level: 'warn',
     summary:
       'A shared quota rejected a request. The log line names the limit and its largest owner.',
-    remedy: 'Reduce the usage of that owner, or raise the limit if it is a setting.'
+    remedy:
+      'Reduce the usage of that owner, or raise the limit if it is a setting. With `lacksMemory`, give each member more memory.'
   },
   LMQ3052: {
     level: 'warn',

@@ -183,7 +183,7 @@ export const storeKeys = {
   maxLmqConsumeQueueNum: intKey(
     20_000,
     'now',
-    'With enableLmqQuota: maximum number of light message queues (LMQ); without it 2 000 000.'
+    'With enableLmqQuota: maximum number of light message queues (LMQ); without it, as many as fit into memory.'
   ),
   timerWheelEnable: booleanKey(true, 'now', 'Accept timer messages (TIMER_…).'),
   timerMaxDelaySec: intKey(259_200, 'now', 'Maximum delay of a timer message, s.', 1),

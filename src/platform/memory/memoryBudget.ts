@@ -19,7 +19,7 @@ const BROKER = {
   output: 6,
   log: 16,
   caches: 10,
-  state: 16
+  state: 20
 }
 
 /** Percent of the budget by kind of server. The rest is for Node.js, its code and its garbage. */

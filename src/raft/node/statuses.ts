@@ -20,6 +20,7 @@ export function peerStatuses(driver: Driver, options: RaftOptions): PeerStatus[]
       voter: core.configuration?.members.some(m => m.id === id && m.role === 'voter') ?? true,
       paused: leading.get(id)?.result === AppendResult.diskFull,
       diskBytes: handshakes.diskBytesOf(id),
+      stateBytes: handshakes.stateBytesOf(id),
       brokerAddress: handshakes.addressOf(id),
       capabilities: handshakes.capabilitiesOf(id)
     }))

@@ -74,7 +74,9 @@ const helloTable = {
   /** Proof that the sender knows the group's secret; '' before both nonces are known. */
   proof: ['string', 25],
   /** Size of the sender's disk; 0 if unknown. */
-  diskBytes: ['uint64', 26]
+  diskBytes: ['uint64', 26],
+  /** Limit of the sender's memory share `state`; 0 from 0.4.0. */
+  stateBytes: ['uint64', 27]
 } as const
 
 /**

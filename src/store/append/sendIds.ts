@@ -5,9 +5,11 @@
  *
  *   (u48 producer id · u48 sequence · u32 offset in the entry's body · u16 messages) …
  */
+
 import type { SendId } from '../../protocol/index.ts'
 import { encodeCommand, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
 import type { Command } from '../tables/commands.ts'
+import { PENDING_SENDS_MAX } from './append.ts'
 
 export const SEND_ID_BYTES = 18
 /** Size of the command without any id, in bytes. */
@@ -15,7 +17,9 @@ export const SEND_IDS_HEAD_BYTES = encodeSendIds([]).length
 /** Most bytes that an id adds to its entry. */
 export const SEND_ID_BYTES_MAX = SEND_IDS_HEAD_BYTES + SEND_ID_BYTES + TRAILER_LENGTH_BYTES
 
-/** Number of sends that are remembered; they take 12 MiB. */
+/** Memory of a producer's entry. */
+const PRODUCER_BYTES = 48
+/** Most sends that are remembered; they take 12 MiB. */
 const SENDS_MAX = 262_144
 /** Number of a producer's later sends that a search passes, which limits its time. */
 const SEARCHED_SENDS_MAX = 65_536
@@ -55,8 +59,19 @@ export class RecentSends {
   /** Number of each producer's last row. */
   readonly #lastRows = new Map<number, number>()
 
-  constructor(capacity = SENDS_MAX) {
+  /** The default suffices for the sends that a leader has appended, but not applied. */
+  constructor(capacity = SENDS_MAX / 4) {
     this.#capacity = capacity
+  }
+
+  /** Returns a buffer whose rows take at most this many bytes, or those of the pending sends. */
+  static within(bytes: number): RecentSends {
+    const rows = Math.floor(bytes / (8 * COLUMNS))
+    return new RecentSends(Math.min(SENDS_MAX, Math.max(2 * PENDING_SENDS_MAX, rows)))
+  }
+
+  get bytes(): number {
+    return this.#rows.byteLength + this.#lastRows.size * PRODUCER_BYTES
   }
 
   /** Adds the ids of an entry whose body begins at this log position, and removes their command. */

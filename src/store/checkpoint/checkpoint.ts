@@ -245,7 +245,7 @@ export class Checkpoints {
       tables.light.changes >= LIGHT_CHANGES_URGENT ||
       tables.timers.isUrgent ||
       tables.diskValues.isUrgent ||
-      tables.keyed.isUrgent ||
+      tables.notify('needsSave') ||
       index?.isUrgent === true
     )
   }

@@ -30,6 +30,8 @@ const SPAN_UNITS = 1_024
 const RECENT_MAX = 1_024
 /** Number of interned group names. An evicted one only costs another copy of its string. */
 const GROUP_NAMES_MAX = 4_096
+/** Memory of a queue without its name, of a group's offset in it, and of a subscriber. */
+export const LIGHT_BYTES = { queue: 200, reader: 50, subscription: 300, client: 1_200 } as const
 
 /** Read-only view of the light message queues. Do not keep it beyond one event loop tick. */
 export interface LightView {
@@ -39,6 +41,10 @@ export interface LightView {
    */
   readonly isOn: boolean
   readonly count: number
+  /** Memory of the queues, of their offsets, and of their subscriptions. */
+  readonly queueBytes: number
+  readonly offsetBytes: number
+  readonly subscriptionBytes: number
   /** Number of pairs of client and queue. */
   readonly subscriptions: number
   /** Those pairs by group. */
@@ -85,6 +91,18 @@ export class LightTable implements LightView {
 
   get count(): number {
     return this.#records.count
+  }
+
+  get queueBytes(): number {
+    return this.count * LIGHT_BYTES.queue + this.#records.names.bytes
+  }
+
+  get offsetBytes(): number {
+    return this.#records.readers.size * LIGHT_BYTES.reader
+  }
+
+  get subscriptionBytes(): number {
+    return this.subscriptions * LIGHT_BYTES.subscription + this.#clients.size * LIGHT_BYTES.client
   }
 
   get subscriptions(): number {

@@ -16,6 +16,8 @@ const LENGTH_BYTES = 2
  * page, because a message's properties are at most 32 KiB.
  */
 export class NamePool {
+  /** Size of the stored names. */
+  bytes = 0
   readonly #pages: Buffer[] = []
   /** Where the next name begins in the last page, in units. */
   #end = PAGE_UNITS
@@ -25,6 +27,7 @@ export class NamePool {
   /** Stores the name in `bytes` from `start` to `end`. Returns its position. */
   add(bytes: Uint8Array, start: number, end: number): number {
     const units = unitsOf(end - start)
+    this.bytes += units << UNIT_BITS
     const position = this.#free.get(units)?.pop() ?? this.#take(units)
     const page = this.#pageOf(position)
     let at = startOf(position)
@@ -46,6 +49,7 @@ export class NamePool {
   /** Frees the position for another name of about the same length. */
   remove(position: number): void {
     const units = unitsOf(this.#lengthAt(position))
+    this.bytes -= units << UNIT_BITS
     pushTo(this.#free, units, position)
   }
 

@@ -19,6 +19,8 @@ export class Records {
   #free = NO_RECORD
   /** One past the last record that was ever used. */
   end = 0
+  /** Number of records in use. */
+  size = 0
 
   /** `width`: number of fields. */
   constructor(width: number) {
@@ -27,6 +29,7 @@ export class Records {
 
   /** Returns a record of zeros. */
   add(): number {
+    this.size += 1
     if (this.#free !== NO_RECORD) {
       const record = this.#free
       const last = this.#width - 1
@@ -46,6 +49,7 @@ export class Records {
     for (let field = 0; field < this.#width; field++) this.set(record, field, 0)
     this.set(record, this.#width - 1, this.#free)
     this.#free = record
+    this.size -= 1
   }
 
   get(record: number, field: number): number {

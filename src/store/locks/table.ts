@@ -1,12 +1,27 @@
 /** Queue locks in the log. Record: L group → JSON, [queue, clientId, timeMs] for each lock. */
+import type { QuotaUsage, QuotaUsageView } from '../state/quotaUsage.ts'
 import { type RecordCodec, RecordMap } from '../state/recordMap.ts'
 import { command, type Dispatcher, type EntryInfo, type Table } from '../state/table.ts'
 import type { CommandResult, QueueRef } from '../state/types.ts'
 import { LOCK_LIVE_MS, LockTable, type QueueLock } from './locks.ts'
 
 const RECORD = 'L'
+const LOCK_BYTES = 230
+
+/** Returns the memory of a lock. */
+export function bytesOfLock(topic: string, clientId: string): number {
+  return LOCK_BYTES + topic.length + 2 * clientId.length
+}
+
+function bytesOf(locks: Map<string, QueueLock>): number {
+  let bytes = LOCK_BYTES
+  for (const [queue, { clientId }] of locks) bytes += bytesOfLock(queue, clientId)
+  return bytes
+}
 
 export interface LocksView {
+  /** Memory by group, including expired locks. */
+  readonly lockBytes: QuotaUsageView & Pick<QuotaUsage, 'owners'>
   /** Returns the client that holds the queue's lock at log time `atMs`, null if there is none. */
   lockOwner(group: string, queue: QueueRef, atMs: number): string | null
   /** Returns whether the group holds the lock of any queue. */
@@ -56,10 +71,11 @@ function unlock({ locks, lockRecords }: Own, { group, clientId, queues }: LockRe
 
 export const lockTable = {
   create(): Own {
-    const lockRecords = new RecordMap(RECORD, codec)
+    const lockRecords = new RecordMap(RECORD, codec, { bytesOf })
     return { locks: new LockTable(lockRecords.entries), lockRecords }
   },
-  view: ({ locks }): LocksView => ({
+  view: ({ locks, lockRecords }): LocksView => ({
+    lockBytes: lockRecords.bytes,
     lockOwner: (group, queue, atMs) => locks.owner(group, queue, atMs),
     hasLocks: (group, atMs) => locks.isHeld(group, atMs)
   }),

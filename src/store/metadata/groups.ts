@@ -1,4 +1,5 @@
 /** Settings of consumer groups. Record: G group → JSON. */
+import type { QuotaUsageView } from '../state/quotaUsage.ts'
 import { jsonRecords, RecordMap } from '../state/recordMap.ts'
 import { command, type Dispatcher, type EntryInfo, type Table } from '../state/table.ts'
 import type { DataVersion, GroupSettings } from '../state/types.ts'
@@ -6,8 +7,17 @@ import { deleteOffsets, type OffsetTables } from './offsets.ts'
 import { advance, newVersion } from './version.ts'
 
 const RECORD = 'G'
+/** Includes a reserve for its dead-letter topic, which is never rejected for lack of memory. */
+const GROUP_BYTES = 1_500
+
+/** Returns the memory of a group. */
+export function bytesOfGroup(group: GroupSettings): number {
+  return GROUP_BYTES + 3 * JSON.stringify(group).length
+}
 
 export interface GroupsView {
+  /** Memory by group. */
+  readonly groupBytes: QuotaUsageView
   readonly groups: ReadonlyMap<string, GroupSettings>
   readonly groupsVersion: Readonly<DataVersion>
 }
@@ -41,10 +51,11 @@ function deleteGroup(
 
 export const groupTable = {
   create: (): Own => ({
-    groupRecords: new RecordMap(RECORD, jsonRecords()),
+    groupRecords: new RecordMap(RECORD, jsonRecords(), { bytesOf: bytesOfGroup }),
     groupsVersion: newVersion()
   }),
   view: ({ groupRecords, groupsVersion }): GroupsView => ({
+    groupBytes: groupRecords.bytes,
     groups: groupRecords.entries,
     groupsVersion
   }),

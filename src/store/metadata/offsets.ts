@@ -1,12 +1,23 @@
 /** Consumer offsets. Offsets of light message queues are stored with their queues. */
+import type { QuotaUsageView } from '../state/quotaUsage.ts'
 import { RecordMap } from '../state/recordMap.ts'
 import { command, type Dispatcher, type Table } from '../state/table.ts'
 import type { ConsumerOffset, GroupQueue } from '../state/types.ts'
 import { decodeOffsets, decodeRecord, encodeOffsets, encodeRecord } from './offsetsCodec.ts'
 
 const RECORD = 'O'
+const PAIR_BYTES = 400
+/** Includes the leader's statistics of the queue and group. */
+const OFFSET_BYTES = 120
+
+/** Returns the memory of the offsets of `topic@group` in so many queues. */
+export function bytesOfOffsets(pair: string, queues: number): number {
+  return PAIR_BYTES + 2 * pair.length + queues * OFFSET_BYTES
+}
 
 export interface OffsetsView {
+  /** Memory by group. */
+  readonly offsetBytes: QuotaUsageView
   /** Keyed by `topic@group`, as in consumerOffset.json, then by queue id. */
   readonly offsets: ReadonlyMap<string, ReadonlyMap<number, number>>
   /** Returns -1 if the group has no offset for the queue. */
@@ -121,6 +132,8 @@ export function deleteOffsets(
     for (const each of group === undefined ? light.groupsOf(topic) : [group])
       any = light.putOffset(each, topic, -1) || any
   tables.notify('offsetsDeleted', group, topic)
+  if (topic !== undefined && group !== undefined)
+    return offsetRecords.delete(offsetsKey(topic, group)) || any
   for (const key of offsetRecords.entries.keys()) {
     if (topic !== undefined && !key.startsWith(`${topic}@`)) continue
     if (group !== undefined && !key.endsWith(`@${group}`)) continue
@@ -133,6 +146,7 @@ function viewOf(tables: OffsetTables): OffsetsView {
   const offsets = tables.offsetRecords.entries
   return {
     offsets,
+    offsetBytes: tables.offsetRecords.bytes,
     consumerOffset: (group, topic, queueId) => offsetOf(tables, { group, topic, queueId }),
     groupsOf(topic) {
       if (tables.light.has(topic)) return tables.light.groupsOf(topic)
@@ -159,10 +173,17 @@ const codec = {
 
 export const offsetTable = {
   create: (): Own => ({
-    offsetRecords: new RecordMap<Map<number, number>>(RECORD, {
-      encode: encodeRecord,
-      decode: decodeRecord
-    }),
+    offsetRecords: new RecordMap<Map<number, number>>(
+      RECORD,
+      {
+        encode: encodeRecord,
+        decode: decodeRecord
+      },
+      {
+        bytesOf: ({ size }, pair) => bytesOfOffsets(pair, size),
+        ownerOf: pair => pair.slice(pair.indexOf('@') + 1)
+      }
+    ),
     movedBack: []
   }),
   view: viewOf,

@@ -1,5 +1,7 @@
 /** Settings of topics. Record: T topic → JSON. */
+
 import { isGroupTopic } from '../../protocol/index.ts'
+import type { QuotaUsageView } from '../state/quotaUsage.ts'
 import { jsonRecords, RecordMap } from '../state/recordMap.ts'
 import { command, type Dispatcher, type EntryInfo, type Table } from '../state/table.ts'
 import type { DataVersion, QueueRef, TopicSettings } from '../state/types.ts'
@@ -7,8 +9,18 @@ import { deleteOffsets, type OffsetTables } from './offsets.ts'
 import { advance, newVersion } from './version.ts'
 
 const RECORD = 'T'
+const TOPIC_BYTES = 700
+const QUEUE_BYTES = 450
+
+/** Returns the memory of a topic whose queues are all in use, so that no send needs more. */
+export function bytesOfTopic(topic: TopicSettings): number {
+  const queues = Math.max(topic.readQueueNums, topic.writeQueueNums, 0)
+  return TOPIC_BYTES + 3 * JSON.stringify(topic).length + queues * QUEUE_BYTES
+}
 
 export interface TopicsView {
+  /** Memory by topic. */
+  readonly topicBytes: QuotaUsageView
   readonly topics: ReadonlyMap<string, TopicSettings>
   /** Number of topics that belong to groups: %RETRY% and %DLQ%. */
   readonly groupTopics: number
@@ -55,11 +67,12 @@ function deleteTopic(
 
 export const topicTable = {
   create: (): Own => ({
-    topicRecords: new RecordMap(RECORD, jsonRecords()),
+    topicRecords: new RecordMap(RECORD, jsonRecords(), { bytesOf: bytesOfTopic }),
     groupTopics: 0,
     topicsVersion: newVersion()
   }),
   view: ({ topicRecords, groupTopics, topicsVersion }): TopicsView => ({
+    topicBytes: topicRecords.bytes,
     topics: topicRecords.entries,
     groupTopics,
     topicsVersion

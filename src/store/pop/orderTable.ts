@@ -1,6 +1,7 @@
 import type { GroupsView } from '../metadata/groups.ts'
 import { moveOffset, type OffsetTables, offsetOf } from '../metadata/offsets.ts'
 import type { TopicsView } from '../metadata/topics.ts'
+import type { QuotaUsageView } from '../state/quotaUsage.ts'
 import { command, type Table } from '../state/table.ts'
 import {
   type LightAcks,
@@ -15,6 +16,8 @@ import {
 import type { PopQueueRef } from './popTypes.ts'
 
 export interface PopOrdersView {
+  /** Memory of the ordered batches, by group. */
+  readonly orderBytes: QuotaUsageView
   /** Returns the current batch of the group's ordered pops. */
   popOrder(queue: PopQueueRef): PopOrder | undefined
 }
@@ -79,7 +82,10 @@ function change({ orders }: Needs, { change }: { change: PopOrderChange }): bool
 
 export const popOrderTable = {
   create: (): Own => ({ orders: new PopOrderTable() }),
-  view: ({ orders }): PopOrdersView => ({ popOrder: queue => orders.find(queue) }),
+  view: ({ orders }): PopOrdersView => ({
+    orderBytes: orders.records.bytes,
+    popOrder: queue => orders.find(queue)
+  }),
   commands: {
     popOrderTake: command({ number: 43, apply: take }),
     popOrderAck: command({ number: 44, apply: acknowledge }),

@@ -110,8 +110,20 @@ export function orderUnblockAtMs(order: PopOrder | undefined): number {
   return unblockAtMs
 }
 
+const ORDER_BYTES = 400
+const MESSAGE_BYTES = 70
+
+function bytesOf({ attemptId, messages }: State, name: string): number {
+  let bytes = ORDER_BYTES + name.length + (attemptId?.length ?? 0)
+  for (const { failure } of messages) bytes += MESSAGE_BYTES + 2 * (failure?.length ?? 0)
+  return bytes
+}
+
 export class PopOrderTable {
-  readonly records = new RecordMap(POP_ORDER_RECORD, jsonRecords<State>())
+  readonly records = new RecordMap(POP_ORDER_RECORD, jsonRecords<State>(), {
+    bytesOf,
+    ownerOf: name => name.split('@')[1]!
+  })
   readonly #orders = this.records.entries
 
   find(queue: PopQueueRef): PopOrder | undefined {
@@ -149,7 +161,7 @@ export class PopOrderTable {
     const first = order.messages.find(message => !message.acknowledged)
     // Remove finished batches of light message queues, because a broker may have a million of
     // those.
-    if (first === undefined && isLightQueue(ack.topic)) this.#orders.delete(name)
+    if (first === undefined && isLightQueue(ack.topic)) this.records.delete(name)
     return first === undefined ? order.messages.at(-1)!.offset + 1 : first.offset
   }
 

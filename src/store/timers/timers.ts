@@ -36,6 +36,9 @@ const TIMER_BYTES = 16
 export const TIMER_REGION_BYTES = 1_048_576
 /** Limit of changes that no checkpoint has written. Above it sends are rejected as busy. */
 const UNWRITTEN_MAX = 500_000
+const UNWRITTEN_MIN = 20_000
+/** Memory of such a change. */
+const CHANGE_BYTES = 100
 /**
  * Number of deleted records that triggers a compaction. Readers at the start of the range skip
  * them, at 1 µs each.
@@ -82,15 +85,26 @@ export class TimerTable {
   /** Number of checkpoints that wrote changes to the state database. */
   flushes = 0
   #earliestMs = Number.POSITIVE_INFINITY
+  #unwrittenMax = UNWRITTEN_MAX
+
+  /** Memory of the unwritten changes. */
+  get bytes(): number {
+    return (this.#recent.size + (this.#capturing?.size ?? 0)) * CHANGE_BYTES
+  }
+
+  /** Limits `bytes`. */
+  limitTo(bytes: number): void {
+    this.#unwrittenMax = Math.min(UNWRITTEN_MAX, Math.max(UNWRITTEN_MIN, bytes / CHANGE_BYTES))
+  }
 
   /** Whether a checkpoint is needed soon, to keep unwritten changes below their limit. */
   get isUrgent(): boolean {
-    return this.#recent.size > UNWRITTEN_MAX / 4
+    return this.#recent.size > this.#unwrittenMax / 4
   }
 
   /** Whether the backlog of unwritten changes exceeds its limit. */
   get isBehind(): boolean {
-    return this.#recent.size + (this.#capturing?.size ?? 0) > UNWRITTEN_MAX
+    return this.#recent.size + (this.#capturing?.size ?? 0) > this.#unwrittenMax
   }
 
   /**

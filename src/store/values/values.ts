@@ -3,6 +3,8 @@ import { QuotaUsage } from '../state/quotaUsage.ts'
 
 /** Record: V namespace 00 key → text. */
 export const VALUE_RECORD = 'V'
+/** Memory of a value besides its texts, which may take two bytes a character. */
+const VALUE_BYTES = 100
 const NO_VALUES: ReadonlyMap<string, string> = new Map()
 const NO_USAGE = new QuotaUsage()
 
@@ -13,6 +15,8 @@ export type OwnerOf = (key: string) => string
 
 /** Strings by namespace and key. `ValueMap` provides typed access to a namespace. */
 export class ValueTable {
+  /** Memory of all values. */
+  bytes = 0
   readonly #namespaces = new Map<string, Map<string, string>>()
   readonly #families = new Map<string, QuotaUsage>()
   readonly #watchers = new Map<string, Watcher>()
@@ -79,6 +83,8 @@ export class ValueTable {
     const before = values.get(key)
     if (value === (before ?? null)) return false
     this.#watchers.get(namespace)?.(key, value, before)
+    if (before !== undefined) this.bytes -= VALUE_BYTES + 2 * (key.length + before.length)
+    if (value !== null) this.bytes += VALUE_BYTES + 2 * (key.length + value.length)
     const counts = this.#counts.get(namespace)
     if (before === undefined) counts?.usage.add(counts.ownerOf(key))
     else if (value === null) counts?.usage.remove(counts.ownerOf(key))

@@ -43,6 +43,7 @@ const HELLO: Hello = {
   recovering: false,
   capabilities: Capability.base,
   diskBytes: 0,
+  stateBytes: 0,
   brokerAddress: '',
   incarnation: 1,
   configurationVersion: 0,

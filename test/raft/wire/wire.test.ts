@@ -36,6 +36,7 @@ const reply: HelloReply = {
   recovering: true,
   capabilities: 0,
   diskBytes: 0,
+  stateBytes: 0,
   brokerAddress: '127.0.0.1:30911',
   incarnation: 12,
   configurationVersion: 4,

@@ -160,15 +160,18 @@ export async function putTopic(
         `topic[${settings.topicName}] was not created: maxTopics is ${broker.config.values.maxTopics}`
       )
   } else if (sameTopic(present, settings)) return
-  // A new queue of a static topic continues a logical queue: it keeps the offsets of the previous
-  // segment.
-  else if (!isStatic(settings)) await initNewQueueOffsets(term, present, settings, broker)
-  await requireFeatures(term, settings)
-  // Its groups continue at their offsets, which lag the keys that have advanced.
-  if (isOrderedByKey(present?.attributes) && !isOrderedByKey(settings.attributes))
-    for (const group of broker.store.tables.groupsOf(settings.topicName))
-      await recordRedelivery(term, broker.store, group)
-  await term.execute({ type: 'putTopic', topic: settings })
+  await broker.topics.withMemory(settings, async () => {
+    // A new queue of a static topic continues a logical queue: it keeps the offsets of the previous
+    // segment.
+    if (present !== undefined && !isStatic(settings))
+      await initNewQueueOffsets(term, present, settings, broker)
+    await requireFeatures(term, settings)
+    // Its groups continue at their offsets, which lag the keys that have advanced.
+    if (isOrderedByKey(present?.attributes) && !isOrderedByKey(settings.attributes))
+      for (const group of broker.store.tables.groupsOf(settings.topicName))
+        await recordRedelivery(term, broker.store, group)
+    await term.execute({ type: 'putTopic', topic: settings })
+  })
   broker.logger.info(present === undefined ? 'Topic created' : 'Topic changed', {
     topic: settings.topicName,
     readQueues: settings.readQueueNums,

@@ -25,6 +25,7 @@ export class CompletedMarks {
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'completed messages without an acknowledgement',
+      memory: { unitBytes: 4, isForConsumers: true, isInValues: true },
       ownedBy: 'group',
       usage: () => broker.store.tables.valueUsage(COMPLETED),
       max: () => MARKS_LENGTH_MAX

@@ -7,6 +7,7 @@ import {
   WORKER_BATCH_MAX
 } from '../../../protocol/index.ts'
 import { POP_MESSAGES_MAX, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
+import { STATE_FULL } from '../../core/limits/index.ts'
 import {
   isTagType,
   SubscriptionSyntaxError,
@@ -103,6 +104,8 @@ export function checkPop(pop: PopRequest, broker: Needs): RemotingCommand | Topi
   if (invisible !== null) return invisible
   const checked = checkRead(pop, broker, pop.connection.remoteAddress, 'pop')
   if ('code' in checked) return checked
+  if (!broker.groups.memory.admitsTopic(pop.group, pop.topic, checked.readQueueNums))
+    return response(ResponseCode.SYSTEM_ERROR, STATE_FULL)
   const retryTopic = popRetryTopic(pop.topic, pop.group, config.values.enableRetryTopicV2)
   if (!pop.order && !pop.leases && Buffer.byteLength(retryTopic) > TOPIC_NAME_BYTES_MAX)
     return response(

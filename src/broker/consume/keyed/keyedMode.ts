@@ -88,6 +88,7 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     this.#retries = new KeyedRetries(broker)
     this.#limit = broker.limits.add({
       name: 'keys with open messages',
+      memory: { unitBytes: 250, bytes: () => this.#table.bytes, isForConsumers: true },
       ownedBy: 'group',
       usage: () => this.#table.usage,
       max: () => KEYS_MAX

@@ -12,6 +12,7 @@ import {
   response
 } from '../../../protocol/index.ts'
 import type { TakenOver } from '../../../store/index.ts'
+import { LIGHT_BYTES } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -52,6 +53,10 @@ export class LiteSubscriptions {
     this.#subscribers = subscribers
     this.#limit = broker.limits.add({
       name: 'maxLiteSubscriptionCount',
+      memory: {
+        unitBytes: LIGHT_BYTES.subscription,
+        bytes: () => broker.store.tables.light.subscriptionBytes
+      },
       ownedBy: 'group',
       usage: () => broker.store.tables.light.subscriptionUsage,
       max: () => broker.config.values.maxLiteSubscriptionCount,
@@ -156,7 +161,7 @@ export class LiteSubscriptions {
     if (add.length > 0 && !this.#limit.admitsAll(group, add.length))
       return response(
         ResponseCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED,
-        `lite subscription quota exceeded ${maxLiteSubscriptionCount}`
+        this.#limit.reason(`lite subscription quota exceeded ${maxLiteSubscriptionCount}`)
       )
     // The client's own choice comes last, and wins.
     const offsets = [
@@ -166,7 +171,9 @@ export class LiteSubscriptions {
     if (add.length + remove.length + offsets.length === 0) return null
     const exclusive = lite.isExclusive && action === 'PARTIAL_ADD'
     const subscribe = { group, clientId, add, remove, exclusive, offsets }
-    await term.execute({ type: 'lightSubscribe', subscribe })
+    await this.#limit.reserving(add.length, () =>
+      term.execute({ type: 'lightSubscribe', subscribe })
+    )
     if (add.length + offsets.length > 0) this.#subscribers().search(group, clientId)
     return null
   }

@@ -70,6 +70,7 @@ export class ConcurrentMode extends PopMode implements DeliveryMode, Feature<Con
     super(broker, polls)
     this.#limit = broker.limits.add({
       name: 'popCkMaxBufferSize',
+      memory: { unitBytes: 600, isForConsumers: true },
       ownedBy: 'group',
       usage: () => broker.store.tables.pops.usage,
       max: () => broker.config.values.popCkMaxBufferSize

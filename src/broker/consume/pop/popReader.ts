@@ -291,7 +291,8 @@ export class PopReader {
     this.#positions.term.throwIfEnded()
     if (this.#isBlocked(pop, taken, queue)) return false
     if (pop.leases && isPulled(this.#broker, queue)) return false
-    if (this.#isLimited(queue) || !this.#meterRedelivery(pop, taken, queue)) {
+    const lacksMemory = taken.isOrdered && !this.#broker.groups.memory.admitsOrder(queue)
+    if (lacksMemory || this.#isLimited(queue) || !this.#meterRedelivery(pop, taken, queue)) {
       taken.limited = true
       return false
     }

@@ -78,6 +78,7 @@ export class PermitService {
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'keys under rate limits',
+      memory: { unitBytes: 250, isForConsumers: true },
       ownedBy: broker.gate.isOn ? 'account' : 'namespace or group',
       usage: () => this.#usage,
       max: () => entriesMax

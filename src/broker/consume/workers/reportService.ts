@@ -23,8 +23,8 @@ import { tenantOf } from './team.ts'
 
 type Needs = Pick<ConsumeContext, 'platform' | 'store' | 'groups' | 'gate'>
 
-/** Quota for the reports of all groups, in characters. */
-const CHARACTERS_MAX = 32 * 1_048_576
+/** Characters of all reports for each byte of the share `state`. */
+const CHARACTERS_PER_BYTE = 1 / 16
 /** Size of a report without its texts, counted as characters. */
 const REPORT_CHARACTERS = 400
 /**
@@ -63,9 +63,16 @@ export class ReportService {
   readonly #usage = new QuotaUsage()
   readonly #charactersMax: number
 
-  constructor(broker: Needs, charactersMax = CHARACTERS_MAX) {
+  constructor(
+    broker: Needs,
+    charactersMax = broker.platform.memory.shares.state.limitBytes * CHARACTERS_PER_BYTE
+  ) {
     this.#broker = broker
     this.#charactersMax = charactersMax
+  }
+
+  start(): void {
+    this.#broker.platform.memory.shares.state.track(() => this.#usage.total)
   }
 
   lead(term: LeaderTerm): void {

@@ -69,6 +69,7 @@ export class SlotService {
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'members under concurrency limits',
+      memory: { unitBytes: 500, isForConsumers: true },
       ownedBy: broker.gate.isOn ? 'account' : 'namespace or group',
       usage: () => this.#usage,
       max: () => MEMBERS_MAX

@@ -1,8 +1,21 @@
 import { type Clock, type Logger, LogThrottle } from '../../../platform/index.ts'
 import type { QuotaUsageView } from '../../../store/index.ts'
+import { type Claimant, STATE_FULL, type StateMemory } from './stateMemory.ts'
 
 /** Minimum interval between two log lines about one limit, in ms. */
 const LOG_INTERVAL_MS = 60_000
+
+/** The memory of a limit's usage. */
+interface MemoryCost {
+  /** Memory of a typical unit. */
+  readonly unitBytes: number
+  /** Returns the memory of all units, if they differ. */
+  readonly bytes?: () => number
+  /** Whether consumers need it to make progress. They have a reserve. */
+  readonly isForConsumers?: true
+  /** Whether it consists of the store's values, which are counted as a whole. */
+  readonly isInValues?: true
+}
 
 /** Name and owners of a limit. */
 export interface FairLimitOptions {
@@ -15,7 +28,10 @@ export interface FairLimitOptions {
   readonly ownedBy: string
   /** Returns the usage by owner. Called each time, like `max`, since both can change. */
   readonly usage: () => QuotaUsageView
-  readonly max: () => number
+  /** Omit it if only memory limits the usage. */
+  readonly max?: () => number
+  /** Makes the usage count against the share `state`, which may be full before `max`. */
+  readonly memory?: MemoryCost
   /** Whether a single owner may use all of it without access control, as in RocketMQ. */
   readonly isOnlyForAccounts?: true
 }
@@ -39,15 +55,27 @@ const NO_ACCOUNTS: Accounting = { isOn: () => false, owners: () => null }
  * A quota that is shared fairly: no owner may use more than remains free. A single owner gets half
  * of it, two get a third each, and capacity always remains for another one.
  */
-export class FairLimit {
+export class FairLimit implements Claimant {
   readonly #options: FairLimitOptions
   readonly #throttle: LogThrottle
   readonly #logger: Logger
   readonly #accounting: Accounting
+  readonly #memory: StateMemory | null
+  /** Units that are admitted, but not in the usage yet. */
+  #reserved = 0
+  #lacksMemory = false
   /** Rejections since the start. */
   rejections = 0
 
-  constructor(options: FairLimitOptions, clock: Clock, logger: Logger, accounting = NO_ACCOUNTS) {
+  constructor(
+    options: FairLimitOptions,
+    clock: Clock,
+    logger: Logger,
+    accounting: Accounting,
+    memory: StateMemory | null
+  ) {
+    this.#memory = options.memory === undefined ? null : memory
+    if (options.memory?.isInValues !== true) this.#memory?.track(() => this.bytes)
     this.#accounting = accounting
     this.#options = options
     this.#throttle = new LogThrottle(clock, LOG_INTERVAL_MS)
@@ -67,20 +95,74 @@ export class FairLimit {
     return this.#options.usage()
   }
 
+  /** The configured limit, or what fits into the memory now if that is less. */
   get max(): number {
-    return this.#options.max()
+    if (this.#memory === null) return this.#configured
+    const free = Math.floor(this.#memory.freeBytes(this) / this.#unitBytes)
+    return Math.min(this.#configured, this.usage.total + free)
+  }
+
+  get #configured(): number {
+    return this.#options.max?.() ?? Number.POSITIVE_INFINITY
+  }
+
+  get #unitBytes(): number {
+    return this.#options.memory?.unitBytes ?? 0
+  }
+
+  /** Memory of the usage. */
+  get bytes(): number {
+    const used = this.#options.memory?.bytes?.() ?? this.usage.total * this.#unitBytes
+    return used + this.#reserved * this.#unitBytes
+  }
+
+  get isForConsumers(): boolean {
+    return this.#options.memory?.isForConsumers === true
+  }
+
+  get hasAccounts(): boolean {
+    return this.#accounting.isOn()
+  }
+
+  /** Returns the owner's part of `bytes`. */
+  bytesOf(owner: string): number {
+    return (this.bytes * this.shareOf(owner)) / Math.max(1, this.usage.total + this.#reserved)
+  }
+
+  /** Whether any owner may use one more. Hot paths check this before they look for the owner. */
+  get isAmple(): boolean {
+    return (
+      2 * this.usage.total < this.#configured && this.#memory?.isAmple(this.#unitBytes) !== false
+    )
+  }
+
+  /** Returns the reason for the last rejection: `atMax`, unless memory was lacking. */
+  reason(atMax: string): string {
+    return this.#lacksMemory ? STATE_FULL : atMax
   }
 
   /** Returns whether the owner may use `count` more. `times` multiplies the limit. */
   admits(owner: string, count = 1, times = 1): boolean {
     const { total } = this.usage
-    const free = times * this.max - total - count
+    const free = times * this.#configured - total - count
     // No owner has more than the total, so most calls need no sum.
-    if (total <= free) return true
-    if ((this.#isShared ? this.shareOf(owner) : 0) <= free) return true
+    const isBelowMax = total <= free || (this.#isShared ? this.shareOf(owner) : 0) <= free
+    if (isBelowMax && this.#memory?.admits(this, owner, count * this.#unitBytes, times) !== false)
+      return true
+    this.#lacksMemory = isBelowMax
     this.rejections += 1
     this.#logRejection(owner)
     return false
+  }
+
+  /** Counts the memory of admitted units until `write` has added them, and settles like it. */
+  async reserving<T>(count: number, write: () => Promise<T>): Promise<T> {
+    this.#reserved += count
+    try {
+      return await write()
+    } finally {
+      this.#reserved -= count
+    }
   }
 
   /**
@@ -117,6 +199,7 @@ export class FairLimit {
       {
         limit: name,
         max,
+        lacksMemory: this.#lacksMemory,
         used: usage.total,
         ownedBy,
         largestOwner: largest?.owner ?? '',
@@ -130,18 +213,25 @@ export class FairLimit {
 /** The shared limits of a broker, for its metrics. */
 export class FairLimits {
   readonly all: FairLimit[] = []
+  readonly #memory: StateMemory | null
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #accounting: Accounting
 
-  constructor(clock: Clock, logger: Logger, accounting = NO_ACCOUNTS) {
+  constructor(
+    clock: Clock,
+    logger: Logger,
+    accounting = NO_ACCOUNTS,
+    memory: StateMemory | null = null
+  ) {
+    this.#memory = memory
     this.#accounting = accounting
     this.#clock = clock
     this.#logger = logger
   }
 
   add(options: FairLimitOptions): FairLimit {
-    const limit = new FairLimit(options, this.#clock, this.#logger, this.#accounting)
+    const limit = new FairLimit(options, this.#clock, this.#logger, this.#accounting, this.#memory)
     this.all.push(limit)
     return limit
   }

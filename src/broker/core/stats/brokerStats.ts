@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../../../platform/index.ts'
 import { SystemTopic, TOOLS_GROUP } from '../../../protocol/index.ts'
+import type { StateMemory } from '../limits/index.ts'
 import { Histogram } from './histogram.ts'
 import { HOUR_MS, SAMPLE_PERIOD_MS, StatItem } from './item.ts'
 import { RpcLatencies } from './rpcLatencies.ts'
@@ -31,8 +32,12 @@ export type StatName = (typeof StatName)[keyof typeof StatName]
  * table without bound.
  */
 const ITEMS_MAX = 200_000
-/** Limit for per-queue items, which leaves capacity for topics and groups. */
-const QUEUE_ITEMS_END = ITEMS_MAX / 2
+/** Memory of an item with a day of samples, without its key. */
+const ITEM_BYTES = 1_400
+/** Fraction of the share `state` that the items may take. */
+const MEMORY_FRACTION = 1 / 4
+/** Number of new items after which the free memory is measured again. */
+const FIT_ITEMS = 64
 /** Per-queue statistics, of which a topic has about ten for each queue and group. */
 const PER_QUEUE_STATS: readonly string[] = [
   StatName.QUEUE_PUT_NUMS,
@@ -142,9 +147,12 @@ export class BrokerStats {
   readonly #gets = new Map<string, Map<string, GetStats[]>>()
   readonly #brokerPut: StatItem
   readonly #brokerGet: StatItem
-  /** Receives the counts beyond `ITEMS_MAX`. */
+  /** Receives the counts beyond `#itemsMax`. */
   readonly #overflow = new StatItem()
   readonly #timers: Timer[] = []
+  readonly #memory: StateMemory | null
+  #itemsMax = ITEMS_MAX
+  #bytes = 0
   #count = 0
   #round = 0
   /** Monotonic times of the last sample and the last eviction, ms. */
@@ -157,8 +165,11 @@ export class BrokerStats {
     clock: Clock,
     clusterName: string,
     storeClock: { wallMs(): number } = clock,
-    detailed = false
+    detailed = false,
+    memory: StateMemory | null = null
   ) {
+    this.#memory = memory
+    memory?.track(() => this.#bytes)
     this.latencies = detailed ? new RpcLatencies() : null
     this.#clock = clock
     this.#storeClock = storeClock
@@ -175,6 +186,7 @@ export class BrokerStats {
   }
 
   start(): void {
+    this.#fitToMemory()
     this.#timers.push(
       this.#clock.every(SAMPLE_PERIOD_MS, () => this.sample()),
       this.#clock.every(DAY_CHECK_MS, () => this.#checkDay())
@@ -203,6 +215,7 @@ export class BrokerStats {
   /** Samples all items. Called by the timer. */
   sample(): void {
     this.#round++
+    this.#fitToMemory()
     this.deliveryLatency99Ms = this.deliveryLatency.boundOf(0.99, this.#sampledDeliveries)
     this.#sampledDeliveries = this.deliveryLatency.counts.slice()
     const nowMs = this.#storeClock.wallMs()
@@ -240,11 +253,13 @@ export class BrokerStats {
     }
     let item = items.get(key)
     if (item === undefined) {
-      const max = PER_QUEUE_STATS.includes(name) ? QUEUE_ITEMS_END : ITEMS_MAX
+      // Per-queue items leave capacity for topics and groups.
+      const max = this.#itemsMax / (PER_QUEUE_STATS.includes(name) ? 4 : 1)
       if (this.#count >= max) return this.#overflow
       item = new StatItem()
       items.set(key, item)
-      this.#count++
+      this.#bytes += ITEM_BYTES + key.length
+      if (++this.#count % FIT_ITEMS === 0) this.#fitToMemory()
     }
     return item
   }
@@ -268,7 +283,7 @@ export class BrokerStats {
     let queues = this.#puts.get(topic)
     if (queues === undefined) {
       queues = []
-      if (this.#count < ITEMS_MAX) this.#puts.set(topic, queues)
+      if (this.#count < this.#itemsMax) this.#puts.set(topic, queues)
     }
     let stats = queues[queueId]
     if (stats === undefined) {
@@ -291,7 +306,7 @@ export class BrokerStats {
   #sizesOf(topic: string): Histogram | null {
     if (this.latencies === null) return null
     const known = this.sizes.get(topic)
-    if (known !== undefined || this.#count >= ITEMS_MAX) return known ?? null
+    if (known !== undefined || this.#count >= this.#itemsMax) return known ?? null
     const sizes = new Histogram(SIZE_BOUNDS)
     this.sizes.set(topic, sizes)
     return sizes
@@ -356,12 +371,12 @@ export class BrokerStats {
     let topics = this.#gets.get(group)
     if (topics === undefined) {
       topics = new Map()
-      if (this.#count < ITEMS_MAX) this.#gets.set(group, topics)
+      if (this.#count < this.#itemsMax) this.#gets.set(group, topics)
     }
     let queues = topics.get(topic)
     if (queues === undefined) {
       queues = []
-      if (this.#count < ITEMS_MAX) topics.set(topic, queues)
+      if (this.#count < this.#itemsMax) topics.set(topic, queues)
     }
     let stats = queues[queueId]
     if (stats === undefined) {
@@ -432,7 +447,18 @@ export class BrokerStats {
   }
 
   #drop(items: Map<string, StatItem>, key: string): void {
-    if (items.delete(key)) this.#count--
+    if (!items.delete(key)) return
+    this.#count--
+    this.#bytes -= ITEM_BYTES + key.length
+  }
+
+  /** Leaves as much free as the items take: other tables matter more. */
+  #fitToMemory(): void {
+    if (this.#memory === null) return
+    const bytes = this.#bytes
+    const fairBytes = (bytes + this.#memory.freeBytes({ bytes, isForConsumers: false })) / 2
+    const bytesMax = Math.min(this.#memory.capacityBytes * MEMORY_FRACTION, fairBytes)
+    this.#itemsMax = Math.min(ITEMS_MAX, this.#count + (bytesMax - bytes) / ITEM_BYTES)
   }
 }
 

@@ -1,7 +1,8 @@
 import type { Clock } from '../../../platform/index.ts'
 import { OWN_LANGUAGE, OWN_VERSION } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import { hostOf } from '../../core/limits/index.ts'
+import { QuotaUsage } from '../../../store/index.ts'
+import { type FairLimit, type FairLimits, hostOf, STATE_FULL } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 
 /** Maximum number of producer groups, and of consumer groups, that one connection may register. */
@@ -83,9 +84,31 @@ export interface Registrant {
   userAgent?: string | undefined
 }
 
+/** Memory of a client's membership in a group, without its id. */
+const MEMBER_BYTES = 600
+
 /** Registrations by client id. */
 export class ClientIndex {
   readonly #clients = new Map<string, Set<ClientInfo>>()
+  readonly #bytes = new QuotaUsage()
+  readonly #limit: FairLimit
+
+  /** `name`: that of their limit. */
+  constructor(limits: FairLimits, name: string) {
+    const memory = { unitBytes: 1, isForConsumers: true } as const
+    this.#limit = limits.add({ name, ownedBy: 'client', usage: () => this.#bytes, memory })
+  }
+
+  /** Throws LimitReachedError if the client is not among the members, and memory is lacking. */
+  admit(
+    members: ReadonlyMap<number, ClientInfo> | undefined,
+    client: Registrant,
+    connection: Connection
+  ): void {
+    if (members?.has(connection.id) === true) return
+    if (!this.#limit.admits(ownerOf(client, connection), MEMBER_BYTES))
+      throw new LimitReachedError(STATE_FULL)
+  }
 
   /** Records a heartbeat of a group's member, or adds the member. Returns whether it is new. */
   join(
@@ -104,6 +127,7 @@ export class ClientIndex {
     if (known !== undefined) this.remove(known)
     const info = { ...client, connection, ...times }
     members.set(connection.id, info)
+    this.#bytes.add(ownerOf(info, connection), MEMBER_BYTES + clientId.length)
     this.#clients.set(clientId, (this.#clients.get(clientId) ?? new Set()).add(info))
     return true
   }
@@ -118,7 +142,8 @@ export class ClientIndex {
 
   remove(info: ClientInfo): void {
     const registrations = this.#clients.get(info.clientId)
-    registrations?.delete(info)
+    if (registrations?.delete(info))
+      this.#bytes.remove(ownerOf(info, info.connection), MEMBER_BYTES + info.clientId.length)
     if (registrations?.size === 0) this.#clients.delete(info.clientId)
   }
 

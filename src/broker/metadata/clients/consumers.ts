@@ -22,6 +22,9 @@ import { isSameFilter, type Subscription } from './subscription.ts'
 const charactersMax = 67_108_864
 /** A compiled filter takes as much memory as a text of this many times its length. */
 const filterWeight = 32
+/** The objects of a subscription, and of a tag, take as much memory as so many characters. */
+const SUBSCRIPTION_CHARACTERS = 250
+const TAG_CHARACTERS = 30
 
 /**
  * A consumer group according to its members' heartbeats. If they differ, the last one wins, as in
@@ -89,7 +92,7 @@ export interface ConsumerLimits {
  */
 export class ConsumerTable {
   readonly #groups = new Map<string, ConsumerGroup>()
-  readonly #clients = new ClientIndex()
+  readonly #clients: ClientIndex
   /** Groups by the owner of their first member. */
   readonly #usage = new QuotaUsage()
   readonly #groupLimit: FairLimit
@@ -102,16 +105,19 @@ export class ConsumerTable {
 
   constructor(clock: Clock, limits: ConsumerLimits, listener: GroupListener) {
     this.#clock = clock
+    this.#clients = new ClientIndex(limits.fair, 'memory of consumers')
     this.#limits = limits
     this.#listener = listener
     this.#groupLimit = limits.fair.add({
       name: 'maxGroups (consumers)',
+      memory: { unitBytes: 1_000, isForConsumers: true },
       ownedBy: 'client',
       usage: () => this.#usage,
       max: limits.groupsMax
     })
     this.#characterLimit = limits.fair.add({
       name: 'subscriptions (expressions)',
+      memory: { unitBytes: 2, isForConsumers: true },
       ownedBy: 'client',
       usage: () => this.#characters,
       max: () => charactersMax,
@@ -176,10 +182,13 @@ export class ConsumerTable {
       connection,
       group?.owner ?? ownerOf(client, connection)
     )
+    this.#clients.admit(group?.members, client, connection)
     if (group === undefined) {
       const owner = ownerOf(client, connection)
       if (!this.#groupLimit.admits(owner))
-        throw new LimitReachedError(`raise maxGroups (${this.#groupLimit.max}) for more groups`)
+        throw new LimitReachedError(
+          this.#groupLimit.reason(`raise maxGroups (${this.#groupLimit.max}) for more groups`)
+        )
       group = {
         name: registration.group,
         owner,
@@ -224,7 +233,9 @@ export class ConsumerTable {
     const more = charactersOf(subscriptions) - (group?.characters ?? 0)
     if (more > 0 && !this.#characterLimit.admitsAll(owner, more))
       throw new LimitReachedError(
-        `the subscriptions of all groups may have ${charactersMax} characters, and this client has used up its share`
+        this.#characterLimit.reason(
+          `the subscriptions of all groups may have ${charactersMax} characters, and this client has used up its share`
+        )
       )
   }
 
@@ -314,8 +325,11 @@ export class ConsumerTable {
 function charactersOf(subscriptions: Iterable<Subscription>): number {
   let characters = 0
   for (const { topic, expression, tags, filter } of subscriptions) {
-    characters += topic.length + expression.length * (filter === null ? 1 : filterWeight)
-    for (const tag of tags) characters += tag.length
+    characters +=
+      SUBSCRIPTION_CHARACTERS +
+      topic.length +
+      expression.length * (filter === null ? 1 : filterWeight)
+    for (const tag of tags) characters += TAG_CHARACTERS + tag.length
   }
   return characters
 }

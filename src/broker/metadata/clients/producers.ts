@@ -17,7 +17,7 @@ import {
  */
 export class ProducerTable {
   readonly #groups = new Map<string, Map<number, ClientInfo>>()
-  readonly #clients = new ClientIndex()
+  readonly #clients: ClientIndex
   readonly #clock: Clock
   /** Owners of the groups' first members, and how many groups each has. */
   readonly #owners = new Map<string, string>()
@@ -31,8 +31,10 @@ export class ProducerTable {
     limits: { fair: FairLimits; groupsMax: () => number; membersMax: () => number }
   ) {
     this.#clock = clock
+    this.#clients = new ClientIndex(limits.fair, 'memory of producers')
     this.#groupLimit = limits.fair.add({
       name: 'maxGroups (producers)',
+      memory: { unitBytes: 500, isForConsumers: true },
       ownedBy: 'client',
       usage: () => this.#usage,
       max: limits.groupsMax
@@ -51,10 +53,13 @@ export class ProducerTable {
         ? undefined
         : new Map([...members].filter(([, { user }]) => user === client.user))
     checkCapacity(group, producerGroups, counted, { connection, membersMax })
+    this.#clients.admit(members, client, connection)
     if (members === undefined) {
       const owner = ownerOf(client, connection)
       if (!this.#groupLimit.admits(owner))
-        throw new LimitReachedError(`raise maxGroups (${this.#groupLimit.max}) for more groups`)
+        throw new LimitReachedError(
+          this.#groupLimit.reason(`raise maxGroups (${this.#groupLimit.max}) for more groups`)
+        )
       members = new Map()
       this.#groups.set(group, members)
       this.#owners.set(group, this.#usage.add(owner))

@@ -33,6 +33,11 @@ export function hasUnrecordedSubscriptions(store: Store, group: string): boolean
   return isPreSubscribed(store, group, ANY_TOPIC)
 }
 
+/** Makes a group start at the oldest message wherever it has no offset. Rejects like `execute`. */
+export async function preSubscribeToAll(term: LeaderTerm, group: string): Promise<void> {
+  await term.execute(PRE_SUBSCRIPTIONS.put(`${ANY_TOPIC}@${group}`, true))
+}
+
 /** Records pre-subscriptions, within each account's share of their limit. */
 export class PreSubscriber {
   readonly #store: Store
@@ -44,6 +49,7 @@ export class PreSubscriber {
     this.#store = store
     this.#limit = limits.add({
       name: 'subscriptions to missing topics',
+      memory: { unitBytes: 200, isInValues: true },
       ownedBy: 'group',
       usage: () => store.tables.valueCounts(NAMESPACE, key => key.slice(key.lastIndexOf('@') + 1)),
       max: () => PRE_SUBSCRIPTIONS_MAX,

@@ -7,10 +7,13 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { GroupSettings, Store } from '../../../store/index.ts'
+import { bytesOfGroup } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { type FairLimit, STATE_FULL } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import { PreSubscriber, removePreSubscriptions } from './awaitedTopics.ts'
+import { GroupMemory } from './groupMemory.ts'
 import { isDefault, newGroup, UnusedGroups } from './unusedGroups.ts'
 
 type Needs = Pick<CoreContext, 'platform' | 'store' | 'term' | 'config' | 'logger' | 'limits'>
@@ -23,6 +26,8 @@ const CREATING_MAX = 10_000
 /** The consumer groups of this broker: read from the replicated table, created through the log. */
 export class GroupService {
   readonly preSubscriber: PreSubscriber
+  readonly memory: GroupMemory
+  readonly #limit: FairLimit
   readonly #broker: Needs
   readonly #store: Store
   readonly #unused: UnusedGroups
@@ -51,6 +56,13 @@ export class GroupService {
     }
   ) {
     this.preSubscriber = new PreSubscriber(broker.store, broker.limits)
+    this.memory = new GroupMemory(broker)
+    this.#limit = broker.limits.add({
+      name: 'memory of groups',
+      ownedBy: 'group',
+      usage: () => broker.store.tables.groupBytes,
+      memory: { unitBytes: 1 }
+    })
     this.#broker = broker
     this.#store = broker.store
     this.#audited = o.audited
@@ -73,7 +85,7 @@ export class GroupService {
     let settings = this.#defaults.get(group)
     if (settings === undefined) {
       settings = newGroup(group)
-      this.#defaults.capacity = this.#broker.config.values.maxGroups
+      this.#defaults.capacity = Math.min(CREATING_MAX, this.#broker.config.values.maxGroups)
       this.#defaults.set(group, settings)
     }
     if (this.#broker.term.isActive && !this.#creating.has(group))
@@ -126,10 +138,10 @@ export class GroupService {
    * if necessary. Rejects with LimitReachedError if all are in use, otherwise like `put`.
    */
   async withCapacity<T>(group: string, put: () => Promise<T>): Promise<T> {
-    while (
-      this.#store.tables.groups.size + this.#reserved >=
-      this.#broker.config.values.maxGroups
-    ) {
+    const { maxGroups } = this.#broker.config.values
+    const bytes = bytesOfGroup(newGroup(group))
+    const isAtMax = (): boolean => this.#store.tables.groups.size + this.#reserved >= maxGroups
+    while (isAtMax() || !this.#limit.admits(group, bytes)) {
       // The few built-in groups are exempt from the limit.
       if (BUILT_IN_GROUPS.includes(group)) break
       if (
@@ -137,14 +149,16 @@ export class GroupService {
         this.#broker.platform.clock.monotonicMs() < this.#nextCleanupMs
       )
         throw new LimitReachedError(
-          `subscription group [${group}] was not created: maxGroups is ${this.#broker.config.values.maxGroups}, and all groups are in use or have offsets that may be needed`
+          isAtMax()
+            ? `subscription group [${group}] was not created: maxGroups is ${maxGroups}, and all groups are in use or have offsets that may be needed`
+            : `subscription group [${group}] was not created: ${STATE_FULL}`
         )
       this.#clearing ??= this.#clear()
       await this.#clearing
     }
     this.#reserved += 1
     try {
-      return await put()
+      return await this.#limit.reserving(bytes, put)
     } finally {
       this.#reserved -= 1
     }

@@ -1,15 +1,17 @@
 import type { PopQueueRef, Store } from '../../../store/index.ts'
 import { hasUnrecordedSubscriptions, isPreSubscribed } from './awaitedTopics.ts'
+import { hadExpiredOffsets } from './expiredOffsets.ts'
 
 /**
  * Returns whether a group without an offset starts at the oldest message, regardless of what its
  * consumers request: it may have subscribed before the topic was created, or read a deleted topic
- * of the same name.
+ * of the same name, or its offsets have expired.
  */
 export function precedesTopic(store: Store, group: string, topic: string): boolean {
   return (
     isPreSubscribed(store, group, topic) ||
     hasUnrecordedSubscriptions(store, group) ||
+    hadExpiredOffsets(store.tables, `${topic}@${group}`) ||
     store.tables.topicEpochs.hadReader(topic, group)
   )
 }

@@ -180,7 +180,9 @@ async function lock(
   const { consumerGroup: group, clientId } = body
   const queues = queuesOf(body, broker)
   if (broker.actingLocks !== null) return broker.actingLocks.lock(group, clientId, queues)
-  const command = term.execute({ type: 'lockQueues', group, clientId, queues })
+  const command = broker.groups.memory.withLocks(group, clientId, queues, admitted =>
+    term.execute({ type: 'lockQueues', group, clientId, queues: admitted })
+  )
   return (await PendingUnlocks.of(term).clearAfter(command)).granted
 }
 

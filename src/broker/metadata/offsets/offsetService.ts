@@ -1,6 +1,7 @@
 import type { ConsumerOffset, Store } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { ConsumerTable } from '../clients/consumers.ts'
+import type { GroupService } from '../groups/index.ts'
 import { unfinishedOffset } from '../groups/leasedGroups.ts'
 import { LimitReachedError } from '../topics/index.ts'
 import type { CommitOrder } from './commitOrder.ts'
@@ -13,6 +14,7 @@ import { SPARK_PREFIX, SparkQueries } from './sparkQueries.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'term' | 'config' | 'platform' | 'logger'> & {
   readonly consumers: ConsumerTable
+  readonly groups: GroupService
 }
 
 /** Offsets that a slave buffers outside the log while its master is down. */
@@ -67,7 +69,10 @@ export class OffsetService {
     const { term } = this.#broker
     if (!term.isActive || this.#store.tables.consumerOffset(group, topic, queueId) >= offset)
       return false
-    return term.commitOffset(this.#resolved({ group, topic, queueId, offset }))
+    const commit = { group, topic, queueId, offset }
+    return (
+      this.#broker.groups.memory.admitsOffset(commit) && term.commitOffset(this.#resolved(commit))
+    )
   }
 
   /**

@@ -38,6 +38,8 @@ export const queryConsumerOffset: Handlers<MetadataContext> = {
         offset < 0 &&
         !reportsNotFound &&
         (store.tables.compacted.has(topic) ||
+          // Its commits may have been rejected.
+          !broker.groups.memory.admitsOffset({ group, topic, queueId }) ||
           (prefersFirst && store.queues.isUntrimmed(topic, queueId)) ||
           (await isHeadInMemory(store, { topic, queueId })))
       const from = broker.consumers.find(group)?.consumeFromWhere

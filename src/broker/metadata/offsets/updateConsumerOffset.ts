@@ -1,5 +1,6 @@
 import { isOneway, ResponseCode, response } from '../../../protocol/index.ts'
 import type { Handlers } from '../../core/handler.ts'
+import { STATE_FULL } from '../../core/limits/index.ts'
 import type { MetadataContext } from '../context.ts'
 import { leasedGroups, withRecordedMove } from '../groups/index.ts'
 import { queueCount } from '../topics/index.ts'
@@ -25,6 +26,8 @@ export const updateConsumerOffset: Handlers<MetadataContext> = {
     if (broker.resets.find(group, topic, queueId) !== null)
       return response(ResponseCode.SUCCESS, 'Offset has been previously reset')
     const progress = { group, topic, queueId, offset }
+    if (!broker.groups.memory.admitsOffset(progress))
+      return response(ResponseCode.SYSTEM_ERROR, STATE_FULL)
     const { order, moved, dense } = broker.offsets
     moved.check(progress, caller.address)
     const key = `${topic}@${group}@${queueId}`

@@ -11,9 +11,14 @@ import {
   topicProblem,
   topicTypeOf
 } from '../../../protocol/index.ts'
-import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
+import {
+  bytesOfTopic,
+  type Store,
+  TOPIC_NAME_BYTES_MAX,
+  type TopicSettings
+} from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import { type FairLimit, hostOf } from '../../core/limits/index.ts'
+import { type FairLimit, hostOf, OWNER_FACTOR, STATE_FULL } from '../../core/limits/index.ts'
 import type { AccountStorage } from '../../core/quotas/index.ts'
 import { isStatic, ownerOfWaiting, ownersOf } from '../staticTopics/mapping.ts'
 import { TopicCreators } from './topicCreators.ts'
@@ -86,6 +91,7 @@ export class TopicService {
   readonly #creating = new Map<string, Promise<TopicSettings>>()
   readonly #creators: TopicCreators
   readonly #limit: FairLimit
+  readonly #memory: FairLimit
 
   constructor(
     broker: Needs,
@@ -104,6 +110,12 @@ export class TopicService {
     this.#owners = o.owners
     this.#audited = o.audited
     this.#creators = new TopicCreators(broker.store)
+    this.#memory = broker.limits.add({
+      name: 'memory of topics',
+      ownedBy: 'topic',
+      usage: () => broker.store.tables.topicBytes,
+      memory: { unitBytes: 1 }
+    })
     this.#limit = broker.limits.add({
       name: 'maxTopics',
       ownedBy: 'client',
@@ -202,7 +214,7 @@ export class TopicService {
         )
       )
     const owner = client === null ? null : (this.#owners()?.ownerOfTopic(name) ?? hostOf(client))
-    const problem = this.#problem(name, owner)
+    const problem = this.#problem(name, owner) ?? this.#memoryProblem(settings, owner)
     if (problem !== null)
       return Promise.reject(new LimitReachedError(`topic[${name}] was not created: ${problem}`))
     if (owner !== null) this.#creators.add(name, owner)
@@ -227,6 +239,30 @@ export class TopicService {
     return `${groupTopics} retry and dead-letter topics exist; delete unused groups, or raise maxGroups`
   }
 
+  /** The broker's own topics are exempt: retries and dead letters need them. */
+  #memoryProblem(settings: TopicSettings, owner: string | null): string | null {
+    if (owner === null) return null
+    // The limit knows the topics of accounts, but not those of hosts.
+    const others = this.#memory.hasAccounts ? 0 : this.#creators.of(owner) / OWNER_FACTOR
+    return this.#memory.admits(settings.topicName, bytesOfTopic(settings) * (1 + others))
+      ? null
+      : STATE_FULL
+  }
+
+  /**
+   * Runs `put`, which stores these settings. Rejects with LimitReachedError if they add a topic or
+   * queues for which memory is lacking, otherwise like `put`.
+   */
+  async withMemory<T>(settings: TopicSettings, put: () => Promise<T>): Promise<T> {
+    const name = settings.topicName
+    const present = this.find(name)
+    if (present !== undefined && queueCount(settings) <= queueCount(present)) return await put()
+    const more = Math.max(0, bytesOfTopic(settings) - this.#memory.usage.of(name))
+    if (!this.#memory.admits(name, more))
+      throw new LimitReachedError(`topic[${name}] was not stored: ${STATE_FULL}`)
+    return await this.#memory.reserving(more, put)
+  }
+
   /** Whether there are `maxTopics` topics, including the broker's few own ones. */
   get isFull(): boolean {
     return this.#creators.total >= this.#broker.config.values.maxTopics
@@ -236,8 +272,10 @@ export class TopicService {
     const name = settings.topicName
     try {
       const { term } = this.#broker
-      await this.#audited(name, () =>
-        term.execute({ type: 'putTopic', topic: settings, ifAbsent: true })
+      await this.#memory.reserving(bytesOfTopic(settings), () =>
+        this.#audited(name, () =>
+          term.execute({ type: 'putTopic', topic: settings, ifAbsent: true })
+        )
       )
       const created = this.find(name)
       // The topic was deleted again in the same tick: the caller gets the requested settings, and

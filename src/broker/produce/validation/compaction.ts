@@ -72,6 +72,7 @@ export class CompactionValidator {
     })
     this.#waiting = broker.limits.add({
       name: 'waitingValues',
+      memory: { unitBytes: 180, isInValues: true },
       ownedBy: 'topic',
       usage: () => broker.store.tables.waitingValues.counts,
       max: () => WAITING_VALUES_MAX

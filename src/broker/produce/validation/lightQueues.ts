@@ -8,6 +8,7 @@ import {
   ResponseCode
 } from '../../../protocol/index.ts'
 import type { Store, TopicSettings } from '../../../store/index.ts'
+import { LIGHT_BYTES } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { FairLimit, FairLimits } from '../../core/limits/index.ts'
 import { isLiteParent } from '../../metadata/topics/index.ts'
@@ -15,11 +16,6 @@ import type { PropertyScan } from './propertyScan.ts'
 import type { SendRejection } from './rejection.ts'
 
 const DISPATCH_NAME = Buffer.from(`${MessageProperty.INNER_MULTI_DISPATCH}\u0001`)
-/**
- * Maximum number of light message queues without enableLmqQuota. Each takes about 280 bytes of
- * memory.
- */
-const LIGHT_QUEUES_MAX = 2_000_000
 /** Maximum number of light message queues that one message names. */
 const QUEUES_OF_MESSAGE_MAX = 128
 /** Maximum name length of a light message queue, in bytes. */
@@ -46,6 +42,7 @@ export class LmqNamer {
   constructor(store: Store, config: LiveConfig, limits: FairLimits) {
     this.#limit = limits.add({
       name: 'light message queues',
+      memory: { unitBytes: LIGHT_BYTES.queue, bytes: () => store.tables.light.queueBytes },
       ownedBy: 'topic',
       usage: () => store.tables.light.queueUsage,
       max: () => this.#countMax,
@@ -90,14 +87,14 @@ export class LmqNamer {
     const at = scan.length + DISPATCH_NAME.length
     const isWritten = scan.append(this.#parentPair) && scan.appendCopy(lite)
     if (!isWritten || scan.freeBytes < OFFSETS_BYTES + OFFSET_BYTES) return TOO_LONG
-    if (scan.length - 1 - at > NAME_BYTES_MAX || 2 * light.count >= this.#countMax)
+    if (scan.length - 1 - at > NAME_BYTES_MAX || !this.#limit.isAmple)
       return this.#rejection([bytes.toString('utf8', at, scan.length - 1)]) ?? at
     return at
   }
 
   get #countMax(): number {
     const { enableLmqQuota, maxLmqConsumeQueueNum } = this.#config.values
-    return enableLmqQuota ? maxLmqConsumeQueueNum : LIGHT_QUEUES_MAX
+    return enableLmqQuota ? maxLmqConsumeQueueNum : Number.POSITIVE_INFINITY
   }
 
   #rejection(names: readonly string[]): SendRejection | null {
@@ -110,13 +107,12 @@ export class LmqNamer {
     for (const name of names)
       if (Buffer.byteLength(name) > NAME_BYTES_MAX || name.includes('\0'))
         return illegal(`a light queue's name has up to ${NAME_BYTES_MAX} bytes without 0: ${name}`)
-    // No owner is at its limit while half of it is free.
-    if (2 * light.count < this.#countMax) return null
+    if (this.#limit.isAmple) return null
     const missing = names.find(name => light.find(name) === undefined)
     if (missing === undefined || this.#limit.admits(liteTopicOf(missing)?.parent ?? '')) return null
     return {
       code: ResponseCode.LMQ_QUOTA_EXCEEDED,
-      remark: '[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]lmq consume queue num exceeded.'
+      remark: `[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]${this.#limit.reason('lmq consume queue num exceeded.')}`
     }
   }
 }

@@ -126,6 +126,7 @@ export class SendValidator {
     this.#isQuotaByTopic = broker.gate.isOn
     this.#openTransactions = broker.limits.add({
       name: 'maxTransactionsInDoubt',
+      memory: { unitBytes: 300 },
       ownedBy: this.#isQuotaByTopic ? 'topic' : 'group',
       usage: () =>
         broker.store.tables[this.#isQuotaByTopic ? 'transactionsOfTopics' : 'transactionUsage'],
@@ -435,7 +436,8 @@ export class SendValidator {
         remark: 'timer message illegal: a transactional message can not have a delivery time'
       }
     const owner = this.#isQuotaByTopic ? topicName : groupOfHalf(this.properties)
-    return this.#openTransactions.admits(owner) ? null : BUSY
+    const limit = this.#openTransactions
+    return limit.admits(owner) ? null : { code: BUSY.code, remark: limit.reason(BUSY.remark) }
   }
 
   /** Turns it into a half message, whatever its delay. */

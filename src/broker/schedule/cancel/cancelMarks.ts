@@ -101,6 +101,7 @@ export class CancelMarks {
     this.#broker = broker
     this.#limit = broker.limits.add({
       name: 'withdrawnMessages',
+      memory: { unitBytes: 10, isInValues: true },
       ownedBy: 'topic',
       usage: () => broker.store.tables.valueUsage(CANCELLED),
       max: () => MARKS_LENGTH_MAX

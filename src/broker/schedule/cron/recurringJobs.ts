@@ -89,6 +89,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     this.#validator = validator
     this.#limit = broker.limits.add({
       name: 'maxRepeatingJobs',
+      memory: { unitBytes: WEIGHT_BYTES },
       ownedBy: broker.gate.isOn ? 'account' : 'topic',
       usage: () => broker.term.find(Ticker)?.usage ?? NO_USAGE,
       max: () => broker.config.values.maxRepeatingJobs
@@ -195,7 +196,11 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const nextMs = await this.#broker.term.get(Ticker).put({ ...job, epoch }, sender, admits)
     return (
       nextMs ??
-      illegal(`${job.owner} has too many recurring jobs: remove some, or raise maxRepeatingJobs`)
+      illegal(
+        this.#limit.reason(
+          `${job.owner} has too many recurring jobs: remove some, or raise maxRepeatingJobs`
+        )
+      )
     )
   }
 

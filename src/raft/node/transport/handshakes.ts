@@ -26,6 +26,7 @@ export class Handshakes {
   readonly #addressChanged: (peerId: string) => void
   readonly #brokerAddresses = new Map<string, string>()
   readonly #capabilities = new Map<string, number>()
+  readonly #stateLimits = new Map<string, number>()
   readonly #disks = new Map<string, number>()
   /** Monotonic time of the last Hello of nodes with another log, by their address for clients. */
   readonly #foreignNodes = new Map<string, number>()
@@ -71,6 +72,11 @@ export class Handshakes {
     return this.#disks.get(id) ?? 0
   }
 
+  /** Returns a member's memory for tables in bytes; 0 if it has not reported any. */
+  stateBytesOf(id: string): number {
+    return this.#stateLimits.get(id) ?? 0
+  }
+
   /** See `RaftStatus.strangers`. */
   get foreignNodes(): string[] {
     for (const [address, seenMs] of this.#foreignNodes)
@@ -90,6 +96,7 @@ export class Handshakes {
       capabilities: OWN_CAPABILITIES,
       segmentBytes,
       diskBytes: this.diskBytes,
+      stateBytes: platform.memory.shares.state.limitBytes,
       processId: this.#processId,
       aliveMs: Math.floor(platform.clock.monotonicMs() - this.#startedMs),
       settings: this.#settings,
@@ -164,6 +171,7 @@ export class Handshakes {
   #remember(hello: Hello): void {
     this.#compareSettings(hello)
     this.#capabilities.set(hello.nodeId, hello.capabilities)
+    this.#stateLimits.set(hello.nodeId, hello.stateBytes)
     this.#disks.set(hello.nodeId, hello.diskBytes)
     if (this.#brokerAddresses.get(hello.nodeId) === hello.brokerAddress) return
     this.#brokerAddresses.set(hello.nodeId, hello.brokerAddress)

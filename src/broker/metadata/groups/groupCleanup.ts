@@ -1,0 +1,43 @@
+import { reasonOf } from '../../../platform/index.ts'
+import type { Feature } from '../../core/feature.ts'
+import { Yielder } from '../../core/largeResponses.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { MetadataContext } from '../context.ts'
+import { markExpiredOffsets } from './expiredOffsets.ts'
+
+type Needs = Pick<MetadataContext, 'store' | 'platform' | 'logger' | 'consumers' | 'groups'>
+
+const PERIOD_MS = 300_000
+
+/** Removes the state that departed groups leave behind. */
+export function groupCleanup(broker: Needs): Feature {
+  const failed = (error: unknown): void =>
+    broker.logger.debug('Failed to clean up after groups', { reason: reasonOf(error) })
+  return { lead: term => void term.periodic(PERIOD_MS, () => cleanUp(term, broker).catch(failed)) }
+}
+
+/** Removes expired locks, and expired offsets of removed groups. Rejects like `term.execute`. */
+export async function cleanUp(term: LeaderTerm, broker: Needs): Promise<void> {
+  const { tables, raft, queues, featureLevel } = broker.store
+  const yielder = new Yielder(broker.platform.clock)
+  for (const group of [...tables.lockBytes.owners()])
+    if (!tables.hasLocks(group, raft.timeMs()))
+      await term.execute({ type: 'lockQueues', group, clientId: '', queues: [] })
+  // 0.4.0 ignores the marks, and would start such a group at the newest message.
+  if (!featureLevel.has('expiredOffsets')) return
+  for (const [pair, offsets] of tables.offsets) {
+    await yielder.step(1)
+    const topic = pair.slice(0, pair.indexOf('@'))
+    const group = pair.slice(topic.length + 1)
+    const isExpired = (): boolean =>
+      !tables.groups.has(group) &&
+      broker.consumers.find(group) === undefined &&
+      tables.topics.get(topic)?.mapping === undefined &&
+      [...offsets].every(([queueId, offset]) => offset <= queues.minOffset(topic, queueId))
+    if (!isExpired()) continue
+    // A mark that timed out must not be overwritten.
+    await term.barrier()
+    await term.execute(markExpiredOffsets(tables, pair))
+    if (isExpired()) await term.execute({ type: 'deleteOffsets', group, topic })
+  }
+}

@@ -1,0 +1,112 @@
+// tier: thorough (fills each table of a small budget)
+import t from 'tap'
+import type { Broker } from '../../../src/broker/index.ts'
+import { cleanUp } from '../../../src/broker/metadata/groups/groupCleanup.ts'
+import { precedesTopic } from '../../../src/broker/metadata/groups/index.ts'
+import { RequestCode } from '../../../src/protocol/index.ts'
+import { TABLE_NAMES, TABLE_SETTINGS, Tables } from '../../programs/production/tables.ts'
+import {
+  halt,
+  leaderOf,
+  memberSettings,
+  movedPlatform,
+  newDirectory,
+  platform,
+  serving,
+  startBroker,
+  TestClient,
+  until
+} from '../helpers.ts'
+
+const tiny = { ...platform, host: { ...platform.host, memoryBytes: () => 20 * 2 ** 20 } }
+
+function fullness({ platform }: Broker): number {
+  const { usedBytes, limitBytes } = platform.memory.shares.state
+  return usedBytes / limitBytes
+}
+
+for (const name of TABLE_NAMES)
+  t.test(`${name} are rejected before the memory is full, and survive a restart`, async t => {
+    const settings = { ...TABLE_SETTINGS, storePathRootDir: newDirectory() }
+    const first = await startBroker(t, settings, { platform: tiny })
+    await serving(first)
+    // Fewer requests fill the rest.
+    first.platform.memory.shares.state.track(() => 2.6 * 2 ** 20)
+    const tables = new Tables(t, first.address)
+    const counts = await tables.fill([name])
+    t.ok(fullness(first) > 0.75 && fullness(first) < 1.1, `${fullness(first)}, ${counts[name]}`)
+    await tables.consume(first.address)
+    await halt(first)
+    const second = await startBroker(t, settings, { platform: tiny })
+    await serving(second)
+    await tables.consume(second.address)
+    await tables.verify()
+  })
+
+t.test('all tables together fit into the smallest member, and survive a failover', async t => {
+  const settings = await memberSettings(3, TABLE_SETTINGS)
+  const start = (at: number, on = tiny) => startBroker(t, settings[at], { platform: on })
+  const brokers = await Promise.all([0, 1, 2].map(at => start(at, platform)))
+  const smallest = (brokers.indexOf(await leaderOf(brokers)) + 1) % 3
+  await halt(brokers[smallest]!)
+  brokers[smallest] = await start(smallest)
+  const leader = await leaderOf(brokers)
+  await until(
+    () => leader.limits.all.find(({ name }) => name === 'memory of topics')!.max < 2 ** 22
+  )
+  const tables = new Tables(t, leader.address)
+  await tables.fill(TABLE_NAMES, 16)
+  t.ok(fullness(brokers[smallest]!) < 1.1, `${fullness(brokers[smallest]!)}`)
+  await halt(leader)
+  const others = brokers.filter(broker => broker !== leader)
+  await tables.consume((await leaderOf(others)).address)
+  await Promise.all(others.map(broker => halt(broker)))
+  await tables.consume((await leaderOf(await Promise.all([0, 1, 2].map(at => start(at))))).address)
+  await tables.verify()
+})
+
+t.test('a group whose commit was rejected skips no message', async t => {
+  const broker = await startBroker(t, {}, { platform: tiny })
+  await serving(broker)
+  const tables = new Tables(t, broker.address)
+  await tables.createTopic('T', 512)
+  await tables.createGroup('G')
+  broker.platform.memory.shares.state.track(() => 2 ** 30)
+  const commit = (queueId: number, commitOffset = 0) =>
+    tables.client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
+      consumerGroup: 'G',
+      topic: 'T',
+      queueId,
+      commitOffset
+    })
+  await Promise.all(Array.from({ length: 500 }, (_, queueId) => commit(queueId)))
+  t.match(await commit(511), { code: 1, remark: /memory for tables is full/ })
+  t.equal((await commit(0, 1)).code, 0, 'an existing offset still moves')
+  await until(() => precedesTopic(broker.store, 'G', 'T'))
+})
+
+t.test('removed groups leave no expired offsets or locks, and resume where they were', async t => {
+  const moved = movedPlatform()
+  const broker = await startBroker(t, {}, { platform: moved })
+  await serving(broker)
+  const { store, term } = broker
+  await new TestClient(t, broker.address).send('T', 'x')
+  await term.upgradeFeatureLevel()
+  await broker.groups.ensure('Living')
+  const queue = { topic: 'T', queueId: 0 }
+  const offsets = Object.entries({ Expired: 0, Living: 0, Recent: 1 }).map(([group, offset]) => ({
+    ...queue,
+    group,
+    offset
+  }))
+  await term.execute({ type: 'setOffsets', offsets })
+  await term.execute({ type: 'lockQueues', group: 'Living', clientId: 'c', queues: [queue] })
+  moved.advance(61_000)
+  await cleanUp(term, broker)
+  t.strictSame(store.tables.groupsOf('T'), ['Living', 'Recent'])
+  t.strictSame([store.tables.offsetBytes.of('Expired'), store.tables.lockBytes.total], [0, 0])
+  t.strictSame(
+    ['Expired', 'New'].map(group => precedesTopic(store, group, 'T')),
+    [true, false]
+  )
+})

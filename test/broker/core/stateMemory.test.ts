@@ -1,0 +1,56 @@
+// tier: fast
+import t from 'tap'
+import { FairLimits, StateMemory } from '../../../src/broker/core/limits/index.ts'
+import { BrokerStats } from '../../../src/broker/core/stats/index.ts'
+import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
+import { MemoryBudget, silentLogger } from '../../../src/platform/index.ts'
+import { bytesOfTopic, QuotaUsage } from '../../../src/store/index.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
+
+/** Returns a broker's limits with access control, beside a member of 0.4.0. */
+function limitsOf(mib: number) {
+  const clock = new FakeClock()
+  const budget = new MemoryBudget('broker', mib * 2 ** 20)
+  const memory = new StateMemory({ clock, memory: budget }, () => [{ stateBytes: 0 }])
+  const limits = new FairLimits(
+    clock,
+    silentLogger,
+    { isOn: () => true, owners: () => null },
+    memory
+  )
+  /** Adds a table. Returns the function that fills it for an owner, and counts the items. */
+  const table = (cost: { unitBytes: number; isForConsumers?: true }) => {
+    const usage = new QuotaUsage()
+    const limit = limits.add({ name: '', ownedBy: 'client', usage: () => usage, memory: cost })
+    return (owner: string): number => {
+      while (limit.admits(owner)) usage.add(owner)
+      return usage.of(owner)
+    }
+  }
+  return { clock, memory, share: budget.shares.state, table }
+}
+
+t.test('no table and no account blocks the consumers of another', async t => {
+  const { share, table } = limitsOf(64)
+  const topics = table({ unitBytes: 1_000 })
+  const pops = table({ unitBytes: 500, isForConsumers: true })
+  for (const fill of [topics, pops]) for (let n = 0; n < 20; n++) fill(`greedy${n}`)
+  t.ok(pops('modest') >= 10)
+  t.ok(table({ unitBytes: 300 })('modest') >= 100)
+  t.ok(share.usedBytes <= share.limitBytes)
+  share.track(() => share.limitBytes)
+  t.strictSame([pops('late'), topics('late')], [1, 0], 'also on a store that is too large')
+})
+
+t.test('one account can have 10 000 topics in 1 GiB', async t => {
+  t.ok(
+    limitsOf(1_024).table({ unitBytes: bytesOfTopic(newTopic('x'.repeat(40), 8)) })('a') > 10_000
+  )
+})
+
+t.test('statistics take a quarter of the share', async t => {
+  const { clock, memory, share } = limitsOf(64)
+  const stats = new BrokerStats(clock, 'C', clock, false, memory)
+  for (let n = 0; n < 3_000; n++) stats.put(`T${n}`, 0, 1, 1)
+  t.equal((share.usedBytes / share.limitBytes).toFixed(2), '0.25')
+})
