@@ -16,6 +16,8 @@ import { countFrom, type Offsets, offsetsAt, topicLog } from './topicLog.ts'
 
 /** A delivery that lasts longer counts as stuck, ms. */
 const SLOW_MS = 30_000
+/** Number of keys after which a scan may yield to the event loop. */
+const STEP_KEYS = 4_096
 const NO_KEYS = new KeyRecords()
 const STUCK_STATES = ['HELD', 'RETRYING', 'SLOW'] as const
 
@@ -157,13 +159,7 @@ export async function keyMetrics(
   const stuck: [Labels, number][] = []
   // The cardinality limit drops the last values.
   for (const { topic, group, keys } of groups.toSorted((a, b) => b.keys.size - a.keys.size)) {
-    await yielder.step(1 + keys.size)
-    const nowMs = store.raft.timeMs()
-    const counts: Partial<Record<KeyInfo['state'], number>> = {}
-    for (const record of keys.withoutTexts()) {
-      const state = stateOf(record, nowMs)
-      counts[state] = (counts[state] ?? 0) + 1
-    }
+    const counts = await countStates(keys, store, yielder)
     const labels = { ...groupLabels(topic, group), is_retry: 'false' }
     open.push([labels, keys.size])
     for (const state of STUCK_STATES) stuck.push([{ ...labels, state }, counts[state] ?? 0])
@@ -179,16 +175,25 @@ export async function stuckKeys(
   yielder: Yielder
 ): Promise<StuckKeys[]> {
   const found: StuckKeys[] = []
-  const states: readonly string[] = STUCK_STATES
   for (const { topic, group, keys } of groups) {
-    await yielder.step(1 + keys.size)
-    const nowMs = store.raft.timeMs()
-    let count = 0
-    for (const record of keys.withoutTexts())
-      if (states.includes(stateOf(record, nowMs))) count += 1
+    const counts = await countStates(keys, store, yielder)
+    const count = STUCK_STATES.reduce((sum, state) => sum + (counts[state] ?? 0), 0)
     if (count > 0) found.push({ topic, group, count })
   }
   return found
+}
+
+async function countStates(keys: KeyedProgress['keys'], store: Store, yielder: Yielder) {
+  const counts: Partial<Record<KeyInfo['state'], number>> = {}
+  const nowMs = store.raft.timeMs()
+  let scanned = 0
+  for (const record of keys.withoutTexts()) {
+    const state = stateOf(record, nowMs)
+    counts[state] = (counts[state] ?? 0) + 1
+    if (++scanned % STEP_KEYS === 0) await yielder.step(STEP_KEYS)
+  }
+  await yielder.step(1 + (scanned % STEP_KEYS))
+  return counts
 }
 
 function stateOf({ out }: KeyState, nowMs: number): KeyInfo['state'] {
