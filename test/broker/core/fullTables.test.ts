@@ -44,7 +44,7 @@ for (const name of TABLE_NAMES)
   })
 
 t.test('all tables together fit into the smallest member, and survive a failover', async t => {
-  const settings = await memberSettings(3, TABLE_SETTINGS)
+  const settings = await memberSettings(3, { ...TABLE_SETTINGS, raftElectionTimeoutMillis: '2000' })
   const start = (at: number, on = tiny) => startBroker(t, settings[at], { platform: on })
   const brokers = await Promise.all([0, 1, 2].map(at => start(at, platform)))
   const smallest = (brokers.indexOf(await leaderOf(brokers)) + 1) % 3

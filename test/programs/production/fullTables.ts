@@ -14,6 +14,8 @@ import { TABLE_NAMES, TABLE_SETTINGS, Tables } from './tables.ts'
 
 const MEMORY_MIB = 512
 const CONCURRENT = 256
+/** The fill saturates the machine, and does not follow a new leader. */
+const STABLE_LEADER = { raftElectionTimeoutMillis: '5000' }
 const ELECTION_MS = 120_000
 
 t.setTimeout(0)
@@ -21,7 +23,7 @@ for (const run of process.argv.length > 2 ? process.argv.slice(2) : [...TABLE_NA
   await t.test(`full tables survive a failover and a restart: ${run}`, { timeout: 0 }, async t => {
     const cgroup = createCgroup()
     const limits = new MemoryLimits(cgroup)
-    const members = await memberSettings(3, { ...small, ...TABLE_SETTINGS })
+    const members = await memberSettings(3, { ...small, ...TABLE_SETTINGS, ...STABLE_LEADER })
     const ports = await freePorts(3)
     const running = new Map<number, ChildProcess>()
     let leader = -1
@@ -42,6 +44,8 @@ for (const run of process.argv.length > 2 ? process.argv.slice(2) : [...TABLE_NA
       for (const stream of [child.stdout!, child.stderr!])
         stream.on('data', (text: Buffer) => {
           if (text.includes('Leader is ready')) leader = at
+          for (const line of String(text).match(/^.*(LMQ3051|ERROR|leadership).*/gm) ?? [])
+            t.comment(line)
         })
       running.set(
         at,
