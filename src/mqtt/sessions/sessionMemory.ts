@@ -16,6 +16,8 @@ const OWNER_FACTOR = 4
 const OFFLINE_BYTES_MAX = 2 * 1024 * 1024
 /** Their backlogs get another sixteenth. */
 const POSITION_BYTES = 100
+/** Sessions that are evicted together. Connecting clients wait until they are stored. */
+const EVICTED_BYTES_MAX = 8 * 1024 * 1024
 
 /** Returns the heap that a subscription takes if it shares only its first level with others. */
 export function bytesOfSubscription({ filter, share }: Subscription): number {
@@ -83,8 +85,7 @@ export class SessionMemory {
   /** Returns the next offline sessions that should leave the memory, among those that `may`. */
   surplus(may: (session: MqttSession) => boolean): MqttSession[] {
     const kept = Math.min(this.#share.limitBytes / 16, OFFLINE_BYTES_MAX)
-    // Connecting clients wait until one batch is stored.
-    let excess = Math.min(this.#offlineBytes - kept, OFFLINE_BYTES_MAX)
+    let excess = Math.min(this.#offlineBytes - kept, EVICTED_BYTES_MAX)
     const sessions: MqttSession[] = []
     for (const [session, bytes] of this.#offline) {
       if (excess <= 0) break
