@@ -5,7 +5,8 @@ import {
   type Logger,
   type ReceiveBuffer,
   reasonOf,
-  type Socket
+  type Socket,
+  type Timer
 } from '../platform/index.ts'
 import { BacklogCache } from './delivery/backlogCache.ts'
 import type { PacketReader, PacketReceiver, Version } from './packets/codec.ts'
@@ -76,6 +77,8 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   readonly #clock: Clock
   readonly #memory: Memory
   #cache: BacklogCache | null = null
+  /** Retains the connection and its session until it is cancelled. */
+  #linger: Timer | null = null
   #handler: PacketHandler | null = null
   #waiting: Packet[] | null = null
   #waitingBytes = 0
@@ -124,6 +127,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
       this.#memory.inputs.set(this, 0)
       this.#memory.outputs.closed(this)
       this.#cache?.close()
+      this.#linger?.cancel()
       handler.closed()
     })
     socket.onDrain(() => {
@@ -301,7 +305,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
     this.socket.resume()
     // Linger, or further data from the client would make the OS discard output that it has not read
     // yet.
-    this.#clock.after(LINGER_MS, () => this.socket.destroy())
+    this.#linger = this.#clock.after(LINGER_MS, () => this.socket.destroy())
   }
 
   #handle(packet: Packet): void {
