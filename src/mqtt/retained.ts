@@ -10,8 +10,9 @@ import { matches } from './delivery/levelTree.ts'
 import { isTopicName, spreadOf } from './names.ts'
 import { type MqttMessage, Name, readMessage } from './packets/message.ts'
 
-/** Size of the retained messages that are read for a subscriber at a time, bytes. */
+/** Size of the retained messages that are read for a subscriber at first, and later, bytes. */
 export const PAGE_BYTES = 16 * 1024
+const LATER_PAGE_BYTES = 128 * 1024
 
 /** Form of a retained message in the log, besides the message in its queue. */
 interface StoredRetained {
@@ -139,7 +140,8 @@ export class Retained {
     after: string | undefined
   ): Promise<Pick<GatewayValues, 'values' | 'last'>> {
     if (!isTopicName(filter)) {
-      const query = { space: this.#space, filter, after, pageBytes: PAGE_BYTES }
+      const pageBytes = after === undefined ? PAGE_BYTES : LATER_PAGE_BYTES
+      const query = { space: this.#space, filter, after, pageBytes }
       return await this.#storages.of(brokerName).readPage(this.rocketTopic, query)
     }
     // Reads of single keys share their requests.
