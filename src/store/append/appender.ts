@@ -5,23 +5,17 @@
  *
  *   append → open batch → closed → taken (index, term known) → applied: waiters notified
  */
-import type { Blocks, Clock, Timer } from '../../platform/index.ts'
+import type { Timer } from '../../platform/index.ts'
 import type { SendId } from '../../protocol/index.ts'
 import { ENTRY_HEADER_BYTES, type Proposal, type ProposalSource } from '../../raft/index.ts'
-import type { StoreCounters } from '../counters.ts'
 import type { DenseQueues } from '../epochs/denseForks.ts'
 import { baseOffsetAfter } from '../epochs/epochs.ts'
 import type { LightQueue } from '../light/lightQueue.ts'
-import type { LightTable } from '../light/lightTable.ts'
-import type { StoreEvents } from '../listeners.ts'
 import type { MessageInput } from '../messageInput.ts'
-import type { ReadableQueues } from '../read/readableQueues.ts'
 import type { CommandResult } from '../state/types.ts'
-import type { StoreClock } from '../storeClock.ts'
 import { belongsToQueue } from '../storedMessageView.ts'
 import { encodeCommand, TRAILER_LENGTH_BYTES } from '../tables/commandCodec.ts'
 import type { Command } from '../tables/commands.ts'
-import type { StoreTables } from '../tables/tables.ts'
 import {
   APPEND_BYTES_MAX,
   APPEND_TIMEOUT_MS,
@@ -32,6 +26,7 @@ import {
   type Copies,
   PENDING_SENDS_MAX
 } from './append.ts'
+import type { AppenderHost } from './appenderHost.ts'
 import {
   BATCH_BYTES_TARGET,
   CommandBatch,
@@ -50,7 +45,6 @@ import { RecentSends, SEND_ID_BYTES_MAX } from './sendIds.ts'
 import { proposeTopicChange, type TopicChangesHost } from './topicChanges.ts'
 import { TopicCursor } from './topicCursor.ts'
 import { TopicCursors } from './topicCursors.ts'
-import type { WriteGate } from './writeGate.ts'
 
 const NO_COMMANDS: readonly Command[] = []
 /** Batch size above which the fixed cost of an entry is negligible. */
@@ -60,30 +54,6 @@ const ENOUGH_BYTES = 64 * 1024
  * rejected.
  */
 const PENDING_COMMANDS_MAX = 10_000
-
-export interface AppenderHost {
-  readonly clock: Clock
-  readonly blocks: Blocks
-  readonly pendingBytesMax: number
-  readonly queues: Pick<ReadableQueues, 'maxOffset' | 'queueIds'>
-  readonly tables: StoreTables
-  readonly light: LightTable
-  readonly counters: StoreCounters
-  readonly storeClock: StoreClock
-  readonly events: Pick<StoreEvents, 'appended'>
-  /** Reports a waiter that threw. */
-  waiterFailed(error: unknown): void
-  /** Proposals are waiting, see `RaftNode.wake`. */
-  wake(enough: boolean): void
-  leaderId(): string | null
-  /** See `Store.guardWrites`. */
-  readonly gate: WriteGate
-  /**
-   * Returns the reason to reject writes other than leadership and limits, or null. For
-   * `freesSpace`, see `WritableStore.appendAtomic`.
-   */
-  validationRejection(freesSpace: boolean): AppendRejection | null
-}
 
 export class Appender implements ProposalSource {
   readonly timeout = new CommitTimeout()

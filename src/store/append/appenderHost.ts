@@ -1,0 +1,34 @@
+import type { Blocks, Clock } from '../../platform/index.ts'
+import type { StoreCounters } from '../counters.ts'
+import type { LightTable } from '../light/lightTable.ts'
+import type { StoreEvents } from '../listeners.ts'
+import type { ReadableQueues } from '../read/readableQueues.ts'
+import type { StoreClock } from '../storeClock.ts'
+import type { StoreTables } from '../tables/tables.ts'
+import type { AppendRejection } from './append.ts'
+import type { WriteGate } from './writeGate.ts'
+
+/** The parts of the store that the `Appender` uses. */
+export interface AppenderHost {
+  readonly clock: Clock
+  readonly blocks: Blocks
+  readonly pendingBytesMax: number
+  readonly queues: Pick<ReadableQueues, 'maxOffset' | 'queueIds'>
+  readonly tables: StoreTables
+  readonly light: LightTable
+  readonly counters: StoreCounters
+  readonly storeClock: StoreClock
+  readonly events: Pick<StoreEvents, 'appended'>
+  /** Reports a waiter that threw. */
+  waiterFailed(error: unknown): void
+  /** Proposals are waiting, see `RaftNode.wake`. */
+  wake(enough: boolean): void
+  leaderId(): string | null
+  /** See `Store.guardWrites`. */
+  readonly gate: WriteGate
+  /**
+   * Returns the reason to reject writes other than leadership and limits, or null. For
+   * `freesSpace`, see `WritableStore.appendAtomic`.
+   */
+  validationRejection(freesSpace: boolean): AppendRejection | null
+}
