@@ -1,5 +1,5 @@
 import { dirname } from 'node:path'
-import type { Disk } from '../platform/index.ts'
+import type { Disk, MemoryShare } from '../platform/index.ts'
 import { GROUP_RECORDS, parseLenientJson } from '../protocol/index.ts'
 
 /**
@@ -13,6 +13,8 @@ export const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG'
  */
 const KV_CHARACTERS_MAX = 16_777_216
 const ENTRY_CHARACTERS = 64
+/** Approximate memory of a character while the table is saved: itself, its JSON, and a buffer. */
+const SAVED_CHARACTER_BYTES = 12
 
 /**
  * The KV configuration (`KVConfigManager`), a name server's only persistent table: namespace → key
@@ -27,6 +29,7 @@ export class KvTable {
   readonly #path: string
   readonly #namespaces = new Map<string, Map<string, string>>()
   #characters = 0
+  #charactersMax = KV_CHARACTERS_MAX
   #writing: Promise<void> | null = null
   #nextWrite: Promise<void> | null = null
 
@@ -52,6 +55,13 @@ export class KvTable {
       )
     }
     return table
+  }
+
+  /** Counts the table in `share`, and limits its growth by that. Loaded entries all stay. */
+  limitTo(share: MemoryShare): void {
+    const characters = Math.floor(share.limitBytes / SAVED_CHARACTER_BYTES)
+    this.#charactersMax = Math.min(KV_CHARACTERS_MAX, characters)
+    share.track(() => 2 * this.#characters)
   }
 
   get(namespace: string, key: string): string | null {
@@ -91,10 +101,10 @@ export class KvTable {
       (entries === undefined ? ENTRY_CHARACTERS + namespace.length : 0) +
       (old === undefined ? ENTRY_CHARACTERS + key.length : -old.length) +
       value.length
-    if (this.#characters + addedCharacters > KV_CHARACTERS_MAX) {
-      throw new RangeError(
-        `the KV table is full (${KV_CHARACTERS_MAX} characters): delete entries first`
-      )
+    // Groups must be recorded even if the file was written with more memory.
+    const max = namespace === GROUP_RECORDS ? KV_CHARACTERS_MAX : this.#charactersMax
+    if (addedCharacters > 0 && this.#characters + addedCharacters > max) {
+      throw new RangeError(`the KV table is full (${max} characters): delete entries first`)
     }
     if (entries === undefined) {
       entries = new Map()

@@ -85,6 +85,7 @@ export class NameServer {
     if (config.keysWithoutEffect.length > 0)
       this.#log.info('Keys without effect', { keys: config.keysWithoutEffect.join(' ') })
     this.#kv = await KvTable.open(disk, config.values.kvConfigPath)
+    this.#kv.limitTo(this.#platform.memory.shares.state)
     const server = new RemotingServer({
       clock,
       network,

@@ -1,7 +1,7 @@
 // tier: fast
 import t from 'tap'
 import { KvTable } from '../../src/namesrv/kvTable.ts'
-import { createRealPlatform, type Disk } from '../../src/platform/index.ts'
+import { createRealPlatform, type Disk, MemoryBudget } from '../../src/platform/index.ts'
 import { GROUP_RECORDS } from '../../src/protocol/index.ts'
 
 t.test('file writes never overlap, and each change is written before its response', async t => {
@@ -124,4 +124,15 @@ t.test('a JSON file that is something else is not written over', async t => {
   const { disk } = createRealPlatform()
   const path = `${t.testdir({ 'package.json': '{"name":"mine"}' })}/package.json`
   await t.rejects(KvTable.open(disk, path), { message: /set another kvConfigPath/ })
+})
+
+t.test('a table that exceeds its memory keeps its entries, and does not grow', async t => {
+  const table = await KvTable.open(createRealPlatform().disk, `${t.testdir()}/kvConfig.json`)
+  await table.put('n', 'k', 'v'.repeat(30_000))
+  const { state } = new MemoryBudget('nameServer', 2 ** 20).shares
+  table.limitTo(state)
+  t.ok(state.usedBytes > 30_000)
+  t.throws(() => table.put('n', 'other', 'v'), /the KV table is full/)
+  await table.put('n', 'k', 'v'.repeat(29_000))
+  t.equal(table.get('n', 'k')?.length, 29_000)
 })
