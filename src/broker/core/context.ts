@@ -1,6 +1,6 @@
 import type { AccessGate, AuditTrail } from '../../access/index.ts'
 import type { Logger, Platform } from '../../platform/index.ts'
-import type { RemotingClient } from '../../remoting/index.ts'
+import type { RemotingClient, RemotingServer } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
@@ -21,6 +21,7 @@ export interface CoreContext {
   readonly store: Store
   /** Passwords and keys in the log. */
   readonly secrets: Secrets
+  readonly server: Pick<RemotingServer, 'retainInput'>
   /** Connections to name servers and other groups. */
   readonly client: RemotingClient
   /** Connections to the other members. */

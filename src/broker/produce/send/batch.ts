@@ -78,6 +78,7 @@ export interface BatchSender extends SendOutcome {
   readonly congestion: Congestion
   readonly validator: SendValidator
   arrived(send: SendWaiter): void
+  accepted(send: SendWaiter): void
 }
 
 /**
@@ -121,6 +122,7 @@ export function putBatch(
   path.arrived(waiter)
   const rejected = broker.term.submit(messages, ONLY_MESSAGES, waiter)
   if (rejected === null) {
+    path.accepted(waiter)
     if (target.usage !== null)
       waiter.delayMs = target.usage.sent(topic.topicName, messages.length, waiter.bytes)
     return null

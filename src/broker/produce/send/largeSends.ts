@@ -4,7 +4,8 @@ import type { Store } from '../../../store/index.ts'
 
 type Sender = Pick<Connection, 'id' | 'mute'>
 
-const LARGE_BYTES_MIN = 128 * 1024
+/** Size from which a send counts as large. */
+export const LARGE_BYTES_MIN = 128 * 1024
 /** Uncommitted bytes that keep the disks and links of a LAN busy. */
 const WINDOW_BYTES = 2 * 1024 * 1024
 /** Rate that a connection keeps however slow commits are: 50 MiB a second. */

@@ -23,7 +23,7 @@ import { isHalf } from '../transaction/half.ts'
 import { AT_ONCE, LmqNamer, SENT, SendValidator } from '../validation/index.ts'
 import { type Append, type BatchSender, putBatch, type SendTarget } from './batch.ts'
 import { Congestion } from './congestion.ts'
-import { LargeSends } from './largeSends.ts'
+import { LARGE_BYTES_MIN, LargeSends } from './largeSends.ts'
 import { hasLowestPriority, liteTopicRejection } from './ownClient.ts'
 import { RepeatedSends } from './repeatedSends.ts'
 import { compactedDiskRemark, SendResponses } from './responses.ts'
@@ -43,6 +43,7 @@ type Needs = Pick<
   | 'stats'
   | 'gate'
   | 'storeHost'
+  | 'server'
 >
 
 const PERCENT = 0x25
@@ -214,6 +215,7 @@ export class SendPath implements BatchSender {
     const rejected =
       append === null ? this.#broker.term.submitOne(message, waiter) : append(message, waiter)
     if (rejected === null) {
+      if (append === null) this.accepted(waiter)
       if (target.usage !== null)
         waiter.delayMs = target.usage.sent(topic.topicName, 1, waiter.bytes)
       return null
@@ -226,6 +228,21 @@ export class SendPath implements BatchSender {
     this.#largeSends.arrived(send.connection, send.bytes)
     const { stats, platform } = this.#broker
     if (stats.latencies !== null) send.arrivedMs = platform.clock.monotonicMs()
+  }
+
+  /**
+   * Counts a large send as input until its append ends. Further ones then wait in their sockets,
+   * instead of being rejected because a few have filled the log's share.
+   */
+  accepted(send: SendWaiter): void {
+    if (send.bytes >= LARGE_BYTES_MIN) this.#retainInput(send)
+  }
+
+  #retainInput(send: SendWaiter): void {
+    const appending = new Promise<void>(resolve => {
+      send.releaseInput = resolve
+    })
+    this.#broker.server.retainInput(send.connection, send.bytes, appending)
   }
 
   #responded(send: SendWaiter, responseCode: number): void {

@@ -37,6 +37,8 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   arrivedMs = 0
   /** Delay of the response, which slows down a sender that exceeds its rate, ms. */
   delayMs = 0
+  /** Stops counting a large send as input; null for others. */
+  releaseInput: (() => void) | null = null
   readonly connection: Connection
   readonly opaque: number
   readonly flag: number
@@ -79,10 +81,12 @@ export class SendWaiter implements AppendWaiter, SendResponse, RequestHead {
   }
 
   stored(): void {
+    this.releaseInput?.()
     this.#outcome.stored(this)
   }
 
   failed(reason: AppendFailure): void {
+    this.releaseInput?.()
     this.#outcome.failed(this, reason)
   }
 
