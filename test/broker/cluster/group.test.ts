@@ -38,6 +38,14 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     t.equal(`${message!.storeHost.address}:${message!.storeHost.port}`, leader.address)
   })
 
+  t.test('a large send counts as input until the leader responds', async t => {
+    const { server } = follower
+    const retained = t.capture(server, 'retainInput', server.retainInput.bind(server))
+    t.equal((await client.send('Large', Buffer.alloc(200_000))).code, 0)
+    t.equal(retained().length, 1)
+    t.equal(follower.platform.memory.shares.input.usedBytes, 0)
+  })
+
   t.test('pulls and long polls are served by the follower itself', async t => {
     await until(() => follower.store.queues.maxOffset('Fwd', 0) === 3)
     t.strictSame(

@@ -1,5 +1,11 @@
 import { bufferLimit, Link, LinkedSet, type Stalls, type Timer } from '../../../platform/index.ts'
-import { isOneway, type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
+import {
+  isOneway,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  response
+} from '../../../protocol/index.ts'
 import { RemotingError, type ResponseReceiver } from '../../../remoting/index.ts'
 import { APPEND_TIMEOUT_MS_MAX, QuotaUsage } from '../../../store/index.ts'
 import { shareOwnerOf } from '../../core/caller.ts'
@@ -9,7 +15,10 @@ import type { FairLimit } from '../../core/limits/index.ts'
 import { isNotLeaderResponse, wrapForwarded } from '../../core/members/mark.ts'
 import { offsetWithoutLeader } from '../../metadata/offsets/index.ts'
 
-type Needs = Pick<CoreContext, 'platform' | 'logger' | 'config' | 'store' | 'members' | 'limits'>
+type Needs = Pick<
+  CoreContext,
+  'platform' | 'logger' | 'config' | 'store' | 'members' | 'limits' | 'server'
+>
 
 /** Interval for retrying held requests, in ms. A role change retries immediately. */
 const RETRY_PERIOD_MS = 50
@@ -19,6 +28,14 @@ const AFTER_STALL_MS = 250
 const TIMEOUT_CHECK_MS = 100
 /** Time for which the leader may hold a poll that a stopping member forwards, in ms. */
 const LAST_POLL_MS = 1_000
+/** Sends of this size count as input, so that further ones wait in their sockets. */
+const RETAINED_BYTES_MIN = 128 * 1024
+/** Other requests may wait for a client, which must not delay these. */
+const SENDS: readonly number[] = [
+  RequestCode.SEND_MESSAGE,
+  RequestCode.SEND_MESSAGE_V2,
+  RequestCode.SEND_BATCH_MESSAGE
+]
 const UNAVAILABLE_REMARK =
   'service not available now. This broker does not lead its group and knows no leader that accepts the request, try again.'
 
@@ -38,6 +55,8 @@ class ForwardedRequest extends Link implements ResponseReceiver {
   sentTo = ''
   /** Monotonic time from which it fails unless that member still leads, ms. */
   deadlineMs = 0
+  /** Stops counting a large send as input; null for other requests. */
+  releaseInput: (() => void) | null = null
   readonly #forwarder: Forwarder
 
   constructor(
@@ -168,6 +187,12 @@ export class Forwarder {
       this.#broker.platform.clock.monotonicMs(),
       bytes
     )
+    if (bytes >= RETAINED_BYTES_MIN && SENDS.includes(request.code)) {
+      const forwarding = new Promise<void>(resolve => {
+        item.releaseInput = resolve
+      })
+      this.#broker.server.retainInput(caller.connection, bytes, forwarding)
+    }
     if (this.#held.length > 0 || !this.#send(item)) this.#hold(item)
   }
 
@@ -202,6 +227,7 @@ export class Forwarder {
     if (this.#stopped) return false
     const heldMs = this.#broker.platform.clock.monotonicMs() - item.arrivedMs + item.caller.heldMs
     if (this.#acceptsWrites()) {
+      item.releaseInput?.()
       this.#runLocally(item.handler, item.request, { ...item.caller, heldMs })
       return true
     }
@@ -254,6 +280,7 @@ export class Forwarder {
       // A copy, so that a late response to this attempt is ignored.
       const { handler, request, caller, arrivedMs, bytes } = item
       const copy = new ForwardedRequest(this, handler, request, caller, arrivedMs, bytes)
+      copy.releaseInput = item.releaseInput
       this.#retryOrReject(copy, new Error(`${item.sentTo} did not respond, and no longer leads`))
     }
   }
@@ -318,7 +345,10 @@ export class Forwarder {
     for (const item of held) {
       // Dropped if the client has disconnected, except for one-way requests, such as a consumer's
       // last offsets.
-      if (item.caller.connection.closed && !isOneway(item.request)) continue
+      if (item.caller.connection.closed && !isOneway(item.request)) {
+        item.releaseInput?.()
+        continue
+      }
       if (this.#held.length === 0 && this.#send(item)) continue
       if (this.#hasExpired(item, nowMs)) this.#reject(item)
       else this.#keep(item)
@@ -331,7 +361,7 @@ export class Forwarder {
   onResponse(item: ForwardedRequest, response: RemotingCommand): void {
     if (!this.#endFlight(item)) return
     if (isNotLeaderResponse(response)) this.#hold(item)
-    else item.caller.connection.respond(item.request, response)
+    else this.#respond(item, response)
   }
 
   failed(item: ForwardedRequest, error: Error): void {
@@ -356,6 +386,11 @@ export class Forwarder {
     const reply =
       offsetWithoutLeader(item.request, this.#broker.store) ??
       response(ResponseCode.SERVICE_NOT_AVAILABLE, UNAVAILABLE_REMARK)
+    this.#respond(item, reply)
+  }
+
+  #respond(item: ForwardedRequest, reply: RemotingCommand): void {
+    item.releaseInput?.()
     item.caller.connection.respond(item.request, reply)
   }
 }
