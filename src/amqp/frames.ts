@@ -88,6 +88,10 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
     return isFull || this.quota?.isReadBlocked === true
   }
 
+  get sentBytes(): number {
+    return this.socket.sentBytes ?? 0
+  }
+
   get hasOutput(): boolean {
     return this.#unsentBytes + this.#framedBytes + this.#bufferedBytes > 0
   }

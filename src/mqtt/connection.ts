@@ -82,6 +82,8 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   #handler: PacketHandler | null = null
   #waiting: Packet[] | null = null
   #waitingBytes = 0
+  /** Bytes of an incomplete WebSocket message. */
+  #incompleteBytes = 0
   #isBusy: boolean = false
   /** `ended` means that anything the client sends from now on is left for another gateway. */
   #reading: 'on' | 'paused' | 'ended' = 'on'
@@ -134,11 +136,24 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
       this.#written(0)
       handler.drained()
     })
+    socket.onIncomplete?.(bytes => {
+      this.#incompleteBytes = bytes
+      // A complete message is counted when it has been parsed.
+      if (bytes > 0) this.#countInput()
+    })
     socket.onData(this)
   }
 
   get isClosed(): boolean {
     return this.#isClosed
+  }
+
+  get isPaused(): boolean {
+    return this.#reading !== 'on'
+  }
+
+  get sentBytes(): number {
+    return this.socket.sentBytes ?? 0
   }
 
   get isBackpressured(): boolean {
@@ -175,7 +190,12 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
     if (this.#isClosed) return
     // Copy the bytes, because payloads are views of them.
     this.#reader.read(Buffer.from(sharedBuffer.subarray(0, bytes)), this)
-    if (!this.#isClosed) this.#memory.inputs.set(this, this.partial?.bufferedBytes ?? 0)
+    this.#countInput()
+  }
+
+  #countInput(): void {
+    if (this.#isClosed) return
+    this.#memory.inputs.set(this, (this.partial?.bufferedBytes ?? 0) + this.#incompleteBytes)
   }
 
   packet(packet: Packet): void {

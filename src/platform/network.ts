@@ -11,8 +11,12 @@ export interface Socket {
   readonly localPort: number
   /** Bytes passed to `write` that the operating system has not accepted yet. */
   readonly bufferedBytes: number
+  /** Bytes that the operating system has accepted. It also grows during one large write. */
+  readonly sentBytes?: number
   onConnect(callback: () => void): void
   onData(receiveBuffer: ReceiveBuffer): void
+  /** Reports the approximate size of an incomplete WebSocket message, which `onData` gets later. */
+  onIncomplete?(callback: (bytes: number) => void): void
   /** Called when the operating system has taken everything, after a `write` that returned false. */
   onDrain(callback: () => void): void
   /** Called exactly once, as the last callback; `error` is null after an orderly end. */

@@ -1,8 +1,13 @@
 // tier: default
+import { once } from 'node:events'
+import net from 'node:net'
+import { generate } from 'mqtt-packet'
 import type rhea from 'rhea'
 import t from 'tap'
+import { createWebSocketStream, WebSocket } from 'ws'
 import { Inputs, Outputs } from '../../src/gateway/index.ts'
 import { type MemoryBudget, MemoryShare, silentLogger } from '../../src/platform/index.ts'
+import { sentBytesOf } from '../../src/platform/sockets/sentBytes.ts'
 import { connect, next, send, startGateway as startAmqp } from '../amqp/amqpClient.ts'
 import { type Cluster, provide, startCluster, until } from '../client/cluster.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
@@ -78,6 +83,8 @@ function fakes() {
   const connection = (name: string) => {
     const note = (event: string) => (): void => void events.push(`${event} ${name}`)
     return {
+      sentBytes: 0,
+      isPaused: false,
       pause: note('pause'),
       resume: note('resume'),
       destroy: note('destroy'),
@@ -121,4 +128,61 @@ t.test('senders complete their large messages one at a time while the input is f
   t.strictSame(events, ['resume b', 'destroy a'])
   for (const connection of [b, c]) inputs.set(connection, 0)
   t.equal(share.usedBytes, 0)
+})
+
+t.test('a reader on a slow link keeps its connection until it stops reading', async t => {
+  const { events, a, b, share, clock } = fakes()
+  const outputs = new Outputs(share, clock, silentLogger)
+  outputs.set(a, 2e6)
+  t.notOk(outputs.hasMemory(b, 1e5))
+  for (let second = 0; second < 60; second++) {
+    a.sentBytes += 10_000
+    clock.advance(1_000)
+  }
+  t.strictSame(events, [])
+  clock.advance(10_000)
+  t.strictSame(events, ['destroy a', 'wake b'])
+})
+
+t.test('a socket shows progress within one write', async t => {
+  const server = net.createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const reader = net.connect((server.address() as net.AddressInfo).port, '127.0.0.1')
+  const [writer] = (await once(server, 'connection')) as [net.Socket]
+  t.teardown(() => {
+    writer.destroy()
+    reader.destroy()
+    server.close()
+  })
+  writer.write(Buffer.alloc(64e6))
+  const before = sentBytesOf(writer)
+  reader.on('data', () => {
+    if (reader.bytesRead > before) reader.pause()
+  })
+  await once(reader, 'pause')
+  t.ok(sentBytesOf(writer) > before)
+  t.equal(writer.writableLength, 64e6)
+})
+
+t.test('a sender that the gateway does not read stays connected, and others pass it', async t => {
+  const { events, a, b, share, clock } = fakes()
+  const inputs = new Inputs(share, clock, silentLogger)
+  a.isPaused = true
+  for (const connection of [a, b]) inputs.set(connection, 8e5)
+  clock.advance(60_000)
+  t.strictSame(events, ['pause a', 'resume a', 'pause b', 'resume b'])
+})
+
+t.test('incomplete WebSocket messages count as input, and may exceed it', async t => {
+  const gateway = await startMqtt(t, cluster.nameServer, {}, small)
+  const socket = new WebSocket(`ws://127.0.0.1:${gateway.webSocketPort}`, 'mqtt')
+  const client = new MqttClient(t, createWebSocketStream(socket), 4)
+  await client.connect({ clientId: 'browser' })
+  const flags = { qos: 1, messageId: 1, dup: false, retain: false } as const
+  const packet = generate({ cmd: 'publish', topic: 'Firmware/b', payload: BODIES[0]!, ...flags })
+  socket.send(packet.subarray(0, 9e5), { fin: false })
+  await until(() => gateway.memory.shares.input.usedBytes >= 9e5)
+  socket.send(packet.subarray(9e5))
+  t.equal((await client.next('puback')).messageId, 1)
+  await released(gateway.memory)
 })

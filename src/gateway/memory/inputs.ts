@@ -4,6 +4,8 @@ import { LARGE_BYTES, largeFreeBytes, logStall, STALL_MS } from './outputs.ts'
 const CHECK_MS = 20
 
 export interface InputConnection {
+  /** Whether it is not read. After `resume`, that has another cause, whose end resumes it. */
+  readonly isPaused?: boolean
   pause(): void
   resume(): void
   destroy(): void
@@ -80,7 +82,8 @@ export class Inputs {
     if (this.#paused.size === 0) {
       this.#timer?.cancel()
       this.#timer = null
-    } else if (exempt !== null && !this.#waitsForBrokers) {
+    } else if (exempt?.connection.isPaused === true) this.#exempt = null
+    else if (exempt !== null && !this.#waitsForBrokers) {
       exempt.stalledMs += CHECK_MS
       if (exempt.stalledMs >= STALL_MS) {
         logStall(this.#logger, 'input')

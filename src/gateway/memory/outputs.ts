@@ -8,6 +8,8 @@ export const STALL_MS = 5_000
 const CHECK_MS = 100
 
 export interface OutputConnection {
+  /** See `Socket.sentBytes`. */
+  readonly sentBytes: number
   destroy(): void
   /** Called when it may try again after `hasMemory` returned false. */
   onReadable(): void
@@ -18,6 +20,8 @@ interface Unread {
   bytes: number
   /** Memory of bodies that other connections may send too. */
   readonly bodies: ArrayBufferLike[]
+  /** The connection's `sentBytes` when the stall began; null if the output is newer. */
+  sentBytes: number | null
 }
 
 /** Returns the free bytes for large messages. */
@@ -107,7 +111,7 @@ export class Outputs {
   #unreadOf(connection: OutputConnection): Unread {
     let unread = this.#unread.get(connection)
     if (unread === undefined) {
-      unread = { bytes: 0, bodies: [] }
+      unread = { bytes: 0, bodies: [], sentBytes: null }
       this.#unread.set(connection, unread)
     }
     return unread
@@ -142,15 +146,19 @@ export class Outputs {
       this.#timer?.cancel()
       this.#timer = null
       this.#stalledMs = 0
-    } else if (this.#stalledMs >= STALL_MS) this.#closeNewest()
+    } else if (this.#stalledMs >= STALL_MS) this.#closeStalled()
+    else if (this.#stalledMs === CHECK_MS)
+      for (const [connection, unread] of this.#unread) unread.sentBytes = connection.sentBytes
     this.#wake()
   }
 
-  /** Makes room at the cost of the newest output, so that slow links complete the older ones. */
-  #closeNewest(): void {
-    for (const [connection, { bytes, bodies }] of [...this.#unread].reverse()) {
+  /** Makes room by closing connections that have read almost nothing, newest output first. */
+  #closeStalled(): void {
+    this.#stalledMs = 0
+    for (const [connection, { bytes, bodies, sentBytes }] of [...this.#unread].reverse()) {
       if (largeFreeBytes(this.#share) > 0) return
       if (bytes <= LARGE_BYTES && bodies.length === 0) continue
+      if (sentBytes === null || connection.sentBytes - sentBytes >= LARGE_BYTES) continue
       logStall(this.#logger, 'output')
       this.closed(connection)
       connection.destroy()

@@ -3,10 +3,13 @@ import type net from 'node:net'
 import type { WebSocket } from 'ws'
 import type { Listener, Socket } from '../network.ts'
 import { fill, type ReceiveBuffer } from '../sockets/receiveBuffer.ts'
+import { sentBytesOf } from '../sockets/sentBytes.ts'
 import { listenForStreams, type StreamListenOptions } from '../sockets/streams.ts'
 
 /** Waiting output above which `write` returns false, as for other connections. */
 const HIGH_WATER_BYTES = 16 * 1024
+/** Header and mask of a client's ping or pong. */
+const CONTROL_HEADER_BYTES = 6
 const UNSUPPORTED_DATA = 1003
 /** Time for the request that opens a WebSocket, ms. */
 const OPEN_WITHIN_MS = 10_000
@@ -62,12 +65,14 @@ class WebSocketConnection implements Socket {
   readonly localAddress: string
   readonly localPort: number
   readonly #socket: WebSocket
+  readonly #below: net.Socket
   #error: Error | null = null
   #isFull = false
   #onDrain = (): void => {}
 
   constructor(socket: WebSocket, below: net.Socket) {
     this.#socket = socket
+    this.#below = below
     this.remoteAddress = (below.remoteAddress ?? '').replace(/^::ffff:/, '')
     this.remotePort = below.remotePort ?? 0
     this.localAddress = (below.localAddress ?? '').replace(/^::ffff:/, '')
@@ -81,6 +86,10 @@ class WebSocketConnection implements Socket {
     return this.#socket.bufferedAmount
   }
 
+  get sentBytes(): number {
+    return sentBytesOf(this.#below)
+  }
+
   /** Never called: it is connected. */
   onConnect(): void {}
 
@@ -89,6 +98,23 @@ class WebSocketConnection implements Socket {
       if (isBinary) fill(receiveBuffer, data as Buffer)
       else this.#socket.close(UNSUPPORTED_DATA)
     })
+  }
+
+  onIncomplete(callback: (bytes: number) => void): void {
+    let bytes = 0
+    this.#below.prependListener('data', (chunk: Buffer) => {
+      bytes += chunk.length
+    })
+    this.#socket.prependListener('message', () => {
+      bytes = 0
+      callback(0)
+    })
+    const onControl = ({ length }: Buffer): void => {
+      bytes = Math.max(0, bytes - length - CONTROL_HEADER_BYTES)
+    }
+    this.#socket.on('ping', onControl).on('pong', onControl)
+    // This listener runs after the library has parsed the chunk.
+    this.#below.on('data', () => callback(bytes))
   }
 
   onDrain(callback: () => void): void {

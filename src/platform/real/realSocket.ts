@@ -4,6 +4,7 @@ import type { ShareConnection } from '../process/sharedConnections.ts'
 import type { ConnectionRecord } from '../sockets/connectionRecord.ts'
 import { readInto, readsDirectly, replaceReceiveBuffer } from '../sockets/readInto.ts'
 import { fill, type ReceiveBuffer } from '../sockets/receiveBuffer.ts'
+import { sentBytesOf } from '../sockets/sentBytes.ts'
 import type { Encryption } from '../tls/encryption.ts'
 
 /**
@@ -73,6 +74,10 @@ export class RealSocket implements Socket {
 
   get bufferedBytes(): number {
     return this.#socket.writableLength
+  }
+
+  get sentBytes(): number {
+    return sentBytesOf(this.#socket)
   }
 
   onConnect(callback: () => void): void {
