@@ -213,14 +213,15 @@ export class Lookups {
   }
 
   /** As `messageAt`, but rejects if the message is unreadable. */
-  async #message(position: number, timeoutMs: number, wait?: BucketWait): Promise<Buffer | null> {
+  #message(position: number, timeoutMs: number, wait?: BucketWait): Promise<Buffer | null> {
+    const local = () => this.#localMessage(position, timeoutMs)
+    return this.#host.whole.fromEitherTier(position, local, () =>
+      this.#remoteMessage(position, wait)
+    )
+  }
+
+  async #remoteMessage(position: number, wait?: BucketWait): Promise<Buffer | null> {
     const { whole } = this.#host
-    try {
-      if (!whole.isRemote(position)) return await this.#localMessage(position, timeoutMs)
-    } catch (error) {
-      // The segment may have been deleted locally during the read.
-      if (!whole.isRemote(position)) throw error
-    }
     if (!Number.isSafeInteger(position) || this.isDeleted(position)) return null
     const head = await limited(whole.lookUp(position, STORED_MESSAGE_FIXED_BYTES), wait)
     if (!isMessageAt(head, 0, position)) return null
@@ -376,19 +377,14 @@ export class Lookups {
     const times = (await pages.load(position))?.timesAt(position)
     if (times && times[0] === times[1]) return times[0]
     const read = (): Promise<Buffer> => this.#singles.readHead(position, STORE_TIME_PREFIX_BYTES)
-    try {
-      if (!whole.isRemote(position)) {
-        const head = this.#peek(position, STORE_TIME_PREFIX_BYTES)
-        return getStoreTimestamp(
-          head ?? (await this.#host.log().awaitingRepair(read, REPAIR_TIMEOUT_MS)),
-          0
-        )
-      }
-    } catch (error) {
-      // The segment may have been deleted locally during the read.
-      if (!whole.isRemote(position)) throw error
+    const local = async (): Promise<Buffer> => {
+      const head = this.#peek(position, STORE_TIME_PREFIX_BYTES)
+      return head
+        ? Buffer.from(head)
+        : await this.#host.log().awaitingRepair(read, REPAIR_TIMEOUT_MS)
     }
-    return getStoreTimestamp(await whole.lookUp(position, STORE_TIME_PREFIX_BYTES), 0)
+    const remote = (): Promise<Buffer> => whole.lookUp(position, STORE_TIME_PREFIX_BYTES)
+    return getStoreTimestamp(await whole.fromEitherTier(position, local, remote), 0)
   }
 
   /** Returns the store time of the first message at or after an entry; -1 if none is near. */

@@ -124,7 +124,7 @@ export class WholeLog implements MessageLog {
   }
 
   /** Reads with its whole entry, or from the bucket. Only the first range waits for a repair. */
-  async #readOne(
+  #readOne(
     position: number,
     length: number,
     { holdsChunks: hold, repairTimeoutMs = 0, bucketWait }: ReadOptions,
@@ -132,14 +132,25 @@ export class WholeLog implements MessageLog {
   ): Promise<Buffer> {
     const log = this.#host.log()
     const timeoutMs = isFirst ? repairTimeoutMs : 0
+    return this.fromEitherTier(
+      position,
+      () => log.awaitingRepair(() => log.read(position, length, hold), timeoutMs),
+      () => limited(this.#bucket.read(position, length, 'consume', hold), bucketWait)
+    )
+  }
+
+  /** Reads with `local`, or with `remote` if the position leaves the disk before or meanwhile. */
+  async fromEitherTier<T>(
+    position: number,
+    local: () => Promise<T>,
+    remote: () => Promise<T>
+  ): Promise<T> {
     try {
-      if (!this.isRemote(position))
-        return await log.awaitingRepair(() => log.read(position, length, hold), timeoutMs)
+      if (!this.isRemote(position)) return await local()
     } catch (error) {
-      // The segment may have been deleted locally during the read.
       if (!this.isRemote(position)) throw error
     }
-    return await limited(this.#bucket.read(position, length, 'consume', hold), bucketWait)
+    return await remote()
   }
 
   /** Reads from the bucket for a lookup, which is queued separately from consumers. */
