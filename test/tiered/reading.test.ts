@@ -93,7 +93,10 @@ t.test('the small limits for old messages on the disk do not hold for the bucket
   onCluster(t, {}, async fixture => {
     const { cluster, store, leader } = fixture
     t.capture(cluster.leader()!.process!.platform.host, 'memoryBytes', () => 100)
-    leader.config.update([['accessMessageInMemoryMaxRatio', '1']])
+    leader.config.update([
+      ['accessMessageInMemoryMaxRatio', '1'],
+      ['maxTransferCountOnMessageInDisk', '8']
+    ])
     fixture.bucket.faults.add('away')
     await fixture.send('T', A_SEGMENT + 4)
     t.equal((await pull(store, { maxMessages: 12 })).messageCount, 8)

@@ -84,9 +84,9 @@ export const storeKeys = {
     16_000_000
   ),
   maxTransferCountOnMessageInDisk: intKey(
-    8,
+    32,
     'now',
-    'Maximum messages of one pull from disk.',
+    'Maximum messages of one pull from disk. RocketMQ has 8.',
     1,
     100_000
   ),

@@ -216,6 +216,11 @@ t.test('contradictions are rejected in words', async t => {
   t.match(problemsOf([['deleteWhen', '25']])[0], /deleteWhen = 25/)
 })
 
+t.test('a pull from the disk gets as many messages as one from memory by default', async t => {
+  const { values } = load([])
+  t.equal(values.maxTransferCountOnMessageInDisk, values.maxTransferCountOnMessageInMemory)
+})
+
 t.test('unknown keys are named and do not stop the start', async t => {
   const config = load([
     ['flushDiskTyp', 'SYNC_FLUSH'],

@@ -182,7 +182,11 @@ t.test('pulls', async t => {
 t.test('group settings restrict pulls', async t => {
   let memoryBytes = platform.host.memoryBytes()
   const machine = { ...platform, host: { ...platform.host, memoryBytes: () => memoryBytes } }
-  const settings = { maxFilterMessageSize: '20', accessMessageInMemoryMaxRatio: '50' }
+  const settings = {
+    maxFilterMessageSize: '20',
+    accessMessageInMemoryMaxRatio: '50',
+    maxTransferCountOnMessageInDisk: '8'
+  }
   const broker = await startBroker(t, settings, silentLogger, machine)
   await serving(broker)
   // 40 per cent of 2 000 bytes are recent. A broker that starts with so little takes no connection.
