@@ -5,10 +5,11 @@ import {
   FairSemaphore,
   type MemoryPool,
   MemoryReservation,
-  type MemoryShare
+  MemoryShare
 } from '../../src/platform/index.ts'
 import { RequestCode, ResponseCode, response } from '../../src/protocol/index.ts'
 import { CallPool } from '../../src/proxy/grpc/callMemory.ts'
+import { BoundedPop, type PopLimits } from '../../src/proxy/receive/boundedPop.ts'
 import { BrokerRelay } from '../../src/proxy/remoting/relay.ts'
 import { Code } from '../../src/proxy/wire/index.ts'
 import { TestClient } from '../broker/helpers.ts'
@@ -102,4 +103,17 @@ t.test('a proxy within its memory budget', async t => {
     await until(() => at < uncommitted.length).then(() => uncommitted[at]!())
   await Promise.all(sends)
   await until(() => input.usedBytes + deliveries.usedBytes + output.usedBytes === 0)
+})
+
+t.test('a pop whose response was lost is repeated with the same size limit', async t => {
+  const share = new MemoryShare(2 ** 24)
+  const memory = new MemoryReservation(share, { connection: {}, account: '' })
+  const pops = new BoundedPop(platform.clock, memory, 100_000, () => false)
+  const limits: number[] = []
+  const lose = async ({ maxBytes }: PopLimits): Promise<never> => {
+    limits.push(maxBytes)
+    throw new Error('lost')
+  }
+  for (let i = 0; i < 2; i++) await t.rejects(pops.run(0, 0, lose), /lost/)
+  t.strictSame([limits, share.usedBytes], [[400_000, 400_000], 0])
 })

@@ -63,6 +63,10 @@ export class BoundedPop {
           maxBytes: bytes || POLL_BYTES_MAX,
           onTooLarge
         })
+      } catch (error) {
+        // The pop may have leased this much. Its repetition must have space for all of it.
+        this.#bytes = bytes
+        throw error
       } finally {
         if (messages.length === 0) memory.release()
       }
