@@ -341,6 +341,8 @@ export class SocketConnection implements OwnedConnection {
         this.drop(`read none of ${this.bufferedBytes} pending bytes for ${limits.outputStallMs} ms`)
         return
       }
+      if (this.#reserved?.checkBlocking(this.#socket))
+        this.drop('does not read its responses, and others wait for their memory')
       this.#resumeIfPossible()
     }
     if (msOf(this.activeTick) >= limits.idleMs) this.close(`idle for ${limits.idleMs} ms`)

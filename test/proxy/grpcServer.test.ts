@@ -263,7 +263,7 @@ t.test('a stream whose client reads nothing is ended', async t => {
   t.notOk(session.destroyed, 'others of the connection go on')
 })
 
-t.test('a stalled upload or streamed response loses its memory', async t => {
+async function stall(t: Test, isContended: boolean): Promise<void> {
   const { server, waiting } = await serve(t)
   const session = connect(`http://127.0.0.1:${server.port}`).on('error', () => {})
   t.teardown(() => session.destroy())
@@ -284,10 +284,15 @@ t.test('a stalled upload or streamed response loses its memory', async t => {
   upload!.write(framed([message]).subarray(0, 100))
   const streaming = waiting[1]!.stream([() => message])
   await until(() => shares.every(({ available, permits }) => available < permits))
-  for (let seconds = 0; seconds < 31; seconds++) for (const each of waiting) each.check(0)
+  for (const { allocator } of shares) t.capture(allocator, 'isContended', () => isContended)
+  for (let left = isContended ? 6 : 31; left > 0; left--) for (const each of waiting) each.check(0)
+  t.ok(waiting.every(each => each.isOver))
   t.equal(await streaming, false)
   t.ok(shares.every(({ available, permits }) => available === permits))
-})
+}
+
+t.test('a stalled upload or streamed response loses its memory', t => stall(t, false))
+t.test('it does so sooner if others wait for that memory', t => stall(t, true))
 
 t.test('a connection without calls is closed', async t => {
   const { server } = await serve(t, 0)

@@ -81,6 +81,14 @@ export class MemoryAllocator {
     return (this.#stateOf(pool).waiting.get(owner.connection)?.size ?? 0) >= WAITING_MAX
   }
 
+  /** Returns whether another connection waits in the pool, and not just for its own limit. */
+  isContended(pool: MemoryPool, connection: object): boolean {
+    const { waiting, held } = this.#stateOf(pool)
+    for (const other of waiting.keys())
+      if (other !== connection && (held.get(other) ?? 0) < pool.connectionBytesMax) return true
+    return false
+  }
+
   /** Calls back when the bytes are allocated. `onGranted` must not call the allocator. */
   enqueue(allocation: Allocation, onGranted: () => void): void {
     const { waiting } = this.#stateOf(allocation.pool)

@@ -32,6 +32,12 @@ export class MemoryReservation {
     return this.#granted?.bytes ?? 0
   }
 
+  /** Whether it holds memory for which another connection waits. */
+  get isContended(): boolean {
+    const granted = this.#granted
+    return granted !== null && this.#allocator.isContended(granted.pool, this.#owner.connection)
+  }
+
   /** The last failed `tryResize` since `wait` or `release`; null if there was none. */
   get denied(): Readonly<Allocation> | null {
     return this.#denied

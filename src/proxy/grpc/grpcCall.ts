@@ -25,6 +25,8 @@ const UNREAD_BYTES_MAX = 1024 * 1024
 const SLICE_BYTES = 128 * 1024
 /** Number of checks, a second apart, in which a call that holds memory must transfer a slice. */
 const STALLED_CHECKS = 30
+/** The same while another connection waits for that memory. */
+const CONTENDED_CHECKS = 5
 
 /** Units of `grpc-timeout`, ms. */
 const UNITS_MS: Readonly<Record<string, number>> = {
@@ -201,7 +203,9 @@ export class GrpcCall extends Link implements Http2StreamListener {
       this.#stalledChecks = 0
       this.#transferredBytes = 0
     }
-    if (++this.#stalledChecks > STALLED_CHECKS || this.deadlineMs <= nowMs)
+    const checks = ++this.#stalledChecks
+    const isBlocking = checks > CONTENDED_CHECKS && this.#isContended()
+    if (isBlocking || checks > STALLED_CHECKS || this.deadlineMs <= nowMs)
       this.end(GrpcStatus.DEADLINE_EXCEEDED, 'Deadline exceeded')
     // A paused stream does not report that its client has cancelled it.
     if (this.isOver) this.#discardRequest()
@@ -216,6 +220,14 @@ export class GrpcCall extends Link implements Http2StreamListener {
     this.#discardRequest()
     this.#hold(0)
     this.#owner.ended(this)
+  }
+
+  #isContended(): boolean {
+    if (!this.#isWriting) return this.#request?.isContended === true
+    const { deliveries, output } = this.#owner.memory.shares
+    return [deliveries, output].some(({ allocator }) =>
+      allocator.isContended(CallPool.response, this.peer)
+    )
   }
 
   #discardRequest(): void {

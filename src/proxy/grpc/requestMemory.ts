@@ -32,6 +32,11 @@ export class RequestMemory {
     return bytes > EXEMPT_BYTES
   }
 
+  /** Whether another connection waits for its memory. */
+  get isContended(): boolean {
+    return this.#request.isContended
+  }
+
   /** Reserves the message, or pauses its stream. Returns false if even that takes too much. */
   admit(bytes: number): boolean {
     if (bytes > UNASKED_BYTES_MAX && this.#request.tryResize(bytes, CallPool.request)) return true

@@ -8,6 +8,7 @@ import {
   RequestCode,
   ResponseCode
 } from '../../../src/protocol/index.ts'
+import { SocketConnection } from '../../../src/remoting/connection.ts'
 import { DeliveryPool } from '../../../src/store/index.ts'
 import { eventually, platform, serving, startBroker, until } from '../helpers.ts'
 import { PopClient } from '../popClient.ts'
@@ -106,6 +107,23 @@ t.test('deliveries within their share of memory', async t => {
     t.equal((await client.read('T', 0, 1)).length, 1)
     t.ok(share.usedBytes > LARGE && share.usedBytes < share.limitBytes)
     socket.destroy()
+  })
+
+  t.test('stalled consumers lose the memory for which another waits', async t => {
+    const drops = t.capture(SocketConnection.prototype, 'drop', SocketConnection.prototype.drop)
+    const fields = client.pullFields('T', 1, 1, { sysFlag: 2, suspendMs: 60_000 })
+    const frames = encodeCommand(client.command(RequestCode.PULL_MESSAGE, fields))
+    const port = Number(broker.address.split(':')[1])
+    const sockets = [1, 2, 3].map(() => connect(port, '127.0.0.1').pause())
+    for (const socket of sockets)
+      socket.on('error', () => {}).write(Buffer.concat(Array(30).fill(frames).flat()))
+    await until(() => broker.holds.size === 90)
+    await send('T', 1)
+    await client.send('Larger', Buffer.alloc(4_000_000))
+    t.equal((await client.popped('Larger', POLL)).length, 1)
+    await until(() => drops.calls.length > 0)
+    t.match(drops.calls[0]!.args[0], /others wait/)
+    for (const socket of sockets) socket.destroy()
   })
 
   t.test('large timer messages that are due together are not read together', async t => {
