@@ -11,6 +11,7 @@ import {
 import { SocketConnection } from '../../../src/remoting/connection.ts'
 import { DeliveryPool } from '../../../src/store/index.ts'
 import { eventually, platform, serving, startBroker, until } from '../helpers.ts'
+import { LiteClient } from '../liteClient.ts'
 import { PopClient } from '../popClient.ts'
 
 const LARGE = 600_000
@@ -56,6 +57,24 @@ t.test('deliveries within their share of memory', async t => {
       const counts = []
       for (let i = 0; i < 4; i++) counts.push((await client.popped('T', options)).length)
       t.strictSame(counts, [1, 1, 1, 0])
+    }
+  })
+
+  t.test('a key or lite topic whose message did not fit is first in the next pop', async t => {
+    const lite = new LiteClient(t, broker.address)
+    lite.group = 'Lite'
+    await lite.parent()
+    await lite.liteGroup('Lite')
+    await lite.subscribe(['0', '1', '2'])
+    await create('Mixed', '+order.by=KEY')
+    const sizes = [1, 2 * LARGE, 2]
+    for (const [key, size] of sizes.entries()) {
+      await lite.sendLite(`${key}`, 'x'.repeat(size))
+      await client.send('Mixed', 'x'.repeat(size), { props: { __SHARDINGKEY: `${key}` } })
+    }
+    for (const size of sizes) {
+      t.equal((await lite.receive(POLL))[0]!.body.length, size)
+      t.equal((await client.popped('Mixed', { order: true, ...POLL }))[0]!.body.length, size)
     }
   })
 

@@ -1,5 +1,7 @@
 // tier: thorough (a long series of cases)
+import { randomBytes } from 'node:crypto'
 import t from 'tap'
+import { WaitingJobs } from '../../../src/broker/consume/pop/waitingJobs.ts'
 import { type Delivery, PushConsumer, RetryLater, topic } from '../../../src/client/index.ts'
 import { silentLogger } from '../../../src/platform/index.ts'
 import { eventually } from '../../broker/helpers.ts'
@@ -234,4 +236,26 @@ t.test('leased jobs', async t => {
     }
     t.match(await mq.counts('Cancelled', 'Cancelled'), { waiting: 1, isComplete: true })
   })
+})
+
+t.test('a waiting job that did not fit into a response is first in the next', async t => {
+  const { mq } = await startFixture(t)
+  const send = (bytes: number) =>
+    mq.send(topic('Large', { queues: 1 }), randomBytes(bytes).toString('base64'))
+  // Pops must not see the jobs before all of them are due.
+  const has = t.capture(WaitingJobs.prototype, 'has', () => false)
+  const added = t.capture(WaitingJobs.prototype, 'add', WaitingJobs.prototype.add)
+  const retried = new Collector<number>()
+  await send(0)
+  await mq.consume('Large', { group: 'Large', backoff: 1 }, (job, { attempt, message }) => {
+    if (attempt > 1) retried.add(message.queueOffset)
+    else if (job !== '') throw new Error('once')
+  })
+  for (const [at, bytes] of [1, 1_200_000, 1].entries()) {
+    await send(bytes)
+    await eventually(async () => added.calls.length > at)
+  }
+  has.restore()
+  await send(0)
+  t.strictSame(await retried.reach(3), [1, 2, 3])
 })

@@ -18,6 +18,8 @@ export class ReadyKeys {
   /** Contains the keys without a worker. */
   readonly #unassigned = new Worker('')
   readonly #withKeys = new Set<Worker>()
+  /** Contains the keys that precede all others. */
+  readonly #deferred = new Worker('')
 
   worker(id: string): Worker {
     const worker = this.#workers.get(id) ?? new Worker(id)
@@ -43,6 +45,14 @@ export class ReadyKeys {
     this.size += 1
   }
 
+  /** Adds a key whose message did not fit into a response. A large one fits only as the first. */
+  defer(key: Key, nowMs: number): void {
+    if (key.readyMs >= 0) return
+    key.readyMs = nowMs
+    this.#deferred.push(key)
+    this.size += 1
+  }
+
   /**
    * Removes and returns the next key for a worker, or null. It steals from another waiting worker
    * only if its own pop `isEmpty`, and from other workers only keys that were ready by `beforeMs`.
@@ -56,6 +66,7 @@ export class ReadyKeys {
       from = other
       fromMs = readyMs
     }
+    if (this.#deferred.hasReady) from = this.#deferred
     if (!from.hasReady) return null
     const key = from.shift()
     if (!from.hasReady) this.#withKeys.delete(from)

@@ -180,6 +180,7 @@ export class RoundSelector {
         if (message === null || !request.accepts(message)) registry.finish(key, i)
         else if (request.tryAdd?.(message) === false) {
           this.#denied = request
+          if (i === 0) registry.ready.defer(key, registry.nowMs)
           break
         } else {
           if (outstanding === undefined)

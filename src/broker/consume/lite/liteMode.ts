@@ -307,7 +307,7 @@ export class LiteMode extends OrderedMode implements DeliveryMode {
     try {
       const reader = this.broker.term.get(PopReader)
       const taken = await reader.takeLight(pop, this.#names(pop, subscriber, scanned))
-      for (const name of taken.deferred) subscriber.add(scanned.get(name)!)
+      for (const name of taken.deferred) subscriber.defer(scanned.get(name)!)
       const committed = await committedQueues(taken.queues)
       return { taken, delivered: committed.filter(queue => taken.light!.isTaken(queue)) }
     } finally {

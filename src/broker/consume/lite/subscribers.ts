@@ -37,6 +37,8 @@ export class Subscriber {
    * once, keyed by its record, so the subscriptions bound its size.
    */
   readonly #ready = new Map<number, LightQueue>()
+  /** Records in the ready list that precede the others. */
+  readonly #deferred: number[] = []
   /**
    * The rest of the scan with which a new leader or client finds older messages; null when it is
    * finished.
@@ -86,6 +88,12 @@ export class Subscriber {
     this.#ready.set(queue.record, queue)
   }
 
+  /** Adds a lite topic whose message did not fit. A large one fits only as a response's first. */
+  defer(queue: LightQueue): void {
+    this.add(queue)
+    this.#deferred.push(queue.record)
+  }
+
   /** Returns whether the lite topic is in the ready list. */
   isReady({ record }: LightQueue): boolean {
     return this.#ready.get(record)?.isRemoved === false
@@ -107,6 +115,11 @@ export class Subscriber {
    */
   *candidates(attemptId: string | null): Generator<LightQueue> {
     if (attemptId !== null && attemptId === this.last.attemptId) yield* this.last.queues
+    while (this.#deferred.length > 0) {
+      const record = this.#deferred.shift()!
+      const queue = this.#ready.get(record)
+      if (this.#ready.delete(record)) yield queue!
+    }
     for (const [record, queue] of this.#ready) {
       this.#ready.delete(record)
       yield queue

@@ -15,6 +15,8 @@ import type { PopResult } from './popResult.ts'
 
 /** Interval of the search for jobs that no worker will lease, ms. */
 const CHECK_MS = 1_000
+/** Marks jobs that did not fit into a response. A large one fits only as the first. */
+const DEFERRED = '@deferred'
 
 interface Leased {
   readonly checkpoint: PopCheckpoint
@@ -30,7 +32,7 @@ export class WaitingJobs {
   readonly #inFlight: InFlight
   readonly #polls: readonly PopHolds[]
   readonly #revive: (checkpoint: PopCheckpoint) => void
-  /** By `topic@group`, in the order in which they became due. */
+  /** By `topic@group` and a suffix, in the order in which they became due. */
   readonly #ready = new Map<string, Set<PopCheckpoint>>()
 
   /** `revive` gets the jobs that cannot be leased as they are. It may `add` them again. */
@@ -48,9 +50,9 @@ export class WaitingJobs {
     term.every(CHECK_MS, () => this.#check())
   }
 
-  add(checkpoint: PopCheckpoint): void {
+  add(checkpoint: PopCheckpoint, suffix: '' | typeof DEFERRED = ''): void {
     const { topic, group } = checkpoint
-    const ready = getOrInsert(this.#ready, `${topic}@${group}`, () => new Set())
+    const ready = getOrInsert(this.#ready, `${topic}@${group}${suffix}`, () => new Set())
     // A pop that leaves jobs behind wakes the next one.
     if (ready.add(checkpoint).size === 1)
       for (const holds of this.#polls) holds.arrived(topic, group)
@@ -75,7 +77,8 @@ export class WaitingJobs {
         const message = checkpoint.remaining === 0 ? null : await this.#read(checkpoint, taken)
         if (message === null) continue
         if (!pop.memory.tryAdd(message)) {
-          this.add(checkpoint)
+          this.add(checkpoint, DEFERRED)
+          taken.restNum += 1
           break
         }
         read.push({ checkpoint, message })
@@ -135,9 +138,9 @@ export class WaitingJobs {
   }
 
   #readyFor({ leases, retryTopics, topic, group }: PopRequest): Set<PopCheckpoint>[] {
-    const all = leases
-      ? [...retryTopics, topic].map(each => this.#ready.get(`${each}@${group}`))
-      : []
+    if (!leases) return []
+    const keys = [...retryTopics, topic].map(each => `${each}@${group}`)
+    const all = [...keys.map(key => key + DEFERRED), ...keys].map(key => this.#ready.get(key))
     return all.filter((ready): ready is Set<PopCheckpoint> => ready !== undefined && ready.size > 0)
   }
 
