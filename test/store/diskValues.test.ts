@@ -95,6 +95,22 @@ t.test('a filter skips the values of other devices', async t => {
   t.ok(state.reads < 10, `${state.reads} reads`)
 })
 
+t.test('a page matches few unwritten changes beyond it, and needs one iterator', async t => {
+  const { state, values, checkpoint } = opened()
+  for (let i = 1_000; i < 2_000; i++) values.put(space, `T/${i}`, 'xxxx')
+  let seeks = 0
+  const seek = (key: string): string => {
+    seeks += 1
+    return key
+  }
+  t.equal((await values.scan(space, { bytes: 100, seek })).last, 'T/1009')
+  t.ok(seeks < 50, `${seeks} seeks`)
+  await checkpoint()
+  const iterators = t.capture(state, 'entries', state.entries)
+  t.equal((await values.scan(space, { bytes: 100, seek })).last, 'T/1009')
+  t.equal(iterators().length, 1)
+})
+
 t.test('large values are not read all at once', async t => {
   const { state, values, checkpoint } = opened()
   const keys = ['a', 'b', 'c'].map(key => ({ space, key }))

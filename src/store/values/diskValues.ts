@@ -221,11 +221,8 @@ export class DiskValues {
    * be empty. Rejects with the database's error.
    */
   async scan(namespace: string, scan: ValueScan): Promise<ValuePage> {
-    const { after, seek = key => key } = scan
-    const start = after === undefined ? '' : `${byteString(after)}\0`
-    const changes = new Map<string, Buffer | null>()
-    for (const { name, value } of this.#unwritten.get(namespace)?.values() ?? [])
-      if (name >= start && seek(name) === name) changes.set(name, value)
+    const start = scan.after === undefined ? '' : `${byteString(scan.after)}\0`
+    const changes = this.#firstChanges(namespace, start, scan)
     const { found, last } = await this.#scanRecords(namespace, start, scan, changes)
     for (const [name, value] of changes)
       if (value !== null && (last === undefined || name <= last)) found.push([name, value])
@@ -239,6 +236,30 @@ export class DiskValues {
     return { values, last: last === undefined ? undefined : textOf(last) }
   }
 
+  /** Returns the selected unwritten changes: all, or the first ones that overfill a page. */
+  #firstChanges(namespace: string, start: string, scan: ValueScan): Map<string, Buffer | null> {
+    const { seek = key => key } = scan
+    const first: Change[] = []
+    let last: string | undefined
+    let trimAt = 2
+    for (const change of this.#unwritten.get(namespace)?.values() ?? []) {
+      const { name } = change
+      if (name < start || (last !== undefined && name > last) || seek(name) !== name) continue
+      if (first.push(change) < trimAt) continue
+      let bytes = 0
+      for (const [at, each] of first.sort((a, b) => (a.name < b.name ? -1 : 1)).entries()) {
+        if (each.value === null) continue
+        if (bytes >= scan.bytes) {
+          last = each.name
+          first.length = at + 1
+        }
+        bytes += each.name.length + each.value.length
+      }
+      trimAt = 2 * first.length
+    }
+    return new Map(first.map(({ name, value }) => [name, value] as const))
+  }
+
   async #scanRecords(
     namespace: string,
     start: string,
@@ -249,28 +270,29 @@ export class DiskValues {
     const found: [string, Buffer][] = []
     let from = seek === undefined ? start : seek(start)
     let foundBytes = 0
-    for (let reads = 1; from !== null && this.#summaries.has(namespace); reads++) {
-      let last: string | undefined
-      for (const [key, value] of await this.#firstBlock(recordKey(namespace, from), end)) {
-        last = key.toString('latin1', end.length)
-        from = seek === undefined ? last : seek(last)
-        if (from === null) return { found }
-        if (from !== last) continue
-        from = `${last}\0`
-        if (replaced.has(last)) continue
-        found.push([last, value])
-        foundBytes += last.length + value.length
-        if (foundBytes >= bytes) return { found, last }
+    let reads = 0
+    while (from !== null && this.#summaries.has(namespace)) {
+      let skips: boolean = false
+      const first: Buffer = recordKey(namespace, from)
+      for await (const block of this.#state!.entries(first, end)) {
+        let last = ''
+        for (const [key, value] of block) {
+          last = key.toString('latin1', end.length)
+          from = seek === undefined ? last : seek(last)
+          if (from === null) return { found }
+          skips = from !== last
+          if (skips || replaced.has(last)) continue
+          found.push([last, value])
+          foundBytes += last.length + value.length
+          if (foundBytes >= bytes) return { found, last }
+        }
+        if (seek !== undefined && ++reads >= SCAN_READS_MAX) return { found, last }
+        // A new iterator costs more than a block, so it only serves to skip records.
+        if (skips) break
       }
-      if (last === undefined) break
-      if (seek !== undefined && reads >= SCAN_READS_MAX) return { found, last }
+      if (!skips) break
     }
     return { found }
-  }
-
-  async #firstBlock(from: Buffer, to: Buffer): Promise<readonly (readonly [Buffer, Buffer])[]> {
-    for await (const block of this.#state!.entries(from, to)) return block
-    return []
   }
 
   /** Returns the first records that can be read together. */
