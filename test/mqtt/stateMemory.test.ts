@@ -142,6 +142,19 @@ t.test(
   }
 )
 
+t.test('the identifier of a removed retained message of QoS 2 is released', async t => {
+  await cluster.topic('Removed', 1)
+  const { client } = await smallGateway(t)
+  const sender = await client({ clientId: 'remover' })
+  await sender.publish('Removed/a', 'x', { retain: true, qos: 2 })
+  const before = await client(lasting('holder'))
+  await before.subscribe({ topic: 'Removed/a', qos: 2 })
+  const { messageId } = await before.next('publish')
+  await sender.publish('Removed/a', '', { retain: true })
+  const after = await client(lasting('holder'))
+  t.equal((await after.next('pubrel')).messageId, messageId)
+})
+
 for (const isReplaced of [false, true])
   t.test(
     `an evicted session sends its will and expires${isReplaced ? ' without its gateway' : ''}`,

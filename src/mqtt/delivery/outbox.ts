@@ -451,6 +451,11 @@ export class Outbox<Reader> {
       }
       if (this.#link !== link) return
       if (!this.inFlight.has(id)) continue
+      if (delivery.source === null && delivery.qos === 2 && message?.qos !== 2) {
+        // The client may hold the identifier, and would discard the next message that has it.
+        this.received(id)
+        continue
+      }
       const grant = message === null ? null : (delivery.grant ?? this.#host.grantOf(message))
       const isSent =
         message !== null &&
