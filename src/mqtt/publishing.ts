@@ -198,7 +198,12 @@ export class Publishing {
       return
     }
     const { storage } = received
-    storage.send(null, [unreleasedIdsChange(session, storage)], { stored: done, rejected: done })
+    session.releasing += 1
+    const stored = (): void => {
+      session.releasing -= 1
+      done()
+    }
+    storage.send(null, [unreleasedIdsChange(session, storage)], { stored, rejected: stored })
   }
 }
 

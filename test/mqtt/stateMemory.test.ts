@@ -1,7 +1,7 @@
 // tier: default
 /** Retained messages and offline sessions are in the brokers' state database, not in a heap. */
 import t, { type Test } from 'tap'
-import { GatewayStorages } from '../../src/gateway/index.ts'
+import { GatewayStorage, GatewayStorages } from '../../src/gateway/index.ts'
 import { Source } from '../../src/mqtt/delivery/source.ts'
 import { Reason } from '../../src/mqtt/packets/reasons.ts'
 import { Retained } from '../../src/mqtt/retained.ts'
@@ -153,6 +153,30 @@ t.test('the identifier of a removed retained message of QoS 2 is released', asyn
   await sender.publish('Removed/a', '', { retain: true })
   const after = await client(lasting('holder'))
   t.equal((await after.next('pubrel')).messageId, messageId)
+})
+
+t.test('a PUBREL that was not stored before an eviction leaves no marker', async t => {
+  await cluster.topic('Marked', 1)
+  const { client } = await smallGateway(t)
+  const before = await client(lasting('marked'))
+  await before.publish('Marked/a', 'x', { qos: 2, messageId: 77 })
+  const { send } = GatewayStorage.prototype
+  let isLost: boolean = false
+  t.capture(
+    GatewayStorage.prototype,
+    'send',
+    function (this: GatewayStorage, ...args: Parameters<typeof send>) {
+      if (isLost || args[1][0]?.key !== 'marked') send.apply(this, args)
+      else isLost = true
+    }
+  )
+  before.send({ cmd: 'pubrel', messageId: 77 })
+  await until(() => isLost)
+  await evict(before, 'marked', 'Marked')
+  const after = await client(lasting('marked'))
+  after.send({ cmd: 'pubrel', messageId: 77 })
+  await after.next('pubcomp')
+  t.equal(await storages.home.read('gateway:received', 'marked'), undefined)
 })
 
 for (const isReplaced of [false, true])

@@ -82,5 +82,5 @@ export function evictionOf(
     session.parked !== null ||
     [...sourcesOf(readTopics, session)].some(source => source.isLate(session))
   const sequence = lags ? 0 : readTopics.watch(own.map(({ filter }) => filter))
-  return { gateway, sequence, hasReceived: session.received.size > 0 }
+  return { gateway, sequence, hasReceived: session.received.size + session.releasing > 0 }
 }

@@ -75,6 +75,8 @@ export class MqttSession {
   will: Will | null = null
   readonly subscriptions = new Map<string, Subscription>()
   #received: Map<number, Received> | null = null
+  /** Released QoS 2 messages whose markers may still be in the log. */
+  releasing = 0
   /** Whether there are changes that can wait until the next checkpoint. */
   isChanged: boolean = false
   /** What the next change of the stored session means for the audit trail. */
