@@ -448,13 +448,13 @@ export class OpenedStore implements StateMachine {
     await this.#parts.lock?.release()
   }
 
-  /** See `Store.findSend`. */
   get otherStateBytes(): number {
     const { valueTable, timers } = this.#parts.tables
     const sendIdBytes = this.#machine.sends.bytes + this.appender.sends.bytes
     return valueTable.bytes + timers.bytes + sendIdBytes
   }
 
+  /** See `Store.findSend`. */
   findSend(id: SendId): SendPosition | 'pending' | null {
     return this.#machine.sends.find(id) ?? (this.appender.sends.find(id) && 'pending')
   }

@@ -107,8 +107,13 @@ export class KeyRecords {
     }
   }
 
-  *[Symbol.iterator](): Generator<[name: string, state: KeyState]> {
-    for (let id = 0; id < this.#endId; id++) {
+  [Symbol.iterator](): Generator<[name: string, state: KeyState]> {
+    return this.entries(0, Number.POSITIVE_INFINITY)
+  }
+
+  /** Returns the records with ids from `firstId` to before `endId`. */
+  *entries(firstId: number, endId: number): Generator<[name: string, state: KeyState]> {
+    for (let id = firstId; id < Math.min(endId, this.#endId); id++) {
       const row = this.#rows.read(id)
       if (row !== undefined) yield [row.text(), decode(row, true)]
     }

@@ -7,9 +7,12 @@ import { KEYED_LIMITS, type KeyedHost } from '../../../src/broker/consume/keyed/
 import type { KeyReader } from '../../../src/broker/consume/keyed/keyReader.ts'
 import { KeyRegistry } from '../../../src/broker/consume/keyed/keyRegistry.ts'
 import { endPause, release } from '../../../src/broker/consume/keyed/operations.ts'
-import type { KeyState } from '../../../src/store/index.ts'
+import { keyProgress } from '../../../src/broker/consume/keyed/progress.ts'
+import { Yielder } from '../../../src/broker/core/largeResponses.ts'
+import type { KeyState, Store } from '../../../src/store/index.ts'
 import { KeyedTable } from '../../../src/store/keyed/keyed.ts'
 import { KeyRecords } from '../../../src/store/keyed/keyRecords.ts'
+import { FakeClock } from '../../helpers/fakeClock.ts'
 
 const limits = { ...KEYED_LIMITS, round: 2 }
 
@@ -132,4 +135,38 @@ t.test('an evicted key stays due, however often other keys are loaded', async t 
     registry.update(key, { state: 'held' })
   }
   t.equal(served.size, 20)
+})
+
+function manyKeys() {
+  const keys = new KeyRecords()
+  for (let i = 0; i < 5_000; i++) keys.set(`k${i}`, { next: i, waiting: 1 })
+  return { topic: 'T', group: 'G', serial: 1, cursor: 5_000, timeMs: 0, keys }
+}
+
+t.test('a new leader yields while it restores many keys', async t => {
+  const progress = manyKeys()
+  const open = () => KeyRegistry.open(progress, limits, 0, new FakeClock())
+  t.equal([...(await open()).all()].length, 5_000)
+  setImmediate(() => progress.serial++)
+  await t.rejects(open(), /the keys have changed/)
+})
+
+t.test('a lag query yields, and lists a key that ends meanwhile', async t => {
+  const progress = manyKeys()
+  const store = {
+    tables: {
+      keyed: { find: () => progress },
+      offsets: new Map(),
+      topics: new Map(),
+      visibility: () => ({ start: 0 })
+    },
+    raft: { timeMs: () => 0 },
+    queues: { queueIds: () => [] },
+    lookups: { bucketWait: () => null, messageAt: async () => null }
+  } as unknown as Store
+  setImmediate(() => {
+    for (const name of ['k0', 'k4999']) progress.keys.delete(name)
+  })
+  const summary = await keyProgress(store, 'T', 'G', new Yielder(new FakeClock()), { limit: 1 })
+  t.match(summary, { lag: 4_999, list: [{ key: 'k0' }] })
 })

@@ -9,6 +9,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { Store } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
+import { Yielder } from '../../core/largeResponses.ts'
 import { shortName } from '../../core/shortName.ts'
 import type { ConsumeContext } from '../context.ts'
 import { positionAt } from '../delivery/queueProgress.ts'
@@ -20,13 +21,16 @@ const LIST_DEFAULT = 100
 const LIST_MAX = 1_000
 
 export const keyHandlers: Handlers<ConsumeContext> = {
-  async GET_KEY_PROGRESS({ header }, _caller, { store }) {
+  async GET_KEY_PROGRESS({ header }, _caller, { store, platform }) {
     const { topic, consumerGroup: group, key = null, limit = LIST_DEFAULT } = header
     if (limit < 0 || limit > LIST_MAX)
       return invalid(`limit is ${limit}, allowed are 0 to ${LIST_MAX}`)
     const rejected = checkKeyedGroup(store, topic, group)
     if (rejected !== null) return rejected
-    const progress = await keyProgress(store, topic, group, limit, key ? shortName(key) : null)
+    const progress = await keyProgress(store, topic, group, new Yielder(platform.clock), {
+      limit,
+      only: key ? shortName(key) : null
+    })
     return responseTo(RequestCode.GET_KEY_PROGRESS, {}, progress)
   },
   async CHANGE_KEY({ header }, caller, { store, logger, term }) {

@@ -53,7 +53,7 @@ export class KeyReader {
     // The table may change during the reads below. The serial number then invalidates the first
     // change.
     const serial = progress?.serial ?? 0
-    const registry = new KeyRegistry(progress, host.limits, host.timeMs())
+    const registry = await KeyRegistry.open(progress, host.limits, host.timeMs(), host.clock)
     const offsets: Offsets = new Map()
     for (const [queueId, offset] of committed) {
       const isNew = offset < 0 && serial === 0

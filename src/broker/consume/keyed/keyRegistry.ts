@@ -1,3 +1,4 @@
+import { type Clock, endOfTick } from '../../../platform/index.ts'
 import {
   firstUnackedPosition,
   type KeyedChange,
@@ -29,6 +30,8 @@ export interface RegistryLimits {
 
 /** Number of stale entries that the due queue may contain. */
 const STALE_ENTRIES_MAX = 1_000
+/** Number of keys that `open` restores in one tick. */
+const STEP_KEYS = 2_048
 /** Time after which an idle key or worker is evicted, in ms. Only their affinity is lost. */
 const IDLE_MS = 600_000
 const SWEEP_MS = 60_000
@@ -82,16 +85,43 @@ export class KeyRegistry {
   #listed = 0
   #sweepDueMs = 0
 
-  constructor(progress: KeyedProgress | undefined, limits: RegistryLimits, nowMs: number) {
+  /** Like the constructor, but yields to the event loop. Rejects if the keys change meanwhile. */
+  static async open(
+    progress: KeyedProgress | undefined,
+    limits: RegistryLimits,
+    nowMs: number,
+    clock: Clock
+  ): Promise<KeyRegistry> {
+    const registry = new KeyRegistry(progress, limits, nowMs, STEP_KEYS)
+    const serial = progress?.serial
+    for (let id = STEP_KEYS; progress !== undefined && id < progress.keys.endId; id += STEP_KEYS) {
+      await endOfTick(clock)
+      if (progress.serial !== serial) throw new Error('the keys have changed: try again')
+      registry.#restore(progress, id, id + STEP_KEYS)
+    }
+    return registry
+  }
+
+  /** Restores the keys whose records have ids below `endId`. */
+  constructor(
+    progress: KeyedProgress | undefined,
+    limits: RegistryLimits,
+    nowMs: number,
+    endId = Infinity
+  ) {
     this.#limits = limits
     this.nowMs = nowMs
     this.cursor = progress?.cursor ?? 0
     if (progress === undefined) return
     this.stored = progress.keys.size
-    for (const [name, state] of progress.keys) {
+    this.#restore(progress, 0, endId)
+  }
+
+  #restore(progress: KeyedProgress, firstId: number, endId: number): void {
+    for (const [name, state] of progress.keys.entries(firstId, endId)) {
       const key = Key.of(name, state)
-      if (this.#keys.size < limits.cached) this.#insert(key)
-      else this.#evictedOf(progress).add(key, nowMs)
+      if (this.#keys.size < this.#limits.cached) this.#insert(key)
+      else this.#evictedOf(progress).add(key, this.nowMs)
     }
   }
 

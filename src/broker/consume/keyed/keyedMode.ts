@@ -55,7 +55,7 @@ import { KeyDispatcherPool } from './dispatchers.ts'
 import { policyOf } from './host.ts'
 import { begunByKey, messageState, resentState } from './messageState.ts'
 import { acknowledge, endPause, hold, type Operation, pause, renew } from './operations.ts'
-import { keyLag, keyMetrics, keyProgress, keyUnfinished, stuckKeys } from './progress.ts'
+import { keyLag, keyMetrics, keyProgress, keyUnfinished, scan, stuckKeys } from './progress.ts'
 import { KeyedRetries } from './retries.ts'
 import { StrandedMessages } from './strandedMessages.ts'
 import { retryRef } from './topicLog.ts'
@@ -307,8 +307,8 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
     return null
   }
 
-  async lag(topic: string, group: string): Promise<Lag> {
-    const progress = await keyProgress(this.#broker.store, topic, group, 0)
+  async lag(topic: string, group: string, yielder: Yielder): Promise<Lag> {
+    const progress = await keyProgress(this.#broker.store, topic, group, yielder)
     return {
       messages: progress.lag,
       inFlight: progress.inFlight,
@@ -318,39 +318,40 @@ export class KeyedMode implements DeliveryMode, Feature<ConsumeContext> {
   }
 
   /** Only the first message of a key's batch is in a handler. */
-  async running(topic: string, group: string): Promise<number> {
+  async running(topic: string, group: string, _lag: Lag, yielder: Yielder): Promise<number> {
     const nowMs = this.#broker.store.raft.timeMs()
     let count = 0
-    for (const { out } of this.#table.find(topic, group)?.keys.withoutTexts() ?? [])
+    await scan(this.#table.find(topic, group)?.keys, yielder, ({ out }) => {
       if (out?.state === 'given' && out.given > 0 && out.visibleMs > nowMs && !out.isVoid) count++
+    })
     return count
   }
 
-  unfinished(topic: string, group: string) {
-    return keyUnfinished(this.#broker.store, topic, group)
+  unfinished(topic: string, group: string, yielder: Yielder) {
+    return keyUnfinished(this.#broker.store, topic, group, yielder)
   }
 
   /** Offsets stay at the oldest open message, while other keys have advanced. */
   async backlog(topic: string, group: string, yielder: Yielder): Promise<number> {
-    await yielder.step(this.#table.find(topic, group)?.keys.size ?? 0)
-    return await keyLag(this.#broker.store, topic, group)
+    return await keyLag(this.#broker.store, topic, group, yielder)
   }
 
-  async failed(topic: string, group: string): Promise<BlockingFailure[]> {
+  async failed(topic: string, group: string, yielder: Yielder): Promise<BlockingFailure[]> {
     const nowMs = this.#broker.store.raft.timeMs()
     const failed: BlockingFailure[] = []
-    for (const [, { out }] of this.#table.find(topic, group)?.keys ?? []) {
+    const keys = this.#table.find(topic, group)?.keys
+    await scan(keys, yielder, ({ out }, id) => {
       const first = out?.isVoid === true ? undefined : out?.messages[0]
-      if (out === undefined || first === undefined) continue
+      if (out === undefined || first === undefined) return
       const isPaused = out.state === 'paused' && out.visibleMs > nowMs && first.deliveries > 0
-      if (!isPaused && out.state !== 'held') continue
+      if (!isPaused && out.state !== 'held') return
       failed.push({
         position: first.position,
         dueMs: isPaused ? wallMsOf(out.visibleMs, this.#broker) : null,
         failures: first.deliveries,
-        reason: first.failure?.reason ?? ''
+        reason: keys!.stateAt(id)!.out!.messages[0]!.failure?.reason ?? ''
       })
-    }
+    })
     return failed
   }
 

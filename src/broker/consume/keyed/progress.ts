@@ -27,18 +27,24 @@ export interface KeySummary extends KeyProgress {
 }
 
 interface Listed {
-  /** Id of the record. */
-  readonly id: number
+  readonly key: string
   readonly record: KeyState
   readonly state: KeyInfo['state']
   readonly isStuck: boolean
 }
 
 /** Counts a group's open messages in a topic that it reads by key. */
-export async function keyLag(store: Store, topic: string, group: string): Promise<number> {
-  const { cursor = 0, keys } = store.tables.keyed.find(topic, group) ?? {}
+export async function keyLag(
+  store: Store,
+  topic: string,
+  group: string,
+  yielder: Yielder
+): Promise<number> {
+  const { cursor = 0, keys = NO_KEYS } = store.tables.keyed.find(topic, group) ?? {}
   let open = 0
-  for (const record of keys?.withoutTexts() ?? []) open += unackedCount(record)
+  await scan(keys, yielder, record => {
+    open += unackedCount(record)
+  })
   return await withUnread(store, topic, group, cursor, open)
 }
 
@@ -62,8 +68,8 @@ export async function keyProgress(
   store: Store,
   topic: string,
   group: string,
-  limit: number,
-  only: string | null = null
+  yielder: Yielder,
+  { limit = 0, only = null }: { limit?: number; only?: string | null } = {}
 ): Promise<KeySummary> {
   const { cursor = 0, keys = NO_KEYS } = store.tables.keyed.find(topic, group) ?? {}
   const nowMs = store.raft.timeMs()
@@ -74,9 +80,7 @@ export async function keyProgress(
   let listed: Listed[] = []
   let last: Listed | undefined
   const onlyId = only === null ? null : keys.idOf(only)
-  for (let id = 0; id < keys.endId; id++) {
-    const record = keys.stateAt(id, false)
-    if (record === undefined) continue
+  await scan(keys, yielder, (record, id) => {
     const state = stateOf(record, nowMs)
     const isStuck = state !== 'IN_FLIGHT' && state !== 'WAITING'
     const { out } = record
@@ -86,17 +90,14 @@ export async function keyProgress(
     open += unackedCount(record)
     floor = Math.min(floor, firstUnackedPosition(record))
     if (record.waiting > 0) unread = Math.min(unread, record.next)
-    if (limit === 0 || (onlyId !== null && id !== onlyId)) continue
-    const each = { id, record, state, isStuck }
-    if (last !== undefined && byUrgency(each, last) >= 0) continue
-    if (listed.push(each) < 2 * limit) continue
+    if (limit === 0 || (only !== null && (id !== onlyId || id !== keys.idOf(only)))) return
+    if (last !== undefined && byUrgency({ record, isStuck }, last) >= 0) return
+    const each = { key: keys.nameAt(id), record: keys.stateAt(id)!, state, isStuck }
+    if (listed.push(each) < 2 * limit) return
     listed = listed.sort(byUrgency).slice(0, limit)
     last = listed.at(-1)
-  }
-  const urgent = listed
-    .sort(byUrgency)
-    .slice(0, limit)
-    .map(({ id, ...each }) => ({ key: keys.nameAt(id), ...each, record: keys.stateAt(id)! }))
+  })
+  const urgent = listed.sort(byUrgency).slice(0, limit)
   const consumed: Offsets = new Map(store.tables.offsets.get(`${topic}@${group}`))
   const lag = await withUnread(store, topic, group, cursor, open)
   const timeFrom = (position: number) => storeTimeFrom(store, topic, position, consumed)
@@ -131,15 +132,16 @@ export async function keyProgress(
 export async function keyUnfinished(
   store: Store,
   topic: string,
-  group: string
+  group: string,
+  yielder: Yielder
 ): Promise<Unfinished> {
-  const { cursor = 0, keys } = store.tables.keyed.find(topic, group) ?? {}
+  const { cursor = 0, keys = NO_KEYS } = store.tables.keyed.find(topic, group) ?? {}
   const found: Unfinished = { delivered: [], unread: [], positions: [] }
   let first = cursor
-  for (const { out, next, waiting, isRewound } of keys?.withoutTexts() ?? []) {
+  await scan(keys, yielder, ({ out, next, waiting, isRewound }) => {
     for (const { position } of out?.messages ?? []) found.positions.push(position)
     if (waiting > 0 || isRewound === true) first = Math.min(first, next)
-  }
+  })
   for (const queueId of store.queues.queueIds(topic)) {
     const consumed = store.queues.nextOffset({ group, topic, queueId })
     const from = Math.max(consumed, await store.lookups.offsetByPosition(topic, queueId, first))
@@ -186,14 +188,26 @@ export async function stuckKeys(
 async function countStates(keys: KeyedProgress['keys'], store: Store, yielder: Yielder) {
   const counts: Partial<Record<KeyInfo['state'], number>> = {}
   const nowMs = store.raft.timeMs()
-  let scanned = 0
-  for (const record of keys.withoutTexts()) {
+  await scan(keys, yielder, record => {
     const state = stateOf(record, nowMs)
     counts[state] = (counts[state] ?? 0) + 1
-    if (++scanned % STEP_KEYS === 0) await yielder.step(STEP_KEYS)
-  }
-  await yielder.step(1 + (scanned % STEP_KEYS))
+  })
   return counts
+}
+
+/** Visits the records, with empty texts. Keys change meanwhile: an id is valid only in `visit`. */
+export async function scan(
+  keys: KeyedProgress['keys'] | undefined,
+  yielder: Yielder,
+  visit: (record: KeyState, id: number) => void
+): Promise<void> {
+  if (keys === undefined) return
+  for (let id = 0; id < keys.endId; id++) {
+    const record = keys.stateAt(id, false)
+    if (record !== undefined) visit(record, id)
+    if ((id + 1) % STEP_KEYS === 0) await yielder.step(STEP_KEYS)
+  }
+  await yielder.step(1 + (keys.endId % STEP_KEYS))
 }
 
 function stateOf({ out }: KeyState, nowMs: number): KeyInfo['state'] {
@@ -206,7 +220,7 @@ function stateOf({ out }: KeyState, nowMs: number): KeyInfo['state'] {
   return nowMs - out.sinceMs > SLOW_MS ? 'SLOW' : 'IN_FLIGHT'
 }
 
-function byUrgency(a: Listed, b: Listed): number {
+function byUrgency(a: Pick<Listed, 'record' | 'isStuck'>, b: Listed): number {
   return (
     Number(b.isStuck) - Number(a.isStuck) ||
     firstUnackedPosition(a.record) - firstUnackedPosition(b.record)
