@@ -4,7 +4,7 @@ import { PendingIndex } from '../../../src/broker/admin/tracking/pendingIndex.ts
 import { Backpressure } from '../../../src/broker/core/quotas/backpressure.ts'
 import { isPreSubscribed, precedesTopic } from '../../../src/broker/metadata/groups/index.ts'
 import { OtherGroups } from '../../../src/broker/metadata/staticTopics/index.ts'
-import { endOfTick } from '../../../src/platform/index.ts'
+import { endOfTick, MemoryBudget } from '../../../src/platform/index.ts'
 import { RequestCode, ResponseCode, request, response } from '../../../src/protocol/index.ts'
 import type { Connection, RemotingClient } from '../../../src/remoting/index.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
@@ -62,6 +62,10 @@ t.test("another topic's pending messages do not hide a topic's own", async t => 
   const delayed = await bank.put('Payments', 'm', { DELAY: '18' })
   platform.advance(2_000)
   await until(() => broker.store.queues.maxOffset('Payments', 0) === 3)
+  const memory = new MemoryBudget('broker', 24_000)
+  const tiny = { store: broker.store, platform: { ...broker.platform, memory } }
+  t.ok((await new PendingIndex().scan(tiny, 100)).isCut, 'the memory limits a scan')
+  t.equal(memory.shares.caches.usedBytes, memory.shares.caches.limitBytes / 4)
   const all = await new PendingIndex().scanTopic(broker, 'Payments', 100)
   const cut = await new PendingIndex().scanTopic(broker, 'Payments', 3)
   for (const { pending, isCut, unread } of [all, cut]) {

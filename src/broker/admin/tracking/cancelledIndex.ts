@@ -7,6 +7,9 @@ import { CopyReader } from './copies.ts'
 const READS_MAX = 5_000
 /** Maximum number of remembered messages. The quota for marks allows about as many. */
 const MESSAGES_MAX = 750_000
+/** Memory of a remembered message, and the fraction of the share `caches` for all. */
+const MESSAGE_BYTES = 120
+const MEMORY_FRACTION = 1 / 4
 
 /** Null for a message that waits in a delay level. */
 type Location = readonly [queueId: number, offset: number] | null
@@ -15,6 +18,7 @@ type Location = readonly [queueId: number, offset: number] | null
 export class CancelledIndex {
   /** By log position. Each message is read once. */
   readonly #known = new BoundedMap<number, Location>(MESSAGES_MAX)
+  readonly #bytes = (): number => this.#known.size * MESSAGE_BYTES
 
   /**
    * Counts the cancelled messages from a group's offsets on, which stay in their queues. `unread`
@@ -29,6 +33,12 @@ export class CancelledIndex {
     const marks = tables.visibility(topic).marked()
     const result = { count: 0, unread: 0 }
     if (marks.length === 0) return result
+    const { caches } = broker.platform.memory.shares
+    this.#known.capacity = Math.min(
+      MESSAGES_MAX,
+      Math.floor((caches.limitBytes * MEMORY_FRACTION) / MESSAGE_BYTES)
+    )
+    caches.track(this.#bytes)
     const firstOffsets = new Map<number, number>()
     let firstPosition = Number.POSITIVE_INFINITY
     for (const queueId of queues.queueIds(topic)) {

@@ -14,6 +14,9 @@ import { type Copy, CopyReader } from './copies.ts'
 const READS_MAX = 5_000
 /** Maximum number of messages that one scan inspects, and that the index remembers. */
 const MESSAGES_MAX = 200_000
+/** Memory of a remembered message, and the fraction of the share `caches` for those of a scan. */
+const MESSAGE_BYTES = 300
+const MEMORY_FRACTION = 1 / 4
 const CLOCK_NOISE_MS = 50
 
 interface Due {
@@ -51,6 +54,7 @@ export interface PendingScan {
 export class PendingIndex {
   /** By log position. */
   #known = new Map<number, Pending>()
+  readonly #bytes = (): number => this.#known.size * MESSAGE_BYTES
 
   /**
    * Inspects the first `perSource` timer messages from `from` on, and as many of each delay level.
@@ -61,19 +65,23 @@ export class PendingIndex {
     from = START
   ): Promise<PendingScan> {
     const { store, platform } = broker
+    const { caches } = platform.memory.shares
+    const max = Math.min(
+      MESSAGES_MAX,
+      Math.floor((caches.limitBytes * MEMORY_FRACTION) / MESSAGE_BYTES)
+    )
+    caches.track(this.#bytes)
     const yielder = new Yielder(platform.clock)
     const reader = new CopyReader(broker)
     const sources = await dueOf(store, perSource, from, yielder)
     const all = sources.flat().sort(byDueTime)
-    const isCut = all.length > MESSAGES_MAX || sources.some(({ length }) => length >= perSource)
+    const isCut = all.length > max || sources.some(({ length }) => length >= perSource)
     // A short scan keeps what a longer one has read.
     const known =
-      (isCut || from.dueMs > 0) && this.#known.size < MESSAGES_MAX
-        ? this.#known
-        : new Map<number, Pending>()
+      (isCut || from.dueMs > 0) && this.#known.size < max ? this.#known : new Map<number, Pending>()
     const pending: Pending[] = []
     let unread = 0
-    for (const due of all.slice(0, MESSAGES_MAX)) {
+    for (const due of all.slice(0, max)) {
       await yielder.step()
       const { position, dueMs } = due
       const each =
