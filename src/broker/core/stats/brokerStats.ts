@@ -462,10 +462,12 @@ export class BrokerStats {
   }
 }
 
-function evictIdleQueues(topics: Map<string, { queueNums: StatItem }[]>): void {
+function evictIdleQueues(topics: Map<string, (PutStats | GetStats)[]>): void {
   for (const [topic, queues] of topics) {
     queues.forEach((stats, queueId) => {
-      if (stats.queueNums.isIdle) delete queues[queueId]
+      // A queue beyond the limit has no item of its own, and must not keep an evicted total.
+      const total = stats instanceof PutStats ? stats.topicNums : stats.groupNums
+      if (stats.queueNums.isIdle || total.isIdle) delete queues[queueId]
     })
     if (Object.keys(queues).length === 0) topics.delete(topic)
   }
