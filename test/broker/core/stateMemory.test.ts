@@ -1,5 +1,6 @@
 // tier: fast
 import t from 'tap'
+import { nearlyFullMemory } from '../../../src/broker/admin/conditions/memory.ts'
 import { FairLimits, StateMemory } from '../../../src/broker/core/limits/index.ts'
 import { BrokerStats } from '../../../src/broker/core/stats/index.ts'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
@@ -22,12 +23,12 @@ function limitsOf(mib: number) {
   const table = (cost: { unitBytes: number; isForConsumers?: true }) => {
     const usage = new QuotaUsage()
     const limit = limits.add({ name: '', ownedBy: 'client', usage: () => usage, memory: cost })
-    return (owner: string): number => {
-      while (limit.admits(owner)) usage.add(owner)
+    return (owner: string, max = Infinity): number => {
+      while (usage.of(owner) < max && limit.admits(owner)) usage.add(owner)
       return usage.of(owner)
     }
   }
-  return { clock, memory, share: budget.shares.state, table }
+  return { clock, limits, memory, share: budget.shares.state, table }
 }
 
 t.test('no table and no account blocks the consumers of another', async t => {
@@ -54,3 +55,35 @@ t.test('statistics take a quarter of the share', async t => {
   for (let n = 0; n < 3_000; n++) stats.put(`T${n}`, 0, 1, 1)
   t.equal((share.usedBytes / share.limitBytes).toFixed(2), '0.25')
 })
+
+t.test('operators are warned before an account is rejected', async t => {
+  const max = limitsOf(64).table({ unitBytes: 1_000 })('a')
+  const { limits, table } = limitsOf(64)
+  const fill = table({ unitBytes: 1_000 })
+  fill('a', 0.8 * max)
+  t.equal(nearlyFullMemory([], limits.all), null)
+  fill('a', 0.9 * max)
+  t.match(nearlyFullMemory([], limits.all), /near one account's limit/)
+})
+
+t.test(
+  '10 000 topics with a group each have statistics in 2 GiB, also after an idle day',
+  async t => {
+    const { clock, memory } = limitsOf(2_048)
+    const topicBytes = 10_000 * bytesOfTopic(newTopic('x'.repeat(40), 8))
+    memory.track(() => topicBytes)
+    const stats = new BrokerStats(clock, 'C', clock, true, memory)
+    const got = { messages: 1, bytes: 1, tookMs: 0, behindBytes: 0, lastStoreMs: 0 }
+    for (const when of ['at first', 'after an idle day']) {
+      for (let n = 0; n < 10_000; n++) {
+        stats.put(`T${n}`, 0, 1, 1)
+        stats.recordGet(`G${n}`, `T${n}`, 0, got)
+      }
+      for (const name of ['TOPIC_PUT_SIZE', 'GROUP_GET_SIZE'])
+        t.equal(stats.items(name).size, 10_000, when)
+      stats.sample()
+      clock.advance(26 * 3_600_000)
+      stats.sample()
+    }
+  }
+)

@@ -431,7 +431,7 @@ export const conditions: readonly Condition[] = [
     name: 'memoryFillsUp',
     severity: 'warning',
     says: 'Memory is nearly full',
-    find: ({ platform }) => nearlyFullMemory(memoryUsages(platform.memory))
+    find: ({ platform, limits }) => nearlyFullMemory(memoryUsages(platform.memory), limits.all)
   },
   {
     code: 'LMQ4050',

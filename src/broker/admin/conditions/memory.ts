@@ -1,4 +1,5 @@
 import { type MemoryBudget, type MemoryUsage, processMemoryUsage } from '../../../platform/index.ts'
+import type { FairLimit } from '../../core/limits/index.ts'
 
 const MIB = 1024 * 1024
 /**
@@ -15,7 +16,7 @@ export function memoryUsages({ shares }: MemoryBudget, whole = processMemoryUsag
 }
 
 /** Describes the memory that is nearly full; null if there is none. */
-export function nearlyFullMemory(usages: Usages): string | null {
+export function nearlyFullMemory(usages: Usages, limits: readonly FairLimit[] = []): string | null {
   const mib = (bytes: number): number => Math.round(bytes / MIB)
   const texts = usages
     .filter(
@@ -26,5 +27,7 @@ export function nearlyFullMemory(usages: Usages): string | null {
       ([name, { usedBytes, limitBytes }]) =>
         `${name} uses ${mib(usedBytes)} of ${mib(limitBytes)} MiB`
     )
+  for (const { name, bytes, isNearAccountLimit } of limits)
+    if (isNearAccountLimit) texts.push(`${name}: ${mib(bytes)} MiB is near one account's limit`)
   return texts.join(', ') || null
 }

@@ -4,6 +4,8 @@ import { type Claimant, STATE_FULL, type StateMemory } from './stateMemory.ts'
 
 /** Minimum interval between two log lines about one limit, in ms. */
 const LOG_INTERVAL_MS = 60_000
+/** Fraction of an account's memory limit from which operators are warned. */
+const NEAR_FRACTION = 0.75
 
 /** The memory of a limit's usage. */
 interface MemoryCost {
@@ -134,6 +136,12 @@ export class FairLimit implements Claimant {
     return (
       2 * this.usage.total < this.#configured && this.#memory?.isAmple(this.#unitBytes) !== false
     )
+  }
+
+  /** Whether an account that holds all of the usage would soon be rejected for lack of memory. */
+  get isNearAccountLimit(): boolean {
+    if (this.#memory === null || !this.hasAccounts) return false
+    return this.bytes > NEAR_FRACTION * this.#memory.freeBytes(this)
   }
 
   /** Returns the reason for the last rejection: `atMax`, unless memory was lacking. */
