@@ -10,7 +10,6 @@ import {
   leaderOf,
   memberSettings,
   movedPlatform,
-  newDirectory,
   platform,
   serving,
   startBroker,
@@ -25,21 +24,23 @@ function fullness({ platform }: Broker): number {
   return usedBytes / limitBytes
 }
 
+/** Occupies most of the smallest share, so that few requests fill the rest. */
+function occupy({ platform }: Broker): void {
+  const { state } = platform.memory.shares
+  const bytes = 0.76 * 2 ** 22 - state.usedBytes
+  state.track(() => bytes)
+}
+
+// The test after these restarts all tables together, and the suite `full-tables` each alone.
 for (const name of TABLE_NAMES)
-  t.test(`${name} are rejected before the memory is full, and survive a restart`, async t => {
-    const settings = { ...TABLE_SETTINGS, storePathRootDir: newDirectory() }
-    const first = await startBroker(t, settings, { platform: tiny })
-    await serving(first)
-    // Fewer requests fill the rest.
-    first.platform.memory.shares.state.track(() => 2.6 * 2 ** 20)
-    const tables = new Tables(t, first.address)
+  t.test(`${name} are rejected before the memory is full`, async t => {
+    const broker = await startBroker(t, TABLE_SETTINGS, { platform: tiny })
+    await serving(broker)
+    occupy(broker)
+    const tables = new Tables(t, broker.address)
     const counts = await tables.fill([name])
-    t.ok(fullness(first) > 0.75 && fullness(first) < 1.1, `${fullness(first)}, ${counts[name]}`)
-    await tables.consume(first.address)
-    await halt(first)
-    const second = await startBroker(t, settings, { platform: tiny })
-    await serving(second)
-    await tables.consume(second.address)
+    t.ok(fullness(broker) > 0.8 && fullness(broker) < 1.1, `${fullness(broker)}, ${counts[name]}`)
+    await tables.consume(broker.address)
     await tables.verify()
   })
 
@@ -54,6 +55,7 @@ t.test('all tables together fit into the smallest member, and survive a failover
   await until(
     () => leader.limits.all.find(({ name }) => name === 'memory of topics')!.max < 2 ** 22
   )
+  for (const { platform } of brokers) platform.memory.shares.state.track(() => 2 * 2 ** 20)
   const tables = new Tables(t, leader.address)
   await tables.fill(TABLE_NAMES, 16)
   t.ok(fullness(brokers[smallest]!) < 1.1, `${fullness(brokers[smallest]!)}`)
