@@ -21,7 +21,7 @@ export interface CoreContext {
   readonly store: Store
   /** Passwords and keys in the log. */
   readonly secrets: Secrets
-  readonly server: Pick<RemotingServer, 'retainInput'>
+  readonly server: RemotingServer
   /** Connections to name servers and other groups. */
   readonly client: RemotingClient
   /** Connections to the other members. */

@@ -1,4 +1,3 @@
-import type { RemotingServer } from '../../remoting/index.ts'
 import type { CoreContext } from '../core/context.ts'
 import type { AccessControl } from './acl/index.ts'
 import type { AccountChanges } from './auth/accountChanges.ts'
@@ -6,7 +5,6 @@ import type { AuthService } from './auth/authService.ts'
 
 /** The accounts and policies from which `gate` decides. */
 export interface SecurityContext extends CoreContext {
-  readonly server: RemotingServer
   /** Accounts of 4.x; null if `aclEnable` is off. */
   readonly access: AccessControl | null
   /** Users and policies of 5.3. */
