@@ -1017,8 +1017,8 @@ export const MUTANTS: readonly Mutant[] = [
     'K3',
     'a new leader forgets which messages are out',
     'broker/consume/keyed/keyRegistry.js',
-    'if (out !== undefined) {\n                key.out',
-    'if (false) {\n                key.out'
+    'const key = Key.of(name, state);',
+    'const key = Key.of(name, { ...state, out: undefined });'
   ),
   keyOrder(
     'K4',
@@ -1059,8 +1059,8 @@ export const MUTANTS: readonly Mutant[] = [
     'K9',
     'a checkpoint keeps the record of a key that is done',
     'store/keyed/keyed.js',
-    'if (value === null && !isStored)',
-    'if (value === null)'
+    'if (exists || isStored)',
+    'if (exists)'
   ),
   keyOrder(
     'K10',
