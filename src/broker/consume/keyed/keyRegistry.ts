@@ -90,7 +90,7 @@ export class KeyRegistry {
     progress: KeyedProgress | undefined,
     limits: RegistryLimits,
     nowMs: number,
-    clock: Clock
+    clock: Pick<Clock, 'atTickEnd'>
   ): Promise<KeyRegistry> {
     const registry = new KeyRegistry(progress, limits, nowMs, STEP_KEYS)
     const serial = progress?.serial
