@@ -47,10 +47,15 @@ export class KeyRecords {
 
   /** Returns -1 if the key has no record. */
   idOf(name: string): number {
-    const hash = this.hashOf(name)
+    return this.#find(name, this.hashOf(name))
+  }
+
+  #find(name: string, hash: number): number {
     const slots = this.#byName
-    for (let slot = slots.find(hash, hash); slot >= 0; slot = slots.find(hash, slot + 1))
-      if (this.nameAt(slots.recordAt(slot)) === storable(name)) return slots.recordAt(slot)
+    for (let slot = slots.find(hash, hash); slot >= 0; slot = slots.find(hash, slot + 1)) {
+      const id = slots.recordAt(slot)
+      if (this.#rows.startsWithAscii(id, name) || this.nameAt(id) === storable(name)) return id
+    }
     return -1
   }
 
@@ -73,26 +78,33 @@ export class KeyRecords {
     return this.stateAt(this.idOf(name))
   }
 
-  set(name: string, state: KeyState): void {
-    let id = this.idOf(name)
-    if (id < 0) {
+  /** Returns whether the key had a record. */
+  set(name: string, state: KeyState): boolean {
+    const hash = this.hashOf(name)
+    let id = this.#find(name, hash)
+    const existed = id >= 0
+    if (!existed) {
       id = this.#freeIds.pop() ?? this.#endId++
-      this.#byName.add(this.hashOf(name), id)
+      this.#byName.add(hash, id)
     }
     this.#rows.write(id, fieldsOf(name, state))
+    return existed
   }
 
-  delete(name: string): void {
-    const id = this.idOf(name)
-    if (id < 0) return
-    this.#byName.remove(this.hashOf(name), id)
+  /** Returns whether the key had a record. */
+  delete(name: string): boolean {
+    const hash = this.hashOf(name)
+    const id = this.#find(name, hash)
+    if (id < 0) return false
+    this.#byName.remove(hash, id)
     this.#rows.write(id, [])
     this.#freeIds.push(id)
-    if (this.size > 0 || this.#endId <= KEPT_IDS_MAX) return
+    if (this.#endId <= KEPT_IDS_MAX || this.size > 0) return true
     this.#rows = new PackedRows()
     this.#byName = new HashSlots(FIRST_SLOTS)
     this.#freeIds = []
     this.#endId = 0
+    return true
   }
 
   *keys(): Generator<string> {

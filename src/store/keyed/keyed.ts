@@ -118,8 +118,7 @@ export class KeyedTable implements KeyedView {
     progress.timeMs = timeMs
     const dirty = this.#dirtyOf(progress)
     this.#markDirty(dirty, null, serial > 1, true)
-    for (const [key, state] of keys)
-      this.#markDirty(dirty, key, this.#put(progress, key, state), state !== null)
+    this.#put(progress, keys, dirty)
     return true
   }
 
@@ -175,7 +174,7 @@ export class KeyedTable implements KeyedView {
     const progress = this.#obtain(topic, group)
     const record = JSON.parse(value.toString('utf8'))
     if (rest.length === 0) Object.assign(progress, record)
-    else this.#put(progress, rest.join('@'), record as KeyState)
+    else this.#put(progress, [[rest.join('@'), record as KeyState]], null)
   }
 
   #obtain(topic: string, group: string): Progress {
@@ -192,20 +191,24 @@ export class KeyedTable implements KeyedView {
     return progress
   }
 
-  /** Returns whether the key had a record. */
-  #put({ group, keys }: Progress, key: string, state: KeyState | null): boolean {
+  /** Changes records and their usage. `dirty` is null if they come from the state database. */
+  #put({ group, keys }: Progress, changes: KeyedChange['keys'], dirty: Dirty | null): void {
     const { size } = keys
-    if (this.failureUsage.of(group) > 0) this.#countFailures(group, keys.get(key), -1)
+    let hasFailures = this.failureUsage.of(group) > 0
     this.bytes -= bytesOf(keys)
-    if (state === null) keys.delete(key)
-    else keys.set(key, state)
-    this.bytes += bytesOf(keys)
-    // Counts the texts as they are stored: UTF-8 changes one that was cut within a character.
-    if (state?.out?.messages.some(({ failure }) => failure !== undefined))
+    for (const [key, state] of changes) {
+      if (hasFailures) this.#countFailures(group, keys.get(key), -1)
+      const existed = state === null ? keys.delete(key) : keys.set(key, state)
+      if (dirty !== null) this.#markDirty(dirty, key, existed, state !== null)
+      if (!state?.out?.messages.some(({ failure }) => failure !== undefined)) continue
+      // Counts the texts as they are stored: UTF-8 changes one that was cut within a character.
       this.#countFailures(group, keys.get(key), 1)
-    if (keys.size < size) this.usage.remove(group)
-    else if (keys.size > size) this.usage.add(group)
-    return state === null ? keys.size < size : keys.size === size
+      hasFailures = this.failureUsage.of(group) > 0
+    }
+    this.bytes += bytesOf(keys)
+    const added = keys.size - size
+    if (added < 0) this.usage.remove(group, -added)
+    else if (added > 0) this.usage.add(group, added)
   }
 
   /** Marks a record as changed. One that lives only between two captures is never written. */

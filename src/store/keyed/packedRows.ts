@@ -77,6 +77,21 @@ export class PackedRows {
     return start === end ? undefined : new RowReader(page, start, end)
   }
 
+  /**
+   * Compares the text with which a row begins, without decoding it. Returns false also for an equal
+   * text that is not ASCII, or has more than 250 characters.
+   */
+  startsWithAscii(id: number, text: string): boolean {
+    const { bytes, starts } = this.#pages[Math.floor(id / PAGE_ROWS)]!
+    const start = starts[id % PAGE_ROWS]!
+    if (text.length >= UINT16 || bytes[start] !== text.length) return false
+    for (let i = 0; i < text.length; i++) {
+      const code = text.charCodeAt(i)
+      if (code > 0x7f || code !== bytes[start + 1 + i]) return false
+    }
+    return true
+  }
+
   /** Replaces a row. One without fields takes no memory. */
   write(id: number, fields: readonly Field[]): void {
     const number = Math.floor(id / PAGE_ROWS)

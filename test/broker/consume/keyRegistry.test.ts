@@ -12,6 +12,7 @@ import { Yielder } from '../../../src/broker/core/largeResponses.ts'
 import type { KeyState, Store } from '../../../src/store/index.ts'
 import { KeyedTable } from '../../../src/store/keyed/keyed.ts'
 import { KeyRecords } from '../../../src/store/keyed/keyRecords.ts'
+import { PackedRows } from '../../../src/store/keyed/packedRows.ts'
 import { FakeClock } from '../../helpers/fakeClock.ts'
 
 const limits = { ...KEYED_LIMITS, round: 2 }
@@ -169,4 +170,13 @@ t.test('a lag query yields, and lists a key that ends meanwhile', async t => {
   })
   const summary = await keyProgress(store, 'T', 'G', new Yielder(new FakeClock()), { limit: 1 })
   t.match(summary, { lag: 4_999, list: [{ key: 'k0' }] })
+})
+
+t.test('a name that is compared in place matches no other one', async t => {
+  const rows = new PackedRows()
+  rows.write(0, ['ab', 'c'.charCodeAt(0)])
+  rows.write(1, ['é'])
+  const matches = ['', 'a', 'ab', 'ac', 'bb', 'abc'].filter(name => rows.startsWithAscii(0, name))
+  t.same(matches, ['ab'])
+  t.notOk(rows.startsWithAscii(1, Buffer.from('é').toString('latin1')))
 })
