@@ -65,7 +65,10 @@ export function offsetOf(tables: OffsetTables, { group, topic, queueId }: GroupQ
 export function putOffset({ offsetRecords }: Own, queue: GroupQueue, offset: number): void {
   const key = offsetsKey(queue.topic, queue.group)
   const queues = offsetRecords.entries.get(key) ?? new Map<number, number>()
-  offsetRecords.set(key, queues.set(queue.queueId, offset))
+  const { size } = queues
+  queues.set(queue.queueId, offset)
+  if (queues.size === size) offsetRecords.touchSameSize(key)
+  else offsetRecords.set(key, queues)
 }
 
 /** Advances an offset for a pop. Returns false, and keeps the value, if it was set meanwhile. */

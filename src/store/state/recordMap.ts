@@ -58,6 +58,11 @@ export class RecordMap<Value> {
     this.#weigh(name)
   }
 
+  /** Like `touch`, for a change that leaves the entry's memory as it is. */
+  touchSameSize(name: string): void {
+    this.#dirty.add(name)
+  }
+
   #weigh(name: string): void {
     if (this.#weigher === undefined) return
     const { bytesOf, ownerOf } = this.#weigher
