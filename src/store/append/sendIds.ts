@@ -58,6 +58,9 @@ export class RecentSends {
   #next = 0
   /** Number of each producer's last row. */
   readonly #lastRows = new Map<number, number>()
+  /** PRODUCER and HIGHEST of the newest row. Sends arrive in runs, which need no lookup. */
+  #newestProducer = -1
+  #newestHighest = 0
 
   /** The default suffices for the sends that a leader has appended, but not applied. */
   constructor(capacity = SENDS_MAX / 4) {
@@ -96,11 +99,17 @@ export class RecentSends {
     const rows = this.#rows
     const evicted = rows[at + PRODUCER]!
     if (this.#lastRows.get(evicted) === row - this.#capacity) this.#lastRows.delete(evicted)
-    const previous = this.#lastRows.get(producerId) ?? -1
-    const highest = previous < 0 ? 0 : rows[this.#startOf(previous) + HIGHEST]!
+    let previous = row - 1
+    let highest = this.#newestHighest
+    if (producerId !== this.#newestProducer) {
+      previous = this.#lastRows.get(producerId) ?? -1
+      highest = previous < 0 ? 0 : rows[this.#startOf(previous) + HIGHEST]!
+    }
+    this.#newestProducer = producerId
+    this.#newestHighest = Math.max(highest, sequence)
     rows[at + PRODUCER] = producerId
     rows[at + SEQUENCE] = sequence
-    rows[at + HIGHEST] = Math.max(highest, sequence)
+    rows[at + HIGHEST] = this.#newestHighest
     rows[at + PREVIOUS] = previous
     rows[at + POSITION] = position
     rows[at + MESSAGES] = messages
@@ -109,6 +118,7 @@ export class RecentSends {
 
   /** Returns the newest send with this id; null if there is none. */
   find({ producerId, sequence }: SendId): SendPosition | null {
+    if (producerId === this.#newestProducer && sequence > this.#newestHighest) return null
     const rows = this.#rows
     const firstRow = Math.max(0, this.#next - this.#capacity)
     let row = this.#lastRows.get(producerId) ?? -1
