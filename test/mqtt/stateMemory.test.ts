@@ -10,6 +10,7 @@ import { MqttSession } from '../../src/mqtt/sessions/session.ts'
 import { SessionMemory } from '../../src/mqtt/sessions/sessionMemory.ts'
 import type { SessionRecord } from '../../src/mqtt/sessions/sessionRecord.ts'
 import { MemoryBudget } from '../../src/platform/index.ts'
+import { RequestCode } from '../../src/protocol/index.ts'
 import { DiskValues } from '../../src/store/values/diskValues.ts'
 import { eventually, until } from '../broker/helpers.ts'
 import { backendOf, startCluster } from '../client/cluster.ts'
@@ -88,6 +89,41 @@ t.test(
     ])
   }
 )
+
+t.test('a later page of retained messages overtakes no older message', async t => {
+  await cluster.topic('Replaced', 1)
+  const { client } = await smallGateway(t)
+  const sender = await client({ clientId: 'replacer' })
+  await sender.publish('Replaced/a', Buffer.alloc(20_000), { retain: true })
+  await sender.publish('Replaced/b', Buffer.alloc(200_000), { retain: true })
+  for (const key of 'cd') await sender.publish(`Replaced/${key}`, `${key}1`, { retain: true })
+  const slow = await client({ clientId: 'slow', properties: { receiveMaximum: 1 } })
+  await slow.subscribe('Replaced/#')
+  for (const text of ['c2', 'c3']) await sender.publish('Replaced/c', text, { retain: true })
+  const got: string[] = []
+  while (got.length < 5) got.push((await slow.message()).text)
+  t.strictSame(got.slice(2), ['d1', 'c2', 'c3'])
+})
+
+t.test('an evicted session gets all messages of a recreated topic, on any gateway', async t => {
+  await cluster.topic('Again', 1)
+  const first = await smallGateway(t)
+  const sender = await first.client({ clientId: 'recreator' })
+  for (const text of ['old', 'old']) await sender.publish('Again/a', text)
+  for (const name of ['stays', 'moves']) {
+    const device = await first.client(lasting(name))
+    await device.subscribe('Again/a')
+    await evict(device, name, 'Again')
+  }
+  await sender.publish('Again/a', 'deleted')
+  const { address } = cluster.leader()
+  await cluster.admin.invoke(address, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Again' })
+  await cluster.topic('Again', 1)
+  for (const text of '123') await sender.publish('Again/a', text)
+  const second = await smallGateway(t)
+  for (const each of [await first.client(lasting('stays')), await second.client(lasting('moves'))])
+    for (const text of '123') t.equal((await each.message()).text, text)
+})
 
 t.test('only retained messages that have expired are removed', async t => {
   const device = await (await smallGateway(t)).client({ clientId: 'expiring' })

@@ -117,13 +117,22 @@ export class Outbox<Reader> {
     this.#host = host
   }
 
-  /** Accepts a message from a queue. Returns false if the backlog is full. */
-  offer(source: Source<Reader>, offset: number, message: MqttMessage, grant: Grant): boolean {
+  /**
+   * Accepts a message from a queue. Returns false if the backlog is full. With QoS 0, a slow client
+   * misses it if `mayDrop`.
+   */
+  offer(
+    source: Source<Reader>,
+    offset: number,
+    message: MqttMessage,
+    grant: Grant,
+    mayDrop = true
+  ): boolean {
     const qos = Math.min(message.qos, grant.qos) as QoS
     const link = this.#link
     if (
       qos === 0 &&
-      (link === null || (this.#isIdle && (link.isBackpressured || this.#fits(message))))
+      (link === null || (this.#isIdle && (link.isBackpressured ? mayDrop : this.#fits(message))))
     ) {
       if (link?.isBackpressured === false) this.#publish(link, message, grant, 0, false, false)
       return true

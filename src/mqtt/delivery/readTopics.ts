@@ -9,6 +9,7 @@ import { CatchUp } from './catchUp.ts'
 import { Merge } from './merge.ts'
 import { QuietFilters } from './quietFilters.ts'
 import { ReadTopic, type ReadTopicHost } from './readTopic.ts'
+import { RetainedUpdates } from './retainedUpdates.ts'
 import type { GroupLog, Source } from './source.ts'
 
 /** Interval at which new topics are polled, ms. Gateways also notify each other. */
@@ -28,6 +29,7 @@ const TOPICS_MAX = 10_000
 
 /** The RocketMQ topics that this gateway's subscribers need, each read once. */
 export class ReadTopics<Reader> {
+  readonly updates: RetainedUpdates<Reader>
   readonly #host: ReadTopicHost<Reader>
   readonly #byName = new Map<string, ReadTopic<Reader>>()
   /** By topic, the account whose filter opened it; and the number of such topics by account. */
@@ -53,6 +55,7 @@ export class ReadTopics<Reader> {
     this.#host = host
     const { clock, memory } = host.backend.platform
     this.#quiet = new QuietFilters(memory.shares.state.limitBytes / 8)
+    this.updates = new RetainedUpdates<Reader>(memory.shares.state.limitBytes / 16)
     this.#polledMs = clock.wallMs()
     this.#timers = [
       new PeriodicTask(clock, () => this.#poll()).every(POLL_MS),
@@ -71,7 +74,7 @@ export class ReadTopics<Reader> {
 
   /** Memory that counts against the share `state`. */
   get bytes(): number {
-    return this.#byName.size * TOPIC_BYTES + this.#quiet.bytes
+    return this.#byName.size * TOPIC_BYTES + this.#quiet.bytes + this.updates.bytes
   }
 
   get all(): Iterable<ReadTopic<Reader>> {
@@ -93,10 +96,12 @@ export class ReadTopics<Reader> {
   }
 
   /** Records a new message of a queue. */
-  arrived({ queue }: Source<Reader>, message: MqttMessage): void {
+  arrived(source: Source<Reader>, message: MqttMessage): void {
     this.#quiet.arrived(message.topic)
-    if (message.retain)
-      this.#byName.get(queue.topic)?.retained.published(queue.brokerName, message.expiresMs)
+    if (!message.retain) return
+    const { queue } = source
+    this.updates.arrived(source, message.topic)
+    this.#byName.get(queue.topic)?.retained.published(queue.brokerName, message.expiresMs)
   }
 
   retainedOf(filter: string): Retained[] {
@@ -153,6 +158,14 @@ export class ReadTopics<Reader> {
   async caughtUp(filters: readonly string[]): Promise<void> {
     const readTopics = new Set(filters.flatMap(filter => [...this.of(filter)]))
     await Promise.all([...readTopics].map(read => read.caughtUp()))
+  }
+
+  /** Like `caughtUp`, for the queues of one RocketMQ topic in one broker group. */
+  async caughtUpAt(topic: string, brokerName: string): Promise<void> {
+    const sources = this.#byName.get(topic)?.sources ?? []
+    await Promise.all(
+      sources.filter(({ queue }) => queue.brokerName === brokerName).map(each => each.caughtUp())
+    )
   }
 
   /**

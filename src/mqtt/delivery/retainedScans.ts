@@ -26,6 +26,8 @@ interface Page {
 
 interface Scan {
   readonly position: ScanPosition
+  /** `RetainedUpdates.sequence` at its beginning; 0 if it was restored. */
+  readonly since: number
   /** False until the SUBACK is sent. */
   isStarted: boolean
   prefetched: Page | null
@@ -44,7 +46,12 @@ interface Subscriber {
 /** See `ReadTopics`. */
 interface Topics {
   readonly logger: Logger
+  readonly updates: {
+    readonly sequence: number
+    isPending(reader: object, topic: string, sequence: number): boolean
+  }
   retainedOf(filter: string): Retained[]
+  caughtUpAt(topic: string, brokerName: string): Promise<void>
 }
 
 /**
@@ -63,7 +70,7 @@ export class RetainedScans {
     this.#session = session
     this.#topics = topics
     for (const position of stored)
-      this.#scans.push({ position: { ...position }, isStarted: true, prefetched: null })
+      this.#scans.push({ position: { ...position }, since: 0, isStarted: true, prefetched: null })
   }
 
   /** Positions that outlive the connection: those of QoS 1 and 2. */
@@ -84,6 +91,7 @@ export class RetainedScans {
       ))
         this.#scans.push({
           position: { filter, brokerName, topic: '' },
+          since: this.#topics.updates.sequence,
           isStarted: false,
           prefetched: null
         })
@@ -147,7 +155,7 @@ export class RetainedScans {
     const session = this.#session
     const { link } = session
     const { position } = scan
-    const { values, next } = scan.prefetched ?? (await this.#read(position))
+    const { values, next } = scan.prefetched ?? (await this.#readLater(scan))
     scan.prefetched = null
     const subscription = session.subscriptions.get(position.filter)
     if (subscription === undefined) return this.unsubscribed(position.filter)
@@ -161,6 +169,22 @@ export class RetainedScans {
     if (next === null) this.#remove(each => each === scan)
     else Object.assign(position, next)
     session.changed()
+  }
+
+  /**
+   * Reads a page without the values that were replaced since the subscription. The session gets
+   * those from their queues, after the older messages that they would overtake here.
+   */
+  async #readLater({ position, since }: Scan): Promise<Page> {
+    const session = this.#session
+    const topics = this.#topics
+    const page = await this.#read(position)
+    // The queues would not deliver the client's own messages.
+    if (session.subscriptions.get(position.filter)?.noLocal === true) return page
+    const names = new Set(page.values.map(({ retained }) => retained.rocketTopic))
+    await Promise.all([...names].map(name => topics.caughtUpAt(name, position.brokerName)))
+    const values = page.values.filter(({ key }) => !topics.updates.isPending(session, key, since))
+    return { ...page, values }
   }
 
   async #read({ filter, brokerName, topic, after }: ScanPosition): Promise<Page> {

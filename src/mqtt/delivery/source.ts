@@ -119,6 +119,10 @@ export class Source<Reader> extends Tail<PulledMessage> {
     return this.#groupLog.catchUp.shift
   }
 
+  get hasLateReaders(): boolean {
+    return this.#lagging.size > 0
+  }
+
   isLate(reader: Reader): boolean {
     return this.#lagging.size > 0 && this.#lagging.has(reader)
   }

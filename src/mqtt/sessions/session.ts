@@ -141,7 +141,9 @@ export class MqttSession {
   /** Returns false if the message has to be offered again after `onCapacity`. */
   offer(source: Source<MqttSession>, offset: number, message: MqttMessage, grant: Grant): boolean {
     if (this.retained?.delays(source.queue.brokerName, message.topic)) return false
-    return this.outbox.offer(source, offset, message, grant)
+    // A page of retained messages may have omitted this one.
+    const isOwed = message.retain && this.retained !== null && source.isLate(this)
+    return this.outbox.offer(source, offset, message, grant, !isOwed)
   }
 
   grantOf(message: MqttMessage): Grant | null {
