@@ -74,9 +74,9 @@ t.test('a group whose commit was rejected skips no message', async t => {
   await tables.createTopic('T', 512)
   await tables.createGroup('G')
   broker.platform.memory.shares.state.track(() => 2 ** 30)
-  const commit = (queueId: number, commitOffset = 0) =>
+  const commit = (queueId: number, commitOffset = 0, consumerGroup = 'G') =>
     tables.client.invoke(RequestCode.UPDATE_CONSUMER_OFFSET, {
-      consumerGroup: 'G',
+      consumerGroup,
       topic: 'T',
       queueId,
       commitOffset
@@ -85,6 +85,19 @@ t.test('a group whose commit was rejected skips no message', async t => {
   t.match(await commit(511), { code: 1, remark: /memory for tables is full/ })
   t.equal((await commit(0, 1)).code, 0, 'an existing offset still moves')
   await until(() => precedesTopic(broker.store, 'G', 'T'))
+
+  // A lock keeps each group from being evicted.
+  for (let n = 0; await broker.groups.ensure(`${n}`.padEnd(100, 'x')).catch(() => null); n++)
+    await broker.term.execute({
+      type: 'lockQueues',
+      group: `${n}`.padEnd(100, 'x'),
+      clientId: 'c',
+      queues: [{ topic: 'T', queueId: 0 }]
+    })
+  const unstored = 'U'.repeat(100)
+  t.match(await commit(0, 0, unstored), { code: 1, remark: /memory for tables is full/ })
+  await until(() => precedesTopic(broker.store, unstored, 'T'))
+  t.equal(broker.groups.find(unstored), undefined, 'also a group that could not be created')
 })
 
 t.test('removed groups leave no expired offsets or locks, and resume where they were', async t => {

@@ -1,7 +1,7 @@
 /**
  * A replicated Bloom filter of the pairs `topic@group` whose offsets were removed after their
- * messages had expired. Such a group resumes at the oldest message, as it would have with its
- * offsets. A false positive makes a new group start there too: 1 % after 400 000 removals.
+ * messages had expired, or were rejected for lack of memory. Such a group resumes at the oldest
+ * message. A false positive makes a new group start there too: 1 % after 400 000 pairs.
  */
 import { createHash } from 'node:crypto'
 import { type Command, type StoreTables, ValueMap } from '../../../store/index.ts'

@@ -3,7 +3,6 @@ import type { Feature } from '../../core/feature.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { MetadataContext } from '../context.ts'
-import { markExpiredOffsets } from './expiredOffsets.ts'
 
 type Needs = Pick<MetadataContext, 'store' | 'platform' | 'logger' | 'consumers' | 'groups'>
 
@@ -35,9 +34,7 @@ export async function cleanUp(term: LeaderTerm, broker: Needs): Promise<void> {
       tables.topics.get(topic)?.mapping === undefined &&
       [...offsets].every(([queueId, offset]) => offset <= queues.minOffset(topic, queueId))
     if (!isExpired()) continue
-    // A mark that timed out must not be overwritten.
-    await term.barrier()
-    await term.execute(markExpiredOffsets(tables, pair))
+    await broker.groups.memory.markMissingOffsets(term, pair)
     if (isExpired()) await term.execute({ type: 'deleteOffsets', group, topic })
   }
 }

@@ -1,3 +1,4 @@
+import { Mutex } from '../../../platform/index.ts'
 import {
   bytesOfLock,
   bytesOfOffsets,
@@ -6,10 +7,15 @@ import {
   type QuotaUsageView
 } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { hasUnrecordedSubscriptions, preSubscribeToAll } from './awaitedTopics.ts'
+import { hadExpiredOffsets, markExpiredOffsets } from './expiredOffsets.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'term' | 'limits'>
+
+/** Maximum number of rejections that wait to be recorded. */
+const MARKING_MAX = 1_000
 
 /** Admits a group's first offset, lock or ordered batch in a queue. Later ones replace that. */
 export class GroupMemory {
@@ -17,8 +23,9 @@ export class GroupMemory {
   readonly #offsets: FairLimit
   readonly #locks: FairLimit
   readonly #orders: FairLimit
-  /** Groups for which `preSubscribeToAll` runs. */
+  /** Pairs `topic@group` whose rejection is being recorded. */
   readonly #marking = new Set<string>()
+  readonly #filterMutex = new Mutex()
 
   constructor(broker: Needs) {
     const { store, limits } = broker
@@ -57,14 +64,32 @@ export class GroupMemory {
     const { store, term } = this.#broker
     if (this.#offsets.isAmple || !term.isActive) return true
     if (store.tables.consumerOffset(group, topic, queueId) >= 0) return true
-    if (this.#admitsOffsets(group, bytesOfOffsets(`${topic}@${group}`, 1))) return true
-    if (!store.tables.groups.has(group) || hasUnrecordedSubscriptions(store, group)) return false
-    if (this.#marking.has(group)) return false
-    this.#marking.add(group)
+    const pair = `${topic}@${group}`
+    if (this.#admitsOffsets(group, bytesOfOffsets(pair, 1))) return true
+    if (this.#marking.has(pair) || this.#marking.size >= MARKING_MAX) return false
+    this.#marking.add(pair)
     // After a failure, the next commit tries again.
-    const done = () => this.#marking.delete(group)
-    preSubscribeToAll(term, group).then(done, done)
+    const done = () => this.#marking.delete(pair)
+    this.#recordRejection(term, group, pair).then(done, done)
     return false
+  }
+
+  async #recordRejection(term: LeaderTerm, group: string, pair: string): Promise<void> {
+    const { store } = this.#broker
+    // 0.4.0 reads only this mark, which exists no longer than the group's settings.
+    if (store.tables.groups.has(group) && !hasUnrecordedSubscriptions(store, group))
+      await preSubscribeToAll(term, group)
+    if (!hadExpiredOffsets(store.tables, pair)) await this.markMissingOffsets(term, pair)
+  }
+
+  /** Makes `topic@group` without an offset start at the oldest message. Rejects like `execute`. */
+  async markMissingOffsets(term: LeaderTerm, pair: string): Promise<void> {
+    const { tables } = this.#broker.store
+    await this.#filterMutex.run(async () => {
+      // A mark that timed out must not be overwritten.
+      await term.barrier()
+      await term.execute(markExpiredOffsets(tables, pair))
+    })
   }
 
   #admitsOffsets(group: string, bytes: number): boolean {

@@ -5,7 +5,7 @@ import { hadExpiredOffsets } from './expiredOffsets.ts'
 /**
  * Returns whether a group without an offset starts at the oldest message, regardless of what its
  * consumers request: it may have subscribed before the topic was created, or read a deleted topic
- * of the same name, or its offsets have expired.
+ * of the same name, or its offsets have expired or were rejected.
  */
 export function precedesTopic(store: Store, group: string, topic: string): boolean {
   return (
