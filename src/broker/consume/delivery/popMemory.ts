@@ -1,7 +1,7 @@
 import { type Blocks, MemoryReservation, type Platform } from '../../../platform/index.ts'
 import type { RemotingCommand } from '../../../protocol/index.ts'
 import type { Connection } from '../../../remoting/index.ts'
-import { DeliveryPool } from '../../../store/index.ts'
+import { DeliveryPool, LARGE_MESSAGE_BYTES } from '../../../store/index.ts'
 import type { Caller } from '../../core/caller.ts'
 
 /** Size limit of the messages of a pop or peek, unless there is only one. */
@@ -47,8 +47,8 @@ export class PopMemory extends MemoryReservation {
       this.release()
       return
     }
-    // The body may be a view of the log's memory.
-    this.#blocks.keep(response.body)
+    // A large body may be a view of the log's memory.
+    if (response.body.length > LARGE_MESSAGE_BYTES) this.#blocks.keep(response.body)
     this.#releaseChunks()
     this.#connection.releaseWhenWritten(this)
   }
