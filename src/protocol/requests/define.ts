@@ -58,6 +58,7 @@ export const TRAITS = {
   routes: 'Every client needs it. A proxy without an account passes it on unchecked.',
   searches: 'May read much of the log, so clients wait longer for it.',
   auditsBody: 'Its body describes a change, and is recorded in the audit trail.',
+  countsAsInput: 'It never waits for a client, so a follower lets further large ones wait for it.',
   countsAsRead: 'The response, or the message that it reads, counts against the read quota.',
   countsAsStored: 'Its content is copied into the log, and counts against the storage quota.',
   countsAsCommand: 'A flood of them counts against the storage quota.',

@@ -1,11 +1,5 @@
 import { bufferLimit, Link, LinkedSet, type Stalls, type Timer } from '../../../platform/index.ts'
-import {
-  isOneway,
-  type RemotingCommand,
-  RequestCode,
-  ResponseCode,
-  response
-} from '../../../protocol/index.ts'
+import { isOneway, type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
 import { RemotingError, type ResponseReceiver } from '../../../remoting/index.ts'
 import { APPEND_TIMEOUT_MS_MAX, QuotaUsage } from '../../../store/index.ts'
 import { shareOwnerOf } from '../../core/caller.ts'
@@ -30,12 +24,6 @@ const TIMEOUT_CHECK_MS = 100
 const LAST_POLL_MS = 1_000
 /** Sends of this size count as input, so that further ones wait in their sockets. */
 const RETAINED_BYTES_MIN = 128 * 1024
-/** Other requests may wait for a client, which must not delay these. */
-const SENDS: readonly number[] = [
-  RequestCode.SEND_MESSAGE,
-  RequestCode.SEND_MESSAGE_V2,
-  RequestCode.SEND_BATCH_MESSAGE
-]
 const UNAVAILABLE_REMARK =
   'service not available now. This broker does not lead its group and knows no leader that accepts the request, try again.'
 
@@ -187,7 +175,7 @@ export class Forwarder {
       this.#broker.platform.clock.monotonicMs(),
       bytes
     )
-    if (bytes >= RETAINED_BYTES_MIN && SENDS.includes(request.code)) {
+    if (bytes >= RETAINED_BYTES_MIN && handler.countsAsInput) {
       const forwarding = new Promise<void>(resolve => {
         item.releaseInput = resolve
       })

@@ -58,9 +58,9 @@ const half = {
 }
 
 export const sendRequests = {
-  SEND_MESSAGE: define(10, ['leader', 'writes', 'errorCode'], send),
-  SEND_MESSAGE_V2: define(310, ['leader', 'writes', 'errorCode'], sendV2),
-  SEND_BATCH_MESSAGE: define(320, ['leader', 'writes', 'errorCode'], sendV2),
+  SEND_MESSAGE: define(10, ['leader', 'writes', 'errorCode', 'countsAsInput'], send),
+  SEND_MESSAGE_V2: define(310, ['leader', 'writes', 'errorCode', 'countsAsInput'], sendV2),
+  SEND_BATCH_MESSAGE: define(320, ['leader', 'writes', 'errorCode', 'countsAsInput'], sendV2),
   SEND_REPLY_MESSAGE: define(324, ['leader', 'writes', 'errorCode'], {
     ...send,
     permission: { ...send.permission, replies: true }
