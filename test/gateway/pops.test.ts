@@ -73,7 +73,7 @@ t.test('after a leader has fallen silent, the next one hears that the gateway li
       }
     },
     caller: {
-      call: async () => ({ code: ResponseCode.PULL_NOT_FOUND }),
+      call: async () => ({ code: ResponseCode.PULL_NOT_FOUND, header: {} }),
       request: async (address: string) => {
         asked.push(address)
         if (address === 'silent') throw new ClientError('TIMEOUT', 'did not answer')
