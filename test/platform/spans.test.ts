@@ -79,31 +79,28 @@ for (const [name, program] of Object.entries(PROGRAMS))
     t.equal(warnings.length, name.includes('failed') ? 2 : 0)
   })
 
-t.test(
-  'a batch is read whole or reported as missed',
-  { skip: process.platform !== 'linux' },
-  async t => {
-    const file = await open(join(directory, 'batch'), 'w+')
-    t.teardown(() => file.close())
-    const target = Buffer.alloc(8_192)
-    const batch = (await BatchReads.open(target.subarray(0, 4_000)))!
-    const start = 2 ** 32 - 1_000
-    const read = (descriptor: number, ...positions: number[]): boolean => {
-      for (const position of positions) batch.add(descriptor, 2_000, start + position)
-      return batch.submit()
-    }
-    await file.write(content, 0, 10_000, start)
-    t.notOk(read(file.fd, 0, 0, 0), 'more than the target takes')
-    t.ok(target.every(byte => byte === 0))
-    t.notOk(read(file.fd, 0, 9_000), 'beyond the end')
-    t.notOk(read(-1, 0), 'no file')
-    // Some file systems, such as tmpfs, reject a read that must not wait.
-    if (!(await SpanReader.open('cache')).readInto(file.fd, Buffer.alloc(1), start)) return
-    t.ok(read(file.fd, 7_001, 3))
-    const expected = Buffer.concat([content.subarray(7_001, 9_001), content.subarray(3, 2_003)])
-    t.ok(target.subarray(0, 4_000).equals(expected))
+t.test('a batch is read whole or reported as missed', async t => {
+  const file = await open(join(directory, 'batch'), 'w+')
+  t.teardown(() => file.close())
+  const target = Buffer.alloc(8_192)
+  const batch = await BatchReads.open(target.subarray(0, 4_000))
+  if (batch === null) return t.plan(0, 'this system has no io_submit')
+  const start = 2 ** 32 - 1_000
+  const read = (descriptor: number, ...positions: number[]): boolean => {
+    for (const position of positions) batch.add(descriptor, 2_000, start + position)
+    return batch.submit()
   }
-)
+  await file.write(content, 0, 10_000, start)
+  t.notOk(read(file.fd, 0, 0, 0), 'more than the target takes')
+  t.ok(target.every(byte => byte === 0))
+  t.notOk(read(file.fd, 0, 9_000), 'beyond the end')
+  t.notOk(read(-1, 0), 'no file')
+  // Some file systems, such as tmpfs, reject a read that must not wait.
+  if (!(await SpanReader.open('cache')).readInto(file.fd, Buffer.alloc(1), start)) return
+  t.ok(read(file.fd, 7_001, 3))
+  const expected = Buffer.concat([content.subarray(7_001, 9_001), content.subarray(3, 2_003)])
+  t.ok(target.subarray(0, 4_000).equals(expected))
+})
 
 t.test('the native CRC-32 equals that of zlib', async t => {
   t.not(crc32, zlib.crc32)

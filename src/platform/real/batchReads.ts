@@ -30,7 +30,7 @@ export class BatchReads {
   readonly #targetAddress: number
   readonly #control = new DataView(new ArrayBuffer(CONTEXT_AT + POINTER_BYTES))
   readonly #address: number
-  /** 0 if the kernel provides none. */
+  /** 0 if the kernel provides none, or after an error. */
   #context: number
   #count = 0
   #bytes = 0
@@ -51,7 +51,9 @@ export class BatchReads {
   /** Resolves to null where the system has no such calls. `target` receives each batch. */
   static async open(target: Buffer): Promise<BatchReads | null> {
     const syscall = await linuxFunction<Syscall>(SYSCALL)
-    return syscall && new BatchReads(syscall, target, (await import('koffi')).default.address)
+    if (syscall === null) return null
+    const reads = new BatchReads(syscall, target, (await import('koffi')).default.address)
+    return reads.#context === 0 ? null : reads
   }
 
   /** Adds one of up to `SPAN_PARTS_MAX` ranges. It follows the previous one in the target. */
