@@ -447,7 +447,7 @@ t.test('a checkpoint that took long is followed by a long rest, unless much wait
   t.equal(state.writes, writes, 'it may take a twentieth of the time')
   await written()
   await takeOneSecond()
-  store.counters.putMessages += 1_000_000
+  store.counters.putMessages += 2 ** 20
   await written()
   await store.stop()
 })
