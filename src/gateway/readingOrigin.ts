@@ -84,7 +84,11 @@ export async function pullAgain(
   const subscription = tagSubscription(queue.topic, '*', 0)
   const options = { group: GATEWAY_GROUP, queue, offset, maxMessages: 1, subscription, leaps }
   try {
-    const { messages, nextOffset } = await pullAs(requester, options, readCompressed)
+    const { messages, nextOffset } = await pullAs(
+      requester,
+      { ...options, once: true },
+      readCompressed
+    )
     if (nextOffset === offset) throw new Error(`the member does not have offset ${offset} yet`)
     return messages.find(({ queueOffset }) => queueOffset === offset) ?? null
   } catch (error) {

@@ -1,3 +1,4 @@
+import { pause } from '../../platform/index.ts'
 import { MEMBER_LAGS, PullSysFlag, RequestCode, ResponseCode } from '../../protocol/index.ts'
 import type { ResponseOf } from '../cluster/caller.ts'
 import type { MessageQueue } from '../cluster/queue.ts'
@@ -14,6 +15,9 @@ import { queueFields } from './offsets.ts'
  * interval and the network.
  */
 const RESPONSE_MARGIN_MS = 15_000
+/** Time for which a deferred pull is repeated, and the pause before each repetition, ms. */
+const DEFERRED_MAX_MS = 60_000
+const DEFERRED_PAUSE_MS = 100
 const INT_MAX = 2 ** 31 - 1
 
 export interface PullOptions {
@@ -34,6 +38,8 @@ export interface PullOptions {
   readonly includeResolved?: boolean
   /** Whether offsets leap at every fork, as gateways need it (R-F12). Default false. */
   readonly leaps?: boolean
+  /** Whether a deferred pull returns, because the caller repeats it. Default false. */
+  readonly once?: boolean
 }
 
 /** Result of one pull. */
@@ -70,7 +76,12 @@ const STATUS: ReadonlyMap<number, PullResult['status']> = new Map([
   [ResponseCode.PULL_OFFSET_MOVED, 'offsetIllegal']
 ])
 
-/** Sends one PULL_MESSAGE (11). Rejects with a ClientError if the response has no offsets. */
+/**
+ * Sends PULL_MESSAGE (11). A broker defers a pull, for example without memory or quota, by
+ * returning its offset. Readers would take that for the end of the queue, so the pull is repeated,
+ * unless it is a long poll or commits an offset. Rejects with a ClientError if the response has no
+ * offsets, and with `TIMEOUT` if the pull is deferred for a minute.
+ */
 export function pull(instance: Requester, options: PullOptions): Promise<PullResult> {
   return pullAs(instance, options, readReceived)
 }
@@ -86,7 +97,27 @@ export function pullAs<Message>(
     group: namespace.plain(options.group),
     topic: namespace.plain(options.queue.topic)
   }
-  return traceReceive(trace, () => pullOnce(instance, options, read))
+  return traceReceive(trace, () => pullUntilServed(instance, options, read))
+}
+
+async function pullUntilServed<Message>(
+  instance: Requester,
+  options: PullOptions,
+  read: PulledReader<Message>
+): Promise<PullResult<Message>> {
+  const { queue, offset, suspendMs = 0, commitOffset = null, once = false } = options
+  if (once || suspendMs > 0 || commitOffset !== null) return await pullOnce(instance, options, read)
+  const { clock } = instance.platform
+  const untilMs = clock.monotonicMs() + DEFERRED_MAX_MS
+  do {
+    const result = await pullOnce(instance, options, read)
+    if (result.status !== 'noMatchedMessage' || result.nextOffset !== offset) return result
+    await pause(clock, DEFERRED_PAUSE_MS)
+  } while (clock.monotonicMs() < untilMs)
+  throw new ClientError(
+    'TIMEOUT',
+    `${queue.brokerName} is too busy to read ${queue.topic}/${queue.queueId} at offset ${offset}`
+  )
 }
 
 async function pullOnce<Message>(

@@ -24,7 +24,7 @@ import {
   TopicStatsTable
 } from '../../protocol/index.ts'
 import type { RemotingClient } from '../../remoting/index.ts'
-import type { TopicSettings } from '../../store/index.ts'
+import { PullStatus, type TopicSettings } from '../../store/index.ts'
 import type { SettingsFiles } from '../files/sourceFiles.ts'
 import { parseSettings, type SharedSettings } from '../files/sourceSettings.ts'
 import { type QueueRange, queueCount, type TopicRanges } from '../queueRanges.ts'
@@ -316,6 +316,9 @@ export class RemoteBroker {
       expressionType: 'TAG',
       ...PHYSICAL
     })
+    // This is not the end of the queue. The broker has waited, so no pause is needed.
+    if (response.remark === PullStatus.NO_MEMORY)
+      return await this.pull(topic, queueId, offset, count)
     const { code, body } = response
     const header: ResponseTexts<'PULL_MESSAGE'> = response.extFields ?? {}
     if (code !== ResponseCode.SUCCESS && !EMPTY_PULLS.includes(code))
