@@ -1,4 +1,5 @@
 import type { ReceivedMessage } from '../client/index.ts'
+import { LEADER_WITHIN_MS } from '../client/parts.ts'
 import {
   type Clock,
   type Logger,
@@ -427,7 +428,9 @@ export class Feed {
     for (;;) {
       this.offer()
       const isRead =
-        this.#origin.ends === true ? this.#reads.haveEnded : this.#reads.areRead(sinceMs)
+        this.#origin.ends === true
+          ? this.#reads.haveEnded && !this.#loader.isRetryingWithin(Number.POSITIVE_INFINITY)
+          : this.#reads.areRead(sinceMs) && !this.#loader.isRetryingWithin(LEADER_WITHIN_MS)
       const isDone = consumer.isReady ? isRead && !this.#isBlocked : consumer.isSending !== true
       if (isDone || this.#isClosed) break
       await pause(clock, 10)

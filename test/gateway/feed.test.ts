@@ -302,10 +302,13 @@ t.test(
     await turn()
     t.equal(deliveries.share.usedBytes, 3 * 2_048)
     client.isReady = true
-    feed.offer()
+    void feed.drain(client).then(() => events.push('drained'))
     await pass(clock, 500)
     isDown = false
     await pass(clock, 500)
-    t.strictSame([events, deliveries.share.usedBytes], [['upup', 'released 2', 'down'], 0])
+    t.strictSame(
+      [events, deliveries.share.usedBytes],
+      [['upup', 'released 2', 'down', 'drained'], 0]
+    )
   }
 )

@@ -23,8 +23,8 @@ export class BodyLoader {
   /** Whether the feed waits for a read. It does not wait for retries. */
   #isLoading: boolean = false
   readonly #host: BodyLoaderHost
-  /** Broker groups whose read is being retried. */
-  readonly #unreadable = new Set<string>()
+  /** Broker groups whose read is being retried, with the monotonic time of its failure, ms. */
+  readonly #unreadable = new Map<string, number>()
 
   constructor(host: BodyLoaderHost) {
     this.#host = host
@@ -33,6 +33,12 @@ export class BodyLoader {
   /** Returns whether the message must wait for its broker group, while those of others pass. */
   isUnreadable({ message }: Item): boolean {
     return this.#unreadable.size > 0 && this.#unreadable.has(message.queue.brokerName)
+  }
+
+  /** Returns whether a read is being retried that first failed less than `ms` ago. */
+  isRetryingWithin(ms: number): boolean {
+    const nowMs = this.#host.clock.monotonicMs()
+    return [...this.#unreadable.values()].some(failedMs => nowMs - failedMs < ms)
   }
 
   /** Reads the body of the first message, and of as many others as there is room for. */
@@ -50,7 +56,7 @@ export class BodyLoader {
     const [isRead] = await Promise.all(items.map(item => this.#tryRead(item)))
     this.#isLoading = false
     if (!isRead) {
-      this.#unreadable.add(brokerName)
+      this.#unreadable.set(brokerName, host.clock.monotonicMs())
       host.loaded(false)
       do await pause(host.clock, RETRY_MS)
       while (!host.isClosed() && !(await this.#tryRead(items[0]!)))
