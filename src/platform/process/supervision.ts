@@ -82,7 +82,9 @@ export class Supervisor {
       this.#onMessage(message, socket)
     )
     // The ports closed with the supervisor, and another broker may start on this store immediately.
-    process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
+    process.on('disconnect', killSelf)
+    // The event may have passed while the modules were loading.
+    if (!process.connected) killSelf()
     void dieWithParent()
   }
 
@@ -150,13 +152,20 @@ export class Supervisor {
 const PARENT_DEATH_SIGNAL = 1
 const KILL = 9
 
+function killSelf(): void {
+  process.kill(process.pid, 'SIGKILL')
+}
+
 /** Lets Linux end this process with its parent, even if it is busy or suspended. */
 async function dieWithParent(): Promise<void> {
   if (process.platform !== 'linux') return
+  const parent = process.ppid
   const set = await systemFunction<(option: number, signal: number) => number>(
     'int prctl(int option, unsigned long signal)'
   )
   set?.(PARENT_DEATH_SIGNAL, KILL)
+  // Linux sends no signal for a parent that has already exited.
+  if (process.ppid !== parent) killSelf()
 }
 
 interface Listening {
