@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib'
 import {
+  compareText,
   GATEWAY_SPACE,
   GatewayQuery,
   GatewayValues,
@@ -72,7 +73,8 @@ function pageOf(
 ): ValuePage {
   const values: ValuePage['values'] = []
   let length = 0
-  for (const key of [...all.keys()].filter(each => after === undefined || each > after).sort()) {
+  const keys = [...all.keys()].filter(each => after === undefined || each > after)
+  for (const key of keys.sort(compareText)) {
     if (length >= bytes) return { values, last: values.at(-1)?.key }
     const value = all.get(key)!
     values.push({ key, value })
