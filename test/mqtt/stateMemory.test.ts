@@ -76,7 +76,8 @@ t.test(
     await before.subscribe('Paged/+/#')
     await before.next('publish')
     await camera.publish(topics.at(-1)!, 'newer')
-    t.equal(pages().length, 1)
+    // A first page that is too late for the SUBACK is read again.
+    t.strictSame([...new Set(pages().map(({ args }) => args[2]))], [undefined])
     const after = await second.client(request)
     const got: unknown[] = []
     while (got.length <= topics.length) {

@@ -1,4 +1,4 @@
-// tier: fast
+// tier: fast; needs: own-process
 import process from 'node:process'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

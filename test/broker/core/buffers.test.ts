@@ -1,8 +1,9 @@
 // tier: fast
 import t from 'tap'
 import { LiveConfig } from '../../../src/broker/index.ts'
+import { CommitTimeout } from '../../../src/store/append/commitTimeout.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
-import { halt, platform, serving, startBroker, TestClient, until } from '../helpers.ts'
+import { halt, platform, serving, startBroker, TestClient, TIMEOUT_MS, until } from '../helpers.ts'
 
 const MIB = 2 ** 20
 const withMib = (mib: number) => ({ ...platform, budgetBytes: mib * MIB })
@@ -38,13 +39,14 @@ t.test('the shares count buffers, and a size that does not fit applies with a wa
 })
 
 t.test("concurrent large sends that exceed the log's share wait, and are stored", async t => {
+  // A send that times out on a slow disk admits further ones, which may be rejected.
+  t.intercept(CommitTimeout.prototype, 'ms', { value: TIMEOUT_MS })
   const broker = await startBroker(t, {}, { platform: withMib(512) })
   await serving(broker)
   const clients = Array.from({ length: 16 }, () => new TestClient(t, broker.address))
   for (const client of clients) await client.send('T', 'body')
   const body = Buffer.alloc(4_000_000)
   const replies = await Promise.all(clients.map(client => client.send('T', body)))
-  // On a slow disk, a send may time out first.
   t.notMatch(replies.map(({ remark }) => remark).join(), /busy/)
   await until(() => broker.store.queues.maxOffset('T', 0) === 32)
   t.equal(broker.platform.memory.shares.input.usedBytes, 0)
