@@ -1,4 +1,4 @@
-# Sourced by runserver.sh: sets heap_options, with which V8's heap follows the memory budget (docs/operating/memory.md).
+# Sourced by runserver.sh: sets heap_options from the memory budget (docs/operating/memory.md).
 # shellcheck shell=sh
 memory_mib="${LEDGERMQ_MEMORY_MIB:-}"
 # The server reports an invalid value.

@@ -22,7 +22,7 @@ interface Frame {
   }
 }
 
-/** The private parts of a session that count. */
+/** The private counters of a session. */
 interface CountingSession {
   readonly remote: { readonly handles: Readonly<Record<number, CountingLink>> }
   readonly incoming: {

@@ -24,7 +24,7 @@ export class Unsettled {
   readonly #outgoing: { readonly next_pending_delivery: number }
   readonly #count: (moreBytes: number) => void
 
-  /** `count` is called with each change of the unsent bytes. */
+  /** Calls `count` with each change of the unsent bytes. */
   constructor(
     outgoing: { readonly next_pending_delivery: number },
     count: (moreBytes: number) => void

@@ -49,7 +49,7 @@ export interface Demand {
   readonly reserve?: () => number
   /**
    * Takes messages that would wait for further responses, to count their memory. They are delivered
-   * with the result of the read. Returns whether there is room for more.
+   * with the result of the read. Returns whether there is memory for more.
    */
   readonly stage?: (messages: readonly ReceivedMessage[]) => boolean
 }

@@ -15,7 +15,7 @@ const RESERVE_MS = 500
 /** A read that returns this many messages may have left more behind. */
 const FULL_BATCH_SIZE = 32
 const LARGE_BATCH_SIZE = 1_024
-/** Part of a feed's room that one read may reserve. */
+/** Fraction of a feed's free memory that one read may reserve. */
 const RESERVED_FRACTION = 1 / 8
 
 /** State of a part's last read. Times are monotonic, ms. */

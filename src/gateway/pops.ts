@@ -207,7 +207,7 @@ export class GatewayPops {
     return popping
   }
 
-  /** See `Origin.reread`. Reads by log position, because a retry does not name its queue. */
+  /** Implements `Origin.reread` by log position, because a retry does not name its queue. */
   async reread({
     queue,
     commitLogOffset: offset

@@ -262,7 +262,7 @@ export class GatewayStorage {
       for (const { key, value } of values) visit(key, value)
   }
 
-  /** As `readAll`, for a caller that needs time for each page. */
+  /** Yields the pages of `readAll`, for a caller that needs time for each. */
   async *pages(space: string, pageBytes?: number): AsyncGenerator<GatewayValues['values']> {
     let after: string | undefined
     let begunIn = 0

@@ -46,7 +46,7 @@ export class Retained {
   readonly groups: string[] = []
   readonly #space: string
   readonly #storages: GatewayStorages
-  /** By broker group, the time before which no message expires, ms since 1970. */
+  /** The time before which no message expires, by broker group; ms since 1970. */
   readonly #expiryMs = new Map<string, number>()
   /** Lets the subscribers that read a large message at the same time share its body. */
   #decoded: WeakRef<{ readonly value: string; readonly message: MqttMessage }> | null = null

@@ -38,7 +38,7 @@ export class InputBudget {
   /** Input of the connections without a granted reservation. */
   #unreservedBytes = 0
 
-  /** `onOverflow` must close a connection: stalled frames alone exceed the limit. */
+  /** Calls `onOverflow`, which must close a connection, if stalled frames exceed the limit. */
   constructor(limits: RemotingLimits, onOverflow: () => void) {
     this.#limits = limits
     this.#permits = new FairSemaphore(Math.floor(limits.inputTotalMaxBytes / 2))

@@ -72,7 +72,7 @@ export const clientLimits: RemotingLimits = {
 export const CONNECTION_BYTES = 20 * 1024
 
 /**
- * Returns `serverLimits` as far as the server's memory budget can afford them. Clients get no
+ * Returns `serverLimits` reduced to fit into the server's memory budget. Clients get no
  * descriptors or memory that the server itself needs.
  */
 export function serverLimitsOn({

@@ -19,7 +19,7 @@ export function keyHash(seed: number, bytes: Uint8Array, start: number, end: num
   return mixed(hash)
 }
 
-/** Like `keyHash`, for the text's UTF-8. */
+/** Returns the `keyHash` of the text's UTF-8. */
 export function textHash(seed: number, text: string): number {
   let hash = seed
   for (let at = 0; at < text.length; at++) {

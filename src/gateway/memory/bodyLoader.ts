@@ -3,7 +3,7 @@ import type { Item, Origin } from '../origin.ts'
 import { type FeedMemory, isEvicted } from './feedMemory.ts'
 
 const RETRY_MS = 200
-/** Most messages and bytes that are read together, unless the first message is larger. */
+/** Maximum messages and bytes that are read together, unless the first message is larger. */
 export const LOADED_MAX = 32
 const LOADED_BYTES_MAX = 512 * 1024
 
@@ -41,7 +41,7 @@ export class BodyLoader {
     return [...this.#unreadable.values()].some(failedMs => nowMs - failedMs < ms)
   }
 
-  /** Reads the body of the first message, and of as many others as there is room for. */
+  /** Reads the body of the first message, and of as many others as fit into memory. */
   async load(next: readonly Item[]): Promise<void> {
     if (this.#isLoading) return
     this.#isLoading = true

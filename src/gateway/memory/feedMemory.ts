@@ -45,7 +45,7 @@ export class FeedMemory {
     return this.#shared.cacheFreeBytes - this.#bodyBytes
   }
 
-  /** Whether there is room to read ahead, with a margin so that the bodies need no eviction. */
+  /** Whether there is memory to read ahead, with a margin so that the bodies need no eviction. */
   get mayPrefetch(): boolean {
     return this.freeBytes > this.#bodyBytes + this.#fixedBytes
   }
@@ -110,7 +110,7 @@ export class FeedMemory {
     item.message = { ...message, body }
   }
 
-  /** Gives an evicted message the body of its copy. */
+  /** Restores the body of an evicted message from its copy. */
   restore(item: Item, { body, undecoded }: ReceivedMessage): void {
     const charge = this.#charges.get(item)
     if (charge === undefined || !isEvicted(item)) return

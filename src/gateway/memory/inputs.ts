@@ -4,7 +4,7 @@ import { LARGE_BYTES, largeFreeBytes, logStall, STALL_MS } from './outputs.ts'
 const CHECK_MS = 20
 
 export interface InputConnection {
-  /** Whether it is not read. After `resume`, that has another cause, whose end resumes it. */
+  /** Whether reading is paused. It may stay paused after `resume`, until another cause ends. */
   readonly isPaused?: boolean
   pause(): void
   resume(): void
@@ -71,7 +71,7 @@ export class Inputs {
     }
   }
 
-  /** Whether so much is not stored yet that a connection may be paused for that reason. */
+  /** Whether so many messages wait to be stored that they may pause a connection. */
   get #waitsForBrokers(): boolean {
     const bytes = this.share.usedBytes - this.#incompleteBytes
     return bytes > 0 && !this.share.admits(bytes)

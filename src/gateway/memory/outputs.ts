@@ -16,7 +16,7 @@ export interface OutputConnection {
 }
 
 interface Unread {
-  /** Without `bodies`. */
+  /** Size of the output without `bodies`. */
   bytes: number
   /** Memory of bodies that other connections may send too. */
   readonly bodies: ArrayBufferLike[]
@@ -33,7 +33,7 @@ export function logStall(logger: Logger, share: 'input' | 'output'): void {
   logger.warn('LMQ6120: Closing a stalled connection whose memory others wait for', { share })
 }
 
-/** Counts the output that clients have not read, and makes deliveries wait for room. */
+/** Counts the output that clients have not read, and makes deliveries wait for memory. */
 export class Outputs {
   readonly #share: MemoryShare
   readonly #bodies: SharedBytes
@@ -152,7 +152,7 @@ export class Outputs {
     this.#wake()
   }
 
-  /** Makes room by closing connections that have read almost nothing, newest output first. */
+  /** Frees memory by closing connections that have read almost nothing, newest output first. */
   #closeStalled(): void {
     this.#stalledMs = 0
     for (const [connection, { bytes, bodies, sentBytes }] of [...this.#unread].reverse()) {

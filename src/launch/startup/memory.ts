@@ -13,7 +13,7 @@ import {
 const MIB = 1024 * 1024
 /** Environment variable with the memory of a server. bin/heap-options.sh reads it too. */
 export const MEMORY_VARIABLE = 'LEDGERMQ_MEMORY_MIB'
-/** With less, Node.js itself hardly fits. */
+/** Node.js itself hardly fits into less. */
 export const MEMORY_MIB_MIN = 128
 
 /** Memory in which a server's shares can be full at once, and hold the largest messages. */

@@ -16,7 +16,7 @@ export class BacklogCache {
     this.#shared = shared
   }
 
-  /** Counts a message until `delete`. Returns false if there is no room for it. */
+  /** Counts a message until `delete`. Returns false if there is no memory for it. */
   add(message: MqttMessage): boolean {
     if (this.#messages.has(message)) return true
     const bytes = bytesOf(message)

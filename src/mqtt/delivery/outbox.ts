@@ -13,7 +13,7 @@ const RENEW_IDS = 2_048
 const BACKLOG_MAX = 256
 /** The same limit for a connected client, which needs them soon. */
 const CONNECTED_BACKLOG_MAX = 1_024
-/** Most messages that are read again together. */
+/** Maximum number of messages that are read again together. */
 const FETCHED_MAX = 32
 /** Bytes of messages that are read together, or wait together for the session to be stored. */
 const BATCH_BYTES = 256 * 1024
@@ -159,7 +159,7 @@ export class Outbox<Reader> {
     return true
   }
 
-  /** Keeps a waiting message in memory if there is room, and otherwise only its position. */
+  /** Keeps a waiting message in memory if it fits, and otherwise only its position. */
   #cache(delivery: Delivery<Reader>): void {
     const { message } = delivery
     if (message === null) return

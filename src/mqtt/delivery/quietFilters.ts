@@ -14,7 +14,7 @@ const HASH_MASK = 0x3fff_ffff
 export class QuietFilters {
   /** The last result of `watch`. */
   sequence = 0
-  /** By hash, the `sequence` since which nothing has matched. */
+  /** The `sequence` since which nothing has matched, by hash. */
   readonly #since: BoundedMap<number, number>
 
   constructor(limitBytes: number) {
@@ -56,7 +56,7 @@ function hashOf(filter: string): number {
   return hash
 }
 
-/** A step of FNV-1a. */
+/** Computes one step of FNV-1a. */
 function extended(hash: number, code: number): number {
   return Math.imul(hash ^ code, 0x0100_0193) & HASH_MASK
 }

@@ -160,7 +160,7 @@ export class ReadTopics<Reader> {
     await Promise.all([...readTopics].map(read => read.caughtUp()))
   }
 
-  /** Like `caughtUp`, for the queues of one RocketMQ topic in one broker group. */
+  /** Waits like `caughtUp`, for the queues of one RocketMQ topic in one broker group. */
   async caughtUpAt(topic: string, brokerName: string): Promise<void> {
     const sources = this.#byName.get(topic)?.sources ?? []
     await Promise.all(

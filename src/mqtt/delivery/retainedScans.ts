@@ -7,7 +7,7 @@ import type { Subscription } from './subscription.ts'
 /** Scans of one SUBSCRIBE whose first pages are read before its SUBACK. */
 const PREFETCHED_MAX = 32
 
-/** How far a new subscription has received the retained messages of one broker group. */
+/** The progress of a new subscription through the retained messages of one broker group. */
 export interface ScanPosition {
   readonly filter: string
   readonly brokerName: string

@@ -10,8 +10,8 @@ interface Update<Reader> {
 }
 
 /**
- * Remembers the last retained message of each MQTT topic that arrived while readers lagged. A
- * forgotten one is delivered twice: as a retained message, and in its place in the queue.
+ * Remembers the last retained message of each MQTT topic that arrived while readers lagged. An
+ * evicted one is delivered twice: as a retained message, and at its offset in the queue.
  */
 export class RetainedUpdates<Reader> {
   /** Counts the updates. */

@@ -29,7 +29,7 @@ export interface ReleasedHost {
   readonly storages: GatewayStorages
   readonly log: SessionLog
   readonly expiryMaxSeconds: number
-  /** If the session still has this owner: publishes a due will, and ends or releases it. */
+  /** Publishes a due will, and ends or releases the session, if it still has this owner. */
   settle(clientId: string, owner: string): Promise<void>
 }
 

@@ -507,7 +507,7 @@ export class Sessions implements SessionHost {
     return positions
   }
 
-  /** See `ReleasedHost.settle`. The session is not resumed, and leaves nothing in memory. */
+  /** Implements `ReleasedHost.settle`. The session is not resumed, and leaves nothing in memory. */
   async #settle(clientId: string, owner: string): Promise<void> {
     const stored = await this.#log.read(clientId)
     if (stored?.record.owner !== owner || this.#sessions.has(clientId)) return

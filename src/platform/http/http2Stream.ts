@@ -77,7 +77,7 @@ export class Http2Stream {
     this.#stream.write(data)
   }
 
-  /** As `write`. Resolves when the socket has taken the data, or the stream is closed. */
+  /** Writes like `write`. Resolves when the socket has taken the data, or the stream is closed. */
   writeAndFlush(headers: OutgoingHttpHeaders, data: Uint8Array): Promise<void> {
     if (this.isOver) return Promise.resolve()
     this.#begin(headers)

@@ -34,7 +34,7 @@ class PoolState {
 }
 
 /**
- * Decides who gets the bytes of a share. An owner may hold as much as then remains free, so stalled
+ * Allocates the bytes of a share. An owner may hold as much as then remains free, so stalled
  * large allocations leave space for smaller ones. Those could starve the large ones, so each pool
  * also grants one allocation at a time beyond the limit: its overdraft.
  */

@@ -88,7 +88,7 @@ export class MemoryReservation {
     pool: MemoryPool,
     read: () => T | Promise<T>
   ): Promise<T> {
-    // A function of its own, because a suspended one would retain the dropped result.
+    // This is a separate function, because a suspended one would retain the dropped result.
     const attempt = async (): Promise<T | undefined> => {
       const reading = read()
       const result = reading instanceof Promise ? await reading : reading

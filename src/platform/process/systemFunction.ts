@@ -14,7 +14,7 @@ export async function systemFunction<F>(declaration: string): Promise<F | null> 
   }
 }
 
-/** As `systemFunction`, for callers that rely on the constants and layouts of 64-bit Linux. */
+/** Wraps `systemFunction` for callers that rely on the constants and layouts of 64-bit Linux. */
 export async function linuxFunction<F>(declaration: string): Promise<F | null> {
   const isKnown = process.platform === 'linux' && ['x64', 'arm64'].includes(process.arch)
   return isKnown ? await systemFunction<F>(declaration) : null

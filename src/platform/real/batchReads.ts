@@ -20,7 +20,7 @@ const POINTERS_AT = SPAN_PARTS_MAX * Iocb.size
 const EVENTS_AT = POINTERS_AT + SPAN_PARTS_MAX * POINTER_BYTES
 const CONTEXT_AT = EVENTS_AT + SPAN_PARTS_MAX * Event.size
 
-/** With all six arguments, because the C library reads each, whichever the call uses. */
+/** The declaration has all six arguments, because the C library always reads them. */
 const SYSCALL = 'long syscall(long, long, long, long, long, long, long)'
 type Syscall = (...values: number[]) => number
 

@@ -6,7 +6,7 @@ const MIB = 1024 * 1024
 export const CallPool = {
   /** In `input`: large requests, from their length prefix until they are handled. */
   request: { headroom: 1 / 2, connectionBytesMax: Number.POSITIVE_INFINITY },
-  /** In `input`: what clients may send unasked. A call for which it is denied is rejected. */
+  /** In `input`: bytes within a stream's flow control window. A denial rejects the call. */
   window: { headroom: 0, connectionBytesMax: Number.POSITIVE_INFINITY },
   /** In `deliveries` and `output`: messages until their client has read them. */
   response: { headroom: 0, connectionBytesMax: 6 * MIB }

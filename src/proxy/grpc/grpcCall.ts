@@ -154,7 +154,7 @@ export class GrpcCall extends Link implements Http2StreamListener {
   }
 
   /**
-   * As `respond`, but encodes each message only when the client has read the previous one, and
+   * Responds, but encodes each message only when the client has read the previous one, and
    * there is memory. Resolves to whether all were written. Rejects like an encoder.
    */
   async stream(encoders: readonly (() => Uint8Array)[]): Promise<boolean> {

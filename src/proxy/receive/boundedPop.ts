@@ -24,7 +24,7 @@ export class BoundedPop {
   #bytes: number
   #isNeeded = false
 
-  /** `lastBytes` is the size of the client's last response. A backlog's batches grow from it. */
+  /** Starts from `lastBytes`, the client's last response size, so a backlog's batches grow. */
   constructor(clock: Clock, memory: MemoryReservation, lastBytes: number, gone: () => boolean) {
     this.#clock = clock
     this.#memory = memory

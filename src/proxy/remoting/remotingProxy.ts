@@ -107,7 +107,7 @@ export class RemotingProxy {
 
   #relay(request: RemotingCommand, connection: Connection): Promise<RemotingCommand | null> {
     const reply = relayOf(connection).toBroker(request)
-    // A long poll would make the sends of other clients wait for as long as it likes.
+    // A long poll would make the sends of other clients wait until it ends.
     if (request.body !== null && !isLongPoll(request.code))
       this.#server.retainInput(connection, request.body.length, reply)
     return reply

@@ -21,7 +21,7 @@ export interface AppenderHost {
   readonly events: Pick<StoreEvents, 'appended'>
   /** Reports a waiter that threw. */
   waiterFailed(error: unknown): void
-  /** Proposals are waiting, see `RaftNode.wake`. */
+  /** Signals that proposals are waiting; see `RaftNode.wake`. */
   wake(enough: boolean): void
   leaderId(): string | null
   /** See `Store.guardWrites`. */

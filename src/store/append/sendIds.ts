@@ -19,7 +19,7 @@ export const SEND_ID_BYTES_MAX = SEND_IDS_HEAD_BYTES + SEND_ID_BYTES + TRAILER_L
 
 /** Memory of a producer's entry. */
 const PRODUCER_BYTES = 48
-/** Most sends that are remembered; they take 12 MiB. */
+/** Maximum number of remembered sends; they take 12 MiB. */
 const SENDS_MAX = 262_144
 /** Number of a producer's later sends that a search passes, which limits its time. */
 const SEARCHED_SENDS_MAX = 65_536

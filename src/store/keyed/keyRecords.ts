@@ -63,7 +63,7 @@ export class KeyRecords {
     return this.#rows.read(id)!.text()
   }
 
-  /** Without `hasTexts`, it is several times faster, and all texts are empty. */
+  /** Decodes a record. Without `hasTexts`, it is several times faster, and all texts are empty. */
   stateAt(id: number, hasTexts = true): KeyState | undefined {
     const row = id < 0 ? undefined : this.#rows.read(id)
     row?.text(false)

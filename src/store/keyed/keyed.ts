@@ -91,7 +91,7 @@ export class KeyedTable implements KeyedView {
   /** Number of entries in `#dirty`. */
   #changes = 0
 
-  /** `secret`: see `Table.create`. */
+  /** Takes the `secret` of `Table.create`. */
   constructor(secret = '') {
     this.#seed = topicSeed(Buffer.from(secret))
   }

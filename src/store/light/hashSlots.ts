@@ -15,7 +15,7 @@ export class HashSlots {
   #mask: number
   #size = 0
 
-  /** `slots`: their initial number, a power of two from 4. */
+  /** Starts with this many slots, a power of two from 4. */
   constructor(slots = SLOTS_MIN) {
     this.#slots = new Int32Array(2 * slots)
     this.#mask = slots - 1

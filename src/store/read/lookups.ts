@@ -63,7 +63,7 @@ export interface KeyQuery extends KeySelection {
   beforePosition?: number | undefined
   /** Receives the messages one by one, newest first, instead of the result. */
   visit?: (message: Buffer) => unknown
-  /** Grows with the result, which is cut if that is denied. */
+  /** Grows with the result, which is truncated if that is denied. */
   memory?: MemoryReservation
 }
 

@@ -92,7 +92,7 @@ export const PullStatus = {
   OFFSET_TOO_SMALL: 'OFFSET_TOO_SMALL',
   NO_MATCHED_LOGIC_QUEUE: 'NO_MATCHED_LOGIC_QUEUE',
   NO_MESSAGE_IN_QUEUE: 'NO_MESSAGE_IN_QUEUE',
-  /** Not one of RocketMQ's: see `PullRequest.memory`. */
+  /** RocketMQ has no such status: see `PullRequest.memory`. */
   NO_MEMORY: 'NO_MEMORY'
 } as const
 export type PullStatus = (typeof PullStatus)[keyof typeof PullStatus]

@@ -26,7 +26,7 @@ export interface TagQuery {
   readonly maxMessages: number
   readonly beginTimestamp: number
   readonly endTimestamp: number
-  /** Grows with the result, which is cut if that is denied. */
+  /** Grows with the result, which is truncated if that is denied. */
   readonly memory?: MemoryReservation
 }
 

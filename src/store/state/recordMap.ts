@@ -58,7 +58,7 @@ export class RecordMap<Value> {
     this.#weigh(name)
   }
 
-  /** Like `touch`, for a change that leaves the entry's memory as it is. */
+  /** Marks an entry like `touch`, after a change that leaves its memory as it is. */
   touchSameSize(name: string): void {
     this.#dirty.add(name)
   }

@@ -93,7 +93,7 @@ export class DiskValues {
   readonly #unsettled: Omit<Change, 'value'>[] = []
   readonly #settling = new Mutex()
   /**
-   * By the hash of a key, the bits of the largest size that it has had; 0 if it never existed. The
+   * The bits of the largest size that a key has had, by its hash; 0 if it never existed. The
    * database cannot limit a read of many keys by size.
    */
   #sizeBits: Uint8Array | null = null

@@ -160,7 +160,7 @@ export class PopRequest implements RequestHead {
 
   /** Returns whether it must not be held (any longer); `nowMs` is monotonic. */
   isOver(nowMs: number): boolean {
-    // One that has found a message waits for memory instead.
+    // A pop that has found a message waits for memory instead.
     return this.deadlineMs - POLL_CHECK_MS <= nowMs || this.memory.denied !== null
   }
 }

@@ -79,13 +79,13 @@ export class KeyRegistry {
   /** Keys by the queue id and offset of their outstanding messages. */
   readonly #byMessage = new Map<number, Map<number, Key>>()
   readonly #byAttempt = new Map<string, Set<Key>>()
-  /** Keys that must queue behind the evicted ones. The next round evicts them. */
+  /** Keys that must queue after the evicted ones. The next round evicts them. */
   readonly #overflow = { ready: new Set<Key>(), starving: new Set<Key>() }
   #evicted: EvictedKeys | null = null
   #listed = 0
   #sweepDueMs = 0
 
-  /** Like the constructor, but yields to the event loop. Rejects if the keys change meanwhile. */
+  /** Creates a registry, yielding to the event loop. Rejects if the keys change meanwhile. */
   static async open(
     progress: KeyedProgress | undefined,
     limits: RegistryLimits,

@@ -40,7 +40,7 @@ export interface TopicLog {
    * only until the caller returns or awaits.
    */
   peek?(position: number): Buffer | null
-  /** As `Lookups.retain`. Without it, messages are copied. */
+  /** Retains a message like `Lookups.retain`. Without it, messages are copied. */
   retain?(message: Buffer): Buffer
   /** As `Lookups.preload`. */
   preload?(positions: readonly number[]): Promise<void>

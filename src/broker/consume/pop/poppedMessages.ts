@@ -24,7 +24,7 @@ export function messagesIn({ chunks }: PullResult): Buffer[] {
   for (const chunk of chunks)
     for (let at = 0; at < chunk.length; ) {
       const size = getTotalSize(chunk, at)
-      // Queues that are written in turns have a chunk for each message.
+      // Queues that are written round-robin have a chunk for each message.
       stored.push(size === chunk.length ? chunk : chunk.subarray(at, at + size))
       at += size
     }

@@ -35,7 +35,7 @@ export class PollQuota {
   readonly #pollLimit: FairLimit
   readonly #characterLimit: FairLimit
 
-  /** `name` is the key of the limit. Polls get at most half of `share`, expressions a quarter. */
+  /** Registers the limit `name`. Polls get at most half of `share`, expressions a quarter. */
   constructor(limits: FairLimits, name: string, configured: () => number, share?: MemoryShare) {
     const bytes = share?.limitBytes ?? Number.POSITIVE_INFINITY
     const pollsMax = Math.ceil(bytes / 2 / POLL_BYTES)

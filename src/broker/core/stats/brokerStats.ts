@@ -452,7 +452,7 @@ export class BrokerStats {
     this.#bytes -= ITEM_BYTES + key.length
   }
 
-  /** Leaves as much free as the items take: other tables matter more. */
+  /** Leaves as much memory free as the items take: other tables matter more. */
   #fitToMemory(): void {
     if (this.#memory === null) return
     const bytes = this.#bytes

@@ -93,7 +93,7 @@ export class ClientIndex {
   readonly #bytes = new QuotaUsage()
   readonly #limit: FairLimit
 
-  /** `name`: that of their limit. */
+  /** Registers their limit as `name`. */
   constructor(limits: FairLimits, name: string) {
     const memory = { unitBytes: 1, isForConsumers: true } as const
     this.#limit = limits.add({ name, ownedBy: 'client', usage: () => this.#bytes, memory })

@@ -239,7 +239,7 @@ export class TopicService {
     return `${groupTopics} retry and dead-letter topics exist; delete unused groups, or raise maxGroups`
   }
 
-  /** The broker's own topics are exempt: retries and dead letters need them. */
+  /** Checks the memory. The broker's own topics are exempt: retries and dead letters need them. */
   #memoryProblem(settings: TopicSettings, owner: string | null): string | null {
     if (owner === null) return null
     // The limit knows the topics of accounts, but not those of hosts.
