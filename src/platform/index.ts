@@ -41,6 +41,7 @@ export { bufferLimit } from './memory/bufferLimits.ts'
 export * from './memory/memoryBudget.ts'
 export { MemoryShare } from './memory/memoryShare.ts'
 export { MemoryReservation } from './memory/reservation.ts'
+export { StallDetector } from './memory/stallDetector.ts'
 export {
   type ConnectOptions,
   type Listener,

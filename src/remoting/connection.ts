@@ -4,7 +4,8 @@ import {
   collectedBlocks,
   type MemoryReservation,
   reasonOf,
-  type Socket
+  type Socket,
+  StallDetector
 } from '../platform/index.ts'
 import {
   CommandFlag,
@@ -75,6 +76,8 @@ export class SocketConnection implements OwnedConnection {
   activeTick: number
   /** Outgoing requests that await responses. */
   readonly invocations: Invocations
+  readonly outputStall = new StallDetector()
+  isHeld: boolean = false
 
   readonly #endpoint: Endpoint
   readonly #socket: Socket
@@ -88,8 +91,7 @@ export class SocketConnection implements OwnedConnection {
   #flushedMs: number
   /** Bytes that the socket had not written when last checked. */
   #socketBytes = 0
-  stalledSinceTick: number
-  #held = false
+  #submittedBytes = 0
   #isMuted = false
   #pumping = false
   /** Pending promises of handlers. */
@@ -109,7 +111,6 @@ export class SocketConnection implements OwnedConnection {
     this.#input = new InputQueue(endpoint, this)
     this.#output = new OutputBuffer(endpoint.pool)
     this.activeTick = endpoint.wheel.now
-    this.stalledSinceTick = this.activeTick
     this.#connected = connectedTo === null
     this.remoteHost = socket.remoteAddress
     this.remotePort = socket.remotePort
@@ -334,18 +335,21 @@ export class SocketConnection implements OwnedConnection {
   sweep(): void {
     if (this.closed) return
     const { limits, wheel } = this.#endpoint
-    const msOf = (sinceTick: number): number => (wheel.now - sinceTick) * TICK_MS
     if (this.#connected) {
       this.#checkSocket()
-      if (this.#socketBytes > 0 && msOf(this.stalledSinceTick) >= limits.outputStallMs) {
+      const stall = this.outputStall
+      const sentBytes = this.#socket.sentBytes ?? this.#submittedBytes - this.#socketBytes
+      stall.observe(this.#socketBytes > 0 ? sentBytes : null)
+      if (stall.stalledMs >= limits.outputStallMs)
         this.drop(`read none of ${this.bufferedBytes} pending bytes for ${limits.outputStallMs} ms`)
-        return
-      }
-      if (this.#reserved?.checkBlocking(this.#socket))
+      else if (stall.isStalled && this.#reserved?.isContended)
         this.drop('does not read its responses, and others wait for their memory')
+      else if (stall.stalledMs === 0 && this.#socketBytes > 0) this.activeTick = wheel.now
       this.#resumeIfPossible()
     }
-    if (msOf(this.activeTick) >= limits.idleMs) this.close(`idle for ${limits.idleMs} ms`)
+    if (this.#input.isWaiting) this.activeTick = wheel.now
+    const idleMs = (wheel.now - this.activeTick) * TICK_MS
+    if (idleMs >= limits.idleMs) this.close(`idle for ${limits.idleMs} ms`)
   }
 
   #rejectionError(): RemotingError | null {
@@ -367,6 +371,7 @@ export class SocketConnection implements OwnedConnection {
   #write(endsFrame: boolean): void {
     this.activeTick = this.#endpoint.wheel.now
     this.#record?.writing(this.#output.pendingBytes, endsFrame)
+    this.#submittedBytes += this.#output.pendingBytes
     this.#reserved?.submitted(this.#output.pendingBytes)
     this.#socket.write(this.#output.take())
   }
@@ -400,9 +405,6 @@ export class SocketConnection implements OwnedConnection {
     this.#reserved?.release(bytes)
     if (bytes === 0) this.#output.released()
     if (bytes + this.#output.pendingBytes === 0) this.#record?.flushed()
-    if (bytes < this.#socketBytes || this.#socketBytes === 0) {
-      this.stalledSinceTick = this.#endpoint.wheel.now
-    }
     this.#socketBytes = bytes
     const unreserved = Math.max(0, bytes - (this.#reserved?.bytes ?? 0))
     const accounted = bytes === 0 ? 0 : unreserved + this.#output.heldBytes
@@ -427,10 +429,10 @@ export class SocketConnection implements OwnedConnection {
   }
 
   #resumeIfPossible(): void {
-    if (!this.#held || this.closed || this.#mustHold()) return
-    this.#held = false
+    if (!this.isHeld || this.closed || this.#mustHold()) return
+    this.isHeld = false
     this.#pump()
-    if (!this.#held && !this.closed) this.#socket.resume()
+    if (!this.isHeld && !this.closed) this.#socket.resume()
   }
 
   #received(bytes: number): void {
@@ -449,7 +451,7 @@ export class SocketConnection implements OwnedConnection {
    * reach another one.
    */
   #closeSilent(silentMs: number): void {
-    if (silentMs >= SILENCE_MIN_MS && !this.#held) this.close(`silent for ${silentMs} ms`)
+    if (silentMs >= SILENCE_MIN_MS && !this.isHeld) this.close(`silent for ${silentMs} ms`)
   }
 
   /** Handles received frames until held. */
@@ -457,7 +459,7 @@ export class SocketConnection implements OwnedConnection {
     if (this.#pumping) return
     this.#pumping = true
     try {
-      while (!this.closed && !this.#held) {
+      while (!this.closed && !this.isHeld) {
         const frame = this.#input.next()
         if (frame === null) break
         const handler = dispatch(this.#endpoint, this, frame)
@@ -479,8 +481,8 @@ export class SocketConnection implements OwnedConnection {
   }
 
   #hold(): void {
-    if (this.#held || this.closed) return
-    this.#held = true
+    if (this.isHeld || this.closed) return
+    this.isHeld = true
     this.#socket.pause()
     this.#scheduleFlush()
   }
@@ -501,7 +503,7 @@ export class SocketConnection implements OwnedConnection {
     this.#handling += 1
     void handler.finally(() => {
       this.#handling -= 1
-      if (this.#held && this.#output.pendingBytes === 0) this.#resumeIfPossible()
+      if (this.isHeld && this.#output.pendingBytes === 0) this.#resumeIfPossible()
     })
   }
 

@@ -15,8 +15,6 @@ import type {
 
 /** Ticks between checks for idle and stalled connections and totals. */
 const SWEEP_TICKS = 10
-/** Ticks for which a connection may read nothing while the output of all is full. */
-const FULL_STALL_TICKS = 20
 const OUTPUT_REASON = 'the output of all connections exceeds the limit, and this one has the most'
 const INPUT_REASON =
   'the unfinished frames of all connections exceed the limit, and this one has the most'
@@ -158,8 +156,7 @@ export class Endpoint {
     for (const connection of this.connections) connection.sweep()
     this.input.sweep()
     const largest = this.isOutputFull ? this.#largest('accountedOutputBytes') : null
-    if (largest !== null && this.wheel.now - largest.stalledSinceTick >= FULL_STALL_TICKS)
-      largest.drop(OUTPUT_REASON)
+    if (largest?.outputStall.isStalled) largest.drop(OUTPUT_REASON)
     this.onSwept()
   }
 

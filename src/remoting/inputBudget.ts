@@ -1,4 +1,4 @@
-import { FairSemaphore } from '../platform/index.ts'
+import { FairSemaphore, StallDetector } from '../platform/index.ts'
 import type { RemotingLimits } from './limits.ts'
 import type { OwnedConnection } from './types.ts'
 
@@ -6,8 +6,6 @@ import type { OwnedConnection } from './types.ts'
 const LARGE_FRAME_BYTES_MIN = 64 * 1024
 /** Size of a read that may begin a frame which has to wait. */
 export const SMALL_READ_BYTES = 8 * 1024
-/** A frame that grows by less between two sweeps is stalled. */
-const PROGRESS_BYTES_MIN = 64 * 1024
 
 /** The unhandled input of one connection. */
 export interface InputUsage {
@@ -19,8 +17,8 @@ export interface InputUsage {
 interface Reservation {
   readonly bytes: number
   isGranted: boolean
-  /** The connection's input at the last sweep; null before the first. */
-  sweptBytes: number | null
+  /** null before the first sweep. */
+  stall: StallDetector | null
 }
 
 /**
@@ -38,7 +36,7 @@ export class InputBudget {
   /** Input of the connections without a granted reservation. */
   #unreservedBytes = 0
 
-  /** Calls `onOverflow`, which must close a connection, if stalled frames exceed the limit. */
+  /** Calls `onOverflow`, which must close a connection, if unreserved input exceeds the limit. */
   constructor(limits: RemotingLimits, onOverflow: () => void) {
     this.#limits = limits
     this.#permits = new FairSemaphore(Math.floor(limits.inputTotalMaxBytes / 2))
@@ -89,22 +87,29 @@ export class InputBudget {
     this.#permits.release(reservation.bytes)
   }
 
-  /** Passes the reservations of slow frames on to waiting ones. Call it once a second. */
+  /**
+   * Passes the reservations of slow frames on to waiting ones, if their bytes fit without one.
+   * Otherwise a frame keeps it until it stalls. Call it once a second.
+   */
   sweep(): void {
     for (const usage of this.#granted) {
-      const { bytes, reservation } = usage
-      const { sweptBytes } = reservation!
-      reservation!.sweptBytes = bytes
-      if (this.#waiting === 0 || sweptBytes === null) continue
-      const fits = this.#unreservedBytes + bytes <= this.#limits.inputTotalMaxBytes / 2
-      if (fits || bytes - sweptBytes < PROGRESS_BYTES_MIN) this.release(usage)
-      if (this.#unreservedBytes > this.#limits.inputTotalMaxBytes) this.#onOverflow()
+      const { bytes, connection } = usage
+      const reservation = usage.reservation!
+      const isNew = reservation.stall === null
+      reservation.stall ??= new StallDetector()
+      const { stall } = reservation
+      stall.observe(connection.isHeld ? null : bytes)
+      if (this.#waiting === 0 || isNew) continue
+      const fraction = connection.isHeld || stall.stalledMs > 0 ? 3 / 4 : 1 / 2
+      if (this.#unreservedBytes + bytes <= this.#limits.inputTotalMaxBytes * fraction)
+        this.release(usage)
+      else if (stall.isStalled) connection.drop('its frame stalls, and others wait for its memory')
     }
   }
 
   #reserve(usage: InputUsage, bytes: number): void {
     const { connection } = usage
-    const reservation: Reservation = { bytes, isGranted: false, sweptBytes: null }
+    const reservation: Reservation = { bytes, isGranted: false, stall: null }
     const grant = (): void => {
       reservation.isGranted = true
       this.#granted.add(usage)

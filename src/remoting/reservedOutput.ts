@@ -1,9 +1,7 @@
-import type { MemoryReservation, Socket } from '../platform/index.ts'
+import type { MemoryReservation } from '../platform/index.ts'
 
 /** Unwritten bytes below which a socket may report no drain. With TLS, no write ends at once. */
 const DRAIN_BYTES_MIN = 65_536
-/** Number of checks in which a client may read nothing while others wait for its memory. */
-const BLOCKING_CHECKS = 3
 
 /** The reservations of a connection's responses, which last until the socket has written them. */
 export class ReservedOutput {
@@ -13,9 +11,6 @@ export class ReservedOutput {
   readonly #entries: { readonly memory: MemoryReservation; readonly bytes: number; end: number }[] =
     []
   #submittedBytes = 0
-  /** The socket's progress at the last check. */
-  #sentBytes = 0
-  #blockingChecks = 0
 
   add(memory: MemoryReservation): void {
     this.#entries.push({ memory, bytes: memory.grantedBytes, end: Number.POSITIVE_INFINITY })
@@ -43,14 +38,9 @@ export class ReservedOutput {
     }
   }
 
-  /** Returns whether the client has blocked others for too long. Call it once a second. */
-  checkBlocking(socket: Pick<Socket, 'bufferedBytes' | 'sentBytes'>): boolean {
-    const sentBytes = socket.sentBytes ?? this.#submittedBytes - socket.bufferedBytes
-    const isStalled = sentBytes === this.#sentBytes
-    const isBlocking = isStalled && this.#entries.some(({ memory }) => memory.isContended)
-    this.#sentBytes = sentBytes
-    this.#blockingChecks = isBlocking ? this.#blockingChecks + 1 : 0
-    return this.#blockingChecks >= BLOCKING_CHECKS
+  /** Whether another connection waits for this memory. */
+  get isContended(): boolean {
+    return this.#entries.some(({ memory }) => memory.isContended)
   }
 
   releaseAll(): void {

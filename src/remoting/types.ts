@@ -1,4 +1,4 @@
-import type { Blocks, MemoryReservation } from '../platform/index.ts'
+import type { Blocks, MemoryReservation, StallDetector } from '../platform/index.ts'
 import type { Deferrable, Frame, RemotingCommand } from '../protocol/index.ts'
 
 /** Fields of a request that its response needs. Every RemotingCommand has them. */
@@ -141,8 +141,10 @@ export interface OwnedConnection extends Connection {
   /** Bytes that its endpoint counts for this connection. */
   readonly accountedOutputBytes: number
   readonly accountedInputBytes: number
-  /** Tick from which the socket has written none of its pending output. */
-  readonly stalledSinceTick: number
+  /** Observes whether the socket writes its pending output. */
+  readonly outputStall: StallDetector
+  /** Whether this side has stopped reading. */
+  readonly isHeld: boolean
   /** Receives the response to an outgoing request. */
   responded(response: RemotingCommand): void
   /** Hands the output of this tick to the socket. */

@@ -119,7 +119,7 @@ t.test('senders complete their large messages one at a time while the input is f
   const inputs = new Inputs(share, clock, silentLogger)
   for (const connection of [a, b]) inputs.set(connection, 8e5)
   inputs.set(c, 100)
-  for (const bytes of [9e5, 1e6]) {
+  for (const bytes of [8e5 + 1, 8e5 + 2]) {
     clock.advance(4_000)
     inputs.set(a, bytes)
   }
@@ -136,7 +136,7 @@ t.test('a reader on a slow link keeps its connection until it stops reading', as
   outputs.set(a, 2e6)
   t.notOk(outputs.hasMemory(b, 1e5))
   for (let second = 0; second < 60; second++) {
-    a.sentBytes += 10_000
+    a.sentBytes += 500
     clock.advance(1_000)
   }
   t.strictSame(events, [])

@@ -285,6 +285,17 @@ async function stall(t: Test, isContended: boolean): Promise<void> {
   const streaming = waiting[1]!.stream([() => message])
   await until(() => shares.every(({ available, permits }) => available < permits))
   for (const { allocator } of shares) t.capture(allocator, 'isContended', () => isContended)
+  for (let n = 0; n < 10; n++) {
+    for (let second = 0; second < 4; second++) for (const each of waiting) each.check(0)
+    const { peer } = waiting[0]!
+    const before = peer.transferredBytes
+    upload!.write(Buffer.alloc(4_096))
+    await until(() => peer.transferredBytes >= before + 4_096)
+  }
+  t.notOk(
+    waiting.some(each => each.isOver),
+    'a slow link is no stall'
+  )
   for (let left = isContended ? 6 : 31; left > 0; left--) for (const each of waiting) each.check(0)
   t.ok(waiting.every(each => each.isOver))
   t.equal(await streaming, false)

@@ -2,7 +2,13 @@
 import { readFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { createRealPlatform, MemoryBudget, silentLogger } from '../../src/platform/index.ts'
+import {
+  createRealPlatform,
+  MemoryBudget,
+  type ReceiveBuffer,
+  type Socket,
+  silentLogger
+} from '../../src/platform/index.ts'
 import {
   decodeCommand,
   encodeCommand,
@@ -13,6 +19,8 @@ import {
   response,
   SerializeType
 } from '../../src/protocol/index.ts'
+import { SocketConnection } from '../../src/remoting/connection.ts'
+import { Endpoint } from '../../src/remoting/endpoint.ts'
 import {
   type Connection,
   RemotingClient,
@@ -20,6 +28,7 @@ import {
   RemotingServer,
   type RemotingServerOptions
 } from '../../src/remoting/index.ts'
+import { serverLimits } from '../../src/remoting/limits.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { sized } from '../helpers/needs.ts'
@@ -487,7 +496,11 @@ t.test('output above the hard limit drops the connection', async t => {
 t.test(
   'when all output together is over the limit, the connection with the most is dropped',
   async t => {
-    const server = await startServer(t, { limits: { outputTotalMaxBytes: 12 * 1_048_576 } })
+    const fake = new FakeClock()
+    const server = await startServer(t, {
+      clock: fake,
+      limits: { outputTotalMaxBytes: 12 * 1_048_576 }
+    })
     server.handle(BIG, ({ extFields }) =>
       response(0, null, null, Buffer.alloc(Number(extFields!['bytes'])))
     )
@@ -501,6 +514,8 @@ t.test(
     small.send(numbered(request(BIG, { bytes: String(6 * 1_048_576) }), 1))
     await until(() => smallSide!.bufferedBytes > 0)
     large.send(numbered(request(BIG, { bytes: String(14 * 1_048_576) }), 1))
+    await until(() => largeSide!.bufferedBytes > 0)
+    while (!largeSide!.closed && !smallSide!.closed) fake.advance(1_000)
     await until(() => closed.length > 0)
     t.strictSame(
       closed.map(one => one.id),
@@ -549,6 +564,68 @@ t.test('large frames that exceed the input limit together wait, and none is drop
     () => peers.every(({ received }) => received.length === 2) && server.connections.size === 16
   )
   t.equal(input.usedBytes, 0)
+})
+
+/** Returns connections whose sockets transfer only what the test specifies. */
+function slowLinks() {
+  const clock = new FakeClock()
+  const limits = { ...serverLimits, inputTotalMaxBytes: 1e6, outputTotalMaxBytes: 1e6 }
+  const endpoint = new Endpoint(clock, silentLogger, limits)
+  endpoint.start()
+  const open = () => {
+    let input: ReceiveBuffer
+    const socket = {
+      remoteAddress: '10.0.0.1',
+      bufferedBytes: 0,
+      sentBytes: 0,
+      onData(buffer: ReceiveBuffer) {
+        input = buffer
+      },
+      onDrain() {},
+      onClose() {},
+      pause() {},
+      resume() {},
+      destroy() {}
+    }
+    const receive = (bytes: Buffer): void => {
+      for (let at = 0; at < bytes.length; ) {
+        const count = bytes.copy(input.nextSpace(), 0, at)
+        input.received(count)
+        at += count
+      }
+    }
+    return {
+      socket,
+      receive,
+      connection: new SocketConnection(endpoint, socket as unknown as Socket, null)
+    }
+  }
+  return { clock, open }
+}
+
+t.test('a slow reader of one large write is dropped only when it stops', async t => {
+  const { clock, open } = slowLinks()
+  const { socket, connection } = open()
+  socket.bufferedBytes = 1.5e6
+  for (; socket.sentBytes < 50; socket.sentBytes++) clock.advance(4_000)
+  t.notOk(connection.closed)
+  clock.advance(7_000)
+  t.ok(connection.closed)
+})
+
+t.test('a slow sender for whose memory another waits is dropped only when it stops', async t => {
+  const { clock, open } = slowLinks()
+  const [slow, waiting] = [open(), open()]
+  const frame = bytesOf(request(BIG, null, Buffer.alloc(900_000)))
+  slow.receive(frame.subarray(0, 800_000))
+  waiting.receive(frame.subarray(0, 300_000))
+  for (let n = 0; n < 50; n++) {
+    slow.receive(Buffer.alloc(1))
+    clock.advance(4_000)
+  }
+  t.strictSame([slow.connection.closed, waiting.connection.closed], [false, false])
+  clock.advance(3_000)
+  t.strictSame([slow.connection.closed, waiting.connection.closed], [true, false])
 })
 
 t.test('a stalled frame passes its reservation on, and may still complete', async t => {

@@ -1,6 +1,6 @@
 // tier: fast
 import t from 'tap'
-import { MemoryReservation, MemoryShare } from '../../src/platform/index.ts'
+import { MemoryReservation, MemoryShare, StallDetector } from '../../src/platform/index.ts'
 import { ReservedOutput } from '../../src/remoting/reservedOutput.ts'
 
 const POOL = { headroom: 0, connectionBytesMax: Number.POSITIVE_INFINITY }
@@ -28,10 +28,14 @@ t.test('a response that is too small for a drain event keeps no reservation', as
 
 t.test('a client blocks only if it reads nothing while another waits', async t => {
   const { output, other } = submit(100_000)
+  const stall = new StallDetector()
   const blocks = (...progress: number[]): boolean =>
-    progress.some(sentBytes => output.checkBlocking({ bufferedBytes: 100_000, sentBytes }))
-  t.notOk(blocks(1, 1, 1, 1, 1), 'nobody waits')
+    progress.some(sentBytes => {
+      stall.observe(sentBytes)
+      return stall.isStalled && output.isContended
+    })
+  t.notOk(blocks(1, 1, 1, 1, 1, 1, 1), 'nobody waits')
   void other.wait()
   t.notOk(blocks(2, 2, 4, 4, 6, 6), 'a slow link')
-  t.ok(blocks(6, 6))
+  t.ok(blocks(6, 6, 6, 6))
 })

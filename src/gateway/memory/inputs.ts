@@ -1,5 +1,11 @@
-import type { Clock, Logger, MemoryShare, Timer } from '../../platform/index.ts'
-import { LARGE_BYTES, largeFreeBytes, logStall, STALL_MS } from './outputs.ts'
+import {
+  type Clock,
+  type Logger,
+  type MemoryShare,
+  StallDetector,
+  type Timer
+} from '../../platform/index.ts'
+import { LARGE_BYTES, largeFreeBytes, logStall } from './outputs.ts'
 
 const CHECK_MS = 20
 
@@ -23,8 +29,8 @@ export class Inputs {
   #incompleteBytes = 0
   /** Oldest first. */
   readonly #paused = new Set<InputConnection>()
-  /** The connection that may exceed the share, with its bytes at its last progress. */
-  #exempt: { readonly connection: InputConnection; bytes: number; stalledMs: number } | null = null
+  /** The connection that may exceed the share. */
+  #exempt: { readonly connection: InputConnection; readonly stall: StallDetector } | null = null
   #timer: Timer | null = null
 
   constructor(share: MemoryShare, clock: Clock, logger: Logger) {
@@ -42,9 +48,7 @@ export class Inputs {
     this.#incompleteBytes += bytes - before
     this.share.forceAcquire(bytes)
     this.share.release(before)
-    const exempt = this.#exempt
-    if (exempt?.connection === connection) {
-      if (bytes >= exempt.bytes + LARGE_BYTES) this.#exempt = { connection, bytes, stalledMs: 0 }
+    if (this.#exempt?.connection === connection) {
       // A complete frame loses its header, which does not end the message.
       if (bytes > Math.max(LARGE_BYTES, before - LARGE_BYTES)) return
       this.#exempt = null
@@ -63,7 +67,7 @@ export class Inputs {
       if (freeBytes <= 0) {
         // Complete messages that fill the share will free it when they are stored.
         if (this.#exempt !== null || freeBytes + this.#incompleteBytes <= 0) return
-        this.#exempt = { connection, bytes: this.#incomplete.get(connection)!, stalledMs: 0 }
+        this.#exempt = { connection, stall: new StallDetector() }
       }
       freeBytes -= this.#incomplete.get(connection)!
       this.#paused.delete(connection)
@@ -84,8 +88,8 @@ export class Inputs {
       this.#timer = null
     } else if (exempt?.connection.isPaused === true) this.#exempt = null
     else if (exempt !== null && !this.#waitsForBrokers) {
-      exempt.stalledMs += CHECK_MS
-      if (exempt.stalledMs >= STALL_MS) {
+      exempt.stall.observe(this.#incomplete.get(exempt.connection)!, CHECK_MS)
+      if (exempt.stall.isStalled) {
         logStall(this.#logger, 'input')
         this.set(exempt.connection, 0)
         exempt.connection.destroy()

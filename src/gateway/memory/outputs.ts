@@ -1,10 +1,16 @@
-import type { Clock, Logger, MemoryShare, Timer } from '../../platform/index.ts'
+import {
+  type Clock,
+  type Logger,
+  type MemoryShare,
+  StallDetector,
+  type Timer
+} from '../../platform/index.ts'
 import { SharedBytes } from './sharedBytes.ts'
 
 /** Messages above this size leave a quarter of a share to the smaller ones, bytes. */
 export const LARGE_BYTES = 16 * 1024
-/** Time without progress after which a full share closes a connection that holds it, ms. */
-export const STALL_MS = 5_000
+/** Output that counts as progress. Heartbeats are less, and pass messages that await credit. */
+const PROGRESS_BYTES = 1024
 const CHECK_MS = 100
 
 export interface OutputConnection {
@@ -20,8 +26,8 @@ interface Unread {
   bytes: number
   /** Memory of bodies that other connections may send too. */
   readonly bodies: ArrayBufferLike[]
-  /** The connection's `sentBytes` when the stall began; null if the output is newer. */
-  sentBytes: number | null
+  /** null until others wait. */
+  stall: StallDetector | null
 }
 
 /** Returns the free bytes for large messages. */
@@ -46,7 +52,6 @@ export class Outputs {
   /** Connections that have waited, and may pass the others with one large message. */
   readonly #woken = new WeakSet<OutputConnection>()
   #timer: Timer | null = null
-  #stalledMs = 0
   #isWakeDue: boolean = false
 
   constructor(share: MemoryShare, clock: Clock, logger: Logger) {
@@ -111,7 +116,7 @@ export class Outputs {
   #unreadOf(connection: OutputConnection): Unread {
     let unread = this.#unread.get(connection)
     if (unread === undefined) {
-      unread = { bytes: 0, bodies: [], sentBytes: null }
+      unread = { bytes: 0, bodies: [], stall: null }
       this.#unread.set(connection, unread)
     }
     return unread
@@ -132,7 +137,6 @@ export class Outputs {
     let left = this.#waiting.size
     for (const [connection, bytes] of this.#waiting) {
       if (freeBytes <= 0 || left-- === 0) return
-      this.#stalledMs = 0
       this.#waiting.delete(connection)
       this.#woken.add(connection)
       connection.onReadable()
@@ -141,24 +145,21 @@ export class Outputs {
   }
 
   #check(): void {
-    this.#stalledMs += CHECK_MS
     if (this.#waiting.size === 0) {
       this.#timer?.cancel()
       this.#timer = null
-      this.#stalledMs = 0
-    } else if (this.#stalledMs >= STALL_MS) this.#closeStalled()
-    else if (this.#stalledMs === CHECK_MS)
-      for (const [connection, unread] of this.#unread) unread.sentBytes = connection.sentBytes
+    } else this.#closeStalled()
     this.#wake()
   }
 
-  /** Frees memory by closing connections that have read almost nothing, newest output first. */
+  /** Frees memory by closing connections that have stopped reading, newest output first. */
   #closeStalled(): void {
-    this.#stalledMs = 0
-    for (const [connection, { bytes, bodies, sentBytes }] of [...this.#unread].reverse()) {
+    for (const [connection, unread] of [...this.#unread].reverse()) {
       if (largeFreeBytes(this.#share) > 0) return
-      if (bytes <= LARGE_BYTES && bodies.length === 0) continue
-      if (sentBytes === null || connection.sentBytes - sentBytes >= LARGE_BYTES) continue
+      if (unread.bytes <= LARGE_BYTES && unread.bodies.length === 0) continue
+      unread.stall ??= new StallDetector()
+      unread.stall.observe(Math.floor(connection.sentBytes / PROGRESS_BYTES), CHECK_MS)
+      if (!unread.stall.isStalled) continue
       logStall(this.#logger, 'output')
       this.closed(connection)
       connection.destroy()

@@ -2,6 +2,7 @@ import type { ServerHttp2Session } from 'node:http2'
 import type net from 'node:net'
 import type { Clock } from '../clock.ts'
 import { unmapIpv4 } from '../network.ts'
+import { sentBytesOf } from '../sockets/sentBytes.ts'
 import { ENHANCE_YOUR_CALM } from './http2Stream.ts'
 
 /** Time in which a client must send its first byte, and then its settings, ms. */
@@ -60,6 +61,11 @@ export class Http2Connection {
     session.once('remoteSettings', () => {
       this.#hasPreface = true
     })
+  }
+
+  /** Bytes that the socket has read and written. */
+  get transferredBytes(): number {
+    return this.#socket.bytesRead + sentBytesOf(this.#socket)
   }
 
   /** Counts bytes of a request's headers or body. */

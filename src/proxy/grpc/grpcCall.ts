@@ -4,7 +4,8 @@ import {
   type Http2StreamListener,
   Link,
   type MemoryBudget,
-  MemoryReservation
+  MemoryReservation,
+  StallDetector
 } from '../../platform/index.ts'
 import { CallPool } from './callMemory.ts'
 import { GrpcStatus } from './grpcStatus.ts'
@@ -23,10 +24,10 @@ const UNREAD_BYTES_MAX = 1024 * 1024
 
 /** Size of one write of a streamed response. TLS copies it. */
 const SLICE_BYTES = 128 * 1024
-/** Number of checks, a second apart, in which a call that holds memory must transfer a slice. */
-const STALLED_CHECKS = 30
-/** The same while another connection waits for that memory. */
-const CONTENDED_CHECKS = 5
+/** Time for which a call may hold memory without progress, if nobody waits for it, ms. */
+const UNCONTENDED_STALL_MS = 30_000
+/** Traffic of a connection that counts as progress of its calls. Pings and heartbeats are less. */
+const PROGRESS_BYTES = 4 * 1024
 
 /** Units of `grpc-timeout`, ms. */
 const UNITS_MS: Readonly<Record<string, number>> = {
@@ -63,8 +64,8 @@ export class GrpcCall extends Link implements Http2StreamListener {
   #request: RequestMemory | null = null
   /** Whether a streamed response waits for its client. */
   #isWriting = false
-  #stalledChecks = 0
-  #transferredBytes = 0
+  #stall: StallDetector | null = null
+  #receivedBytes = 0
 
   /** `nowMs`: since 1970. */
   constructor(stream: Http2Stream, peer: Http2Connection, nowMs: number, owner: CallOwner) {
@@ -122,7 +123,7 @@ export class GrpcCall extends Link implements Http2StreamListener {
     const reader = this.#reader
     if (reader === null) return
     reader.received(bytes)
-    this.#transferredBytes += bytes.length
+    this.#receivedBytes += bytes.length
     const reservedBytes = this.#request === null ? 0 : reader.messageBytes
     if (!this.isOver) this.#hold(Math.max(0, reader.pendingBytes - reservedBytes))
   }
@@ -188,24 +189,15 @@ export class GrpcCall extends Link implements Http2StreamListener {
       return framed(messages)
     })
     this.#isWriting = true
-    for (let at = 0; at < frames.length; at += SLICE_BYTES) {
+    for (let at = 0; at < frames.length; at += SLICE_BYTES)
       await this.#stream.writeAndFlush(this.#headers, frames.subarray(at, at + SLICE_BYTES))
-      this.#stalledChecks = 0
-    }
     this.#isWriting = false
     return next
   }
 
   /** Ends the call if its deadline has passed, or it holds memory without progress. */
   check(nowMs: number): void {
-    const awaitsClient = this.#isWriting || this.#request?.isWaiting === false
-    if (!awaitsClient || (!this.#isWriting && this.#transferredBytes >= SLICE_BYTES)) {
-      this.#stalledChecks = 0
-      this.#transferredBytes = 0
-    }
-    const checks = ++this.#stalledChecks
-    const isBlocking = checks > CONTENDED_CHECKS && this.#isContended()
-    if (isBlocking || checks > STALLED_CHECKS || this.deadlineMs <= nowMs)
+    if (this.#checkStalled() || this.deadlineMs <= nowMs)
       this.end(GrpcStatus.DEADLINE_EXCEEDED, 'Deadline exceeded')
     // A paused stream does not report that its client has cancelled it.
     if (this.isOver) this.#discardRequest()
@@ -220,6 +212,18 @@ export class GrpcCall extends Link implements Http2StreamListener {
     this.#discardRequest()
     this.#hold(0)
     this.#owner.ended(this)
+  }
+
+  #checkStalled(): boolean {
+    if (!this.#isWriting && this.#request?.isWaiting !== false) {
+      this.#stall = null
+      return false
+    }
+    this.#stall ??= new StallDetector()
+    const stall = this.#stall
+    // On a slow link, a call also waits for the other calls of its connection.
+    stall.observe(this.#receivedBytes + Math.floor(this.peer.transferredBytes / PROGRESS_BYTES))
+    return stall.stalledMs >= UNCONTENDED_STALL_MS || (stall.isStalled && this.#isContended())
   }
 
   #isContended(): boolean {

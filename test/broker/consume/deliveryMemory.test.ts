@@ -130,11 +130,11 @@ t.test('deliveries within their share of memory', async t => {
 
   t.test('stalled consumers lose the memory for which another waits', async t => {
     const drops = t.capture(SocketConnection.prototype, 'drop', SocketConnection.prototype.drop)
-    // The waits must outlast three sweeps, even if the process stalls.
+    // The waits must outlast six sweeps, even if the process stalls.
     const { wait } = MemoryReservation.prototype
     t.teardown(() => void Object.assign(MemoryReservation.prototype, { wait }))
     MemoryReservation.prototype.wait = function (this: MemoryReservation, timeout) {
-      return wait.call(this, timeout && { ...timeout, ms: 6 * timeout.ms })
+      return wait.call(this, timeout && { ...timeout, ms: 10 * timeout.ms })
     }
     const fields = client.pullFields('T', 1, 1, { sysFlag: 2, suspendMs: 60_000 })
     const frames = encodeCommand(client.command(RequestCode.PULL_MESSAGE, fields))
