@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events'
-import type { ClientQuota, Engine } from '../gateway/index.ts'
+import type { ClientQuota, Engine, PauseCause } from '../gateway/index.ts'
 import type { Clock, ReceiveBuffer, Socket } from '../platform/index.ts'
 
 const RECEIVE_BUFFER_BYTES = 64 * 1024
@@ -62,6 +62,7 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   #isClosed: boolean = false
   #protocol: 'unknown' | 'amqp' | 'foreign' = 'unknown'
   #ignoresInput: boolean = false
+  #pauseCauses = 0
 
   constructor(socket: Socket, clock: Clock, memory: Pick<Engine, 'inputs' | 'outputs'>) {
     super()
@@ -73,7 +74,7 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
     socket.onClose(error => {
       this.#isClosed = true
       this.#parts = []
-      memory.inputs.set(socket, 0)
+      memory.inputs.set(this, 0)
       memory.outputs.closed(this)
       this.emit('end', error ?? undefined)
       this.emit('gone')
@@ -130,6 +131,20 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
     return this.incompleteBytes > Math.max(bytes, this.#memory.inputs.share.limitBytes)
   }
 
+  get isPaused(): boolean {
+    return this.#pauseCauses !== 0
+  }
+
+  pause(cause: PauseCause): void {
+    this.#pauseCauses |= cause
+    this.socket.pause()
+  }
+
+  resume(cause: PauseCause): void {
+    this.#pauseCauses &= ~cause
+    if (!this.isPaused) this.socket.resume()
+  }
+
   onReadable(): void {
     this.emit('drain')
   }
@@ -141,8 +156,7 @@ export class FrameSocket extends EventEmitter implements ReceiveBuffer {
   received(bytes: number): void {
     if (this.#isClosed || this.#ignoresInput || this.#protocol === 'foreign') return
     this.#parse(bytes)
-    if (!this.#isClosed)
-      this.#memory.inputs.set(this.socket, this.#partBytes + this.incompleteBytes)
+    if (!this.#isClosed) this.#memory.inputs.set(this, this.#partBytes + this.incompleteBytes)
   }
 
   #parse(bytes: number): void {

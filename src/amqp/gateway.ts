@@ -173,7 +173,7 @@ export class AmqpGateway {
         if (routes.known(message.topic) === null) routes.refreshSoon(message.topic)
         const { storage, spread } = storages.locate(message.topic, message.spread)
         storage.send({ ...message, spread }, [], waiter, identity)
-        if (storage.isFull) storages.pauseUntilStored(socket.socket, storage)
+        if (storage.isFull) storages.pauseUntilStored(socket, storage)
       },
       transact: async ({ quota }, brokerName, together) => {
         const waiting = together.messages.flatMap(

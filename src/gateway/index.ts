@@ -36,6 +36,7 @@ export {
 export { GroupOrigin, isPopped, type SubscriptionStart } from './groupOrigin.ts'
 export { Inputs } from './memory/inputs.ts'
 export { LARGE_BYTES, Outputs } from './memory/outputs.ts'
+export { PauseCause } from './memory/pauses.ts'
 export { SharedBytes } from './memory/sharedBytes.ts'
 export { GatewayNotices } from './notices.ts'
 export type { Item, Origin, OriginPart } from './origin.ts'

@@ -16,6 +16,7 @@ import {
 } from '../client/parts.ts'
 import type { Timer } from '../platform/index.ts'
 import { ResponseCode, SystemTopic } from '../protocol/index.ts'
+import { type Pausable, PauseCause } from './memory/pauses.ts'
 import { GatewayStorage } from './storage.ts'
 
 const ROUTE_POLL_MS = 100
@@ -36,12 +37,6 @@ const PROBE_INTERVAL_MS = 10_000
 /** Called when brokers throttle an account's sends to a topic for this many ms. */
 export type OnThrottled = (account: string, topic: string, ms: number) => void
 
-/** Connection of a gateway's client. */
-export interface Readable {
-  pause(): void
-  resume(): void
-}
-
 /** Storage of a gateway in the logs of all broker groups. */
 export class GatewayStorages {
   /**
@@ -55,7 +50,7 @@ export class GatewayStorages {
   readonly #onSlowed: OnThrottled
   readonly #probing: Timer
   /** Connections that are paused for backpressure, because brokers store too slowly. */
-  readonly #paused = new Map<Readable, GatewayStorage>()
+  readonly #paused = new Map<Pausable, GatewayStorage>()
 
   private constructor(backend: Backend, home: string, onSlowed: OnThrottled) {
     this.#onSlowed = onSlowed
@@ -147,13 +142,13 @@ export class GatewayStorages {
   }
 
   /** Stops reading from a connection until the storage is no longer full. */
-  pauseUntilStored(connection: Readable, storage: GatewayStorage): void {
-    connection.pause()
+  pauseUntilStored(connection: Pausable, storage: GatewayStorage): void {
+    connection.pause(PauseCause.storage)
     this.#paused.set(connection, storage)
   }
 
   /** Removes a connection that has ended. */
-  remove(connection: Readable): void {
+  remove(connection: Pausable): void {
     this.#paused.delete(connection)
   }
 
@@ -161,7 +156,7 @@ export class GatewayStorages {
     for (const [connection, { isFull }] of this.#paused) {
       if (isFull) continue
       this.#paused.delete(connection)
-      connection.resume()
+      connection.resume(PauseCause.storage)
     }
   }
 

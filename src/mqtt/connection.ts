@@ -1,5 +1,5 @@
 import type { Packet } from 'mqtt-packet'
-import type { ClientQuota, Engine } from '../gateway/index.ts'
+import { type ClientQuota, type Engine, PauseCause } from '../gateway/index.ts'
 import {
   type Clock,
   type Logger,
@@ -87,6 +87,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   #isBusy: boolean = false
   /** `ended` means that anything the client sends from now on is left for another gateway. */
   #reading: 'on' | 'paused' | 'ended' = 'on'
+  #pauseCauses = 0
   #isClosed: boolean = false
   #output: Buffer[] = []
   #outputBytes = 0
@@ -206,7 +207,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
       this.#waiting ??= []
       this.#countWaiting(packet.length ?? 0)
       if (this.#waiting.push(packet) > WAITING_MAX || this.#waitingBytes > WAITING_BYTES_MAX)
-        this.pause()
+        this.pause(PauseCause.busy)
     }
   }
 
@@ -229,14 +230,16 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   }
 
   /** Stops reading, which slows the client down. */
-  pause(): void {
+  pause(cause: PauseCause): void {
+    this.#pauseCauses |= cause
     if (this.#reading !== 'on') return
     this.#reading = 'paused'
     this.socket.pause()
   }
 
-  resume(): void {
-    if (this.#reading !== 'paused' || (this.#waiting?.length ?? 0) > 0) return
+  resume(cause: PauseCause): void {
+    this.#pauseCauses &= ~cause
+    if (this.#reading !== 'paused' || this.#pauseCauses !== 0) return
     this.#reading = 'on'
     this.#lastPacketMs = this.#clock.monotonicMs()
     this.socket.resume()
@@ -353,7 +356,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
     }
     if (this.#waiting?.length === 0) {
       this.#waiting = null
-      this.resume()
+      this.resume(PauseCause.busy)
     }
   }
 

@@ -1,5 +1,10 @@
 import type { IPublishPacket, QoS } from 'mqtt-packet'
-import type { GatewayStorage, StoreRejection, StoreWaiter } from '../gateway/index.ts'
+import {
+  type GatewayStorage,
+  PauseCause,
+  type StoreRejection,
+  type StoreWaiter
+} from '../gateway/index.ts'
 import { LogOnce } from '../platform/index.ts'
 import type { GatewayChange } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
@@ -104,7 +109,8 @@ export class Publishing {
     }
     if (qos === 1) {
       this.#pending += 1
-      if (this.#pending > this.#gateway.settings.receiveMaximum) this.#connection.pause()
+      if (this.#pending > this.#gateway.settings.receiveMaximum)
+        this.#connection.pause(PauseCause.unconfirmed)
       this.#send(packet, to, [], new Confirmation(this, id, qos))
       return
     }
@@ -181,7 +187,8 @@ export class Publishing {
 
   #responded(): void {
     this.#pending -= 1
-    if (this.#pending < this.#gateway.settings.receiveMaximum / 2) this.#connection.resume()
+    if (this.#pending < this.#gateway.settings.receiveMaximum / 2)
+      this.#connection.resume(PauseCause.unconfirmed)
   }
 
   /** PUBREL: the client will not repeat the message. */

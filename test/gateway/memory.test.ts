@@ -5,7 +5,9 @@ import { generate } from 'mqtt-packet'
 import type rhea from 'rhea'
 import t from 'tap'
 import { createWebSocketStream, WebSocket } from 'ws'
-import { Inputs, Outputs } from '../../src/gateway/index.ts'
+import { FrameSocket } from '../../src/amqp/frames.ts'
+import { Inputs, Outputs, PauseCause } from '../../src/gateway/index.ts'
+import { MqttConnection } from '../../src/mqtt/connection.ts'
 import { type MemoryBudget, MemoryShare, silentLogger } from '../../src/platform/index.ts'
 import { sentBytesOf } from '../../src/platform/sockets/sentBytes.ts'
 import { connect, next, send, startGateway as startAmqp } from '../amqp/amqpClient.ts'
@@ -171,6 +173,27 @@ t.test('a sender that the gateway does not read stays connected, and others pass
   for (const connection of [a, b]) inputs.set(connection, 8e5)
   clock.advance(60_000)
   t.strictSame(events, ['pause a', 'resume a', 'pause b', 'resume b'])
+})
+
+t.test('a connection is read again only when every cause of its pause has ended', async t => {
+  const { events, a, share, clock } = fakes()
+  const inputs = new Inputs(share, clock, silentLogger)
+  const socket = { ...a, onData() {}, onDrain() {}, onClose() {} }
+  for (const connection of [
+    new FrameSocket(socket as never, clock, { inputs } as never),
+    new MqttConnection(socket as never, { clock } as never)
+  ]) {
+    connection.pause(PauseCause.storage)
+    for (const bytes of [8e5, 0]) inputs.set(connection, bytes)
+    share.forceAcquire(1e6)
+    inputs.set(connection, 1e5)
+    connection.resume(PauseCause.storage)
+    t.notOk(events.splice(0).includes('resume a'))
+    share.release(1e6)
+    clock.advance(100)
+    t.strictSame(events.splice(0), ['resume a'])
+    inputs.set(connection, 0)
+  }
 })
 
 t.test('incomplete WebSocket messages count as input, and may exceed it', async t => {

@@ -6,14 +6,11 @@ import {
   type Timer
 } from '../../platform/index.ts'
 import { LARGE_BYTES, largeFreeBytes, logStall } from './outputs.ts'
+import { type Pausable, PauseCause } from './pauses.ts'
 
 const CHECK_MS = 20
 
-export interface InputConnection {
-  /** Whether reading is paused. It may stay paused after `resume`, until another cause ends. */
-  readonly isPaused?: boolean
-  pause(): void
-  resume(): void
+export interface InputConnection extends Pausable {
   destroy(): void
 }
 
@@ -54,10 +51,10 @@ export class Inputs {
       this.#exempt = null
     }
     if (bytes > LARGE_BYTES && largeFreeBytes(this.share) <= 0) {
-      connection.pause()
+      connection.pause(PauseCause.input)
       this.#paused.add(connection)
       this.#timer ??= this.#clock.every(CHECK_MS, () => this.#check())
-    } else if (this.#paused.delete(connection)) connection.resume()
+    } else if (this.#paused.delete(connection)) connection.resume(PauseCause.input)
     if (this.#paused.size > 0) this.#resume()
   }
 
@@ -71,14 +68,8 @@ export class Inputs {
       }
       freeBytes -= this.#incomplete.get(connection)!
       this.#paused.delete(connection)
-      connection.resume()
+      connection.resume(PauseCause.input)
     }
-  }
-
-  /** Whether so many messages wait to be stored that they may pause a connection. */
-  get #waitsForBrokers(): boolean {
-    const bytes = this.share.usedBytes - this.#incompleteBytes
-    return bytes > 0 && !this.share.admits(bytes)
   }
 
   #check(): void {
@@ -87,7 +78,7 @@ export class Inputs {
       this.#timer?.cancel()
       this.#timer = null
     } else if (exempt?.connection.isPaused === true) this.#exempt = null
-    else if (exempt !== null && !this.#waitsForBrokers) {
+    else if (exempt !== null) {
       exempt.stall.observe(this.#incomplete.get(exempt.connection)!, CHECK_MS)
       if (exempt.stall.isStalled) {
         logStall(this.#logger, 'input')
