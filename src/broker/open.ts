@@ -84,7 +84,12 @@ export async function openBroker(
           marksPath: `${settings.rootDirectory}/aclChanges.json`
         })
       : null
-  const client = new RemotingClient({ clock: platform.clock, network: platform.network, logger })
+  const client = new RemotingClient({
+    clock: platform.clock,
+    network: platform.network,
+    logger,
+    inputShare: platform.memory.shares.input
+  })
   const server = new RemotingServer({
     clock: platform.clock,
     network: platform.network,

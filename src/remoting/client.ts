@@ -3,6 +3,7 @@ import {
   type Clock,
   getOrInsert,
   type Logger,
+  type MemoryShare,
   type Network
 } from '../platform/index.ts'
 import { parseHostText, type RemotingCommand } from '../protocol/index.ts'
@@ -10,7 +11,7 @@ import { SocketConnection } from './connection.ts'
 import { Endpoint } from './endpoint.ts'
 import { RemotingError } from './errors.ts'
 import { PromiseReceiver } from './invocation.ts'
-import { clientLimits, type RemotingLimits } from './limits.ts'
+import { clientLimits, inputLimit, type RemotingLimits } from './limits.ts'
 import type {
   CloseListener,
   Connection,
@@ -25,6 +26,8 @@ export interface RemotingClientOptions {
   logger: Logger
   /** Default 3000, as in Java clients. */
   connectTimeoutMs?: number
+  /** The share that counts and limits incomplete responses, in a server. */
+  inputShare?: MemoryShare
   /** Overrides of `clientLimits`. */
   limits?: Partial<RemotingLimits>
 }
@@ -60,14 +63,17 @@ export class RemotingClient {
 
   constructor(options: RemotingClientOptions) {
     this.#options = options
+    const { inputShare } = options
     this.#endpoint = new Endpoint(options.clock, options.logger, {
       ...clientLimits,
+      inputTotalMaxBytes: inputLimit(inputShare?.limitBytes ?? Number.POSITIVE_INFINITY),
       ...options.limits
     })
     this.#endpoint.openListeners.push(connection => this.#opened(connection as SocketConnection))
     this.#endpoint.closeListeners.push((connection, reason) =>
       this.#ended(connection as SocketConnection, reason)
     )
+    inputShare?.track(() => this.#endpoint.input.usedBytes)
     this.#endpoint.start()
   }
 

@@ -1,6 +1,7 @@
 export { RemotingClient } from './client.ts'
 export { RemotingError, type RemotingErrorCode } from './errors.ts'
-export { serverLimitsOn } from './limits.ts'
+export { inputLimit, serverLimitsOn } from './limits.ts'
+export { fieldBytes, tryReserveRelayed } from './relayMemory.ts'
 export { RemotingServer, type RemotingServerOptions } from './server.ts'
 export type {
   Connection,

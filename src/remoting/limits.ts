@@ -83,7 +83,7 @@ export function serverLimitsOn({
   'connectionsMax' | 'outputTotalMaxBytes' | 'inputTotalMaxBytes'
 > {
   const { connections, input, output } = memory.shares
-  const { connectionsMax, outputTotalMaxBytes, inputTotalMaxBytes } = serverLimits
+  const { connectionsMax, outputTotalMaxBytes } = serverLimits
   return {
     connectionsMax: Math.min(
       connectionsMax,
@@ -91,9 +91,11 @@ export function serverLimitsOn({
       Math.floor(connections.limitBytes / CONNECTION_BYTES)
     ),
     outputTotalMaxBytes: Math.min(outputTotalMaxBytes, output.limitBytes),
-    inputTotalMaxBytes: Math.min(
-      inputTotalMaxBytes,
-      Math.max(input.limitBytes, serverLimits.frameBytesMax)
-    )
+    inputTotalMaxBytes: inputLimit(input.limitBytes)
   }
+}
+
+/** Returns `inputTotalMaxBytes` for this much memory. The largest frame always fits. */
+export function inputLimit(bytes: number): number {
+  return Math.min(serverLimits.inputTotalMaxBytes, Math.max(bytes, serverLimits.frameBytesMax))
 }

@@ -99,10 +99,27 @@ t.test('a proxy within its memory budget', async t => {
   const sends = [1, 2, 3].map(() => remoting.invoke(code, null, Buffer.alloc(3_000_000)))
   await until(() => waits.calls.some(({ args }) => Number(args[1]) > 3_000_000))
   t.equal(uncommitted.length, 2, 'a relayed send waits for the responses to earlier ones')
+  const calls = [0, 1].map(() => new MemoryReservation(input, { connection: {}, account: '' }))
+  const admitted = calls.filter(call => call.tryResize(LARGE, CallPool.request))
+  t.equal(admitted.length, 1, 'gRPC gets only its overdraft while remoting fills the input')
+  for (const call of calls) call.release()
   for (const at of sends.keys())
     await until(() => at < uncommitted.length).then(() => uncommitted[at]!())
   await Promise.all(sends)
   await until(() => input.usedBytes + deliveries.usedBytes + output.usedBytes === 0)
+
+  uncommitted.length = 0
+  const fields = { exp: 'x'.repeat(30_000) }
+  const polls = Array.from({ length: 100 }, () => remoting.invoke(RequestCode.POP_MESSAGE, fields))
+  t.match((await polls.at(-1)!).remark, /no memory for more long polls/)
+  const relayed = uncommitted.length
+  const other = new TestClient(t, `127.0.0.1:${proxy.remotingPort}`)
+  polls.push(other.invoke(RequestCode.POP_MESSAGE, fields))
+  await until(() => uncommitted.length > relayed)
+  for (const respond of uncommitted) respond()
+  await Promise.all(polls)
+  const { available, permits } = proxy.memory.shares.connections
+  t.equal(available, permits)
 })
 
 t.test('a pop whose response was lost is repeated with the same size limit', async t => {

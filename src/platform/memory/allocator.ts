@@ -1,6 +1,8 @@
 import { getOrInsert } from '../collections/getOrInsert.ts'
 import type { FairSemaphore } from '../time/fairSemaphore.ts'
 
+type Share = FairSemaphore & { readonly trackedBytes: number }
+
 /** Maximum number of requests of one connection that wait in a pool, if they have a timeout. */
 const WAITING_MAX = 4_096
 
@@ -10,6 +12,8 @@ export interface MemoryPool {
   readonly headroom: number
   /** Bytes from which a connection gets no more. */
   readonly connectionBytesMax: number
+  /** Whether memory that the share only tracks is unavailable to it too. */
+  readonly countsTracked?: boolean
 }
 
 export interface MemoryOwner {
@@ -39,10 +43,10 @@ class PoolState {
  * also grants one allocation at a time beyond the limit: its overdraft.
  */
 export class MemoryAllocator {
-  readonly #share: FairSemaphore
+  readonly #share: Share
   readonly #pools = new Map<MemoryPool, PoolState>()
 
-  constructor(share: FairSemaphore) {
+  constructor(share: Share) {
     this.#share = share
   }
 
@@ -124,7 +128,8 @@ export class MemoryAllocator {
   #fits({ pool, owner }: Allocation, bytes: number, { headroom }: MemoryPool): boolean {
     const { available, permits } = this.#share
     const heldBytes = this.#stateOf(pool).held.get(owner.account || owner.connection) ?? 0
-    return heldBytes + bytes <= available - bytes - permits * headroom
+    const freeBytes = pool.countsTracked ? available - this.#share.trackedBytes : available
+    return heldBytes + bytes <= freeBytes - bytes - permits * headroom
   }
 
   #count(allocation: Allocation, bytes: number): void {

@@ -12,7 +12,11 @@ export class MemoryShare extends FairSemaphore {
 
   /** Bytes that are acquired or tracked. */
   get usedBytes(): number {
-    let bytes = this.permits - this.available + this.allocator.overdraftBytes
+    return this.permits - this.available + this.allocator.overdraftBytes + this.trackedBytes
+  }
+
+  get trackedBytes(): number {
+    let bytes = 0
     for (const gauge of this.#gauges) bytes += gauge()
     return bytes
   }

@@ -2,12 +2,12 @@ import type { MemoryBudget, MemoryPool } from '../../platform/index.ts'
 
 const MIB = 1024 * 1024
 
-/** The pools of gRPC calls. */
+/** The pools of gRPC calls. The input of the remoting port is tracked in the same share. */
 export const CallPool = {
   /** In `input`: large requests, from their length prefix until they are handled. */
-  request: { headroom: 1 / 2, connectionBytesMax: Number.POSITIVE_INFINITY },
+  request: { headroom: 1 / 2, connectionBytesMax: Number.POSITIVE_INFINITY, countsTracked: true },
   /** In `input`: bytes within a stream's flow control window. A denial rejects the call. */
-  window: { headroom: 0, connectionBytesMax: Number.POSITIVE_INFINITY },
+  window: { headroom: 0, connectionBytesMax: Number.POSITIVE_INFINITY, countsTracked: true },
   /** In `deliveries` and `output`: messages until their client has read them. */
   response: { headroom: 0, connectionBytesMax: 6 * MIB }
 } as const satisfies Record<string, MemoryPool>

@@ -5,7 +5,6 @@ import type { AccessCheck } from '../../gateway/index.ts'
 import {
   AccessField,
   declarations,
-  FRAME_BYTES_MAX,
   fieldText,
   hostText,
   isLongPoll,
@@ -17,9 +16,12 @@ import {
 } from '../../protocol/index.ts'
 import {
   type Connection,
+  fieldBytes,
+  inputLimit,
   RemotingClient,
   RemotingServer,
-  serverLimitsOn
+  serverLimitsOn,
+  tryReserveRelayed
 } from '../../remoting/index.ts'
 import type { ProxySettings } from '../settings.ts'
 import { Brokers } from './brokers.ts'
@@ -30,6 +32,9 @@ import { BrokerRelay } from './relay.ts'
  * has the other half.
  */
 const CONNECTIONS_FRACTION = 1 / 4
+/** Cost of a relayed request besides its body and fields. */
+const REQUEST_OVERHEAD_BYTES = 3 * 1024
+const POLLS_REMARK = 'the proxy has no memory for more long polls: try again, or give it more'
 
 /** Topics whose routes clients request on their own: for new topics, traces and replies. */
 const COMMON_TOPIC = /^(TBW102|RMQ_SYS_TRACE_TOPIC|.+_REPLY_TOPIC)$/
@@ -60,11 +65,8 @@ export class RemotingProxy {
     const { clock, network } = platform
     this.#backend = backend
     this.#settings = settings
-    const inputTotalMaxBytes = Math.max(
-      FRAME_BYTES_MAX,
-      platform.memory.shares.deliveries.limitBytes
-    )
-    this.#client = new RemotingClient({ clock, network, logger, limits: { inputTotalMaxBytes } })
+    const { deliveries, input } = platform.memory.shares
+    this.#client = new RemotingClient({ clock, network, logger, inputShare: deliveries })
     const limits = serverLimitsOn(platform)
     this.#server = new RemotingServer({
       clock,
@@ -74,6 +76,8 @@ export class RemotingProxy {
       memory: platform.memory,
       limits: {
         ...limits,
+        // gRPC gets what this port leaves.
+        inputTotalMaxBytes: inputLimit(Math.floor(input.limitBytes / 2)),
         connectionsMax: Math.floor(limits.connectionsMax * CONNECTIONS_FRACTION)
       }
     })
@@ -106,10 +110,20 @@ export class RemotingProxy {
   }
 
   #relay(request: RemotingCommand, connection: Connection): Promise<RemotingCommand | null> {
+    const isPoll = isLongPoll(request.code)
+    const bodyBytes = request.body?.length ?? 0
+    const headBytes = REQUEST_OVERHEAD_BYTES + fieldBytes(request)
+    const owner = { connection, account: '' }
+    const bytes = isPoll ? headBytes + bodyBytes : headBytes
+    const memory = tryReserveRelayed(this.#backend.platform.memory, owner, bytes)
+    // As input, a long poll would make the sends of other clients wait until it ends.
+    if (isPoll && memory === null)
+      return Promise.resolve(response(ResponseCode.SERVICE_NOT_AVAILABLE, POLLS_REMARK))
     const reply = relayOf(connection).toBroker(request)
-    // A long poll would make the sends of other clients wait until it ends.
-    if (request.body !== null && !isLongPoll(request.code))
-      this.#server.retainInput(connection, request.body.length, reply)
+    const release = (): void => memory?.release()
+    reply.then(release, release)
+    const inputBytes = memory === null ? headBytes + bodyBytes : bodyBytes
+    if (!isPoll && inputBytes > 0) this.#server.retainInput(connection, inputBytes, reply)
     return reply
   }
 

@@ -1,6 +1,18 @@
-import { bufferLimit, Link, LinkedSet, type Stalls, type Timer } from '../../../platform/index.ts'
+import {
+  bufferLimit,
+  Link,
+  LinkedSet,
+  type MemoryReservation,
+  type Stalls,
+  type Timer
+} from '../../../platform/index.ts'
 import { isOneway, type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
-import { RemotingError, type ResponseReceiver } from '../../../remoting/index.ts'
+import {
+  fieldBytes,
+  RemotingError,
+  type ResponseReceiver,
+  tryReserveRelayed
+} from '../../../remoting/index.ts'
 import { APPEND_TIMEOUT_MS_MAX, QuotaUsage } from '../../../store/index.ts'
 import { shareOwnerOf } from '../../core/caller.ts'
 import type { CoreContext } from '../../core/context.ts'
@@ -24,6 +36,7 @@ const TIMEOUT_CHECK_MS = 100
 const LAST_POLL_MS = 1_000
 /** Sends of this size count as input, so that further ones wait in their sockets. */
 const RETAINED_BYTES_MIN = 128 * 1024
+const POLLS_REMARK = 'this member has no memory to forward more long polls: try again at the leader'
 const UNAVAILABLE_REMARK =
   'service not available now. This broker does not lead its group and knows no leader that accepts the request, try again.'
 
@@ -45,6 +58,8 @@ class ForwardedRequest extends Link implements ResponseReceiver {
   deadlineMs = 0
   /** Stops counting a large send as input; null for other requests. */
   releaseInput: (() => void) | null = null
+  /** Memory of a long poll in flight, which must not delay sends; null for other requests. */
+  pollMemory: MemoryReservation | null = null
   readonly #forwarder: Forwarder
 
   constructor(
@@ -74,13 +89,6 @@ class ForwardedRequest extends Link implements ResponseReceiver {
   }
 }
 
-/** Returns the size of a request's fields, which contain a send's properties. */
-function fieldBytes({ extFields, remark }: RemotingCommand): number {
-  let bytes = remark?.length ?? 0
-  for (const name in extFields) bytes += name.length + extFields[name]!.length
-  return bytes
-}
-
 /** Cost of a held request besides its body and fields, bytes. */
 const REQUEST_OVERHEAD_BYTES = 512
 
@@ -106,7 +114,7 @@ export class Forwarder {
   readonly #requestLimit: FairLimit
   readonly #byteLimit: FairLimit
   readonly #inFlight = new LinkedSet<ForwardedRequest>()
-  /** Bytes of their bodies. A leader with more memory accepts more than this member can hold. */
+  /** Their bytes without long polls. A leader with more memory accepts more than fits here. */
   #inFlightBytes = 0
   readonly #inFlightBytesMax: number
   #timeoutTimer: Timer | null = null
@@ -224,16 +232,21 @@ export class Forwarder {
     if (leaderId === this.#broker.config.settings.selfId || address === null) return false
     const link = this.#broker.members.find(address)
     if (link === null || this.#mayBeAbandoned(item)) return false
-    const bodyBytes = item.request.body?.length ?? 0
-    if (this.#inFlightBytes + bodyBytes > this.#inFlightBytesMax) return false
     const { connection } = link
     const longPollMs = item.handler.heldMs?.(item.request) ?? 0
+    if (longPollMs > 0) {
+      item.pollMemory = tryReserveRelayed(this.#broker.platform.memory, item.caller, item.bytes)
+      if (item.pollMemory === null) {
+        this.#respond(item, response(ResponseCode.SERVICE_NOT_AVAILABLE, POLLS_REMARK))
+        return true
+      }
+    } else if (this.#inFlightBytes + item.bytes > this.#inFlightBytesMax) return false
+    else this.#inFlightBytes += item.bytes
     const command = wrapForwarded(item.request, {
       address: item.caller.address,
       heldMs: Math.max(heldMs, longPollMs - this.#pollMsMax)
     })
     this.#inFlight.add(item)
-    this.#inFlightBytes += bodyBytes
     const timeoutMs = this.#broker.config.values.forwardTimeoutMillis + longPollMs
     const { clock } = this.#broker.platform
     item.sentTo = address
@@ -246,7 +259,9 @@ export class Forwarder {
   /** Returns false if the request was no longer in flight. */
   #endFlight(item: ForwardedRequest): boolean {
     if (!this.#inFlight.delete(item)) return false
-    this.#inFlightBytes -= item.request.body?.length ?? 0
+    if (item.pollMemory === null) this.#inFlightBytes -= item.bytes
+    else item.pollMemory.release()
+    item.pollMemory = null
     return true
   }
 
