@@ -120,6 +120,16 @@ t.test('a proxy within its memory budget', async t => {
   await Promise.all(polls)
   const { available, permits } = proxy.memory.shares.connections
   t.equal(available, permits)
+
+  const pull = async (bytes: number): Promise<number> => {
+    const reply = response(ResponseCode.SUCCESS, null, null, Buffer.alloc(bytes))
+    const { restore } = t.capture(BrokerRelay.prototype, 'toBroker', async () => reply)
+    return (await other.invoke(RequestCode.PULL_MESSAGE).finally(restore)).body?.length ?? 0
+  }
+  release = output.track(() => 2 * output.limitBytes)
+  t.strictSame([await pull(LARGE), await pull(100)], [0, 100], 'a full output defers large pulls')
+  release()
+  t.equal(await pull(LARGE), LARGE)
 })
 
 t.test('a pop whose response was lost is repeated with the same size limit', async t => {

@@ -34,6 +34,8 @@ import { BrokerRelay } from './relay.ts'
 const CONNECTIONS_FRACTION = 1 / 4
 /** Cost of a relayed request besides its body and fields. */
 const REQUEST_OVERHEAD_BYTES = 3 * 1024
+/** Size up to which a pull's response is relayed even if `output` is full. */
+const SMALL_PULL_BYTES = 64 * 1024
 const POLLS_REMARK = 'the proxy has no memory for more long polls: try again, or give it more'
 
 /** Topics whose routes clients request on their own: for new topics, traces and replies. */
@@ -124,7 +126,18 @@ export class RemotingProxy {
     reply.then(release, release)
     const inputBytes = memory === null ? headBytes + bodyBytes : bodyBytes
     if (!isPoll && inputBytes > 0) this.#server.retainInput(connection, inputBytes, reply)
-    return reply
+    return declarations.get(request.code)?.emptyPull ? reply.then(this.#deferIfFull) : reply
+  }
+
+  /** Makes a client repeat a large pull: at twice `output` a slow reader would be dropped. */
+  readonly #deferIfFull = (reply: RemotingCommand | null): RemotingCommand | null => {
+    const { output } = this.#backend.platform.memory.shares
+    if (
+      (reply?.body?.length ?? 0) <= SMALL_PULL_BYTES ||
+      output.usedBytes <= 1.5 * output.limitBytes
+    )
+      return reply
+    return response(ResponseCode.SYSTEM_BUSY, 'the proxy has too much unread output: try again')
   }
 
   async #queryNameServer(
