@@ -46,6 +46,19 @@ t.test('a follower does what it may and forwards what only the leader may do', a
     t.equal(follower.platform.memory.shares.input.usedBytes, 0)
   })
 
+  t.test('forwarded long polls are limited by the share of connections', async t => {
+    const { connections } = follower.platform.memory.shares
+    const fields = {
+      ...{ consumerGroup: 'Poller', topic: 'Large', queueId: -1, pollTime: 1 },
+      ...{ maxMsgNums: 1, invisibleTime: 60_000, initMode: 0 }
+    }
+    const { restore } = t.capture(connections.allocator, 'tryAllocate', () => false)
+    t.match((await client.invoke(RequestCode.POP_MESSAGE, fields)).remark, /no memory/)
+    restore()
+    t.notMatch((await client.invoke(RequestCode.POP_MESSAGE, fields)).remark ?? '', /no memory/)
+    t.equal(connections.available, connections.permits)
+  })
+
   t.test('pulls and long polls are served by the follower itself', async t => {
     await until(() => follower.store.queues.maxOffset('Fwd', 0) === 3)
     t.strictSame(
