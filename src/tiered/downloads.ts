@@ -49,14 +49,21 @@ export class Downloads {
   readonly #sums = new BoundedMap<string, Promise<PartChecksums>>(CACHED_CHECKSUMS_MAX)
   /** The queues are served round robin, so a flood in one cannot starve the others. */
   readonly #requests = new FairSemaphore(DOWNLOADS_MAX)
+  readonly #memory: FairSemaphore
   readonly #waiting: Record<DownloadQueue, number> = { consume: 0, consumeSorted: 0, lookUp: 0 }
   /** Downloads that have not joined `#waiting` yet, because of their delay. */
   readonly #delayed: Record<DownloadQueue, number> = { consume: 0, consumeSorted: 0, lookUp: 0 }
   #failure = { reason: '', atMs: Number.NEGATIVE_INFINITY }
 
-  constructor(platform: Pick<Platform, 'blocks' | 'clock'>, bucket: Bucket) {
+  constructor(platform: Pick<Platform, 'blocks' | 'clock'>, bucket: Bucket, bytesMax: number) {
+    this.#memory = new FairSemaphore(bytesMax)
     this.#platform = platform
     this.#bucket = bucket
+  }
+
+  /** Memory of the blocks that are being downloaded. */
+  get memoryBytes(): number {
+    return this.#memory.permits - this.#memory.available
   }
 
   get isFailing(): boolean {
@@ -70,6 +77,7 @@ export class Downloads {
 
   /** Whether there is capacity for a download that nobody waits for. */
   get hasCapacity(): boolean {
+    if (this.#memory.available <= RUN_BYTES) return false
     const { consume, consumeSorted } = this.#delayed
     return this.#requests.available - consume - consumeSorted > DOWNLOADS_MAX / 2 && !this.isFailing
   }
@@ -91,11 +99,17 @@ export class Downloads {
    * `platform.blocks`.
    */
   get(locations: readonly BlockLocation[], purpose: Purpose, delayMs = 0): Promise<Buffer[]> {
-    return this.run(purpose, delayMs, () => this.#downloadVerified(locations))
+    const bytes = locations.at(-1)!.end - locations[0]!.first
+    return this.run(purpose, delayMs, () => this.#downloadVerified(locations), bytes)
   }
 
   /** Queues a download after `delayMs`. Tries twice: stores reject a request now and then. */
-  async run<T>(queue: DownloadQueue, delayMs: number, download: () => Promise<T>): Promise<T> {
+  async run<T>(
+    queue: DownloadQueue,
+    delayMs: number,
+    download: () => Promise<T>,
+    bytes = 0
+  ): Promise<T> {
     if (delayMs > 0) {
       this.#delayed[queue] += 1
       await pause(this.#platform.clock, delayMs)
@@ -105,7 +119,7 @@ export class Downloads {
     try {
       return await this.#requests.run(queue, () => {
         this.#waiting[queue] -= 1
-        return download().catch(download)
+        return this.#memory.run(queue, () => download().catch(download), bytes)
       })
     } catch (error) {
       throw this.failed(error)

@@ -3,7 +3,13 @@
  * log's cache. Segments in log order are read in verified blocks of 1 MiB (R-H6), and sequential
  * access triggers read-ahead. Sorted ones are left to `SortedReader`.
  */
-import { type Blocks, type Clock, endOfTick, type Platform } from '../platform/index.ts'
+import {
+  type Blocks,
+  bufferLimit,
+  type Clock,
+  endOfTick,
+  type Platform
+} from '../platform/index.ts'
 import {
   decodeEntry,
   ENTRY_HEADER_BYTES,
@@ -48,6 +54,7 @@ export class TieredReader implements BucketReader {
   readonly #downloads: Downloads
   readonly #limiter: DownloadLimiter
   readonly #budget: CacheBudget
+  readonly #scanBytes: number
   readonly #sorted: SortedReader
   /** Keyed by first position. The cache holds one reference to each block. */
   readonly #cache = new Map<number, Block>()
@@ -55,7 +62,7 @@ export class TieredReader implements BucketReader {
   #thrashedMs = Number.NEGATIVE_INFINITY
 
   constructor(
-    platform: Pick<Platform, 'blocks' | 'clock'>,
+    platform: Pick<Platform, 'blocks' | 'clock' | 'memory'>,
     tiered: TieredView,
     bucket: Bucket,
     limiter: DownloadLimiter,
@@ -64,16 +71,21 @@ export class TieredReader implements BucketReader {
     this.#clock = platform.clock
     this.#blocks = platform.blocks
     this.#tiered = tiered
-    this.#downloads = new Downloads(platform, bucket)
+    this.#downloads = new Downloads(
+      platform,
+      bucket,
+      bufferLimit(platform.memory, 'tieredDownloads')
+    )
+    this.#scanBytes = bufferLimit(platform.memory, 'tieredScan')
     this.#limiter = limiter
     this.#budget = new CacheBudget(cacheBytes)
     const shared = { clock: this.#clock, downloads: this.#downloads, budget: this.#budget }
     this.#sorted = new SortedReader({ ...shared, tiered, bucket, limiter })
   }
 
-  /** Memory of the cache. */
+  /** Memory of the cache and of downloads. */
   get memoryBytes(): number {
-    return this.#budget.usedBytes
+    return this.#budget.usedBytes + this.#downloads.memoryBytes
   }
 
   get isFailing(): boolean {
@@ -166,9 +178,11 @@ export class TieredReader implements BucketReader {
 
   /** Resolves to the next bytes of a scan that ends with the entry at `until`. */
   async #readUncached(first: number, until: number): Promise<Buffer> {
-    // Each range of a window may need all its blocks, so the scan takes it at once.
-    if (this.#isSorted(first, 1))
-      return await this.#sorted.objects.readLog({ first, end: Math.max(first, until) + RUN_BYTES })
+    if (this.#isSorted(first, 1)) {
+      // Each range of a window may need all its blocks, so the scan takes as much as fits.
+      const end = Math.min(Math.max(first, until) + RUN_BYTES, first + this.#scanBytes)
+      return await this.#sorted.objects.readLog({ first, end })
+    }
     const part = this.#locationAt(first)?.part
     if (part === undefined) throw new Error(`tiered storage has no byte ${first}`)
     const locations = this.#locationsOf(first, sliceAt(part, first, RUN_BYTES).end - first)

@@ -1,7 +1,7 @@
 // tier: default
 import { crc32 } from 'node:zlib'
 import t from 'tap'
-import { ReusedBlocks } from '../../src/platform/index.ts'
+import { MemoryBudget, ReusedBlocks } from '../../src/platform/index.ts'
 import type { StoredSegment, TieredView } from '../../src/store/parts.ts'
 import { type Bucket, scatter } from '../../src/tiered/bucket.ts'
 import { DownloadLimiter, type LimiterHost } from '../../src/tiered/downloadLimiter.ts'
@@ -25,7 +25,7 @@ async function settled(): Promise<void> {
 /**
  * Returns a reader of an endless tiered store. Each block of a segment is filled with its number.
  */
-function readerOf(segmentBytes: number, cacheBytes: number) {
+function readerOf(segmentBytes: number, cacheBytes: number, memoryBytes = 4096 * MIB) {
   const segment = Buffer.alloc(segmentBytes)
   const crcs: number[] = []
   for (let at = 0; at < segmentBytes; at += MIB)
@@ -52,7 +52,8 @@ function readerOf(segmentBytes: number, cacheBytes: number) {
   const counters = { putMessages: 0, putBytes: 0 }
   const host = { counters, node: () => member, platform: { clock } } as unknown as LimiterHost
   const rate = new DownloadLimiter(host, () => member.limit)
-  const reader = new TieredReader({ clock, blocks }, history, bucket, rate, cacheBytes)
+  const memory = new MemoryBudget('tieredBroker', memoryBytes)
+  const reader = new TieredReader({ clock, blocks, memory }, history, bucket, rate, cacheBytes)
   return {
     ...{ reader, requests, clock, blocks, member },
     /** Lets a second pass with so many sends. */
@@ -164,4 +165,12 @@ t.test('downloads that wait for sends count towards the limit', async t => {
   const rejected = (await reads).filter(({ status }) => status === 'rejected')
   t.equal(rejected.length, 300 - 1 - 256, 'one starts at once, and 256 wait')
   t.match(rejected[0], { reason: { message: /too many reads wait/ } })
+})
+
+t.test('downloads in flight are limited by the memory, and counted', async t => {
+  const { reader, requests } = readerOf(MIB, 0, 256 * MIB)
+  const reads = Array.from({ length: 16 }, (_, i) => reader.read(2 * i * MIB, 8, 'lookUp'))
+  t.strictSame([requests.length, reader.memoryBytes], [8, 8 * MIB])
+  await Promise.all(reads)
+  t.strictSame([requests.length, reader.memoryBytes], [16, 0])
 })

@@ -5,6 +5,7 @@ import type { Manifest } from '../../src/raft/index.ts'
 import { StoredBytes } from '../../src/store/backup/storedBytes.ts'
 import { WINDOW_BYTES } from '../../src/store/parts.ts'
 import { PART_BYTES, partName } from '../../src/tiered/layout.ts'
+import { SortedObjects } from '../../src/tiered/sorted/sortedObjects.ts'
 import { ForeignPartError, removeChunks } from '../../src/tiered/uploadSegment.ts'
 import { targetOf } from '../programs/sim/tiered.ts'
 import { MemoryBucket } from './memoryBucket.ts'
@@ -64,6 +65,10 @@ t.test('messages that cross parts and windows are read, scanned and restored exa
   t.ok(await restores(stored))
   t.ok(await scans(stored))
   t.ok(await scans(stored, WINDOW_BYTES + 5, WINDOW_BYTES + MIB))
+  const reads = t.capture(SortedObjects.prototype, 'readLog', SortedObjects.prototype.readLog)
+  const open = () => stored.open(new MemoryBudget('tieredBroker', 256 * MIB))
+  t.ok(await scans({ ...stored, open }, WINDOW_BYTES), 'with little memory')
+  t.equal(Math.max(...reads.calls.map(({ args: [range] }) => range.end - range.first)), 16 * MIB)
 })
 
 t.test('a member with little memory uploads the same bytes, without holding a window', async t => {

@@ -102,7 +102,7 @@ export async function sortedSegment(shape: Shape) {
   } as unknown as TieredView
 
   /** Returns a reader with an empty cache of the default size, and what it has downloaded. */
-  const open = () => {
+  const open = (memory = platform.memory) => {
     const gets = { done: 0, failed: 0, bytes: 0, throttledBytes: 0 }
     const delayMs = (bytes: number): number => {
       gets.throttledBytes += bytes
@@ -110,7 +110,10 @@ export async function sortedSegment(shape: Shape) {
     }
     const source = counted(bucket.open(), new Map<string, RequestCounts>([['GET', gets]]))
     const limiter = { delayMs } as unknown as DownloadLimiter
-    return { reader: new TieredReader(platform, tiered, source, limiter, 64 * MIB), gets }
+    return {
+      reader: new TieredReader({ ...platform, memory }, tiered, source, limiter, 64 * MIB),
+      gets
+    }
   }
 
   /** Pulls the queues side by side. Rejects if a message differs from the log. */

@@ -27,6 +27,10 @@ const BUFFERS = {
   // caches, with tiered storage
   tieredCache: [6.25, 16, 64],
   tieredUpload: [9.5, 32, 176],
+  // Beyond the share of caches: these fill only while the bucket is read.
+  tieredDownloads: [3.125, 8, 64],
+  /** A sorted window is downloaded up to once for each range of this size. */
+  tieredScan: [4.2, 16, 128],
   // Counted as caches, but beyond their share: these fill only while the disk lags.
   unwrittenUnits: [4, 8, 80],
   unwrittenKeys: [6, 14, 112]

@@ -92,11 +92,16 @@ export class SortedObjects {
     const { downloads } = this.#host
     const directory = await this.directoryAt(first, 'consume')
     const readRows = (): Promise<Buffer> => this.#readPages(directory, 0, directory.rowsBytes)
-    const rows = await downloads.run('consume', 0, readRows)
+    const rows = await downloads.run('consume', 0, readRows, directory.rowsBytes)
     const range = { first, end: Math.min(end, directory.end) }
     return await inLogOrder(directory, rows, range, async (from, until) =>
       Buffer.concat(
-        await downloads.run('consume', 0, () => this.#readBlocks(directory, from, until))
+        await downloads.run(
+          'consume',
+          0,
+          () => this.#readBlocks(directory, from, until),
+          directory.sizeOf(from, until)
+        )
       )
     )
   }
@@ -126,8 +131,11 @@ export class SortedObjects {
     const { downloads, budget, clock } = this.#host
     downloads.throwIfQueueFull(queueOf(purpose))
     const delayMs = purpose === 'consume' ? this.#delayMs(directory, from, until) : 0
-    let all = downloads.run(queueOf(purpose), delayMs, () =>
-      this.#readBlocks(directory, from, until)
+    let all = downloads.run(
+      queueOf(purpose),
+      delayMs,
+      () => this.#readBlocks(directory, from, until),
+      directory.sizeOf(from, until)
     )
     for (let number = from; number < until; number++) {
       if (number > from && (number - from) % TICK_BLOCKS === 0)
