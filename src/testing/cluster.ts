@@ -18,7 +18,7 @@ import { AdvanceableClock, logClockOf } from './movedClock.ts'
 
 const HOST = '127.0.0.1'
 /**
- * Number of event loop ticks, each at least 1 ms, without a request or an applied entry before
+ * Number of event loop ticks, each at least 1 ms, without a request or a log entry before
  * `advanceUntil` takes a step, and the maximum number that it waits. A fixed time would be too
  * short on a busy machine.
  */
@@ -64,7 +64,7 @@ export class TestCluster {
   readonly address: string
   readonly #clock: AdvanceableClock
   readonly #stop: () => Promise<void>
-  /** Returns a number that grows with each request and each applied entry. */
+  /** Returns a number that grows with each request, and each appended or applied entry. */
   readonly #activity: () => number
 
   /** @internal */
@@ -139,11 +139,13 @@ export class TestCluster {
     for (let step = 0; step < STEPS_MAX; step++) {
       // Let clients finish first: a failed delivery may fall due before anything else, and a jump
       // would end the invisible time of a message in flight.
-      for (let tick = 0, quiet = 0; quiet < QUIET_TICKS && tick < TICKS_MAX; tick++) {
+      for (let tick = 0, quiet = 0; tick < TICKS_MAX; tick++) {
         const activity = this.#activity()
         await pause(this.#clock, 1)
         if (isSettled) return event
         quiet = activity === this.#activity() ? quiet + 1 : 0
+        // A timer of the broker may just have begun a delivery, which has no entry yet.
+        if (quiet >= QUIET_TICKS && !this.#clock.hasDeferredWork) break
       }
       const { untilWorkMs } = this.#clock
       this.advance(
@@ -213,7 +215,10 @@ async function start(options: TestClusterOptions): Promise<TestCluster> {
     throw error
   }
   const { raft } = broker.store
-  const activity = (): number => reads + raft.status().appliedIndex
+  const activity = (): number => {
+    const { lastIndex, appliedIndex } = raft.status()
+    return reads + lastIndex + appliedIndex
+  }
   return new TestCluster(address, clock, activity, () => {
     stopping ??= inForeground(stop())
     return stopping

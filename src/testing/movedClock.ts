@@ -18,6 +18,7 @@ interface Alarm {
 export class AdvanceableClock implements Clock {
   readonly #real: Clock
   #aheadMs = 0
+  #tickEndCallbacks = 0
   readonly #alarms = new Set<Alarm>()
 
   constructor(real: Clock) {
@@ -27,6 +28,11 @@ export class AdvanceableClock implements Clock {
   /** Ms by which this clock is ahead of the real one. */
   get aheadMs(): number {
     return this.#aheadMs
+  }
+
+  /** Whether work waits for the end of the tick, such as a batch or a write to the disk. */
+  get hasDeferredWork(): boolean {
+    return this.#tickEndCallbacks > 0
   }
 
   /** Ms until the next work falls due, such as a delayed message; infinite if none waits. */
@@ -78,7 +84,11 @@ export class AdvanceableClock implements Clock {
   }
 
   atTickEnd(callback: () => void): void {
-    this.#real.atTickEnd(callback)
+    this.#tickEndCallbacks += 1
+    this.#real.atTickEnd(() => {
+      this.#tickEndCallbacks -= 1
+      callback()
+    })
   }
 
   #fire(alarm: Alarm): void {

@@ -11,8 +11,11 @@ import {
   TransactionProducer,
   topic
 } from '../../src/client/index.ts'
-import { startCluster } from '../../src/testing/index.ts'
+import { endOfTick } from '../../src/platform/index.ts'
+import { startCluster, TestCluster } from '../../src/testing/cluster.ts'
+import { AdvanceableClock } from '../../src/testing/movedClock.ts'
 import { Collector, TIMEOUT_MS } from '../client/cluster.ts'
+import { FakeClock } from '../helpers/fakeClock.ts'
 import { PopReader } from '../helpers/readers.ts'
 
 const DAY_MS = 86_400_000
@@ -108,6 +111,35 @@ t.test('the clock does not jump while a client is at work', async t => {
   }
   await cluster.advanceUntil(work())
   t.equal(advances().length, 0)
+})
+
+t.test('the clock does not jump during a delivery that a timer of the broker begins', async t => {
+  const interrupted: number[] = []
+  for (let delayMs = 1; delayMs <= 50; delayMs++) {
+    const real = new FakeClock()
+    const clock = new AdvanceableClock(real)
+    const cluster = new TestCluster(
+      '',
+      clock,
+      () => 0,
+      async () => {}
+    )
+    let isDelivered: boolean = false
+    const deliver = async (): Promise<void> => {
+      await new Promise<void>(resolve => real.after(delayMs, resolve))
+      const { aheadMs } = clock
+      for (let tick = 0; tick < 3; tick++) await endOfTick(clock)
+      if (clock.aheadMs !== aheadMs) interrupted.push(delayMs)
+      isDelivered = true
+    }
+    const advancing = cluster.advanceUntil(deliver())
+    do {
+      await endOfTick(real)
+      real.advance(1)
+    } while (!isDelivered)
+    await advancing
+  }
+  t.strictSame(interrupted, [])
 })
 
 t.test('a popped message is redelivered, and an open transaction is checked', async t => {
