@@ -102,6 +102,7 @@ t.test('a durable subscription that the quota of groups rejects does not remain'
   const receiver = (await jmsClient(t, 'news')).open_receiver({ source })
   await jms.next(receiver, 'receiver_error')
   t.match(receiver.error, { condition: 'amqp:resource-limit-exceeded' })
+  await broker.store.tables.diskValues.settle()
   t.equal(broker.store.tables.diskValues.sessionUsage.of('jms-subscriptions'), 0)
 })
 

@@ -5,6 +5,7 @@ import t, { type Test } from 'tap'
 import { createRealPlatform } from '../../src/platform/index.ts'
 import { decodeStoredMessage } from '../../src/protocol/index.ts'
 import type { WritableStore } from '../../src/store/index.ts'
+import { PageIndex } from '../../src/store/pages/pageIndex.ts'
 import { MemoryDisk } from '../helpers/memoryDisk.ts'
 import {
   bodies,
@@ -73,6 +74,13 @@ class Backlog {
     return [await read(), sum]
   }
 
+  /** Resolves when the first segment has this page index. */
+  async indexed(pages: Buffer): Promise<void> {
+    const { disk } = this
+    while (!disk.exists(FIRST_PAGES) || !disk.contents(FIRST_PAGES).equals(pages))
+      await setTimeout(5)
+  }
+
   async #open(): Promise<void> {
     const platform = createRealPlatform()
     const clock = { ...platform.clock, wallMs: () => Date.now() + this.#skippedMs }
@@ -130,6 +138,8 @@ t.test('each reader finds a flipped bit in a header, a body and the properties',
 })
 
 t.test('messages of any size are read across pages, blocks and segments', async t => {
+  // A restart leaves one block to the backfill, whose reads would be counted on a slow machine.
+  t.capture(PageIndex.prototype, 'start', async () => {})
   const backlog = await Backlog.create(t)
   const sizes = [1, 3_900, 4_096, 70_000, 1.5 * MIB, 5, 2 * MIB, MIB, 200]
   const texts = sizes.map((size, i) => ''.padEnd(size, `${i}abcdef`))
@@ -190,7 +200,7 @@ t.test('a page index that is missing, damaged or of another log is built again',
     t.equal(await store.lookups.storeTimeAt('T10', 0, 0), sent[10]!.storeTimestamp, name)
     const result = await pull(store, { topic: 'T0', maxMessages: 60, isBulk: true })
     t.strictSame(bodies(result), numbersOfT0(60).map(bodyOf), name)
-    while (!disk.contents(FIRST_PAGES).equals(intact)) await setTimeout(5)
+    await backlog.indexed(intact)
   }
 })
 
@@ -199,9 +209,7 @@ t.test('the store of an older version gets its page index without any reader', a
   const { disk } = backlog
   const intact = Buffer.from(disk.contents(FIRST_PAGES))
   await backlog.restart(() => disk.mount().remove('/s/pages'))
-  const isBuilt = (): boolean =>
-    disk.exists(FIRST_PAGES) && disk.contents(FIRST_PAGES).equals(intact)
-  while (!isBuilt()) await setTimeout(20)
+  await backlog.indexed(intact)
   const [, bytes] = await backlog.counted(() => pull(backlog.store, { topic: 'T0' }))
   t.ok(bytes <= 32 * READ_BYTES_MAX)
 })
