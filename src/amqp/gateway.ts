@@ -244,7 +244,10 @@ export class AmqpGateway {
       selector: '',
       seen: 0,
       matches: () => true,
-      take: ({ message }) => void exchange.onNotice(message.body.toString('utf8'))
+      take: item => {
+        void exchange.onNotice(item.message.body.toString('utf8'))
+        this.#notices?.accepted(item)
+      }
     })
     // After a failure the origin keeps retrying, and other gateways repeat their queries.
     await this.#notices.opened.catch(() => {})

@@ -2,9 +2,10 @@
 import { once } from 'node:events'
 import net from 'node:net'
 import { generate } from 'mqtt-packet'
-import type rhea from 'rhea'
+import rhea from 'rhea'
 import t from 'tap'
 import { createWebSocketStream, WebSocket } from 'ws'
+import { SelectorHandoff } from '../../src/amqp/exchange.ts'
 import { FrameSocket } from '../../src/amqp/frames.ts'
 import { Inputs, Outputs, PauseCause } from '../../src/gateway/index.ts'
 import { MqttConnection } from '../../src/mqtt/connection.ts'
@@ -78,6 +79,22 @@ t.test('slow MQTT subscribers get a backlog that exceeds the memory', async t =>
     t.strictSame(got, ALL)
   }
   await released(gateway.memory)
+})
+
+t.test('a notice of a JMS gateway takes no memory once it is read', async t => {
+  await provide(cluster, 'Unmatched')
+  const readers = new Set<SelectorHandoff>()
+  t.capture(SelectorHandoff.prototype, 'onNotice', async function (this: SelectorHandoff) {
+    readers.add(this)
+  })
+  const idle = await startAmqp(t, cluster.nameServer)
+  const connection = await connect(t, (await startAmqp(t, cluster.nameServer)).port)
+  await send(connection.open_sender('Unmatched'), { body: 'x' })
+  connection.open_receiver({
+    source: { address: 'Unmatched', filter: rhea.filter.selector('a = 1') }
+  })
+  await until(() => readers.size === 2)
+  await t.resolves(released(idle.memory))
 })
 
 function fakes() {
