@@ -2,6 +2,7 @@ import { isRejection, type MessageQueue, queueKey, type ReceivedMessage } from '
 import {
   type Backend,
   ITSELF,
+  LEADER_ID,
   pullAs,
   type Requester,
   readCompressed,
@@ -9,7 +10,7 @@ import {
   tagSubscription
 } from '../client/parts.ts'
 import { pushTo } from '../platform/index.ts'
-import { GATEWAY_GROUP, ResponseCode } from '../protocol/index.ts'
+import { GATEWAY_GROUP, ResponseCode, SystemTopic } from '../protocol/index.ts'
 import type { Origin, OriginPart } from './origin.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 import { startOffsetOf, Tail } from './tail.ts'
@@ -83,6 +84,10 @@ export async function pullAgain(
 ): Promise<ReceivedMessage | null> {
   const subscription = tagSubscription(queue.topic, '*', 0)
   const options = { group: GATEWAY_GROUP, queue, offset, maxMessages: 1, subscription, leaps }
+  const { routes } = requester
+  const leaderOf = (): string | undefined =>
+    routes.broker(routes.groupOf(queue))?.addresses.get(LEADER_ID)
+  const leader = leaderOf()
   try {
     const { messages, nextOffset } = await pullAs(
       requester,
@@ -90,12 +95,16 @@ export async function pullAgain(
       readCompressed
     )
     if (nextOffset === offset) throw new Error(`the member does not have offset ${offset} yet`)
-    return messages.find(({ queueOffset }) => queueOffset === offset) ?? null
+    const found = messages.find(({ queueOffset }) => queueOffset === offset)
+    if (found !== undefined) return found
   } catch (error) {
-    if (isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) return null
-    requester.routes.refreshSoon(queue.topic)
-    throw error
+    routes.refreshSoon(queue.topic)
+    if (!isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) throw error
   }
+  // A follower may lack the message, or its whole topic, that the next leader has.
+  await routes.refresh(SystemTopic.SELF_TEST)
+  if (leader !== undefined && leader === leaderOf()) return null
+  throw new Error(`no leader has confirmed that offset ${offset} is gone`)
 }
 
 /** The tails at which readers wait. Each exists only while it has a waiting reader. */

@@ -7,12 +7,13 @@ import t from 'tap'
 import { createWebSocketStream, WebSocket } from 'ws'
 import { SelectorHandoff } from '../../src/amqp/exchange.ts'
 import { FrameSocket } from '../../src/amqp/frames.ts'
-import { Inputs, Outputs, PauseCause } from '../../src/gateway/index.ts'
+import type { ReceivedMessage } from '../../src/client/index.ts'
+import { Inputs, Outputs, PauseCause, pullAgain } from '../../src/gateway/index.ts'
 import { MqttConnection } from '../../src/mqtt/connection.ts'
 import { type MemoryBudget, MemoryShare, silentLogger } from '../../src/platform/index.ts'
 import { sentBytesOf } from '../../src/platform/sockets/sentBytes.ts'
 import { connect, next, send, startGateway as startAmqp } from '../amqp/amqpClient.ts'
-import { type Cluster, provide, startCluster, until } from '../client/cluster.ts'
+import { backendOf, type Cluster, provide, startCluster, until } from '../client/cluster.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { platform } from '../helpers/platform.ts'
 import { MqttClient, startGateway as startMqtt } from '../mqtt/mqttClient.ts'
@@ -95,6 +96,16 @@ t.test('a notice of a JMS gateway takes no memory once it is read', async t => {
   })
   await until(() => readers.size === 2)
   await t.resolves(released(idle.memory))
+})
+
+t.test('an evicted message is dropped only if the leader lacks it', async t => {
+  const backend = backendOf(t, cluster)
+  const group = (await backend.routes.refresh('News'))!.brokers[0]!
+  const queue = { topic: 'Unknown', brokerName: group.brokerName, queueId: 0 }
+  const reread = () => pullAgain(backend, { queue, queueOffset: 0 } as ReceivedMessage, true)
+  t.equal(await reread(), null)
+  backend.routes.broker = () => ({ ...group, addresses: new Map([[1, cluster.leader().address]]) })
+  await t.rejects(reread(), /no leader has confirmed/)
 })
 
 function fakes() {
