@@ -29,6 +29,8 @@ interface GatewayCheckpoint {
   readonly positions: Positions
   /** Client id of the successor: the gateway that is taking over its sessions. */
   readonly heir?: string
+  /** See `PeersHost`; missing from gateways of 0.4.0. */
+  readonly expiryMaxSeconds?: number | undefined
 }
 
 interface Heartbeat extends GatewayCheckpoint {
@@ -46,6 +48,8 @@ export interface PeersHost {
   readonly storages: GatewayStorages
   /** Namespace of the heartbeats of this protocol's gateways. */
   readonly space: string
+  /** Time after which this gateway would end any offline session. Default: never. */
+  readonly expiryMaxSeconds?: number
   /** Stores all changed sessions, and resolves to the positions from before the save. */
   checkpoint(): Promise<Positions>
   /** Takes over all sessions of a dead gateway. */
@@ -99,6 +103,14 @@ export class Peers {
     await this.#takeover.stop()
     while (this.#takingOver.size > 0) await pause(this.#host.backend.platform.clock, STOP_POLL_MS)
     await this.#sendHeartbeat(STOPPED)
+  }
+
+  /** The highest limit of all gateways, because they share their offline sessions. */
+  get expiryMaxSeconds(): number {
+    let seconds = this.#host.expiryMaxSeconds ?? Number.POSITIVE_INFINITY
+    for (const { expiryMaxSeconds = Number.POSITIVE_INFINITY } of this.#others.values())
+      seconds = Math.max(seconds, expiryMaxSeconds)
+    return seconds
   }
 
   isAlive(gateway: string): boolean {
@@ -173,8 +185,9 @@ export class Peers {
     const positions = await this.#host.checkpoint()
     const version = this.#version === 0 ? '' : String(this.#version)
     this.#version += 1
-    const value = `${this.#version}${end} ${JSON.stringify({ round, atMs, positions })}`
-    const { space, storages } = this.#host
+    const { space, storages, expiryMaxSeconds } = this.#host
+    const reported: GatewayCheckpoint = { round, atMs, positions, expiryMaxSeconds }
+    const value = `${this.#version}${end} ${JSON.stringify(reported)}`
     const conflict = await storages.home.change({
       space,
       key: this.id,
@@ -226,14 +239,20 @@ export class Peers {
 
   async #takeOverFrom(
     gateway: string,
-    { version, round, atMs, positions }: Heartbeat
+    { version, round, atMs, positions, expiryMaxSeconds }: Heartbeat
   ): Promise<void> {
     const { storages, backend, space } = this.#host
     const { home } = storages
     // The first gateway to change the version wins. This also fences the old one if it is still
     // alive.
     const next = `${version}+`
-    const reported: GatewayCheckpoint = { round, atMs, positions, heir: backend.clientId }
+    const reported: GatewayCheckpoint = {
+      round,
+      atMs,
+      positions,
+      expiryMaxSeconds,
+      heir: backend.clientId
+    }
     const value = `${next} ${JSON.stringify(reported)}`
     const location = { space, key: gateway }
     if ((await home.change({ ...location, value, version, account: ITSELF })) !== null) return

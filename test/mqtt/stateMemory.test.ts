@@ -23,11 +23,11 @@ const storages = await GatewayStorages.open(backendOf(t, cluster), 'MQTT_GATEWAY
 const MEMORY_BYTES = 16 * 1024 * 1024
 
 /** Starts a gateway with little memory, whose time of day the test can advance. */
-async function smallGateway(t: Test) {
+async function smallGateway(t: Test, settings = {}) {
   const time = { aheadMs: 0 }
   const clock = { ...platform.clock, wallMs: () => platform.clock.wallMs() + time.aheadMs }
   const host = { ...platform.host, memoryBytes: () => MEMORY_BYTES }
-  const gateway = await startGateway(t, cluster.nameServer, {}, { ...platform, clock, host })
+  const gateway = await startGateway(t, cluster.nameServer, settings, { ...platform, clock, host })
   const client = async (request: Parameters<MqttClient['connect']>[0]) => {
     const each = new MqttClient(t, gateway.port)
     return Object.assign(each, { connack: await each.connect(request) })
@@ -301,6 +301,22 @@ t.test('a broker writes values before they exceed their part of its memory', asy
   for (let i = 0; i < 10; i++) await term.execute({ ...change, key: String(i) })
   t.equal(store.tables.diskValues.retainedUsage.total, 3_000_010)
   t.ok(peakBytes < 2 * limitBytes, `${peakBytes} bytes`)
+})
+
+t.test("a gateway's lower expiry ends other sessions only when no gateway allows more", async t => {
+  const lenient = await smallGateway(t)
+  await evict(await lenient.client(lasting('kept')), 'kept', 'Fleet')
+  const { start } = ReleasedSessions.prototype
+  const started: ReleasedSessions[] = []
+  t.capture(ReleasedSessions.prototype, 'start', function (this: ReleasedSessions) {
+    started.push(this)
+    start.call(this)
+  })
+  await smallGateway(t, { sessionExpiryMaxSeconds: 0 })
+  await started[0]!.scan(null)
+  t.ok(await stored('kept'))
+  await lenient.gateway.stop()
+  await eventually(async () => (await stored('kept')) === undefined)
 })
 
 t.teardown(() => storages.close())

@@ -1,5 +1,5 @@
 import { type Backend, waitAtMost } from '../../client/parts.ts'
-import type { GatewayStorages } from '../../gateway/index.ts'
+import type { GatewayStorages, Peers } from '../../gateway/index.ts'
 import { PeriodicTask, reasonOf } from '../../platform/index.ts'
 import { NEVER_SECONDS } from './session.ts'
 import type { SessionLog } from './sessionLog.ts'
@@ -28,7 +28,7 @@ export interface ReleasedHost {
   readonly backend: Backend
   readonly storages: GatewayStorages
   readonly log: SessionLog
-  readonly expiryMaxSeconds: number
+  readonly gateways: Pick<Peers, 'expiryMaxSeconds'>
   /** Publishes a due will, and ends or releases the session, if it still has this owner. */
   settle(clientId: string, owner: string): Promise<void>
 }
@@ -48,6 +48,8 @@ export class ReleasedSessions {
   #horizonMs = 0
   /** Monotonic time before which the sessions are not read again, ms. */
   #pauseEndMs = 0
+  /** The highest limit with which a deadline was computed since the last scan began. */
+  #limitSeconds = 0
   readonly #tasks: readonly PeriodicTask[]
   #isClosed: boolean = false
 
@@ -86,6 +88,7 @@ export class ReleasedSessions {
   /** Watches a session that is stored with `length` bytes. */
   watch(clientId: string, session: Timed, length: number): void {
     this.unwatch(clientId)
+    this.#limitSeconds = Math.max(this.#limitSeconds, this.#host.gateways.expiryMaxSeconds)
     const dueMs = this.#dueMs(session)
     if (dueMs === Number.POSITIVE_INFINITY) return
     this.#deadlines.set(clientId, { dueMs, length })
@@ -129,7 +132,9 @@ export class ReleasedSessions {
     const { quota } = this.#host.log
     const startMs = clock.monotonicMs()
     if (startMs < this.#pauseEndMs) return
-    if (this.#nowMs() < this.#horizonMs && !quota.needsRecount) return
+    const isLowered = this.#host.gateways.expiryMaxSeconds < this.#limitSeconds
+    if (this.#nowMs() < this.#horizonMs && !quota.needsRecount && !isLowered) return
+    this.#limitSeconds = 0
     this.#horizonMs = Number.POSITIVE_INFINITY
     quota.needsRecount = false
     await this.scan(null).finally(() => {
@@ -170,7 +175,7 @@ export class ReleasedSessions {
 
   #dueMs({ leftMs, expirySeconds, will }: Timed): number {
     // The limit may have been lowered to free up space.
-    const { expiryMaxSeconds } = this.#host
+    const { expiryMaxSeconds } = this.#host.gateways
     const seconds = Math.min(expirySeconds, expiryMaxSeconds, will?.delaySeconds ?? NEVER_SECONDS)
     return leftMs === null || seconds === NEVER_SECONDS
       ? Number.POSITIVE_INFINITY

@@ -81,6 +81,7 @@ export class Sessions implements SessionHost {
       space: `${GATEWAY_SPACE}gateways`,
       backend: host.backend,
       storages: host.storages,
+      expiryMaxSeconds: host.expiryMaxSeconds,
       checkpoint: () => this.#checkpoint(),
       adopt: gateway => this.#released.scan(gateway),
       lost: () => {
@@ -109,6 +110,7 @@ export class Sessions implements SessionHost {
     this.#released = new ReleasedSessions({
       ...host,
       log: this.#log,
+      gateways: this.gateways,
       settle: (clientId, owner) => this.#mutex.run(clientId, () => this.#settle(clientId, owner))
     })
     this.memory = new SessionMemory(memory.shares.state)
