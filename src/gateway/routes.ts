@@ -105,7 +105,8 @@ export class FollowedTopic {
   readonly #topic: string
   readonly #found: OnAdded
   readonly #unregister: () => void
-  readonly #sinceMs: number
+  /** `Added.sinceMs` of the queues that appear later. */
+  readonly sinceMs: number
   readonly #searched: Promise<unknown>
   #adopted: Promise<unknown> = Promise.resolve()
   #state: 'searching' | 'missing' | 'found' | 'closed' = 'searching'
@@ -121,7 +122,7 @@ export class FollowedTopic {
     this.#topic = topic
     this.#found = found
     this.#unregister = unregister
-    this.#sinceMs = createdMs ?? backend.platform.clock.wallMs()
+    this.sinceMs = createdMs ?? backend.platform.clock.wallMs()
     const searched = this.#route()
     this.#searched = searched.catch(() => {})
     this.opened = searched.then(
@@ -163,7 +164,7 @@ export class FollowedTopic {
   }
 
   changed(route: TopicRoute): void {
-    if (this.#state === 'missing' || this.exists) this.#adopt(route, this.#sinceMs).catch(() => {})
+    if (this.#state === 'missing' || this.exists) this.#adopt(route, this.sinceMs).catch(() => {})
   }
 
   close(): void {

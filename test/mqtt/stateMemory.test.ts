@@ -319,4 +319,22 @@ t.test("a gateway's lower expiry ends other sessions only when no gateway allows
   await eventually(async () => (await stored('kept')) === undefined)
 })
 
+t.test(
+  'an evicted session gets the messages of a queue that its gateway learned of late',
+  async t => {
+    const { time, client } = await smallGateway(t)
+    const device = await client(lasting('early'))
+    await device.subscribe('Late/a')
+    // The message's store time is before the disconnect, as if the route had been outdated.
+    time.aheadMs = 500_000
+    await evict(device, 'early', 'Late')
+    await cluster.topic('Late', 1)
+    const sender = await client({ clientId: 'late' })
+    await sender.publish('Late/a', 'missed')
+    const returned = await client(lasting('early'))
+    await sender.publish('Late/a', 'new')
+    t.equal((await returned.message()).text, 'missed')
+  }
+)
+
 t.teardown(() => storages.close())

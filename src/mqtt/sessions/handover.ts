@@ -64,7 +64,8 @@ export function withLastCheckpoint(
   const { owner, round, positions, late } = record
   const newer = gateways.positionsOf(owner, round)
   // Its former gateway knew all queues of that time.
-  const sinceMs = record.sinceMs ?? gateways.timeOf(owner) ?? record.leftMs ?? nowMs
+  const sinceMs =
+    record.sinceMs ?? record.evicted?.sinceMs ?? gateways.timeOf(owner) ?? record.leftMs ?? nowMs
   // A gateway that has claimed the session may have received more since its eviction.
   const evicted = owner === '' ? record.evicted : undefined
   // Give the session a position of its own in every queue: this gateway may be further ahead.
@@ -82,5 +83,9 @@ export function evictionOf(
     session.parked !== null ||
     [...sourcesOf(readTopics, session)].some(source => source.isLate(session))
   const sequence = lags ? 0 : readTopics.watch(own.map(({ filter }) => filter))
-  return { gateway, sequence, hasReceived: session.received.size + session.releasing > 0 }
+  let sinceMs = session.leftMs ?? 0
+  for (const { filter } of own)
+    for (const { followed } of readTopics.of(filter))
+      sinceMs = Math.min(sinceMs, Math.floor(followed.sinceMs))
+  return { gateway, sequence, sinceMs, hasReceived: session.received.size + session.releasing > 0 }
 }

@@ -52,6 +52,8 @@ export interface Eviction {
   readonly sequence: number
   /** Whether the client has QoS 2 messages that it has not released. */
   readonly hasReceived: boolean
+  /** Time from which the gateway would have read queues that it did not know, ms since 1970. */
+  readonly sinceMs?: number | undefined
 }
 
 interface StoredWill {
