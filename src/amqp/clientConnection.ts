@@ -15,6 +15,7 @@ import {
 } from './addresses.ts'
 import { ConsumerLink } from './consumerLink.ts'
 import type { GatewayContext } from './context.ts'
+import { Endpoints } from './endpoints/endpoints.ts'
 import type { FrameSocket } from './frames.ts'
 import { hasUniqueIds, sessionOf } from './jms.ts'
 import {
@@ -26,7 +27,6 @@ import {
   FORMAT_ENCODED,
   type Link,
   type Receiver,
-  respondToDrains,
   type Sender,
   type Terminus
 } from './library.ts'
@@ -40,16 +40,12 @@ import { AmqpTransactions } from './transactions.ts'
 import { UNSETTLED_MAX, Unsettled } from './unsettled.ts'
 
 const SESSIONS_MAX = 1_024
-const LINKS_MAX = 4_096
 /** Number of transaction declares and discharges that a client may have in flight. */
 const CONTROL_CREDIT = 1_000
 const NOT_ALLOWED = { condition: 'amqp:not-allowed' }
 const EMPTY_PAYLOAD = Buffer.alloc(0)
 /** The settle mode in which a sender may pre-settle messages, or wait for a response. */
 const MIXED = 2
-/** Equal-length prefixes of the names under which `rhea` stores links. */
-const SENDER = '>'
-const RECEIVER = '<'
 
 /** One client's connection: its sessions, producers, consumers and transactions. */
 export class ClientConnection {
@@ -58,6 +54,7 @@ export class ClientConnection {
   readonly #connection: AmqpConnection
   readonly #access: Access
   readonly #host: Buffer
+  readonly #endpoints: Endpoints
   readonly #settling: SettlementBatcher
   readonly #transactions: AmqpTransactions
   readonly #consumers = new Map<Link, { consumer: ConsumerLink; leave: FeedMembership['leave'] }>()
@@ -83,10 +80,12 @@ export class ClientConnection {
     const { remoteAddress, remotePort } = socket.socket
     this.#host = encodeHost(remoteAddress, remotePort)
     this.#settling = new SettlementBatcher(context.clock, socket)
+    this.#endpoints = new Endpoints(connection, context.endpointMemory, access)
     this.#transactions = new AmqpTransactions({
       clock: context.clock,
       settling: this.#settling,
       memory: context.transactionMemory,
+      endpoints: this.#endpoints,
       openMax: SESSIONS_MAX,
       transact: (brokerName, together) => context.transact(socket, brokerName, together),
       groupOf: feed => context.groupOf(feed)
@@ -126,8 +125,7 @@ export class ClientConnection {
     this.#isClosed = true
     for (const link of [...this.#consumers.keys()]) this.#onLinkEnded(link)
     this.#context.clock.atTickEnd(() => this.#transactions.close())
-    for (const feed of this.#temporary.values()) feed.close()
-    this.#temporary.clear()
+    this.#endpoints.close()
   }
 
   #sessionOpened(session: AmqpSession): void {
@@ -139,29 +137,6 @@ export class ClientConnection {
       this.#socket.countUnsent(bytes)
     )
     useSerialNumbers(session)
-    const { on_attach: onAttach } = session
-    session.on_attach = frame => {
-      const { performative } = frame
-      // `rhea` identifies a link by its name alone, but clients may use the same name for both
-      // directions, as Qpid Proton does.
-      performative.name = `${performative.role ? SENDER : RECEIVER}${performative.name}`
-      onAttach.call(session, frame)
-    }
-    // The response to `attach` must wait until it is known whether the link is allowed.
-    const postpone = <L extends Link>(link: L): L => {
-      link.local.attach.name = link.name.slice(SENDER.length)
-      const open = link.open
-      link.open = () => {
-        link.open = open
-      }
-      if (Object.keys(session.local.handles).length > LINKS_MAX) this.#socket.destroy()
-      return link
-    }
-    const { create_sender: createSender, create_receiver: createReceiver } = session
-    session.create_sender = (name, options) =>
-      respondToDrains(postpone(createSender.call(session, name, options)))
-    session.create_receiver = (name, options) =>
-      postpone(createReceiver.call(session, name, options))
     const { on_disposition: onDisposition, on_transfer: onTransfer } = session
     session.on_disposition = frame => {
       const { first, last } = frame.performative
@@ -235,6 +210,7 @@ export class ClientConnection {
   // Producers
 
   async #attachProducer(receiver: Receiver): Promise<void> {
+    this.#endpoints.check(receiver)
     const target = terminusOrNull(receiver.target)
     if (target === null)
       throw new LinkError('the target is missing', { condition: 'amqp:invalid-field' })
@@ -252,8 +228,7 @@ export class ClientConnection {
       receiver.add_credit(CONTROL_CREDIT)
       return
     }
-    if (target.dynamic === true)
-      receiver.set_target(await this.#createTemporary(receiver, 'receiver_close', target))
+    if (target.dynamic === true) receiver.set_target(await this.#createTemporary(receiver, target))
     else receiver.local.attach.target = target.encoded
     const hasAddress = (target.address ?? null) !== null
     const address = hasAddress ? this.#addressOf(target, target.capabilities) : null
@@ -275,13 +250,9 @@ export class ClientConnection {
     receiver.on('message', ({ delivery, message }: Context) => producer.receive(delivery, message))
   }
 
-  /**
-   * Creates a temporary destination, which lasts until its link emits `ending`. Resolves to its
-   * fields.
-   */
+  /** Creates a temporary destination, which lasts as long as its link. Resolves to its fields. */
   async #createTemporary(
     link: Link,
-    ending: 'receiver_close' | 'sender_close',
     { capabilities: offered, durable }: Terminus
   ): Promise<{ readonly address: string }> {
     await this.#access.permit('create a temporary destination')
@@ -297,20 +268,19 @@ export class ClientConnection {
     }
     const address = addressOf(text, null) as Address
     if (isTopic) {
+      this.#endpoints.onRemoved(link, () => this.#temporaryTopics.delete(text))
       this.#temporaryTopics.add(text)
-      link.on(ending, () => this.#temporaryTopics.delete(text))
       return fields
     }
+    this.#endpoints.reserveQueues(link, await this.#context.countQueues(address.rocketTopic))
     // The queue keeps all messages from now on, no matter when its consumer attaches.
     const feed = this.#context.reading(tagSubscription(address.rocketTopic, address.tag!, 0), false)
     this.#temporary.set(text, feed)
-    link.on(ending, () => {
-      this.#onLinkEnded(link)
+    this.#endpoints.onRemoved(link, () => {
       feed.close()
       this.#temporary.delete(text)
     })
     await feed.opened
-    if (this.#isClosed) feed.close()
     return fields
   }
 
@@ -323,6 +293,7 @@ export class ClientConnection {
   // Consumers
 
   async #attachConsumer(sender: Sender): Promise<void> {
+    this.#endpoints.check(sender)
     const source = terminusOrNull(sender.source)
     sender.local.attach.target = terminusOrNull(sender.target)?.encoded ?? null
     const capabilities = [
@@ -341,7 +312,7 @@ export class ClientConnection {
     let address: Address
     if (source.dynamic === true) {
       // Non-JMS clients request a queue and its consumer in one step.
-      const created = await this.#createTemporary(sender, 'sender_close', source)
+      const created = await this.#createTemporary(sender, source)
       sender.set_source(created)
       address = addressOf(created.address, null) as Address
     } else {
@@ -392,7 +363,7 @@ export class ClientConnection {
       if (!isRejection(error, ResponseCode.FLOW_CONTROL)) throw error
       throw new LinkError(reasonOf(error), { condition: OVER_QUOTA, cause: error })
     }
-    if (this.#isClosed || this.#ended.has(sender)) {
+    if (this.#isClosed || this.#ended.has(sender) || !sender.is_remote_open()) {
       leave(true)
       return
     }
@@ -409,10 +380,11 @@ export class ClientConnection {
     selector: string
   ): Promise<FeedMembership> {
     const { rocketTopic, tag, text, isTopic } = address
-    const own = (feed: Feed): FeedMembership => ({
-      feed,
-      leave: () => feed.close()
-    })
+    const own = async (open: () => Feed): Promise<FeedMembership> => {
+      this.#endpoints.reserveQueues(sender, await this.#context.countQueues(rocketTopic))
+      const feed = open()
+      return { feed, leave: () => feed.close() }
+    }
     const all = tagSubscription(rocketTopic, tag ?? '*', 0)
     if (tag !== null && !isTopic) {
       const feed = this.#temporary.get(text)
@@ -421,12 +393,12 @@ export class ClientConnection {
     }
     if (!isTopic) {
       if (source.distribution_mode === 'copy')
-        return own(this.#context.browsing(all, this.#access.user))
+        return own(() => this.#context.browsing(all, this.#access.user))
       return this.#context.queue(rocketTopic, this.#access.user)
     }
     const isDurable = (source.durable ?? 0) > 0
     const isShared = capabilities.includes('shared')
-    if (!isDurable && !isShared) return own(this.#context.reading(all, true))
+    if (!isDurable && !isShared) return own(() => this.#context.reading(all, true))
     // A group reads the whole RocketMQ topic, with the temporary destinations of all users.
     if (tag !== null)
       throw new LinkError('a temporary topic has no named subscriptions', NOT_ALLOWED)

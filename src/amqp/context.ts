@@ -2,6 +2,7 @@ import type { Subscription } from '../client/parts.ts'
 import type { AtomicBatch, DedupMode, Feed, StoreRejection, StoreWaiter } from '../gateway/index.ts'
 import type { Clock, Logger, MemoryShare } from '../platform/index.ts'
 import type { GatewayMessage } from '../protocol/index.ts'
+import type { EndpointMemory } from './endpoints/endpointMemory.ts'
 import type { FrameSocket } from './frames.ts'
 import type { AmqpSettings } from './settings.ts'
 import type { FeedMembership, Subscriptions } from './subscriptions.ts'
@@ -14,6 +15,9 @@ export interface GatewayContext {
   readonly subscriptions: Subscriptions
   /** Counts the messages of open transactions. */
   readonly transactionMemory: MemoryShare
+  readonly endpointMemory: EndpointMemory
+  /** Resolves to the number of a topic's readable queues; an estimate if it has no route. */
+  countQueues(topic: string): Promise<number>
   /**
    * Resolves when the topic's broker groups are known, if it has any. Without them, the first
    * messages would be sent to a different group than later ones, or than at other gateways.

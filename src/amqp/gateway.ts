@@ -1,4 +1,4 @@
-import { MessageAdmin, NameServerAdmin, TopicAdmin } from '../client/index.ts'
+import { MessageAdmin, NameServerAdmin, subscribeQueues, TopicAdmin } from '../client/index.ts'
 import { ITSELF, tagSubscription } from '../client/parts.ts'
 import {
   Engine,
@@ -27,6 +27,8 @@ import { queueGroup, TEMPORARY_TOPIC } from './addresses.ts'
 import { BrowsingOrigin } from './browsing.ts'
 import { ClientConnection } from './clientConnection.ts'
 import type { GatewayContext } from './context.ts'
+import { EndpointMemory } from './endpoints/endpointMemory.ts'
+import { MEMORY_FULL } from './endpoints/endpoints.ts'
 import { NOTICE_TAG, SelectorHandoff } from './exchange.ts'
 import { FRAME_BYTES_MAX, FrameSocket, protocolHeader } from './frames.ts'
 import { isJms } from './jms.ts'
@@ -55,6 +57,8 @@ const KEPT_MAX = 64
 const DELIVERIES_MAX = 16
 /** Memory of a connection with a session and a link, bytes. */
 const CONNECTION_BYTES = 48 * 1024
+/** Queues of a topic that a gateway's message creates. */
+const NEW_TOPIC_QUEUES = 4
 
 /** Tells a client that `close` follows `open` at once. */
 const OPEN_FAILED = { 'amqp:connection-establishment-failed': true }
@@ -165,6 +169,11 @@ export class AmqpGateway {
       settings,
       subscriptions,
       transactionMemory: platform.memory.shares.state,
+      endpointMemory: new EndpointMemory(platform.memory.shares.connections),
+      countQueues: async topic => {
+        const route = await this.#engine.backend.routes.get(topic).catch(() => null)
+        return route === null ? NEW_TOPIC_QUEUES : subscribeQueues(route).length
+      },
       findRoute: async topic => {
         await this.#engine.backend.routes.get(topic).catch(() => null)
       },
@@ -417,7 +426,9 @@ export class AmqpGateway {
         throw new Error(`the client accepts frames of only ${frameBytes} bytes`)
       const { container_id: id } = connection
       const isExclusiveId = isJms(connection)
-      const overQuota = admission.identify(frames, access.user)
+      const overQuota =
+        admission.identify(frames, access.user) ??
+        (context.endpointMemory.isExceeded ? MEMORY_FULL : null)
       frames.quota = admission.quotaOf(access.user)
       if (overQuota !== null) {
         connection.local.open.properties = OPEN_FAILED

@@ -97,6 +97,7 @@ export interface Link extends EventEmitter {
   /** Whether the client ended the link, its session or its connection, and not the network. */
   is_closed(): boolean
   is_remote_open(): boolean
+  is_sender(): boolean
   detach(): void
   /** Removes a closed link. */
   remove(): void
@@ -123,9 +124,15 @@ interface Disposition {
   readonly performative: { readonly first: number; readonly last: number | null }
 }
 
-interface Attach {
+interface Frame {
+  /** Bytes. */
+  readonly size: number
+  readonly channel: number
+}
+
+interface Attach extends Frame {
   /** `role`: whether the peer receives. */
-  readonly performative: { name: string; readonly role: boolean }
+  readonly performative: { name: string; readonly role: boolean; readonly handle: number }
 }
 
 interface Transfer {
@@ -147,14 +154,17 @@ interface Incoming {
 
 export interface AmqpSession extends EventEmitter {
   readonly connection: AmqpConnection
-  readonly local: { readonly channel: number; readonly handles: object }
+  readonly local: { readonly channel: number }
   readonly links: Readonly<Record<string, Link>>
   create_sender(name: string, options?: object): Sender
   create_receiver(name: string, options?: object): Receiver
+  remove_link(link: Link): void
+  remove(): void
+  close(error: { condition: string; description: string }): void
   on_attach(frame: Attach): void
   on_disposition(frame: Disposition): void
   on_transfer(frame: Transfer): void
-  readonly remote: { readonly handles: Readonly<Record<number, Link>> }
+  readonly remote: { readonly handles: Record<number, Link> }
   readonly incoming: Incoming
   readonly outgoing: { deliveries: object; readonly next_pending_delivery: number }
 }
@@ -171,6 +181,9 @@ export interface AmqpConnection extends EventEmitter {
   }
   readonly heartbeat_in?: NodeJS.Timeout
   readonly heartbeat_out?: NodeJS.Timeout
+  readonly remote_channel_map: Readonly<Record<number, AmqpSession>>
+  on_open(frame: Frame): void
+  on_begin(frame: Frame): void
   accept(socket: EventEmitter): AmqpConnection
   is_open(): boolean
   close(error?: { condition: string; description: string }): void

@@ -92,7 +92,7 @@ export class ProducerLink {
       () => this.#store(delivery, transaction, sent, address, nowMs),
       (error: unknown) => this.#failed(delivery, transaction, error)
     )
-    transaction?.arriving.push(done)
+    if (transaction?.failure === null) transaction.arriving.push(done)
   }
 
   #store(

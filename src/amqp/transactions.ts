@@ -3,6 +3,7 @@ import type { AtomicBatch, Feed, Item, StoreRejection } from '../gateway/index.t
 import { isPopped } from '../gateway/index.ts'
 import { type Clock, endOfTick, type MemoryShare } from '../platform/index.ts'
 import { type GatewayMessage, ResponseCode } from '../protocol/index.ts'
+import type { Endpoints } from './endpoints/endpoints.ts'
 import {
   type Delivery,
   Descriptor,
@@ -18,6 +19,8 @@ import type { SettlementBatcher } from './settling.ts'
 const BYTES_MAX = 16 * 1024 * 1024
 /** Memory of a message's objects, bytes. */
 const MESSAGE_BYTES = 256
+/** Memory of an empty transaction, bytes. */
+const TRANSACTION_BYTES = 256
 
 export interface Transaction {
   readonly id: string
@@ -33,6 +36,7 @@ export interface Transaction {
 export interface TransactionHost {
   readonly clock: Clock
   readonly memory: MemoryShare
+  readonly endpoints: Pick<Endpoints, 'add' | 'remove'>
   readonly settling: SettlementBatcher
   /** Maximum number of open transactions. JMS clients keep one open for each transacted session. */
   readonly openMax: number
@@ -92,6 +96,8 @@ export class AmqpTransactions {
       acknowledged: [],
       failure: null
     })
+    // A transacted session always needs one, so only a flood of them fails.
+    this.#host.endpoints.add(this.#open.get(id)!, TRANSACTION_BYTES)
     const state = described(Descriptor.declared, [types.wrap_binary(Buffer.from(id))])
     this.#host.settling.settle(delivery, `declared ${id}`, state)
   }
@@ -143,6 +149,7 @@ export class AmqpTransactions {
       this.#reject(delivery, 'amqp:transaction:unknown-id', 'this transaction is not open')
       return
     }
+    this.#host.endpoints.remove(transaction)
     const rejection = fail || transaction.failure !== null ? null : await this.#commit(transaction)
     const reason = fail ? null : (rejection?.reason ?? transaction.failure)
     // A message that arrives now must take no memory.

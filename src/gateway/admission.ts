@@ -38,6 +38,10 @@ export class Admission {
     this.#limitsOf = limitsOf
   }
 
+  get identifiedCount(): number {
+    return this.#identified.size
+  }
+
   /** Returns whether a new connection is admitted, evicting an anonymous one if necessary. */
   open(connection: ClientConnection, address: string): boolean {
     if (this.#identified.size + this.#anonymous.size >= this.#max) {

@@ -89,6 +89,8 @@ export class Engine {
       () => this.#storages?.size ?? 1,
       input
     )
+    // Anonymous connections are evicted for new ones, and must not make others fail.
+    connections.track(() => this.admission.identifiedCount * connectionBytes)
     this.#settings = settings
     this.#topic = topic
   }

@@ -11,12 +11,14 @@ import { platform } from '../broker/helpers.ts'
 import { control } from './amqpClient.ts'
 
 const delivery = { id: 1 } as Delivery
+const endpoints = { add: () => true, remove() {} }
 const memory = new MemoryShare(240 * 1024 * 1024)
 
 t.test('a connection that ends during its commit rolls back, and no more', async t => {
   const transacted: unknown[] = []
   const returned: unknown[] = []
   const transactions = new AmqpTransactions({
+    endpoints,
     clock: platform.clock,
     settling: { settle: () => {} } as unknown as SettlementBatcher,
     memory,
@@ -56,6 +58,7 @@ t.test('acknowledgements of keys follow their commit', async t => {
   const transacted: unknown[] = []
   const accepted: Item[] = []
   const transactions = new AmqpTransactions({
+    endpoints,
     clock: platform.clock,
     settling: { settle: () => {} } as unknown as SettlementBatcher,
     memory,
@@ -80,6 +83,7 @@ t.test('the transactions of a connection together have a limit', async t => {
   const outcomes: string[] = []
   const settle = (_: unknown, outcome: string): void => void outcomes.push(outcome)
   const transactions = new AmqpTransactions({
+    endpoints,
     clock: platform.clock,
     settling: { settle } as unknown as SettlementBatcher,
     memory,

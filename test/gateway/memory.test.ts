@@ -108,6 +108,53 @@ t.test('an evicted message is dropped only if the leader lacks it', async t => {
   await t.rejects(reread(), /no leader has confirmed/)
 })
 
+const ENDPOINTS: Record<
+  string,
+  (session: rhea.Session) => rhea.Session | rhea.Sender | rhea.Receiver
+> = {
+  producers: session => session.open_sender('News'),
+  subscribers: session =>
+    session.open_receiver({ source: { address: 'News', capabilities: ['topic'] } }),
+  'temporary queues': session => session.open_receiver({ source: { address: '', dynamic: true } }),
+  sessions: ({ connection }) => begin(connection)
+}
+
+function begin(connection: rhea.Connection): rhea.Session {
+  const session = connection.create_session()
+  session.begin()
+  return session
+}
+
+for (const [kind, open] of Object.entries(ENDPOINTS))
+  t.test(
+    `JMS ${kind} that do not fit are rejected, and leave memory for other clients`,
+    async t => {
+      const { port, memory } = await startAmqp(t, cluster.nameServer, {}, small)
+      const { connections } = memory.shares
+      const greedy = await connect(t, port)
+      const idleBytes = connections.usedBytes
+      for (const name of ['session', 'sender', 'receiver']) greedy.on(`${name}_error`, () => {})
+      const session = begin(greedy)
+      const opened: ReturnType<typeof open>[] = []
+      while (opened.length < 200 && !opened.some(({ error }) => error)) {
+        opened.push(open(session))
+        await next(opened.at(-1)!, 'session_open', 'sender_open', 'receiver_open')
+      }
+      t.match(opened.find(({ error }) => error)?.error, {
+        condition: 'amqp:resource-limit-exceeded'
+      })
+      const other = await connect(t, port)
+      t.equal(await send(other.open_sender('Firmware'), { body: 'x' }), 'accepted')
+      for (const each of [...(kind === 'sessions' ? opened : opened.slice(0, 3)), session])
+        each.close()
+      await until(() => connections.usedBytes === 2 * idleBytes)
+      other.close()
+      begin(greedy).open_sender({ target: 'News', name: 'larger than the share'.padEnd(2e5) })
+      await next(greedy, 'disconnected')
+      await until(() => connections.usedBytes === 0)
+    }
+  )
+
 function fakes() {
   const events: string[] = []
   const connection = (name: string) => {
