@@ -80,13 +80,14 @@ export class BrowsingOrigin implements Origin {
       first: offset,
       end: await this.#boundaryOffset(queue, RequestCode.GET_MAX_OFFSET)
     })
-    return { read: () => this.#read(queue, ranges) }
+    return { read: ({ reserve }) => this.#read(queue, ranges, reserve?.(MESSAGES_PER_PULL)) }
   }
 
   /** Reads from the first of the ranges, and shortens it. */
   async #read(
     queue: MessageQueue,
-    ranges: { first: number; end: number }[]
+    ranges: { first: number; end: number }[],
+    batchMax = MESSAGES_PER_PULL
   ): Promise<readonly ReceivedMessage[] | null> {
     while (ranges.length > 0 && ranges[0]!.first >= ranges[0]!.end) ranges.shift()
     const [range] = ranges
@@ -98,7 +99,7 @@ export class BrowsingOrigin implements Origin {
         group: GATEWAY_GROUP,
         queue,
         offset: first,
-        maxMessages: Math.min(MESSAGES_PER_PULL, end - first),
+        maxMessages: Math.min(batchMax, end - first),
         subscription: this.#subscription
       },
       readCompressed

@@ -157,6 +157,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
     const { isSearching, countMax = REDELIVERED_MAX } = demand
     const all: PoppedMessage[] = []
     const invisibleMs = isSearching ? SEARCHED_INVISIBLE_MS : INVISIBLE_MS
+    const batchMax = demand.reserve?.(Math.min(countMax, MESSAGES_PER_POP)) ?? countMax
     let count = 0
     let bytes = 0
     let hasMemory = true
@@ -183,7 +184,9 @@ export class GroupOrigin implements Origin, LeaseHolder {
         targets
           .slice(0, popState.width)
           .map(target =>
-            this.#pops.pop(this.#member, target, countMax - count, invisibleMs).then(arrived)
+            this.#pops
+              .pop(this.#member, target, Math.min(batchMax, countMax - count), invisibleMs)
+              .then(arrived)
           )
       )
       // Brokers reject unordered pops as soon as the topic orders by key.

@@ -45,8 +45,8 @@ export interface Demand {
   readonly countMax?: number | undefined
   /** Called by the part when it has found nothing, before it waits for new messages. */
   readonly waits?: () => void
-  /** Reserves memory for a large read. Returns the number of messages that it may have. */
-  readonly reserve?: () => number
+  /** Reserves memory for a read. Returns the number of messages that it may have, at least 1. */
+  readonly reserve?: (batchMax?: number) => number
   /**
    * Takes messages that would wait for further responses, to count their memory. They are delivered
    * with the result of the read. Returns whether there is memory for more.

@@ -27,6 +27,8 @@ interface Read {
   quietMs: number
   /** Consumer capacity that is reserved for its messages. */
   reserved: number
+  /** `FULL_BATCH_SIZE`, or less if memory was short. */
+  fullCount: number
 }
 
 /** The feed for which parts are read. */
@@ -89,7 +91,13 @@ export class PartReads {
     const host = this.#host
     const { clock, logger } = host
     const quietMs = clock.monotonicMs() + IDLE_AFTER_MS
-    const read = { begunMs: 0, endSeenMs: Number.NEGATIVE_INFINITY, quietMs, reserved: 0 }
+    const read = {
+      begunMs: 0,
+      endSeenMs: Number.NEGATIVE_INFINITY,
+      quietMs,
+      reserved: 0,
+      fullCount: 0
+    }
     this.#reads.add(read)
     const release = (untilMs: number): void => {
       if (read.reserved > 0) this.wake()
@@ -116,9 +124,9 @@ export class PartReads {
       // Only redelivered messages are read in larger batches.
       read.reserved = Math.min(countMax ?? 0, FULL_BATCH_SIZE)
       try {
-        const items = await this.#read(part, countMax, waits)
+        const items = await this.#read(part, read, countMax, waits)
         if (items === null) break
-        if (items.length < FULL_BATCH_SIZE) read.endSeenMs = read.begunMs
+        if (items.length < read.fullCount) read.endSeenMs = read.begunMs
         deadlineMs = null
         release(read.begunMs + IDLE_AFTER_MS)
         // The emptied list retains no message while this loop waits.
@@ -138,18 +146,26 @@ export class PartReads {
 
   async #read(
     part: OriginPart,
+    read: Read,
     countMax: number | undefined,
     waits: () => void
   ): Promise<Item[] | null> {
     const { share, memory, itemOf, isSearching } = this.#host
     const staged: Item[] = []
     let reservedBytes = 0
-    const reserve = (): number => {
-      const fitting = Math.floor((memory.freeBytes * RESERVED_FRACTION) / MESSAGE_BYTES)
-      const count = Math.max(0, Math.min(fitting, LARGE_BATCH_SIZE))
+    read.fullCount = FULL_BATCH_SIZE
+    const reserve = (batchMax = LARGE_BATCH_SIZE): number => {
+      const fitting = (bytes: number): number =>
+        Math.floor((bytes * RESERVED_FRACTION) / MESSAGE_BYTES)
+      read.fullCount = Math.max(1, Math.min(fitting(share.available), FULL_BATCH_SIZE))
+      const count = Math.min(Math.max(fitting(memory.freeBytes), read.fullCount), batchMax)
       reservedBytes += count * MESSAGE_BYTES
       share.forceAcquire(count * MESSAGE_BYTES)
-      return Math.max(count, FULL_BATCH_SIZE)
+      return count
+    }
+    const release = (): void => {
+      share.release(reservedBytes)
+      reservedBytes = 0
     }
     const stage = (messages: readonly ReceivedMessage[]): boolean => {
       const items = messages.map(itemOf)
@@ -161,7 +177,10 @@ export class PartReads {
       const messages = await part.read({
         isSearching: isSearching(),
         countMax,
-        waits,
+        waits: () => {
+          release()
+          waits()
+        },
         reserve,
         stage
       })
@@ -170,7 +189,7 @@ export class PartReads {
       if (staged.length === 0) throw error
       return staged
     } finally {
-      share.release(reservedBytes)
+      release()
     }
   }
 

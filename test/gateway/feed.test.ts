@@ -312,3 +312,38 @@ t.test(
     )
   }
 )
+
+t.test('feeds that read at the same time ask for no more messages than fit', async t => {
+  const clock = new FakeClock()
+  const counts: number[] = []
+  const pop = (_member: object, _target: object, count: number) => {
+    counts.push(count)
+    return never()
+  }
+  const follow = (_: string, found: (added: Added) => Promise<void>) => ({
+    opened: found({ queues: [], brokerNames: ['b'], sinceMs: null })
+  })
+  const pops = { clock, pop, ordersByKey: async () => false }
+  const engine = { pops, routes: { follow } } as unknown as Engine
+  const deliveries = memoryOf(1)
+  const options = {
+    clock,
+    logger: silentLogger,
+    skipsUnmatched: true,
+    deliveriesMax: 16,
+    deliveries
+  }
+  for (let i = 0; i < 40; i++) {
+    const origin = new GroupOrigin(engine, { group: 'G', user: '', topic: 'T', subscribed: null })
+    new Feed(origin, options).join({
+      isReady: true,
+      selector: '',
+      seen: 0,
+      matches: () => true,
+      take() {}
+    })
+  }
+  await turn()
+  t.strictSame([counts.length, counts[0], counts.at(-1)], [40, 32, 1])
+  t.ok(deliveries.share.available >= 0)
+})
