@@ -1,8 +1,11 @@
 // tier: default
 import t from 'tap'
+import { SharedBytes } from '../../src/gateway/index.ts'
+import { BacklogCache } from '../../src/mqtt/delivery/backlogCache.ts'
 import { Outbox, type OutboxHost } from '../../src/mqtt/delivery/outbox.ts'
 import type { Source } from '../../src/mqtt/delivery/source.ts'
 import type { MqttMessage } from '../../src/mqtt/packets/message.ts'
+import { MemoryShare } from '../../src/platform/index.ts'
 
 const source = {} as Source<object>
 
@@ -115,3 +118,43 @@ t.test('a message stays in flight while thousands pass it', async t => {
   }
   t.strictSame([sent.length, [...outbox.inFlight.keys()]], [5_000, [1]])
 })
+
+t.test(
+  'clients that do not acknowledge keep no more positions than fit, and miss nothing',
+  async t => {
+    const shared = new SharedBytes(new MemoryShare(200_000))
+    const grant = { qos: 1, retainAsPublished: false, identifiers: [] } as const
+    const queue = {
+      queue: {},
+      messageAt: async (at: number) => message(`${at}`, 1)
+    } as unknown as Source<object>
+    const clients = Array.from({ length: 10 }, () => {
+      const sent: number[] = []
+      let offset = 0
+      const onCapacity = (): void => {
+        while (offset < 500 && outbox.offer(queue, offset, message(`${offset}`, 1), grant)) offset++
+      }
+      const host: Partial<OutboxHost> = { changed() {}, onCapacity, mayRead: async () => true }
+      const outbox = new Outbox<object>(host as OutboxHost)
+      outbox.attach({
+        receiveMaximum: 1_000,
+        isBackpressured: false,
+        cache: new BacklogCache(shared),
+        publish: ({ payload }) => sent.push(Number(payload.toString())) > 0,
+        release() {}
+      })
+      onCapacity()
+      return { outbox, sent }
+    })
+    t.ok(clients.flatMap(({ sent }) => sent).length < 1_500)
+    t.ok(shared.share.available > 0)
+    for (const { outbox, sent } of clients.reverse()) {
+      while (outbox.inFlight.size > 0) {
+        for (const id of [...outbox.inFlight.keys()]) outbox.acknowledged(id)
+        await new Promise(resolve => setImmediate(resolve))
+      }
+      t.equal(sent.join(), [...Array(500).keys()].join())
+    }
+    t.equal(shared.share.usedBytes, 0)
+  }
+)

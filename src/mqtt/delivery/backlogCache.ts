@@ -4,12 +4,15 @@ import type { MqttMessage } from '../packets/message.ts'
 /** Memory of a message besides its stored size, and of each reference to it, bytes. */
 const MESSAGE_BYTES = 512
 const REFERENCE_BYTES = 128
+/** Memory of a message's position in the backlog or in flight, bytes. */
+const POSITION_BYTES = 128
 
 /** Counts the messages that wait in memory for one connection, rather than as positions. */
 export class BacklogCache {
   readonly #shared: SharedBytes
   readonly #messages = new Set<MqttMessage>()
   #bytes = 0
+  #positionBytes = 0
   #isClosed: boolean = false
 
   constructor(shared: SharedBytes) {
@@ -36,7 +39,22 @@ export class BacklogCache {
     this.#shared.release(message, bytesOf(message))
   }
 
+  /** Whether the connection may have more positions. They leave a quarter of the share free. */
+  get admitsPositions(): boolean {
+    const { share } = this.#shared
+    return share.admits(this.#positionBytes + share.limitBytes / 4)
+  }
+
+  /** Sets the number of positions that count against the share. */
+  setPositions(count: number): void {
+    if (this.#isClosed) return
+    this.#shared.share.release(this.#positionBytes)
+    this.#positionBytes = count * POSITION_BYTES
+    this.#shared.share.forceAcquire(this.#positionBytes)
+  }
+
   close(): void {
+    this.setPositions(0)
     this.#isClosed = true
     for (const message of this.#messages) this.delete(message)
   }

@@ -13,6 +13,8 @@ const RENEW_IDS = 2_048
 const BACKLOG_MAX = 256
 /** The same limit for a connected client, which needs them soon. */
 const CONNECTED_BACKLOG_MAX = 1_024
+/** Size of the window, and of the backlog, that a client gets even if memory is short. */
+const POSITIONS_MIN = 16
 /** Maximum number of messages that are read again together. */
 const FETCHED_MAX = 32
 /** Bytes of messages that are read together, or wait together for the session to be stored. */
@@ -112,6 +114,8 @@ export class Outbox<Reader> {
   #reserved: Set<number> | null = null
   #isPumping: boolean = false
   #wasFull: boolean = false
+  /** Positions that the link's cache counts, in steps of `POSITIONS_MIN`. */
+  #countedSteps = 0
 
   constructor(host: OutboxHost) {
     this.#host = host
@@ -141,7 +145,7 @@ export class Outbox<Reader> {
       link === null
         ? Math.min(BACKLOG_MAX, this.#host.offlinePositionsMax ?? BACKLOG_MAX)
         : CONNECTED_BACKLOG_MAX
-    if (this.backlog.length >= backlogMax) {
+    if (this.backlog.length >= backlogMax || this.#lacksMemory(this.backlog.length)) {
       this.#wasFull = true
       return false
     }
@@ -157,6 +161,18 @@ export class Outbox<Reader> {
     }
     this.#enqueue(delivery)
     return true
+  }
+
+  /** Returns whether a window or backlog of this size must not grow. */
+  #lacksMemory(size: number): boolean {
+    return size >= POSITIONS_MIN && this.#link?.cache?.admitsPositions === false
+  }
+
+  #countPositions(): void {
+    const steps = Math.floor((this.backlog.length + this.inFlight.size) / POSITIONS_MIN)
+    if (steps === this.#countedSteps) return
+    this.#countedSteps = steps
+    this.#link?.cache?.setPositions(steps * POSITIONS_MIN)
   }
 
   /** Keeps a waiting message in memory if it fits, and otherwise only its position. */
@@ -257,6 +273,8 @@ export class Outbox<Reader> {
   /** Retransmits the unacknowledged messages, then continues. */
   attach(link: Link): void {
     this.#link = link
+    this.#countedSteps = 0
+    this.#countPositions()
     void this.#retransmit(link)
   }
 
@@ -300,6 +318,7 @@ export class Outbox<Reader> {
 
   /** Sends as much as the client can receive. */
   pump(): void {
+    this.#countPositions()
     this.#onWritable?.()
     if (!this.#isPumping && this.#hasCapacity && this.backlog.length > 0) {
       this.#isPumping = true
@@ -316,7 +335,7 @@ export class Outbox<Reader> {
   /** Number of messages that the client can receive before it must acknowledge one. */
   get #window(): number {
     const link = this.#link
-    if (link === null || link.isBackpressured) return 0
+    if (link === null || link.isBackpressured || this.#lacksMemory(this.inFlight.size)) return 0
     return Math.min(link.receiveMaximum, WINDOW_MAX) - this.inFlight.size
   }
 
@@ -346,9 +365,11 @@ export class Outbox<Reader> {
       this.#send(next, next.message)
     }
     if (this.backlog.length > 0) this.#cache(this.backlog[0]!)
+    this.#countPositions()
     this.#isPumping = false
     this.#host.onIdle?.()
     if (!this.#wasFull || this.backlog.length > BACKLOG_MAX / 2) return
+    if (this.#lacksMemory(2 * this.backlog.length)) return
     this.#wasFull = false
     this.#host.onCapacity()
   }
