@@ -11,6 +11,8 @@ import type { SessionLink } from './sessions/session.ts'
 
 /** Topic aliases that this server uses, if the client allows as many. */
 const ALIASES_MAX = 32
+/** Longest topic that gets an alias, which keeps it in memory, characters. */
+const ALIASED_LENGTH_MAX = 128
 /** Longest Message Expiry Interval of MQTT 5. */
 const EXPIRY_SECONDS_MAX = 0xffff_ffff
 
@@ -106,7 +108,8 @@ export class Client implements SessionLink {
       packet.topic = ''
       return 'known'
     }
-    if (this.#aliases.size >= this.#aliasesMax) return null
+    if (this.#aliases.size >= this.#aliasesMax || packet.topic.length > ALIASED_LENGTH_MAX)
+      return null
     packet.properties.topicAlias = this.#aliases.size + 1
     this.#aliases.set(packet.topic, this.#aliases.size + 1)
     return 'new'

@@ -18,6 +18,9 @@ import { Reason, reasonOfRejection } from './packets/reasons.ts'
 import { type Destination, destinationOf, type Origin, RECEIVED_SPACE } from './publisher.ts'
 import type { MqttSession } from './sessions/session.ts'
 
+/** Memory of a topic alias without its topic, bytes. */
+const ALIAS_BYTES = 64
+
 /** Stores what one client publishes. A PUBACK or PUBREC follows the commit. */
 export class Publishing {
   readonly #gateway: GatewayContext
@@ -46,7 +49,11 @@ export class Publishing {
   publish(packet: IPublishPacket): void | Promise<void> {
     const problem = this.#problemOf(packet)
     if (problem !== null) {
-      this.#logRejection(problem, packet.topic, 'the packet violates MQTT')
+      const why =
+        problem === Reason.QUOTA_EXCEEDED
+          ? 'its alias does not fit into memory'
+          : 'the packet violates MQTT'
+      this.#logRejection(problem, packet.topic, why)
       this.#connection.close(problem)
       return undefined
     }
@@ -88,13 +95,24 @@ export class Publishing {
     if (topicAlias !== undefined) {
       if (topicAlias === 0 || topicAlias > this.#gateway.settings.topicAliasMaximum)
         return Reason.TOPIC_ALIAS_INVALID
-      this.#aliases ??= new Map()
-      if (packet.topic !== '') this.#aliases.set(topicAlias, packet.topic)
-      else packet.topic = this.#aliases.get(topicAlias) ?? ''
+      if (packet.topic === '') packet.topic = this.#aliases?.get(topicAlias) ?? ''
+      else if (!this.#setAlias(topicAlias, packet.topic)) return Reason.QUOTA_EXCEEDED
       if (packet.topic === '') return Reason.PROTOCOL_ERROR
     }
     if (!isTopicName(packet.topic)) return Reason.TOPIC_INVALID
     return areStorable(packet.properties) ? null : Reason.MALFORMED
+  }
+
+  /** Returns false if there is no memory for the alias. */
+  #setAlias(alias: number, topic: string): boolean {
+    const { session } = this.#connected
+    this.#aliases ??= new Map()
+    const before = this.#aliases.get(alias)
+    const bytes = 2 * topic.length + (before === undefined ? ALIAS_BYTES : -2 * before.length)
+    if (bytes !== 0 && !this.#gateway.sessions.memory.grow(session, bytes)) return false
+    session.aliasBytes += bytes
+    this.#aliases.set(alias, topic)
+    return true
   }
 
   #store(packet: IPublishPacket, to: Destination): void {

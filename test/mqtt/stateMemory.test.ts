@@ -337,4 +337,26 @@ t.test(
   }
 )
 
+t.test('shared subscriptions and topic aliases count as memory of their session', async t => {
+  await cluster.topic('Counted', 1)
+  const { gateway, client } = await smallGateway(t, { topicAliasMaximum: 1_000 })
+  const { state } = gateway.memory.shares
+  const device = await client({ clientId: 'counted' })
+  const before = state.available
+  await device.subscribe('$share/s/Counted/a')
+  t.ok(before - state.available > 10_000)
+  await device.subscribe(...deepFilters('Counted', 1))
+  const publish = {
+    cmd: 'publish',
+    topic: 'Counted/'.padEnd(1_000, 'x'),
+    payload: '',
+    qos: 0,
+    dup: false,
+    retain: false
+  } as const
+  for (let topicAlias = 1; topicAlias <= 50; topicAlias++)
+    device.send({ ...publish, properties: { topicAlias } })
+  t.equal((await device.next('disconnect')).reasonCode, Reason.QUOTA_EXCEEDED)
+})
+
 t.teardown(() => storages.close())

@@ -77,6 +77,8 @@ export class MqttSession {
   #received: Map<number, Received> | null = null
   /** Released QoS 2 messages whose markers may still be in the log. */
   releasing = 0
+  /** Memory of the topic aliases that the connected client has set. */
+  aliasBytes = 0
   /** Whether there are changes that can wait until the next checkpoint. */
   isChanged: boolean = false
   /** What the next change of the stored session means for the audit trail. */
@@ -132,6 +134,7 @@ export class MqttSession {
   detach(nowMs: number): void {
     this.link = null
     this.account = null
+    this.aliasBytes = 0
     this.leftMs = nowMs
     this.#outbox?.detach()
     this.retained?.detach()

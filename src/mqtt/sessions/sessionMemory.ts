@@ -7,6 +7,8 @@ import { lengthOfWill, type Will } from './will.ts'
 const SESSION_BYTES = 1_500
 const SUBSCRIPTION_BYTES = 400
 const LEVEL_BYTES = 250
+/** Heap of a shared subscription's feed and long poll, bytes. Each member may be the only one. */
+const FEED_BYTES = 12_000
 /**
  * An owner may use this many times the free memory. A single one gets 80 %, because a whole fleet
  * often has one account, or the address of one load balancer.
@@ -22,7 +24,8 @@ const EVICTED_BYTES_MAX = 8 * 1024 * 1024
 /** Returns the heap that a subscription takes if it shares only its first level with others. */
 export function bytesOfSubscription({ filter, share }: Subscription): number {
   const levels = filter.split('/').length - 1
-  return SUBSCRIPTION_BYTES + levels * LEVEL_BYTES + 2 * (filter.length + (share?.length ?? 0))
+  const sharedBytes = share === null ? 0 : FEED_BYTES + 2 * share.length
+  return SUBSCRIPTION_BYTES + levels * LEVEL_BYTES + 2 * filter.length + sharedBytes
 }
 
 /** Counts the sessions in memory against the share `state`, by user or else by address. */
@@ -97,7 +100,8 @@ export class SessionMemory {
   }
 
   #growthOf(session: MqttSession, will: Will | null): number {
-    let bytes = SESSION_BYTES + 2 * session.clientId.length + lengthOfWill(will)
+    let bytes =
+      SESSION_BYTES + 2 * session.clientId.length + lengthOfWill(will) + session.aliasBytes
     for (const each of session.restored?.subscriptions ?? session.subscriptions.values())
       bytes += bytesOfSubscription(each)
     return bytes - (this.#sessions.get(session)?.bytes ?? 0)
