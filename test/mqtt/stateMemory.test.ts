@@ -359,4 +359,18 @@ t.test('shared subscriptions and topic aliases count as memory of their session'
   t.equal((await device.next('disconnect')).reasonCode, Reason.QUOTA_EXCEEDED)
 })
 
+t.test('offline sessions are evicted in batches', async t => {
+  const memory = new SessionMemory(new MemoryBudget('gateway', MEMORY_BYTES).shares.state)
+  let evictions = 0
+  for (let i = 0; i < 500; i++) {
+    const session = new MqttSession('device', {} as never)
+    memory.reserve(session)
+    memory.setOffline(session, true)
+    const surplus = memory.surplus(() => true)
+    for (const each of surplus) memory.release(each)
+    if (surplus.length > 0) evictions += 1
+  }
+  t.ok(evictions > 0 && evictions < 50, `${evictions} evictions`)
+})
+
 t.teardown(() => storages.close())

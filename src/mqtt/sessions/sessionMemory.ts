@@ -16,6 +16,8 @@ const FEED_BYTES = 12_000
 const OWNER_FACTOR = 4
 /** Sessions that have just gone offline stay in a sixteenth of the share, at most this much. */
 const OFFLINE_BYTES_MAX = 2 * 1024 * 1024
+/** An eviction goes down to this fraction, or else each disconnect would cost a commit. */
+const LOW_WATERMARK = 3 / 4
 /** Their backlogs get another sixteenth. */
 const POSITION_BYTES = 100
 /** Sessions that are evicted together. Connecting clients wait until they are stored. */
@@ -88,7 +90,8 @@ export class SessionMemory {
   /** Returns the next offline sessions that should leave the memory, among those that `may`. */
   surplus(may: (session: MqttSession) => boolean): MqttSession[] {
     const kept = Math.min(this.#share.limitBytes / 16, OFFLINE_BYTES_MAX)
-    let excess = Math.min(this.#offlineBytes - kept, EVICTED_BYTES_MAX)
+    if (this.#offlineBytes <= kept) return []
+    let excess = Math.min(this.#offlineBytes - kept * LOW_WATERMARK, EVICTED_BYTES_MAX)
     const sessions: MqttSession[] = []
     for (const [session, bytes] of this.#offline) {
       if (excess <= 0) break

@@ -14,7 +14,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { chargeCommand, commandRejection } from '../../core/quotas/index.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
 import type { ConsumeContext } from '../context.ts'
-import { gatewayValues, sessionCapacity } from './quotas.ts'
+import { gatewayValues, needsExactUsage, sessionCapacity } from './quotas.ts'
 import { readValues } from './values.ts'
 
 /**
@@ -90,7 +90,7 @@ export async function applyChanges(
     }
   }
   await Promise.all(executing)
-  await store.tables.diskValues.settle()
+  if (needsExactUsage(store.tables)) await store.tables.diskValues.settle()
   Object.assign(result, sessionCapacity(store.tables))
   result.overQuota = [...new Set(changes.map(({ account }) => account))].filter(account => {
     const usage = quotas.of(account)

@@ -85,6 +85,14 @@ export function isFullOfSessions(tables: StoreTables): boolean {
   return sessionBytes(tables) > SESSIONS_BYTES_MAX
 }
 
+/**
+ * Returns whether an upper bound of the sessions' size could reject a user, which begins at half of
+ * the quota. The exact size costs a read of the database.
+ */
+export function needsExactUsage(tables: StoreTables): boolean {
+  return sessionBytes(tables) > SESSIONS_BYTES_MAX / 4
+}
+
 /** Returns the fields of `GatewayStored` that gateways use to divide the session quota. */
 export function sessionCapacity(tables: StoreTables): { full: boolean; free: number } {
   const free = Math.max(0, SESSIONS_BYTES_MAX - sessionBytes(tables))
