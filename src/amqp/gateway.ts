@@ -119,6 +119,7 @@ export class AmqpGateway {
     this.#listener = await this.#engine.listen(platform.network, settings.amqpPort, socket =>
       this.#accept(context, socket)
     )
+    this.#engine.reportAs('jms', this.port)
   }
 
   /** Releases the messages that clients have not acknowledged, and closes all connections. */

@@ -15,7 +15,7 @@ import type { LeaderTerm } from './core/leaderTerm.ts'
 import { FairLimits, StateMemory } from './core/limits/index.ts'
 import { MemberLinks } from './core/members/memberLinks.ts'
 import { Quotas } from './core/quotas/index.ts'
-import { BrokerStats, RuntimeRates } from './core/stats/index.ts'
+import { BrokerStats, MemoryReports, RuntimeRates } from './core/stats/index.ts'
 import { createFeatures, type Features } from './features.ts'
 import { type ConsumerTable, clientTables, type ProducerTable } from './metadata/clients/index.ts'
 import { FilterCache } from './metadata/filter/index.ts'
@@ -60,6 +60,7 @@ export class Broker implements AdminContext {
   readonly filters: FilterCache
   readonly stats: BrokerStats
   readonly rates: RuntimeRates
+  readonly memoryReports: MemoryReports
   readonly registration: Registration
   readonly largeResponses: LargeResponses
   readonly otherGroups: OtherGroups
@@ -135,6 +136,7 @@ export class Broker implements AdminContext {
       config.values.metricsExporterType === 'PROM',
       memory
     )
+    this.memoryReports = new MemoryReports(platform.clock)
     this.rates = new RuntimeRates(platform.clock, store.counters, platform.host.busyMs)
     this.filters = new FilterCache(logger)
     this.holds = new PullHolds(platform, config, store, this.limits, () => this.server.flush())

@@ -6,13 +6,15 @@ import {
   type Logger,
   type Network,
   type Platform,
-  type Socket
+  type Socket,
+  type Timer
 } from '../platform/index.ts'
 import { encodeHost } from '../protocol/index.ts'
 import { AccessCheck } from './access.ts'
 import { Admission } from './admission.ts'
 import { Inputs } from './memory/inputs.ts'
 import { Outputs } from './memory/outputs.ts'
+import { reportMemory } from './memory/reports.ts'
 import { SharedBytes } from './memory/sharedBytes.ts'
 import { GatewayNotices } from './notices.ts'
 import { GatewayPops } from './pops.ts'
@@ -52,6 +54,7 @@ export class Engine {
   readonly #settings: GatewaySettings
   readonly #topic: string
   #storages: GatewayStorages | null = null
+  #reporting: Timer | null = null
 
   /**
    * `topic` is the protocol's own topic. Its broker group stores the state that the gateways share.
@@ -112,6 +115,11 @@ export class Engine {
     return network.listen({ ...(host === '' ? {} : { host }), port, tls: true }, accept)
   }
 
+  /** Reports the memory to the brokers until `close`. */
+  reportAs(kind: 'mqtt' | 'jms', port: number): void {
+    this.#reporting = reportMemory(this.backend, kind, port)
+  }
+
   /** Returns notices that are stored in the protocol's topic, with these encoded properties. */
   notices<Notice extends object>(properties: Buffer): GatewayNotices<Notice> {
     const { clientId: id, platform } = this.backend
@@ -134,6 +142,7 @@ export class Engine {
 
   /** Resolves when the brokers know the outcome of all popped messages. Close the feeds first. */
   async close(): Promise<void> {
+    this.#reporting?.cancel()
     await this.pops.settled()
     this.#storages?.close()
     this.check?.close()

@@ -128,6 +128,7 @@ export class MqttGateway {
         accept
       )
     )
+    this.#engine.reportAs('mqtt', this.port)
     this.#checking = platform.clock.every(CHECK_MS, () => {
       const nowMs = platform.clock.monotonicMs()
       for (const connection of this.#connections) connection.check(nowMs)

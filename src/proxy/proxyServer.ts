@@ -1,5 +1,5 @@
 import { AnyBroker, ClientInstance, resolveOptions } from '../client/parts.ts'
-import { AccessCheck, Admission } from '../gateway/index.ts'
+import { AccessCheck, Admission, reportMemory } from '../gateway/index.ts'
 import {
   type Logger,
   type MemoryBudget,
@@ -67,7 +67,9 @@ export class ProxyServer {
   readonly #connectionsMax: number
   /** null without access control. */
   readonly #admission: Admission | null
+  readonly #brokers: AnyBroker
   #expiring: Timer | null = null
+  #reporting: Timer | null = null
 
   constructor(options: ProxyServerOptions) {
     const { nameServers, logger, settings } = options
@@ -80,6 +82,7 @@ export class ProxyServer {
     const backend = new ClientInstance(resolved, { producerGroups: [], consumer: null })
     this.#client = backend
     const brokers = new AnyBroker(backend, settings.rocketMQClusterName)
+    this.#brokers = brokers
     const metadata = new Metadata(backend, brokers)
     this.#check = new AccessCheck(brokers, platform.clock, enforcementFieldsOf(settings))
     const hasAccessControl =
@@ -180,6 +183,7 @@ export class ProxyServer {
       streamsMax: STREAMS_MAX,
       idleMs: IDLE_MS
     })
+    this.#reporting = reportMemory(this.#client, 'proxy', this.port, this.#brokers)
     if (admission !== null)
       this.#expiring = this.#options.platform.clock.every(EXPIRY_CHECK_MS, () =>
         admission.expire(ANONYMOUS_MS)
@@ -206,6 +210,7 @@ export class ProxyServer {
   async stop(): Promise<void> {
     const { clients } = this.#context
     this.#expiring?.cancel()
+    this.#reporting?.cancel()
     this.#receiving.close()
     const stopped = this.#server.stop(STOP_GRACE_MS)
     await clients.close()

@@ -269,7 +269,7 @@ export const conditionsCodes: LogCodes = {
     level: 'warn',
     summary: 'Memory is nearly full (`memoryFillsUp`).',
     remedy:
-      'Give each member more memory, or remove the topics, groups or connections that are not needed.'
+      'Give each member, or the named gateway or proxy, more memory, or remove the topics, groups or connections that are not needed.'
   },
   LMQ4050: {
     level: 'warn',

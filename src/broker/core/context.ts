@@ -8,7 +8,7 @@ import type { FairLimits } from './limits/index.ts'
 import type { MemberLinks } from './members/memberLinks.ts'
 import type { Quotas } from './quotas/quotas.ts'
 import type { Secrets } from './secrets/index.ts'
-import type { BrokerStats, RuntimeRates } from './stats/index.ts'
+import type { BrokerStats, MemoryReports, RuntimeRates } from './stats/index.ts'
 
 /**
  * The parts of a broker that every layer may use. Each higher layer extends it with its own
@@ -33,6 +33,7 @@ export interface CoreContext {
   readonly stats: BrokerStats
   /** Messages stored and pulled per second, and the utilization of the event loop. */
   readonly rates: RuntimeRates
+  readonly memoryReports: MemoryReports
   /** Decides what clients may do; everything if no access control is configured. */
   readonly gate: AccessGate
   readonly audit: AuditTrail

@@ -13,7 +13,9 @@ export const brokerResponse = z.object({
   broker: z.string().describe('name of its broker group'),
   memory: z
     .array(z.object({ share: z.string(), usedBytes: z.number(), limitBytes: z.number() }))
-    .describe('shares of its memory; `process` is the whole process'),
+    .describe(
+      'shares of its memory; `process` is the whole process, `server/share` is of a gateway or proxy'
+    ),
   settings: pairs.describe('names and values; secrets are hidden'),
   stats: pairs.describe("runtime statistics by RocketMQ's names")
 })
@@ -49,7 +51,10 @@ export async function loadBroker(source: ClusterSource, query: PageQuery): Promi
 }
 
 function memoryOf(stats: ReadonlyMap<string, string>): BrokerDetails['memory'] {
-  return [...Object.keys(MEMORY_SHARES), 'process']
+  const reported = [...stats.keys()].flatMap(
+    name => /^memoryUsedBytes_(.+\/.+)/.exec(name)?.[1] ?? []
+  )
+  return [...Object.keys(MEMORY_SHARES), 'process', ...reported]
     .map(share => ({
       share,
       usedBytes: Number(stats.get(`memoryUsedBytes_${share}`)),

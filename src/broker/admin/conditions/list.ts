@@ -14,7 +14,7 @@ import {
   unreadable
 } from './certificates.ts'
 import { clientsAtRisk } from './clientsAtRisk.ts'
-import { memoryUsages, nearlyFullMemory } from './memory.ts'
+import { memoryWarning } from './memory.ts'
 import {
   failingPreferredLeader,
   recurringStalls,
@@ -431,7 +431,7 @@ export const conditions: readonly Condition[] = [
     name: 'memoryFillsUp',
     severity: 'warning',
     says: 'Memory is nearly full',
-    find: ({ platform, limits }) => nearlyFullMemory(memoryUsages(platform.memory), limits.all)
+    find: memoryWarning
   },
   {
     code: 'LMQ4050',

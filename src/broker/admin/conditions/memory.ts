@@ -1,4 +1,5 @@
 import { type MemoryBudget, type MemoryUsage, processMemoryUsage } from '../../../platform/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 
 const MIB = 1024 * 1024
@@ -30,4 +31,14 @@ export function nearlyFullMemory(usages: Usages, limits: readonly FairLimit[] = 
   for (const { name, bytes, isNearAccountLimit } of limits)
     if (isNearAccountLimit) texts.push(`${name}: ${mib(bytes)} MiB is near one account's limit`)
   return texts.join(', ') || null
+}
+
+/** Describes the nearly full memory of this broker, and of the servers that report to it. */
+export function memoryWarning({ platform, limits, memoryReports }: CoreContext): string | null {
+  const texts = memoryReports.all.flatMap(({ server, shares }) => {
+    const text = nearlyFullMemory(shares.map(usage => [usage.share, usage] as const))
+    return text === null ? [] : `${server}: ${text}`
+  })
+  const own = nearlyFullMemory(memoryUsages(platform.memory), limits.all)
+  return [...(own === null ? [] : [own]), ...texts.sort()].join('; ') || null
 }

@@ -25,7 +25,10 @@ export function limitMetrics({ limits }: CoreContext, families: MetricFamilies):
   )
 }
 
-export function memoryMetrics({ platform }: CoreContext, families: MetricFamilies): void {
+export function memoryMetrics(
+  { platform, memoryReports }: CoreContext,
+  families: MetricFamilies
+): void {
   const usages = memoryUsages(platform.memory)
   families.gauge(
     'ledgermq_memory_used_bytes',
@@ -36,6 +39,20 @@ export function memoryMetrics({ platform }: CoreContext, families: MetricFamilie
     'ledgermq_memory_limit_bytes',
     'Limit of a share of the memory, or of the process',
     usages.map(([share, { limitBytes }]) => [{ share }, limitBytes] as const)
+  )
+  const reported = (field: 'usedBytes' | 'limitBytes'): Values =>
+    memoryReports.all.flatMap(({ server, shares }) =>
+      shares.map(usage => [{ server, share: usage.share }, usage[field]] as const)
+    )
+  families.gauge(
+    'ledgermq_server_memory_used_bytes',
+    'Memory that a share of a gateway or proxy uses',
+    reported('usedBytes')
+  )
+  families.gauge(
+    'ledgermq_server_memory_limit_bytes',
+    'Limit of a share of a gateway or proxy',
+    reported('limitBytes')
   )
 }
 

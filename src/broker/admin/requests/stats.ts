@@ -2,6 +2,7 @@ import { expiryOf, ownVersion } from '../../../platform/index.ts'
 import {
   compareText,
   javaDouble,
+  MemoryReport,
   responseTo,
   SystemTopic,
   Version
@@ -10,7 +11,7 @@ import { PENDING_SENDS_MAX, PUT_LATENCY_BUCKETS } from '../../../store/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import { findings, memoryUsages } from '../conditions/index.ts'
 import type { AdminContext } from '../context.ts'
-import { systemError } from './rejections.ts'
+import { success, systemError } from './rejections.ts'
 
 /** RocketMQ's value for "no buffer pool". */
 const NO_BUFFER_POOL = 2_147_483_647
@@ -41,6 +42,11 @@ export const statsAdminHandlers: Handlers<AdminContext> = {
     const table = new Map<string, string>()
     for (const name of Object.keys(values).sort(compareText)) table.set(name, String(values[name]))
     return responseTo(request, {}, { table })
+  },
+
+  REPORT_MEMORY(request, _caller, { memoryReports }) {
+    memoryReports.record(MemoryReport.decode(request.body))
+    return success()
   },
 
   /** This node's counts of the last minute, hour and day. */
@@ -131,12 +137,17 @@ function rates({ rates }: AdminContext): Part {
   }
 }
 
-function memory({ platform }: AdminContext): Part {
+function memory({ platform, memoryReports }: AdminContext): Part {
   const part: Part = {}
   for (const [name, { usedBytes, limitBytes }] of memoryUsages(platform.memory)) {
     part[`memoryUsedBytes_${name}`] = Math.round(usedBytes)
     part[`memoryLimitBytes_${name}`] = limitBytes
   }
+  for (const { server, shares } of memoryReports.all)
+    for (const { share, usedBytes, limitBytes } of shares) {
+      part[`memoryUsedBytes_${server}/${share}`] = usedBytes
+      part[`memoryLimitBytes_${server}/${share}`] = limitBytes
+    }
   return part
 }
 

@@ -1,4 +1,5 @@
 export { BrokerStats, StatName } from './brokerStats.ts'
 export type { Histogram } from './histogram.ts'
+export { MemoryReports } from './memoryReports.ts'
 export { RuntimeRates } from './rates.ts'
 export { storedBytes } from './storedBytes.ts'

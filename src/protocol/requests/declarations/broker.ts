@@ -138,6 +138,11 @@ export const brokerRequests = {
     responseBody: bodies.AccessUpdates,
     permission: clusterGet
   }),
+  /** A gateway or proxy reports its memory, which this member then shows with its own. */
+  REPORT_MEMORY: define(710_022, ['member', 'reads', 'errorCode'], {
+    body: bodies.MemoryReport,
+    permission: servers
+  }),
   GET_SECRETS_STATUS: define(710_082, [...status, 'sentByMembers'], {
     responseBody: bodies.SecretsStatus,
     permission: clusterGet
