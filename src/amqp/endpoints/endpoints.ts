@@ -9,7 +9,7 @@ const LINKS_MAX = 4_096
 const SESSION_BYTES = 6 * 1024
 const LINK_BYTES = 6 * 1024
 const FEED_BYTES = 8 * 1024
-const QUEUE_BYTES = 3 * 1024
+const QUEUE_BYTES = 4 * 1024
 /** A decoded frame, with its parsed selector, takes this many times its size. */
 const FRAME_FACTOR = 8
 /** Part of a connection's own memory that is meant for its first endpoints, bytes. */
