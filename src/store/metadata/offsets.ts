@@ -51,7 +51,8 @@ export interface Offsets {
   sendIds?: Buffer
 }
 
-function offsetsKey(topic: string, group: string): string {
+/** Returns the key of `OffsetsView.offsets`. */
+export function offsetsKey(topic: string, group: string): string {
   return `${topic}@${group}`
 }
 

@@ -1,9 +1,11 @@
 // tier: thorough (fills each table of a small budget)
-import t from 'tap'
+import t, { type Test } from 'tap'
 import type { Broker } from '../../../src/broker/index.ts'
 import { cleanUp } from '../../../src/broker/metadata/groups/groupCleanup.ts'
 import { precedesTopic } from '../../../src/broker/metadata/groups/index.ts'
-import { RequestCode } from '../../../src/protocol/index.ts'
+import { newGroup } from '../../../src/broker/metadata/groups/unusedGroups.ts'
+import { offsetWithoutLeader } from '../../../src/broker/metadata/offsets/index.ts'
+import { LanguageCode, LockBatchRequestBody, RequestCode } from '../../../src/protocol/index.ts'
 import { TABLE_NAMES, TABLE_SETTINGS, Tables } from '../../programs/production/tables.ts'
 import {
   halt,
@@ -124,4 +126,78 @@ t.test('removed groups leave no expired offsets or locks, and resume where they 
     ['Expired', 'New'].map(group => precedesTopic(store, group, 'T')),
     [true, false]
   )
+})
+
+const namesOf = (prefix: string, length: number): string[] =>
+  Array.from({ length }, (_, n) => `${prefix}${n}`)
+
+/** Starts a broker whose share is overfull, with 100 groups that have an offset in the topic T. */
+async function overfull(t: Test, { areEvictable = false } = {}) {
+  const broker = await startBroker(t, TABLE_SETTINGS, { platform: tiny })
+  await serving(broker)
+  const tables = new Tables(t, broker.address)
+  await tables.createTopic('T', 512)
+  const names = namesOf('Old', 100)
+  const settings = areEvictable ? {} : { retryMaxTimes: 3 }
+  await Promise.all(
+    names.map(name =>
+      broker.term.execute({ type: 'putGroup', group: { ...newGroup(name), ...settings } })
+    )
+  )
+  const offsets = names.map(group => ({ group, topic: 'T', queueId: 0, offset: 0 }))
+  await broker.term.execute({ type: 'setOffsets', offsets })
+  broker.platform.memory.shares.state.track(() => 2 ** 30)
+  // Only a large request is certain to measure the share again.
+  t.equal((await tables.createTopic('Large', 512)).code, 1)
+  const isMarked = (group: string): boolean => precedesTopic(broker.store, group, 'T')
+  return { broker, client: tables.client, pops: tables.pops, isMarked }
+}
+
+t.test('any number of rejected commits is recorded, also after a failed write', async t => {
+  const { broker, client, isMarked } = await overfull(t)
+  const { term, groups, store } = broker
+  const queue = { topic: 'T', queueId: 0 }
+  const query = RequestCode.QUERY_CONSUMER_OFFSET
+  await client.must(query, { ...queue, consumerGroup: 'Queried' })
+  const { barrier } = term
+  term.barrier = () => {
+    term.barrier = barrier
+    return Promise.reject(new Error('timeout'))
+  }
+  const names = namesOf('New', 1_100)
+  t.notOk(names.some(group => groups.memory.admitsOffset({ ...queue, group })))
+  await until(() => names.every(isMarked))
+  t.notOk(isMarked('Queried'), 'a query writes no mark')
+  client.language = LanguageCode.CPP
+  const request = client.command(query, { ...queue, consumerGroup: 'New0' })
+  t.equal(offsetWithoutLeader(request, store)?.code, 0, 'a mark counts without a leader too')
+})
+
+t.test('a consumer that waits for memory skips no message', async t => {
+  const { client, pops, isMarked } = await overfull(t)
+  const full = { code: 1, remark: /memory for tables is full/ }
+  const mqSet = Array.from({ length: 512 }, (_, queueId) => ({
+    topic: 'T',
+    brokerName: 'b',
+    queueId
+  }))
+  const lock = (consumerGroup: string) => {
+    const body = LockBatchRequestBody.of({ consumerGroup, clientId: 'c', mqSet })
+    return client.invoke(RequestCode.LOCK_BATCH_MQ, {}, LockBatchRequestBody.encode(body))
+  }
+  t.match(await pops.pop('T', { group: 'Popping', initMode: 1 }), full)
+  t.match(await client.heartbeat('Joining', { T: { expression: 'x'.repeat(20_000) } }), full)
+  t.match(await lock('Locking'), full)
+  await lock('Old0')
+  await until(() => ['Popping', 'Joining', 'Locking', 'Old0'].every(isMarked))
+})
+
+t.test('offsets that fill the whole share admit no further group', async t => {
+  const { broker } = await overfull(t)
+  const queue = { topic: 'T', queueId: 0 }
+  await broker.term.execute({ type: 'putGroup', group: newGroup('New') })
+  t.ok(broker.groups.memory.admitsOffset({ ...queue, group: 'New' }))
+  const offsets = namesOf('Evicted', 8_000).map(group => ({ ...queue, group, offset: 0 }))
+  await broker.term.execute({ type: 'setOffsets', offsets })
+  t.notOk(broker.groups.memory.admitsOffset({ ...queue, group: 'New' }))
 })

@@ -189,7 +189,7 @@ export class PopService implements Feature<ConsumeContext> {
     this.#running.add(pop.group)
     try {
       // A pop's commands apply only to groups in the table.
-      await this.#broker.groups.ensure(pop.group)
+      await this.#broker.groups.ensureReader(pop.group, [pop])
       // Waiting jobs then move to the retry topic, which ordered pops read too.
       const { term, store } = this.#broker
       if (pop.order && leasedGroups.has(store.tables, pop.topic, pop.group))

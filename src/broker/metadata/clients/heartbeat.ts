@@ -69,12 +69,18 @@ export const heartbeat: Handlers<MetadataContext> = {
     let rejected = 0
     let reason = ''
     /** Returns false if a limit forbids what `register` does. */
-    const tryRegister = (register: () => void): boolean => {
+    const tryRegister = (register: () => void, consumer?: ConsumerData): boolean => {
       try {
         register()
         return true
       } catch (error) {
         if (!(error instanceof LimitReachedError)) throw error
+        if (consumer?.messageModel === 'CLUSTERING')
+          broker.groups.memory.recordRejection(
+            error,
+            consumer.groupName,
+            consumer.subscriptionDataSet
+          )
         rejected += 1
         reason ||= error.message
         return false
@@ -87,7 +93,10 @@ export const heartbeat: Handlers<MetadataContext> = {
     for (const consumer of data.consumerDataSet)
       if (rejectsPulls && consumer.consumeType === 'CONSUME_ACTIVELY') continue
       else if (
-        tryRegister(() => registerConsumer(consumer, data.withoutSub, client, caller, broker))
+        tryRegister(
+          () => registerConsumer(consumer, data.withoutSub, client, caller, broker),
+          consumer
+        )
       )
         accepted.push(consumer)
     const created = Promise.all(accepted.map(consumer => createGroup(consumer, broker)))

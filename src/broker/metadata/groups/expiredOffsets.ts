@@ -4,7 +4,9 @@
  * message. A false positive makes a new group start there too: 1 % after 400 000 pairs.
  */
 import { createHash } from 'node:crypto'
-import { type Command, type StoreTables, ValueMap } from '../../../store/index.ts'
+import { Mutex } from '../../../platform/index.ts'
+import { type StoreTables, ValueMap } from '../../../store/index.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 
 const BLOCKS = 1_024
 const BLOCK_BITS = 4_096
@@ -20,10 +22,45 @@ export function hadExpiredOffsets(tables: StoreTables, pair: string): boolean {
   return ((FILTER.get(tables, block) ?? 0n) & bits) === bits
 }
 
-/** Returns the command that adds a pair. All earlier ones must be applied. */
-export function markExpiredOffsets(tables: StoreTables, pair: string): Command {
-  const { block, bits } = bitsOf(pair)
-  return FILTER.put(block, (FILTER.get(tables, block) ?? 0n) | bits)
+/** Adds pairs to the filter. Any number of them can wait for the log in the filter's size. */
+export class OffsetMarks {
+  readonly #store: { readonly tables: StoreTables }
+  /** Unwritten bits by block. */
+  readonly #pending = new Map<string, bigint>()
+  readonly #mutex = new Mutex()
+
+  constructor(store: { readonly tables: StoreTables }) {
+    this.#store = store
+  }
+
+  get hasPending(): boolean {
+    return this.#pending.size > 0
+  }
+
+  isPending(pair: string): boolean {
+    if (!this.hasPending) return false
+    const { block, bits } = bitsOf(pair)
+    return ((this.#pending.get(block) ?? 0n) & bits) === bits
+  }
+
+  add(pair: string): void {
+    if (hadExpiredOffsets(this.#store.tables, pair)) return
+    const { block, bits } = bitsOf(pair)
+    this.#pending.set(block, (this.#pending.get(block) ?? 0n) | bits)
+  }
+
+  /** Writes the pairs that were added. Rejects like `execute`, and keeps them for the next call. */
+  flush(term: LeaderTerm): Promise<void> {
+    return this.#mutex.run(async () => {
+      // A mark that timed out must not be overwritten.
+      await term.barrier()
+      const writes = Array.from(this.#pending, async ([block, bits]) => {
+        await term.execute(FILTER.put(block, (FILTER.get(this.#store.tables, block) ?? 0n) | bits))
+        if (this.#pending.get(block) === bits) this.#pending.delete(block)
+      })
+      await Promise.all(writes)
+    })
+  }
 }
 
 function bitsOf(pair: string): { block: string; bits: bigint } {

@@ -12,7 +12,12 @@ const PERIOD_MS = 300_000
 export function groupCleanup(broker: Needs): Feature {
   const failed = (error: unknown): void =>
     broker.logger.debug('Failed to clean up after groups', { reason: reasonOf(error) })
-  return { lead: term => void term.periodic(PERIOD_MS, () => cleanUp(term, broker).catch(failed)) }
+  return {
+    lead(term) {
+      void broker.groups.memory.writeMarks(term)
+      term.periodic(PERIOD_MS, () => cleanUp(term, broker).catch(failed))
+    }
+  }
 }
 
 /** Removes expired locks, and expired offsets of removed groups. Rejects like `term.execute`. */
@@ -34,7 +39,9 @@ export async function cleanUp(term: LeaderTerm, broker: Needs): Promise<void> {
       tables.topics.get(topic)?.mapping === undefined &&
       [...offsets].every(([queueId, offset]) => offset <= queues.minOffset(topic, queueId))
     if (!isExpired()) continue
-    await broker.groups.memory.markMissingOffsets(term, pair)
+    const { marks } = broker.groups.memory
+    marks.add(pair)
+    await marks.flush(term)
     if (isExpired()) await term.execute({ type: 'deleteOffsets', group, topic })
   }
 }

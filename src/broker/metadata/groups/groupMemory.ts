@@ -1,31 +1,38 @@
-import { Mutex } from '../../../platform/index.ts'
+import { groupOfLock } from '../../../protocol/index.ts'
 import {
   bytesOfLock,
   bytesOfOffsets,
+  offsetsKey,
   type PopQueueRef,
   type QueueRef,
   type QuotaUsageView
 } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import type { FairLimit } from '../../core/limits/index.ts'
+import { type FairLimit, STATE_FULL } from '../../core/limits/index.ts'
 import { hasUnrecordedSubscriptions, preSubscribeToAll } from './awaitedTopics.ts'
-import { hadExpiredOffsets, markExpiredOffsets } from './expiredOffsets.ts'
+import { OffsetMarks } from './expiredOffsets.ts'
 
-type Needs = Pick<CoreContext, 'store' | 'term' | 'limits'>
+type Needs = Pick<CoreContext, 'platform' | 'store' | 'term' | 'limits'>
 
-/** Maximum number of rejections that wait to be recorded. */
-const MARKING_MAX = 1_000
+/** Backoff before a failed write of marks is retried, ms. */
+const RETRY_MS = 200
 
-/** Admits a group's first offset, lock or ordered batch in a queue. Later ones replace that. */
+/**
+ * Admits a group's first offset, lock or ordered batch in a queue. Later ones replace that. Clients
+ * hide a rejection from their application, so a rejected group then starts at the oldest message
+ * wherever it has no offset.
+ */
 export class GroupMemory {
+  readonly marks: OffsetMarks
   readonly #broker: Needs
   readonly #offsets: FairLimit
   readonly #locks: FairLimit
   readonly #orders: FairLimit
-  /** Pairs `topic@group` whose rejection is being recorded. */
-  readonly #marking = new Set<string>()
-  readonly #filterMutex = new Mutex()
+  /** Stored groups whose commit was rejected, and that lack the mark which 0.4.0 reads. */
+  readonly #unmarkedGroups = new Set<string>()
+  /** The term that is writing marks, or waits to retry that. */
+  #writer: LeaderTerm | null = null
 
   constructor(broker: Needs) {
     const { store, limits } = broker
@@ -37,6 +44,7 @@ export class GroupMemory {
         memory: { unitBytes: 1, bytes: () => usage().total + otherBytes(), isForConsumers: true }
       })
     this.#broker = broker
+    this.marks = new OffsetMarks(store)
     this.#offsets = limitOf(
       'offsets',
       () => store.tables.offsetBytes,
@@ -49,64 +57,97 @@ export class GroupMemory {
   /** Returns whether the group has offsets in the topic, or may get them in so many queues. */
   admitsTopic(group: string, topic: string, queues: number): boolean {
     if (this.#offsets.isAmple) return true
-    const pair = `${topic}@${group}`
-    return (
-      this.#broker.store.tables.offsets.has(pair) ||
-      this.#admitsOffsets(group, bytesOfOffsets(pair, queues))
-    )
-  }
-
-  /**
-   * Returns whether the group has an offset in the queue, or may get one. Clients ignore a rejected
-   * commit, so the group then starts at the oldest message wherever it has no offset.
-   */
-  admitsOffset({ group, topic, queueId }: PopQueueRef): boolean {
-    const { store, term } = this.#broker
-    if (this.#offsets.isAmple || !term.isActive) return true
-    if (store.tables.consumerOffset(group, topic, queueId) >= 0) return true
-    const pair = `${topic}@${group}`
-    if (this.#admitsOffsets(group, bytesOfOffsets(pair, 1))) return true
-    if (this.#marking.has(pair) || this.#marking.size >= MARKING_MAX) return false
-    this.#marking.add(pair)
-    // After a failure, the next commit tries again.
-    const done = () => this.#marking.delete(pair)
-    this.#recordRejection(term, group, pair).then(done, done)
+    const pair = offsetsKey(topic, group)
+    if (this.#broker.store.tables.offsets.has(pair)) return true
+    if (this.#admitsOffsets(group, bytesOfOffsets(pair, queues))) return true
+    this.#mark(group, topic)
     return false
   }
 
-  async #recordRejection(term: LeaderTerm, group: string, pair: string): Promise<void> {
+  /** Returns whether the group has an offset in the queue, or may commit one. */
+  admitsOffset(queue: PopQueueRef): boolean {
+    if (this.#fitsOffset(queue)) return true
     const { store } = this.#broker
-    // 0.4.0 reads only this mark, which exists no longer than the group's settings.
+    const { group, topic } = queue
     if (store.tables.groups.has(group) && !hasUnrecordedSubscriptions(store, group))
-      await preSubscribeToAll(term, group)
-    if (!hadExpiredOffsets(store.tables, pair)) await this.markMissingOffsets(term, pair)
+      this.#unmarkedGroups.add(group)
+    this.#mark(group, topic)
+    return false
   }
 
-  /** Makes `topic@group` without an offset start at the oldest message. Rejects like `execute`. */
-  async markMissingOffsets(term: LeaderTerm, pair: string): Promise<void> {
-    const { tables } = this.#broker.store
-    await this.#filterMutex.run(async () => {
-      // A mark that timed out must not be overwritten.
-      await term.barrier()
-      await term.execute(markExpiredOffsets(tables, pair))
-    })
+  /** Returns whether the log may lack the mark of a rejected commit. Writes nothing. */
+  mayLackMark(queue: PopQueueRef): boolean {
+    return this.marks.isPending(offsetsKey(queue.topic, queue.group)) || !this.#fitsOffset(queue)
+  }
+
+  /** Marks the topics in which a group has not begun, if `error` rejects it for lack of memory. */
+  recordRejection(error: unknown, group: string, reads: readonly { topic: string }[]): void {
+    if (!(error instanceof Error && error.message.endsWith(STATE_FULL))) return
+    const { topics, offsets } = this.#broker.store.tables
+    for (const { topic } of reads)
+      if (topics.has(topic) && !offsets.has(offsetsKey(topic, group))) this.#mark(group, topic)
+  }
+
+  #markUnlessBegun({ group, topic, queueId }: PopQueueRef): void {
+    if (this.#broker.store.tables.consumerOffset(group, topic, queueId) < 0)
+      this.#mark(group, topic)
+  }
+
+  #mark(group: string, topic: string): void {
+    const { term } = this.#broker
+    if (!term.isActive) return
+    this.marks.add(offsetsKey(topic, group))
+    if (this.#writer !== term) void this.writeMarks(term)
+  }
+
+  /** Writes the pending marks, and retries that until the term ends. */
+  async writeMarks(term: LeaderTerm): Promise<void> {
+    const { store } = this.#broker
+    this.#writer = term
+    try {
+      while (this.marks.hasPending || this.#unmarkedGroups.size > 0) {
+        await this.marks.flush(term)
+        const writes = [...this.#unmarkedGroups].map(async group => {
+          // This mark exists no longer than the group's settings.
+          if (store.tables.groups.has(group)) await preSubscribeToAll(term, group)
+          this.#unmarkedGroups.delete(group)
+        })
+        await Promise.all(writes)
+      }
+      if (this.#writer === term) this.#writer = null
+    } catch {
+      term.after(RETRY_MS, () => void this.writeMarks(term))
+    }
+  }
+
+  #fitsOffset({ group, topic, queueId }: PopQueueRef): boolean {
+    const { store, term } = this.#broker
+    return (
+      this.#offsets.isAmple ||
+      !term.isActive ||
+      store.tables.consumerOffset(group, topic, queueId) >= 0 ||
+      this.#admitsOffsets(group, bytesOfOffsets(offsetsKey(topic, group), 1))
+    )
   }
 
   #admitsOffsets(group: string, bytes: number): boolean {
+    const { store, platform } = this.#broker
     const limit = this.#offsets
-    // Unknown groups are unlimited in number, so they get nothing of the consumers' reserve.
-    const isKnown = this.#broker.store.tables.groups.has(group)
-    return (isKnown || limit.usage.total + bytes <= limit.max) && limit.admits(group, bytes)
+    const total = limit.usage.total + bytes
+    // Unknown groups are unlimited in number, so they get nothing of the consumers' reserve. So are
+    // known ones over time, because the offsets of evicted groups remain.
+    const hasReserve =
+      store.tables.groups.has(group) && total <= platform.memory.shares.state.limitBytes
+    return (hasReserve || total <= limit.max) && limit.admits(group, bytes)
   }
 
   /** Returns whether the group has an ordered batch in the queue, or may get one. */
   admitsOrder(queue: PopQueueRef): boolean {
     const limit = this.#orders
-    return (
-      limit.isAmple ||
-      this.#broker.store.tables.popOrder(queue) !== undefined ||
-      limit.admits(queue.group)
-    )
+    if (limit.isAmple || this.#broker.store.tables.popOrder(queue) !== undefined) return true
+    if (limit.admits(queue.group)) return true
+    this.#markUnlessBegun(queue)
+    return false
   }
 
   /** Runs `lock` for the queues that are locked already, and for as many others as fit. */
@@ -124,7 +165,8 @@ export class GroupMemory {
       if (tables.lockOwner(group, queue, Number.NEGATIVE_INFINITY) !== null) return true
       const more = bytesOfLock(queue.topic, clientId)
       isFull ||= !this.#locks.admitsAll(group, bytes + more)
-      if (!isFull) bytes += more
+      if (isFull) this.#markUnlessBegun({ ...queue, group: groupOfLock(group).group })
+      else bytes += more
       return !isFull
     })
     return this.#locks.reserving(bytes, () => lock(admitted))

@@ -133,6 +133,14 @@ export class GroupService {
     return created
   }
 
+  /** Like `ensure`, for a consumer that waits for it, and must skip no message meanwhile. */
+  ensureReader(group: string, reads: readonly { topic: string }[]): Promise<GroupSettings> {
+    const ensured = this.ensure(group)
+    if (this.find(group) === undefined)
+      ensured.catch((error: unknown) => this.memory.recordRejection(error, group, reads))
+    return ensured
+  }
+
   /**
    * Runs `put`, which adds a group to the table, once there is capacity; evicts unused groups first
    * if necessary. Rejects with LimitReachedError if all are in use, otherwise like `put`.

@@ -127,7 +127,7 @@ async function commitLocks(
   if (broker.actingLocks === null && broker.groups.find(group) === undefined) {
     if (!broker.groups.mayBeCreated(group))
       return responseTo(RequestCode.LOCK_BATCH_MQ, {}, nothing)
-    await broker.groups.ensure(group)
+    await broker.groups.ensureReader(group, queuesOf(body, broker))
   }
   const onlyFromMembers = isHandover && broker.actingLocks === null
   if (broker.actingLocks === null)

@@ -38,8 +38,7 @@ export const queryConsumerOffset: Handlers<MetadataContext> = {
         offset < 0 &&
         !reportsNotFound &&
         (store.tables.compacted.has(topic) ||
-          // Its commits may have been rejected.
-          !broker.groups.memory.admitsOffset({ group, topic, queueId }) ||
+          broker.groups.memory.mayLackMark({ group, topic, queueId }) ||
           (prefersFirst && store.queues.isUntrimmed(topic, queueId)) ||
           (await isHeadInMemory(store, { topic, queueId })))
       const from = broker.consumers.find(group)?.consumeFromWhere
@@ -97,14 +96,17 @@ export const queryConsumerOffset: Handlers<MetadataContext> = {
  */
 export function offsetWithoutLeader(
   request: RemotingCommand,
-  { tables, queues }: MetadataContext['store']
+  store: MetadataContext['store']
 ): RemotingCommand | null {
   const code = RequestCode.QUERY_CONSUMER_OFFSET
   if (request.code !== code || request.language !== LanguageCode.CPP) return null
   const group = fieldText(request, 'consumerGroup') ?? ''
   const topic = fieldText(request, 'topic') ?? ''
   const queueId = Number(fieldText(request, 'queueId'))
-  const stored = unfinishedOffset({ tables, queues }, { group, topic, queueId })
+  const { tables, queues } = store
+  let stored = unfinishedOffset(store, { group, topic, queueId })
+  if (stored < 0 && precedesTopic(store, group, topic))
+    stored = Math.max(0, queues.minOffset(topic, queueId))
   if (!(stored >= 0) || tables.topics.get(topic)?.mapping !== undefined) return null
   return responseTo(code, { offset: queues.resolve(topic, queueId, stored) })
 }
