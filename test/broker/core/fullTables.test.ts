@@ -201,3 +201,14 @@ t.test('offsets that fill the whole share admit no further group', async t => {
   await broker.term.execute({ type: 'setOffsets', offsets })
   t.notOk(broker.groups.memory.admitsOffset({ ...queue, group: 'New' }))
 })
+
+t.test('a full share admits one producer for the checks of a transaction', async t => {
+  const { broker, client } = await overfull(t)
+  t.equal((await client.send('T', 'x', { props: { TRAN_MSG: 'true', PGROUP: 'PG' } })).code, 0)
+  for (const each of [client, new TestClient(t, broker.address, 'second')])
+    await each.heartbeat('Old0', {}, { producers: [...namesOf('P', 100), 'PG'] })
+  t.strictSame(
+    ['P99', 'PG'].map(group => broker.producers.members(group).length),
+    [0, 1]
+  )
+})

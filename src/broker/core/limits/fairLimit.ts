@@ -144,6 +144,11 @@ export class FairLimit implements Claimant {
     return this.bytes > NEAR_FRACTION * this.#memory.freeBytes(this)
   }
 
+  /** Whether only a lack of memory caused the last rejection. */
+  get lacksMemory(): boolean {
+    return this.#lacksMemory
+  }
+
   /** Returns the reason for the last rejection: `atMax`, unless memory was lacking. */
   reason(atMax: string): string {
     return this.#lacksMemory ? STATE_FULL : atMax

@@ -24,6 +24,8 @@ export class ProducerTable {
   readonly #usage = new QuotaUsage()
   readonly #groupLimit: FairLimit
   readonly #membersMax: () => number
+  /** Returns whether a group needs a producer. Its first one may then exceed the memory. */
+  isAwaited: (group: string) => boolean = () => false
 
   /** The limits are functions, because they can change at run time. */
   constructor(
@@ -53,10 +55,14 @@ export class ProducerTable {
         ? undefined
         : new Map([...members].filter(([, { user }]) => user === client.user))
     checkCapacity(group, producerGroups, counted, { connection, membersMax })
-    this.#clients.admit(members, client, connection)
+    const isNeeded =
+      members?.has(connection.id) !== true &&
+      this.isAwaited(group) &&
+      [...(members?.values() ?? [])].every(({ user }) => user !== client.user)
+    if (!isNeeded) this.#clients.admit(members, client, connection)
     if (members === undefined) {
       const owner = ownerOf(client, connection)
-      if (!this.#groupLimit.admits(owner))
+      if (!this.#groupLimit.admits(owner) && !(isNeeded && this.#groupLimit.lacksMemory))
         throw new LimitReachedError(
           this.#groupLimit.reason(`raise maxGroups (${this.#groupLimit.max}) for more groups`)
         )

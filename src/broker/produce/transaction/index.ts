@@ -10,6 +10,8 @@ import { TransactionChecks } from './transactionChecks.ts'
 /** Transactional messages: commit, rollback, and checks of unresolved transactions. */
 export function transactions(broker: ProduceContext): Feature<ProduceContext> {
   const endings = new TransactionCloser(broker)
+  // Without a producer to check them, a group's transactions would be abandoned.
+  broker.producers.isAwaited = group => broker.store.tables.transactionUsage.of(group) > 0
   broker.config.onChange(changed => {
     if (changed.some(name => name.startsWith('transaction')))
       broker.term.find(TransactionChecks)?.refill()
