@@ -212,3 +212,11 @@ t.test('a full share admits one producer for the checks of a transaction', async
     [0, 1]
   )
 })
+
+t.test('in an overfull share, groups replace idle ones instead of evicting them all', async t => {
+  const { broker } = await overfull(t, { areEvictable: true })
+  const { groups } = broker.store.tables
+  const { size } = groups
+  for (const name of ['New', ...namesOf('Old', 100)]) await broker.groups.ensure(name)
+  t.ok(Math.abs(groups.size - size) < 32, `${groups.size} of ${size}`)
+})

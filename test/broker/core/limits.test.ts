@@ -1,5 +1,6 @@
 // tier: fast
 import t from 'tap'
+import { precedesTopic } from '../../../src/broker/metadata/groups/index.ts'
 import { RequestCode } from '../../../src/protocol/index.ts'
 import { RecordingLogger } from '../../helpers/recordingLogger.ts'
 import { serving, startBroker, TestClient, until } from '../helpers.ts'
@@ -153,6 +154,11 @@ t.test('groups are evicted with their offsets when there are too many offsets', 
   for (let n = 0; n < 20; n++) await broker.groups.ensure(`Old-${n}`)
   t.ok(broker.store.tables.groups.size <= 16)
   t.ok(broker.store.tables.offsets.size < 200)
+  const kept = offsets.filter(({ topic, group }) => !precedesTopic(broker.store, group, topic))
+  t.ok(
+    kept.every(({ topic, group }) => broker.store.tables.consumerOffset(group, topic, 0) === 0),
+    'a group that lost its offsets resumes at the oldest message'
+  )
   t.equal(broker.store.tables.consumerOffset('Slow', 'T', 0), 1, 'its messages are still there')
 })
 

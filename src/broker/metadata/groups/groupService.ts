@@ -7,8 +7,9 @@ import {
 } from '../../../protocol/index.ts'
 import { NotLeaderError } from '../../../raft/index.ts'
 import type { GroupSettings, Store } from '../../../store/index.ts'
-import { bytesOfGroup } from '../../../store/index.ts'
+import { bytesOfGroup, offsetsKey } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
+import { Yielder } from '../../core/largeResponses.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, STATE_FULL } from '../../core/limits/index.ts'
 import { LimitReachedError } from '../topics/index.ts'
@@ -39,6 +40,8 @@ export class GroupService {
   readonly #creating = new Map<string, Promise<GroupSettings>>()
   /** Number of groups that are being added to the table. */
   #reserved = 0
+  /** Memory that the last eviction has freed, less that of the groups that replaced them. */
+  #evictedBytes = 0
   /** Defaults of groups that are not in the log yet, so that pulls do not wait for it. */
   readonly #defaults = new BoundedMap<string, GroupSettings>(1)
   /** Reset when a group can be created again. */
@@ -149,7 +152,7 @@ export class GroupService {
     const { maxGroups } = this.#broker.config.values
     const bytes = bytesOfGroup(newGroup(group))
     const isAtMax = (): boolean => this.#store.tables.groups.size + this.#reserved >= maxGroups
-    while (isAtMax() || !this.#limit.admits(group, bytes)) {
+    while (isAtMax() || !this.#hasMemory(group, bytes)) {
       // The few built-in groups are exempt from the limit.
       if (BUILT_IN_GROUPS.includes(group)) break
       if (
@@ -165,11 +168,22 @@ export class GroupService {
       await this.#clearing
     }
     this.#reserved += 1
+    if (this.#evictedBytes > 0) this.#evictedBytes -= bytes
     try {
       return await this.#limit.reserving(bytes, put)
     } finally {
       this.#reserved -= 1
     }
+  }
+
+  /**
+   * Lets a group replace an evicted one even if other tables overfill the share. Otherwise one new
+   * group would evict all idle ones, and those could not return.
+   */
+  #hasMemory(group: string, bytes: number): boolean {
+    const limit = this.#limit
+    const replaces = this.#evictedBytes > 0 && limit.usage.total + bytes > limit.max
+    return replaces || limit.admits(group, bytes)
   }
 
   /** Starts to remove unused groups, unless a search has just found none. */
@@ -184,9 +198,14 @@ export class GroupService {
   async #clear(): Promise<void> {
     const { term } = this.#broker
     try {
-      const { groups: found, cleanOffsets } = this.#unused.find(
-        this.#broker.config.values.maxGroups
+      const { groups: found, cleanOffsets } = await this.#unused.find(
+        this.#broker.config.values.maxGroups,
+        new Yielder(this.#broker.platform.clock)
       )
+      const { marks } = this.memory
+      for (const group of cleanOffsets ? found : [])
+        for (const topic of this.#store.tables.topicsOf(group)) marks.add(offsetsKey(topic, group))
+      if (cleanOffsets) await marks.flush(term)
       // Pending pops and offsets count as use.
       if (found.length > 0) await term.barrier()
       // Checked again and proposed in the same event loop tick, so that no other entry can
@@ -194,6 +213,8 @@ export class GroupService {
       const unused = found.filter(group => this.#unused.isUnused(group))
       await Promise.all(unused.map(group => this.#remove(term, group, cleanOffsets)))
       await removePreSubscriptions(term, this.#store, (_, group) => this.find(group) === undefined)
+      this.#evictedBytes = Math.min(0, this.#evictedBytes)
+      for (const group of unused) this.#evictedBytes += bytesOfGroup(newGroup(group))
       if (unused.length > 0)
         this.#broker.logger.info('Evicted unused groups to free capacity', {
           groups: unused.length

@@ -1,8 +1,11 @@
-import { isSystemGroup } from '../../../protocol/index.ts'
+import { isSystemGroup, retryTopic } from '../../../protocol/index.ts'
 import type { GroupSettings, Store } from '../../../store/index.ts'
+import type { Yielder } from '../../core/largeResponses.ts'
 
-/** Maximum number of groups removed at a time. Removing one scans all offsets. */
+/** Maximum number of groups removed at a time. */
 const CANDIDATES_MAX = 32
+/** Removing a retry topic scans all offsets. This limits the sum for one entry, to about 50 ms. */
+const SCANNED_OFFSETS_MAX = 1_000_000
 /** The same limit if their offsets are removed too, which is slower. */
 const CANDIDATES_WITH_OFFSETS_MAX = 4
 /**
@@ -53,33 +56,47 @@ export class UnusedGroups {
    * offsets remain unless `cleanOffsets` is true, which means that their messages were deleted from
    * the log.
    */
-  find(groupsMax: number): { groups: readonly string[]; cleanOffsets: boolean } {
-    const { groups, offsets } = this.#store.tables
-    const reading = new Set<string>()
-    for (const key of offsets.keys()) reading.add(key.slice(key.indexOf('@') + 1))
+  async find(
+    groupsMax: number,
+    yielder: Yielder
+  ): Promise<{ groups: readonly string[]; cleanOffsets: boolean }> {
+    const { groups, offsets, offsetBytes } = this.#store.tables
     const withoutOffsets: string[] = []
     const withOffsets: string[] = []
     for (const name of groups.keys()) {
-      const found = reading.has(name) ? withOffsets : withoutOffsets
+      const pause = yielder.step()
+      if (pause !== null) await pause
+      const found = offsetBytes.of(name) > 0 ? withOffsets : withoutOffsets
       if (found.length >= CANDIDATES_MAX || !this.isUnused(name)) continue
       found.push(name)
       if (withoutOffsets.length >= CANDIDATES_MAX) break
     }
-    if (withoutOffsets.length > 0) return { groups: withoutOffsets, cleanOffsets: false }
+    if (withoutOffsets.length > 0)
+      return { groups: this.#batchOf(withoutOffsets), cleanOffsets: false }
     if (offsets.size >= OFFSETS_PER_GROUP * groupsMax)
-      return { groups: this.#outdated(), cleanOffsets: true }
+      return { groups: await this.#outdated(yielder), cleanOffsets: true }
     const ordering = this.#store.tables.groupsWithOrders()
-    return { groups: withOffsets.filter(name => !ordering.has(name)), cleanOffsets: false }
+    return {
+      groups: this.#batchOf(withOffsets.filter(name => !ordering.has(name))),
+      cleanOffsets: false
+    }
+  }
+
+  #batchOf(groups: readonly string[]): string[] {
+    const { topics, offsets } = this.#store.tables
+    let scans = Math.ceil(SCANNED_OFFSETS_MAX / offsets.size)
+    return groups.filter(group => !topics.has(retryTopic(group)) || scans-- > 0)
   }
 
   /**
    * Returns unused groups whose offsets are all at or before the first message that is left, as
    * after the retention time (`ConsumerOffsetManager.scanUnsubscribedTopic`).
    */
-  #outdated(): readonly string[] {
+  async #outdated(yielder: Yielder): Promise<readonly string[]> {
     const { queues, tables } = this.#store
     const current = new Set<string>()
     for (const [key, offsets] of tables.offsets) {
+      await yielder.step()
       const at = key.indexOf('@')
       const group = key.slice(at + 1)
       if (current.has(group)) continue
@@ -90,6 +107,7 @@ export class UnusedGroups {
     const found: string[] = []
     for (const name of tables.groups.keys()) {
       if (found.length >= CANDIDATES_WITH_OFFSETS_MAX) break
+      await yielder.step()
       if (!current.has(name) && this.isUnused(name)) found.push(name)
     }
     return found
