@@ -54,6 +54,14 @@ t.test('statistics take a quarter of the share', async t => {
   const stats = new BrokerStats(clock, 'C', clock, false, memory)
   for (let n = 0; n < 3_000; n++) stats.put(`T${n}`, 0, 1, 1)
   t.equal((share.usedBytes / share.limitBytes).toFixed(2), '0.25')
+
+  const got = { messages: 1, bytes: 1, tookMs: 0, behindBytes: 0, lastStoreMs: 0 }
+  const pulled = () => stats.pulledOffset('G', 'T', 0, { consumed: 2, end: 9 })
+  stats.recordGet('G', 'T', 0, { ...got, nextOffset: 5 })
+  stats.recordGet('G', 'T', 0, got)
+  t.equal(pulled(), 5, 'delivered offsets are known beyond it')
+  stats.clearPulled('G', 'T', 0)
+  t.equal(pulled(), 2)
 })
 
 t.test('operators are warned before an account is rejected', async t => {

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../../platform/index.ts'
+import { BoundedMap, type Clock, type Timer } from '../../../platform/index.ts'
 import { SystemTopic, TOOLS_GROUP } from '../../../protocol/index.ts'
 import type { StateMemory } from '../limits/index.ts'
 import { Histogram } from './histogram.ts'
@@ -36,6 +36,9 @@ const ITEMS_MAX = 200_000
 const ITEM_BYTES = 1_400
 /** Fraction of the share `state` that the items may take. */
 const MEMORY_FRACTION = 1 / 4
+/** Memory of a delivered offset without statistics, and their fraction of the share `state`. */
+const PULLED_BYTES = 200
+const PULLED_FRACTION = 1 / 16
 /** Number of new items after which the free memory is measured again. */
 const FIT_ITEMS = 64
 /** Per-queue statistics, of which a topic has about ten for each queue and group. */
@@ -145,6 +148,8 @@ export class BrokerStats {
   readonly #items = new Map<string, Map<string, StatItem>>()
   readonly #puts = new Map<string, PutStats[]>()
   readonly #gets = new Map<string, Map<string, GetStats[]>>()
+  /** `GetStats.nextOffset` of queues beyond `#itemsMax`. The states of messages depend on it. */
+  readonly #pulled = new BoundedMap<string, number>(ITEMS_MAX)
   readonly #brokerPut: StatItem
   readonly #brokerGet: StatItem
   /** Receives the counts beyond `#itemsMax`. */
@@ -169,7 +174,7 @@ export class BrokerStats {
     memory: StateMemory | null = null
   ) {
     this.#memory = memory
-    memory?.track(() => this.#bytes)
+    memory?.track(() => this.#bytes + this.#pulled.size * PULLED_BYTES)
     this.latencies = detailed ? new RpcLatencies() : null
     this.#clock = clock
     this.#storeClock = storeClock
@@ -331,7 +336,7 @@ export class BrokerStats {
     }
   ): void {
     if (group === TOOLS_GROUP) return
-    const stats = this.#getStats(group, topic, queueId)
+    const stats = this.#getStats(group, topic, queueId, result.nextOffset)
     stats.groupNums.add(result.messages, 1)
     stats.groupSize.add(result.bytes, 1)
     stats.queueNums.add(result.messages, 1)
@@ -356,7 +361,10 @@ export class BrokerStats {
     queueId: number,
     { consumed, end }: { consumed: number; end: number }
   ): number {
-    const pulled = this.#gets.get(group)?.get(topic)?.[queueId]?.nextOffset ?? -1
+    const pulled =
+      this.#gets.get(group)?.get(topic)?.[queueId]?.nextOffset ??
+      this.#pulled.get(`${topic}@${queueId}@${group}`) ??
+      -1
     // Deliveries of a topic that was deleted since may be beyond the new one's end.
     return Math.max(consumed, Math.min(end, pulled))
   }
@@ -365,9 +373,10 @@ export class BrokerStats {
   clearPulled(group: string, topic: string, queueId: number): void {
     const stats = this.#gets.get(group)?.get(topic)?.[queueId]
     if (stats !== undefined) stats.nextOffset = -1
+    this.#pulled.delete(`${topic}@${queueId}@${group}`)
   }
 
-  #getStats(group: string, topic: string, queueId: number): GetStats {
+  #getStats(group: string, topic: string, queueId: number, nextOffset?: number): GetStats {
     let topics = this.#gets.get(group)
     if (topics === undefined) {
       topics = new Map()
@@ -388,6 +397,10 @@ export class BrokerStats {
         latency: this.item(StatName.GROUP_GET_LATENCY, `${queueId}@${topic}@${group}`)
       })
       queues[queueId] = stats
+      const key = `${topic}@${queueId}@${group}`
+      stats.nextOffset = nextOffset ?? this.#pulled.get(key) ?? -1
+      if (topics.has(topic)) this.#pulled.delete(key)
+      else this.#pulled.set(key, stats.nextOffset)
     }
     return stats
   }
@@ -431,6 +444,7 @@ export class BrokerStats {
   /** Removes the statistics of a deleted topic (autoDeleteUnusedStats). */
   removeTopic(topic: string): void {
     this.#puts.delete(topic)
+    for (const key of this.#pulled.keys()) if (key.startsWith(`${topic}@`)) this.#pulled.delete(key)
     this.sizes.delete(topic)
     for (const topics of this.#gets.values()) topics.delete(topic)
     for (const items of this.#items.values())
@@ -440,6 +454,7 @@ export class BrokerStats {
   /** Removes the statistics of a deleted group (autoDeleteUnusedStats). */
   removeGroup(group: string): void {
     this.#gets.delete(group)
+    for (const key of this.#pulled.keys()) if (key.endsWith(`@${group}`)) this.#pulled.delete(key)
     for (const items of this.#items.values())
       for (const key of items.keys())
         if (key.endsWith(`@${group}`) || key.endsWith(`@${group}@${DEAD_LETTER_KIND}`))
@@ -455,6 +470,7 @@ export class BrokerStats {
   /** Leaves as much memory free as the items take: other tables matter more. */
   #fitToMemory(): void {
     if (this.#memory === null) return
+    this.#pulled.capacity = Math.ceil((this.#memory.capacityBytes * PULLED_FRACTION) / PULLED_BYTES)
     const bytes = this.#bytes
     const fairBytes = (bytes + this.#memory.freeBytes({ bytes, isForConsumers: false })) / 2
     const bytesMax = Math.min(this.#memory.capacityBytes * MEMORY_FRACTION, fairBytes)
