@@ -24,6 +24,10 @@ const BUFFERS = {
   queueBlocks: [4, 1, 40],
   queueTails: [1.2, 1, 32],
   keyFilters: [2.8, 1, 128],
+  // Counted as caches, but beyond their share: only queries for jobs fill these.
+  pendingIndex: [2.5, 1, 58],
+  /** Its maximum holds about as many messages as the quota for marks allows. */
+  cancelledIndex: [2.5, 1, 86],
   // caches, with tiered storage
   tieredCache: [6.25, 16, 64],
   tieredUpload: [9.5, 32, 176],

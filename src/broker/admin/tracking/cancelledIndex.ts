@@ -1,15 +1,12 @@
-import { BoundedMap } from '../../../platform/index.ts'
+import { BoundedMap, bufferLimit } from '../../../platform/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import { CopyReader } from './copies.ts'
 
 /** Maximum number of messages that one count reads. The next count continues. */
 const READS_MAX = 5_000
-/** Maximum number of remembered messages. The quota for marks allows about as many. */
-const MESSAGES_MAX = 750_000
-/** Memory of a remembered message, and the fraction of the share `caches` for all. */
+/** Memory of a remembered message. */
 const MESSAGE_BYTES = 120
-const MEMORY_FRACTION = 1 / 4
 
 /** Null for a message that waits in a delay level. */
 type Location = readonly [queueId: number, offset: number] | null
@@ -17,7 +14,7 @@ type Location = readonly [queueId: number, offset: number] | null
 /** Finds the queue offsets of cancelled messages, whose marks have only their log positions. */
 export class CancelledIndex {
   /** By log position. Each message is read once. */
-  readonly #known = new BoundedMap<number, Location>(MESSAGES_MAX)
+  readonly #known = new BoundedMap<number, Location>(1)
   readonly #bytes = (): number => this.#known.size * MESSAGE_BYTES
 
   /**
@@ -33,12 +30,9 @@ export class CancelledIndex {
     const marks = tables.visibility(topic).marked()
     const result = { count: 0, unread: 0 }
     if (marks.length === 0) return result
-    const { caches } = broker.platform.memory.shares
-    this.#known.capacity = Math.min(
-      MESSAGES_MAX,
-      Math.floor((caches.limitBytes * MEMORY_FRACTION) / MESSAGE_BYTES)
-    )
-    caches.track(this.#bytes)
+    const { memory } = broker.platform
+    this.#known.capacity = Math.floor(bufferLimit(memory, 'cancelledIndex') / MESSAGE_BYTES)
+    memory.shares.caches.track(this.#bytes)
     const firstOffsets = new Map<number, number>()
     let firstPosition = Number.POSITIVE_INFINITY
     for (const queueId of queues.queueIds(topic)) {

@@ -1,3 +1,4 @@
+import { bufferLimit } from '../../../platform/index.ts'
 import { MessageProperty, RATE_LIMITED, SystemTopic } from '../../../protocol/index.ts'
 import {
   EVERY_MESSAGE_KEY,
@@ -12,11 +13,8 @@ import { type Copy, CopyReader } from './copies.ts'
 
 /** Maximum number of messages that one scan reads. The next scan continues. */
 const READS_MAX = 5_000
-/** Maximum number of messages that one scan inspects, and that the index remembers. */
-const MESSAGES_MAX = 200_000
-/** Memory of a remembered message, and the fraction of the share `caches` for those of a scan. */
+/** Memory of a remembered message. A scan inspects no more than the index can remember. */
 const MESSAGE_BYTES = 300
-const MEMORY_FRACTION = 1 / 4
 const CLOCK_NOISE_MS = 50
 
 interface Due {
@@ -65,12 +63,8 @@ export class PendingIndex {
     from = START
   ): Promise<PendingScan> {
     const { store, platform } = broker
-    const { caches } = platform.memory.shares
-    const max = Math.min(
-      MESSAGES_MAX,
-      Math.floor((caches.limitBytes * MEMORY_FRACTION) / MESSAGE_BYTES)
-    )
-    caches.track(this.#bytes)
+    const max = Math.floor(bufferLimit(platform.memory, 'pendingIndex') / MESSAGE_BYTES)
+    platform.memory.shares.caches.track(this.#bytes)
     const yielder = new Yielder(platform.clock)
     const reader = new CopyReader(broker)
     const sources = await dueOf(store, perSource, from, yielder)
