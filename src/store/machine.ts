@@ -95,10 +95,12 @@ export class Machine implements QueueChanges {
     if (!this.isReplaying) this.#finalizeEnds()
   }
 
-  /**
-   * Whether one kind of state still lags behind the others, as the last checkpoint left it. No
-   * consistent state can be written meanwhile.
-   */
+  /** Whether the tables have entries that are not applied again yet. No checkpoint fits both. */
+  get lagsTables(): boolean {
+    return this.appliedIndex < this.#restored.tables
+  }
+
+  /** Whether one kind of state still lags behind the others, as the last checkpoint left it. */
   get isReplaying(): boolean {
     const { tables, queues, keys } = this.#restored
     return this.appliedIndex < Math.max(tables, queues, keys)

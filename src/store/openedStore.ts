@@ -317,9 +317,10 @@ export class OpenedStore implements StateMachine {
   mustWait(): boolean {
     const { index } = this.#parts
     // During a replay, no checkpoint captures changes of the tables.
-    if (!this.#machine.isReplaying)
-      return this.tables.compacted.isFarBehind || this.tables.diskValues.isFarBehind
-    return this.#checkpoints.isBehind || index?.isBehind === true
+    if (this.#machine.lagsTables) return this.#checkpoints.isBehind || index?.isBehind === true
+    if (this.tables.compacted.isFarBehind || this.tables.diskValues.isFarBehind) return true
+    // A leader that serves has caught up, and must not delay its responses.
+    return !this.appender.ready && this.#checkpoints.drainRecords()
   }
 
   isIndexing(): boolean {

@@ -286,6 +286,11 @@ export class FakeNode implements RaftNode {
     }
   }
 
+  /** Returns whether the state machine asks the node not to apply more. */
+  mustWait(): boolean {
+    return this.#machine.mustWait?.() === true
+  }
+
   /** The uncommitted tail is lost, as when another leader overwrites it. */
   loseTail(): void {
     this.log.entries.length = this.log.commitIndex

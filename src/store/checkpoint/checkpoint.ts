@@ -29,7 +29,7 @@ import type { KeyIndex } from '../keys/keyIndex.ts'
 import type { Machine } from '../machine.ts'
 import { type ConsumeQueue, UNIT_BYTES } from '../queues/consumeQueue.ts'
 import type { QueueFiles } from '../queues/queueFiles.ts'
-import type { Tables } from '../tables/tables.ts'
+import { type Tables, unsavedRecords } from '../tables/tables.ts'
 import { encodeMeta, type MetaRecord } from './metaRecord.ts'
 
 const SYNC_INTERVAL_MS = 10_000
@@ -62,6 +62,12 @@ const URGENT_FRACTION = 1 / 4
  * each.
  */
 const LIGHT_CHANGES_URGENT = 20_000
+/**
+ * The same for the records of all tables: one for so many bytes of the memory, within this range.
+ * Until it is written, each takes about 600 bytes, and 5 µs of one tick.
+ */
+const BYTES_PER_URGENT_RECORD = 32 * 1024
+const [URGENT_RECORDS_MIN, URGENT_RECORDS_MAX] = [4_096, 50_000]
 const HOT_UNITS_MIN = 32
 const HOT_UNITS_MAX = 4096
 
@@ -103,6 +109,7 @@ export class Checkpoints {
   readonly #host: CheckpointHost
   readonly #intervalMs: number
   readonly #unflushedMax: number
+  readonly #urgentRecords: number
   #timer: Timer | null = null
   readonly #mutex = new Mutex()
   #stopped = false
@@ -132,6 +139,8 @@ export class Checkpoints {
   ) {
     this.#host = host
     this.#unflushedMax = Math.floor(bufferLimit(host.memory, 'unwrittenUnits') / UNIT_BYTES)
+    const records = Math.floor(host.memory.totalBytes / BYTES_PER_URGENT_RECORD)
+    this.#urgentRecords = Math.min(Math.max(records, URGENT_RECORDS_MIN), URGENT_RECORDS_MAX)
     this.#intervalMs = intervalMs
     this.#failureLog = new LogThrottle(host.clock, LOG_INTERVAL_MS)
     this.checkpointIndex = restored.checkpointIndex
@@ -172,6 +181,18 @@ export class Checkpoints {
     if (this.#stopped || this.#mutex.pending > 0 || this.#capture !== null) return
     this.#timer?.cancel()
     this.#runScheduled()
+  }
+
+  /**
+   * Begins a checkpoint if far too many records are unsaved, and returns whether one is running
+   * then. A member that catches up applies minutes of changes within one checkpoint interval.
+   */
+  drainRecords(): boolean {
+    const { tables, machine } = this.#host
+    if (unsavedRecords(tables) < 2 * this.#urgentRecords && !tables.timers.isBehind) return false
+    if (machine.appliedIndex <= this.checkpointIndex) return false
+    this.runNow()
+    return this.#mutex.pending > 0
   }
 
   /** The next checkpoint deletes the files of these queues. */
@@ -245,7 +266,7 @@ export class Checkpoints {
       tables.light.changes >= LIGHT_CHANGES_URGENT ||
       tables.timers.isUrgent ||
       tables.diskValues.isUrgent ||
-      tables.notify('needsSave') ||
+      unsavedRecords(tables) >= this.#urgentRecords ||
       index?.isUrgent === true
     )
   }
@@ -323,7 +344,7 @@ export class Checkpoints {
   /** Captures all changes; null if there are none. */
   #take(sync: boolean, clean: boolean): Capture | null {
     const { machine, tables, index, counters, bootId } = this.#host
-    if (machine.isReplaying && !machine.isRebuilding) return null
+    if (machine.lagsTables && !machine.isRebuilding) return null
     const applied = machine.appliedIndex
     const nothing =
       applied === this.checkpointIndex &&

@@ -25,8 +25,6 @@ const INDEX_BYTES = 130
 /** Number of a group's keys for which the leader may always have objects, and the size of one. */
 export const CACHED_KEYS_MIN = 256
 export const CACHED_KEY_BYTES = 800
-/** Number of unwritten changes from which a checkpoint is needed soon. */
-const URGENT_CHANGES = 20_000
 
 type Offsets = readonly (readonly [queueId: number, offset: number])[]
 
@@ -96,9 +94,9 @@ export class KeyedTable implements KeyedView {
     this.#seed = topicSeed(Buffer.from(secret))
   }
 
-  /** Whether unwritten changes take much memory. */
-  get isUrgent(): boolean {
-    return this.#changes >= URGENT_CHANGES
+  /** Number of records that the next checkpoint writes. */
+  get changes(): number {
+    return this.#changes
   }
 
   find(topic: string, group: string): KeyedProgress | undefined {

@@ -104,7 +104,7 @@ export const keyedTable = {
       load: ({ keyed }, key, value) => keyed.load(key.toString('utf8', 1), value)
     }
   },
-  needsSave: ({ keyed }) => keyed.isUrgent,
+  unsaved: ({ keyed }) => keyed.changes,
   save: ({ keyed }, into) => keyed.capture(into),
   topicPut(tables, { topicName, attributes }) {
     if (isOrderedByKey(attributes)) return

@@ -73,6 +73,7 @@ export const lightTable = {
     },
     [LIGHT_BLOCK_RECORD]: {}
   },
+  unsaved: ({ light }) => light.changes,
   save: ({ light }, into) => light.capture(into),
   saved: ({ light }) => light.flushed(),
   loaded: ({ light }) => light.loaded(),

@@ -86,6 +86,7 @@ export const lockTable = {
     unlockQueues: command({ number: 10, apply: unlock })
   },
   records: { [RECORD]: { load: ({ lockRecords }, key, value) => lockRecords.load(key, value) } },
+  unsaved: ({ lockRecords }) => lockRecords.changes,
   save: ({ lockRecords }, into) => lockRecords.save(into),
   groupDeleted: ({ lockRecords }, group) => void lockRecords.delete(group)
 } satisfies Table<Own & Dispatcher>

@@ -65,5 +65,6 @@ export const groupTable = {
     deleteGroup: command({ number: 4, apply: deleteGroup, sets: 'groups' })
   },
   records: { [RECORD]: { load: ({ groupRecords }, key, value) => groupRecords.load(key, value) } },
+  unsaved: ({ groupRecords }) => groupRecords.changes,
   save: ({ groupRecords }, into) => groupRecords.save(into)
 } satisfies Table<Needs>

@@ -209,6 +209,7 @@ export const offsetTable = {
   records: {
     [RECORD]: { load: ({ offsetRecords }, key, value) => offsetRecords.load(key, value) }
   },
+  unsaved: ({ offsetRecords }) => offsetRecords.changes,
   save: ({ offsetRecords }, into) => offsetRecords.save(into),
   changes: {
     /** Consumer offsets that were rewound, or whose update ended an ordered delivery. */

@@ -116,6 +116,7 @@ export const topicTable = {
       }
     }
   },
+  unsaved: ({ topicRecords }) => topicRecords.changes,
   save: ({ topicRecords }, into) => topicRecords.save(into),
   invariants: {
     'topics of groups are among the topics': ({ groupTopics, topicRecords }) =>

@@ -290,6 +290,11 @@ export class PopTable implements PopView {
   readonly usage = new QuotaUsage()
   count = 0
 
+  /** Number of records that the next checkpoint writes. */
+  get changes(): number {
+    return this.#dirty.size
+  }
+
   /** Number of pairs of queue and group that have messages in flight. */
   get queues(): number {
     return this.#queues.size

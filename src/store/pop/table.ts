@@ -97,6 +97,7 @@ export const popTable = {
       isCumulative: true
     }
   },
+  unsaved: ({ pops }) => pops.changes,
   save: ({ pops }, into) => pops.capture(into),
   changes: {
     /** Newly popped batches. */

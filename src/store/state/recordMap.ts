@@ -40,6 +40,11 @@ export class RecordMap<Value> {
     this.#codec = codec
   }
 
+  /** Number of records that the next checkpoint writes. */
+  get changes(): number {
+    return this.#dirty.size
+  }
+
   set(name: string, value: Value): void {
     this.entries.set(name, value)
     this.touch(name)

@@ -124,8 +124,8 @@ export interface TableHooks {
    * Called for each read. `group` and `isPending`: as in `Subject`.
    */
   hides(topic: string, group: string, isPending: boolean): HidingRule | undefined
-  /** Returns whether its unsaved changes take so much memory that a checkpoint is urgent. */
-  needsSave(): boolean
+  /** Returns the number of records that `save` would add. Called for each apply. */
+  unsaved(): number
   /** Adds the records that changed since the last call. */
   save(into: KeyValueChange[]): void
   /** Called when those records are in the state database. */

@@ -47,6 +47,7 @@ const ALL: readonly Table<Tables, never>[] = TABLES
 
 export const RECORD_TYPES = new Map(ALL.flatMap(({ records = {} }) => Object.entries(records)))
 export const MESSAGE_HOOKS = ALL.flatMap(({ messageApplied }) => messageApplied ?? [])
+const UNSAVED_HOOKS = ALL.flatMap(({ unsaved }) => unsaved ?? [])
 const HIDING_HOOKS = ALL.flatMap(({ hides }) => hides ?? [])
 export const CHANGE_LISTS = ALL.flatMap(({ changes = {} }) =>
   Object.entries(changes).map(([name, take]) => ({ name, take }))
@@ -69,6 +70,13 @@ function hooksOf(name: keyof TableHooks): readonly AnyHook[] {
     HOOKS.set(name, hooks)
   }
   return hooks
+}
+
+/** Returns the number of records that the next checkpoint encodes, in one event loop tick. */
+export function unsavedRecords(tables: Tables): number {
+  let records = 0
+  for (let i = 0; i < UNSAVED_HOOKS.length; i++) records += UNSAVED_HOOKS[i]!(tables)
+  return records
 }
 
 /** Returns empty tables. `secret`: see `Table.create`. */

@@ -100,6 +100,7 @@ export const transactionTable = {
         unresolved.put(decodeTransaction(getInt64(key, 1), value))
     }
   },
+  unsaved: ({ unresolved }) => unresolved.changes,
   save({ unresolved }, into) {
     for (const position of unresolved.takeDirty()) {
       const transaction = unresolved.byOffset.get(position)

@@ -73,6 +73,11 @@ export class TransactionTable {
   #unwrittenFrom = Number.POSITIVE_INFINITY
   #opened: UnresolvedTransaction[] = []
 
+  /** Number of records that the next checkpoint writes. */
+  get changes(): number {
+    return this.#dirty.size
+  }
+
   get byOffset(): ReadonlyMap<number, UnresolvedTransaction> {
     return this.#byOffset
   }

@@ -58,6 +58,7 @@ export const valueTable = {
       }
     }
   },
+  unsaved: ({ valueTable }) => valueTable.changes,
   save({ valueTable, diskValues }, into) {
     valueTable.save(into)
     diskValues.save(into)

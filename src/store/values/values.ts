@@ -24,6 +24,11 @@ export class ValueTable {
   /** `namespace\0key` */
   readonly #dirty = new Set<string>()
 
+  /** Number of records that the next checkpoint writes. */
+  get changes(): number {
+    return this.#dirty.size
+  }
+
   of(namespace: string): ReadonlyMap<string, string> {
     return this.#namespaces.get(namespace) ?? NO_VALUES
   }
