@@ -85,8 +85,8 @@ async function readVersion(disk: Disk, directory: string): Promise<Version> {
   if (manifest.records.length === 0) throw new Error(`${name} is empty`)
   const tables = new Map<number, number>()
   let logNumber = 0
-  for (const { bytes } of manifest.records) {
-    const reader = new VarintReader(bytes)
+  for (const { parts } of manifest.records) {
+    const reader = new VarintReader(Buffer.concat(parts))
     while (!reader.isAtEnd) {
       const tag = reader.number()
       if (tag === EditTag.comparator) reader.slice()
@@ -193,7 +193,9 @@ async function findTruncation(
       return { ...end, behind: names.slice(names.indexOf(end.name) + 1) }
     }
     const behind = names.slice(i + 1)
-    for (const { at, bytes } of log.records) {
+    for (const { at, parts } of log.records) {
+      // The second fragment fills a block or ends the record, so two contain its header.
+      const bytes = Buffer.concat(parts.slice(0, 2))
       const sequence = bytes.length < BATCH_HEADER_BYTES ? -1 : Number(bytes.readBigUInt64LE(0))
       if (sequence === -1 || (expected !== -1 && sequence !== expected)) {
         return { name, atBytes: at, behind }

@@ -84,7 +84,8 @@ const RecordType = { zero: 0, full: 1, first: 2, middle: 3, last: 4 } as const
 export interface LevelLogRecord {
   /** Start of the record's first fragment. */
   readonly at: number
-  readonly bytes: Buffer
+  /** Views of the file. A batch of 0.4.0 can be too large to copy. */
+  readonly parts: readonly Buffer[]
 }
 
 export interface LevelLog {
@@ -145,7 +146,7 @@ export function readLevelLog(file: Buffer): LevelLog {
     parts.push(file.subarray(at + LOG_HEADER_BYTES, end))
     at = end
     if (type !== RecordType.full && type !== RecordType.last) continue
-    if (badAt === -1) records.push({ at: recordAt, bytes: Buffer.concat(parts) })
+    if (badAt === -1) records.push({ at: recordAt, parts })
     else hasLaterRecords = true
     parts = []
   }
