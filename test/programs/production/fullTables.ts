@@ -13,9 +13,15 @@ import { createCgroup, MemoryLimits, removeCgroup } from './memory.ts'
 import { TABLE_NAMES, TABLE_SETTINGS, Tables } from './tables.ts'
 
 const MEMORY_MIB = 512
-const CONCURRENT = 256
-/** The fill saturates the machine, and does not follow a new leader. */
-const STABLE_LEADER = { raftElectionTimeoutMillis: '5000' }
+/** Concurrent requests of a table by run, if not 32. A leader handles them in one tick. */
+const CONCURRENT: Partial<Record<string, number>> = {
+  groups: 128,
+  offsets: 256,
+  transactions: 256,
+  pops: 256,
+  together: 8
+}
+const SCALE = 8
 const ELECTION_MS = 120_000
 
 t.setTimeout(0)
@@ -23,7 +29,7 @@ for (const run of process.argv.length > 2 ? process.argv.slice(2) : [...TABLE_NA
   await t.test(`full tables survive a failover and a restart: ${run}`, { timeout: 0 }, async t => {
     const cgroup = createCgroup()
     const limits = new MemoryLimits(cgroup)
-    const members = await memberSettings(3, { ...small, ...TABLE_SETTINGS, ...STABLE_LEADER })
+    const members = await memberSettings(3, { ...small, ...TABLE_SETTINGS })
     const ports = await freePorts(3)
     const running = new Map<number, ChildProcess>()
     let leader = -1
@@ -70,10 +76,10 @@ for (const run of process.argv.length > 2 ? process.argv.slice(2) : [...TABLE_NA
       if (cgroup !== null) await removeCgroup(cgroup)
     })
     for (const at of members.keys()) start(at)
-    const tables = new Tables(t, await leaderAddress())
+    const tables = new Tables(t, await leaderAddress(), SCALE)
     const names = TABLE_NAMES.filter(name => run === 'together' || run === name)
     t.ok(names.length > 0, 'the table is known')
-    t.comment(JSON.stringify(await tables.fill(names, CONCURRENT)), limits.summary())
+    t.comment(JSON.stringify(await tables.fill(names, CONCURRENT[run])), limits.summary())
     await kill(leader)
     await tables.consume(await leaderAddress())
     await kill(...running.keys())

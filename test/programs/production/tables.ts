@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import type { Test } from 'tap'
 import {
+  encodeBatch,
+  encodeProperties,
   LockBatchRequestBody,
   LockBatchResponseBody,
   lightQueueOf,
@@ -24,6 +26,7 @@ const CONCURRENT = 32
 /** Number of a table's items that are verified, besides the last ones. */
 const SAMPLES = 64
 const HOUR_MS = 3_600_000
+const POPS_PER_BATCH = 16
 const WIDE_QUEUES = 64
 /** Keeps the half messages open. */
 export const TABLE_SETTINGS = { transactionTimeOut: String(HOUR_MS) }
@@ -35,6 +38,21 @@ function ifAccepted({ code, remark }: RemotingCommand, check: Check): Check | nu
   if (code === 0) return check
   assert.match(remark ?? '', /memory for tables is full|maxRepeatingJobs|broker busy/)
   return null
+}
+
+async function sendBatch(
+  { client }: Tables,
+  topic: string,
+  count: number,
+  keyOf?: (i: number) => string
+): Promise<void> {
+  const messages = range(count).map(i => ({
+    flag: 0,
+    body: Buffer.from('x'),
+    properties: encodeProperties(Object.entries<string>(keyOf ? { __SHARDINGKEY: keyOf(i) } : {}))
+  }))
+  const fields = client.sendFields(topic, { batch: true })
+  await client.must(RequestCode.SEND_BATCH_MESSAGE, fields, encodeBatch(messages))
 }
 
 /** A pop at the limit finds nothing, although messages wait. */
@@ -108,8 +126,8 @@ const TABLES = {
       })
     )
   },
-  async 'light queues'({ client }, n) {
-    const names = range(8).map(i => `%LMQ%${nameOf('Q', 8 * n + i)}`)
+  async 'light queues'({ client, scale }, n) {
+    const names = range(8 * scale).map(i => `%LMQ%${nameOf(`Q${i}-`, n)}`)
     const response = await client.send('Wide', `${n}`, {
       props: { INNER_MULTI_DISPATCH: names.join() }
     })
@@ -130,22 +148,25 @@ const TABLES = {
       )
     })
   },
-  async 'recurring jobs'({ client }, n) {
-    const job = { topic: 'Wide', key: nameOf('J', n), cron: '0 0 29 2 *', timeZone: 'UTC' }
-    const put = () => client.invoke(RequestCode.PUT_REPEATING_JOB, job, Buffer.alloc(3_000))
+  async 'recurring jobs'({ client, scale }, n) {
+    const job = {
+      topic: 'Wide',
+      key: nameOf('J', n),
+      cron: `@every ${10 ** 12}ms`,
+      timeZone: 'UTC'
+    }
+    const put = () => client.invoke(RequestCode.PUT_REPEATING_JOB, job, Buffer.alloc(3_000 * scale))
     return ifAccepted(await put(), async () => assert.equal((await put()).code, 0))
   },
-  async pops(tables) {
-    await tables.client.send('Popped', 'x')
+  async pops(tables, n) {
+    if (n % POPS_PER_BATCH === 0) tables.popsSent = sendBatch(tables, 'Popped', POPS_PER_BATCH)
+    await tables.popsSent
     return await lease(tables, 'Popped', { max: 1 })
   },
   async keys(tables, n) {
-    const send = (i: number) =>
-      tables.client.send('Keyed', 'x', {
-        props: { __SHARDINGKEY: nameOf('K', 4 * n + i).repeat(2) }
-      })
-    await Promise.all(range(4).map(send))
-    return await lease(tables, 'Keyed', { max: 4, order: true, clientId: nameOf('W', 0) })
+    const max = 4 * tables.scale
+    await sendBatch(tables, 'Keyed', max, i => nameOf('K', max * n + i).repeat(2))
+    return await lease(tables, 'Keyed', { max, order: true, clientId: nameOf('W', 0) })
   }
 } satisfies Record<string, Add>
 
@@ -155,9 +176,14 @@ export const TABLE_NAMES = Object.keys(TABLES) as TableName[]
 export class Tables {
   readonly client: LiteClient
   readonly pops: PopClient
+  /** Multiplies what a request adds, from 1 to 8, so that a large table needs fewer. */
+  readonly scale: number
+  /** The last send of messages to pop. */
+  popsSent: Promise<void> | undefined
   readonly #checks = new Map<TableName, Check[]>()
 
-  constructor(t: Test, address: string) {
+  constructor(t: Test, address: string, scale = 1) {
+    this.scale = scale
     this.client = new LiteClient(t, address)
     this.pops = new PopClient(t, address)
   }
@@ -191,10 +217,15 @@ export class Tables {
     await this.consume(this.client.address)
     for (const name of names) this.#checks.set(name, [])
     const open = new Set(names)
-    for (let first = 0; open.size > 0; first += concurrent)
+    // Rounds grow slowly: a full one would block a leader whose code is not compiled yet.
+    for (
+      let first = 0, size = 4;
+      open.size > 0;
+      first += size, size = Math.min(concurrent, size + 4)
+    )
       await Promise.all(
         [...open].map(async name => {
-          const added = await Promise.all(range(concurrent).map(i => TABLES[name](this, first + i)))
+          const added = await Promise.all(range(size).map(i => TABLES[name](this, first + i)))
           const checks = added.filter(check => check !== null)
           this.#checks.get(name)!.push(...checks)
           if (checks.length === 0) open.delete(name)
