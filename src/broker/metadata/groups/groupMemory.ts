@@ -158,13 +158,21 @@ export class GroupMemory {
     lock: (admitted: QueueRef[]) => Promise<T>
   ): Promise<T> {
     const { tables } = this.#broker.store
+    // An expired lock counts too: the new one replaces it.
+    const sizes = queues.map(queue =>
+      tables.lockOwner(group, queue, Number.NEGATIVE_INFINITY) === null
+        ? bytesOfLock(queue.topic, clientId)
+        : 0
+    )
+    const allBytes = sizes.reduce((sum, size) => sum + size, 0)
+    // Each check measures all tables, so most requests get only one.
+    const fitsAll = allBytes === 0 || this.#locks.admitsAll(group, allBytes)
     let bytes = 0
     let isFull = false
-    const admitted = queues.filter(queue => {
-      // An expired lock counts too: the new one replaces it.
-      if (tables.lockOwner(group, queue, Number.NEGATIVE_INFINITY) !== null) return true
-      const more = bytesOfLock(queue.topic, clientId)
-      isFull ||= !this.#locks.admitsAll(group, bytes + more)
+    const admitted = queues.filter((queue, at) => {
+      const more = sizes[at]!
+      if (more === 0) return true
+      isFull ||= !fitsAll && !this.#locks.admitsAll(group, bytes + more)
       if (isFull) this.#markUnlessBegun({ ...queue, group: groupOfLock(group).group })
       else bytes += more
       return !isFull
