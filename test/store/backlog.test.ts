@@ -214,6 +214,24 @@ t.test('the store of an older version gets its page index without any reader', a
   t.ok(bytes <= 32 * READ_BYTES_MAX)
 })
 
+t.test("a backfill continues after a restart if a reader has needed a segment's end", async t => {
+  const backlog = await Backlog.create(t)
+  await backlog.fill(450)
+  const { disk, sent } = backlog
+  const intact = Buffer.from(disk.contents(FIRST_PAGES))
+  await backlog.restart(() => disk.mount().remove('/s/pages'))
+  const last = sent.findLast(({ physicalOffset }) => physicalOffset < SEGMENT_BYTES)!
+  await backlog.store.lookups.messageAt(last.physicalOffset)
+  // The newest segment follows the reader's block.
+  const secondPages = `/s/pages/${String(SEGMENT_BYTES).padStart(20, '0')}`
+  while (!disk.exists(secondPages)) await setTimeout(1)
+  await backlog.restart(() => disk.mount().remove(secondPages))
+  // A missed block starts the backfill without its delay.
+  await backlog.store.lookups.messageAt(sent[sent.indexOf(last) + 1]!.physicalOffset)
+  while (disk.contents(FIRST_PAGES).length < intact.length) await setTimeout(5)
+  t.ok(disk.contents(FIRST_PAGES).equals(intact))
+})
+
 t.test("one account's many pulls do not delay the pull of another", async t => {
   const { store } = await Backlog.create(t)
   await pull(store, { topic: 'T0' })

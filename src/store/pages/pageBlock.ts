@@ -56,6 +56,11 @@ export class PageGeometry {
     const segmentEnd = this.segmentFirst(position) + this.segmentBytes
     return Math.min(this.blockFirst(position) + BLOCK_BYTES, segmentEnd)
   }
+
+  /** Whether the position is in the last block of its segment. */
+  isLastBlock(position: number): boolean {
+    return this.blockEnd(position) % this.segmentBytes === 0
+  }
 }
 
 /** A verified block. Its methods take log positions from `first` to `end`. */

@@ -150,12 +150,20 @@ export class PageIndex {
     return first >= startPosition && this.geometry.blockEnd(first) <= committedPosition
   }
 
+  /** Whether the backfill has yet to finish the segment with this position. */
+  #isUnchecked(position: number): boolean {
+    const segment = this.geometry.segmentFirst(position)
+    return this.#unchecked.some(next => this.geometry.segmentFirst(next) === segment)
+  }
+
   #builderFrom(first: number): PageBlockBuilder {
     return new PageBlockBuilder(this.geometry, first, block => void this.#save(block))
   }
 
   async #save(block: PageBlock): Promise<void> {
     this.#cache.set(block.first, block)
+    // A file of full length counts as complete at the next start, so the backfill writes its end.
+    if (this.geometry.isLastBlock(block.first) && this.#isUnchecked(block.first)) return
     try {
       await this.#files.write(block)
       this.#isWriteFailing = false
@@ -190,6 +198,7 @@ export class PageIndex {
       await this.#build(first).catch(() =>
         this.#retryMs.set(first, clock.monotonicMs() + BACKFILL_RETRY_MS)
       )
+    else if (block !== undefined && this.geometry.isLastBlock(first)) await this.#save(block)
     const pauseMs = (clock.monotonicMs() - startMs) * BACKFILL_PAUSE_FACTOR
     return Math.max(pauseMs, block === null ? BACKFILL_PAUSE_MS_MIN : 0)
   }
@@ -202,8 +211,7 @@ export class PageIndex {
     const first = this.#unchecked.pop()
     if (first === undefined) return undefined
     const next = this.geometry.blockEnd(first)
-    if (next % this.geometry.segmentBytes !== 0 && this.#isCommitted(next))
-      this.#unchecked.push(next)
+    if (!this.geometry.isLastBlock(first) && this.#isCommitted(next)) this.#unchecked.push(next)
     return first
   }
 
