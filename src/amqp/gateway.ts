@@ -457,7 +457,7 @@ export class AmqpGateway {
     frames.on('gone', () => {
       this.#sockets.delete(frames)
       admission.closed(frames)
-      this.#storages?.remove(socket)
+      this.#storages?.remove(frames)
       closed()
       // `rhea` restarts these timers if the connection ends while it is reading.
       platform.clock.atTickEnd(() => {
