@@ -1,4 +1,4 @@
-// tier: default
+// tier: default; needs: own-process
 import t from 'tap'
 import { findings } from '../../src/broker/admin/conditions/index.ts'
 import { memoryUsages, nearlyFullMemory } from '../../src/broker/admin/conditions/memory.ts'
