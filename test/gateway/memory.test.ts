@@ -30,6 +30,11 @@ t.before(async () => {
   await provide(cluster, 'Documents', 'News', 'Firmware')
 })
 
+/** Resolves when the unacknowledged messages fit. A read in progress may exceed the share. */
+function withinShare({ shares: { deliveries } }: MemoryBudget): Promise<unknown> {
+  return until(() => deliveries.usedBytes > 0 && deliveries.usedBytes < deliveries.limitBytes)
+}
+
 function released({ shares: { input, deliveries, output } }: MemoryBudget): Promise<unknown> {
   return until(() => [input, deliveries, output].every(({ usedBytes }) => usedBytes === 0))
 }
@@ -56,8 +61,7 @@ for (const [address, kind] of [
           got.map(({ message }) => BODIES.indexOf(message!.body)),
           ALL
         )
-        const { usedBytes, limitBytes } = gateway.memory.shares.deliveries
-        t.ok(usedBytes > 0 && usedBytes < limitBytes, `${usedBytes} bytes`)
+        await withinShare(gateway.memory)
         for (const { delivery } of got.splice(0)) delivery![outcome]()
       }
       await released(gateway.memory)
@@ -72,8 +76,7 @@ t.test('slow MQTT subscribers get a backlog that exceeds the memory', async t =>
     await client.subscribe({ topic: n === 0 ? '$share/s/Firmware/a' : 'Firmware/a', qos: 1 })
   }
   for (const body of BODIES) await clients[0]!.publish('Firmware/a', body)
-  const { usedBytes, limitBytes } = gateway.memory.shares.deliveries
-  t.ok(usedBytes < limitBytes, `${usedBytes} bytes`)
+  await withinShare(gateway.memory)
   for (const client of clients) {
     const got: number[] = []
     for (const _ of BODIES) got.push(BODIES.indexOf((await client.message()).text))

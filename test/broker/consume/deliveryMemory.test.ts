@@ -153,12 +153,15 @@ t.test('deliveries within their share of memory', async t => {
 
   t.test('large timer messages that are due together are not read together', async t => {
     const reads = t.capture(broker.store.lookups, 'messageAt', broker.store.lookups.messageAt)
+    const { endPosition } = broker.store.lookups
     const release = exhaust(DeliveryPool.append)
     for (let i = 0; i < 10; i++) await send('Due', 0, { TIMER_DELAY_MS: '100' })
     const dueMs = platform.clock.wallMs() + 100
     await until(() => platform.clock.wallMs() > dueMs)
     release()
     await until(() => broker.store.queues.maxOffset('Due', 0) === 10)
-    t.ok(reads.calls.length <= 20, `${reads.calls.length} reads`)
+    // On a slow machine, the pops of the earlier cases expire and are read too.
+    const { length } = reads.calls.filter(({ args }) => args[0] >= endPosition)
+    t.ok(length <= 20, `${length} reads`)
   })
 })

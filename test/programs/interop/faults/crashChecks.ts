@@ -12,7 +12,6 @@ import {
   signRequest
 } from '../../../../src/protocol/index.ts'
 import { RemotingClient } from '../../../../src/remoting/index.ts'
-import { sharedNowMs } from '../../chaos/events.ts'
 import { pause } from '../../chaos/topics.ts'
 import type { Cluster } from '../../lastingFaults/cluster.ts'
 import { createInAllGroups } from '../../production/contents.ts'
@@ -84,10 +83,12 @@ function connectionTo(address: string, timeoutMs: number) {
 
 /** Resolves to whether the route keeps broker id 0, without which Java's producers skip a group. */
 async function staysInRoute(cluster: Cluster): Promise<boolean> {
-  for (const endMs = sharedNowMs() + ELECTION_MS; sharedNowMs() < endMs; await pause(POLL_MS)) {
+  // Counts polls, so that one slow response from before the crash cannot use up the time.
+  for (let poll = 0; poll < ELECTION_MS / POLL_MS; poll++) {
     const { brokers } = await cluster.until('the route', () => cluster.admin.route(TOPIC))
     if (!brokers.some(each => each.brokerName === FIRST_GROUP && each.addresses.has(0)))
       return false
+    await pause(POLL_MS)
   }
   return true
 }
