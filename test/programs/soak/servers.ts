@@ -22,6 +22,8 @@ const SETTINGS = [
   // The shortest `fileReservedTime` is an hour, so a small disk causes the trims instead.
   'cleanFileForciblyEnable=true',
   'diskSpaceCleanForciblyRatio=30',
+  // Nobody reads the second account's backlog, for whose sake the load would be rejected.
+  'protectUnconsumedMessages=false',
   // These would otherwise keep growing for longer than the run lasts.
   'autoDeleteUnusedStats=true',
   'tailCacheBytes=4194304'
