@@ -263,7 +263,7 @@ t.test('a stream whose client reads nothing is ended', async t => {
   t.notOk(session.destroyed, 'others of the connection go on')
 })
 
-async function stall(t: Test, isContended: boolean): Promise<void> {
+async function stall(t: Test, isContended: boolean, otherBytes = 0): Promise<void> {
   const { server, waiting } = await serve(t)
   const session = connect(`http://127.0.0.1:${server.port}`).on('error', () => {})
   t.teardown(() => session.destroy())
@@ -296,7 +296,12 @@ async function stall(t: Test, isContended: boolean): Promise<void> {
     waiting.some(each => each.isOver),
     'a slow link is no stall'
   )
-  for (let left = isContended ? 6 : 31; left > 0; left--) for (const each of waiting) each.check(0)
+  const { peer } = waiting[0]!
+  for (let left = (isContended ? 6 : 31) + (otherBytes > 0 ? 1 : 0); left > 0; left--) {
+    const value = peer.transferredBytes + otherBytes
+    Object.defineProperty(peer, 'transferredBytes', { value, configurable: true })
+    for (const each of waiting) each.check(0)
+  }
   t.ok(waiting.every(each => each.isOver))
   t.equal(await streaming, false)
   t.ok(shares.every(({ available, permits }) => available === permits))
@@ -304,6 +309,7 @@ async function stall(t: Test, isContended: boolean): Promise<void> {
 
 t.test('a stalled upload or streamed response loses its memory', t => stall(t, false))
 t.test('it does so sooner if others wait for that memory', t => stall(t, true))
+t.test('other calls of a busy connection do not hide the stall', t => stall(t, true, 2 ** 24))
 
 t.test('a connection without calls is closed', async t => {
   const { server } = await serve(t, 0)

@@ -28,6 +28,8 @@ const SLICE_BYTES = 128 * 1024
 const UNCONTENDED_STALL_MS = 30_000
 /** Traffic of a connection that counts as progress of its calls. Pings and heartbeats are less. */
 const PROGRESS_BYTES = 4 * 1024
+/** Traffic after which each call of a connection has had its turn: a slice for each of 128. */
+const TURN_BYTES = 128 * SLICE_BYTES
 
 /** Units of `grpc-timeout`, ms. */
 const UNITS_MS: Readonly<Record<string, number>> = {
@@ -65,7 +67,10 @@ export class GrpcCall extends Link implements Http2StreamListener {
   /** Whether a streamed response waits for its client. */
   #isWriting = false
   #stall: StallDetector | null = null
-  #receivedBytes = 0
+  /** Counts the chunks that this call has received or written. */
+  #chunks = 0
+  /** Its count at the last check that saw it change, and the connection's traffic by then. */
+  #progress: { readonly chunks: number; readonly peerBytes: number } | null = null
 
   /** `nowMs`: since 1970. */
   constructor(stream: Http2Stream, peer: Http2Connection, nowMs: number, owner: CallOwner) {
@@ -123,7 +128,7 @@ export class GrpcCall extends Link implements Http2StreamListener {
     const reader = this.#reader
     if (reader === null) return
     reader.received(bytes)
-    this.#receivedBytes += bytes.length
+    this.#chunks += 1
     const reservedBytes = this.#request === null ? 0 : reader.messageBytes
     if (!this.isOver) this.#hold(Math.max(0, reader.pendingBytes - reservedBytes))
   }
@@ -189,8 +194,10 @@ export class GrpcCall extends Link implements Http2StreamListener {
       return framed(messages)
     })
     this.#isWriting = true
-    for (let at = 0; at < frames.length; at += SLICE_BYTES)
+    for (let at = 0; at < frames.length; at += SLICE_BYTES) {
       await this.#stream.writeAndFlush(this.#headers, frames.subarray(at, at + SLICE_BYTES))
+      this.#chunks += 1
+    }
     this.#isWriting = false
     return next
   }
@@ -217,12 +224,17 @@ export class GrpcCall extends Link implements Http2StreamListener {
   #checkStalled(): boolean {
     if (!this.#isWriting && this.#request?.isWaiting !== false) {
       this.#stall = null
+      this.#progress = null
       return false
     }
     this.#stall ??= new StallDetector()
     const stall = this.#stall
+    const { transferredBytes } = this.peer
+    if (this.#progress?.chunks !== this.#chunks)
+      this.#progress = { chunks: this.#chunks, peerBytes: transferredBytes }
     // On a slow link, a call also waits for the other calls of its connection.
-    stall.observe(this.#receivedBytes + Math.floor(this.peer.transferredBytes / PROGRESS_BYTES))
+    const peerBytes = Math.min(transferredBytes, this.#progress.peerBytes + TURN_BYTES)
+    stall.observe(this.#chunks + Math.floor(peerBytes / PROGRESS_BYTES))
     return stall.stalledMs >= UNCONTENDED_STALL_MS || (stall.isStalled && this.#isContended())
   }
 
