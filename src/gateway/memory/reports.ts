@@ -11,7 +11,12 @@ import { MEMORY_REPORT_MS, MemoryReport, RequestCode, ResponseCode } from '../..
 
 /** Pause after a rejection that only an operator can end, ms. */
 const REJECTED_PAUSE_MS = 600_000
-const LASTING = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION]
+/** With 4.x accounts, a denial is a SYSTEM_ERROR. */
+const LASTING = [
+  ResponseCode.REQUEST_CODE_NOT_SUPPORTED,
+  ResponseCode.NO_PERMISSION,
+  ResponseCode.SYSTEM_ERROR
+]
 
 /**
  * Reports this server's memory to one broker, for its metrics and conditions, until the result is
