@@ -18,7 +18,9 @@ import type { SettlementBatcher } from './settling.ts'
 /** Bytes of a transaction's messages, above which it can't be committed. */
 const BYTES_MAX = 16 * 1024 * 1024
 /** Memory of a message's objects, bytes. */
-const MESSAGE_BYTES = 256
+const MESSAGE_BYTES = 512
+/** A message may retain this many times its size. */
+const RETAINED_FACTOR_MAX = 9 / 8
 /** Memory of an empty transaction, bytes. */
 const TRANSACTION_BYTES = 256
 
@@ -109,7 +111,7 @@ export class AmqpTransactions {
       const bytes = message.body.length + message.properties.length
       const { memory } = this.#host
       memory.forceAcquire(bytes + MESSAGE_BYTES)
-      transaction.sent.push(message)
+      transaction.sent.push(detached(message))
       transaction.bytes += bytes
       this.#bytes += bytes
       if (transaction.bytes > BYTES_MAX) transaction.failure = 'the transaction is too large'
@@ -197,6 +199,18 @@ export class AmqpTransactions {
     const state = messages.rejected({ error: { condition, description } }).described()
     this.#host.settling.settle(delivery, `rejected ${delivery.id}`, state)
   }
+}
+
+/** Copies a message if it would retain much more than itself, such as a whole socket read. */
+function detached(message: GatewayMessage): GatewayMessage {
+  const { body, properties } = message
+  const bytes = body.length + properties.length
+  if (body.buffer.byteLength + properties.buffer.byteLength <= bytes * RETAINED_FACTOR_MAX)
+    return message
+  const own = Buffer.allocUnsafeSlow(bytes)
+  own.set(body)
+  own.set(properties, body.length)
+  return { ...message, body: own.subarray(0, body.length), properties: own.subarray(body.length) }
 }
 
 function rollBack({ acknowledged }: Transaction): void {

@@ -112,3 +112,24 @@ t.test('the transactions of a connection together have a limit', async t => {
   transactions.close()
   t.equal(memory.usedBytes, 0)
 })
+
+t.test('a message in a transaction keeps only its own bytes', async t => {
+  const transactions = new AmqpTransactions({
+    endpoints,
+    clock: platform.clock,
+    settling: { settle: () => {} } as unknown as SettlementBatcher,
+    memory,
+    openMax: 1,
+    transact: async () => null,
+    groupOf: () => null
+  })
+  await transactions.control(delivery, control(Descriptor.declare, []))
+  const transaction = transactions.find([types.wrap_binary(Buffer.from('1'))])!
+  const read: Buffer = Buffer.alloc(65_536, 'abc')
+  const message = { body: read.subarray(0, 2), properties: read.subarray(2, 3) }
+  transactions.send(transaction, delivery, message as GatewayMessage)
+  read.fill(0)
+  const { body, properties } = transaction.sent[0]!
+  t.strictSame([String(body), String(properties), body.buffer.byteLength], ['ab', 'c', 3])
+  transactions.close()
+})
