@@ -18,6 +18,7 @@ import {
   Tail,
   Tails
 } from '../../src/gateway/index.ts'
+import { FeedMemory } from '../../src/gateway/memory/feedMemory.ts'
 import { MemoryShare, pause, silentLogger } from '../../src/platform/index.ts'
 import { platform } from '../broker/helpers.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
@@ -30,6 +31,7 @@ t.test('a consumer that leaves does not make the others rescan all messages', as
     properties: new Map(),
     reconsumeTimes: 0,
     body,
+    keys: [],
     storeSizeBytes: 1,
     storeTimestamp: 0,
     commitLogOffset
@@ -73,7 +75,14 @@ async function fed(count: number, more: Partial<FeedOptions>, selects = (_: numb
   let next = 0
   const message = () => ({
     properties: new Map(next < 2 ? [['__SHARDINGKEY', 'g']] : []),
-    ...{ reconsumeTimes: 0, body, storeSizeBytes: 1, storeTimestamp: 0, commitLogOffset: next++ }
+    ...{
+      reconsumeTimes: 0,
+      body,
+      keys: [],
+      storeSizeBytes: 1,
+      storeTimestamp: 0,
+      commitLogOffset: next++
+    }
   })
   const read = async () =>
     next === count ? null : Array.from({ length: Math.min(32, count - next) }, message)
@@ -165,7 +174,9 @@ async function shared(brokerNames: string[]) {
     if (brokerName === 'silent') await never()
     if (brokerName === 'empty') return []
     const handle = `0 1 1 0 0 b 0 ${popped.push(brokerName)}`
-    return [{ handle, queue: { brokerName }, properties: new Map(), body, storeSizeBytes: 1 }]
+    return [
+      { handle, queue: { brokerName }, properties: new Map(), body, keys: [], storeSizeBytes: 1 }
+    ]
   }
   const pops = {
     clock,
@@ -268,6 +279,7 @@ t.test(
       ...{ queue: { brokerName }, properties: new Map(), body: Buffer.alloc(2 ** 20, brokerName) },
       ...{
         reconsumeTimes: 0,
+        keys: [],
         storeSizeBytes: 2 ** 20,
         storeTimestamp: 0,
         commitLogOffset,
@@ -346,4 +358,20 @@ t.test('feeds that read at the same time ask for no more messages than fit', asy
   await turn()
   t.strictSame([counts.length, counts[0], counts.at(-1)], [40, 32, 1])
   t.ok(deliveries.share.available >= 0)
+})
+
+t.test('many small properties or keys count with their decoded size', async t => {
+  const names = Array.from({ length: 4_000 }, (_, n) => String(n))
+  for (const fields of [
+    { properties: new Map(names.entries()), keys: [] },
+    { properties: new Map(), keys: names }
+  ]) {
+    const shared = memoryOf()
+    const memory = new FeedMemory(shared)
+    const item = { message: { ...fields, body, storeSizeBytes: 32_000 } } as unknown as Item
+    memory.add(item)
+    t.ok(shared.share.usedBytes > 10 * 32_000)
+    memory.remove(item)
+    t.equal(shared.share.usedBytes, 0)
+  }
 })

@@ -263,6 +263,7 @@ t.test('a search doubles its pops while they are full, and needs few round trips
     return Array.from({ length: count }, (_, n) => ({
       handle: `0 1 1 0 0 b 0 ${left + n}`,
       queue: { brokerName: 'b' },
+      keys: [],
       storeSizeBytes: 500
     }))
   }

@@ -4,6 +4,10 @@ import type { SharedBytes } from './sharedBytes.ts'
 
 /** Memory of a decoded message and its lease besides its stored size, bytes. */
 export const MESSAGE_BYTES = 1_792
+/** Number of properties and keys that `MESSAGE_BYTES` includes. */
+const USUAL_PROPERTIES = 16
+/** Memory of each further one besides its text, bytes. */
+const PROPERTY_BYTES = 128
 /** Memory of a message in each feed that has it, bytes. */
 const ITEM_BYTES = 256
 /** Evicting a body up to this size would save too little, bytes. */
@@ -64,7 +68,11 @@ export class FeedMemory {
   add(item: Item): void {
     const { message } = item
     const evictableBytes = this.#isEvictable(message) ? message.body.length : 0
-    const bytes = MESSAGE_BYTES + Math.max(0, message.storeSizeBytes - evictableBytes)
+    const further = Math.max(0, message.properties.size + message.keys.length - USUAL_PROPERTIES)
+    const bytes =
+      MESSAGE_BYTES +
+      further * PROPERTY_BYTES +
+      Math.max(0, message.storeSizeBytes - evictableBytes)
     const charge = { bytes, buffer: null, holder: null }
     this.#charges.set(item, charge)
     this.#fixedBytes += bytes + ITEM_BYTES
