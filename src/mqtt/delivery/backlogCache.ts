@@ -1,8 +1,8 @@
 import type { SharedBytes } from '../../gateway/index.ts'
 import type { MqttMessage } from '../packets/message.ts'
+import { MESSAGE_BYTES } from './pulled.ts'
 
-/** Memory of a message besides its stored size, and of each reference to it, bytes. */
-const MESSAGE_BYTES = 512
+/** Memory of each reference to a message, bytes. */
 const REFERENCE_BYTES = 128
 /** Memory of a message's position in the backlog or in flight, bytes. */
 const POSITION_BYTES = 128

@@ -1,5 +1,5 @@
 import { type Clock, endOfTick, partitionPoint, pause } from '../../platform/index.ts'
-import type { PulledMessage } from './pulled.ts'
+import { MESSAGE_BYTES, memoryOf, type PulledMessage } from './pulled.ts'
 
 /**
  * Number of readers reconnecting within `GATHER_MS` that counts as a burst, so that more are
@@ -42,6 +42,8 @@ export interface Part {
   readonly messages: readonly PulledMessage[]
   /** Size of all that were read. */
   readonly bytes: number
+  /** Log position of the message at `nextOffset`, if it was read and evicted. */
+  readonly evictedPosition?: number
 }
 
 /** A message that a round has read. */
@@ -85,11 +87,14 @@ export class CatchUp<Reader> {
   /** Monotonic time at which the pass began, ms. */
   #passMs = 0
   readonly #clock: Clock
+  readonly #bytesMax: () => number
   /** Number of readers that gained capacity since the last pass or pause began. */
   #arrivals = 0
   #isRunning: boolean = false
 
-  constructor(clock: Clock) {
+  /** `bytesMax`: memory of a round's messages above which the latest are left to the next one. */
+  constructor(clock: Clock, bytesMax = (): number => Number.POSITIVE_INFINITY) {
+    this.#bytesMax = bytesMax
     this.#clock = clock
   }
 
@@ -199,10 +204,10 @@ export class CatchUp<Reader> {
     /** Position in the log at which a queue has stopped: the others need not read beyond it. */
     let horizon = Number.POSITIVE_INFINITY
     let roundBytes = 0
+    let heldBytes = 0
     const messagesMax = Math.max(ROUND_MESSAGES, this.served.size)
     await Promise.all(
       [...this.#earliest()].map(async ([source, earliest]) => {
-        const messages: PulledMessage[] = []
         for (let offset = earliest, nextOffset = offset, bytes = 0; ; ) {
           const part = await source.readPast(nextOffset)
           if (part === null) {
@@ -212,11 +217,19 @@ export class CatchUp<Reader> {
             offset = nextOffset = later
             continue
           }
-          messages.push(...part.messages)
+          if (parts.get(source)?.evictedPosition !== undefined) return
+          const messages = (parts.get(source)?.messages ?? []).concat(part.messages)
           nextOffset = part.nextOffset
           bytes += part.bytes
           roundBytes += part.bytes
           parts.set(source, { offset, nextOffset, messages, bytes })
+          heldBytes += part.bytes + part.messages.length * MESSAGE_BYTES
+          if (heldBytes > this.#bytesMax()) {
+            heldBytes = this.#bytesMax() / 2
+            evictLatest(parts, heldBytes)
+            // No queue reads further.
+            horizon = -1
+          }
           const last = part.messages.at(-1)?.commitLogOffset
           if (nextOffset >= source.position || last === undefined) return
           if (messages.length >= messagesMax || bytes >= ROUND_BYTES || roundBytes >= ALL_BYTES)
@@ -277,9 +290,34 @@ export class CatchUp<Reader> {
       if (part === undefined || source.positionOf(reader) < part.offset) {
         if (!source.isStuck) return -1
       } else if (part.nextOffset < source.position)
-        limit = Math.min(limit, part.messages.at(-1)?.commitLogOffset ?? -1)
+        limit = Math.min(limit, part.evictedPosition ?? part.messages.at(-1)?.commitLogOffset ?? -1)
     }
     return limit
+  }
+}
+
+/** Shortens the parts to the messages that are first in the log and fit, or else to one. */
+function evictLatest<Queue>(parts: Map<Queue, Part>, bytesMax: number): void {
+  const all = [...parts.values()].flatMap(({ messages }) => messages)
+  all.sort((a, b) => a.commitLogOffset - b.commitLogOffset)
+  let bytes = 0
+  let last = -1
+  for (const message of all) {
+    bytes += memoryOf(message)
+    if (bytes > bytesMax && last >= 0) break
+    message.detach()
+    last = message.commitLogOffset
+  }
+  for (const [source, part] of parts) {
+    const at = part.messages.findIndex(message => message.commitLogOffset > last)
+    if (at < 0) continue
+    const { queueOffset: nextOffset, commitLogOffset: evictedPosition } = part.messages[at]!
+    parts.set(source, {
+      ...part,
+      messages: part.messages.slice(0, at),
+      nextOffset,
+      evictedPosition
+    })
   }
 }
 

@@ -5,7 +5,7 @@
  */
 import { type Clock, withUptimeTimeout } from '../../platform/index.ts'
 import { rocketTopicOf } from '../names.ts'
-import type { PulledMessage } from './pulled.ts'
+import { memoryOf, type PulledMessage } from './pulled.ts'
 
 /** Longest wait of messages for their predecessors in a queue that cannot be read, ms. */
 export const ORDER_WITHIN_MS = 5_000
@@ -40,13 +40,21 @@ export interface MergeSource {
   readonly isStuck: boolean
   end(): Promise<number>
   pass(message: PulledMessage): void
+  reread(offset: number, count: number): Promise<readonly PulledMessage[]>
 }
+
+/** The fields that remain of an evicted message. */
+type Header = Pick<PulledMessage, 'queueOffset' | 'commitLogOffset' | 'storeSizeBytes' | 'after'>
 
 /** Messages of one pull that are waiting to be merged. */
 interface Batch {
-  readonly messages: readonly PulledMessage[]
+  readonly messages: readonly Header[]
   at: number
-  readonly passed: () => void
+  /** The messages from `at` on that are in memory, last first. */
+  loaded: PulledMessage[]
+  /** Memory of the response that they are from. */
+  bytes: number
+  readonly done: (isPassed: boolean) => void
 }
 
 /** Delivers the new messages of one broker group's queues. */
@@ -54,26 +62,46 @@ export class Merge {
   readonly #clock: Clock
   readonly #sourcesOf: (topic: string) => Promise<readonly MergeSource[]>
   readonly #waiting = new Map<MergeSource, Batch>()
+  readonly #bytesMax: () => number
+  #bytes = 0
   #isRunning: boolean = false
   #wake: () => void = () => {}
 
-  /** `sourcesOf`: resolves to the group's queues of a topic that this gateway has to read. */
-  constructor(clock: Clock, sourcesOf: (topic: string) => Promise<readonly MergeSource[]>) {
+  /**
+   * `sourcesOf`: resolves to the group's queues of a topic that this gateway has to read.
+   * `bytesMax`: memory of waiting messages from which further ones are evicted, and read again.
+   */
+  constructor(
+    clock: Clock,
+    sourcesOf: (topic: string) => Promise<readonly MergeSource[]>,
+    bytesMax: () => number
+  ) {
     this.#clock = clock
     this.#sourcesOf = sourcesOf
+    this.#bytesMax = bytesMax
   }
 
   /**
-   * Resolves when the messages are delivered, which is immediately if none has a predecessor
-   * elsewhere.
+   * Resolves to true when the messages are delivered, which is immediately if none has a
+   * predecessor elsewhere. Resolves to false if the source must pull again from its position.
+   * It is not `async`, because a suspended function would retain evicted messages.
    */
-  async pass(source: MergeSource, messages: readonly PulledMessage[]): Promise<void> {
+  pass(source: MergeSource, messages: readonly PulledMessage[]): Promise<boolean> {
     if (messages.every(message => message.after === undefined)) {
       for (const message of messages) source.pass(message)
-      return
+      return Promise.resolve(true)
     }
-    await new Promise<void>(passed => {
-      this.#waiting.set(source, { messages, at: 0, passed })
+    return new Promise(done => {
+      const fits = this.#bytes < this.#bytesMax()
+      const batch: Batch = {
+        messages: fits ? messages : messages.map(headerOf),
+        at: 0,
+        loaded: [],
+        bytes: 0,
+        done
+      }
+      if (fits) this.#setLoaded(batch, messages)
+      this.#waiting.set(source, batch)
       this.moved()
       if (!this.#isRunning) void this.#run()
     })
@@ -116,10 +144,39 @@ export class Merge {
         if (this.#isBehind(ends)) ends.clear()
         continue
       }
-      source.pass(message)
+      if (batch.loaded.length === 0) {
+        await this.#reload(source, batch)
+        continue
+      }
+      source.pass(batch.loaded.pop()!)
+      if (batch.loaded.length === 0) this.#setLoaded(batch, [])
       if (++batch.at < batch.messages.length) continue
       this.#waiting.delete(source)
-      batch.passed()
+      batch.done(true)
+    }
+  }
+
+  #setLoaded(batch: Batch, messages: readonly PulledMessage[]): void {
+    this.#bytes -= batch.bytes
+    batch.loaded = [...messages].reverse()
+    batch.bytes = messages.reduce((sum, message) => sum + memoryOf(message), 0)
+    this.#bytes += batch.bytes
+  }
+
+  /** Reads the next evicted message, and as many more as fit into the queue's part of the limit. */
+  async #reload(source: MergeSource, batch: Batch): Promise<void> {
+    let leftBytes = this.#bytesMax() / this.#waiting.size
+    const wanted = batch.messages.slice(batch.at).filter((header, at) => {
+      leftBytes -= memoryOf(header)
+      return at === 0 || leftBytes >= 0
+    })
+    const read = await source.reread(wanted[0]!.queueOffset, wanted.length)
+    // After a fork or a topic's deletion, other messages can have their offsets.
+    const areSame = read.every((each, at) => each.commitLogOffset === wanted[at]?.commitLogOffset)
+    if (read.length > 0 && areSame) this.#setLoaded(batch, read)
+    else {
+      this.#waiting.delete(source)
+      batch.done(false)
     }
   }
 
@@ -174,6 +231,10 @@ export class Merge {
         this.#wake = resolve
       })
   }
+}
+
+function headerOf({ queueOffset, commitLogOffset, storeSizeBytes, after }: Header): Header {
+  return { queueOffset, commitLogOffset, storeSizeBytes, after }
 }
 
 /** Returns the number of messages before the ends that are not delivered yet. */

@@ -20,6 +20,9 @@ import {
 } from '../../protocol/index.ts'
 import { EAGER_PROPERTIES, Name, ReadMessage } from '../packets/message.ts'
 
+/** Memory of a message besides its stored size, bytes. */
+export const MESSAGE_BYTES = 512
+
 const found = new PropertyFinder([...EAGER_PROPERTIES, Name.after, MessageProperty.RETRY_TOPIC])
 const range = new ByteRange()
 /** Only one decompressed payload is cached, because a response can expand a thousandfold. */
@@ -76,6 +79,11 @@ export class PulledMessage extends ReadMessage {
     }
     return this.#stored
   }
+}
+
+/** Returns the memory of a pulled message, bytes. */
+export function memoryOf({ storeSizeBytes }: Pick<PulledMessage, 'storeSizeBytes'>): number {
+  return MESSAGE_BYTES + storeSizeBytes
 }
 
 /** Throws ProtocolError LMQ_BAD_BODY if the body has anything but messages. */

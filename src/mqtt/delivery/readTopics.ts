@@ -216,9 +216,10 @@ export class ReadTopics<Reader> {
   #groupLogOf(brokerName: string): GroupLog<Reader> {
     let groupLog = this.#groupLogs.get(brokerName)
     if (groupLog === undefined) {
-      const { clock } = this.#host.backend.platform
-      const merge = new Merge(clock, topic => this.#sourcesAt(topic, brokerName))
-      groupLog = { merge, catchUp: new CatchUp(clock) }
+      const { clock, memory } = this.#host.backend.platform
+      const bytesMax = (): number => memory.shares.deliveries.limitBytes / 2 / this.#groupLogs.size
+      const merge = new Merge(clock, topic => this.#sourcesAt(topic, brokerName), bytesMax)
+      groupLog = { merge, catchUp: new CatchUp(clock, bytesMax) }
       this.#groupLogs.set(brokerName, groupLog)
     }
     return groupLog

@@ -1,4 +1,4 @@
-import type { Backend } from '../../client/parts.ts'
+import type { Backend, PullResult } from '../../client/parts.ts'
 import { startOffsetOf, Tail } from '../../gateway/index.ts'
 import { withUptimeTimeout } from '../../platform/index.ts'
 import type { MessageQueue } from '../../protocol/index.ts'
@@ -84,17 +84,29 @@ export class Source<Reader> extends Tail<PulledMessage> {
   }
 
   async #passNew(): Promise<void> {
-    const result = await this.readNew()
-    if (result === null) return
-    await this.#groupLog.merge.pass(this, result.messages)
-    if (this.isClosed) return
+    // A variable for the result would retain the messages that the merge evicts.
+    const nextOffset = await this.readNew().then(result => result && this.#merge(result))
+    if (nextOffset === null || this.isClosed) return
     // In a recreated queue, the same offsets refer to different messages.
-    const isNew = result.nextOffset < this.position
-    this.position = result.nextOffset
+    const isNew = nextOffset < this.position
+    this.position = nextOffset
     for (const [reader, offset] of this.#ahead)
       if (isNew || offset <= this.position) this.#ahead.delete(reader)
     this.#groupLog.merge.moved()
     for (const { offset, reached } of this.#offsetWaiters) if (offset <= this.position) reached()
+  }
+
+  /** Resolves to the offset after the messages; null if not all of them were delivered. */
+  #merge({ messages, nextOffset }: PullResult<PulledMessage>): Promise<number | null> {
+    return this.#groupLog.merge
+      .pass(this, messages)
+      .then(isPassed => (isPassed ? nextOffset : null))
+  }
+
+  /** Resolves to at most `count` messages; to none if the read fails. */
+  async reread(offset: number, count: number): Promise<readonly PulledMessage[]> {
+    if (this.isClosed) return []
+    return (await this.readOld(offset, undefined, count))?.messages ?? []
   }
 
   override close(): void {
