@@ -75,3 +75,16 @@ t.test('a message that waits for a client keeps only its own bytes', async t => 
   body.fill(0)
   t.strictSame(pulled.slice(2).map(fieldsOf), before.slice(2))
 })
+
+t.test('only one message keeps its decoded properties', async t => {
+  const [a, b] = readPulled(
+    Buffer.concat([stored({ a: '1' }, 0), stored({ b: '2' }, 1)]),
+    QUEUE,
+    null
+  )
+  const { properties } = a!
+  t.equal(a!.properties, properties, 'its subscribers share them')
+  t.match(b!.properties, { userProperties: { b: '2' } })
+  t.not(a!.properties, properties)
+  t.strictSame(a!.properties, properties)
+})

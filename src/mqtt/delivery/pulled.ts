@@ -27,6 +27,8 @@ const found = new PropertyFinder([...EAGER_PROPERTIES, Name.after, MessageProper
 const range = new ByteRange()
 /** Only one decompressed payload is cached, because a response can expand a thousandfold. */
 let lastUnpacked: { readonly message: PulledMessage; readonly payload: Buffer } | null = null
+/** Likewise for decoded properties, which can take thirty times their stored size. */
+let lastDecoded: PulledMessage | null = null
 
 /** A message of a queue, with its position. */
 export class PulledMessage extends ReadMessage {
@@ -74,6 +76,11 @@ export class PulledMessage extends ReadMessage {
 
   protected get stored(): ReadonlyMap<string, string> {
     if (this.#stored === null) {
+      if (lastDecoded !== null) {
+        lastDecoded.#stored = null
+        lastDecoded.evictProperties()
+      }
+      lastDecoded = this
       getPropertiesRange(this.#bytes, this.#at, range)
       this.#stored = decodeProperties(this.#bytes, range.start, range.end)
     }

@@ -170,6 +170,10 @@ export abstract class ReadMessage implements MqttMessage {
     if (this.#properties === undefined) this.#properties = publishProperties(this.stored)
     return this.#properties
   }
+
+  protected evictProperties(): void {
+    this.#properties = undefined
+  }
 }
 
 class DecodedMessage extends ReadMessage {
