@@ -1,7 +1,9 @@
 // tier: thorough (takes seconds); needs: own-process, disk
+import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
+import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import zlib from 'node:zlib'
 import t from 'tap'
@@ -19,7 +21,10 @@ import { SpanReader } from '../../src/platform/real/spanReader.ts'
 
 const MIB = 1024 * 1024
 const content = randomBytes(4 * MIB)
-const directory = t.testdir({ 'failing.mjs': 'throw new Error("no thread")' })
+const directory = t.testdir({
+  'failing.mjs': 'throw new Error("no thread")',
+  'agent.cjs': 'if (!require("worker_threads").isMainThread) throw new Error("preloaded")'
+})
 const { disk } = createRealPlatform()
 const warnings: string[] = []
 const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) }
@@ -78,6 +83,16 @@ for (const [name, program] of Object.entries(PROGRAMS))
     t.equal(await read([short]), short, 'beyond the end')
     t.equal(warnings.length, name.includes('failed') ? 2 : 0)
   })
+
+t.test('a read thread does not run the modules that its process preloads', async t => {
+  const preload = `--require=${join(directory, 'agent.cjs')}`
+  const script = `import('${new URL('../../src/platform/real/readThreads.js', import.meta.url)}')
+    .then(({ ReadThreads }) => ReadThreads.open(new URL('${PROGRAMS['read threads']}'), console))
+    .then(threads => threads.readSpans(0, { spans: [], bytes: 0, allocate: Buffer.alloc }))
+    .then(result => console.log(result === null ? 'failed' : 'read'))`
+  const env = { ...process.env, NODE_OPTIONS: JSON.stringify(preload) }
+  t.equal(execFileSync(process.execPath, [preload, '-e', script], { env }).toString(), 'read\n')
+})
 
 t.test('a batch is read whole or reported as missed', async t => {
   const file = await open(join(directory, 'batch'), 'w+')

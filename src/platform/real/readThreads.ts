@@ -5,6 +5,7 @@
  *
  * A few cached pages are read at once instead: waking a thread costs the event loop more.
  */
+import process from 'node:process'
 import { setImmediate } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import type { SpanRead, SpanResult } from '../files/spans.ts'
@@ -50,6 +51,9 @@ class ReadThread {
     try {
       this.#worker = new Worker(program, {
         workerData: { memory: this.#ring.memory, isCacheOnly },
+        // Preloaded modules, such as a monitoring agent, would run here without an event loop.
+        execArgv: [],
+        env: { ...process.env, NODE_OPTIONS: '' },
         resourceLimits: { maxYoungGenerationSizeMb: YOUNG_HEAP_MIB }
       })
     } catch (error) {
