@@ -53,6 +53,11 @@ export interface TelemetryStream {
   onceClosed(listener: () => void): void
   /** Does nothing if the stream is over. */
   write(command: wire.Draft<typeof wire.TelemetryCommand>): void
+  /**
+   * Writes a command that may be large, when there is memory. Resolves when the socket has taken
+   * it, or the stream is over. `create` may run twice. Calls must not overlap.
+   */
+  writeAndFlush(create: () => wire.Draft<typeof wire.TelemetryCommand>): Promise<void>
   end(): void
   /** Ends the stream with a gRPC error, the only call that does so. */
   fail(error: unknown): void

@@ -199,6 +199,10 @@ class GrpcTelemetry implements TelemetryStream {
     this.#grpc.write(wire.TelemetryCommand.encode(command))
   }
 
+  writeAndFlush(create: () => wire.Draft<typeof wire.TelemetryCommand>): Promise<void> {
+    return this.#grpc.writeAndFlush([() => wire.TelemetryCommand.encode(create())])
+  }
+
   end(): void {
     this.#grpc.end()
   }

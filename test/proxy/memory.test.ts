@@ -1,6 +1,7 @@
 // tier: default
 import t from 'tap'
 import { Producer } from '../../src/client/index.ts'
+import { Http2Stream } from '../../src/platform/http/http2Stream.ts'
 import {
   FairSemaphore,
   type MemoryPool,
@@ -11,7 +12,8 @@ import { RequestCode, ResponseCode, response } from '../../src/protocol/index.ts
 import { CallPool } from '../../src/proxy/grpc/callMemory.ts'
 import { BoundedPop, type PopLimits } from '../../src/proxy/receive/boundedPop.ts'
 import { BrokerRelay } from '../../src/proxy/remoting/relay.ts'
-import { Code } from '../../src/proxy/wire/index.ts'
+import { ProxyTransactions } from '../../src/proxy/send/transactions.ts'
+import { ClientType, Code, MessageType } from '../../src/proxy/wire/index.ts'
 import { TestClient } from '../broker/helpers.ts'
 import { startCluster, until } from '../client/cluster.ts'
 import { platform } from '../helpers/platform.ts'
@@ -130,6 +132,60 @@ t.test('a proxy within its memory budget', async t => {
   t.strictSame([await pull(LARGE), await pull(100)], [0, 100], 'a full output defers large pulls')
   release()
   t.equal(await pull(LARGE), LARGE)
+})
+
+t.test('transaction checks wait for memory', async t => {
+  const cluster = await startCluster(t, 1, {
+    transactionTimeOut: '100',
+    transactionCheckInterval: '1000',
+    transactionCheckMax: '1000'
+  })
+  await cluster.settled()
+  await cluster.topic('T', 1)
+  const unchecked = { enableTopicMessageTypeCheck: false }
+  const proxy = await startProxy(t, cluster.nameServer, unchecked, platform.clock, 64 * 2 ** 20)
+  const { deliveries, output } = proxy.memory.shares
+  const client = new RpcClient(proxy.port, 'producer')
+  t.teardown(() => client.close())
+  const topic = { name: 'T' }
+  const systemProperties = { messageId: 'A', messageType: MessageType.TRANSACTION }
+  const messages = [{ topic, systemProperties, body: Buffer.alloc(LARGE) }]
+  await client.call('SendMessage', { messages })
+
+  const releaseDeliveries = exhaust(deliveries, CallPool.response)
+  const releaseOutput = exhaust(output, CallPool.response)
+  const settings = { clientType: ClientType.PRODUCER, publishing: { topics: [topic] } }
+  const { opened } = ProxyTransactions.prototype
+  const openings = t.capture(ProxyTransactions.prototype, 'opened', opened)
+  const { stream } = await client.settle(settings)
+  const received: (number | undefined)[] = []
+  stream.on('data', ({ recoverOrphanedTransactionCommand: check, settings }) => {
+    if (settings === undefined) received.push(check?.message?.body.length)
+  })
+  await until(() => deliveries.allocator.isContended(CallPool.response, {}))
+  const { address } = cluster.leader()
+  const producers = await cluster.admin.topics.producerConnections(address, 'T').catch(() => [])
+  t.strictSame(producers, [], 'the broker counts no further checks')
+
+  releaseDeliveries()
+  await until(() => output.allocator.isContended(CallPool.response, {}))
+  t.strictSame(received, [])
+  const { writeAndFlush } = Http2Stream.prototype
+  const slices: { restore(): void } = t.capture(
+    Http2Stream.prototype,
+    'writeAndFlush',
+    function (this: Http2Stream, ...args: Parameters<typeof writeAndFlush>): Promise<void> {
+      slices.restore()
+      const flushed = writeAndFlush.apply(this, args)
+      for (const { args } of openings.calls) args[0].command({ status: { code: Code.OK } })
+      return flushed
+    }
+  )
+  releaseOutput()
+  await until(() => received.length >= 2)
+  t.strictSame(received.slice(0, 2), [LARGE, undefined], 'another command does not split a check')
+  stream.cancel()
+  await until(() => deliveries.usedBytes + output.usedBytes === 0)
 })
 
 t.test('a pop whose response was lost is repeated with the same size limit', async t => {

@@ -4,10 +4,14 @@ import {
   type ConsumerMembership,
   type ResolvedOptions
 } from '../../client/parts.ts'
-import { reasonOf } from '../../platform/index.ts'
+import { MemoryReservation, Mutex, reasonOf } from '../../platform/index.ts'
+import { CallPool } from '../grpc/callMemory.ts'
 import type { TelemetryStream } from '../handlers.ts'
 import type { Draft, TelemetryCommand } from '../wire/index.ts'
 import type { ClientProfile, ConsumerProfile } from './clientProfile.ts'
+
+/** Memory of a queued transaction check besides its message, bytes. */
+const CHECK_BYTES = 2_048
 
 /** The messages delivered to a client for one receive attempt. */
 interface LastResponse {
@@ -32,6 +36,8 @@ export class ProxyClient {
    * of that topic.
    */
   readonly #producerGroups: string[] = []
+  readonly #checks = new Mutex()
+  #areChecksPaused = false
   #profile: ClientProfile
   #stream: TelemetryStream | null = null
   /** Monotonic time of its last request, ms. */
@@ -82,7 +88,7 @@ export class ProxyClient {
   change(profile: ClientProfile): void {
     this.#profile = profile
     const { topics } = profile
-    if (profile.group === null)
+    if (profile.group === null && !this.#areChecksPaused)
       this.#producerGroups.splice(0, this.#producerGroups.length, ...topics)
     const { routes, logger } = this.instance
     for (const topic of topics) routes.watch(topic)
@@ -117,11 +123,9 @@ export class ProxyClient {
   detach(stream: TelemetryStream): void {
     if (this.#stream !== stream) return
     this.#stream = null
-    if (this.#producerGroups.length === 0) return
     // Brokers would count the checks that cannot reach it, and discard its transactions. Its next
     // settings register it again.
-    void this.instance.unregisterAll()
-    this.#producerGroups.length = 0
+    void this.#leaveProducerGroups()
   }
 
   /** Sends a command. Returns false if the client has no stream. */
@@ -130,10 +134,45 @@ export class ProxyClient {
     return this.#stream !== null
   }
 
+  /**
+   * Sends a transaction check after the earlier ones. `create` retains `bytes` until then. A check
+   * for which there is no memory is dropped, and the broker repeats it. Rejects like `create`.
+   */
+  async sendCheck(bytes: number, create: () => Draft<typeof TelemetryCommand>): Promise<void> {
+    const { deliveries } = this.instance.platform.memory.shares
+    const memory = new MemoryReservation(deliveries, { connection: this, account: '' }, 0)
+    // Not awaited, which would retain the dropped check.
+    if (!memory.tryResize(CHECK_BYTES + bytes, CallPool.response)) return this.#pauseChecks(memory)
+    try {
+      await this.#checks.run(() => this.#stream?.writeAndFlush(create))
+    } finally {
+      memory.release()
+    }
+  }
+
   close(): Promise<void> {
     this.#stream?.end()
     this.#stream = null
     return this.instance.close()
+  }
+
+  /** Stops the checks until there is memory, because a transaction gets only a limited number. */
+  async #pauseChecks(denied: MemoryReservation): Promise<void> {
+    if (this.#areChecksPaused) return
+    this.#areChecksPaused = true
+    await this.#leaveProducerGroups()
+    await this.#checks.settled()
+    await denied.wait()
+    denied.release()
+    this.#areChecksPaused = false
+    if (this.isConnected) this.change(this.#profile)
+  }
+
+  async #leaveProducerGroups(): Promise<void> {
+    if (this.#producerGroups.length === 0) return
+    const leaving = this.instance.unregisterAll()
+    this.#producerGroups.length = 0
+    await leaving
   }
 
   #membership(group: string): ConsumerMembership {

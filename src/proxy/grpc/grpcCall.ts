@@ -66,6 +66,8 @@ export class GrpcCall extends Link implements Http2StreamListener {
   #request: RequestMemory | null = null
   /** Whether a streamed response waits for its client. */
   #isWriting = false
+  /** Messages that wait until the streamed one is complete. */
+  #deferred: { readonly messages: Uint8Array[]; bytes: number } | null = null
   #stall: StallDetector | null = null
   /** Counts the chunks that this call has received or written. */
   #chunks = 0
@@ -146,8 +148,13 @@ export class GrpcCall extends Link implements Http2StreamListener {
   /** Sends a message. Does nothing if the call is over. Ends it if the client reads nothing. */
   write(message: Uint8Array): void {
     if (this.isOver) return
-    if (this.#stream.unsentBytes > UNREAD_BYTES_MAX) this.#stream.abort()
-    else this.#stream.write(this.#headers, framed([message]))
+    const unreadBytes = this.#stream.unsentBytes + (this.#deferred?.bytes ?? 0)
+    if (unreadBytes > UNREAD_BYTES_MAX) this.#stream.abort()
+    else if (this.#isWriting) {
+      this.#deferred ??= { messages: [], bytes: 0 }
+      this.#deferred.messages.push(message)
+      this.#deferred.bytes += message.length
+    } else this.#stream.write(this.#headers, framed([message]))
   }
 
   /** Sends these messages as the complete response. Does nothing if the call is over. */
@@ -164,6 +171,14 @@ export class GrpcCall extends Link implements Http2StreamListener {
    * there is memory. Resolves to whether all were written. Rejects like an encoder.
    */
   async stream(encoders: readonly (() => Uint8Array)[]): Promise<boolean> {
+    await this.writeAndFlush(encoders)
+    if (this.isOver) return false
+    this.end()
+    return true
+  }
+
+  /** Sends messages like `stream`, but leaves the response open. Calls must not overlap. */
+  async writeAndFlush(encoders: readonly (() => Uint8Array)[]): Promise<void> {
     const owner = { connection: this.peer, account: '' }
     const memory = new MemoryReservation(this.#owner.memory.shares.output, owner)
     try {
@@ -172,9 +187,6 @@ export class GrpcCall extends Link implements Http2StreamListener {
     } finally {
       memory.release()
     }
-    if (this.isOver) return false
-    this.end()
-    return true
   }
 
   /** Writes messages up to the first that completes a slice. Resolves to the index after it. */
@@ -199,6 +211,9 @@ export class GrpcCall extends Link implements Http2StreamListener {
       this.#chunks += 1
     }
     this.#isWriting = false
+    const deferred = this.#deferred?.messages ?? []
+    this.#deferred = null
+    for (const message of deferred) this.write(message)
     return next
   }
 

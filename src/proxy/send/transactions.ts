@@ -1,5 +1,6 @@
 import { ClientError } from '../../client/index.ts'
 import { readMessages, withFailoverRetries } from '../../client/parts.ts'
+import { reasonOf } from '../../platform/index.ts'
 import {
   type FieldTexts,
   MessageSysFlag,
@@ -83,26 +84,31 @@ export class ProxyTransactions {
   #check(client: ProxyClient, { extFields, body }: RemotingCommand): void {
     const { bname, tranStateTableOffset, commitLogOffset }: FieldTexts<'CHECK_TRANSACTION_STATE'> =
       extFields ?? {}
-    // The body is a view of the socket's buffer, so copy it.
-    const [message] = readMessages(body === null ? null : Buffer.from(body), bname ?? '')
-    if (
-      message === undefined ||
-      tranStateTableOffset === undefined ||
-      commitLogOffset === undefined
-    )
-      return
+    if (body === null || tranStateTableOffset === undefined || commitLogOffset === undefined) return
+    const brokerName = bname ?? ''
+    const topic = readMessages(body, brokerName, true)[0]?.topic
     // A remoting producer's group may have the name of a topic that it does not send to.
-    if (!client.topics.includes(message.topic)) return
-    client.command({
-      recoverOrphanedTransactionCommand: {
-        message: clientMessage(message, { topic: { name: message.topic } }),
-        transactionId: encodeTransactionId({
-          brokerName: bname ?? '',
-          halfQueueOffset: tranStateTableOffset,
-          commitLogOffset
-        })
-      }
+    if (topic === undefined || !client.topics.includes(topic)) return
+    const transactionId = encodeTransactionId({
+      brokerName,
+      halfQueueOffset: tranStateTableOffset,
+      commitLogOffset
     })
+    // The body is a view of the socket's buffer. It waits as stored, because decoding expands it.
+    const stored = Buffer.alloc(body.length, body)
+    client
+      .sendCheck(stored.length, () => ({
+        recoverOrphanedTransactionCommand: {
+          message: clientMessage(readMessages(stored, brokerName)[0]!, { topic: { name: topic } }),
+          transactionId
+        }
+      }))
+      .catch(this.#checkFailed)
+  }
+
+  readonly #checkFailed = (error: unknown): void => {
+    const fields = { call: 'Telemetry', reason: reasonOf(error) }
+    this.#context.backend.logger.warn('LMQ6009: gRPC call failed', fields)
   }
 }
 
