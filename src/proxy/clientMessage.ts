@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto'
-import type { ReceivedMessage } from '../client/parts.ts'
+import { type ReceivedMessage, unpackBody } from '../client/parts.ts'
 import {
   DLQ_PREFIX,
   MESSAGE_TYPES,
@@ -24,6 +24,8 @@ export const RESERVED_PROPERTIES: ReadonlySet<string> = new Set(
 )
 
 const INT_MAX = 2_147_483_647
+/** Number of properties and keys up to which a waiting message keeps them decoded. */
+const DECODED_PROPERTIES_MAX = 32
 
 type MessageDraft = Draft<typeof Message>
 
@@ -78,6 +80,30 @@ export function clientMessage(message: ReceivedMessage, delivery: Delivery): Mes
     },
     body
   }
+}
+
+/**
+ * Returns a function that decompresses and converts a message. Until then the message takes about
+ * its stored size, whereas many short properties or keys take ten times that when decoded.
+ */
+export function deferredClientMessage(
+  message: ReceivedMessage,
+  delivery: Delivery
+): () => MessageDraft {
+  const { properties, keys, ...rest } = message
+  const held =
+    properties.size + keys.length > DECODED_PROPERTIES_MAX
+      ? JSON.stringify([[...properties], keys])
+      : { properties, keys }
+  return () => {
+    const decoded = typeof held === 'string' ? parseProperties(held) : held
+    return clientMessage({ ...rest, ...decoded, ...unpackBody(rest.body, rest.sysFlag) }, delivery)
+  }
+}
+
+function parseProperties(json: string): Pick<ReceivedMessage, 'properties' | 'keys'> {
+  const [entries, keys] = JSON.parse(json) as [[string, string][], string[]]
+  return { properties: new Map(entries), keys }
 }
 
 function typeOfStored(properties: ReadonlyMap<string, string>): MessageType {

@@ -1,12 +1,12 @@
 // tier: default
 import t from 'tap'
 import type { ReceivedMessage } from '../../src/client/index.ts'
-import { clientMessage } from '../../src/proxy/clientMessage.ts'
+import { clientMessage, deferredClientMessage } from '../../src/proxy/clientMessage.ts'
 import { Encoding, MessageType } from '../../src/proxy/wire/index.ts'
 
 const NOW_MS = 1_700_000_000_123
 
-function converted(properties: Record<string, string>, given: Partial<ReceivedMessage> = {}) {
+function stored(properties: Record<string, string>, given: Partial<ReceivedMessage> = {}) {
   const message: ReceivedMessage = {
     topic: 'T',
     queue: { topic: 'T', brokerName: 'b', queueId: 3 },
@@ -32,8 +32,22 @@ function converted(properties: Record<string, string>, given: Partial<ReceivedMe
     preparedTransactionOffset: 0,
     ...given
   }
-  return clientMessage(message, { topic: { name: 'T' } })
+  return message
 }
+
+function converted(properties: Record<string, string>, given: Partial<ReceivedMessage> = {}) {
+  return clientMessage(stored(properties, given), { topic: { name: 'T' } })
+}
+
+t.test('a waiting message does not keep many properties and keys decoded', async t => {
+  const keys = Array.from({ length: 20 }, (_, i) => `k"${i}`)
+  const properties = new Map(keys.map(key => [key, 'é']))
+  const expected = converted({}, { properties, keys: [...keys] })
+  const convert = deferredClientMessage(stored({}, { properties, keys }), { topic: { name: 'T' } })
+  properties.clear()
+  keys.length = 0
+  t.strictSame(convert(), expected)
+})
 
 t.test("a message's type follows from how it was sent", async t => {
   const typeOf = (properties: Record<string, string>) =>

@@ -7,8 +7,7 @@ import {
   pop,
   popLite,
   type Requester,
-  type Subscription,
-  unpackBody
+  type Subscription
 } from '../../client/parts.ts'
 import { type MemoryReservation, reasonOf } from '../../platform/index.ts'
 import {
@@ -19,7 +18,7 @@ import {
 } from '../../protocol/index.ts'
 import { userOf } from '../access.ts'
 import type { Call } from '../call.ts'
-import { clientMessage, type Delivery } from '../clientMessage.ts'
+import { clientMessage, type Delivery, deferredClientMessage } from '../clientMessage.ts'
 import { REQUEST_TIMEOUT_MS, subscriptionOf } from '../clients/clientProfile.ts'
 import { attemptsOf } from '../clients/retryPolicy.ts'
 import { RECEIVE_BATCH } from '../clients/settings.ts'
@@ -145,8 +144,8 @@ export class Receiver {
     if (popped.length === 0) return this.#emptyResponse('no new message')
     const delivered = await this.#filter(popped, requested, settings, request.autoRenew)
     if (delivered.length === 0) return this.#emptyResponse('no match message')
+    const receipts = delivered.map(({ receipt }) => receipt)
     if (request.autoRenew) {
-      const receipts = delivered.map(({ receipt }) => receipt)
       for (const receipt of receipts) this.#renewals.add(call.clientId, owner, receipt)
       client.lastResponses.set(key, { attemptId: requested.attemptId, receipts })
     }
@@ -157,7 +156,7 @@ export class Receiver {
         ...delivered.map(each => partOf(each, named, bytes > POLL_BYTES_MAX)),
         this.#end()
       ],
-      lost: () => this.#release(delivered, owner, call.clientId)
+      lost: () => this.#release(receipts, owner, call.clientId)
     }
   }
 
@@ -271,8 +270,8 @@ export class Receiver {
   }
 
   /** Releases messages that no client got, so that others receive them soon. */
-  #release(delivered: readonly Delivered[], owner: Owner, clientId: string): void {
-    for (const { receipt } of delivered) {
+  #release(receipts: readonly string[], owner: Owner, clientId: string): void {
+    for (const receipt of receipts) {
       this.#renewals.endPause(clientId, receipt, true)
       this.#deliveries
         .changeInvisibility(owner, readReceipt(receipt, 0), RELEASED_MS)
@@ -298,11 +297,12 @@ function partOf(
   topic: Delivery['topic'],
   isLarge: boolean
 ): ReceiveResponse['parts'][number] {
-  const { body, sysFlag, deliveryAttempt } = message
+  const { sysFlag, deliveryAttempt } = message
   const delivery = { topic, receiptHandle: receipt, deliveryAttempt }
   if (!isLarge && (sysFlag & MessageSysFlag.compressed) === 0)
     return { message: clientMessage(message, delivery) }
-  return () => ({ message: clientMessage({ ...message, ...unpackBody(body, sysFlag) }, delivery) })
+  const convert = deferredClientMessage(message, delivery)
+  return () => ({ message: convert() })
 }
 
 function rejectionOfPop(error: unknown): unknown {
