@@ -321,17 +321,26 @@ function foreignProperties({ properties }: ReceivedMessage): Record<string, stri
 
 type Lookup = (name: string) => Value
 
-/** Cached, because the selectors of many consumers inspect a buffered message. */
-const lookups = new WeakMap<ReceivedMessage, Lookup>()
+/**
+ * Values that were looked up, because the selectors of many consumers inspect a buffered message.
+ * All of its decoded properties could take many times the size that is counted for it.
+ */
+const cachedValues = new WeakMap<ReceivedMessage, Map<string, Value>>()
+const CACHED_VALUES_MAX = 64
 
 /** Returns a lookup of the headers and properties that selectors can refer to. */
 export function lookupOf(message: ReceivedMessage): Lookup {
-  let lookup = lookups.get(message)
-  if (lookup === undefined) {
-    lookup = readLookup(message)
-    lookups.set(message, lookup)
+  const values = cachedValues.get(message) ?? new Map<string, Value>()
+  if (values.size === 0) cachedValues.set(message, values)
+  let lookup: Lookup | null = null
+  return name => {
+    const cached = values.get(name)
+    if (cached !== undefined) return cached
+    lookup ??= readLookup(message)
+    const value = lookup(name)
+    if (values.size < CACHED_VALUES_MAX) values.set(name, value)
+    return value
   }
-  return lookup
 }
 
 /** JMS headers. `field` returns a field of the message's properties section. */

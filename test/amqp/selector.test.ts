@@ -72,6 +72,14 @@ t.test('the time of a message is that of its client', async t => {
   t.equal(lookupOf(message as unknown as ReceivedMessage)('JMSTimestamp'), 5)
 })
 
+t.test('a message caches only the values that selectors refer to', async t => {
+  const properties = new Map(Object.entries({ a: 'cached', b: 'cached' }))
+  const message = { properties } as unknown as ReceivedMessage
+  t.strictSame(['a', 'absent'].map(lookupOf(message)), ['cached', null])
+  for (const name of ['a', 'absent', 'b']) properties.set(name, 'decoded')
+  t.strictSame(['a', 'absent', 'b'].map(lookupOf(message)), ['cached', null, 'decoded'])
+})
+
 t.test('a message without a header is not persistent', async t => {
   const body = Buffer.from('005377a100', 'hex')
   const modeOf = (header: string): unknown => {
