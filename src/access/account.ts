@@ -1,16 +1,14 @@
-import { BoundedMap } from '../platform/index.ts'
 import { type Action, isHoldingTopic, SigningKey, SUB } from '../protocol/index.ts'
 import type { AccessRequirement, ResourceType } from './model.ts'
 import { decide, forDelayedMessages, isForClients, type Policies } from './policies.ts'
 import { groupOfDeadLetters } from './resources.ts'
 import { REPLY } from './rules.ts'
 
-/**
- * Maximum number of cached decisions per account and address; beyond it they are computed again.
- */
-const DECISIONS_MAX = 10_000
-/** Maximum number of addresses for which decisions are cached. */
-const HOSTS_MAX = 1_000
+/** Memory of the cached decisions of all accounts and addresses. Beyond it, all are evicted. */
+const CACHE_BYTES_MAX = 12 * 1024 * 1024
+/** Memory of a decision besides its name, and of the maps for one account and address. */
+const DECISION_BYTES = 224
+const HOST_BYTES = 2_048
 /** Maximum length of the name of a topic, group or light message queue, in characters. */
 const NAME_CHARACTERS_MAX = 512
 /** The empty list of actions, which every account is allowed. */
@@ -53,6 +51,10 @@ export interface AccountOptions {
  * else derived from an account stay valid as long as `Accounts.find` returns the same object.
  */
 export class Account {
+  /** Accounts with cached decisions. The references must not retain replaced ones. */
+  static readonly #caching: WeakRef<Account>[] = []
+  static #cachedBytes = 0
+
   readonly name: string
   readonly secretKey: string
   readonly signingKey: SigningKey
@@ -65,7 +67,7 @@ export class Account {
   readonly isTrustedFrom: (host: Buffer) => boolean
   readonly #policies: Policies | null
   readonly #dependsOnHost: boolean
-  readonly #cache = new BoundedMap<string, DecisionCache>(HOSTS_MAX)
+  readonly #cache = new Map<string, DecisionCache>()
 
   constructor(o: AccountOptions) {
     this.name = o.name
@@ -110,18 +112,31 @@ export class Account {
     const outcome = isOpen ? 'allow' : this.#decide(need, host.remoteHostBytes)
     const decision: Decision = { account: this, need, outcome }
     names.set(name, decision)
+    Account.#count(DECISION_BYTES + 2 * name.length)
     return decision
+  }
+
+  static #count(bytes: number): void {
+    Account.#cachedBytes += bytes
+    if (Account.#cachedBytes <= CACHE_BYTES_MAX) return
+    Account.#cachedBytes = 0
+    for (const reference of Account.#caching.splice(0)) {
+      const account = reference.deref()
+      if (account !== undefined) account.#cache.clear()
+    }
   }
 
   #namesOf(type: ResourceType, actions: readonly Action[], host: string): Map<string, Decision> {
     let cache = this.#cache.get(host)
     if (cache === undefined) {
       cache = { Cluster: new Map(), Namespace: new Map(), Topic: new Map(), Group: new Map() }
+      Account.#count(HOST_BYTES)
+      if (this.#cache.size === 0) Account.#caching.push(new WeakRef(this))
       this.#cache.set(host, cache)
     }
     let names = cache[type].get(actions)
     if (names === undefined) {
-      names = new BoundedMap(DECISIONS_MAX)
+      names = new Map()
       cache[type].set(actions, names)
     }
     return names
