@@ -1,7 +1,7 @@
 import { LogOnce } from '../../platform/index.ts'
-import { RETRY_PREFIX, RequestCode } from '../../protocol/index.ts'
+import { RETRY_PREFIX, RequestCode, ResponseCode } from '../../protocol/index.ts'
 import type { ClientInstance } from '../cluster/instance.ts'
-import { asError, badArgument, ClientError } from '../errors.ts'
+import { asError, badArgument, ClientError, isRejection } from '../errors.ts'
 import type { Members } from './rebalance.ts'
 
 /** Largest group that is checked, because the response lists all of its members. */
@@ -38,7 +38,9 @@ export class SubscriptionCheck {
       }
     } catch (error) {
       // Access control may deny this request to consumers.
-      this.#rejected = error instanceof ClientError && error.code === 'REFUSED' && !error.retryable
+      this.#rejected =
+        isRejection(error, ResponseCode.NO_PERMISSION) ||
+        (error instanceof ClientError && error.code === 'REFUSED' && !error.retryable)
       this.#instance.logger.debug('The subscriptions of the group are unknown', {
         group: this.#group,
         error: asError(error).message
