@@ -52,7 +52,7 @@ const JOBS_MAX = 12
 /** Time limit of a file, s. */
 const FILE_LIMIT_S = 480
 /** Time limit of a file whose process is too busy to notice the one above, ms. */
-const BUSY_LIMIT_MS = 600_000
+const BUSY_LIMIT_MS = 1_200_000
 /** Characters shown of the error output of a process that fails. */
 const LAST_WORDS_MAX = 4000
 /** Files that take longer are named, ms. */

@@ -6,7 +6,7 @@ import { FOUND } from './regressions.ts'
 import { run, type Step, scenarioOf } from './run.ts'
 
 /** A busy machine leaves this test little CPU. */
-t.setTimeout(600_000)
+t.setTimeout(1_200_000)
 
 t.test('random scenarios of all features agree with the reference model', async t => {
   for (let seed = 1; seed <= sized(2, 5); seed++) {

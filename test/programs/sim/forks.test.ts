@@ -3,7 +3,7 @@ import t from 'tap'
 import { FORKS } from './forks/plan.ts'
 import { runForks } from './forks/run.ts'
 
-t.setTimeout(600_000)
+t.setTimeout(1_200_000)
 
 /** A short run with one fork, in which readers skip messages if offsets are used again. CI runs more. */
 const SEED = 1

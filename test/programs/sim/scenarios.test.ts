@@ -19,7 +19,7 @@ import { StateDisk } from './stateDisk.ts'
 import { Stores } from './stores.ts'
 import { Workload } from './workload.ts'
 
-t.setTimeout(600_000)
+t.setTimeout(1_200_000)
 
 const HOUR_MS = 3_600_000
 

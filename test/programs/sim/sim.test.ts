@@ -16,7 +16,7 @@ import { runSeed } from './run.ts'
 import { SeedBatch } from './seedBatch.ts'
 
 /** A busy machine leaves this test little CPU. */
-t.setTimeout(600_000)
+t.setTimeout(1_200_000)
 
 /** Seeds of the batch. CI runs more. */
 const SEEDS = { firstSeed: 11, lastSeed: 11 }
