@@ -166,13 +166,15 @@ export class Merge {
   /** Reads the next evicted message, and as many more as fit into the queue's part of the limit. */
   async #reload(source: MergeSource, batch: Batch): Promise<void> {
     let leftBytes = this.#bytesMax() / this.#waiting.size
-    const wanted = batch.messages.slice(batch.at).filter((header, at) => {
+    const requested = batch.messages.slice(batch.at).filter((header, at) => {
       leftBytes -= memoryOf(header)
       return at === 0 || leftBytes >= 0
     })
-    const read = await source.reread(wanted[0]!.queueOffset, wanted.length)
+    const read = await source.reread(requested[0]!.queueOffset, requested.length)
     // After a fork or a topic's deletion, other messages can have their offsets.
-    const areSame = read.every((each, at) => each.commitLogOffset === wanted[at]?.commitLogOffset)
+    const areSame = read.every(
+      (each, at) => each.commitLogOffset === requested[at]?.commitLogOffset
+    )
     if (read.length > 0 && areSame) this.#setLoaded(batch, read)
     else {
       this.#waiting.delete(source)

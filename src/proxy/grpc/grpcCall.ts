@@ -29,7 +29,7 @@ const UNCONTENDED_STALL_MS = 30_000
 /** Traffic of a connection that counts as progress of its calls. Pings and heartbeats are less. */
 const PROGRESS_BYTES = 4 * 1024
 /** Traffic after which each call of a connection has had its turn: a slice for each of 128. */
-const TURN_BYTES = 128 * SLICE_BYTES
+const ROUND_ROBIN_BYTES = 128 * SLICE_BYTES
 
 /** Units of `grpc-timeout`, ms. */
 const UNITS_MS: Readonly<Record<string, number>> = {
@@ -248,7 +248,7 @@ export class GrpcCall extends Link implements Http2StreamListener {
     if (this.#progress?.chunks !== this.#chunks)
       this.#progress = { chunks: this.#chunks, peerBytes: transferredBytes }
     // On a slow link, a call also waits for the other calls of its connection.
-    const peerBytes = Math.min(transferredBytes, this.#progress.peerBytes + TURN_BYTES)
+    const peerBytes = Math.min(transferredBytes, this.#progress.peerBytes + ROUND_ROBIN_BYTES)
     stall.observe(this.#chunks + Math.floor(peerBytes / PROGRESS_BYTES))
     return stall.stalledMs >= UNCONTENDED_STALL_MS || (stall.isStalled && this.#isContended())
   }
