@@ -25,7 +25,7 @@ const BUFFERS = {
   queueTails: [1.2, 1, 32],
   keyFilters: [2.8, 1, 128],
   // Counted as caches, but beyond their share: only queries for jobs fill these.
-  pendingIndex: [2.5, 1, 58],
+  pendingIndex: [2.5, 0, 58],
   /** Its maximum holds about as many messages as the quota for marks allows. */
   cancelledIndex: [2.5, 1, 86],
   // caches, with tiered storage
