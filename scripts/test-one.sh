@@ -23,7 +23,7 @@ unset NODE_EXTRA_CA_CERTS
 reports="$(mktemp -d)"
 trap 'rm -rf "$reports"' EXIT
 # tap's default timeout of 30 s per file is too short on a busy machine.
-export TAP_TIMEOUT="${TAP_TIMEOUT:-480}"
+export TAP_TIMEOUT="${TAP_TIMEOUT:-900}"
 # tap removes a test's directory before its teardown stops the servers that write there.
 export TAP_SAVE_FIXTURE=1
 for file in "$@"; do

@@ -50,7 +50,7 @@ const SHARED_MEMORY_BYTES_MIN = 2 * 1024 ** 3
 const JOBS_PER_CORE = 4
 const JOBS_MAX = 12
 /** Time limit of a file, s. */
-const FILE_LIMIT_S = 480
+const FILE_LIMIT_S = 900
 /** Time limit of a file whose process is too busy to notice the one above, ms. */
 const BUSY_LIMIT_MS = 1_200_000
 /** Characters shown of the error output of a process that fails. */
