@@ -6,9 +6,16 @@ import { cachedLookup } from '../real/realLookup.ts'
 
 /** Idle timeout of a connection, ms. */
 const IDLE_TIMEOUT_MS = 15_000
+/**
+ * Time for which an unused connection is kept, ms. A request fails if the server closes its
+ * connection at that moment, so this must be shorter than the servers' limits: MinIO's is 30 s.
+ */
+const KEEP_ALIVE_MS = 4_000
 /** Limit of a whole request, for servers that trickle, ms. */
 const REQUEST_MS = 300_000
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
+/** PUT is missing: a store may still act on the first attempt, and damage the object (R-H9). */
+const RETRIED_METHODS = ['GET', 'HEAD', 'DELETE']
 /** A proxy would resolve these hosts to its own machine. */
 const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/
 
@@ -53,15 +60,24 @@ export class HttpClient {
     this.#caFile = caFile
   }
 
-  /** Rejects if no complete response arrives. */
-  async request({ method, url, headers, body, sink }: HttpRequest): Promise<HttpResponse> {
+  /**
+   * Rejects if no complete response arrives. Retries a GET, HEAD or DELETE if the server has
+   * closed a reused connection instead of responding (RFC 9112, section 9.3.1).
+   */
+  async request(request: HttpRequest): Promise<HttpResponse> {
+    // Each retry takes a connection from the pool, and a new connection is not retried.
+    return (await this.#attempt(request)) ?? this.request(request)
+  }
+
+  /** Resolves to null if the request is to be retried. */
+  async #attempt({ method, url, headers, body, sink }: HttpRequest): Promise<HttpResponse | null> {
     const protocol = url.protocol === 'https:' ? (await import('node:https')).default : http
     if (this.#caFile) this.#ca ??= await readFile(this.#caFile)
     const agent = await this.#agentFor(url, protocol.Agent)
     if (this.#isClosed) throw new Error('the client is closed')
     let deadline: NodeJS.Timeout | undefined
     let tunnel: NodeJS.Timeout | undefined
-    return await new Promise<HttpResponse>((resolve, reject) => {
+    return await new Promise<HttpResponse | null>((resolve, reject) => {
       const options = { method, headers, agent, ca: this.#ca, timeout: IDLE_TIMEOUT_MS }
       const request = protocol.request(url, options)
       let hasFailed = false
@@ -81,8 +97,14 @@ export class HttpClient {
       )
       request.on('socket', () => clearTimeout(tunnel))
       request.on('timeout', () => fail(new Error(`no response for ${IDLE_TIMEOUT_MS} ms`)))
-      request.on('error', fail)
+      let isRetriable = RETRIED_METHODS.includes(method)
+      request.on('error', (error: NodeJS.ErrnoException) => {
+        const wasClosed = error.code === 'ECONNRESET' || error.code === 'EPIPE'
+        if (isRetriable && wasClosed && request.reusedSocket) resolve(null)
+        else fail(error)
+      })
       request.on('response', response => {
+        isRetriable = false
         const chunks: Buffer[] = []
         const status = response.statusCode ?? 0
         const fits = status < 300 && Number(response.headers['content-length']) === sink?.bytes
@@ -124,7 +146,12 @@ export class HttpClient {
           ? (await import('https-proxy-agent')).HttpsProxyAgent
           : (await import('http-proxy-agent')).HttpProxyAgent
     const key = `${url.protocol} ${proxy}`
-    const options = { keepAlive: true, ca: this.#ca, lookup: cachedLookup() }
+    const options = {
+      keepAlive: true,
+      timeout: KEEP_ALIVE_MS,
+      ca: this.#ca,
+      lookup: cachedLookup()
+    }
     const agent =
       this.#agents.get(key) ??
       (Proxied === null ? new Direct(options) : new Proxied(proxy, options))
