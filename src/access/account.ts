@@ -112,8 +112,19 @@ export class Account {
     const outcome = isOpen ? 'allow' : this.#decide(need, host.remoteHostBytes)
     const decision: Decision = { account: this, need, outcome }
     names.set(name, decision)
-    Account.#count(DECISION_BYTES + 2 * name.length)
+    Account.#count(decisionBytes(name))
     return decision
+  }
+
+  /** Evicts the cached decisions of all accounts about a resource. */
+  static evict(type: ResourceType, name: string): void {
+    for (const reference of Account.#caching) {
+      const account = reference.deref()
+      if (account === undefined) continue
+      for (const cache of account.#cache.values())
+        for (const names of cache[type].values())
+          if (names.delete(name)) Account.#count(-decisionBytes(name))
+    }
   }
 
   static #count(bytes: number): void {
@@ -160,4 +171,8 @@ export class Account {
       host
     )
   }
+}
+
+function decisionBytes(name: string): number {
+  return DECISION_BYTES + 2 * name.length
 }

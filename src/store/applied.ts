@@ -19,6 +19,7 @@ export class CollectedChanges implements Omit<Applied, keyof TableChanges> {
     deletedTopics: [],
     staticTopics: [],
     groups: false,
+    deletedGroups: [],
     brokerConfig: false,
     values: false,
     logStart: false

@@ -69,6 +69,7 @@ t.test('topics and groups are stored unchanged, with a version that counts chang
   const none = {
     topics: false,
     deletedTopics: [],
+    deletedGroups: [],
     staticTopics: [],
     groups: false,
     brokerConfig: false,
@@ -79,8 +80,8 @@ t.test('topics and groups are stored unchanged, with a version that counts chang
     { ...none, topics: true },
     { ...none, topics: true },
     { ...none, groups: true },
-    { ...none, groups: true },
-    { ...none, groups: true },
+    { ...none, groups: true, deletedGroups: ['G'] },
+    { ...none, groups: true, deletedGroups: ['G'] },
     { ...none, brokerConfig: true },
     { ...none, brokerConfig: true },
     { ...none, topics: true, deletedTopics: ['T'] },

@@ -62,7 +62,12 @@ export const groupTable = {
   commands: {
     putGroup: command({ number: 3, apply: putGroup, sets: 'groups' }),
     /** Removes the settings, and with `cleanOffsets` the offsets (RocketMQ's deleteSubGroup). */
-    deleteGroup: command({ number: 4, apply: deleteGroup, sets: 'groups' })
+    deleteGroup: command({
+      number: 4,
+      apply: deleteGroup,
+      sets: 'groups',
+      report: (change, { group }) => change.deletedGroups.push(group)
+    })
   },
   records: { [RECORD]: { load: ({ groupRecords }, key, value) => groupRecords.load(key, value) } },
   unsaved: ({ groupRecords }) => groupRecords.changes,

@@ -26,6 +26,8 @@ export interface TablesChange {
   /** Names of changed topics that are static. */
   staticTopics: string[]
   groups: boolean
+  /** Names of deleted consumer groups. Some may have been recreated since. */
+  deletedGroups: string[]
   brokerConfig: boolean
   /** Values of `putValue`. */
   values: boolean

@@ -1,7 +1,7 @@
 // tier: fast
 import t from 'tap'
 import { Admin } from '../../../src/client/index.ts'
-import { RequestCode, signRequest } from '../../../src/protocol/index.ts'
+import { RequestCode, SUB, signRequest } from '../../../src/protocol/index.ts'
 import { serving, startBroker, TestClient } from '../helpers.ts'
 
 t.test('signed sends and pulls are decided without decoding them', async t => {
@@ -62,4 +62,23 @@ t.test('signed sends and pulls are decided without decoding them', async t => {
   t.strictSame(await invoke(SEND, {}, 'new'), [0, false])
   await admin.auth.updateUser(address, { username: 'app', userStatus: 'disable' })
   t.strictSame(await invoke(SEND, {}, 'new'), rejected)
+})
+
+t.test('the cached decisions about a deleted topic or group are evicted', async t => {
+  const broker = await startBroker(t)
+  await serving(broker)
+  const { address, gate } = broker
+  const admin = new Admin({ nameServers: '127.0.0.1:1' })
+  t.teardown(() => admin.close())
+  await admin.auth.createUser(address, { username: 'app', password: 'w' })
+  await admin.topics.put(address, { topicName: 'daily', readQueueNums: 1, writeQueueNums: 1 })
+  await admin.topics.putGroup(address, { groupName: 'daily' })
+  const account = gate.account('app')!
+  const host = { remoteHost: '10.0.0.1', remoteHostBytes: Buffer.alloc(8) }
+  const decide = (type: 'Topic' | 'Group') => account.decide(type, 'daily', SUB, host)
+  const [topic, group] = [decide('Topic'), decide('Group')]
+  await admin.topics.delete(address, 'daily')
+  t.not(decide('Topic'), topic)
+  await admin.topics.deleteGroup(address, 'daily', true)
+  t.not(decide('Group'), group)
 })

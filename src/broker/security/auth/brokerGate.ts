@@ -1,5 +1,6 @@
 import {
   AccessGate,
+  Account,
   type AuditTrail,
   brokerRules,
   PasswordGuesses,
@@ -33,6 +34,10 @@ export function brokerGate(broker: {
   const { settings, values } = broker.config
   const accounts = access ?? broker.auth
   const used = new UsedPermissions(broker.platform.clock, logger, accounts, broker.server)
+  broker.store.onApplied(({ tables }) => {
+    for (const topic of tables.deletedTopics) Account.evict('Topic', topic)
+    for (const group of tables.deletedGroups) Account.evict('Group', group)
+  })
   const codes = (list: string): Set<number> =>
     new Set(list === '' ? [] : list.split(',').map(Number))
   const usesV4Acl = access !== null
