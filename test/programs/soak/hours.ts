@@ -1,5 +1,6 @@
 /** The run in real time: real processes with load, trims and faults. */
 import process from 'node:process'
+import { RING_EVENTS } from '../../../src/broker/security/audit/auditLog.ts'
 import { Admin } from '../../../src/client/index.ts'
 import { pause } from '../chaos/topics.ts'
 import { CLUSTER } from '../production/definition.ts'
@@ -29,6 +30,8 @@ export interface HoursOptions {
   readonly perKind: number
   readonly diskMb: number
   readonly directory: string
+  /** Whether the run is long enough for a verdict on growth. */
+  readonly isJudged: boolean
 }
 
 /** Runs inside the namespaces of `chaos/isolation.ts`. */
@@ -44,6 +47,7 @@ export async function runHours(
   const faultMs = Math.max(lengthMs / FAULTS, FAULT_INTERVAL_MS_MIN)
   const faults = new Faults(servers, admin, faultMs === FAULT_INTERVAL_MS_MIN)
   await faults.lead(SURVIVOR)
+  if (options.isJudged) await fillAuditRings(admin, servers.addresses.get(SURVIVOR)!)
   const workload = new Workload({ cluster: CLUSTER, nameServers, ports: PORTS, platform, perKind })
   await workload.start()
   const { checker } = workload
@@ -108,4 +112,16 @@ export async function runHours(
   }
   record({ counts: checker.counts, isLast: true })
   console.log('The last failure of each kind of send:', checker.failures)
+}
+
+/**
+ * Causes audit events of the load's average size. The load alone takes over an hour to fill the
+ * rings, which would look like a leak.
+ */
+async function fillAuditRings(admin: Admin, leader: string): Promise<void> {
+  const atOnce = 20
+  for (let events = 0; events < 2 * RING_EVENTS; events += atOnce)
+    await Promise.all(
+      Array.from({ length: atOnce }, () => admin.topics.delete(leader, 'NoSuchTopic'))
+    )
 }

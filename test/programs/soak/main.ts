@@ -74,7 +74,8 @@ if (mode === 'hours') {
   const options = {
     minutes: positive('minutes'),
     roundSeconds: positive('round-seconds'),
-    diskMb: positive('disk-mb')
+    diskMb: positive('disk-mb'),
+    isJudged: positive('minutes') >= JUDGED_FROM.minutes
   }
   const { runHours } = await import('./hours.ts')
   await runHours({ ...options, perKind, directory }, open('Real processes with faults', 'minutes'))
