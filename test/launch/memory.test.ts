@@ -49,5 +49,6 @@ t.test("the launcher sizes V8's heap by the budget, unless the operator has", as
     options({ [MEMORY_VARIABLE]: '512', NODE_OPTIONS: '--max-old-space-size=99' }),
     '--max-semi-space-size=16'
   )
+  t.match(options({ [MEMORY_VARIABLE]: '512', name: 'mqbroker' }), '--max-semi-space-size=32 ')
   t.equal(options({ [MEMORY_VARIABLE]: '1g' }), options({}))
 })
