@@ -1,13 +1,14 @@
 // tier: thorough (waits for elections in real time)
-import { createServer } from 'node:net'
+import { type AddressInfo, createServer } from 'node:net'
 import t, { type Test } from 'tap'
 import { Admin, Producer, PushConsumer, TransactionProducer } from '../../src/client/index.ts'
 import { TLS_DEFAULTS } from '../../src/platform/index.ts'
-import { ResponseCode } from '../../src/protocol/index.ts'
+import { RequestCode, ResponseCode } from '../../src/protocol/index.ts'
 import { ProxyServer, parseProxySettings } from '../../src/proxy/index.ts'
-import { platform, TestClient } from '../broker/helpers.ts'
+import { eventually, platform, TestClient } from '../broker/helpers.ts'
 import { Collector, startCluster, until } from '../client/cluster.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
+import { register, startNameServer } from '../namesrv/helpers.ts'
 import { startProxy } from './rpcClient.ts'
 
 t.test('a client that only reaches the proxy sends, consumes, and is asked by brokers', async t => {
@@ -67,6 +68,42 @@ t.test('consumers share the queues of several broker groups', async t => {
     undefined,
     'another cluster of the name servers is left alone'
   )
+})
+
+t.test('a group that is down neither blocks the others nor is replaced by them', async t => {
+  const cluster = await startCluster(t, 1)
+  await cluster.settled()
+  await cluster.topic('T', 1)
+  const { server, connect } = await startNameServer(t)
+  const peer = await connect()
+  const silent = createServer(socket =>
+    socket
+      .on('error', () => {})
+      .resume()
+      .unref()
+  )
+  await new Promise<void>(resolve => silent.listen(0, '127.0.0.1', resolve))
+  t.teardown(() => void silent.close())
+  const { address, config } = cluster.leader()
+  const groups = {
+    A: '127.0.0.1:1',
+    B: `127.0.0.1:${(silent.address() as AddressInfo).port}`,
+    [config.settings.brokerName]: address
+  }
+  for (const [name, addr] of Object.entries(groups))
+    await register(peer, { id: 0, name, addr, topics: addr === address ? { T: {} } : {} })
+  const proxy = await startProxy(t, `127.0.0.1:${server.port}`)
+  const client = new TestClient(t, `127.0.0.1:${proxy.remotingPort}`)
+  const heartbeat = { clientID: 'me', consumerDataSet: [{ groupName: 'G' }] }
+  const body = Buffer.from(JSON.stringify(heartbeat))
+  t.equal((await client.invoke(RequestCode.HEART_BEAT, null, body)).code, ResponseCode.SUCCESS)
+  const members = await eventually(
+    async () =>
+      (await client.invoke(RequestCode.GET_CONSUMER_LIST_BY_GROUP, { consumerGroup: 'G' })).body
+  )
+  t.match(String(members), '"me"')
+  const queue = { topic: 'T', queueId: 0, bname: 'gone' }
+  t.match((await client.invoke(RequestCode.GET_MAX_OFFSET, queue)).remark, 'no broker of gone')
 })
 
 t.test('a new leader is found, and knows who is connected', async t => {

@@ -11,7 +11,7 @@ const TTL_MS = 20_000
 /** Queries any broker for data that all of them have: consumer groups and accounts. */
 export class AnyBroker {
   readonly #backend: Requester
-  readonly #addresses: TtlCache<readonly string[]>
+  readonly #addresses: TtlCache<string[]>
   readonly #cluster: string | undefined
 
   /** If the name servers know `cluster`, only its brokers are queried. */
@@ -31,19 +31,22 @@ export class AnyBroker {
     options?: CallOptions<C>
   ): Promise<ResponseOf<C>> {
     let failure: unknown = null
-    for (const address of await this.#addresses.get('')) {
+    const addresses = await this.#addresses.get('')
+    for (const address of [...addresses]) {
       try {
         return await this.#backend.caller.request<C, F>(address, code, fields, options)
       } catch (error) {
         if (!(error instanceof ClientError && error.retryable) || error.code === 'REFUSED')
           throw error
         failure = error
+        // A silent broker stays listed for two minutes, and would delay every query.
+        addresses.push(...addresses.splice(addresses.indexOf(address), 1))
       }
     }
     throw failure
   }
 
-  async #find(): Promise<readonly string[]> {
+  async #find(): Promise<string[]> {
     const clusters = await new NameServerAdmin(this.#backend).clusters()
     const { brokers } = onlyCluster(clusters, this.#cluster)
     // Leaders first: followers may lack the newest data.

@@ -1,8 +1,10 @@
 import { anyAddress, type Clusters, NameServerAdmin } from '../../client/index.ts'
-import { type Backend, ITSELF, onlyCluster, TtlCache } from '../../client/parts.ts'
+import { type Backend, ITSELF, LEADER_ID, onlyCluster, TtlCache } from '../../client/parts.ts'
+import { withUptimeTimeout } from '../../platform/index.ts'
 import {
   declarations,
   fieldText,
+  isLogicalBrokerName,
   LockBatchRequestBody,
   type RemotingCommand,
   SystemTopic,
@@ -12,6 +14,8 @@ import type { Connection, RemotingClient } from '../../remoting/index.ts'
 
 /** How long the leaders are cached, ms. */
 const TTL_MS = 1_000
+/** A small part of the 3 s for which clients wait, ms. */
+const SLOW_MS = 500
 
 /** Finds the broker group of a request, and its leader. */
 export class Brokers {
@@ -30,9 +34,11 @@ export class Brokers {
     )
   }
 
-  /** Returns the names of all broker groups. Rejects if there is none. */
+  /** Returns the names of all broker groups, those with a leader first. Rejects if there is none. */
   async names(): Promise<string[]> {
-    const names = [...(await this.#clusters.get('')).brokers.keys()]
+    const names = [...(await this.#clusters.get('')).brokers.values()]
+      .sort((a, b) => +b.addresses.has(LEADER_ID) - +a.addresses.has(LEADER_ID))
+      .map(({ brokerName }) => brokerName)
     if (names.length === 0) throw new Error('no broker is registered at the name server')
     return names
   }
@@ -44,13 +50,12 @@ export class Brokers {
   async nameFor(request: RemotingCommand): Promise<string> {
     const names = await this.names()
     const declaration = declarations.get(request.code)
-    // Heartbeats go to all groups, so each of them knows the clients.
-    if (declaration?.anyGroup) return names[0]!
     const named =
       declaration?.body === LockBatchRequestBody
         ? LockBatchRequestBody.decode(request.body).mqSet[0]?.brokerName
         : (fieldText(request, 'bname') ?? fieldText(request, 'n'))
-    if (named !== undefined && names.includes(named)) return named
+    // Another group must not handle the request for one that is down.
+    if (named && !isLogicalBrokerName(named)) return named
     if (names.length === 1) return names[0]!
     const topic = topicIn(request)
     const route = topic === undefined ? null : await this.#backend.routes.get(topic)
@@ -69,6 +74,11 @@ export class Brokers {
     const address = broker === undefined ? null : anyAddress(broker)
     if (address === null) throw new Error(`no broker of ${brokerName} is registered`)
     return address
+  }
+
+  /** Resolves when `response` has settled, or has taken so long that its group may be down. */
+  async waitBriefly(response: Promise<unknown>): Promise<void> {
+    await withUptimeTimeout(this.#backend.platform.clock, SLOW_MS, Promise.allSettled([response]))
   }
 
   /** Opens a dedicated connection, which the caller must close. */

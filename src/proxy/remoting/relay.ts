@@ -75,6 +75,7 @@ export class BrokerRelay {
       if (request.code === RequestCode.HEART_BEAT && !HeartbeatData.decode(request.body).withoutSub)
         this.#heartbeat = { ...request, body: Buffer.from(request.body ?? '') }
       if (declaration?.everyGroup) return await this.#toAll(request)
+      if (declaration?.anyGroup) return await this.#toAny(request)
       return await this.#send(await this.#brokers.nameFor(request), request)
     } catch (error) {
       return response(ResponseCode.SERVICE_NOT_AVAILABLE, reasonOf(error))
@@ -95,9 +96,27 @@ export class BrokerRelay {
   /** Sends the request to every broker group and returns the first response. */
   async #toAll(request: RemotingCommand): Promise<RemotingCommand | null> {
     const responses = (await this.#brokers.names()).map(name => this.#send(name, request))
-    const settled = await Promise.allSettled(responses)
-    for (const result of settled) if (result.status === 'fulfilled') return result.value
-    return (await responses[0]) ?? null
+    await Promise.any(responses).catch(() => {})
+    // A silent group must not use up the client's timeout.
+    await this.#brokers.waitBriefly(Promise.allSettled(responses))
+    return await Promise.any(responses).catch(() => responses[0]!)
+  }
+
+  /**
+   * Asks one group after the other until one succeeds, without waiting long for any. Heartbeats go
+   * to all groups, so each of them knows the clients.
+   */
+  async #toAny(request: RemotingCommand): Promise<RemotingCommand | null> {
+    const responses: Promise<RemotingCommand | null>[] = []
+    const received: RemotingCommand[] = []
+    for (const name of await this.#brokers.names()) {
+      const pending = this.#send(name, request)
+      responses.push(pending)
+      await this.#brokers.waitBriefly(pending.then(reply => reply && received.push(reply)))
+      const success = received.find(({ code }) => code === ResponseCode.SUCCESS)
+      if (success !== undefined) return success
+    }
+    return await Promise.any(responses).catch(() => responses[0]!)
   }
 
   async #send(brokerName: string, request: RemotingCommand): Promise<RemotingCommand | null> {
