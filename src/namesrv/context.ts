@@ -4,6 +4,7 @@ import type { Connection } from '../remoting/index.ts'
 import type { NamesrvConfig } from './config.ts'
 import type { KvTable } from './kvTable.ts'
 import type { LogClaims } from './logClaims.ts'
+import type { NameHolders } from './nameHolders.ts'
 import type { RouteTable } from './routeTable.ts'
 import type { WarmUp } from './warmUp.ts'
 
@@ -12,6 +13,7 @@ export interface NameServerContext {
   readonly config: NamesrvConfig
   readonly table: RouteTable
   readonly claims: LogClaims
+  readonly holders: NameHolders
   readonly kv: KvTable
   readonly memory: MemoryBudget
   readonly warmUp: WarmUp

@@ -38,17 +38,25 @@ export async function putGroupRecord(
   brokerName: string,
   record: GroupRecord
 ): Promise<void> {
-  const { kv, table } = context
+  const { kv } = context
   const known = groupRecord(context, brokerName)
   if (known !== undefined && supersedes(known, record)) return
   const saved = kv.put(GROUP_RECORDS, brokerName, groupRecordText(record))
-  for (const name of table.clusters.get(record.cluster) ?? []) {
+  notifyLeaders(context, record.cluster)
+  await saved
+}
+
+/** Makes the leaders of a cluster query its groups and their records. */
+export function notifyLeaders(
+  { kv, table }: Pick<NameServerContext, 'kv' | 'table'>,
+  cluster: string
+): void {
+  for (const name of table.clusters.get(cluster) ?? []) {
     // RocketMQ's brokers have no record, and do not know the notification.
-    if (groupRecord(context, name) === undefined) continue
+    if (kv.get(GROUP_RECORDS, name) === null) continue
     const leader = table.groups.get(name)?.members.get(LEADER_ID)
     leader?.connection?.oneway(requestOf(RequestCode.PUT_KV_CONFIG))
   }
-  await saved
 }
 
 /** Changes the state of a group that has a record, so that RocketMQ's tools drain it durably. */

@@ -27,6 +27,11 @@ export class NameHolders {
     return { address: holder.address, isRejected }
   }
 
+  /** Returns the address of the name's latest leader; undefined if none has registered here. */
+  addressOf(brokerName: string): string | undefined {
+    return this.#holders.get(brokerName)?.address
+  }
+
   /** Records an accepted registration. */
   accepted({ brokerName, brokerAddr, brokerId, logId }: Registration): void {
     if (brokerId !== LEADER_ID) return

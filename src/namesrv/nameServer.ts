@@ -18,10 +18,11 @@ import { RemotingServer, serverLimitsOn } from '../remoting/index.ts'
 import type { NamesrvConfig } from './config.ts'
 import { configHandlers } from './configHandlers.ts'
 import type { NameServerContext } from './context.ts'
-import { hasAllGroups } from './groupRecords.ts'
+import { hasAllGroups, notifyLeaders } from './groupRecords.ts'
 import { kvHandlers } from './kvHandlers.ts'
 import { KvTable } from './kvTable.ts'
 import { LogClaims } from './logClaims.ts'
+import { NameHolders } from './nameHolders.ts'
 import { askForLeader, registrationHandlers } from './registrationHandlers.ts'
 import { routeHandlers } from './routeHandlers.ts'
 import { RouteTable } from './routeTable.ts'
@@ -63,6 +64,9 @@ export class NameServer {
     state.track(() => this.#table.memoryBytes)
     this.#table = new RouteTable({
       bytesMax: state.limitBytes,
+      groupsChanged: cluster => {
+        if (this.#server !== null) notifyLeaders({ kv: this.#kv!, table: this.#table }, cluster)
+      },
       deleteMissingTopics: () => config.values.deleteTopicWithBrokerRegistration
     })
   }
@@ -147,9 +151,10 @@ export class NameServer {
       config: this.#config,
       table: this.#table,
       claims: new LogClaims(this.#log),
+      holders: new NameHolders(),
       kv,
       memory: this.#platform.memory,
-      warmUp: new WarmUp(clock, this.#config, () =>
+      warmUp: new WarmUp(clock, this.#config, this.#table, () =>
         hasAllGroups({ kv, table: this.#table }, clock.wallMs())
       ),
       log: this.#log,

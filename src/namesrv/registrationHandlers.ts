@@ -4,6 +4,7 @@ import {
   decodeRegisterBrokerBody,
   fieldText,
   missing,
+  OTHER_QUEUES,
   ProtocolError,
   type RequestOf,
   ResponseCode,
@@ -15,7 +16,6 @@ import type { NameServerContext, NameServerHandlers } from './context.ts'
 import { kvBody } from './kvHandlers.ts'
 import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
 import { requestRegistration } from './logClaims.ts'
-import { NameHolders } from './nameHolders.ts'
 import type { RouteTable } from './routeTable.ts'
 import {
   LEADER_ID,
@@ -38,13 +38,12 @@ export function askForLeader(table: RouteTable, brokerName: string): void {
 
 /** Handles registrations of brokers. */
 export function registrationHandlers(context: NameServerContext): NameServerHandlers {
-  const { table, claims, config, log } = context
+  const { table, claims, holders, config, log } = context
   /**
    * A rejection repeats with every registration, so each is logged once until another one occurs.
    */
   const rejections = new LogOnce(REJECTIONS_MAX)
   const tableCache = new TopicTableCache(context.memory.shares.caches)
-  const holders = new NameHolders()
 
   /** Logs topics that were skipped. The rest of the registration is accepted. */
   const reportSkippedTopics = (registration: Registration, overLimit: number): void => {
@@ -115,7 +114,7 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
         if (result.outcome === 'changed') log.info('Broker registration changed', fields)
         reportSkippedTopics(registration, result.overLimit)
         holders.accepted(registration)
-        if (brokerId === LEADER_ID) context.warmUp.leaderRegistered(request.header.uptimeMs)
+        if (brokerId === LEADER_ID) context.warmUp.leaderRegistered(request.header)
         if (conflict !== null && brokerId === LEADER_ID) {
           const before = conflict.address
           nameTakenFrom = before
@@ -209,6 +208,7 @@ function readRegistration(
     haServerAddr: optionalName('haServerAddr') ?? '',
     leaderAddress: optionalName('leaderAddress'),
     isRelayed: header.relayed === true,
+    forwards: header.topicChanges !== undefined && header.slave !== true,
     topicChanges: header.topicChanges,
     zoneName: optionalName('__ZONE_NAME'),
     enableActingMaster: header.enableActingMaster ?? null,
@@ -282,12 +282,14 @@ function readTables({ header, body, version }: RequestOf<'REGISTER_BROKER'>): Ta
     decoded.topicConfigSerializeWrapper
   const topics = new Map<string, TopicQueues>()
   const badTopics: string[] = []
-  for (const [topic, { perm, readQueueNums, topicSysFlag, writeQueueNums }] of topicConfigTable) {
+  for (const [topic, config] of topicConfigTable) {
     if (topic.length > NAME_CHARACTERS_MAX) {
       badTopics.push(topic)
       continue
     }
-    const queues = { brokerName, perm, readQueueNums, topicSysFlag, writeQueueNums }
+    const { perm, readQueueNums, topicSysFlag, writeQueueNums, attributes } = config
+    const others = attributes.get(OTHER_QUEUES)
+    const queues = { brokerName, perm, readQueueNums, topicSysFlag, writeQueueNums, others }
     const mapping = topicQueueMappingInfoMap?.get(topic)
     topics.set(topic, mapping === undefined ? queues : { ...queues, mapping })
   }

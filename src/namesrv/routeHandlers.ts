@@ -51,8 +51,11 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
 
   const listsEnabled = (): boolean => config.values.enableTopicList
 
-  const route = (topic: string): RemotingCommand => {
-    const body = routeOf(table, topic, {
+  const route = (topic: string, leadersOnly: boolean): RemotingCommand => {
+    // Clients keep their last route after this error.
+    if (!warmUp.isReadyFor(topic)) return response(ResponseCode.SYSTEM_ERROR, NOT_READY)
+    const body = routeOf(context, topic, {
+      leadersOnly,
       orderTopicConf: config.values.orderMessageEnable
         ? context.kv.get(ORDER_TOPIC_CONFIG, topic)
         : null,
@@ -60,17 +63,15 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       supportActingMaster: config.values.supportActingMaster
     })
     if (body !== null) return responseTo(RequestCode.GET_ROUTEINFO_BY_TOPIC, {}, body)
-    if (!warmUp.isOver) return response(ResponseCode.SYSTEM_ERROR, NOT_READY)
     return response(ResponseCode.TOPIC_NOT_EXIST, `${NO_ROUTE}${topic}${NO_ROUTE_HINT}`)
   }
 
   return {
     GET_ROUTEINFO_BY_TOPIC(request) {
-      const { topic } = request.header
+      const { topic, leadersOnly = false } = request.header
       if (!context.ready()) return response(ResponseCode.SYSTEM_ERROR, NOT_READY)
-      const isKnown = (): boolean => table.topics.has(topic)
-      if (isKnown() || warmUp.isOver) return route(topic)
-      return warmUp.hold(isKnown).then(() => route(topic))
+      if (warmUp.isReadyFor(topic)) return route(topic, leadersOnly)
+      return warmUp.hold(topic).then(() => route(topic, leadersOnly))
     },
 
     GET_BROKER_MEMBER_GROUP(request) {
@@ -98,7 +99,8 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       }
       const { queueDatas } = request.decodeBody()
       if (queueDatas.length === 0) return response(ResponseCode.SUCCESS)
-      const added = table.addTopic(topic, queueDatas, request.header.topicChanges)
+      const offers = queueDatas.map(queues => ({ ...queues, others: request.header.otherQueues }))
+      const added = table.addTopic(topic, offers, request.header.topicChanges)
       log.info(added ? 'topic registered' : 'topic rejected: unknown broker, or too many topics', {
         topic
       })

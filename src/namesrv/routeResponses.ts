@@ -1,6 +1,8 @@
 import {
   BrokerData,
   ClusterInfo,
+  compareText,
+  parseOtherQueues,
   REPLACED_SUFFIX,
   RETRY_PREFIX,
   type TopicList,
@@ -8,48 +10,113 @@ import {
   TopicRouteData,
   TopicSysFlag
 } from '../protocol/index.ts'
+import type { NameServerContext } from './context.ts'
+import { groupRecord } from './groupRecords.ts'
 import type { RouteTable } from './routeTable.ts'
 import { type BrokerGroup, LEADER_ID, type TopicQueues } from './routeTypes.ts'
 
 /** Encodes responses to route requests. */
 
-/** Returns null if no broker has the topic. */
+/** Time without a leader after which producers of ordinary topics leave a group, ms. */
+const ELECTION_MS = 30_000
+/** Id 0 of a missing group without a known address. Connections to it fail at once. */
+const NO_ADDRESS = '0.0.0.0:9'
+
+/**
+ * Returns null if no broker has the topic. Clients map keys to positions in the list of queues.
+ * Java and Go omit a group without id 0 from it, and Go does not sort it. The groups are therefore
+ * sorted, and keep an id 0 during an election, or always if the topic is ordered.
+ */
 export function routeOf(
-  table: RouteTable,
+  context: NameServerContext,
   topic: string,
   options: {
+    leadersOnly: boolean
     orderTopicConf: string | null
     supportActingMaster: boolean
     isDrained(brokerName: string): boolean
   }
 ): TopicRouteData | null {
-  const byBroker = table.topics.get(topic)
-  if (byBroker === undefined) return null
+  const { table } = context
+  const registered = [...(table.topics.get(topic)?.values() ?? [])]
+  const ordered = registered.find(({ others }) => others !== undefined)
+  const missing = ordered === undefined ? [] : missingQueues(context, registered)
+  const all = [...registered, ...missing].sort((a, b) => compareText(a.brokerName, b.brokerName))
   const route = TopicRouteData.of()
-  for (const [brokerName, queues] of byBroker) {
+  const writable: string[] = []
+  let lacksLeader = false
+  for (const queues of all) {
+    const { brokerName } = queues
     const group = table.groups.get(brokerName)
-    if (group === undefined) continue
     // RocketMQ's tools add up the lag of all groups in this route, whatever their permission. Other
     // routes keep a replaced group: a rollback needs the clients' heartbeats there.
     const isReplaced = queues.perm === 0 && brokerName.endsWith(REPLACED_SUFFIX)
     if (isReplaced && topic.startsWith(RETRY_PREFIX)) continue
-    const data = brokerData(group, group.leaderAddress)
-    if (options.supportActingMaster) putActingMaster(group, queues, data)
-    route.brokerDatas.push(data)
     // A group that was drained while it was down registers before it learns of that.
-    const isDrained = options.isDrained(brokerName)
-    route.queueDatas.push(isDrained ? { ...queues, perm: queues.perm & ~TopicPerm.write } : queues)
+    const perm = options.isDrained(brokerName) ? queues.perm & ~TopicPerm.write : queues.perm
+    if ((perm & TopicPerm.write) !== 0) writable.push(`${brokerName}:${queues.writeQueueNums}`)
+    const data = group
+      ? brokerData(group, group.leaderAddress)
+      : BrokerData.of({ brokerName, cluster: table.groups.get(ordered!.brokerName)!.clusterName })
+    if (group && options.supportActingMaster) putActingMaster(group, queues, data)
+    const substitute = data.brokerAddrs.has(LEADER_ID)
+      ? undefined
+      : substituteOf(context, brokerName, ordered !== undefined)
+    lacksLeader ||= substitute !== undefined
+    if (substitute !== undefined && !options.leadersOnly)
+      data.brokerAddrs = new Map([[LEADER_ID, substitute], ...data.brokerAddrs])
+    if (data.brokerAddrs.size === 0) continue
+    route.brokerDatas.push(data)
+    route.queueDatas.push({ ...queues, perm })
     if (queues.mapping !== undefined) {
       route.topicQueueMappingByBroker ??= new Map()
       route.topicQueueMappingByBroker.set(brokerName, queues.mapping)
     }
-    for (const { brokerAddr, filterServers } of group.members.values()) {
+    for (const { brokerAddr, filterServers } of group?.members.values() ?? []) {
       if (filterServers.length > 0) route.filterServerTable.set(brokerAddr, [...filterServers])
     }
   }
   if (route.brokerDatas.length === 0) return null
   if (options.orderTopicConf !== null) route.orderTopicConf = options.orderTopicConf
+  else if (lacksLeader && options.leadersOnly) route.orderTopicConf = writable.join(';')
   return route
+}
+
+/** Returns the queues of an ordered topic at groups that are down, as the others report them. */
+function missingQueues(context: NameServerContext, registered: TopicQueues[]): TopicQueues[] {
+  const reported = registered.flatMap(({ others }) => parseOtherQueues(others ?? ''))
+  const byName = new Map(reported.map(queues => [queues.brokerName, queues]))
+  for (const { brokerName } of registered) byName.delete(brokerName)
+  return [...byName.values()].filter(
+    ({ brokerName }) =>
+      !context.table.hasTopicsOf(brokerName) &&
+      groupRecord(context, brokerName)?.state !== 'removed'
+  )
+}
+
+/** Returns id 0 for a group without a leader; undefined if producers should leave the group. */
+function substituteOf(
+  { table, holders, nowMs }: NameServerContext,
+  brokerName: string,
+  isOrdered: boolean
+): string | undefined {
+  const group = table.groups.get(brokerName)
+  const former = holders.addressOf(brokerName)
+  // The former leader comes last, because it may be stopping, or cut off from its group.
+  const [follower] = [...(group?.members.values() ?? [])]
+    .filter(({ forwards }) => forwards)
+    .sort((a, b) => +(a.brokerAddr === former) - +(b.brokerAddr === former) || b.seenMs - a.seenMs)
+  if (!isOrdered) {
+    const isElecting = nowMs() - (group?.leaderlessSinceMs ?? nowMs()) < ELECTION_MS
+    // With one group no key can move, and a producer without queues asks again at each send.
+    return isElecting && table.groups.size > 1 ? follower?.brokerAddr : undefined
+  }
+  if (follower !== undefined) return follower.brokerAddr
+  // Another group that has taken over the address would store this group's keys.
+  const members = [...table.groups.values()].flatMap(each => [...each.members.values()])
+  return former === undefined || members.some(each => each.brokerAddr === former)
+    ? NO_ADDRESS
+    : former
 }
 
 export function clusterInfo(table: RouteTable): ClusterInfo {

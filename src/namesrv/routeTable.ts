@@ -30,6 +30,8 @@ export interface RouteTableOptions {
    * (`deleteTopicWithBrokerRegistration` of 5.3).
    */
   deleteMissingTopics(): boolean
+  /** Called when a group has registered its first table, or has lost its last member. */
+  groupsChanged?(cluster: string): void
   /** Maximum number of topics across all brokers. Default 500 000; tests use fewer. */
   topicsMax?: number
   /** Limit of `memoryBytes`. Default: none. */
@@ -54,6 +56,7 @@ export class RouteTable {
   readonly topics = new Map<string, Map<string, TopicQueues>>()
   readonly #options: RouteTableOptions
   #queueDataCount = 0
+  #queueDataBytes = 0
 
   constructor(options: RouteTableOptions) {
     this.#options = options
@@ -61,7 +64,12 @@ export class RouteTable {
 
   /** Approximate memory of the routes. */
   get memoryBytes(): number {
-    return this.topics.size * TOPIC_BYTES + this.#queueDataCount * QUEUE_DATA_BYTES
+    return this.topics.size * TOPIC_BYTES + this.#queueDataBytes
+  }
+
+  /** Returns whether the group has registered its topics, which its followers do not. */
+  hasTopicsOf(brokerName: string): boolean {
+    return (this.groups.get(brokerName)?.appliedFrom ?? null) !== null
   }
 
   register(
@@ -92,6 +100,7 @@ export class RouteTable {
     if (leads || !group.members.has(LEADER_ID)) group.leaderAddress = registration.leaderAddress
     if (leads) {
       group.leaderTerm = registration.version.stateVersion
+      group.leaderlessSinceMs = undefined
       group.topicChanges = registration.topicChanges
       if (group.clusterName !== registration.clusterName) {
         changes.push(`cluster ${group.clusterName} to ${registration.clusterName}`)
@@ -145,6 +154,7 @@ export class RouteTable {
   expire(nowMs: number): { member: Member; silentMs: number; connection: Connection | null }[] {
     const silent: Member[] = []
     for (const group of this.groups.values()) {
+      if (!group.members.has(LEADER_ID)) group.leaderlessSinceMs ??= nowMs
       for (const member of group.members.values()) {
         if (nowMs - member.seenMs > member.heartbeatTimeoutMs) silent.push(member)
       }
@@ -316,6 +326,7 @@ export class RouteTable {
     member.seenMs = nowMs
     member.heartbeatTimeoutMs = registration.heartbeatTimeoutMs ?? BROKER_TIMEOUT_MS
     member.filterServers = registration.filterServers
+    member.forwards = registration.forwards
     group.members.set(brokerId, member)
     return { previous, member }
   }
@@ -365,6 +376,7 @@ export class RouteTable {
         changed += 1
       }
     }
+    if (group.appliedFrom === null) this.#options.groupsChanged?.(group.clusterName)
     group.appliedFrom = registration.brokerAddr
     group.appliedVersion = registration.version
     return { changed, overLimit }
@@ -376,7 +388,13 @@ export class RouteTable {
     const byBroker = getOrInsert(this.topics, topic, () => new Map())
     const old = byBroker.get(brokerName)
     if (old !== undefined && sameQueues(old, queues)) return false
+    const moreBytes = bytesOf(queues) - bytesOf(old)
+    const isFull =
+      this.memoryBytes + moreBytes > (this.#options.bytesMax ?? Number.POSITIVE_INFINITY)
+    if (isFull && moreBytes > 0 && queues.others !== undefined)
+      return this.#putQueues(topic, { ...queues, others: undefined })
     if (old === undefined) this.#queueDataCount += 1
+    this.#queueDataBytes += moreBytes
     this.groups.get(brokerName)?.topics.add(topic)
     byBroker.set(brokerName, queues)
     return true
@@ -384,6 +402,7 @@ export class RouteTable {
 
   #deleteQueues(topic: string, brokerName: string): void {
     const byBroker = this.topics.get(topic)
+    this.#queueDataBytes -= bytesOf(byBroker?.get(brokerName))
     if (byBroker?.delete(brokerName) !== true) return
     this.#queueDataCount -= 1
     this.groups.get(brokerName)?.topics.delete(topic)
@@ -409,6 +428,7 @@ export class RouteTable {
     for (const topic of [...group.topics]) this.#deleteQueues(topic, group.brokerName)
     this.groups.delete(group.brokerName)
     this.#leaveCluster(group)
+    this.#options.groupsChanged?.(group.clusterName)
   }
 
   /**
@@ -433,11 +453,16 @@ function leaderOf(group: BrokerGroup | undefined): {
   return { masterAddr: leader.brokerAddr, haServerAddr: leader.haServerAddr }
 }
 
+function bytesOf(queues: TopicQueues | undefined): number {
+  return queues === undefined ? 0 : QUEUE_DATA_BYTES + (queues.others?.length ?? 0)
+}
+
 function sameQueues(a: TopicQueues, b: TopicQueues): boolean {
   return (
     a.readQueueNums === b.readQueueNums &&
     a.writeQueueNums === b.writeQueueNums &&
     a.perm === b.perm &&
+    a.others === b.others &&
     a.topicSysFlag === b.topicSysFlag &&
     isDeepStrictEqual(a.mapping, b.mapping)
   )

@@ -11,6 +11,8 @@ export const NO_VERSION: DataVersion = { stateVersion: 0, timestamp: 0, counter:
 export interface TopicQueues extends Readonly<QueueData> {
   /** Logical queues of a static topic that this group leads. */
   readonly mapping?: TopicQueueMappingInfo
+  /** `OTHER_QUEUES` of an ordered topic that other groups have too. */
+  readonly others?: string | undefined
 }
 
 /** A validated REGISTER_BROKER (103). */
@@ -31,6 +33,8 @@ export interface Registration {
   readonly empty?: 'new' | 'replica' | undefined
   /** Whether a follower sent it for its leader. */
   readonly isRelayed?: boolean
+  /** Whether it holds requests during an election, and forwards them to the next leader. */
+  readonly forwards?: boolean
   /** Version of a LedgerMQ group's topics, the same on all members. */
   readonly topicChanges?: number | undefined
   readonly zoneName: string | null
@@ -59,6 +63,8 @@ export interface Member {
   /** null if it is closed or never existed (tests, tools). */
   connection: Connection | null
   filterServers: readonly string[]
+  /** As in its registration. */
+  forwards?: boolean | undefined
 }
 
 /** All brokers of one name. */
@@ -74,6 +80,8 @@ export interface BrokerGroup {
   readonly topics: Set<string>
   /** Highest term that claimed id 0. Another address with a lower term is rejected. */
   leaderTerm: number
+  /** Monotonic time of the first scan that found no leader, ms; undefined while it has one. */
+  leaderlessSinceMs?: number | undefined
   /** `topicChanges` of the leader's last registration or topic. */
   topicChanges?: number | undefined
   /** Broker whose table was applied last, and its version. */

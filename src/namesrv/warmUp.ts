@@ -1,5 +1,7 @@
 import { type Clock, pause } from '../platform/index.ts'
+import type { RequestOf } from '../protocol/index.ts'
 import type { NamesrvConfig } from './config.ts'
+import type { RouteTable } from './routeTable.ts'
 
 /**
  * Time in which running brokers find a restarted name server, ms. They retry every second, and
@@ -12,16 +14,26 @@ const SETTLING_MS = 2_000
  * election was late looks the same.
  */
 const UNNOTICED_MS = 5_000
+/**
+ * Longest wait for the groups that a leader has named, ms. Leaders query each name server every
+ * 5 s, so they notice any restart within that time, and one that is elected meanwhile is as fast.
+ */
+const PEERS_MS = 15_000
+const PEERS_CHARACTERS_MAX = 8_192
 const POLL_MS = 20
 const HELD_REQUESTS_MAX = 10_000
 
 /**
  * The time after a name server's start in which a missing topic may belong to a broker that has
  * not registered yet. It ends soon after the first leader has, or after `waitSecondsForService`.
+ * A known topic may still lack a group, and clients would map its keys to the remaining queues.
  */
 export class WarmUp {
   readonly #clock: Clock
   readonly #config: NamesrvConfig
+  readonly #table: RouteTable
+  /** The groups that were listed before the restart and are not back yet, by cluster. */
+  readonly #awaited = new Map<string, { names: Set<string>; untilMs: number }>()
   readonly #hasAllGroups: () => boolean
   readonly #startedMs: number
   /** Monotonic time by which all leaders should have followed the first one, ms. */
@@ -29,41 +41,60 @@ export class WarmUp {
   #awaitsAllGroups = false
   #held = 0
 
-  constructor(clock: Clock, config: NamesrvConfig, hasAllGroups: () => boolean) {
+  constructor(clock: Clock, config: NamesrvConfig, table: RouteTable, hasAllGroups: () => boolean) {
+    this.#table = table
     this.#clock = clock
     this.#config = config
     this.#hasAllGroups = hasAllGroups
     this.#startedMs = clock.monotonicMs()
   }
 
-  get isOver(): boolean {
-    const limitMs = this.#startedMs + this.#config.values.waitSecondsForService * 1_000
-    const nowMs = this.#clock.monotonicMs()
-    if (nowMs >= limitMs) return true
-    return nowMs >= (this.#settledMs ?? limitMs) && (!this.#awaitsAllGroups || this.#hasAllGroups())
+  get #limitMs(): number {
+    return this.#startedMs + this.#config.values.waitSecondsForService * 1_000
   }
 
-  /** Records a leader's registration. RocketMQ's brokers report no uptime. */
-  leaderRegistered(uptimeMs: number | undefined): void {
-    if (this.#settledMs !== null) return
+  /** Returns whether the topic's route is complete, or its lack means that it does not exist. */
+  isReadyFor(topic: string): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs >= this.#limitMs) return true
+    const { topics, groups } = this.#table
+    const hosts = [...(topics.get(topic)?.keys() ?? [])].map(name => groups.get(name)?.clusterName)
+    for (const [cluster, { names, untilMs }] of this.#awaited)
+      if (names.size > 0 && nowMs < untilMs && (hosts.length === 0 || hosts.includes(cluster)))
+        return false
+    if (hosts.length > 0) return true
+    const isSettled = this.#settledMs !== null && nowMs >= this.#settledMs
+    return isSettled && (!this.#awaitsAllGroups || this.#hasAllGroups())
+  }
+
+  /** Records a leader's registration. RocketMQ's brokers report neither uptime nor peers. */
+  leaderRegistered(header: RequestOf<'REGISTER_BROKER'>['header']): void {
+    const { clusterName, brokerName, uptimeMs, peers = '' } = header
     const nowMs = this.#clock.monotonicMs()
     const ownUptimeMs = nowMs - this.#startedMs
-    this.#settledMs = nowMs + SETTLING_MS
-    if (uptimeMs === undefined) return
     // If the first leader started after this server, the whole cluster is starting.
-    if (uptimeMs <= ownUptimeMs) this.#settledMs = nowMs
-    else this.#awaitsAllGroups = ownUptimeMs > UNNOTICED_MS
+    const isStarting = uptimeMs !== undefined && uptimeMs <= ownUptimeMs
+    for (const { names } of this.#awaited.values()) names.delete(brokerName)
+    if (nowMs >= this.#limitMs) this.#awaited.clear()
+    else if (!isStarting && peers !== '' && !this.#awaited.has(clusterName)) {
+      const named = peers.slice(0, PEERS_CHARACTERS_MAX).split(';')
+      const names = new Set(named.filter(name => !this.#table.hasTopicsOf(name)))
+      this.#awaited.set(clusterName, { names, untilMs: nowMs + PEERS_MS })
+    }
+    if (this.#settledMs !== null) return
+    this.#settledMs = isStarting ? nowMs : nowMs + SETTLING_MS
+    this.#awaitsAllGroups = uptimeMs !== undefined && !isStarting && ownUptimeMs > UNNOTICED_MS
   }
 
   /**
-   * Resolves when `isKnown`, or when no registration is imminent. A consumer of the Go client fails
-   * to start after any error, so a late route serves it better.
+   * Resolves when `isReadyFor`, or when no registration is imminent. A consumer of the Go client
+   * fails to start after any error, so a late route serves it better.
    */
-  async hold(isKnown: () => boolean): Promise<void> {
+  async hold(topic: string): Promise<void> {
     if (this.#held >= HELD_REQUESTS_MAX) return
     const untilMs = this.#settledMs ?? this.#startedMs + SETTLING_MS
     this.#held += 1
-    while (!isKnown() && !this.isOver && this.#clock.monotonicMs() < untilMs)
+    while (!this.isReadyFor(topic) && this.#clock.monotonicMs() < untilMs)
       await pause(this.#clock, POLL_MS)
     this.#held -= 1
   }

@@ -786,5 +786,5 @@ t.test('only retry topics omit the RocketMQ brokers that a migration has replace
     return TopicRouteData.decode(body).brokerDatas.map(({ brokerName }) => brokerName)
   }
   t.strictSame(await names('%RETRY%G'), ['a'])
-  t.strictSame(await names('T'), ['a-replaced', 'a'])
+  t.strictSame(await names('T'), ['a', 'a-replaced'])
 })

@@ -21,3 +21,31 @@ t.test('after a late first leader, a name server is ready once it has all groups
   await lead('b')
   t.equal(await seen(peer, 'New'), 'code 17', 'so that producers create the topic')
 })
+
+for (const isBack of [true, false])
+  t.test(`a restarted name server waits for a group that it had listed: ${isBack}`, async t => {
+    const clock = new FakeClock()
+    const server = await startNameServer(t, { clock, settings: { waitSecondsForService: '45' } })
+    const peer = await server.connect()
+    const lead = (name: string, peers: string, cluster = 'C') => {
+      const fields = { uptimeMs: '99000', peers }
+      return register(peer, {
+        id: 0,
+        name,
+        addr: `${name}:1`,
+        cluster,
+        topics: { [cluster]: {} },
+        fields
+      })
+    }
+    await lead('a', 'a;b')
+    await lead('x', 'x', 'Other')
+    clock.advance(14_000)
+    t.equal(await seen(peer, 'C'), 'code 1', 'no partial route')
+    t.equal(await seen(peer, 'New'), 'code 1')
+    t.match(await seen(peer, 'Other'), '0=x:1', 'another cluster does not wait')
+    if (isBack) await lead('b', 'a;b')
+    else clock.advance(1_000)
+    t.match(await seen(peer, 'C'), '0=a:1')
+    t.equal(await seen(peer, 'New'), 'code 17')
+  })

@@ -33,11 +33,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       "The supervisor keeps no TLS connection, so Go's consumers, and sometimes Java's, wait for 30 s."
   },
   {
-    suite: 'client-faults',
-    title: "kill: routes keep a group's queues writable during its election",
-    cause: "The route lacks broker id 0 meanwhile, so Java's producers move keys to another group."
-  },
-  {
     suite: 'migration',
     title: "the check says that the new members need RocketMQ's certificate",
     cause:

@@ -23,14 +23,17 @@ export interface QueueData {
 export interface BrokerData {
   readonly cluster: string
   readonly brokerName: string
-  /** `host:port` by broker id. Id 0 is the leader, and missing while there is none. */
+  /**
+   * `host:port` by broker id. Id 0 is the leader. While there is none it is missing, or in the
+   * route of a cluster with several groups it is another address of this group.
+   */
   readonly addresses: ReadonlyMap<number, string>
 }
 
 /** Broker groups and queues of a topic. */
 export interface TopicRoute {
   readonly topic: string
-  /** `brokerName:queues;…` of an ordered topic, else null. */
+  /** `brokerName:queues;…` of an ordered topic, or of any topic during an election; else null. */
   readonly orderConf: string | null
   readonly queues: readonly QueueData[]
   readonly brokers: readonly BrokerData[]

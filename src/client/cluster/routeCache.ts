@@ -179,7 +179,8 @@ export class RouteCache {
       RequestCode.GET_ROUTEINFO_BY_TOPIC,
       {
         topic,
-        acceptStandardJsonOnly: true
+        acceptStandardJsonOnly: true,
+        leadersOnly: true
       },
       { expected }
     )

@@ -226,6 +226,7 @@ export class Sender<Instance extends Backend = Requester> {
     return {
       ...template,
       topic,
+      orderConf: null,
       queues: template.queues.map(data => {
         const count = Math.min(this.#options.newTopicQueues, data.readQueueNums)
         return { ...data, readQueueNums: count, writeQueueNums: count }

@@ -21,6 +21,28 @@ export const QueueData = bean('QueueData', {
 })
 export type QueueData = Of<typeof QueueData>
 
+/**
+ * An attribute in registrations only: the queues of an ordered topic at the other broker groups,
+ * which stay in its route while those are down.
+ */
+export const OTHER_QUEUES = 'ledgermq.otherQueues'
+
+/** Returns the value of `OTHER_QUEUES`. */
+export function otherQueuesText(all: readonly Omit<QueueData, 'topicSysFlag'>[]): string {
+  return all.map(q => `${q.brokerName}:${q.readQueueNums}:${q.writeQueueNums}:${q.perm}`).join(';')
+}
+
+/** Parses the value of `OTHER_QUEUES`, and skips its invalid parts. */
+export function parseOtherQueues(text: string): QueueData[] {
+  return text.split(';').flatMap(part => {
+    const [, brokerName, read, write, perm] =
+      /^(.{1,255}):(\d{1,5}):(\d{1,5}):(\d)$/.exec(part) ?? []
+    if (brokerName === undefined) return []
+    const counts = { readQueueNums: Number(read), writeQueueNums: Number(write) }
+    return [{ brokerName, ...counts, perm: Number(perm), topicSysFlag: 0 }]
+  })
+}
+
 /** Addresses of one broker group by broker id; id 0 accepts writes. */
 export const BrokerData = bean('BrokerData', {
   brokerAddrs: integerMapOf(text(), 'quoted'),

@@ -1,5 +1,17 @@
-import { leaderAddress, type QueueData, type TopicRoute } from '../../client/index.ts'
-import { MESSAGE_TYPES, type MessageType, TopicPerm, type TopicType } from '../../protocol/index.ts'
+import {
+  anyAddress,
+  leaderAddress,
+  orderedGroups,
+  type QueueData,
+  type TopicRoute
+} from '../../client/index.ts'
+import {
+  compareText,
+  MESSAGE_TYPES,
+  type MessageType,
+  TopicPerm,
+  type TopicType
+} from '../../protocol/index.ts'
 import {
   AddressScheme,
   type Draft,
@@ -18,6 +30,8 @@ export type EndpointsOf = (leader: string) => EndpointsDraft
 /** RocketMQ's proxy announces only these types for a MIXED topic. */
 const MIXED: readonly MessageType[] = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION']
 
+const WRITE_ONLY = { perm: TopicPerm.write, readQueueNums: 0, topicSysFlag: 0 }
+
 /** Returns the numbers of the message types that a topic accepts. */
 function acceptedBy(type: TopicType): number[] {
   if (type === 'UNSPECIFIED') return [0]
@@ -26,7 +40,7 @@ function acceptedBy(type: TopicType): number[] {
 
 /**
  * Returns a topic's queues for clients of 5.x: only the leaders' queues, because not all clients
- * skip followers.
+ * skip followers. Groups without a leader stay while the route has a fixed list of queues.
  */
 export function queuesOf(
   route: TopicRoute,
@@ -35,8 +49,15 @@ export function queuesOf(
   endpointsOf: EndpointsOf
 ): QueueDraft[] {
   const queues: QueueDraft[] = []
-  for (const data of route.queues) {
-    const leader = leaderAddress(route.brokers.find(each => each.brokerName === data.brokerName))
+  const isFixed = route.orderConf !== null
+  const groups = new Map(route.queues.map(data => [data.brokerName, data]))
+  for (const { brokerName, count } of orderedGroups(route.orderConf ?? ''))
+    if (!groups.has(brokerName))
+      groups.set(brokerName, { ...WRITE_ONLY, brokerName, writeQueueNums: count })
+  for (const data of [...groups.values()].sort((a, b) => compareText(a.brokerName, b.brokerName))) {
+    const group = route.brokers.find(each => each.brokerName === data.brokerName)
+    // Any proxy serves any group.
+    const leader = isFixed ? anyAddress(group ?? route.brokers[0]) : leaderAddress(group)
     if (leader === null) continue
     const broker = { name: data.brokerName, id: 0, endpoints: endpointsOf(leader) }
     permissionsOf(data).forEach((permission, id) => {

@@ -32,6 +32,7 @@ const NAME_CHARACTERS_MAX = 255
 export function clusterGroups(broker: ClusterContext): Feature {
   const sync = (address: string): void => void broker.term.find(GroupSync)?.sync(address)
   broker.registration.onRegistered = sync
+  broker.registration.peersAt = address => broker.term.find(GroupSync)?.peersAt(address) ?? []
   broker.client.onRequest(RequestCode.PUT_KV_CONFIG, (_request, { remoteAddress }) => {
     sync(remoteAddress)
     return null
@@ -76,6 +77,8 @@ export function missingGroups({ term }: ClusterContext): string[] {
 interface NameServerState {
   /** The broker names that it lists; null if it did not respond. */
   listed: ReadonlySet<string> | null
+  /** The last such names that included this group, and so are not those after a restart. */
+  lastListed?: ReadonlySet<string>
   isBusy: boolean
   isDue: boolean
   hasFailed: boolean
@@ -102,6 +105,14 @@ class GroupSync {
       .map(([name]) => name)
       .filter(name => name !== this.#broker.config.settings.brokerName)
       .sort(compareText)
+  }
+
+  /** Returns the cluster's groups, except those that the name server is known to miss. */
+  peersAt(address: string): string[] {
+    const listed = this.#nameServers.get(address)?.lastListed
+    return [...recordedGroups(this.#broker)]
+      .filter(([name, { state }]) => state !== 'removed' && listed?.has(name) !== false)
+      .map(([name]) => name)
   }
 
   /** Commits an operator's change, which also replaces a record that the operator has not seen. */
@@ -143,6 +154,7 @@ class GroupSync {
           })
         state.hasFailed = true
       }
+      if (state.listed?.has(config.settings.brokerName)) state.lastListed = state.listed
     }
     state.isBusy = false
   }

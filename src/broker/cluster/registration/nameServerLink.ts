@@ -39,6 +39,8 @@ export interface NameServerHost {
   onResponse(body: Buffer): void
   /** Called when the name server has accepted this broker as its group's leader. */
   onRegistered?(address: string): void
+  /** Returns the groups that the name server should wait for if it has restarted. */
+  peersAt?(address: string): readonly string[]
   /** Called if this broker is empty, and the one at `address` has or had its name. */
   nameConflict(address: string, isRejected: boolean): void
 }
@@ -223,7 +225,7 @@ export class NameServerLink {
   async #sendTable(): Promise<void> {
     this.#isTableDue = false
     this.#topics.clear()
-    const { command, ...sent } = this.#host.requests.table()
+    const { command, ...sent } = this.#host.requests.table(this.#host.peersAt?.(this.address))
     const response = await this.#invoke(command)
     const { body, version } = response
     const header = responseHeader(RequestCode.REGISTER_BROKER, response)

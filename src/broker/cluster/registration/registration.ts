@@ -58,6 +58,8 @@ export class Registration {
   replaced: { readonly address: string; readonly atMs: number } | null = null
   /** Called when a name server has accepted this broker as its group's leader. */
   onRegistered: (nameServer: string) => void = () => {}
+  /** See `NameServerHost.peersAt`. */
+  peersAt: (nameServer: string) => readonly string[] = () => []
 
   constructor(o: {
     clock: Clock
@@ -91,6 +93,7 @@ export class Registration {
       timeoutMs: () => o.config.settings.registerTimeoutMs,
       isMember: this.#isMember,
       onRegistered: address => this.onRegistered(address),
+      peersAt: address => this.peersAt(address),
       nameConflict: (address, isRejected) => this.#nameConflict(address, isRejected),
       onResponse: body => this.#orderTopics(body)
     }

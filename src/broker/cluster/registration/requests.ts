@@ -92,7 +92,7 @@ export class RegistrationRequests {
   }
 
   /** Returns a registration with all topics. A follower's has none, as name servers ignore them. */
-  table(): TableRequest {
+  table(peers: readonly string[] = []): TableRequest {
     const brokerId = this.#brokerId()
     const { term } = this.#store.raft.status()
     if (brokerId !== LEADER_ID) {
@@ -103,7 +103,8 @@ export class RegistrationRequests {
     // A restored log is many terms ahead, and must not displace the leader of a live group.
     const claimed = this.#isProvisional() ? 1 : term
     const { body, compressed, topics } = this.#table(this.cedes ? 0 : claimed)
-    return { command: this.#register(brokerId, body, compressed), brokerId, term, topics }
+    const fields = { peers: peers.join(';') || this.#config.settings.brokerName }
+    return { command: this.#register(brokerId, body, compressed, fields), brokerId, term, topics }
   }
 
   /** The leader for which this broker can speak; null unless it is a voter that follows one. */
@@ -175,15 +176,22 @@ export class RegistrationRequests {
     brokerId: number,
     body: Buffer,
     compressed: boolean,
-    fields?: { brokerAddr?: string; haServerAddr?: string; relayed?: true; leaderless?: boolean }
+    fields?: {
+      brokerAddr?: string
+      haServerAddr?: string
+      relayed?: true
+      leaderless?: boolean
+      peers?: string
+    }
   ): RemotingCommand {
-    const { peers, selfId, leaderAddress } = this.#config.settings
+    const { peers, selfId, leaderAddress, part } = this.#config.settings
     const self = peers.find(({ id }) => id === selfId)!
     const header = {
       ...this.#identity(brokerId),
       // RocketMQ's name servers do not read these fields.
       ...this.#logFields(),
       ...(leaderAddress === null || !this.advertisesLeaderAddress ? {} : { leaderAddress }),
+      ...(part === 'slave' ? { slave: true } : {}),
       haServerAddr: `${self.host}:${self.port}`,
       compressed,
       bodyCrc32: crc32(body) & 0x7fffffff,

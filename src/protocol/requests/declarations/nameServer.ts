@@ -15,8 +15,12 @@ const forClients = { permission: unrestricted, atProxy: anyAccount }
 const ofBroker = { fields: { brokerName: text }, permission: operators }
 
 export const nameServerRequests = {
+  /**
+   * `leadersOnly` is an extension: id 0 is never another address than the leader's. While a group
+   * stays in the route without one, `orderTopicConf` lists the queues instead.
+   */
   GET_ROUTEINFO_BY_TOPIC: define(105, [...read, 'routes'], {
-    fields: { topic: text, acceptStandardJsonOnly: flag },
+    fields: { topic: text, acceptStandardJsonOnly: flag, leadersOnly: flag },
     responseBody: bodies.TopicRouteData,
     permission: unrestricted,
     atProxy: { actions: ['Pub', 'Sub', 'Get'], topic: 'topic' }
@@ -42,7 +46,7 @@ export const nameServerRequests = {
     fields: { namespace: text },
     responseBody: bodies.KVTable
   }),
-  /** A name server sends it without fields to leaders when a broker group's record changes. */
+  /** A name server sends it without fields to leaders when a broker group changes, comes or goes. */
   PUT_KV_CONFIG: define(100, change, {
     fields: { namespace: optText, key: optText, value: text },
     permission: operators
@@ -53,14 +57,16 @@ export const nameServerRequests = {
    * `otherLog` on. A name server sends it without fields to make a broker register again.
    * `relayed`: a follower sends it for its leader. `topicChanges`: the version of the leader's
    * topics; -1 in a response if the leader's registration is overdue. `leaderless`: the follower
-   * has no leader, and withdraws the one that it registered.
+   * has no leader, and withdraws the one that it registered. `slave`: no election follows the loss
+   * of its master. `peers`: the groups that a restarted name server should wait for, joined by `;`.
    */
   REGISTER_BROKER: define(103, change, {
     fields: {
       ...{ ...broker, haServerAddr: optText, compressed: flag, bodyCrc32: optInt },
       ...{ heartbeatTimeoutMillis: optLong, enableActingMaster: flag, __ZONE_NAME: optText },
       ...{ logId: optText, empty: optText, leaderAddress: optText },
-      ...{ relayed: flag, leaderless: flag, topicChanges: optLong, uptimeMs: optLong }
+      ...{ relayed: flag, leaderless: flag, topicChanges: optLong, uptimeMs: optLong },
+      ...{ slave: flag, peers: optText }
     },
     response: {
       ...{ haServerAddr: optText, masterAddr: optText },
@@ -87,7 +93,7 @@ export const nameServerRequests = {
     permission: operators
   }),
   REGISTER_TOPIC_IN_NAMESRV: define(217, change, {
-    fields: { topic: text, topicChanges: optLong },
+    fields: { topic: text, topicChanges: optLong, otherQueues: optText },
     body: bodies.TopicRouteData,
     permission: operators
   }),
