@@ -10,6 +10,7 @@ import { Sites } from './cluster/sites/index.ts'
 import { BufferedOffsets } from './cluster/slaves/index.ts'
 import type { LiveConfig } from './config/index.ts'
 import { PullHolds } from './consume/pull/index.ts'
+import { ClusterMetadata } from './core/clusterMetadata/index.ts'
 import { LargeResponses } from './core/largeResponses.ts'
 import type { LeaderTerm } from './core/leaderTerm.ts'
 import { FairLimits, StateMemory } from './core/limits/index.ts'
@@ -45,6 +46,7 @@ export class Broker implements AdminContext {
   readonly config: LiveConfig
   readonly store: WritableStore
   readonly secrets: BrokerParts['secrets']
+  readonly clusterMetadata: ClusterMetadata
   readonly server: RemotingServer
   readonly client: RemotingClient
   readonly producers: ProducerTable
@@ -87,6 +89,7 @@ export class Broker implements AdminContext {
     this.config = config
     this.store = store
     this.secrets = parts.secrets
+    this.clusterMetadata = new ClusterMetadata(parts)
     this.server = parts.server
     this.client = parts.client
     this.address = parts.address
@@ -230,11 +233,8 @@ export class Broker implements AdminContext {
    * `leaves` to learn whether this broker leaves its group permanently.
    */
   stop(leaves?: () => Promise<boolean>): Promise<void> {
-    if (this.#stopping !== null) {
-      this.member.expedite()
-      return this.#stopping
-    }
-    this.#stopping = this.#stop(leaves)
+    if (this.#stopping !== null) this.member.expedite()
+    this.#stopping ??= this.#stop(leaves)
     return this.#stopping
   }
 

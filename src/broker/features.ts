@@ -3,8 +3,9 @@ import { ConditionLog } from './admin/conditions/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import { brokerMetrics } from './admin/metrics/index.ts'
 import { pinnedLastValues, RelocationService } from './admin/relocation/index.ts'
-import { adminHandlers } from './admin/requests/index.ts'
+import { adminHandlers, adminMetadata } from './admin/requests/index.ts'
 import { Aborts, trackingHandlers } from './admin/tracking/index.ts'
+import { clusterSettings, MetadataExchange, metadataExchange } from './cluster/exchange/index.ts'
 import { initialState } from './cluster/initialState.ts'
 import type { FastPaths, Member } from './cluster/member.ts'
 import { clusterGroups } from './cluster/registration/clusterGroups.ts'
@@ -25,7 +26,7 @@ import { MetricFamilies } from './core/families.ts'
 import type { Feature } from './core/feature.ts'
 import { type Handler, type Handlers, handlersOf } from './core/handler.ts'
 import { metered } from './core/quotas/index.ts'
-import { assignmentHandlers } from './metadata/assignment/index.ts'
+import { assignmentHandlers, requestModeKind } from './metadata/assignment/index.ts'
 import { clientHandlers } from './metadata/clients/index.ts'
 import { groupCleanup } from './metadata/groups/groupCleanup.ts'
 import { lockHandlers } from './metadata/locks/index.ts'
@@ -100,7 +101,7 @@ export function createFeatures(
     },
     requests(lockHandlers),
     groupCleanup(broker),
-    requests(assignmentHandlers(broker)),
+    { ...requests(assignmentHandlers(broker)), metadata: [requestModeKind(broker)] },
     // security
     { start: () => access?.start(secrets), stop: () => access?.stop() },
     broker.audit.feature,
@@ -108,7 +109,9 @@ export function createFeatures(
     secretRenewals(broker),
     // cluster
     routeUpdates(broker),
-    clusterGroups(broker),
+    metadataExchange(broker),
+    clusterSettings(broker),
+    clusterGroups(broker, (term, listing) => term.find(MetadataExchange)?.listed(listing)),
     requests(broker.sites.handlers()),
     // produce
     sending(sends, jobs.sendWithKey),
@@ -139,7 +142,7 @@ export function createFeatures(
       gatewayHandlers(broker, sends, { gateways, acknowledgements: concurrent.acknowledgements })
     ),
     // admin
-    requests(adminHandlers),
+    { ...requests(adminHandlers), metadata: adminMetadata(broker) },
     requests(trackingHandlers(pops, reports)),
     new Aborts(broker),
     { pinned: pinnedLastValues(broker) },
@@ -149,6 +152,8 @@ export function createFeatures(
     // Must be last: it registers this broker as leader, after which clients connect.
     initialState(broker, member)
   ]
+  for (const kind of all.flatMap(({ metadata = [] }) => metadata))
+    broker.clusterMetadata.kinds.set(kind.name, kind)
   return {
     all,
     handlers: all.flatMap(feature => handlersOf(feature.handlers?.() ?? {}, broker)).map(metered),

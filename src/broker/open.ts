@@ -143,11 +143,14 @@ export async function openBroker(
       )
     }
     limitAnonymous()
-    config.onChange(() => {
+    const configure = (): void => {
       limitAnonymous()
       store.configure(storeSettings(config, options))
       server.limits.idleMs = config.settings.idleMs
-    })
+    }
+    // The broker has applied settings of its cluster.
+    if (config.version.counter > 0) configure()
+    config.onChange(configure)
     return broker
   } catch (error) {
     await server.stop()

@@ -148,7 +148,7 @@ export class GatewayPops {
       this.#creating.get(key) ??
       requester
         .leader(topic, brokerName)
-        .then(address => new TopicAdmin(requester).putGroup(address, { groupName: group }))
+        .then(address => new TopicAdmin(requester).createDefaultGroup(address, group))
         .finally(() => this.#creating.delete(key))
     this.#creating.set(key, creating)
     await creating

@@ -3,14 +3,13 @@
  * cluster in its log. Groups and tools exchange them through the name servers' KV configuration,
  * which RocketMQ's name servers have too. The record with the highest version wins everywhere.
  */
+import { isNewerRecord, isValidVersion, nextVersion } from './recordVersions.ts'
 
 /** KV namespace of the records, by broker name. */
 export const GROUP_RECORDS = 'LEDGERMQ_BROKER_GROUPS'
 
 const STATES = ['active', 'drained', 'removed'] as const
 const RECORD = /^(\d{1,15}) (\w+) (.{1,255})$/
-/** More than any clock is wrong, and far less than the 15 digits of a version: 1000 years, ms. */
-const AHEAD_MS_MAX = 1_000 * 365 * 86_400_000
 
 /** A drained group is read-only in routes. A removed one keeps a record to outdate older copies. */
 export type GroupState = (typeof STATES)[number]
@@ -26,16 +25,13 @@ export function groupRecordText({ version, state, cluster }: GroupRecord): strin
   return `${version} ${state} ${cluster}`
 }
 
-/**
- * Returns undefined if the text is not a record. The limit for versions grows over time, because
- * nothing could replace a record that had reached a fixed one.
- */
+/** Returns undefined if the text is not a record. */
 export function parseGroupRecord(
   text: string | null | undefined,
   wallMs: number
 ): GroupRecord | undefined {
   const [, version, name, cluster = ''] = RECORD.exec(text ?? '') ?? []
-  if (Number(version) > wallMs + AHEAD_MS_MAX) return undefined
+  if (!isValidVersion(Number(version), wallMs)) return undefined
   const state = STATES.find(each => each === name)
   return state && { version: Number(version), state, cluster }
 }
@@ -53,21 +49,16 @@ export function parseGroupRecords(
   return records
 }
 
-/** Returns whether `record` replaces `known`. The text breaks ties, so that all copies agree. */
+/** Returns whether `record` replaces `known`. */
 export function supersedes(record: GroupRecord, known: GroupRecord | undefined): boolean {
-  if (known === undefined) return true
-  if (record.version !== known.version) return record.version > known.version
-  return groupRecordText(record) > groupRecordText(known)
+  return isNewerRecord(record, known, groupRecordText)
 }
 
-/**
- * Returns the successor of a record. Its version is at least the time, so that it also replaces
- * earlier changes that its author has not seen.
- */
+/** Returns the successor of a record. */
 export function nextGroupRecord(
   known: GroupRecord,
   state: GroupState,
   wallMs: number
 ): GroupRecord {
-  return { ...known, state, version: Math.max(known.version + 1, Math.floor(wallMs)) }
+  return { ...known, state, version: nextVersion(known.version, wallMs) }
 }

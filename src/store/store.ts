@@ -203,9 +203,10 @@ export class WritableStore {
   /**
    * Proposes a command. Resolves when it is committed and applied here. Rejects with
    * NotLeaderError, or StoreError ('busy', 'timeout', 'stopped', 'tooLarge').
+   * `before` precede it in the same entry; then no command may create or delete a topic.
    */
-  execute(command: Command): Promise<CommandResult> {
-    return this.#current.appender.execute(command)
+  execute(command: Command, before?: readonly Command[]): Promise<CommandResult> {
+    return this.#current.appender.execute(command, before)
   }
 
   get featureLevel(): FeatureLevel {

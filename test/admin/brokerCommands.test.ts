@@ -115,7 +115,7 @@ t.test('a setting that is changed for a cluster is changed at followers too', as
   const { asked } = group('a')
   const line = 'updateBrokerConfig -c C -k fileReservedTime -v 71'
   t.match(await run(line), { status: 0, err: '' })
-  t.strictSame(asked.splice(0), ['0 25', '2 25'])
+  t.strictSame(asked.splice(0), ['0 25', '2 25', `0 ${RequestCode.UPDATE_CLUSTER_SETTING}`])
   t.match(await run(`${line} -a false`), { status: 0, err: '' })
   t.strictSame(asked, ['0 25'], 'leaders only, as RocketMQ does without -a')
 })

@@ -118,8 +118,10 @@ t.test('commands serve the other groups, name a missing one, and fail', async t 
     )
   )
   const back = await start('b')
-  await succeed('deleteUser -c C -u leaver')
-  t.equal(back.auth.user('leaver'), undefined, 'repeating the command completes the change')
+  await t.resolves(
+    until(() => back.auth.user('leaver') === undefined),
+    'it takes the change over'
+  )
 })
 
 t.test('commands continue after a server that is listed but does not respond', async t => {

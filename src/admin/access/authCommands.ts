@@ -92,8 +92,8 @@ export const deleteUser = command({
   async *run(context, { username, ...target }) {
     let isFound = false
     yield* applyToEachGroup(context, target, async address => {
-      // An earlier run may have reached only some of the groups.
-      if ((await context.admin.auth.user(address, username)) === null) return false
+      // An earlier run may have reached only some of the groups, and this one all of them.
+      if (!isFound && (await context.admin.auth.user(address, username)) === null) return false
       isFound = true
       return await context.admin.auth.deleteUser(address, username)
     })

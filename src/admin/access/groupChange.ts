@@ -1,4 +1,4 @@
-import { anyAddress } from '../../client/index.ts'
+import { anyAddress, ClientError } from '../../client/index.ts'
 import type { CommandContext } from '../cli/command.ts'
 import type { Target } from '../cli/options.ts'
 import { atEach } from '../cli/reach.ts'
@@ -18,10 +18,25 @@ export async function* applyToEachGroup(
     return
   }
   const groups = new Map((await context.groups(clusterName)).map(each => [anyAddress(each)!, each]))
+  let first: string | undefined
   yield* atEach(context, groups.keys(), async function* (address) {
-    if ((await change(address)) === false) return
+    try {
+      if ((await change(address)) === false) return
+      first ??= address
+    } catch (error) {
+      // A change of the operator's own account reaches the other groups before this request.
+      if (first === undefined || !isRejected(error)) throw error
+      if (!(await context.admin.brokers.runtimeInfo(first).then(() => false, isRejected)))
+        throw error
+      context.note('%s rejects your account too, now that it is changed%n', address)
+      return
+    }
     for (const brokerAddr of groups.get(address)!.addresses.values()) yield { brokerAddr }
   })
+}
+
+function isRejected(error: unknown): boolean {
+  return error instanceof ClientError && error.code === 'REFUSED'
 }
 
 /** Returns the text of a command that yields the results of `applyToEachGroup`. */

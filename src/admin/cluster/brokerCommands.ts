@@ -1,8 +1,9 @@
-import { type Admin, compareQueues, compareText } from '../../client/index.ts'
+import { type Admin, compareQueues, compareText, isRejection } from '../../client/index.ts'
+import { ResponseCode } from '../../protocol/index.ts'
 import { command } from '../cli/command.ts'
 import { UsageError } from '../cli/errors.ts'
 import { BROKER_OR_CLUSTER, boolean, integer, required, TARGET, value } from '../cli/options.ts'
-import { atEach } from '../cli/reach.ts'
+import { atEach, fromEach } from '../cli/reach.ts'
 import { format, table, textOf, timeOr } from '../text/format.ts'
 import { progressValue, SOURCE, serverValue, settingsText } from '../text/values.ts'
 
@@ -30,16 +31,46 @@ export const updateBrokerConfig = command({
     ...TARGET,
     key: required('k', 'name of the setting'),
     value: required('v', 'its new value'),
-    updateAllBroker: value('a', 'with -c: false changes leaders only (default true)', boolean, true)
+    updateAllBroker: value(
+      'a',
+      'with -c: false changes leaders only (default true)',
+      boolean,
+      true
+    ),
+    remember: value(
+      'r',
+      'with -c: false leaves out brokers that are down or added later (default true)',
+      boolean,
+      true
+    )
   },
   async *run(context, options) {
     const { key, value, clusterName } = options
     const all = clusterName !== null && options.updateAllBroker
     const brokers = all ? await context.members(options) : context.targets(options)
+    const changed = new Set<string>()
     yield* atEach(context, brokers, async function* (brokerAddr) {
       const remark = await context.admin.brokers.updateConfig(brokerAddr, key, value)
+      changed.add(brokerAddr)
       yield { brokerAddr, key, remark }
     })
+    if (!all) return
+    // Each group gets it, in case they cannot exchange metadata.
+    const addresses = (await context.groups(clusterName)).flatMap(
+      ({ addresses }) => [...addresses.values()].find(address => changed.has(address)) ?? []
+    )
+    const { brokers: admin } = context.admin
+    const isLocal = await fromEach(context, addresses, async address => {
+      try {
+        await admin.updateClusterSetting(address, key, options.remember ? value : null)
+      } catch (error) {
+        if (isRejection(error, ResponseCode.QUERY_NOT_FOUND)) return true
+        if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) throw error
+      }
+      return false
+    })
+    if (isLocal.includes(true))
+      context.note('%s does not reach brokers that are down or added later%n', key)
   },
   text: ({ brokerAddr, remark }) =>
     `update broker config success, ${brokerAddr}\n${remark === null ? '' : `${remark}\n`}`

@@ -475,6 +475,12 @@ export const brokerCodes: LogCodes = {
     remedy:
       'It retries every 5 s. If the reason names a file, let the name server write to its `kvConfigPath`.'
   },
+  LMQ3600: {
+    level: 'warn',
+    summary: 'A broker failed to apply a setting of its cluster, or to save it in its file.',
+    remedy:
+      'Correct the setting that contradicts it. A broker with a read-only file applies it at each start.'
+  },
   LMQ3640: {
     level: 'warn',
     summary:

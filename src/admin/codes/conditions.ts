@@ -281,5 +281,24 @@ export const conditionsCodes: LogCodes = {
     summary: 'A broker group of the cluster is missing (`groupMissing`).',
     remedy:
       'Start its brokers, or restore their connection to the name servers. If it is gone for good, run `mqadmin removeBrokerGroup`.'
+  },
+  LMQ4060: {
+    level: 'error',
+    summary:
+      'A new group serves no topics until it has the metadata of its cluster (`metadataAwaited`).',
+    remedy:
+      'Start another group of the cluster. If all are gone for good, run `mqadmin removeBrokerGroup` for each.'
+  },
+  LMQ4061: {
+    level: 'warn',
+    summary:
+      'Changes of users and other metadata at another group do not reach this one (`metadataNotShared`).',
+    remedy:
+      'Give all groups the same access control and `innerClientAuthenticationCredentials`, or raise the limit that the finding names.'
+  },
+  LMQ4062: {
+    level: 'warn',
+    summary: 'Metadata of this group is missing or different at another (`metadataDiffers`).',
+    remedy: 'Decide which is right, and set or delete it again with `mqadmin`.'
   }
 }

@@ -90,7 +90,8 @@ export const deleteSubGroup = command({
     const topics = clusterName === null ? [] : [retryTopic(group), `${DLQ_PREFIX}${group}`]
     let isKnown = false
     yield* atEach(context, context.targets(options), async function* (brokerAddr) {
-      if (!(await hasGroupState(context, brokerAddr, group))) return
+      // The deletion at the first broker group has reached the others, but left their offsets.
+      if (!isKnown && !(await hasGroupState(context, brokerAddr, group))) return
       isKnown = true
       await context.admin.topics.deleteGroup(brokerAddr, group, options.removeOffset)
       yield { type: 'group' as const, group, brokerAddr }

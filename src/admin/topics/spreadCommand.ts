@@ -8,10 +8,10 @@ import {
   type TopicConfig,
   topicTypeOf
 } from '../../protocol/index.ts'
-import { type CommandContext, command, type Emit, emitted } from '../cli/command.ts'
+import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { required } from '../cli/options.ts'
-import { userGroups, userTopics } from '../cluster/exportCommands.ts'
+import { userTopics } from '../cluster/exportCommands.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { configsOf, finishStaticChange, moveStaticQueues } from './staticTopicCommands.ts'
 import { leadingSegments } from './staticTopics.ts'
@@ -23,7 +23,7 @@ const GATEWAY_TOPICS = Object.values(GatewayTopic)
 export const spreadTopics = command({
   name: 'spreadTopics',
   description:
-    "Copy a cluster's users, policies, consumer groups and topics to a new broker group, and rebalance the queues of static topics",
+    "Copy a cluster's topics to a new broker group, and rebalance the queues of static topics",
   options: { brokerName: required('b', 'name of the new broker group') },
   routedBy: ({ brokerName }) => brokerName,
   run: (context, { brokerName }) => spreadTo(context, brokerName),
@@ -31,7 +31,7 @@ export const spreadTopics = command({
 })
 
 /**
- * Copies the resources of a cluster's other broker groups to this one, without changing existing
+ * Copies the topics of a cluster's other broker groups to this one, without changing existing
  * ones. Idempotent.
  */
 export async function* spreadTo(
@@ -43,20 +43,20 @@ export async function* spreadTo(
   const own = all.find(({ brokerName }) => brokerName === target)
   if (own === undefined)
     throw new CommandError(`no name server knows ${target} (known: ${names.join(', ') || 'none'})`)
+  const metadata = await callLeader(context, target, at => context.admin.brokers.syncMetadata(at))
+  if (metadata.isJoining)
+    throw new CommandError(`${target} lacks the metadata of its cluster: mqadmin check shows why`)
+  const groups = new Set<string>()
   const topics = new Map<string, { config: TopicConfig; source: string }>()
   /** Groups with an offset at another broker group, by topic. */
   const readers = new Map<string, Set<string>>()
   for (const { cluster, brokerName: source } of all) {
     if (cluster !== own.cluster || source === target) continue
-    // Clients connect as soon as a topic exists, so copy their accounts and groups first.
-    yield* emitted<SpreadChange>(emit =>
-      callLeader(context, source, from =>
-        callLeader(context, target, async to => {
-          await copyAccounts(context, from, to, emit)
-          await copyGroups(context, from, to, emit)
-        })
-      )
-    )
+    const { problem = 'its version shares no metadata' } =
+      metadata.groups.find(({ brokerName }) => brokerName === source) ?? {}
+    if (problem !== '') await requireUsers(context, source, target, problem)
+    for (const [name] of await callLeader(context, source, at => context.admin.topics.groups(at)))
+      groups.add(name)
     for (const config of await callLeader(context, source, at => userTopics(context, at, false)))
       if (!topics.has(config.topicName)) topics.set(config.topicName, { config, source })
     for (const key of (await offsetsAt(context, source)).keys()) {
@@ -80,7 +80,7 @@ export async function* spreadTo(
       // Do this for existing topics too, because the last run may have been interrupted here.
       for (const group of readers.get(name) ?? [])
         if (!offsets.has(`${name}@${group}`))
-          await startAtZero(context, target, present.get(name) ?? config, group)
+          await startAtZero(context, target, present.get(name) ?? config, group, groups.has(group))
     } else if (!present.has(name)) yield { type: 'topicSkipped', name }
   }
 }
@@ -104,8 +104,12 @@ async function startAtZero(
   context: CommandContext,
   brokerName: string,
   { topicName: topic, readQueueNums }: TopicConfig,
-  group: string
+  group: string,
+  exists: boolean
 ): Promise<void> {
+  // Automatically created groups are no cluster metadata, and automatic creation may be off now.
+  if (exists)
+    await callLeader(context, brokerName, at => context.admin.topics.createDefaultGroup(at, group))
   const queues = Array.from({ length: readQueueNums }, (_, queueId) => ({
     topic,
     brokerName,
@@ -121,38 +125,29 @@ async function startAtZero(
   }
 }
 
-async function copyAccounts(
+/** Rejects a group that lacks users, because clients connect to it as soon as it has a topic. */
+async function requireUsers(
   context: CommandContext,
-  from: string,
-  to: string,
-  emit: Emit<SpreadChange>
+  source: string,
+  target: string,
+  problem: string
 ): Promise<void> {
-  const { auth } = context.admin
-  const known = new Set((await auth.users(to, '', false)).map(({ username }) => username))
-  for (const user of await auth.users(from)) {
-    if (known.has(user.username)) continue
-    await auth.createUser(to, user)
-    emit({ type: 'userCopied', name: user.username })
+  const usersAt = async (brokerName: string): Promise<string[]> => {
+    const users = await callLeader(context, brokerName, at =>
+      context.admin.auth.users(at, '', false)
+    )
+    return users.map(({ username }) => username)
   }
-  const subjects = new Set((await auth.acls(to)).map(({ subject }) => subject))
-  for (const acl of await auth.acls(from))
-    if (!subjects.has(acl.subject)) await auth.createAcl(to, acl.subject!, acl)
-}
-
-async function copyGroups(
-  context: CommandContext,
-  from: string,
-  to: string,
-  emit: Emit<SpreadChange>
-): Promise<void> {
-  const present = await context.admin.topics.groups(to)
-  for (const group of await userGroups(context, from)) {
-    if (present.has(group.groupName)) continue
-    // The request expresses attributes as changes.
-    const attributes = new Map([...group.attributes].map(([name, value]) => [`+${name}`, value]))
-    await context.admin.topics.putGroup(to, { ...group, attributes })
-    emit({ type: 'groupCopied', name: group.groupName })
-  }
+  const known = new Set(await usersAt(target))
+  const lacking = (await usersAt(source)).filter(name => !known.has(name)).join(', ')
+  if (lacking !== '')
+    throw new CommandError(`${target} lacks the users ${lacking} of ${source} (${problem})`)
+  context.note(
+    '%s may lack policies, quotas, consumer groups and settings of %s (%s)%n',
+    target,
+    source,
+    problem
+  )
 }
 
 async function* rebalanceStaticQueues(context: CommandContext, topic: string, target: string) {

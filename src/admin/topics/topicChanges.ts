@@ -6,7 +6,7 @@ export type TopicChange =
 
 export type SpreadChange =
   | TopicChange
-  | { type: 'userCopied' | 'groupCopied' | 'topicSkipped'; name: string }
+  | { type: 'topicSkipped'; name: string }
   | { type: 'topicCopied'; name: string; queues: number; brokerName: string }
 
 export function topicChangeText(change: SpreadChange): string {
@@ -19,10 +19,6 @@ export function topicChangeText(change: SpreadChange): string {
       return `queue ${change.queueId} moves from ${change.from} to ${change.to} at offset ${change.offset}\n`
     case 'staticTopic':
       return `static topic ${change.topic} has ${change.queues} queues\n`
-    case 'userCopied':
-      return `user ${change.name} is copied\n`
-    case 'groupCopied':
-      return `consumer group ${change.name} is copied\n`
     case 'topicCopied':
       return `topic ${change.name} has ${change.queues} queues at ${change.brokerName}\n`
     case 'topicSkipped':

@@ -1,13 +1,17 @@
-import { backoffMs, pause, reasonOf } from '../../platform/index.ts'
+import { backoffMs, pause, reasonOf, settlesWithin } from '../../platform/index.ts'
+import { JOINING } from '../core/clusterMetadata/index.ts'
 import type { Feature } from '../core/feature.ts'
 import type { LeaderTerm } from '../core/leaderTerm.ts'
 import { ensureKeys } from '../core/members/keys.ts'
 import type { ClusterContext } from './context.ts'
+import { MetadataExchange } from './exchange/index.ts'
 import type { Member } from './member.ts'
 
 /** Initial retry backoff in ms. It doubles after each failure, up to the maximum. */
 const RETRY_MIN_MS = 1_000
 const RETRY_MAX_MS = 60_000
+/** Time after which a new group registers without topics, so that `check` can ask it why, ms. */
+const JOIN_WAIT_MS = 3_000
 
 /** Creates the system topics, built-in groups and initial users. */
 export function initialState(broker: ClusterContext, member: Member): Feature {
@@ -46,13 +50,34 @@ async function createInitialState(
 }
 
 async function ensureInitialState(
-  { secrets, platform, topics, groups, auth, audit }: ClusterContext,
+  {
+    secrets,
+    platform,
+    topics,
+    groups,
+    auth,
+    audit,
+    store,
+    config,
+    clusterMetadata
+  }: ClusterContext,
   term: LeaderTerm
 ): Promise<void> {
-  await Promise.all([term.initializeFeatureLevel(), ensureKeys(term, secrets, platform.random)])
+  const isNew = store.tables.topics.size === 0 && config.settings.nameServers.length > 0
   await Promise.all([
-    topics.ensureSystemTopics(),
-    groups.ensureBuiltIn(),
-    auth.ensureInitialUsers(name => audit.recordOwn('CREATE_INITIAL_USER', `User:${name}`))
+    isNew ? term.execute(JOINING.put('', true)) : null,
+    term.initializeFeatureLevel(),
+    ensureKeys(term, secrets, platform.random)
   ])
+  let users: Promise<void> | undefined
+  const ensureUsers = (): Promise<void> =>
+    auth.ensureInitialUsers(name => audit.recordOwn('CREATE_INITIAL_USER', `User:${name}`))
+  if (clusterMetadata.isJoining) {
+    const joined = term.get(MetadataExchange).join(() => {
+      users = ensureUsers()
+      return users
+    })
+    await settlesWithin(platform.clock, JOIN_WAIT_MS, joined)
+  }
+  await Promise.all([topics.ensureSystemTopics(), groups.ensureBuiltIn(), users ?? ensureUsers()])
 }

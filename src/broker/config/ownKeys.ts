@@ -69,6 +69,11 @@ export const ownKeys = {
     'now',
     'host:port of a name server that prevents two sites from both accepting writes; the same on all members and slaves (docs/operating/second-site.md).'
   ),
+  appliedClusterSettings: stringKey(
+    '',
+    'now',
+    'Written by the broker: the versions of the settings of its cluster that it has applied (docs/operating/scaling.md).'
+  ),
   raftSecret: stringKey(
     '',
     'start',

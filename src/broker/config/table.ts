@@ -53,6 +53,12 @@ export function needsSuperUser(name: string): boolean {
   return name in authKeys || EXPOSING.test(name) || ISOLATING.test(name)
 }
 
+/** Returns whether a key can be set for a cluster: it is no name, path, address or secret. */
+export function isClusterKey(name: string): boolean {
+  if (!specs.has(name) || name === 'preferredLeaderId') return false
+  return !needsSuperUser(name) || ISOLATING.test(name)
+}
+
 export function defaultValues(): ConfigValues {
   const values: Record<string, boolean | number | string> = {}
   for (const [name, spec] of specs) values[name] = spec.default

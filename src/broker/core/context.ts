@@ -3,6 +3,7 @@ import type { Logger, Platform } from '../../platform/index.ts'
 import type { RemotingClient, RemotingServer } from '../../remoting/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LiveConfig } from '../config/index.ts'
+import type { ClusterMetadata } from './clusterMetadata/index.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
 import type { FairLimits } from './limits/index.ts'
 import type { MemberLinks } from './members/memberLinks.ts'
@@ -21,6 +22,8 @@ export interface CoreContext {
   readonly store: Store
   /** Passwords and keys in the log. */
   readonly secrets: Secrets
+  /** The records that all groups of the cluster share. */
+  readonly clusterMetadata: ClusterMetadata
   readonly server: RemotingServer
   /** Connections to name servers and other groups. */
   readonly client: RemotingClient

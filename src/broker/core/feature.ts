@@ -1,5 +1,6 @@
 import type { RaftStatus } from '../../raft/index.ts'
 import type { Connection } from '../../remoting/index.ts'
+import type { MetadataKind } from './clusterMetadata/index.ts'
 import type { CoreContext } from './context.ts'
 import type { MetricFamilies } from './families.ts'
 import type { Handlers } from './handler.ts'
@@ -31,6 +32,8 @@ export interface Feature<Context = CoreContext> {
   closed?(connection: Connection): void
   /** Its messages that pin old segments of the log. */
   readonly pinned?: PinnedMessages
+  /** Its kinds of cluster metadata. */
+  readonly metadata?: readonly MetadataKind[]
   /** Adds its metrics to a scrape. */
   metrics?(families: MetricFamilies): void | Promise<void>
 }

@@ -206,9 +206,10 @@ export class LeaderTerm {
   /**
    * Proposes a command. Resolves when it is committed and applied here. Rejects with NotLeaderError
    * if the term ends first, or with StoreError ('busy', 'timeout', 'stopped', 'tooLarge').
+   * `before` precede it in the same entry; then no command may create or delete a topic.
    */
-  execute(command: Command): Promise<CommandResult> {
-    return this.isActive ? this.#store.execute(command) : Promise.reject(this.notLeader())
+  execute(command: Command, before?: readonly Command[]): Promise<CommandResult> {
+    return this.isActive ? this.#store.execute(command, before) : Promise.reject(this.notLeader())
   }
 
   /**
@@ -220,9 +221,17 @@ export class LeaderTerm {
     await this.execute({ type: 'commitOffsets', offsets: [] })
   }
 
-  /** Like `execute`, for a command that deletes messages. Records the `losses` first. */
-  executeDeletion(command: Command, losses: readonly Loss[]): Promise<CommandResult> {
-    return this.#store.losses.execute(command, losses, each => this.execute(each))
+  /**
+   * Like `execute`, for a command that deletes messages. Records the `losses` first. `propose`
+   * replaces the execution of the command itself.
+   */
+  executeDeletion(
+    command: Command,
+    losses: readonly Loss[],
+    propose = () => this.execute(command)
+  ): Promise<CommandResult> {
+    const execute = (each: Command) => (each === command ? propose() : this.execute(each))
+    return this.#store.losses.execute(command, losses, execute)
   }
 
   /** Like `FeatureLevel.require`. Rejects with NotLeaderError if the term has ended. */

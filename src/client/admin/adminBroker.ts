@@ -1,4 +1,5 @@
 import {
+  type ClusterMetadataStatus,
   configText,
   RequestCode,
   ResponseCode,
@@ -69,6 +70,22 @@ export class BrokerAdmin {
     const code = RequestCode.UPDATE_BROKER_CONFIG
     const { remark } = await this.#instance.caller.request(broker, code, {}, { body })
     return remark === null || remark === '' ? null : remark
+  }
+
+  /** @internal Sets a key for all present and future brokers; null: no longer for future ones. */
+  async updateClusterSetting(broker: string, key: string, value: string | null): Promise<void> {
+    const body = Buffer.from(configText(value === null ? [] : [[key, value]]), 'utf8')
+    await this.#instance.caller.request(
+      broker,
+      RequestCode.UPDATE_CLUSTER_SETTING,
+      { key },
+      { body }
+    )
+  }
+
+  /** @internal Lets a group compare its cluster metadata with the other groups now. */
+  async syncMetadata(broker: string): Promise<ClusterMetadataStatus> {
+    return await this.#instance.caller.query(broker, RequestCode.SYNC_CLUSTER_METADATA)
   }
 
   /**

@@ -152,6 +152,13 @@ export class TopicAdmin {
     return config
   }
 
+  /** @internal Creates a missing group as a consumer would, so that it replaces no settings. */
+  async createDefaultGroup(broker: string, groupName: string): Promise<void> {
+    const body = SubscriptionGroupConfig.encode(SubscriptionGroupConfig.of({ groupName }))
+    const code = RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP
+    await this.#instance.caller.request(broker, code, { automatic: true }, { body })
+  }
+
   /**
    * DELETE_SUBSCRIPTIONGROUP (207), with the group's offsets if `removeOffsets`.
    * @throws {@link ClientError} `REFUSED` if the server rejects the request; `CONNECTION` or

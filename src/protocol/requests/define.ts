@@ -17,7 +17,7 @@ export const RECEIVERS = {
   nameServer: 'A name server.',
   container: 'A broker container.',
   client: 'A client, to which a broker sends it.',
-  peer: 'A member, before any dispatch. Only the members of its group send it.',
+  peer: 'A member, before any dispatch. Only other brokers send it.',
   rocketMQ: "Only RocketMQ's servers. A migration sends it."
 } as const
 

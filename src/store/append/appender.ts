@@ -46,7 +46,7 @@ import { proposeTopicChange, type TopicChangesHost } from './topicChanges.ts'
 import { TopicCursor } from './topicCursor.ts'
 import { TopicCursors } from './topicCursors.ts'
 
-const NO_COMMANDS: readonly Command[] = []
+const NO_COMMANDS: readonly never[] = []
 /** Batch size above which the fixed cost of an entry is negligible. */
 const ENOUGH_BYTES = 64 * 1024
 /**
@@ -233,39 +233,46 @@ export class Appender implements ProposalSource {
   }
 
   /** See `WritableStore.execute`. */
-  execute(command: Command): Promise<CommandResult> {
+  execute(command: Command, before?: readonly Command[]): Promise<CommandResult> {
     return new Promise((resolve, reject) => {
       const failed = (reason: string): void => reject(failureOf(reason, this.#host.leaderId()))
       const waiter = { applied: resolve, failed }
       const rejection =
         command.type === 'putTopic' || command.type === 'deleteTopic'
           ? proposeTopicChange(this.topicChanges, command, waiter)
-          : this.addCommand(encodeCommand(command), waiter)
+          : this.addCommand(encodeCommand(command), waiter, before?.map(encodeCommand))
       if (rejection !== null) failed(rejection)
     })
   }
 
   /** Not for commands that create or delete a topic: use `execute`. */
-  addCommand(command: Buffer, waiter: CommandWaiter | null): AppendRejection | null {
+  addCommand(
+    command: Buffer,
+    waiter: CommandWaiter | null,
+    before: readonly Buffer[] = NO_COMMANDS
+  ): AppendRejection | null {
+    let bytes = command.length
+    for (const each of before) bytes += each.length
     if (this.#stopped) return 'stopped'
     if (!this.#ready) return 'notLeader'
-    if (command.length > this.#appendBytesMax) return 'tooLarge'
+    if (bytes > this.#appendBytesMax) return 'tooLarge'
     if (this.isFullOfCommands || this.#host.gate.rejects) return 'busy'
     let batch = this.#open
     const fits =
       batch instanceof MessageBatch
-        ? batch.hasCapacity(this.#slab, command.length + TRAILER_LENGTH_BYTES)
-        : batch?.hasCapacity(command.length, this.#slab.batchBytesMax)
+        ? batch.hasCapacity(this.#slab, bytes + TRAILER_LENGTH_BYTES)
+        : batch?.hasCapacity(bytes, this.#slab.batchBytesMax)
     if (batch === null || fits !== true) {
       this.#closeOpen()
       batch = new CommandBatch()
       this.#opened(batch)
     }
+    for (const each of before) batch.addCommand(each, null)
     batch.addCommand(command, waiter)
     this.#linger.spacing.joined(0)
-    batch.bytesHeld += command.length
-    this.#pendingBytes += command.length
-    this.#pendingCommands += 1
+    batch.bytesHeld += bytes
+    this.#pendingBytes += bytes
+    this.#pendingCommands += 1 + before.length
     return null
   }
 

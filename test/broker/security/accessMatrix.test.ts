@@ -29,8 +29,13 @@ import {
 } from './teams.ts'
 
 const PAGE = 'docs/reference/permissions.md'
-/** Codes with which members prove themselves and forward; memberProof.test.ts has them. */
-const OF_MEMBERS = [9_900, RequestCode.CHALLENGE, RequestCode.INTRODUCTION]
+/** Codes with which brokers prove themselves; memberProof.test.ts and metadata.test.ts have them. */
+const OF_MEMBERS = [
+  9_900,
+  RequestCode.CHALLENGE,
+  RequestCode.INTRODUCTION,
+  RequestCode.EXCHANGE_CLUSTER_METADATA
+]
 const USERS: Readonly<Record<Level, string | null>> = {
   anybody: null,
   user: 'idle',

@@ -291,8 +291,10 @@ class Member {
     return new Member(control, clock, logger, log)
   }
 
-  change(change: Parameters<AccessControl['change']>[1]): Promise<void> {
-    return this.control.change(this.#term, change)
+  change(change: Parameters<AccessControl['change']>[0]): Promise<void> {
+    return this.control.change(change, async commands => {
+      for (const command of commands) await this.#term.execute(command)
+    })
   }
 
   /** Returns the reason why a client with these keys is rejected, or null. */

@@ -2,7 +2,6 @@ import { quarantinedText } from '../../../protocol/index.ts'
 import type { MemberStatus } from '../../../raft/index.ts'
 import type { LossCause } from '../../../store/index.ts'
 import type { ClusterContext } from '../../cluster/context.ts'
-import { missingGroups } from '../../cluster/registration/clusterGroups.ts'
 import { topRetainedUsage, topSessionUsage } from '../../consume/gateways/index.ts'
 import { compactedBytesFree, compactedBytesMax } from '../../produce/validation/index.ts'
 import { backupAgeMs } from './backups.ts'
@@ -14,6 +13,7 @@ import {
   unreadable
 } from './certificates.ts'
 import { clientsAtRisk } from './clientsAtRisk.ts'
+import { clusterConditions } from './cluster.ts'
 import { memoryWarning } from './memory.ts'
 import {
   failingPreferredLeader,
@@ -441,14 +441,7 @@ export const conditions: readonly Condition[] = [
     ofGroup: true,
     find: clientsAtRisk
   },
-  {
-    code: 'LMQ4055',
-    name: 'groupMissing',
-    severity: 'critical',
-    says: 'A broker group of the cluster is missing',
-    ofGroup: true,
-    find: broker => missingGroups(broker).join(', ') || null
-  }
+  ...clusterConditions
 ]
 
 /** Returns this node's status in its group, or null if it belongs to none. */

@@ -20,8 +20,9 @@ import {
   responseTo,
   YamlError
 } from '../../../protocol/index.ts'
+import type { MetadataKind } from '../../core/clusterMetadata/index.ts'
 import type { Handle, HandlerResult, Handlers } from '../../core/handler.ts'
-import { type AclChange, AclError } from '../../security/acl/index.ts'
+import { type AccessControl, type AclChange, AclError } from '../../security/acl/index.ts'
 import type { SecurityContext } from '../../security/context.ts'
 import { INVALID_KEEP_OLD, keepOldMsOf } from './keepOld.ts'
 import { success, systemError } from './rejections.ts'
@@ -34,6 +35,55 @@ const FAILED = { updateAccount: 209, deleteAccount: 210, updateWhiteAddresses: 2
 
 const ACL_DISABLED = 'this broker has no access control: aclEnable is false'
 
+const ACCOUNT = 'account'
+const WHITELIST = 'whitelist'
+
+/** Returns the kinds of cluster metadata of 4.x: accounts, and the main file's white addresses. */
+export function accountKinds({ access, clusterMetadata }: SecurityContext): MetadataKind[] {
+  if (access === null) return []
+  // Operators also edit the files.
+  access.onChange(() => clusterMetadata.peers?.rescan(ACCOUNT))
+  const accounts: MetadataKind = {
+    name: ACCOUNT,
+    grantsAccess: true,
+    keys: () => access.names(),
+    read: accessKey => access.accountText(accessKey),
+    write: (accessKey, value, commit) =>
+      value === null
+        ? access.change({ type: 'deleteAccount', accessKey }, commit)
+        : access.change({ type: 'replaceAccount', accessKey, fields: JSON.parse(value) }, commit)
+  }
+  const whitelist: MetadataKind = {
+    name: WHITELIST,
+    grantsAccess: true,
+    // Until a request sets them, the addresses may be those of each group's own network.
+    keys: () => [],
+    read: () => JSON.stringify(access.whiteTexts()),
+    write: (_, value, commit) =>
+      access.change(
+        { type: 'putWhiteAddresses', addresses: JSON.parse(value ?? '[]'), file: '' },
+        commit
+      )
+  }
+  return [accounts, whitelist]
+}
+
+function changeAccess(
+  { term, clusterMetadata }: SecurityContext,
+  access: AccessControl,
+  change: AclChange
+): Promise<void> {
+  const deletes = change.type === 'deleteAccount'
+  const [kind, key] =
+    change.type === 'putWhiteAddresses'
+      ? [WHITELIST, 'global']
+      : [ACCOUNT, change.type === 'putAccount' ? change.account.accessKey : change.accessKey]
+  return clusterMetadata.changeWith(term, { kind, key, deletes }, commit => {
+    const isDone = deletes && !access.find(key) && clusterMetadata.isFromOtherGroup(kind, key)
+    return isDone ? Promise.resolve() : access.change(change, commit)
+  })
+}
+
 /**
  * Creates a handler that changes all members' files. `changeOf` may throw ProtocolError for a
  * missing field.
@@ -45,7 +95,7 @@ function aclChange<Request extends RemotingCommand>(
   return async (request, caller, broker) => {
     if (broker.access === null) return response(failedCode, ACL_DISABLED)
     try {
-      await broker.access.change(broker.term, changeOf(request))
+      await changeAccess(broker, broker.access, changeOf(request))
       broker.logger.info('Access control was changed', { code: request.code, by: caller.address })
       return success()
     } catch (error) {

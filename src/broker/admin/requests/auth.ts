@@ -20,6 +20,7 @@ import {
   responseTo,
   type UserInfo
 } from '../../../protocol/index.ts'
+import type { MetadataKind } from '../../core/clusterMetadata/index.ts'
 import { catching } from '../../core/handler.ts'
 import { DEFAULT_QUOTAS } from '../../core/quotas/index.ts'
 import { isBySuper } from '../../security/auth/index.ts'
@@ -78,6 +79,16 @@ async function changeUser(
     await renewMemberKey(broker, subjectOf(username))
 }
 
+/** Returns the kinds of users and policies. Changes from other groups renew the key too. */
+export function authKinds(broker: SecurityContext): MetadataKind[] {
+  const [users, policies] = broker.auth.kinds()
+  const renewing = (kind: MetadataKind, nameOf: (key: string) => string | null): MetadataKind => ({
+    ...kind,
+    write: (key, ...rest) => changeUser(broker, nameOf(key) ?? '', () => kind.write(key, ...rest))
+  })
+  return [renewing(users, name => name), renewing(policies, usernameOf)]
+}
+
 async function putUser(
   request: RequestOf<'AUTH_CREATE_USER' | 'AUTH_UPDATE_USER'>,
   broker: SecurityContext,
@@ -95,7 +106,7 @@ async function putUser(
     checkBackups(request, broker, username)
     return change(old, requested)
   }
-  await changeUser(broker, username, () => broker.auth.putUser(username, checked, keepOldMs))
+  await broker.auth.putUser(username, checked, keepOldMs)
   return success()
 }
 
@@ -105,7 +116,7 @@ async function putAcl(
 ): Promise<RemotingCommand> {
   const [subject, acl] = [trimmed(request.header.subject), request.decodeBody()]
   checkBackups(request, broker, usernameOf(subject) ?? '', acl)
-  await changeUser(broker, usernameOf(subject) ?? '', () => broker.auth.putAcl(subject, acl))
+  await broker.auth.putAcl(subject, acl)
   return success()
 }
 
@@ -136,7 +147,7 @@ export const authAdminHandlers = catching<SecurityContext>(denial, {
     const username = trimmed(request.header.username)
     if (broker.auth.user(username)?.isSuper === true) checkSuper(request, broker, 'update')
     checkBackups(request, broker, username)
-    await changeUser(broker, username, () => broker.auth.deleteUser(username))
+    await broker.auth.deleteUser(username)
     if (username !== DEFAULT_QUOTAS) await broker.quotas.change(username, () => ({}))
     return success()
   },
@@ -162,9 +173,7 @@ export const authAdminHandlers = catching<SecurityContext>(denial, {
     const { subject, policyType, resource } = request.header
     const username = usernameOf(trimmed(subject)) ?? ''
     checkBackups(request, broker, username)
-    await changeUser(broker, username, () =>
-      broker.auth.deleteAcl(trimmed(subject), trimmed(policyType), trimmed(resource))
-    )
+    await broker.auth.deleteAcl(trimmed(subject), trimmed(policyType), trimmed(resource))
     return success()
   },
 

@@ -2,6 +2,7 @@ import {
   GroupForbidden,
   type GroupRetryPolicy,
   groupProblem,
+  isSystemGroup,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -14,9 +15,15 @@ import {
 import { type GroupSettings, POP_MESSAGES_MAX } from '../../../store/index.ts'
 import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import { liteGroupOf } from '../../consume/lite/index.ts'
+import { type Commit, canonicalJson, type MetadataKind } from '../../core/clusterMetadata/index.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
-import { removeDeliveryRecords, removePreSubscriptions } from '../../metadata/groups/index.ts'
+import {
+  isDefault,
+  newGroup,
+  removeDeliveryRecords,
+  removePreSubscriptions
+} from '../../metadata/groups/index.ts'
 import { TOPIC_QUEUES_MAX } from '../../metadata/topics/index.ts'
 import type { AdminContext } from '../context.ts'
 import {
@@ -46,8 +53,8 @@ export const groupAdminHandlers: Handlers<AdminContext> = {
     const rejection = groupRejection(request, requested)
     if (rejection !== null) return rejection
     try {
-      const settings = groupSettingsOf(requested, broker.groups.find(requested.groupName))
-      await putGroup(settings, caller, broker)
+      if (request.header.automatic === true) await createDefault(requested.groupName, broker)
+      else await putGroup(groupSettingsOf(requested, broker), caller, broker)
       return success()
     } catch (error) {
       return changeFailed(error)
@@ -70,7 +77,7 @@ export const groupAdminHandlers: Handlers<AdminContext> = {
       for (const requested of list) {
         const rejection = groupRejection(request, requested)
         if (rejection !== null) return rejection
-        groups.push(groupSettingsOf(requested, broker.groups.find(requested.groupName)))
+        groups.push(groupSettingsOf(requested, broker))
       }
       await Promise.all(groups.map(group => putGroup(group, caller, broker)))
       return success()
@@ -151,11 +158,49 @@ export const groupAdminHandlers: Handlers<AdminContext> = {
 /** Maximum number of groups in one request. */
 const GROUPS_MAX = 1_000
 
-export async function removeGroup(
+const KIND = 'consumerGroup'
+
+/** Returns the kind of cluster metadata of the groups that were not created automatically. */
+export function groupKind(broker: AdminContext): MetadataKind {
+  const { groups, store } = broker
+  const isShared = (name: string): boolean =>
+    groups.find(name) !== undefined && !isDefault(name, groups.find(name))
+  return {
+    name: KIND,
+    *keys() {
+      for (const name of store.tables.groups.keys())
+        if (!isSystemGroup(name) && isShared(name)) yield name
+    },
+    read: name => (isShared(name) ? canonicalJson(groups.find(name)) : null),
+    write(name, value, commit, term) {
+      // Its consumers would create it again, but without the messages that they have in flight.
+      const isInUse = groups.mayBeCreated(name) && store.tables.pops.usage.of(name) > 0
+      if (value === null && !isInUse)
+        return deleteGroup({ term, commit, by: 'another group' }, name, false, broker)
+      const group = value === null ? newGroup(name) : (JSON.parse(value) as GroupSettings)
+      const put = () => commit([{ type: 'putGroup', group }])
+      return groups.find(name) === undefined ? groups.withCapacity(name, put) : put()
+    }
+  }
+}
+
+export function removeGroup(
   term: LeaderTerm,
   group: string,
   cleanRequested: boolean,
   caller: Caller,
+  broker: AdminContext
+): Promise<void> {
+  const record = { kind: KIND, key: group, deletes: true }
+  return broker.clusterMetadata.changeWith(term, record, commit =>
+    deleteGroup({ term, commit, by: caller.address }, group, cleanRequested, broker)
+  )
+}
+
+async function deleteGroup(
+  { term, commit, by }: { term: LeaderTerm; commit: Commit; by: string },
+  group: string,
+  cleanRequested: boolean,
   broker: AdminContext
 ): Promise<void> {
   const { store } = broker
@@ -168,7 +213,12 @@ export async function removeGroup(
     .filter(({ messages }) => messages > 0)
     .map(each => ({ cause: 'command' as const, groups: [group], ...each }))
   const command = { type: 'deleteGroup', group, cleanOffsets } as const
-  const { changed } = await term.executeDeletion(command, lost)
+  const changed =
+    store.tables.groups.has(group) || (cleanOffsets && store.tables.offsetBytes.of(group) > 0)
+  await term.executeDeletion(command, lost, async () => {
+    await commit([command])
+    return { changed, granted: [] }
+  })
   if (cleanOffsets) broker.resets.remove(term, { group })
   await removeDeliveryRecords(term, store, { group })
   // Otherwise the next member of a shared subscription would get all messages since its start.
@@ -178,8 +228,7 @@ export async function removeGroup(
   await broker.forbidden.remove(term, { group })
   await removePreSubscriptions(term, broker.store, (_, waiting) => waiting === group)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeGroup(group)
-  if (changed)
-    broker.logger.info('Subscription group deleted', { group, cleanOffsets, by: caller.address })
+  if (changed) broker.logger.info('Subscription group deleted', { group, cleanOffsets, by })
 }
 
 /** The bit for reading in RocketMQ's table of forbidden operations. */
@@ -257,15 +306,25 @@ function isDelay(ms: number): boolean {
  */
 function groupSettingsOf(
   requested: SubscriptionGroupConfig,
-  present: GroupSettings | undefined
+  { groups, clusterMetadata }: AdminContext
 ): GroupSettings {
+  const present = groups.find(requested.groupName)
   const before = present?.['attributes'] as Record<string, string> | undefined
+  const isDone = (change: string): boolean =>
+    change.startsWith('-') &&
+    before?.[change.slice(1)] === undefined &&
+    clusterMetadata.isFromOtherGroup(KIND, requested.groupName)
   const attributes = alterAttributes(
     present === undefined ? undefined : (before ?? {}),
-    requested.attributes,
+    [...requested.attributes].filter(([change]) => !isDone(change)),
     attributeRules
   )
   return { ...requested, attributes }
+}
+
+async function createDefault(name: string, { term, groups }: AdminContext): Promise<void> {
+  const put = () => term.execute({ type: 'putGroup', group: newGroup(name), ifAbsent: true })
+  if (groups.find(name) === undefined) await groups.withCapacity(name, put)
 }
 
 /** Writes the group to the log. Rejects with LimitReachedError, NotLeaderError, StoreError. */
@@ -276,8 +335,7 @@ async function putGroup(
 ): Promise<void> {
   const { term } = broker
   const known = broker.groups.find(settings.groupName) !== undefined
-  const put = () => term.execute({ type: 'putGroup', group: settings })
-  await (known ? put() : broker.groups.withCapacity(settings.groupName, put))
+  await broker.clusterMetadata.change(term, KIND, settings.groupName, () => canonicalJson(settings))
   broker.logger.info(known ? 'Subscription group changed' : 'Subscription group created', {
     group: settings.groupName,
     consumeEnable: settings.consumeEnable,

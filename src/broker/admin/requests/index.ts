@@ -1,14 +1,15 @@
+import type { MetadataKind } from '../../core/clusterMetadata/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { AdminContext } from '../context.ts'
-import { accessAdminHandlers, checkAccess } from './access.ts'
-import { authAdminHandlers } from './auth.ts'
+import { accessAdminHandlers, accountKinds, checkAccess } from './access.ts'
+import { authAdminHandlers, authKinds } from './auth.ts'
 import { settingsAdminHandlers } from './brokerConfig.ts'
 import { storeAdminHandlers } from './cleaning.ts'
 import { clientAdminHandlers } from './clients.ts'
 import { consumptionAdminHandlers } from './consumption.ts'
 import { declareTopic } from './declareTopic.ts'
 import { deleteListHandlers } from './deleteLists.ts'
-import { groupAdminHandlers } from './groups.ts'
+import { groupAdminHandlers, groupKind } from './groups.ts'
 import { messageAdminHandlers } from './messages.ts'
 import { offsetAdminHandlers } from './offsets.ts'
 import { quotaAdminHandlers } from './quotas.ts'
@@ -39,4 +40,9 @@ export const adminHandlers: Handlers<AdminContext> = {
   ...authAdminHandlers,
   ...quotaAdminHandlers,
   ...checkAccess
+}
+
+/** Returns the kinds of cluster metadata that these requests change. */
+export function adminMetadata(broker: AdminContext): MetadataKind[] {
+  return [...authKinds(broker), ...accountKinds(broker), groupKind(broker)]
 }

@@ -28,8 +28,17 @@ const SYNC_MS = 5_000
 const RECORDS_MAX = 10_000
 const NAME_CHARACTERS_MAX = 255
 
+/** The groups as one name server has them. */
+export interface GroupListing {
+  readonly records: ReadonlyMap<string, GroupRecord>
+  /** The address of each listed group's leader; undefined if it has none. */
+  readonly leaders: ReadonlyMap<string, string | undefined>
+}
+
+type OnListed = (term: LeaderTerm, listing: GroupListing) => void
+
 /** Keeps the records of the cluster's broker groups (src/protocol/groupRecords.ts) in the log. */
-export function clusterGroups(broker: ClusterContext): Feature {
+export function clusterGroups(broker: ClusterContext, onListed: OnListed): Feature {
   const sync = (address: string): void => void broker.term.find(GroupSync)?.sync(address)
   broker.registration.onRegistered = sync
   broker.registration.peersAt = address => broker.term.find(GroupSync)?.peersAt(address) ?? []
@@ -39,7 +48,7 @@ export function clusterGroups(broker: ClusterContext): Feature {
   })
   return {
     lead(term) {
-      const groups = term.hold(new GroupSync(broker, term))
+      const groups = term.hold(new GroupSync(broker, term, onListed))
       term.every(SYNC_MS, () => groups.syncAll())
     },
     handlers: () => ({
@@ -91,8 +100,10 @@ class GroupSync {
   /** The name servers with which this leader has registered. */
   readonly #nameServers = new Map<string, NameServerState>()
   readonly #writing = new Mutex()
+  readonly #onListed: OnListed
 
-  constructor(broker: ClusterContext, term: LeaderTerm) {
+  constructor(broker: ClusterContext, term: LeaderTerm, onListed: OnListed) {
+    this.#onListed = onListed
     this.#broker = broker
     this.#term = term
   }
@@ -161,25 +172,24 @@ class GroupSync {
 
   async #exchange(address: string, state: NameServerState): Promise<void> {
     const namespace = GROUP_RECORDS
-    let theirs: Map<string, GroupRecord>
-    try {
-      const list = requestOf(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace })
-      const body = await this.#invoke(address, list)
-      const wallMs = this.#broker.platform.clock.wallMs()
-      theirs = parseGroupRecords(body === null ? [] : KVTable.decode(body).table, wallMs)
-      const info = await this.#invoke(address, requestOf(RequestCode.GET_BROKER_CLUSTER_INFO))
-      state.listed = new Set(ClusterInfo.decode(info).brokerAddrTable.keys())
-    } catch (error) {
+    const listing = await queryGroups(this.#broker, address).catch((error: unknown) => {
       state.listed = null
       throw error
-    }
+    })
+    const theirs = listing.records
+    state.listed = new Set(listing.leaders.keys())
     await this.#writing.run(() => this.#merge(theirs))
+    this.#onListed(this.#term, listing)
     const newer = [...recordedGroups(this.#broker)].filter(([name, record]) =>
       supersedes(record, theirs.get(name))
     )
     for (const [key, record] of newer) {
       const value = groupRecordText(record)
-      await this.#invoke(address, requestOf(RequestCode.PUT_KV_CONFIG, { namespace, key, value }))
+      await invoke(
+        this.#broker,
+        address,
+        requestOf(RequestCode.PUT_KV_CONFIG, { namespace, key, value })
+      )
     }
   }
 
@@ -217,15 +227,30 @@ class GroupSync {
     const { state } = [newest, stored].find(each => each.state !== 'removed') ?? first
     return nextGroupRecord({ ...newest, cluster }, state, platform.clock.wallMs())
   }
+}
 
-  /** Resolves to the response's body; null if the namespace does not exist. */
-  async #invoke(address: string, command: RemotingCommand): Promise<Buffer | null> {
-    const { client, config } = this.#broker
-    const { innerCredentials, registerTimeoutMs } = config.settings
-    const request = signed(command, innerCredentials)
-    const { code, remark, body } = await client.invoke(address, request, registerTimeoutMs)
-    if (code === ResponseCode.SUCCESS) return body
-    if (code === ResponseCode.QUERY_NOT_FOUND) return null
-    throw new Error(`code ${code}: ${remark ?? ''}`)
-  }
+/** Rejects if the name server does not respond, or rejects a request. */
+export async function queryGroups(broker: ClusterContext, address: string): Promise<GroupListing> {
+  const list = requestOf(RequestCode.GET_KVLIST_BY_NAMESPACE, { namespace: GROUP_RECORDS })
+  const body = await invoke(broker, address, list)
+  const wallMs = broker.platform.clock.wallMs()
+  const records = parseGroupRecords(body === null ? [] : KVTable.decode(body).table, wallMs)
+  const info = await invoke(broker, address, requestOf(RequestCode.GET_BROKER_CLUSTER_INFO))
+  const groups = [...ClusterInfo.decode(info).brokerAddrTable]
+  const leaders = new Map(groups.map(([name, { brokerAddrs }]) => [name, brokerAddrs.get(0)]))
+  return { records, leaders }
+}
+
+/** Resolves to the response's body; null if the namespace does not exist. */
+async function invoke(
+  { client, config }: ClusterContext,
+  address: string,
+  command: RemotingCommand
+): Promise<Buffer | null> {
+  const { innerCredentials, registerTimeoutMs } = config.settings
+  const request = signed(command, innerCredentials)
+  const { code, remark, body } = await client.invoke(address, request, registerTimeoutMs)
+  if (code === ResponseCode.SUCCESS) return body
+  if (code === ResponseCode.QUERY_NOT_FOUND) return null
+  throw new Error(`code ${code}: ${remark ?? ''}`)
 }

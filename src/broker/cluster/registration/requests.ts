@@ -22,6 +22,7 @@ import {
 } from '../../../protocol/index.ts'
 import { type Store, TOPIC_NAME_BYTES_MAX, type TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
+import { isJoining } from '../../core/clusterMetadata/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { mappingInfoOf } from '../../metadata/staticTopics/mapping.ts'
 import type { KnownLeader } from './leaderRelay.ts'
@@ -150,7 +151,7 @@ export class RegistrationRequests {
       .map(name => this.#store.tables.topics.get(name))
       .filter(topic => topic !== undefined)
       .filter(fitsRoute)
-    if (topics.length === 0) return []
+    if (topics.length === 0 || isJoining(this.#store)) return []
     if (version >= Version.V5_0_0) return topics.map(topic => this.#registerTopic(topic))
     this.#increments += 1
     // 4.9 ignores a table with the version of the last one. No table has a negative counter, so
@@ -240,7 +241,8 @@ export class RegistrationRequests {
     }
     const key = `${Object.values(dataVersion).join(' ')} ${this.#permission}`
     if (this.#lastTable?.key === key) return this.#lastTable
-    const named = [...topics.values()].filter(fitsRoute)
+    // No client is routed to a group that lacks the users and quotas of its cluster.
+    const named = isJoining(this.#store) ? [] : [...topics.values()].filter(fitsRoute)
     const mappings = this.#mappings(named)
     const plain = encodeRegistration(
       dataVersion,
@@ -287,6 +289,7 @@ export class RegistrationRequests {
 
   /** Grows with each change of a topic, and of the group's record, which can mask them all. */
   get #topicChanges(): number {
+    if (isJoining(this.#store)) return 0
     return this.#store.tables.topicsVersion.counter + (this.#record?.version ?? 0)
   }
 

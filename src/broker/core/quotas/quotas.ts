@@ -13,7 +13,8 @@ import {
   type SignedValues
 } from '../../../protocol/index.ts'
 import type { Connection, RemotingServer } from '../../../remoting/index.ts'
-import { isApplied, QuotaUsage, type QuotaUsageView } from '../../../store/index.ts'
+import { QuotaUsage, type QuotaUsageView } from '../../../store/index.ts'
+import { type ClusterMetadata, type MetadataKind, valueKind } from '../clusterMetadata/index.ts'
 import type { LeaderTerm } from '../leaderTerm.ts'
 import type { FairLimit, FairLimits } from '../limits/index.ts'
 import { AccountUsage, type QuotaRejection, type UsageHost } from './accountUsage.ts'
@@ -24,12 +25,14 @@ import { AccountStorage, type StorageHost } from './storage.ts'
 interface Needs extends StorageHost {
   readonly logger: Logger
   readonly term: LeaderTerm
+  readonly clusterMetadata: ClusterMetadata
   readonly limits: FairLimits
   readonly gate: AccessGate
   readonly server: RemotingServer
   readonly groups: { evictUnused(): void; isAutoCreated(group: string): boolean }
 }
 
+const KIND = 'quota'
 /** Interval at which rates are sampled, ms. */
 const SAMPLE_MS = 1_000
 /** Minimum interval between two log lines about one quota of an account, ms. */
@@ -122,15 +125,23 @@ export class Quotas {
    * `LeaderTerm.execute`.
    */
   change(account: string, change: (limits: QuotaLimits) => QuotaLimits): Promise<void> {
-    const { store, term } = this.#broker
-    return this.#changes.run(async () => {
+    const { store, term, clusterMetadata } = this.#broker
+    return clusterMetadata.change(term, KIND, account, () => {
       const limits = change(QUOTAS.get(store.tables, account) ?? {})
       const isEmpty = Object.values(limits).every(limit => limit === undefined)
-      const command = QUOTAS.put(account, isEmpty ? null : limits)
-      if (isApplied(store.tables, command)) return
-      const changed = QUOTAS_CHANGED.put('', this.version + 1)
-      await Promise.all([term.execute(command), term.execute(changed)])
+      return QUOTAS.put(account, isEmpty ? null : limits).value
     })
+  }
+
+  get metadata(): MetadataKind[] {
+    const kind = valueKind(KIND, this.#broker.store, QUOTAS)
+    const write: MetadataKind['write'] = (account, value, commit) =>
+      this.#changes.run(() => {
+        if (value === kind.read(account)) return commit([])
+        const changed = QUOTAS_CHANGED.put('', this.version + 1)
+        return commit([{ ...QUOTAS.put(account, null), value }, changed])
+      })
+    return [{ ...kind, write }]
   }
 
   /**

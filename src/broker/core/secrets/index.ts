@@ -1,2 +1,2 @@
-export { NO_KEYS, readKeyFile } from './keyFile.ts'
+export { decrypt, encrypt, NO_KEYS, readKeyFile } from './keyFile.ts'
 export { clearSecret, Secrets } from './secrets.ts'

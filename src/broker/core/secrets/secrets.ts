@@ -107,8 +107,16 @@ export class Secrets {
     return this.#mutex.run(async () => {
       const isSame =
         text === null ? !this.stored(namespace).has(name) : text === this.get(namespace, name)
-      if (!isSame) await this.#write(term, namespace, name, text)
+      if (!isSame) await term.execute(this.#command(namespace, name, text))
     })
+  }
+
+  /** Like `put`, for secrets that `commit` writes in one entry. */
+  putAll(
+    secrets: readonly (readonly [namespace: SecretNamespace, name: string, text: string | null])[],
+    commit: (commands: PutValue[]) => Promise<void>
+  ): Promise<void> {
+    return this.#mutex.run(() => commit(secrets.map(secret => this.#command(...secret))))
   }
 
   /** Encrypts new secrets with this key from now on. */
@@ -133,16 +141,11 @@ export class Secrets {
       const text = this.get(namespace, name)
       const id = keyIdOf(this.stored(namespace).get(name) ?? '')
       if (text !== undefined || this.isLost(id))
-        await this.#write(term, namespace, name, text ?? null)
+        await term.execute(this.#command(namespace, name, text ?? null))
     })
   }
 
-  async #write(
-    term: LeaderTerm,
-    namespace: SecretNamespace,
-    name: string,
-    text: string | null
-  ): Promise<void> {
+  #command(namespace: SecretNamespace, name: string, text: string | null): PutValue {
     const id = this.activeKeyId
     let stored = text
     if (text !== null && id !== '') {
@@ -150,6 +153,6 @@ export class Secrets {
       if (key === undefined) throw new Error(`the file of secretsKeyPath lacks the key ${id}`)
       stored = encrypt(id, key, `${namespace}/${name}`, text, this.#random)
     }
-    await term.execute(MAPS.get(namespace)!.put(name, stored))
+    return MAPS.get(namespace)!.put(name, stored)
   }
 }

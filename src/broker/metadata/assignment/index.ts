@@ -12,6 +12,7 @@ import {
   type SetMessageRequestModeRequestBody
 } from '../../../protocol/index.ts'
 import { REQUEST_MODES, type RequestMode, type TopicSettings } from '../../../store/index.ts'
+import { type MetadataKind, valueKind } from '../../core/clusterMetadata/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 // Imported from its file: that folder's index.ts exports handlers, which need the context.
 import { consumerIds } from '../clients/consumerIds.ts'
@@ -23,6 +24,11 @@ import { SubscribeRoutes } from './routes.ts'
 
 /** Maximum number of topic and group pairs with their own mode. */
 const modesMax = 100_000
+const KIND = 'consumeMode'
+
+export function requestModeKind({ store }: MetadataContext): MetadataKind {
+  return valueKind(KIND, store, REQUEST_MODES)
+}
 
 /**
  * Handlers of 400 to 402: how the clients of a group read a topic, and which queues each of them
@@ -143,7 +149,8 @@ const setMessageRequestMode: Handlers<MetadataContext> = {
     const { tables } = broker.store
     if (REQUEST_MODES.size(tables) >= modesMax && !REQUEST_MODES.has(tables, key))
       return response(ResponseCode.SYSTEM_ERROR, `${modesMax} modes are already set`)
-    await broker.term.execute(REQUEST_MODES.put(key, { mode, popShareQueueNum }))
+    const { value } = REQUEST_MODES.put(key, { mode, popShareQueueNum })
+    await broker.clusterMetadata.change(broker.term, KIND, key, () => value)
     return response(ResponseCode.SUCCESS)
   }
 }

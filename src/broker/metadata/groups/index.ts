@@ -19,3 +19,4 @@ export {
   withRecordedMove
 } from './skippedOffsets.ts'
 export { isHeadInMemory, precedesTopic } from './startOffset.ts'
+export { isDefault, newGroup } from './unusedGroups.ts'

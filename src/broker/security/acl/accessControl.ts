@@ -7,7 +7,7 @@ import {
   reasonOf
 } from '../../../platform/index.ts'
 import { compareText, type DataVersion } from '../../../protocol/index.ts'
-import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { type Commit, canonicalJson } from '../../core/clusterMetadata/index.ts'
 import type { Secrets } from '../../core/secrets/index.ts'
 import { type AclFile, parseAclFile } from './accounts.ts'
 import { AclFiles, type AclFilesOptions, type AclRules } from './aclFiles.ts'
@@ -88,6 +88,20 @@ export class AccessControl implements Accounts {
     return [...this.#rules.accounts.keys()]
   }
 
+  /** Returns the entry of an account as JSON; null if there is none. */
+  accountText(accessKey: string): string | null {
+    const files = [...this.#files.all].sort(([a], [b]) => compareText(a, b))
+    const [entry] = files.flatMap(
+      ([, { file }]) => file?.accounts.find(({ name }) => name === accessKey) ?? []
+    )
+    return entry === undefined ? null : canonicalJson(entry.fields)
+  }
+
+  /** Returns the `globalWhiteRemoteAddresses` of the main file. */
+  whiteTexts(): readonly string[] {
+    return this.#files.all.get(this.#mainFile)?.file?.whiteTexts ?? []
+  }
+
   trusts(host: Buffer): boolean {
     return this.#rules.whiteAddresses.some(rule => isListed(host, rule))
   }
@@ -107,15 +121,16 @@ export class AccessControl implements Accounts {
   /**
    * Changes the files of all members through the log. Leader only. Resolves when the change is in
    * effect here. Changes run one at a time, since each starts from the result of the last. Rejects
-   * with AclError if the change is invalid, else as `LeaderTerm.execute`.
+   * with AclError if the change is invalid, else as `commit`.
    */
-  change(term: LeaderTerm, change: AclChange): Promise<void> {
-    return this.#mutex.run(() => this.#change(term, change))
+  change(change: AclChange, commit: Commit): Promise<void> {
+    return this.#mutex.run(() => this.#change(change, commit))
   }
 
-  async #change(term: LeaderTerm, change: AclChange): Promise<void> {
+  async #change(change: AclChange, commit: Commit): Promise<void> {
     // Includes edits made to the file in the last seconds.
     await this.#reload.run()
+    const texts: [typeof LOGGED_FILES, string, string][] = []
     for (const path of this.#pathsOf(change)) {
       const { text, file } = this.#files.all.get(path) ?? { text: '', file: null }
       const version = this.#nextVersion(path, file)
@@ -124,9 +139,10 @@ export class AccessControl implements Accounts {
       if (changed === null) continue
       // An invalid address would make the file unusable for every member.
       parseAclFile(changed, this.#files.yaml)
-      await this.#secrets!.put(term, LOGGED_FILES, path, changed)
-      this.#applyLoggedChanges()
+      texts.push([LOGGED_FILES, path, changed])
     }
+    await this.#secrets!.putAll(texts, commit)
+    this.#applyLoggedChanges()
     await this.#reload.run()
     if (change.type === 'deleteAccount') this.#lastDeleted = change.accessKey
   }
@@ -148,10 +164,8 @@ export class AccessControl implements Accounts {
       .filter(([, { file }]) => file?.accounts.some(({ name }) => name === accessKey))
       .map(([path]) => path)
       .sort(compareText)
-    if (change.type === 'putAccount') {
-      checkAccount(change.account)
-      return [holders[0] ?? this.#mainFile]
-    }
+    if (change.type === 'putAccount') checkAccount(change.account)
+    if (change.type !== 'deleteAccount') return [holders[0] ?? this.#mainFile]
     if (holders.length === 0 && accessKey !== this.#lastDeleted)
       throw new AclError(`there is no account ${accessKey}`)
     return holders

@@ -10,6 +10,8 @@ export const KEY_LENGTH_EXCLUSIVE_MIN = 6
 /** An account, and the same with its replaced secret key, which is valid for a time. */
 export interface FileAccount {
   readonly name: string
+  /** Its entry in the file. */
+  readonly fields: Fields
   readonly account: Account
   /** `untilMs` is in ms since 1970, and may be infinite. */
   readonly withPrevious: { readonly account: Account; readonly untilMs: number } | null
@@ -19,6 +21,7 @@ export interface FileAccount {
 export interface AclFile {
   /** Addresses whose clients need neither account nor permission. */
   readonly whiteAddresses: readonly AddressRule[]
+  readonly whiteTexts: readonly string[]
   readonly accounts: readonly FileAccount[]
   readonly version: DataVersion
 }
@@ -33,8 +36,10 @@ export function parseAclFile(text: string, yaml: Yaml): AclFile | null {
   const read = yaml.read(text)
   if (isYamlNull(read)) return null
   const file = fieldsOf(read, 'the file')
+  const whiteTexts = textsOf(file, 'globalWhiteRemoteAddresses')
   return {
-    whiteAddresses: textsOf(file, 'globalWhiteRemoteAddresses').map(parseAddressRule),
+    whiteTexts,
+    whiteAddresses: whiteTexts.map(parseAddressRule),
     accounts: listOf(file, 'accounts').map(account =>
       parseAccount(fieldsOf(account, 'an account'))
     ),
@@ -65,13 +70,13 @@ function parseAccount(fields: Fields): FileAccount {
   }
   const account = new Account(options)
   const previousSecretKey = textOf(fields, 'previousSecretKey')
-  if (previousSecretKey === '') return { name, account, withPrevious: null }
+  if (previousSecretKey === '') return { name, fields, account, withPrevious: null }
   checkKeys(name, previousSecretKey)
   const untilMs = previousUntilMs(textOf(fields, 'previousValidUntil'))
   if (Number.isNaN(untilMs))
     throw new AclError(`previousValidUntil of ${name}: use a time such as 2030-01-31T12:00:00Z`)
   const withPrevious = { account: new Account({ ...options, previousSecretKey }), untilMs }
-  return { name, account, withPrevious }
+  return { name, fields, account, withPrevious }
 }
 
 /** Reads `previousValidUntil`, in ms since 1970. Returns NaN if it is invalid. */

@@ -25,6 +25,7 @@ export type AclChange =
        */
       readonly keepOldMs?: number | undefined
     }
+  | { readonly type: 'replaceAccount'; readonly accessKey: string; readonly fields: unknown }
   | { readonly type: 'deleteAccount'; readonly accessKey: string }
   | {
       readonly type: 'putWhiteAddresses'
@@ -68,6 +69,8 @@ export function changedText(
   const document = yaml.document(text)
   const before = JSON.stringify(document.toJS())
   if (change.type === 'putAccount') putAccount(document, change, nowMs)
+  else if (change.type === 'replaceAccount')
+    put(document, ['accounts', indexFor(document, change.accessKey)], change.fields)
   else if (change.type === 'deleteAccount') deleteAccount(document, change.accessKey)
   else put(document, ['globalWhiteRemoteAddresses'], change.addresses)
   if (JSON.stringify(document.toJS()) === before) return null
@@ -89,13 +92,17 @@ function keysIn(document: YamlDocument): unknown[] {
   return Array.isArray(accounts) ? accounts.map(account => account.accessKey) : []
 }
 
-function putAccount(document: YamlDocument, change: PutAccount, nowMs: number): void {
-  const { account } = change
+/** Returns the index of an account in the list, or that of the list's end. */
+function indexFor(document: YamlDocument, accessKey: string): number {
   const keys = keysIn(document)
   if (keys.length === 0) put(document, ['accounts'], [])
-  const found = keys.indexOf(account.accessKey)
-  const at = found === -1 ? keys.length : found
-  if (found === -1) put(document, ['accounts', at], {})
+  return keys.includes(accessKey) ? keys.indexOf(accessKey) : keys.length
+}
+
+function putAccount(document: YamlDocument, change: PutAccount, nowMs: number): void {
+  const { account } = change
+  const at = indexFor(document, account.accessKey)
+  if (!document.hasIn(['accounts', at])) put(document, ['accounts', at], {})
   else keepOldKey(document, at, change, nowMs)
   for (const [name, value] of Object.entries(account))
     if (value !== null)

@@ -12,12 +12,16 @@ import {
 } from '../../../access/index.ts'
 import { Mutex } from '../../../platform/index.ts'
 import { AclInfo, compareText, type PolicyInfo, UserInfo } from '../../../protocol/index.ts'
-import { FLAG_VALUES, isApplied, type PutValue, ValueMap } from '../../../store/index.ts'
+import { FLAG_VALUES, type PutValue, ValueMap } from '../../../store/index.ts'
+import { type MetadataKind, valueKind } from '../../core/clusterMetadata/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { clearSecret } from '../../core/secrets/index.ts'
 
-type Needs = Pick<CoreContext, 'store' | 'term' | 'secrets' | 'config' | 'logger'>
+type Needs = Pick<
+  CoreContext,
+  'store' | 'term' | 'secrets' | 'config' | 'logger' | 'clusterMetadata'
+>
 
 /** `UserInfo` by name. */
 const USERS = 'authUsers'
@@ -30,6 +34,12 @@ interface OldPassword {
   /** Time of day, ms since 1970. */
   readonly untilMs: number
 }
+
+/** A user as cluster metadata. Each group removes an expired password by itself. */
+type UserValue = [info: string, old: OldPassword | null]
+
+const USER = 'user'
+const POLICY = 'policy'
 
 /** Policies by subject. */
 const ACLS = new ValueMap<AclInfo>('authAcls', {
@@ -66,6 +76,35 @@ export class AuthService implements Accounts {
     this.onChange(() => {
       this.#change++
     })
+  }
+
+  /** Returns the kinds of cluster metadata: users by name, and policies by subject. */
+  kinds(): [users: MetadataKind, policies: MetadataKind] {
+    const { secrets, store } = this.#broker
+    const users: MetadataKind = {
+      name: USER,
+      grantsAccess: true,
+      keys: () => [...secrets.stored(USERS).keys(), ...INITIALIZED.keys(store.tables)],
+      read: name => {
+        const user = this.user(name)
+        return user === undefined ? null : userValue(user, this.#oldPassword(name))
+      },
+      comparable: value => (JSON.parse(value) as UserValue)[0],
+      write: (name, value, commit) => {
+        const [info, old] = value === null ? [null, null] : (JSON.parse(value) as UserValue)
+        const isValid = old !== null && old.untilMs > store.storeClock.wallMs()
+        // The files of other members may name it.
+        const mark = info === null && this.user(name)?.isSuper ? [INITIALIZED.put(name, true)] : []
+        return secrets.putAll(
+          [
+            [USERS, name, info],
+            [OLD_PASSWORDS, name, isValid ? JSON.stringify(old) : null]
+          ],
+          commands => commit([...commands, ...mark])
+        )
+      }
+    }
+    return [users, { ...valueKind(POLICY, store, ACLS), grantsAccess: true }]
   }
 
   find(name: string): Account | undefined {
@@ -151,20 +190,18 @@ export class AuthService implements Accounts {
     change: (old: User | undefined) => UserInfo,
     keepOldMs?: number
   ): Promise<void> {
-    return this.#exclusively(async term => {
+    const changed = (): string => {
       const old = this.user(username)
       const user = parseUser(change(old))
       const isChanged = user.password !== old?.password
-      if (isChanged || keepOldMs !== undefined) {
-        const password = (isChanged ? old : this.#oldPassword(username))?.password
-        const untilMs = Math.round(this.#broker.store.storeClock.wallMs()) + (keepOldMs ?? 0)
-        const kept =
-          password !== undefined && keepOldMs ? JSON.stringify({ password, untilMs }) : null
-        // First, so that the old password is never invalid in between.
-        await this.#broker.secrets.put(term, OLD_PASSWORDS, username, kept)
-      }
-      await this.#broker.secrets.put(term, USERS, username, String(UserInfo.write(userInfo(user))))
-    })
+      if (!isChanged && keepOldMs === undefined) return userValue(user, this.#oldPassword(username))
+      const password = (isChanged ? old : this.#oldPassword(username))?.password
+      const untilMs = Math.round(this.#broker.store.storeClock.wallMs()) + (keepOldMs ?? 0)
+      return userValue(user, password !== undefined && keepOldMs ? { password, untilMs } : null)
+    }
+    return this.#exclusively(term =>
+      this.#broker.clusterMetadata.record(term, USER, username, changed)
+    )
   }
 
   /** Removes the old passwords whose time is over. Resolves to their users. */
@@ -180,23 +217,19 @@ export class AuthService implements Accounts {
 
   /** Deletes a user and its policies. An unknown user is not an error. */
   deleteUser(username: string): Promise<void> {
+    const { clusterMetadata } = this.#broker
     return this.#exclusively(async term => {
-      // The files of other members may name it.
-      if (this.user(username)?.isSuper === true)
-        await this.#put(term, INITIALIZED.put(username, true))
-      await this.#broker.secrets.put(term, USERS, username, null)
-      await this.#broker.secrets.put(term, OLD_PASSWORDS, username, null)
-      await this.#put(term, ACLS.put(subjectOf(username), null))
+      await clusterMetadata.record(term, USER, username, () => null)
+      await clusterMetadata.record(term, POLICY, subjectOf(username), () => null)
     })
   }
 
   /** Adds policies to a subject. They replace its present ones for the same resources. */
   putAcl(subject: string, requested: AclInfo): Promise<void> {
-    return this.#exclusively(async term => {
-      const key = this.#subjectKey(subject)
+    return this.#changeAcl(subject, key => {
       const { policies } = checkedAcl(requested)
       const merged = (this.acl(key)?.policies ?? []).concat(policies).reduce(mergePolicy, [])
-      await this.#put(term, ACLS.put(key, { subject: key, policies: merged }))
+      return { subject: key, policies: merged }
     })
   }
 
@@ -205,17 +238,24 @@ export class AuthService implements Accounts {
    * are not an error.
    */
   deleteAcl(subject: string, policyType: string, resource: string): Promise<void> {
-    return this.#exclusively(async term => {
-      const key = this.#subjectKey(subject)
+    return this.#changeAcl(subject, key => {
       const acl = this.acl(key)
-      if (acl === undefined) return
+      if (acl === undefined) return null
       const type = policyType.toLowerCase() === 'default' ? 'Default' : 'Custom'
       const left = keepEntries(
         acl,
         (entry, policy) =>
           resource !== '' && (policy.policyType !== type || entry.resource !== resource)
       )
-      await this.#put(term, ACLS.put(key, left.policies.length === 0 ? null : left))
+      return left.policies.length === 0 ? null : left
+    })
+  }
+
+  #changeAcl(subject: string, change: (key: string) => AclInfo | null): Promise<void> {
+    return this.#exclusively(term => {
+      const key = this.#subjectKey(subject)
+      const changed = () => ACLS.put(key, change(key)).value
+      return this.#broker.clusterMetadata.record(term, POLICY, key, changed)
     })
   }
 
@@ -229,14 +269,12 @@ export class AuthService implements Accounts {
 
   /** Creates the configured users that have never existed. Called by a new leader. */
   async ensureInitialUsers(created: (username: string) => void): Promise<void> {
-    const { term } = this.#broker
+    const { term, clusterMetadata } = this.#broker
     for (const { username, password } of this.#broker.config.settings.initialUsers) {
       if (INITIALIZED.has(this.#broker.store.tables, username)) continue
-      if (this.user(username) === undefined) {
-        await this.putUser(username, () => ({ username, password, userType: 'Super' }))
-        created(username)
-      }
-      await this.#put(term, INITIALIZED.put(username, true))
+      const value = userValue(parseUser({ username, password, userType: 'Super' }))
+      if (await clusterMetadata.initialize(term, USER, username, value)) created(username)
+      await term.execute(INITIALIZED.put(username, true))
     }
     const { authenticationEnabled, authorizationEnabled } = this.#broker.config.values
     if ((authenticationEnabled || authorizationEnabled) && this.users('').length === 0)
@@ -246,14 +284,16 @@ export class AuthService implements Accounts {
   }
 
   /** Runs one change at a time, each in the term in which it was requested. */
-  #exclusively<T>(change: (term: LeaderTerm) => Promise<T>): Promise<T> {
-    const { term } = this.#broker
-    return this.#mutex.run(() => change(term))
+  async #exclusively<T>(change: (term: LeaderTerm) => Promise<T>): Promise<T> {
+    const { term, clusterMetadata } = this.#broker
+    const result = await this.#mutex.run(() => change(term))
+    await clusterMetadata.peers?.pushed()
+    return result
   }
+}
 
-  async #put(term: LeaderTerm, command: PutValue): Promise<void> {
-    if (!isApplied(this.#broker.store.tables, command)) await term.execute(command)
-  }
+function userValue(user: User, old: OldPassword | null = null): string {
+  return JSON.stringify([String(UserInfo.write(userInfo(user))), old] satisfies UserValue)
 }
 
 /** Returns the commands that put a user with its policies into a new log. Throws AuthError. */

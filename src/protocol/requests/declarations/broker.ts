@@ -218,6 +218,19 @@ export const brokerRequests = {
     ...forOperators,
     fields: { brokerName: text, record: text }
   }),
+  /** Between the leaders of a cluster. Both bodies are encrypted, which proves a shared secret. */
+  EXCHANGE_CLUSTER_METADATA: define(710_141, ['peer', 'writes'], {}),
+  /** Compares the cluster metadata with the other groups now. */
+  SYNC_CLUSTER_METADATA: define(710_142, [...write, 'repeatable'], {
+    responseBody: bodies.ClusterMetadataStatus,
+    permission: servers
+  }),
+  /** Sets a key for all present and future brokers; without a body, no longer for future ones. */
+  UPDATE_CLUSTER_SETTING: define(710_143, [...write, 'repeatable', 'auditsBody'], {
+    ...forOperators,
+    fields: { key: text },
+    body: SettingsBody
+  }),
   /** Reports a complete backup, by the `storeTime` of RAFT_MAKE_BACKUP. */
   RAFT_BACKUP_DONE: define(710_008, [...write, 'repeatable'], {
     fields: { storeTime: decimal },

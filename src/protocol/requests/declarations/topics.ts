@@ -69,6 +69,8 @@ export const topicRequests = {
     permission: allTopics
   }),
   UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: define(200, creation, {
+    /** `automatic`: creates a missing group with defaults, in this broker group only. */
+    fields: { automatic: flag },
     body: bodies.SubscriptionGroupConfig,
     permission: {
       actions: CREATE,

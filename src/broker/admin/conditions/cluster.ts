@@ -1,0 +1,48 @@
+import type { ClusterContext } from '../../cluster/context.ts'
+import { MetadataExchange, type Peer } from '../../cluster/exchange/index.ts'
+import { missingGroups } from '../../cluster/registration/clusterGroups.ts'
+
+/** The conditions that concern the other groups of the cluster. */
+export const clusterConditions = [
+  {
+    code: 'LMQ4055',
+    name: 'groupMissing',
+    severity: 'critical',
+    says: 'A broker group of the cluster is missing',
+    ofGroup: true,
+    find: (broker: ClusterContext) => missingGroups(broker).join(', ') || null
+  },
+  {
+    code: 'LMQ4060',
+    name: 'metadataAwaited',
+    severity: 'critical',
+    says: 'This new group serves no topics until it has the metadata of its cluster',
+    ofGroup: true,
+    find({ term, clusterMetadata }: ClusterContext) {
+      const exchange = term.find(MetadataExchange)
+      // Another condition reports name servers that do not respond.
+      return clusterMetadata.isJoining && exchange?.peers.size ? exchange.joinProblem : null
+    }
+  },
+  {
+    code: 'LMQ4061',
+    name: 'metadataNotShared',
+    severity: 'warning',
+    says: 'Changes of users and other metadata at another group do not reach this one',
+    ofGroup: true,
+    find: (broker: ClusterContext) => byPeer(broker, peer => peer.obstacle)
+  },
+  {
+    code: 'LMQ4062',
+    name: 'metadataDiffers',
+    severity: 'warning',
+    says: 'Metadata of this group is missing or different at another',
+    ofGroup: true,
+    find: (broker: ClusterContext) => byPeer(broker, peer => peer.differences)
+  }
+] as const
+
+function byPeer({ term }: ClusterContext, textOf: (peer: Peer) => string): string | null {
+  const peers = [...(term.find(MetadataExchange)?.peers.values() ?? [])].filter(textOf)
+  return peers.map(peer => `${peer.name} (${textOf(peer)})`).join(', ') || null
+}

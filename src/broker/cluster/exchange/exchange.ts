@@ -1,0 +1,256 @@
+import {
+  forEachConcurrently,
+  getOrInsert,
+  type PeriodicTask,
+  reasonOf,
+  settlesWithin
+} from '../../../platform/index.ts'
+import {
+  type ClusterMetadataStatus,
+  RequestCode,
+  ResponseCode,
+  response,
+  responseTo,
+  supersedes
+} from '../../../protocol/index.ts'
+import {
+  JOINING,
+  type MetadataPeers,
+  type MetadataRecord
+} from '../../core/clusterMetadata/index.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { ClusterContext } from '../context.ts'
+import { type GroupListing, queryGroups } from '../registration/clusterGroups.ts'
+import { recordedGroups } from '../registration/storedGroups.ts'
+import { Buckets, digestOf, idOf } from './buckets.ts'
+import { Channel, type ExchangeResponse, NoExchangeError, type ReceivedRequest } from './channel.ts'
+import { MERGING_MAX, PAGE_BYTES, Peer, type PeerHost } from './peer.ts'
+
+/** Interval at which a leader compares its records with each other group, ms. */
+const COMPARE_MS = 5_000
+/** How long a new group waits for the other name servers once one has responded, ms. */
+const NAME_SERVERS_WAIT_MS = 500
+/** Time after which `syncMetadata` reports a group as busy, ms. */
+const SYNC_WAIT_MS = 2_000
+
+/** Exchanges the cluster metadata with the other groups (docs/internals/cluster-metadata.md). */
+export function metadataExchange(broker: ClusterContext): Feature {
+  const channel = new Channel(broker)
+  broker.platform.memory.shares.state.track(
+    () => broker.term.find(MetadataExchange)?.buckets.bytes ?? 0
+  )
+  broker.server.handle(RequestCode.EXCHANGE_CLUSTER_METADATA, (request, connection) =>
+    channel
+      .receive(request, connection, each => broker.term.get(MetadataExchange).respond(each))
+      .catch((error: unknown) => response(ResponseCode.SERVICE_NOT_AVAILABLE, reasonOf(error)))
+  )
+  return {
+    lead(term) {
+      broker.clusterMetadata.peers = term.hold(new MetadataExchange(broker, term, channel))
+      term.onEnd(() => {
+        broker.clusterMetadata.peers = null
+      })
+    },
+    handlers: () => ({
+      SYNC_CLUSTER_METADATA: async request =>
+        responseTo(request, {}, await syncMetadata(broker.term))
+    })
+  }
+}
+
+/** Compares the metadata with all other groups now. Rejects with NotLeaderError. */
+export async function syncMetadata(term: LeaderTerm): Promise<ClusterMetadataStatus> {
+  return await term.get(MetadataExchange).sync()
+}
+
+/** The exchange of one leader term. */
+export class MetadataExchange implements MetadataPeers, PeerHost {
+  readonly broker: ClusterContext
+  readonly term: LeaderTerm
+  readonly channel: Channel
+  readonly buckets: Buckets
+  readonly peers = new Map<string, Peer>()
+  /** Why this new group has not taken over the metadata yet; null if no attempt has failed. */
+  joinProblem: string | null = null
+  #joining: PeriodicTask | null = null
+
+  constructor(broker: ClusterContext, term: LeaderTerm, channel: Channel) {
+    this.broker = broker
+    this.term = term
+    this.channel = channel
+    this.buckets = new Buckets(broker.clusterMetadata, term, broker.platform.clock)
+    // The next run repeats what a busy log has prevented.
+    term.periodic(COMPARE_MS, () => this.#maintain().catch(() => {}))
+  }
+
+  exist(): boolean {
+    const { broker, peers } = this
+    return peers.size > 0 || broker.clusterMetadata.isJoining || recordedGroups(broker).size > 1
+  }
+
+  changed(kind: string, key: string, isOwn: boolean): void {
+    this.buckets.changed(kind, key)
+    if (isOwn) for (const peer of this.peers.values()) peer.push(idOf({ kind, key }))
+  }
+
+  rescan(kind: string): void {
+    this.buckets.rescan(kind)
+  }
+
+  async pushed(): Promise<void> {
+    await Promise.all(Array.from(this.peers.values(), peer => peer.pushed()))
+  }
+
+  /** Notes the leaders that a name server lists, and compares with the new ones. */
+  listed({ leaders }: GroupListing): void {
+    if (this.broker.clusterMetadata.isJoining) void this.#joining?.run()
+    else
+      for (const peer of this.#members()) {
+        const before = peer.address
+        peer.listedAddress = leaders.get(peer.name) ?? peer.listedAddress
+        if (peer.address !== before) void peer.compare()
+      }
+  }
+
+  async sync(): Promise<ClusterMetadataStatus> {
+    const { platform, clusterMetadata } = this.broker
+    const { isJoining } = clusterMetadata
+    const statusOf = async (peer: Peer) => {
+      const brokerName = peer.name
+      const isDone = await settlesWithin(platform.clock, SYNC_WAIT_MS, peer.compare())
+      const differences = peer.differences && `these records differ: ${peer.differences}`
+      const problem = peer.failure === null ? differences : reasonOf(peer.failure)
+      // A group that is slower than the wait counts in the next call.
+      const isCurrent = isDone || peer.comparedChanges === this.buckets.changes
+      return { brokerName, hasAll: isCurrent && peer.hasAll, problem }
+    }
+    return { isJoining, groups: isJoining ? [] : await Promise.all(this.#members().map(statusOf)) }
+  }
+
+  async respond(request: ReceivedRequest): Promise<ExchangeResponse> {
+    const { clusterMetadata } = this.broker
+    const { isJoining } = clusterMetadata
+    const { records, digest, digests, first = 0 } = request
+    const buckets: ExchangeResponse['buckets'][number][] = []
+    let next: number | null = null
+    if (records !== undefined) {
+      // The next comparison retries and reports a record that fails.
+      const merge = (each: MetadataRecord) => clusterMetadata.merge(this.term, each).catch(() => {})
+      await forEachConcurrently(records, merge, MERGING_MAX)
+    } else if (digests === undefined) {
+      if (digest !== digestOf(await this.buckets.digests())) next = 0
+    } else {
+      const ours = await this.buckets.digests()
+      for (let at = first, bytes = 0; at < ours.length && next === null; at++) {
+        if (ours[at] === digests[at]) continue
+        buckets.push({ at, digest: this.buckets.digest(at), records: this.buckets.records(at) })
+        bytes += JSON.stringify(buckets.at(-1)).length
+        if (bytes >= PAGE_BYTES) next = at + 1
+      }
+    }
+    if (!isJoining) this.#heard(request)
+    return { isJoining, horizons: clusterMetadata.horizons(), buckets, next }
+  }
+
+  /**
+   * Takes over the cluster's metadata, calls `beforeServing`, and registers the topics. Resolves
+   * after the first attempt, and continues until one succeeds.
+   */
+  join(beforeServing: () => Promise<void>): Promise<void> {
+    this.#joining ??= this.term.periodic(COMPARE_MS, async () => {
+      try {
+        await this.#takeOver()
+        await beforeServing()
+        await this.term.execute(JOINING.put('', null))
+      } catch (error) {
+        this.joinProblem = reasonOf(error)
+        return
+      }
+      this.#joining?.cancel()
+      if (this.broker.store.tables.topics.size > 0) this.broker.registration.registerNow()
+      // This also lets the others know where to push their changes.
+      await Promise.all(Array.from(this.peers.values(), peer => peer.compare()))
+    })
+    return this.#joining.run()
+  }
+
+  async #takeOver(): Promise<void> {
+    const { clusterMetadata } = this.broker
+    const peers = await this.#findPeers()
+    const offers = new Map<string, { record: MetadataRecord; from: Peer[] }>()
+    const fetch = (peer: Peer) =>
+      peer.fetchAll(record => {
+        getOrInsert(offers, this.buckets.textOf(record), () => ({ record, from: [] })).from.push(
+          peer
+        )
+      })
+    await Promise.all(peers.map(fetch))
+    const sources = peers.filter(({ failure, isJoining }) => failure === null && !isJoining)
+    for (const { name, failure, unstored } of peers) {
+      if (failure === null && unstored !== null) throw new Error(unstored)
+      if (sources.length === 0 && failure !== null && !(failure instanceof NoExchangeError))
+        throw new Error(`${name}: ${reasonOf(failure)}`)
+    }
+    if (sources.length === 0) return
+    await forEachConcurrently(
+      [...offers.values()].filter(({ from }) => sources.every(peer => from.includes(peer))),
+      ({ record }) => clusterMetadata.merge(this.term, record, true),
+      MERGING_MAX
+    )
+    for (const [kind, version] of sources.flatMap(({ horizons }) => Object.entries(horizons)))
+      await clusterMetadata.raiseHorizon(this.term, kind, version)
+  }
+
+  /** Asks the name servers for the other groups, which the log of a new one may not list yet. */
+  async #findPeers(): Promise<Peer[]> {
+    const { config, platform } = this.broker
+    const listings: GroupListing[] = []
+    const queries = config.settings.nameServers.map(async address => {
+      listings.push(await queryGroups(this.broker, address))
+    })
+    if (queries.length > 0) await Promise.any(queries).catch(() => queries[0])
+    await settlesWithin(platform.clock, NAME_SERVERS_WAIT_MS, Promise.allSettled(queries))
+    const groups = recordedGroups(this.broker)
+    for (const [name, record] of listings.flatMap(({ records }) => [...records]))
+      if (supersedes(record, groups.get(name))) groups.set(name, record)
+    const peers = this.#members(groups)
+    for (const peer of peers) {
+      const addresses = listings.flatMap(({ leaders }) => leaders.get(peer.name) ?? [])
+      // One name server may list a former leader, so attempts alternate.
+      peer.listedAddress = addresses.find(each => each !== peer.address) ?? addresses[0] ?? null
+    }
+    return peers
+  }
+
+  /** Compares at once with a group that is back, or whose change may have ended a difference. */
+  #heard({ brokerName, address, records }: ReceivedRequest): void {
+    if (address === null) return
+    const peer = this.#peer(brokerName)
+    const isNew = peer.ownAddress !== address
+    peer.ownAddress = address
+    if (isNew || (records !== undefined && peer.differences !== '')) void peer.compare()
+  }
+
+  async #maintain(): Promise<void> {
+    const { clusterMetadata } = this.broker
+    if (clusterMetadata.isJoining) return
+    const members = new Set(this.#members())
+    for (const peer of this.peers.values())
+      if (members.has(peer)) void peer.compare()
+      else this.peers.delete(peer.name)
+    const versions = Array.from(members, ({ mergedVersion }) => mergedVersion)
+    await clusterMetadata.dropTombstones(this.term, Math.min(...versions))
+  }
+
+  #members(groups = recordedGroups(this.broker)): Peer[] {
+    const { brokerName, clusterName } = this.broker.config.settings
+    return [...groups].flatMap(([name, { state, cluster }]) =>
+      name === brokerName || state === 'removed' || cluster !== clusterName ? [] : this.#peer(name)
+    )
+  }
+
+  #peer(name: string): Peer {
+    return getOrInsert(this.peers, name, () => new Peer(name, this))
+  }
+}

@@ -1,0 +1,304 @@
+// tier: thorough (simulates a cluster for each test)
+import t from 'tap'
+import { syncMetadata } from '../../../../src/broker/cluster/exchange/index.ts'
+import { QUOTAS } from '../../../../src/broker/core/quotas/index.ts'
+import type { Broker } from '../../../../src/broker/index.ts'
+import { userCommands } from '../../../../src/broker/security/auth/index.ts'
+import { loadYaml, RequestCode, response } from '../../../../src/protocol/index.ts'
+import { REQUEST_MODES } from '../../../../src/store/index.ts'
+import { ADMIN, withGroups } from './simulatedGroups.ts'
+
+const inner = (secretKey: string) => ({
+  innerClientAuthenticationCredentials: JSON.stringify({ accessKey: 'inner', secretKey })
+})
+const SECURED = {
+  authenticationEnabled: 'true',
+  authorizationEnabled: 'true',
+  initAuthenticationUser: JSON.stringify({ username: ADMIN, password: ADMIN }),
+  ...inner('of inner')
+}
+/** Covers two comparisons. */
+const COMPARED_MS = 11_000
+
+const usersOf = ({ auth }: Broker): string =>
+  auth
+    .users('')
+    .flatMap(({ username, isSuper }) => (isSuper ? [] : username))
+    .join()
+
+/** Writes a user without a version, as 0.4.0 does. */
+const putOldUser = (broker: Broker, username: string, password = 'old') =>
+  broker.term.execute(userCommands({ username, password }, undefined)[0]!)
+
+t.test(
+  'a group that is new, or was down, takes over changes and deletions',
+  withGroups(SECURED, async (t, c) => {
+    await c.start('a')
+    for (const line of [
+      'createUser -u shop -p first',
+      'createAcl -s User:shop -r Topic:T -a Pub -d Allow',
+      'updateQuota -d --storedBytes 1M',
+      'updateTopic -t T',
+      'updateSubGroup -g G -r 3',
+      'setConsumeMode -t T -g G -m POP',
+      'updateBrokerConfig -k fileReservedTime -v 500'
+    ])
+      await c.run(`${line} -c C`)
+    const stateOf = (broker: Broker) => [
+      usersOf(broker),
+      broker.auth.acls('', '').length,
+      QUOTAS.get(broker.store.tables, '')?.storedBytes,
+      broker.groups.find('G')?.retryMaxTimes,
+      REQUEST_MODES.get(broker.store.tables, 'T@G')?.mode,
+      broker.config.values.fileReservedTime
+    ]
+    t.strictSame(stateOf(await c.start('b')), ['shop', 1, 2 ** 20, 3, 'POP', 500])
+    await c.kill('b')
+    for (const line of [
+      'deleteUser -u shop',
+      'deleteSubGroup -g G',
+      'updateBrokerConfig -k fileReservedTime -v 600'
+    ])
+      await c.run(`${line} -c C`, 1)
+    const b = await c.start('b')
+    t.strictSame(stateOf(b), ['', 0, 2 ** 20, undefined, 'POP', 600])
+    t.match(await syncMetadata(b.term), { groups: [{ brokerName: 'a', hasAll: true }] })
+    await c.run('check')
+  })
+)
+
+t.test(
+  'a loop over the groups succeeds although the exchange is faster',
+  withGroups(SECURED, async (t, c) => {
+    const [a, b] = await Promise.all([c.start('a'), c.start('b')])
+    await c.run('check')
+    await c.run('createUser -c C -u shop -p first')
+    t.match(await c.run('createUser -c C -u shop -p other', 1), /existed/)
+    await c.run('updateUser -c C -u shop -p second -k 3')
+    t.equal(b.auth.find('shop')?.previous?.secretKey, 'first')
+    await c.pause(COMPARED_MS)
+    t.equal(b.auth.find('shop')?.previous, null)
+    await c.run('check')
+    t.match(await c.run('deleteUser -c C -u shop'), b.address)
+    await c.run('updateSubGroup -c C -g G --attributes +key.max.rate=5')
+    await c.run('updateSubGroup -c C -g G --attributes=-key.max.rate')
+    await c.run('updateTopic -c C -t T')
+    await b.term.commitOffsetAndWait({ group: 'G', topic: 'T', queueId: 0, offset: 0 })
+    await c.run('deleteSubGroup -c C -g G -r true')
+    t.strictSame(b.store.tables.topicsOf('G'), [])
+    await c.run(`updateUser -c C -u ${ADMIN} -p changed`)
+    t.strictSame(
+      [a, b].map(({ auth }) => auth.user(ADMIN)?.password),
+      ['changed', 'changed']
+    )
+  })
+)
+
+t.test(
+  'a deletion beats an earlier change from a clock that is ahead',
+  withGroups({}, async (t, c) => {
+    c.machine('b').wallOffsetMs += 3_600_000
+    const [a, b] = await Promise.all([c.start('a'), c.start('b')])
+    await c.run(`createUser -b ${b.address} -u shop -p first`)
+    await c.run(`deleteUser -b ${a.address} -u shop`)
+    await c.pause(COMPARED_MS)
+    t.strictSame([a, b].map(usersOf), ['', ''])
+  })
+)
+
+t.test(
+  'a silent group delays one change, and gets all when it responds',
+  withGroups({}, async (t, c) => {
+    const [a, b] = await Promise.all([c.start('a'), c.start('b')])
+    const { scheduler } = c.cluster
+    const beganMs = scheduler.nowMs
+    scheduler.stall(c.machine('b').process!, 40_000)
+    for (const name of 'xyz') await c.run(`createUser -b ${a.address} -u ${name} -p first`)
+    t.ok(scheduler.nowMs - beganMs < 2_000)
+    t.match(await syncMetadata(a.term), { groups: [{ hasAll: false }] })
+    await c.until(() => usersOf(b) === 'x,y,z')
+  })
+)
+
+t.test(
+  'a setting for one broker stays there, also after a restart',
+  withGroups({}, async (t, c) => {
+    const [a, b] = await Promise.all([c.start('a'), c.start('b')])
+    await c.run('updateBrokerConfig -c C -k fileReservedTime -v 500')
+    await c.run(`updateBrokerConfig -b ${b.address} -k fileReservedTime -v 7`)
+    await c.run('updateBrokerConfig -c C -k maxTopics -v 900')
+    const hours = ({ config }: Broker) => config.values.fileReservedTime
+    t.strictSame([a, b].map(hours), [500, 7])
+    await c.kill('b')
+    const { appliedClusterSettings } = b.config.values
+    t.equal(hours(await c.start('b', { fileReservedTime: '7', appliedClusterSettings })), 7)
+    await c.run('updateBrokerConfig -c C -k fileReservedTime -v 400 -r false')
+    t.equal(hours(await c.start('c', { fileReservedTime: '9' })), 9)
+  })
+)
+
+t.test(
+  'automatic groups and initial users replace and revive nothing',
+  withGroups(SECURED, async (t, c) => {
+    const a = await c.start('a')
+    await c.run('createUser -c C -u former -p first -t Super')
+    await c.run('deleteUser -c C -u former')
+    const b = await c.start('b', {
+      initAuthenticationUser: '{"username":"former","password":"first"}'
+    })
+    const link = [c.machine('a').ip, c.machine('b').ip] as const
+    c.cluster.network.block(...link)
+    await c.run(`updateSubGroup -b ${a.address} -g G -r 3`)
+    await Promise.all([b.groups.ensure('G'), b.groups.ensure('Local')])
+    c.cluster.network.unblock(...link)
+    await c.pause(COMPARED_MS)
+    for (const { groups, auth } of [a, b])
+      t.strictSame([groups.find('G')?.retryMaxTimes, auth.user('former')], [3, undefined])
+    t.equal(a.groups.find('Local'), undefined)
+    await c.run('check')
+  })
+)
+
+t.test(
+  'a new group serves nothing while the others are down, unlike an old one',
+  withGroups({}, async (t, c) => {
+    await c.start('a')
+    await c.run('createUser -c C -u shop -p first')
+    await c.kill('a')
+    const b = await c.start('b')
+    await c.run('topicRoute -t b', 1)
+    t.match(await c.run('check', 2), /LMQ4060/)
+    await c.start('a')
+    await c.pause(COMPARED_MS)
+    t.equal(usersOf(b), 'shop')
+    await c.run('topicRoute -t b')
+    await Promise.all([c.kill('a'), c.kill('b')])
+    await c.start('b')
+    await c.run('topicRoute -t b')
+  })
+)
+
+t.test(
+  'differences from before the upgrade are reported, and never merged',
+  withGroups({}, async (t, c) => {
+    const before = await Promise.all([c.start('a'), c.start('b')])
+    for (const broker of before) {
+      await putOldUser(broker, 'agreed')
+      await putOldUser(broker, 'changed', broker.address)
+    }
+    await putOldUser(before[1], 'deleted')
+    await Promise.all([c.kill('a'), c.kill('b')])
+    const all = [await c.start('a'), await c.start('b'), await c.start('c')] as const
+    await c.pause(COMPARED_MS)
+    t.strictSame(all.map(usersOf), ['agreed,changed', 'agreed,changed,deleted', 'agreed'])
+    const report = await c.run('check', 1)
+    for (const part of [/LMQ4062/, /user changed/, /user deleted/]) t.match(report, part)
+    t.notMatch(report, /agreed/)
+    t.match(await syncMetadata(all[1].term), { groups: [{ hasAll: false }, { hasAll: false }] })
+    await c.run('deleteUser -c C -u deleted')
+    await c.run('updateUser -c C -u changed -p new')
+    await c.pause(COMPARED_MS)
+    await c.run('check')
+  })
+)
+
+t.test(
+  'a party without the secret can neither read nor inject users',
+  withGroups(SECURED, async (t, c) => {
+    const a = await c.start('a')
+    await c.run('createUser -c C -u shop -p first')
+    const others = [
+      await c.start('b', inner('guessed')),
+      await c.start('c', { authenticationEnabled: 'false', authorizationEnabled: 'false' }),
+      await c.start('d', { innerClientAuthenticationCredentials: '' }),
+      await c.start('e', { brokerClusterName: 'Other' })
+    ]
+    others[0]!.server.handle(RequestCode.EXCHANGE_CLUSTER_METADATA, ({ body }) =>
+      response(0, null, null, body)
+    )
+    for (const { address } of others) await c.run(`createUser -b ${address} -u evil -p first`)
+    await c.pause(COMPARED_MS)
+    t.strictSame([a, ...others].map(usersOf), ['shop', 'evil', 'evil', 'evil', 'evil'])
+    t.match(await c.run('check -c C', 1), /LMQ4061.*no shared secret/)
+    t.match(await c.run('spreadTopics -b d', 1), /lacks the users inner, shop/)
+  })
+)
+
+t.test(
+  "a group that has missed the rotation of the brokers' password catches up",
+  withGroups(SECURED, async (t, c) => {
+    await Promise.all([c.start('a'), c.start('b')])
+    await c.kill('b')
+    await c.run('updateUser -c C -u inner -p rotated', 1)
+    await c.run('createUser -c C -u shop -p first', 1)
+    t.equal(usersOf(await c.start('b')), '', 'the old one is revoked')
+    await c.kill('b')
+    t.equal(usersOf(await c.start('b', inner('rotated'))), 'shop')
+  })
+)
+
+t.test(
+  'tombstones are bounded, and an old store revives nothing',
+  withGroups({}, async (t, c) => {
+    c.machine('a').memoryBytes = 2 ** 27
+    const [a] = await Promise.all([c.start('a'), c.start('b')])
+    await c.run('createUser -c C -u shop -p first')
+    await c.run('updateSubGroup -c C -g Old')
+    await c.kill('b')
+    await c.run('removeBrokerGroup -b b')
+    await c.run('deleteUser -c C -u shop')
+    await c.run('deleteSubGroup -c C -g Old')
+    const counts: number[] = []
+    for (const round of 'xy') {
+      const names = Array.from({ length: 300 }, (_, i) => `${round}${i}`)
+      await Promise.all(
+        names.map(name => a.clusterMetadata.record(a.term, 'consumerGroup', name, () => null))
+      )
+      await c.pause(COMPARED_MS)
+      counts.push([...a.clusterMetadata.keysOf('consumerGroup')].length)
+    }
+    t.ok(counts[0]! < 300 && counts[0] === counts[1], String(counts))
+    const b = await c.start('b')
+    await c.pause(COMPARED_MS)
+    t.strictSame([usersOf(a), usersOf(b), a.groups.find('Old')], ['', '', undefined])
+    t.match(await c.run('check', 1), /consumerGroup Old/)
+  })
+)
+
+t.test(
+  'a group whose memory is full takes deletions, and the rest later',
+  withGroups({}, async (t, c) => {
+    const [a, b] = await Promise.all([c.start('a'), c.start('b')])
+    await c.run('createUser -c C -u former -p first')
+    let otherBytes = b.platform.memory.shares.state.limitBytes
+    b.platform.memory.shares.state.track(() => otherBytes)
+    await c.run(`createUser -b ${a.address} -u shop -p first`)
+    await c.run(`deleteUser -b ${a.address} -u former`)
+    await c.pause(COMPARED_MS)
+    t.equal(usersOf(b), '')
+    t.match(await c.run('check', 1), /LMQ4061.*user shop: .*full/)
+    otherBytes = 0
+    await c.until(() => usersOf(b) === 'shop')
+  })
+)
+
+// The import takes real time.
+await loadYaml()
+
+t.test(
+  'accounts of 4.x are shared like users',
+  withGroups({ aclEnable: 'true', raftSecret: 'shared by all groups' }, async (t, c) => {
+    const entry = (name: string) => `  - {accessKey: ${name}, secretKey: ${name}, admin: true}\n`
+    const file = `accounts:\n${entry(ADMIN)}${entry('departed')}`
+    await c.start('a', {}, file)
+    await c.run('deleteAclConfig -c C -a departed')
+    await c.run('updateAclConfig -c C -a newcomer -s newcomer -t T=PUB')
+    await c.run('updateGlobalWhiteAddr -c C -g 192.0.2.1')
+    const { access } = await c.start('b', {}, file)
+    t.strictSame([access!.names(), access!.whiteTexts()], [[ADMIN, 'newcomer'], ['192.0.2.1']])
+    await c.pause(COMPARED_MS)
+    await c.run('check')
+    await c.run('deleteAclConfig -c C -a newcomer')
+    await c.run('deleteAclConfig -c C -a unknown', 1)
+  })
+)
