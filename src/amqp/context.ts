@@ -1,8 +1,14 @@
 import type { Subscription } from '../client/parts.ts'
-import type { AtomicBatch, DedupMode, Feed, StoreRejection, StoreWaiter } from '../gateway/index.ts'
+import type {
+  AtomicBatch,
+  DedupMode,
+  Feed,
+  OwnedMemory,
+  StoreRejection,
+  StoreWaiter
+} from '../gateway/index.ts'
 import type { Clock, Logger, MemoryShare } from '../platform/index.ts'
 import type { GatewayMessage } from '../protocol/index.ts'
-import type { EndpointMemory } from './endpoints/endpointMemory.ts'
 import type { FrameSocket } from './frames.ts'
 import type { AmqpSettings } from './settings.ts'
 import type { FeedMembership, Subscriptions } from './subscriptions.ts'
@@ -15,7 +21,7 @@ export interface GatewayContext {
   readonly subscriptions: Subscriptions
   /** Counts the messages of open transactions. */
   readonly transactionMemory: MemoryShare
-  readonly endpointMemory: EndpointMemory
+  readonly endpointMemory: OwnedMemory
   /** Resolves to the number of a topic's readable queues; an estimate if it has no route. */
   countQueues(topic: string): Promise<number>
   /**

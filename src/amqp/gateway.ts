@@ -9,6 +9,7 @@ import {
   GroupOrigin,
   type Member,
   type Origin,
+  OwnedMemory,
   ReadingOrigin,
   type SubscriptionStart
 } from '../gateway/index.ts'
@@ -27,7 +28,6 @@ import { queueGroup, TEMPORARY_TOPIC } from './addresses.ts'
 import { BrowsingOrigin } from './browsing.ts'
 import { ClientConnection } from './clientConnection.ts'
 import type { GatewayContext } from './context.ts'
-import { EndpointMemory } from './endpoints/endpointMemory.ts'
 import { MEMORY_FULL } from './endpoints/endpoints.ts'
 import { NOTICE_TAG, SelectorHandoff } from './exchange.ts'
 import { FRAME_BYTES_MAX, FrameSocket, protocolHeader } from './frames.ts'
@@ -170,7 +170,7 @@ export class AmqpGateway {
       settings,
       subscriptions,
       transactionMemory: platform.memory.shares.state,
-      endpointMemory: new EndpointMemory(platform.memory.shares.connections),
+      endpointMemory: new OwnedMemory(platform.memory.shares.connections),
       countQueues: async topic => {
         const route = await this.#engine.backend.routes.get(topic).catch(() => null)
         return route === null ? NEW_TOPIC_QUEUES : subscribeQueues(route).length

@@ -36,6 +36,7 @@ export {
 export { GroupOrigin, isPopped, type SubscriptionStart } from './groupOrigin.ts'
 export { Inputs } from './memory/inputs.ts'
 export { LARGE_BYTES, Outputs } from './memory/outputs.ts'
+export { OwnedMemory } from './memory/ownedMemory.ts'
 export { PauseCause } from './memory/pauses.ts'
 export { reportMemory } from './memory/reports.ts'
 export { SharedBytes } from './memory/sharedBytes.ts'

@@ -1,8 +1,8 @@
+import type { OwnedMemory } from '../../gateway/index.ts'
 import { getOrInsert } from '../../platform/index.ts'
 import { type Access, OVER_QUOTA } from '../access.ts'
 import { type AmqpConnection, type AmqpSession, type Link, respondToDrains } from '../library.ts'
 import { LinkError } from '../linkError.ts'
-import type { EndpointMemory } from './endpointMemory.ts'
 
 const LINKS_MAX = 4_096
 /** Memory of a session, a link, a consumer's feed, and each queue of a feed of its own, bytes. */
@@ -31,7 +31,7 @@ interface Charge {
 
 /** Counts the memory of a connection's sessions and links, and rejects those that do not fit. */
 export class Endpoints {
-  readonly #memory: EndpointMemory
+  readonly #memory: OwnedMemory
   readonly #access: Pick<Access, 'user'>
   readonly #charges = new Map<object, Charge>()
   #owner: object | string | null = null
@@ -39,7 +39,7 @@ export class Endpoints {
   #rejectedBytes = 0
   #isClosed: boolean = false
 
-  constructor(connection: AmqpConnection, memory: EndpointMemory, access: Pick<Access, 'user'>) {
+  constructor(connection: AmqpConnection, memory: OwnedMemory, access: Pick<Access, 'user'>) {
     this.#memory = memory
     this.#access = access
     const { on_open: onOpen, on_begin: onBegin } = connection

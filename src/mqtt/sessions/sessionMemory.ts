@@ -1,3 +1,4 @@
+import { OwnedMemory } from '../../gateway/index.ts'
 import type { MemoryShare } from '../../platform/index.ts'
 import type { Subscription } from '../delivery/subscription.ts'
 import type { MqttSession } from './session.ts'
@@ -9,11 +10,6 @@ const SUBSCRIPTION_BYTES = 400
 const LEVEL_BYTES = 250
 /** Heap of a shared subscription's feed and long poll, bytes. Each member may be the only one. */
 const FEED_BYTES = 12_000
-/**
- * An owner may use this many times the free memory. A single one gets 80 %, because a whole fleet
- * often has one account, or the address of one load balancer.
- */
-const OWNER_FACTOR = 4
 /** Sessions that have just gone offline stay in a sixteenth of the share, at most this much. */
 const OFFLINE_BYTES_MAX = 2 * 1024 * 1024
 /** An eviction goes down to this fraction, or else each disconnect would cost a commit. */
@@ -34,13 +30,14 @@ export function bytesOfSubscription({ filter, share }: Subscription): number {
 export class SessionMemory {
   readonly #share: MemoryShare
   readonly #sessions = new Map<MqttSession, { readonly owner: string; readonly bytes: number }>()
-  readonly #byOwner = new Map<string, number>()
+  readonly #owned: OwnedMemory
   /** Sizes of the sessions without a connection, oldest first. */
   readonly #offline = new Map<MqttSession, number>()
   #offlineBytes = 0
 
   constructor(share: MemoryShare) {
     this.#share = share
+    this.#owned = new OwnedMemory(share)
   }
 
   /** See `OutboxHost`. */
@@ -60,9 +57,7 @@ export class SessionMemory {
 
   /** Counts more bytes for a session. Returns false if they do not fit. */
   grow(session: MqttSession, more: number): boolean {
-    const held = this.#byOwner.get(session.user || session.address) ?? 0
-    const free = this.#share.limitBytes - this.#share.usedBytes - more
-    if (more > 0 && held + more > OWNER_FACTOR * free) return false
+    if (more > 0 && !this.#owned.fits(session.user || session.address, more)) return false
     this.#resize(session, more)
     return true
   }
@@ -72,7 +67,7 @@ export class SessionMemory {
     const known = this.#sessions.get(session)
     if (known === undefined) return
     this.#sessions.delete(session)
-    this.#add(known.owner, -known.bytes)
+    this.#owned.add(known.owner, -known.bytes)
   }
 
   setOffline(session: MqttSession, isOffline: boolean): void {
@@ -113,17 +108,9 @@ export class SessionMemory {
   #resize(session: MqttSession, more: number): void {
     if (session.isOver) return
     const known = this.#sessions.get(session)
-    if (known !== undefined) this.#add(known.owner, -known.bytes)
+    if (known !== undefined) this.#owned.add(known.owner, -known.bytes)
     const counted = { owner: session.user || session.address, bytes: (known?.bytes ?? 0) + more }
     this.#sessions.set(session, counted)
-    this.#add(counted.owner, counted.bytes)
-  }
-
-  #add(owner: string, bytes: number): void {
-    const sum = (this.#byOwner.get(owner) ?? 0) + bytes
-    if (sum > 0) this.#byOwner.set(owner, sum)
-    else this.#byOwner.delete(owner)
-    if (bytes > 0) this.#share.forceAcquire(bytes)
-    else this.#share.release(-bytes)
+    this.#owned.add(counted.owner, counted.bytes)
   }
 }
