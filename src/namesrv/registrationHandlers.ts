@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import { LogOnce, type MemoryShare } from '../platform/index.ts'
 import {
@@ -70,7 +71,11 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
 
   return {
     REGISTER_BROKER(request, connection) {
-      if (!crcMatches(request)) return response(ResponseCode.SYSTEM_ERROR, 'crc32 not match')
+      const { header } = request
+      if (header.tableId !== undefined && header.tableId !== tableCache.idOf(header))
+        return response(ResponseCode.QUERY_NOT_FOUND, 'send the whole table')
+      if (header.tableId === undefined && !crcMatches(request))
+        return response(ResponseCode.SYSTEM_ERROR, 'crc32 not match')
       const registration = readRegistration(request, tableCache)
       const { brokerName, brokerAddr, brokerId, clusterName, version } = registration
       const leader = table.groups.get(brokerName)?.members.get(LEADER_ID)
@@ -132,7 +137,14 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
       const topicChanges = table.topicChangesOf(brokerName, context.nowMs())
       const sent = responseTo(
         request,
-        { otherLog, nameTakenFrom, haServerAddr, masterAddr, topicChanges },
+        {
+          otherLog,
+          nameTakenFrom,
+          haServerAddr,
+          masterAddr,
+          topicChanges,
+          tableId: tableCache.idOf(header)
+        },
         body
       )
       // This response has a header even if it has no fields.
@@ -225,14 +237,11 @@ const PARSED_TOPIC_BYTES = 160
 const CACHE_BODY_BYTES_MIN = 4_096
 
 /**
- * The latest table of each broker, as received and as parsed. Brokers repeat it every 30 s, and
+ * The latest table of each broker, as parsed. Brokers repeat it, or its id, every 30 s, and
  * parsing ten thousand topics takes a tenth of a second.
  */
 class TopicTableCache {
-  readonly #byAddress = new Map<
-    string,
-    { body: Buffer; version: number; tables: Tables; bytes: number }
-  >()
+  readonly #byAddress = new Map<string, { id: string; tables: Tables; bytes: number }>()
   readonly #bytesMax: number
   #bytes = 0
 
@@ -241,17 +250,28 @@ class TopicTableCache {
     share.track(() => this.#bytes)
   }
 
+  idOf({ brokerAddr, brokerName }: { brokerAddr: string; brokerName: string }): string | undefined {
+    return this.#byAddress.get(`${brokerAddr} ${brokerName}`)?.id
+  }
+
+  /** Returns the table of the body, or the cached one if the request has its id. */
   read(request: RequestOf<'REGISTER_BROKER'>): Tables {
     const { body, version, header } = request
-    if (body === null || body.length < CACHE_BODY_BYTES_MIN) return readTables(request)
     const key = `${header.brokerAddr} ${header.brokerName}`
     const last = this.#byAddress.get(key)
-    if (last !== undefined && last.version === version && last.body.equals(body)) return last.tables
+    if (last !== undefined && last.id === header.tableId) return last.tables
+    if (body === null || body.length < CACHE_BODY_BYTES_MIN) {
+      this.#remove(key)
+      return readTables(request)
+    }
+    const id = createHash('sha256').update(`${version} `).update(body).digest('base64')
+    if (last?.id === id) return last.tables
     const tables = readTables(request)
     this.#remove(key)
+    // The parsed names may retain the text of the body.
     const bytes = body.length + (tables.topics?.size ?? 0) * PARSED_TOPIC_BYTES
     if (this.#bytes + bytes > this.#bytesMax) return tables
-    this.#byAddress.set(key, { body: Buffer.from(body), version, tables, bytes })
+    this.#byAddress.set(key, { id, tables, bytes })
     this.#bytes += bytes
     return tables
   }

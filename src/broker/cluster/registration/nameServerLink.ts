@@ -14,7 +14,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
 import { LeaderRelay } from './leaderRelay.ts'
-import type { RegistrationRequests } from './requests.ts'
+import type { CachedTable, RegistrationRequests } from './requests.ts'
 
 const UNREGISTER_TIMEOUT_MS = 3_000
 /** Maximum wait for a name server before responding to a request that created a topic, in ms. */
@@ -65,6 +65,7 @@ export class NameServerLink {
   readonly #topics = new Set<string>()
   /** The leader's term whose table was accepted over this connection; null if there is none. */
   #tableTerm: number | null = null
+  #cached: CachedTable | null = null
   /** The name server's version, as reported in its responses. */
   #version: number = 0
   /**
@@ -179,6 +180,7 @@ export class NameServerLink {
   disconnected(): void {
     this.otherLog = null
     this.#tableTerm = null
+    this.#cached = null
     if (!this.#isOpen) return
     this.#retry ??= this.#host.clock.after(RETRY_MS, () => {
       this.#retry = null
@@ -225,10 +227,20 @@ export class NameServerLink {
   async #sendTable(): Promise<void> {
     this.#isTableDue = false
     this.#topics.clear()
-    const { command, ...sent } = this.#host.requests.table(this.#host.peersAt?.(this.address))
-    const response = await this.#invoke(command)
+    const { command, ...sent } = this.#host.requests.table(
+      this.#host.peersAt?.(this.address),
+      this.#cached
+    )
+    const hasBody = command.body !== null && command.body.length > 0
+    const response = await this.#invoke(command, hasBody ? undefined : ResponseCode.QUERY_NOT_FOUND)
+    if (response.code === ResponseCode.QUERY_NOT_FOUND) {
+      this.#cached = null
+      this.#isTableDue = this.#isRegistered
+      return
+    }
     const { body, version } = response
     const header = responseHeader(RequestCode.REGISTER_BROKER, response)
+    if (hasBody) this.#cached = header.tableId ? { body: command.body, id: header.tableId } : null
     this.#version = version
     this.otherLog = header.otherLog ?? null
     const other = header.nameHeldBy ?? header.nameTakenFrom
@@ -263,10 +275,10 @@ export class NameServerLink {
     await Promise.all(commands.map(command => this.#invoke(command)))
   }
 
-  async #invoke(command: RemotingCommand): Promise<RemotingCommand> {
+  async #invoke(command: RemotingCommand, acceptedCode?: number): Promise<RemotingCommand> {
     const { client, timeoutMs } = this.#host
     const response = await client.invoke(this.address, command, timeoutMs())
-    if (response.code === ResponseCode.SUCCESS) return response
+    if (response.code === ResponseCode.SUCCESS || response.code === acceptedCode) return response
     throw new Error(`code ${response.code}: ${response.remark ?? ''}`)
   }
 

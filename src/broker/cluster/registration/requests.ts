@@ -47,6 +47,12 @@ export interface TableRequest {
   readonly topics: number
 }
 
+/** A table that a name server has cached, so that its id can replace it. */
+export interface CachedTable {
+  readonly body: Buffer | null
+  readonly id: string
+}
+
 /** Builds the requests that register this broker and its topics with a name server. */
 export class RegistrationRequests {
   readonly #config: LiveConfig
@@ -93,7 +99,7 @@ export class RegistrationRequests {
   }
 
   /** Returns a registration with all topics. A follower's has none, as name servers ignore them. */
-  table(peers: readonly string[] = []): TableRequest {
+  table(peers: readonly string[] = [], cached: CachedTable | null = null): TableRequest {
     const brokerId = this.#brokerId()
     const { term } = this.#store.raft.status()
     if (brokerId !== LEADER_ID) {
@@ -104,7 +110,10 @@ export class RegistrationRequests {
     // A restored log is many terms ahead, and must not displace the leader of a live group.
     const claimed = this.#isProvisional() ? 1 : term
     const { body, compressed, topics } = this.#table(this.cedes ? 0 : claimed)
-    const fields = { peers: peers.join(';') || this.#config.settings.brokerName }
+    const fields = {
+      peers: peers.join(';') || this.#config.settings.brokerName,
+      ...(cached?.body === body ? { tableId: cached.id } : {})
+    }
     return { command: this.#register(brokerId, body, compressed, fields), brokerId, term, topics }
   }
 
@@ -183,6 +192,7 @@ export class RegistrationRequests {
       relayed?: true
       leaderless?: boolean
       peers?: string
+      tableId?: string
     }
   ): RemotingCommand {
     const { peers, selfId, leaderAddress, part } = this.#config.settings
@@ -200,8 +210,10 @@ export class RegistrationRequests {
       uptimeMs: this.#uptimeMs?.(),
       ...fields
     }
+    // A name server that ignores `tableId` rejects the checksum of the missing body.
+    const sent = fields?.tableId === undefined ? body : Buffer.alloc(0)
     return signed(
-      requestOf(RequestCode.REGISTER_BROKER, header, body),
+      requestOf(RequestCode.REGISTER_BROKER, header, sent),
       this.#config.settings.innerCredentials
     )
   }

@@ -59,6 +59,7 @@ export const nameServerRequests = {
    * topics; -1 in a response if the leader's registration is overdue. `leaderless`: the follower
    * has no leader, and withdraws the one that it registered. `slave`: no election follows the loss
    * of its master. `peers`: the groups that a restarted name server should wait for, joined by `;`.
+   * `tableId` names a table that the name server has cached, and replaces the same body next time.
    */
   REGISTER_BROKER: define(103, change, {
     fields: {
@@ -66,10 +67,10 @@ export const nameServerRequests = {
       ...{ heartbeatTimeoutMillis: optLong, enableActingMaster: flag, __ZONE_NAME: optText },
       ...{ logId: optText, empty: optText, leaderAddress: optText },
       ...{ relayed: flag, leaderless: flag, topicChanges: optLong, uptimeMs: optLong },
-      ...{ slave: flag, peers: optText }
+      ...{ slave: flag, peers: optText, tableId: optText }
     },
     response: {
-      ...{ haServerAddr: optText, masterAddr: optText },
+      ...{ haServerAddr: optText, masterAddr: optText, tableId: optText },
       ...{ otherLog: optText, nameHeldBy: optText, nameTakenFrom: optText, topicChanges: optLong }
     },
     permission: { ...operators, audit: 'once' }
