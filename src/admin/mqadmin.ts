@@ -33,6 +33,7 @@ import * as roundTrips from './cluster/roundTripCommands.ts'
 import { siteFailback, siteTakeOver } from './cluster/siteCommands.ts'
 import * as statistics from './cluster/statisticsCommands.ts'
 import { explainCode } from './codes/explainCommand.ts'
+import { drainBrokerGroup } from './drain/drainCommand.ts'
 import { setConsumeMode } from './groups/consumeModeCommand.ts'
 import { consumerStatus } from './groups/consumerStatusCommand.ts'
 import * as groups from './groups/groupCommands.ts'
@@ -177,6 +178,7 @@ export const COMMANDS: readonly Command[] = [
   discardDeadLetters,
   copyMessages,
   spreadTopics,
+  drainBrokerGroup,
   nameServers.removeBrokerGroup,
   check,
   report,

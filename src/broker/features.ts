@@ -1,6 +1,7 @@
 import type { MetricFamily } from '../platform/index.ts'
 import { ConditionLog } from './admin/conditions/index.ts'
 import type { AdminContext } from './admin/context.ts'
+import { DrainService, movedMessages, pendingSteps } from './admin/drain/index.ts'
 import { brokerMetrics } from './admin/metrics/index.ts'
 import { pinnedLastValues, RelocationService } from './admin/relocation/index.ts'
 import { adminHandlers, adminMetadata } from './admin/requests/index.ts'
@@ -88,6 +89,9 @@ export function createFeatures(
     [lite.mode, keyed, new OrderedMode(broker, polls, concurrent.checkPullRetries), concurrent],
     new PullMode(broker, reports)
   )
+  const drains: DrainService = new DrainService(broker, sends.validator, () =>
+    all.flatMap(({ drain }) => drain ?? [])
+  )
   const all: Feature<AdminContext>[] = [
     // core
     broker.stats,
@@ -147,6 +151,9 @@ export function createFeatures(
     new Aborts(broker),
     { pinned: pinnedLastValues(broker) },
     new RelocationService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
+    { drain: pendingSteps(broker, timers) },
+    movedMessages(broker),
+    drains,
     new ConditionLog(broker),
     brokerMetrics(broker),
     // Must be last: it registers this broker as leader, after which clients connect.
@@ -156,7 +163,10 @@ export function createFeatures(
     broker.clusterMetadata.kinds.set(kind.name, kind)
   return {
     all,
-    handlers: all.flatMap(feature => handlersOf(feature.handlers?.() ?? {}, broker)).map(metered),
+    handlers: all
+      .flatMap(feature => handlersOf(feature.handlers?.() ?? {}, broker))
+      .map(metered)
+      .map(drains.guarded),
     fastPaths: { send: sends.takeFrame, job: jobs.takeFrame, pull: pulls.takeFrame },
     lite,
     modes,

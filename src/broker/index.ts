@@ -12,6 +12,7 @@ export {
   type Settings,
   shownValue
 } from './config/index.ts'
+export { storedMessages } from './core/drain.ts'
 export type { Caller, Handler } from './core/handler.ts'
 export type { LeaderTerm } from './core/leaderTerm.ts'
 export { ensureKeys, memberKeyOf } from './core/members/keys.ts'

@@ -1,4 +1,5 @@
 import {
+  isDrained,
   type RemotingCommand,
   RequestCode,
   ResponseCode,
@@ -59,7 +60,7 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       orderTopicConf: config.values.orderMessageEnable
         ? context.kv.get(ORDER_TOPIC_CONFIG, topic)
         : null,
-      isDrained: brokerName => groupRecord(context, brokerName)?.state === 'drained',
+      isDrained: brokerName => isDrained(groupRecord(context, brokerName)?.state),
       supportActingMaster: config.values.supportActingMaster
     })
     if (body !== null) return responseTo(RequestCode.GET_ROUTEINFO_BY_TOPIC, {}, body)

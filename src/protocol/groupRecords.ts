@@ -8,11 +8,24 @@ import { isNewerRecord, isValidVersion, nextVersion } from './recordVersions.ts'
 /** KV namespace of the records, by broker name. */
 export const GROUP_RECORDS = 'LEDGERMQ_BROKER_GROUPS'
 
-const STATES = ['active', 'drained', 'removed'] as const
+export const GROUP_STATES = ['active', 'drained', 'fenced', 'empty', 'removed'] as const
 const RECORD = /^(\d{1,15}) (\w+) (.{1,255})$/
 
-/** A drained group is read-only in routes. A removed one keeps a record to outdate older copies. */
-export type GroupState = (typeof STATES)[number]
+/**
+ * A `drained` group is read-only in routes. A `fenced` one also rejects sends, and an `empty` one
+ * also owes nothing. A `removed` one keeps a record to outdate older copies.
+ */
+export type GroupState = (typeof GROUP_STATES)[number]
+
+/** Returns whether routes show a group as read-only. */
+export function isDrained(state: GroupState | undefined): boolean {
+  return state === 'drained' || isFenced(state)
+}
+
+/** Returns whether a group rejects the sends of producers. */
+export function isFenced(state: GroupState | undefined): boolean {
+  return state === 'fenced' || state === 'empty'
+}
 
 export interface GroupRecord {
   /** 0 when the group first joins. */
@@ -32,7 +45,7 @@ export function parseGroupRecord(
 ): GroupRecord | undefined {
   const [, version, name, cluster = ''] = RECORD.exec(text ?? '') ?? []
   if (!isValidVersion(Number(version), wallMs)) return undefined
-  const state = STATES.find(each => each === name)
+  const state = GROUP_STATES.find(each => each === name)
   return state && { version: Number(version), state, cluster }
 }
 

@@ -53,6 +53,7 @@ const LEVELS = [
   },
   {
     features: {
+      drain: 'the drain of a broker group',
       sortedObjects: 'objects that are sorted by topic and queue',
       expiredOffsets: 'the removal of expired offsets'
     },

@@ -16,7 +16,7 @@ const NOT_RUN = {
     'raftAddMember raftPromote raftUpdateMember raftRemoveMember raftTransferLeader raftForceRecover siteTakeOver',
   aclEnable: 'updateAclConfig deleteAclConfig clusterAclConfigVersion updateGlobalWhiteAddr',
   'a stopped broker': 'restore checkStore raftRestore importStore exportStore removeBrokerGroup',
-  'another server': 'addBroker removeBroker checkBucket migrate switchTimerEngine',
+  'another server': 'drainBrokerGroup addBroker removeBroker checkBucket migrate switchTimerEngine',
   seconds: 'bench startMonitoring'
 }
 

@@ -198,7 +198,7 @@ t.test('a group stays missing after all servers restart, until it is removed', a
     [{ labels: { broker_name: 'b' } }]
   )
 
-  await succeed('removeBrokerGroup -b b')
+  await succeed('removeBrokerGroup -b b --force')
   t.equal(await reported(), undefined)
   await admin.nameServers.putKv(GROUP_RECORDS, 'b', '0 active C')
   await t.resolves(succeed('clusterList'), 'an outdated copy does not bring it back')

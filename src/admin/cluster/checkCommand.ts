@@ -8,9 +8,10 @@ import {
   type RaftStatus
 } from '../../client/index.ts'
 import { isConnectionReset, pause, reasonOf } from '../../platform/index.ts'
-import { isSlave, ResponseCode } from '../../protocol/index.ts'
+import { isDrained, isSlave, ResponseCode } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { value } from '../cli/options.ts'
+import { owedText } from '../drain/debts.ts'
 import {
   availableUpgrade,
   catchUpText,
@@ -68,9 +69,13 @@ async function findingsOf(context: CommandContext, cluster: string | null): Prom
   // An unknown cluster is a usage error.
   for (const group of groupsIn(membership, cluster)) {
     const { brokerName } = group
+    const state = membership.records.get(brokerName)?.state
     if (isMissing(group)) findings.push({ level: 2, text: absenceText(group) })
-    else if (membership.records.get(brokerName)?.state === 'drained')
-      findings.push({ level: 0, text: `${brokerName} is drained` })
+    else if (isDrained(state)) {
+      const owed = await owedText(context, group)
+      const text = state === 'empty' ? 'is drained and can be removed' : 'is read-only'
+      findings.push({ level: owed === null ? 0 : 1, text: owed ?? `${brokerName} ${text}` })
+    }
   }
   const groups = new Map<string, BrokerData>()
   for (const listed of listings.values())

@@ -19,6 +19,7 @@ import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
 import { flag, required } from '../cli/options.ts'
 import { atEach, fromEach } from '../cli/reach.ts'
+import { owedText } from '../drain/debts.ts'
 import { SOURCE, serverValue, settingsText } from '../text/values.ts'
 import { ORDER_NAMESPACE } from '../topics/topicCommands.ts'
 import { brokersNamed } from './brokerNames.ts'
@@ -62,6 +63,8 @@ export const wipeWritePerm = command({
     if (!force) await checkNoRecurringJobs(context, brokerName)
     yield* changeWritePerm(context, brokerName, 'wipeWritePerm')
     await warnOfOrderedTopics(context, brokerName)
+    const owed = await owedText(context, await brokersNamed(context, brokerName))
+    if (owed !== null) context.warn(owed)
   },
   text: result => `wipe ${writePermText(result)}`
 })
@@ -83,13 +86,13 @@ async function checkNoRecurringJobs(context: CommandContext, name: string): Prom
   if (job !== undefined)
     throw new CommandError(
       `${name} has recurring jobs, such as ${job.key} of ${job.topic} (see listRepeatingJobs). They end if you stop the group. ` +
-        'To move them, repeat this command with --force, and then let their applications define them again'
+        'Use drainBrokerGroup, which moves them, or repeat this command with --force'
     )
 }
 
 export const addWritePerm = command({
   name: 'addWritePerm',
-  description: "Restore a broker group's write permission in the routes",
+  description: "Restore a broker group's write permission in the routes, and cancel its drain",
   options: BROKER_NAME,
   run: (context, { brokerName }) => changeWritePerm(context, brokerName, 'addWritePerm'),
   text: result => `add ${writePermText(result)}`
@@ -165,9 +168,9 @@ async function warnOfOrderedTopics(context: CommandContext, name: string): Promi
 
 export const removeBrokerGroup = command({
   name: 'removeBrokerGroup',
-  description: 'Remove a stopped broker group from its cluster, so that it is no longer missing',
-  options: BROKER_NAME,
-  async *run(context, { brokerName }) {
+  description: 'Remove a broker group from its cluster, after it was drained and stopped',
+  options: { ...BROKER_NAME, force: flag('f', 'remove it without a drain, and lose what it owes') },
+  async *run(context, { brokerName, force }) {
     const { nameServers, caller } = context.admin
     const { brokers, records } = await nameServers.membership()
     const address = anyAddress(brokers.get(brokerName))
@@ -177,6 +180,10 @@ export const removeBrokerGroup = command({
       )
     const known = records.get(brokerName)
     if (known === undefined) throw new CommandError(`there is no broker group ${brokerName}`)
+    if (!force && known.state !== 'empty' && known.state !== 'removed')
+      throw new CommandError(
+        `${brokerName} has no finished drain, and may still have unconsumed or scheduled messages. Start it and run drainBrokerGroup, or accept their loss with --force`
+      )
     const value = groupRecordText(
       nextGroupRecord(known, 'removed', context.platform.clock.wallMs())
     )

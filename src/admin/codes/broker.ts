@@ -486,5 +486,11 @@ export const brokerCodes: LogCodes = {
     summary:
       'A configured size does not fit the memory budget. It applies, so load can kill the broker.',
     remedy: 'Remove the setting, lower it to `bytesMax`, or add memory.'
+  },
+  LMQ3660: {
+    level: 'warn',
+    summary:
+      'A broker group whose drain had finished owes something again, as after an offset reset.',
+    remedy: 'Repeat `mqadmin drainBrokerGroup` before you stop the group.'
   }
 }

@@ -2,6 +2,7 @@ import type { RaftStatus } from '../../raft/index.ts'
 import type { Connection } from '../../remoting/index.ts'
 import type { MetadataKind } from './clusterMetadata/index.ts'
 import type { CoreContext } from './context.ts'
+import type { DrainStep } from './drain.ts'
 import type { MetricFamilies } from './families.ts'
 import type { Handlers } from './handler.ts'
 import type { LeaderTerm } from './leaderTerm.ts'
@@ -34,6 +35,8 @@ export interface Feature<Context = CoreContext> {
   readonly pinned?: PinnedMessages
   /** Its kinds of cluster metadata. */
   readonly metadata?: readonly MetadataKind[]
+  /** The steps that move or await its state before the broker group is removed. */
+  readonly drain?: readonly DrainStep[]
   /** Adds its metrics to a scrape. */
   metrics?(families: MetricFamilies): void | Promise<void>
 }

@@ -8,11 +8,13 @@ import {
   keptProperties,
   MessageProperty,
   RequestCode,
-  ResponseCode
+  ResponseCode,
+  TopicPerm
 } from '../../protocol/index.ts'
 import { explainUnsupported } from '../admin/adminJobs.ts'
 import { withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { type MessageQueue, queueOfKey } from '../cluster/queue.ts'
+import { publishQueues } from '../cluster/route.ts'
 import { isThrottled, pauseForQuota } from '../cluster/throttling.ts'
 import type { ConsumeContext } from '../consume/listener.ts'
 import { badArgument, ClientError, isRejection } from '../errors.ts'
@@ -206,17 +208,33 @@ export class Completer {
     return { messageIds: messageIds.match(/\S+/g) ?? [], isDuplicate: firstId !== attemptId }
   }
 
+  /**
+   * Resolves to a topic's writable queues, as if the step's group were not drained. Its backlog has
+   * to complete there, and the broker still rejects a topic that is read-only itself.
+   */
+  async #queues(topic: string, brokerName: string): Promise<readonly MessageQueue[]> {
+    const { instance, sender } = this.#parts
+    const route = instance.routes.known(topic) ?? (await instance.routes.get(topic))
+    const own = route?.queues.find(each => each.brokerName === brokerName)
+    if (route === null || own === undefined || (own.perm & TopicPerm.write) !== 0)
+      return await sender.queues(topic, true)
+    instance.routes.watchWhileUsed(topic)
+    const writable = { ...own, perm: own.perm | TopicPerm.write }
+    const queues = route.queues.map(each => (each === own ? writable : each))
+    return publishQueues({ ...route, queues }, true)
+  }
+
   /** Resolves to the queue that `send` would choose, or to -1 for any. */
   async #queueOf({ topic, shardingKey, liteTopic }: Message, brokerName: string): Promise<number> {
-    const { instance, sender } = this.#parts
+    const { instance } = this.#parts
     const full = instance.namespace.full(topic)
     const isHere = (queue: MessageQueue): boolean => queue.brokerName === brokerName
-    let queues = await sender.queues(full, true)
+    let queues = await this.#queues(full, brokerName)
     if (!queues.some(isHere)) {
       // Another client may be creating it, group by group.
       await pause(instance.platform.clock, CREATION_MS)
       await instance.routes.refresh(full)
-      queues = await sender.queues(full, true)
+      queues = await this.#queues(full, brokerName)
     }
     const reject = (reason: string): ClientError =>
       new ClientError(

@@ -2,6 +2,7 @@ import { z } from 'zod'
 import { catchUpText, hasNoSpareVoter } from '../../admin/index.ts'
 import { type BrokerData, ClientError, compareText, type RaftStatus } from '../../client/index.ts'
 import { reasonOf } from '../../platform/index.ts'
+import { isDrained } from '../../protocol/index.ts'
 import type { ClusterSource } from '../source.ts'
 import { loadProxies, proxyRow } from './proxies.ts'
 
@@ -69,7 +70,7 @@ export async function loadCluster(source: ClusterSource): Promise<Cluster> {
   const { brokers, records } = await source.membership()
   const groups = [...brokers.values()].map(async broker => ({
     ...(await groupOf(source, broker)),
-    isDrained: records.get(broker.brokerName)?.state === 'drained'
+    isDrained: isDrained(records.get(broker.brokerName)?.state)
   }))
   return { groups: await Promise.all(groups), proxies: await loadProxies(source) }
 }

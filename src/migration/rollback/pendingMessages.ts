@@ -1,4 +1,4 @@
-import { recallHandle } from '../../broker/index.ts'
+import { recallHandle, storedMessages } from '../../broker/index.ts'
 import { forEachConcurrently, getOrInsert, pause } from '../../platform/index.ts'
 import {
   type Balance,
@@ -17,7 +17,7 @@ import { ROCKSDB_HALF } from '../files/recordKinds.ts'
 import type { SharedSettings } from '../files/sourceSettings.ts'
 import { SLOT_MS_MAX, timerDigest } from '../files/sourceTimer.ts'
 import { hasTimers } from '../live/follower.ts'
-import { type ReturnContext, storedMessages } from './queueReturn.ts'
+import type { ReturnContext } from './queueReturn.ts'
 import { rangeFrom, rangeOf, readRange } from './readBack.ts'
 
 /** How long RocketMQ's timer wheel may stand still before the rollback goes on without it, ms. */

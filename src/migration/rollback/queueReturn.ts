@@ -1,12 +1,12 @@
+import { storedMessages } from '../../broker/index.ts'
 import { pause } from '../../platform/index.ts'
-import { decodeStoredMessages, type StoredMessage } from '../../protocol/index.ts'
-import { type QueueRef, REPAIR_TIMEOUT_MS, type Store } from '../../store/index.ts'
+import type { StoredMessage } from '../../protocol/index.ts'
+import type { QueueRef, Store } from '../../store/index.ts'
 import type { RemoteBroker } from '../live/remoteBroker.ts'
 import type { CutoverRecord } from '../live/state.ts'
 import { queueName, rangeFrom, rangeOf, readRange, viewMessage } from './readBack.ts'
 import { isSame, type Resender } from './resend.ts'
 
-const READ_MESSAGES = 32
 /** The pause until a sent message is looked for again doubles between these values, ms. */
 const POLL_MS_MIN = 2
 const POLL_MS_MAX = 8_192
@@ -36,33 +36,6 @@ interface Run {
   readonly first: number
   end: number
   readonly shift: number
-}
-
-/** Returns the messages of a queue from `first` to before `end`, without cancelled ones. */
-export async function* storedMessages(
-  { reader }: Store,
-  { topic, queueId }: QueueRef,
-  first: number,
-  end: number
-): AsyncGenerator<StoredMessage, undefined> {
-  for (let offset = first; offset < end; ) {
-    const pull = reader.pull({
-      topic,
-      queueId,
-      offset,
-      maxMessages: READ_MESSAGES,
-      tagHashes: null,
-      repairTimeoutMs: REPAIR_TIMEOUT_MS
-    })
-    const { chunks, nextBeginOffset, status } = pull instanceof Promise ? await pull : pull
-    for (const message of decodeStoredMessages(Buffer.concat(chunks)))
-      if (message.queueOffset < end) yield message
-    if (nextBeginOffset <= offset) {
-      if (status === 'OFFSET_OVERFLOW_ONE') return
-      throw new Error(`${topic}/${queueId} cannot be read at offset ${offset}: ${status}`)
-    }
-    offset = nextBeginOffset
-  }
 }
 
 /**

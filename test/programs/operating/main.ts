@@ -196,7 +196,7 @@ t.test('a group is added, and gets queues of a static topic', RECIPE, async t =>
   await until('its registration', () => run(scaling.line('spreadTopics -b', values)))
   const groups = { ...values, 'RaftNode00,RaftNode01': 'broker-a' }
   await run(scaling.block('updateStaticTopic -c', groups))
-  await t.resolves(run(scaling.line('wipeWritePerm -b', values)))
+  await t.resolves(run(`${scaling.line('drainBrokerGroup -b', values)} --routeWait 0`))
   await wipe(spare)
   await until('its removal', () => run(scaling.line('removeBrokerGroup -b', values)))
 })

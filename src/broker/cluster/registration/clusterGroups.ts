@@ -4,7 +4,10 @@ import {
   compareText,
   GROUP_RECORDS,
   type GroupRecord,
+  type GroupState,
   groupRecordText,
+  isDrained,
+  isFenced,
   KVTable,
   nextGroupRecord,
   parseGroupRecord,
@@ -20,7 +23,7 @@ import {
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ClusterContext } from '../context.ts'
-import { recordedGroups, STORED_GROUPS } from './storedGroups.ts'
+import { ownRecord, recordedGroups, STORED_GROUPS } from './storedGroups.ts'
 
 /** Interval at which a leader compares its records with each name server, ms. */
 const SYNC_MS = 5_000
@@ -72,7 +75,7 @@ export function clusterGroups(broker: ClusterContext, onListed: OnListed): Featu
       families.gauge(
         'ledgermq_broker_group_drained',
         '1 for a broker group of the cluster after wipeWritePerm, else 0; from the leaders',
-        members.map(([name, { state }]) => [{ broker_name: name }, Number(state === 'drained')])
+        members.map(([name, { state }]) => [{ broker_name: name }, Number(isDrained(state))])
       )
     }
   }
@@ -81,6 +84,14 @@ export function clusterGroups(broker: ClusterContext, onListed: OnListed): Featu
 /** Returns the cluster's groups that no responding name server lists; none on a follower. */
 export function missingGroups({ term }: ClusterContext): string[] {
   return term.find(GroupSync)?.missing() ?? []
+}
+
+/**
+ * Changes this group's state, unless its record no longer has this version. Rejects like
+ * `LeaderTerm.execute`.
+ */
+export function advanceGroup(term: LeaderTerm, version: number, state: GroupState): Promise<void> {
+  return term.get(GroupSync).advance(version, state)
 }
 
 interface NameServerState {
@@ -131,7 +142,19 @@ class GroupSync {
     await this.#writing.run(() => {
       const known = STORED_GROUPS.get(this.#broker.store.tables, brokerName)
       const version = Math.max(record.version, (known?.version ?? 0) + 1)
-      return this.#merge(new Map([[brokerName, { ...record, version }]]))
+      // These states come from the group itself, which may have revoked them since.
+      const next = isFenced(record.state) ? record : { ...record, version }
+      return this.#merge(new Map([[brokerName, next]]))
+    })
+  }
+
+  advance(version: number, state: GroupState): Promise<void> {
+    return this.#writing.run(async () => {
+      const known = ownRecord(this.#broker)
+      if (known.version !== version) return
+      // With the lowest possible version, it loses to an operator's change that is on its way.
+      const record = { ...known, state, version: version + 1 }
+      await this.#merge(new Map([[this.#broker.config.settings.brokerName, record]]))
     })
   }
 

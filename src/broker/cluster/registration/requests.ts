@@ -5,6 +5,7 @@ import {
   encodeRegistration,
   type FieldsOf,
   type GroupRecord,
+  isDrained,
   OWN_VERSION,
   REGISTER_FRAME_BYTES_MAX,
   RegisterBrokerBody,
@@ -321,7 +322,7 @@ export class RegistrationRequests {
     const permission = this.#permission
     const isFull = (permission & TopicPerm.read) !== 0 && (permission & TopicPerm.write) !== 0
     const allowed = isFull ? perm : perm & permission
-    return this.#record?.state === 'drained' ? allowed & ~TopicPerm.write : allowed
+    return isDrained(this.#record?.state) ? allowed & ~TopicPerm.write : allowed
   }
 
   /** Returns a topic as JSON. Changed settings are a new object, so each is encoded once. */

@@ -13,3 +13,9 @@ export function recordedGroups({
   const all = STORED_GROUPS.has(tables, settings.brokerName) ? STORED_GROUPS.entries(tables) : []
   return new Map([...all].filter(([, { cluster }]) => cluster === settings.clusterName))
 }
+
+/** Returns the record of this broker's group. */
+export function ownRecord({ store, config }: Pick<CoreContext, 'store' | 'config'>): GroupRecord {
+  const { brokerName, clusterName: cluster } = config.settings
+  return STORED_GROUPS.get(store.tables, brokerName) ?? { version: 0, state: 'active', cluster }
+}

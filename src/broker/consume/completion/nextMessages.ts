@@ -133,7 +133,7 @@ export class NextMessages {
     const rejection =
       (noLite === null ? null : illegal(noLite)) ??
       topicRejection(topic.topicName, topic, null, priority) ??
-      validator.rejection(topic, queueId, caller.address) ??
+      validator.rejection(topic, queueId, caller.address, true) ??
       validator.senderRejection(topic, clientOf(this.#request, caller), this.#usage) ??
       validator.check(topic, queueId, false, SENT, this.#usage)
     if (rejection !== null) return rejection

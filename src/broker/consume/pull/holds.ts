@@ -1,6 +1,6 @@
 import type { Platform } from '../../../platform/index.ts'
 import { isLightQueue } from '../../../protocol/index.ts'
-import type { Arrival, Store } from '../../../store/index.ts'
+import type { Arrival, QueueRef, Store } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { FairLimits } from '../../core/limits/index.ts'
 import { LongPolls, PollQuota } from '../../core/longPolling/index.ts'
@@ -62,6 +62,13 @@ export class PullHolds {
   /** Pulls that wait. */
   get size(): number {
     return this.#polls.size
+  }
+
+  /** Counts the connections of a group that wait at the end of a queue. */
+  connectionsAt({ topic, queueId }: QueueRef, group: string): number {
+    const pulls = [...(this.#topics.get(topic)?.get(queueId) ?? [])]
+    const idle = pulls.filter(pull => pull.group === group && !pull.unchecked)
+    return new Set(idle.map(pull => pull.connection).filter(({ closed }) => !closed)).size
   }
 
   start(rerun: RerunPull): void {

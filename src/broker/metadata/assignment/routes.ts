@@ -54,10 +54,10 @@ export class SubscribeRoutes {
 
   async #refresh(topic: string, known: CachedRoute): Promise<void> {
     const { clock } = this.#broker.platform
-    const response = await this.#fromNameServers(topic)
+    const response = await queryRoute(this.#broker, topic)
     // Without a response from a name server, this group's own queues are used.
     if (response === 'unknown') known.queues = null
-    else if (response !== null) known.queues = response
+    else if (response !== null) known.queues = queuesIn(topic, response)
     else known.queues ??= this.#own(topic)
     const keptMs =
       response === null
@@ -67,30 +67,32 @@ export class SubscribeRoutes {
     known.refreshing = null
   }
 
-  /** Returns null if no name server is reachable. */
-  async #fromNameServers(topic: string): Promise<readonly MessageQueue[] | 'unknown' | null> {
-    const { client, config } = this.#broker
-    let isUnknown = false
-    for (const address of config.settings.nameServers) {
-      try {
-        const command = requestOf(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
-        const response = await client.invoke(address, command, timeoutMs)
-        isUnknown ||= response.code === ResponseCode.TOPIC_NOT_EXIST
-        if (response.code !== ResponseCode.SUCCESS) continue
-        return queuesIn(topic, TopicRouteData.decode(response.body))
-      } catch {
-        // The next name server may respond.
-      }
-    }
-    return isUnknown ? 'unknown' : null
-  }
-
   #own(topic: string): readonly MessageQueue[] | null {
     const { topics, config } = this.#broker
     const settings = topics.find(topic)
     if (settings === undefined) return null
     return numbered(topic, config.settings.brokerName, settings.readQueueNums)
   }
+}
+
+/** Returns null if no name server is reachable. */
+export async function queryRoute(
+  { client, config }: Needs,
+  topic: string
+): Promise<TopicRouteData | 'unknown' | null> {
+  let isUnknown = false
+  for (const address of config.settings.nameServers) {
+    try {
+      const command = requestOf(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
+      const response = await client.invoke(address, command, timeoutMs)
+      isUnknown ||= response.code === ResponseCode.TOPIC_NOT_EXIST
+      if (response.code !== ResponseCode.SUCCESS) continue
+      return TopicRouteData.decode(response.body)
+    } catch {
+      // The next name server may respond.
+    }
+  }
+  return isUnknown ? 'unknown' : null
 }
 
 function queuesIn(topic: string, route: TopicRouteData): MessageQueue[] {

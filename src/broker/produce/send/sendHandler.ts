@@ -1,5 +1,6 @@
 import {
   decodeProperties,
+  isOneway,
   MessageProperty,
   offsetIdOf,
   RETRY_PREFIX,
@@ -227,7 +228,10 @@ class GeneralSend {
 
   #putLocally(topic: TopicSettings): HandlerResult {
     const { queueId } = this.#header
-    const rejection = this.#path.validator.rejection(topic, queueId, this.#caller.address)
+    // The producer of a one-way send would not learn of the fence.
+    const passesFence = isOneway(this.#request)
+    const { validator } = this.#path
+    const rejection = validator.rejection(topic, queueId, this.#caller.address, passesFence)
     return rejection === null ? this.#finish(topic, queueId, false) : this.#rejected(rejection)
   }
 

@@ -1,7 +1,7 @@
 export { compactedBytesFree, compactedBytesMax } from './compaction.ts'
 export { LmqNamer } from './lightQueues.ts'
 export { encodePair, PropertyScan } from './propertyScan.ts'
-export { BUSY, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'
+export { BUSY, FENCED, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'
 export {
   AT_ONCE,
   IN_BATCH,

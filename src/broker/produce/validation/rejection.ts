@@ -24,6 +24,12 @@ export const BUSY: SendRejection = {
   remark: '[PC_SYNCHRONIZED]broker busy, start flow control for a while'
 }
 
+/** Clients repeat a send with this code at another broker group. */
+export const FENCED: SendRejection = {
+  code: ResponseCode.SERVICE_NOT_AVAILABLE,
+  remark: 'this broker group is being drained: refresh the route, and send to another one'
+}
+
 export function forbidden(topic: string): SendRejection {
   return {
     code: ResponseCode.NO_PERMISSION,

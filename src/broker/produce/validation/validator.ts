@@ -24,7 +24,7 @@ import { appendHalfPairs, groupOfHalf } from '../transaction/half.ts'
 import { CompactionValidator } from './compaction.ts'
 import { typeOf, typeProblem } from './messageType.ts'
 import { encodePair, PropertyScan, pairText } from './propertyScan.ts'
-import { BUSY, forbidden, ILLEGAL, type SendRejection, UNUSABLE_KEY } from './rejection.ts'
+import { BUSY, FENCED, forbidden, ILLEGAL, type SendRejection, UNUSABLE_KEY } from './rejection.ts'
 import { destinationRejection } from './steering.ts'
 import { scheduleTimerMessage } from './timedSend.ts'
 
@@ -93,6 +93,8 @@ export class SendValidator {
   readonly properties = new PropertyScan()
   /** Length of the scanned message's body. */
   bodyBytes = 0
+  /** Whether the group's drain rejects new messages. The leader copies it from the log. */
+  isFenced: boolean = false
   /** Result of `check`, valid until the next one. */
   readonly target: {
     /**
@@ -192,8 +194,15 @@ export class SendValidator {
   /**
    * Returns why the broker currently rejects messages for this queue of a known topic, or null. A
    * queue below 0 means any. Checks in the order of RocketMQ's `SendMessageProcessor`.
+   * `passesFence` is for a message that cannot go to another group, such as that of an atomic step.
    */
-  rejection(topic: TopicSettings, queueId: number, client: string): SendRejection | null {
+  rejection(
+    topic: TopicSettings,
+    queueId: number,
+    client: string,
+    passesFence?: boolean
+  ): SendRejection | null {
+    if (this.isFenced && passesFence !== true && !isGroupTopic(topic.topicName)) return FENCED
     const { values, settings } = this.#broker.config
     const fromMs = values.startAcceptSendRequestTimeStamp
     if (fromMs > 0 && this.#broker.platform.clock.wallMs() < fromMs)

@@ -24,7 +24,7 @@ import { holdLog } from '../../produce/jobs/holdLog.ts'
 import { wasCancelled } from '../../produce/jobs/markers.ts'
 import type { JobSends } from '../../produce/jobs/sendJob.ts'
 import type { ScheduleContext } from '../context.ts'
-import type { TimerService } from '../timer/index.ts'
+import { mayHaveMoved, type TimerService } from '../timer/index.ts'
 import {
   CancelMarks,
   type Deliveries,
@@ -248,11 +248,15 @@ export class CancelService implements Feature<ScheduleContext> {
       const obstacle = outcome === 'tooLate' ? this.#marks.obstacleOf(copy) : null
       results.set(nameOf(copy), { messageId, group, outcome, reason: obstacle ?? REASONS[outcome] })
     }
+    // The group that has a moved message reports it.
+    const moved = copies.filter(
+      copy => copy.stored.topic === SystemTopic.TIMER && mayHaveMoved(store, timerOf(copy).dueMs)
+    )
+    const continued = new Set([...queued, ...moved].map(({ messageId }) => messageId))
     // An earlier attempt of this request may have cancelled them.
     for (const copy of copies)
       if (ended.has(copy) || (await wasCancelled(store, copy))) add(copy, 'cancelled')
-      else if (copy.group === '' && !queued.some(({ messageId }) => messageId === copy.messageId))
-        add(copy, 'tooLate')
+      else if (copy.group === '' && !continued.has(copy.messageId)) add(copy, 'tooLate')
     if (queued.length === 0 && copies.length > 0 && copies.every(({ group }) => group === ''))
       return [...results.values()]
     const groups = consumersOf(store, topic)

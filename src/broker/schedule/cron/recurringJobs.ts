@@ -1,6 +1,7 @@
 import { AuthError, mayUseOwned, topicNeed } from '../../../access/index.ts'
 import {
   compareText,
+  type Debt,
   decodeProperties,
   GET,
   hasPriorities,
@@ -10,7 +11,10 @@ import {
   REPEATING_JOB,
   type RemotingCommand,
   RepeatingJobList,
+  RequestCode,
   type RequestOf,
+  ResponseCode,
+  requestOf,
   response,
   responseTo,
   SCHEDULED_AT_MS,
@@ -21,6 +25,7 @@ import {
 } from '../../../protocol/index.ts'
 import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
 import { clientOf } from '../../core/caller.ts'
+import type { Drain, DrainStep } from '../../core/drain.ts'
 import type { Feature } from '../../core/feature.ts'
 import { type Caller, catching, type Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -29,6 +34,7 @@ import { type AccountUsage, AHEAD_MS_MAX } from '../../core/quotas/index.ts'
 import { storedBytes } from '../../core/stats/index.ts'
 import { illegal, keyRejection, topicRejection } from '../../produce/jobs/checks.ts'
 import {
+  FENCED,
   forbidden,
   ILLEGAL,
   noTopic,
@@ -42,6 +48,7 @@ import {
   accountOf,
   definitionOf,
   type JobDefinition,
+  jobCount,
   jobName,
   jobNames,
   tickMsOf
@@ -74,6 +81,7 @@ const PAGE_LENGTH = 1_048_576
 const DATE_MS_MAX = Date.UTC(3000, 0) - 1
 const ANY_USE = [...PUB, ...SUB, ...GET]
 const TICK = { ...SENT, skipsRates: true } as const
+const KIND = 'recurring jobs'
 const NO_USAGE = new QuotaUsage()
 
 /** Recurring (cron) jobs: clients define them, and the leader sends their ticks. */
@@ -102,6 +110,30 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     term.hold(new Ticker(this.#broker, term, (job, atMs) => this.#tickOf(job, atMs)))
   }
 
+  readonly drain: readonly DrainStep[] = [
+    {
+      stage: 'fenced',
+      owed: async (): Promise<Debt[]> => {
+        const count = jobCount(this.#broker.store.tables)
+        return [{ kind: KIND, subject: '', count, action: 'move', reason: '' }]
+      },
+      move: drain => this.#move(drain)
+    }
+  ]
+
+  async #move(drain: Drain): Promise<void> {
+    const copy = async (job: JobDefinition, nextAtMs: number): Promise<void> => {
+      const key = decodeProperties(Buffer.from(job.properties)).get(MessageProperty.SHARDING_KEY)
+      const queue = { topic: job.topic, queueId: Math.max(0, job.queueId) }
+      const { brokerName, queueId } = await drain.destinationOf(queue, key)
+      const body = Buffer.from(JSON.stringify(job.queueId < 0 ? job : { ...job, queueId }))
+      await drain.request(brokerName, requestOf(RequestCode.STORE_MOVED_JOB, { nextAtMs }, body))
+    }
+    for (const name of jobNames(this.#broker.store.tables).sort(compareText))
+      if (drain.hasTime() && (await drain.term.get(Ticker).moveOut(name, copy)))
+        await drain.term.execute(drain.moved(KIND, 1))
+  }
+
   handlers(): Handlers<ScheduleContext> {
     const denial = (error: unknown, request: RemotingCommand, caller: Caller) =>
       error instanceof AuthError &&
@@ -118,6 +150,18 @@ export class RecurringJobs implements Feature<ScheduleContext> {
               account: this.#broker.gate.isOn ? clientOf(request, caller).user : ''
             })
           : response(next.code, next.remark)
+      },
+      STORE_MOVED_JOB: async ({ header, body }) => {
+        const { term, topics, store } = this.#broker
+        const job = JSON.parse(String(body)) as JobDefinition
+        if (this.#validator.isFenced) return response(FENCED.code, FENCED.remark)
+        if (topics.find(job.topic) === undefined)
+          return response(ResponseCode.TOPIC_NOT_EXIST, noTopic(job.topic).remark)
+        const epoch = store.tables.topicEpochs.startOf(job.topic)
+        const admits = (): boolean => this.#limit.admitsAll(job.owner, job.weight)
+        return (await term.get(Ticker).moveIn({ ...job, epoch }, header.nextAtMs, admits))
+          ? response(ResponseCode.SUCCESS)
+          : response(ResponseCode.SYSTEM_ERROR, this.#limit.reason('raise its maxRepeatingJobs'))
       },
       LIST_REPEATING_JOBS: (request, caller) => {
         return responseTo(request, {}, this.#list(request, caller))
@@ -154,6 +198,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     requestedProperties.delete(MessageProperty.UNIQ_KEY)
     const properties = propertiesText(requestedProperties)
     const priority = requestedProperties.get(MessageProperty.PRIORITY)
+    if (this.#validator.isFenced) return FENCED
     const rejection =
       keyRejection('name', key) ??
       topicRejection(
@@ -284,7 +329,7 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const usage = this.#usageOf(job)
     if (!validator.nameSender(accountOf(job) ?? '', usage)) return ILLEGAL
     return (
-      validator.rejection(topic, queueId, address) ??
+      validator.rejection(topic, queueId, address, true) ??
       validator.check(topic, queueId, false, TICK, usage) ??
       validator.copiedInput(topic, head, storeHost, body)
     )

@@ -151,6 +151,32 @@ export class Ticker {
     })
   }
 
+  /**
+   * Removes a job after `copy` has stored it in another broker group. No tick is sent meanwhile.
+   * Resolves to false if there is no such job. Rejects as `put` or `copy`.
+   */
+  moveOut(
+    name: string,
+    copy: (job: JobDefinition, nextMs: number) => Promise<void>
+  ): Promise<boolean> {
+    return this.#work.exclusively(async () => {
+      const { tables } = this.#broker.store
+      const job = definitionOf(tables, name)
+      if (job !== null && !isOrphan(tables, job)) await copy(job, tickMsOf(tables, name))
+      return await this.#change(name, null, null)
+    })
+  }
+
+  /** Adds the job of another broker group. Resolves to false unless `admits`. Rejects as `put`. */
+  moveIn(job: JobDefinition, nextMs: number, admits: () => boolean): Promise<boolean> {
+    return this.#work.exclusively(async () => {
+      const name = jobName(job.topic, job.key)
+      // An earlier attempt has stored it, or its application has defined it again.
+      if (definitionOf(this.#broker.store.tables, name) !== null) return true
+      return admits() && (await this.#change(name, job, nextMs))
+    })
+  }
+
   /** Removes the jobs of a topic. */
   #topicDeleted(topic: string, jobs = jobNames(this.#broker.store.tables, topic)): void {
     const { logger } = this.#broker

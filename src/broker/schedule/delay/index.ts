@@ -1,9 +1,9 @@
 import type { Feature } from '../../core/feature.ts'
 import type { ScheduleContext } from '../context.ts'
 import { DelayLevels } from './delayLevels.ts'
-import { pinnedDelays } from './pinned.ts'
+import { delayedCount, pinnedDelays } from './pinned.ts'
 
-export { DelayLevels }
+export { DelayLevels, delayedCount }
 
 /** Messages that wait in RocketMQ's delay levels. */
 export function delayedMessages(broker: ScheduleContext): Feature {

@@ -4,6 +4,7 @@ import type { Store } from '../../../store/index.ts'
 import { type PinnedMessages, RELOCATION_PAUSE_MS } from '../../core/pinned.ts'
 import type { ScheduleContext } from '../context.ts'
 import { DelayLevels } from './delayLevels.ts'
+import { POSTPONED } from './postponed.ts'
 
 /** Time for the levels to release messages before the next pass of the retention, ms. */
 const RELEASE_MS = 10_000
@@ -24,6 +25,14 @@ export function pinnedDelays(broker: ScheduleContext): PinnedMessages {
       return passedCount(store) - passed
     }
   }
+}
+
+/** Returns the number of messages that wait in the levels, or for their repair. */
+export function delayedCount(store: Store): number {
+  let count = POSTPONED.size(store.tables)
+  for (const queueId of store.queues.queueIds(SystemTopic.SCHEDULE))
+    count += Math.max(0, store.queues.count(SystemTopic.SCHEDULE, queueId, nextOf(store, queueId)))
+  return count
 }
 
 /** Returns the number of messages that have left the levels. */

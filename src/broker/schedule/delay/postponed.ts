@@ -10,7 +10,10 @@ type Needs = Pick<
 >
 
 /** By log position. */
-const POSTPONED = new ValueMap('postponedDelays', numberLists<[level: number, offset: number]>())
+export const POSTPONED = new ValueMap(
+  'postponedDelays',
+  numberLists<[level: number, offset: number]>()
+)
 /** Interval at which they are read again, ms. */
 const POLL_INTERVAL_MS = 1_000
 

@@ -2,11 +2,11 @@ import { ON_DISK } from '../../core/families.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { ScheduleContext } from '../context.ts'
 import { pinnedTimers } from './pinned.ts'
-import { recallMessage } from './recall.ts'
+import { mayHaveMoved, recallMessage, recordMovedTimers } from './recall.ts'
 import { switchTimerEngine } from './switchEngine.ts'
 import { TimerService } from './timerService.ts'
 
-export { TimerService }
+export { mayHaveMoved, recordMovedTimers, TimerService }
 
 /** Timer messages, which specify their own delivery time. */
 export function timedMessages(

@@ -10,9 +10,11 @@ import {
   responseTo,
   TopicPerm
 } from '../../../protocol/index.ts'
-import { findTimers } from '../../../store/index.ts'
+import { FLAG_VALUES, findTimers, type Store, ValueMap } from '../../../store/index.ts'
+import { recordedGroups } from '../../cluster/registration/storedGroups.ts'
 import { clientOf } from '../../core/caller.ts'
 import type { Handlers } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { parseRecallHandle, type RecallHandle } from '../../produce/validation/recallHandle.ts'
 import type { ScheduleContext } from '../context.ts'
 import { mayHaveBeenDue } from './timedDeliveries.ts'
@@ -20,6 +22,20 @@ import type { TimerService } from './timerService.ts'
 
 const UNAVAILABLE = 'recall failed, broker service not available'
 const INVALID_TIMESTAMP = 'recall failed, timestamp invalid'
+const MOVED = 'recall failed, the message is not in this broker group: cancel it by its id'
+
+/** Has the key '' once a drain has moved timers to other groups, even if it was cancelled. */
+const MOVED_TIMERS = new ValueMap('movedTimers', FLAG_VALUES)
+
+/** Returns whether a timer that has ended here may be pending in another broker group. */
+export function mayHaveMoved({ tables, storeClock }: Store, dueMs: number): boolean {
+  return MOVED_TIMERS.has(tables, '') && !mayHaveBeenDue(storeClock, dueMs)
+}
+
+/** Makes recalls also search the other groups. Rejects like `LeaderTerm.execute`. */
+export async function recordMovedTimers(term: LeaderTerm, { tables }: Store): Promise<void> {
+  if (!MOVED_TIMERS.has(tables, '')) await term.execute(MOVED_TIMERS.put('', true))
+}
 
 /**
  * RECALL_MESSAGE (370): cancels a pending timer message. RocketMQ's `RecallMessageProcessor` stores
@@ -46,13 +62,15 @@ export function recallMessage(timers: TimerService): Handlers<ScheduleContext> {
 
 async function recall(
   timers: TimerService,
-  { header }: RequestOf<'RECALL_MESSAGE'>,
+  request: RequestOf<'RECALL_MESSAGE'>,
   sender: Sender,
   account: string,
   broker: ScheduleContext
 ): Promise<RemotingCommand> {
-  const handle = checked(broker, header.topic, header.recallHandle)
+  const handle = checked(broker, request.header.topic, request.header.recallHandle)
   if ('code' in handle) return handle
+  const isOwn = handle.brokerName === broker.config.settings.brokerName
+  const hasMoved = (): boolean => MOVED_TIMERS.has(broker.store.tables, '')
   // The client of a proxy must be allowed too.
   const senders = account === '' ? [sender] : [sender, { ...sender, user: account }]
   const mayRecall = (properties: ReadonlyMap<string, string>): boolean =>
@@ -74,14 +92,36 @@ async function recall(
       isLeaderConfirmed = true
       continue
     }
+    if (waiting.length === 0 && !isOwn) return illegal(MOVED)
     // A message that is not found may have been delivered and trimmed.
     const recalled =
       waiting.length === 0
         ? !mayHaveBeenDue(broker.store.storeClock, handle.dueMs)
-        : await timers.recall(waiting, moves)
+        : await timers.recall(waiting, moves, !isOwn && hasMoved())
+    const failure = recalled && isOwn && hasMoved() && (await recallElsewhere(request, broker))
+    if (failure) return failure
     if (recalled === false) return illegal(INVALID_TIMESTAMP)
     if (recalled) return responseTo(RequestCode.RECALL_MESSAGE, { msgId: handle.uniqueKey })
   }
+}
+
+/**
+ * Passes a recall to the groups that may have the message now. Resolves to null if it is pending in
+ * none of them, or else to the rejection. Rejects if one of them does not respond.
+ */
+async function recallElsewhere(
+  request: RemotingCommand,
+  broker: ScheduleContext
+): Promise<RemotingCommand | null> {
+  const absent: number[] = [ResponseCode.SUCCESS, ResponseCode.TOPIC_NOT_EXIST]
+  for (const [name, { state }] of recordedGroups(broker)) {
+    if (name === broker.config.settings.brokerName || state === 'removed' || state === 'empty')
+      continue
+    const reply = await broker.otherGroups.invoke(name, request, { repeatable: true })
+    if (reply !== null && !absent.includes(reply.code) && reply.remark !== MOVED)
+      return response(reply.code, reply.remark)
+  }
+  return null
 }
 
 function checked(
@@ -103,7 +143,8 @@ function checked(
   const handle = parseRecallHandle(text)
   if (handle === null) return illegal('recall handle is invalid')
   if (handle.topic !== topic) return illegal('recall failed, topic not match')
-  if (handle.brokerName !== settings.brokerName) return illegal(UNAVAILABLE)
+  if (handle.brokerName !== settings.brokerName && !recordedGroups(broker).has(handle.brokerName))
+    return illegal(UNAVAILABLE)
   const leftMs = handle.dueMs - broker.store.storeClock.wallMs()
   if (!(leftMs > 0 && leftMs <= values.timerMaxDelaySec * 1_000)) return illegal(INVALID_TIMESTAMP)
   return handle

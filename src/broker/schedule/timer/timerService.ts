@@ -55,14 +55,18 @@ export class TimerService {
 
   /**
    * Cancels messages. Resolves to true if none of them is pending any more, false if they may have
-   * been delivered, and null as `claim` does.
+   * been delivered or moved to another broker group, and null as `claim` does.
    */
-  recall(timers: readonly TimerRef[], moves = this.moves): Promise<boolean | null> {
+  recall(
+    timers: readonly TimerRef[],
+    moves = this.moves,
+    mayHaveMoved = false
+  ): Promise<boolean | null> {
     const { store, term } = this.#broker
     return this.claim(timers, moves, async pending => {
       // They were recalled before, or else delivered.
       if (pending.length === 0)
-        return !timers.some(({ dueMs }) => mayHaveBeenDue(store.storeClock, dueMs))
+        return !mayHaveMoved && !timers.some(({ dueMs }) => mayHaveBeenDue(store.storeClock, dueMs))
       await this.end(term, pending, [])
       store.counters.withheld.cancelled += pending.length
       return true

@@ -231,6 +231,36 @@ export const brokerRequests = {
     fields: { key: text },
     body: SettingsBody
   }),
+  /** Counts what the broker group owes. */
+  GET_DRAIN_STATUS: define(710_160, ['leader', 'reads', 'errorCode', 'repeatable', 'searches'], {
+    responseBody: bodies.DrainStatus,
+    permission: clusterGet
+  }),
+  /**
+   * Runs one round of a drain if the group's record has this `version`. With `advances`, the group
+   * enters its next state if its debts allow that.
+   */
+  DRAIN_BROKER_GROUP: define(710_161, [...write, 'repeatable'], {
+    fields: { version: long, advances: flag },
+    responseBody: bodies.DrainStatus,
+    permission: { ...operators, audit: 'once' }
+  }),
+  /** Appends the stored messages of the draining group `source`. */
+  STORE_MOVED_MESSAGES: define(710_162, [...write, 'countsAsInput'], {
+    fields: { source: text, kind: optText },
+    permission: servers
+  }),
+  /** Adds the recurring job of a draining group, unless there is one with its name. */
+  STORE_MOVED_JOB: define(710_163, [...write, 'repeatable'], {
+    fields: { nextAtMs: long },
+    permission: servers
+  }),
+  /** Lists the consumer groups for which a draining group has to wait. */
+  GET_TOPIC_READERS: define(710_164, ['leader', 'reads', 'errorCode', 'repeatable'], {
+    body: bodies.TopicReaders,
+    responseBody: bodies.TopicReaders,
+    permission: servers
+  }),
   /** Reports a complete backup, by the `storeTime` of RAFT_MAKE_BACKUP. */
   RAFT_BACKUP_DONE: define(710_008, [...write, 'repeatable'], {
     fields: { storeTime: decimal },

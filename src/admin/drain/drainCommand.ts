@@ -1,0 +1,212 @@
+import { absenceText, ClientError, isMissing, isRejection } from '../../client/index.ts'
+import { pause, reasonOf } from '../../platform/index.ts'
+import {
+  type Debt,
+  type DrainStatus,
+  isFenced,
+  RequestCode,
+  ResponseCode
+} from '../../protocol/index.ts'
+import { type CommandContext, command } from '../cli/command.ts'
+import { CommandError } from '../cli/errors.ts'
+import { flag, integer, required, value } from '../cli/options.ts'
+import { brokersNamed } from '../cluster/brokerNames.ts'
+import { callLeader } from '../cluster/leaders.ts'
+import { table, textOf } from '../text/format.ts'
+import { totalsOf } from './debts.ts'
+import { TOOL_STEPS, type ToolStep } from './steps.ts'
+
+/** Clients poll their routes every 30 s, and RocketMQ's Go client repeats no rejected send. */
+const ROUTE_WAIT_SECONDS = 35
+const ROUND_PAUSE_MS = 500
+/** Exit status if the group still has debts at the timeout. */
+const UNFINISHED = 2
+const DEBTS = table('%-32s  %-40s  %10s  %-7s  %s%n', '#Owed|#Subject|#Count|#Action|#Reason')
+const BALANCE = table('%-32s  %10s  %10s  %10s%n', '#Balance|#At Start|#Moved|#Left')
+
+export const drainBrokerGroup = command({
+  name: 'drainBrokerGroup',
+  description:
+    'Move or await all that a broker group owes, so that it can be removed. Repeat it to resume; addWritePerm cancels it',
+  options: {
+    brokerName: required('b', 'name of the broker group'),
+    dryRun: flag('', 'only show what the group owes'),
+    timeout: value('', 'seconds after which to stop with exit status 2; default: never', integer),
+    routeWait: value(
+      '',
+      `seconds that producers get to refresh their routes before their sends are rejected; default ${ROUTE_WAIT_SECONDS}`,
+      integer,
+      ROUTE_WAIT_SECONDS
+    )
+  },
+  async *run(context, { brokerName, dryRun, timeout, routeWait }) {
+    const group = await brokersNamed(context, brokerName)
+    if (isMissing(group)) throw new CommandError(absenceText(group))
+    const drain = new GroupDrain(context, brokerName, await statusOf(context, brokerName))
+    await drain.begin()
+    if (!dryRun) await drain.run((timeout ?? Number.POSITIVE_INFINITY) * 1_000, routeWait * 1_000)
+    const report = drain.report()
+    yield report
+    const reasons = [...drain.obstacles.map(debtText), ...(dryRun ? report.problems : [])]
+    if (reasons.length > 0)
+      throw new CommandError(`${brokerName} cannot be drained now: ${reasons.join('; ')}`)
+    if (!dryRun && !report.isFinished) context.status = UNFINISHED
+  },
+  text({ brokerName, debts, problems, balance, history, isTiered, isFinished }, { dryRun }) {
+    const topics = history.map(({ topic, messages }) => `${topic || 'other topics'} (${messages})`)
+    const lines = [
+      ...problems.map(problem => `PROBLEM: ${problem}`),
+      `History that ends with ${brokerName}, and can then not be replayed or queried: ${topics.join(', ') || 'none'}`,
+      ...(isTiered ? ['This includes its tiered storage, which no other group reads.'] : [])
+    ]
+    if (isFinished)
+      lines.push(`${brokerName} owes nothing. Stop it, and run removeBrokerGroup -b ${brokerName}`)
+    else lines.push(dryRun ? 'Nothing was changed.' : 'The drain is not finished: repeat it.')
+    const owed = DEBTS.of(debts, each => [
+      each.kind,
+      each.subject,
+      each.count,
+      each.action,
+      each.reason
+    ])
+    const sums = BALANCE.of(balance, each => [each.kind, each.atStart, each.moved, each.left])
+    return (
+      (debts.length > 0 ? owed : '') + (dryRun ? '' : sums) + textOf(lines, each => `${each}\n`)
+    )
+  }
+})
+
+function statusOf(context: CommandContext, brokerName: string): Promise<DrainStatus> {
+  return callLeader(context, brokerName, address =>
+    context.admin.caller.query(address, RequestCode.GET_DRAIN_STATUS).catch((error: unknown) => {
+      if (!isRejection(error, ResponseCode.REQUEST_CODE_NOT_SUPPORTED)) rethrow(error)
+      throw new CommandError(`${brokerName} runs RocketMQ or an older version, which cannot drain`)
+    })
+  )
+}
+
+/** Ends the command if its account is denied: callers would retry that ClientError. */
+function rethrow(error: unknown): never {
+  if (!isRejection(error, ResponseCode.NO_PERMISSION)) throw error
+  throw new CommandError(reasonOf(error), { cause: error })
+}
+
+function debtText({ kind, subject, count, reason }: Debt): string {
+  return `${kind}${subject && ` of ${subject}`} (${count})${reason && `: ${reason}`}`
+}
+
+/** Requests rounds until a group is empty. All progress is in the brokers' logs. */
+class GroupDrain {
+  readonly #context: CommandContext
+  readonly #name: string
+  #status: DrainStatus
+  #atStart: ReadonlyMap<string, number> = new Map()
+  #isFinished = false
+  /** The lines of the last round, without their numbers. */
+  #shown: ReadonlySet<string> = new Set()
+
+  constructor(context: CommandContext, name: string, status: DrainStatus) {
+    this.#context = context
+    this.#name = name
+    this.#status = status
+  }
+
+  get obstacles(): Debt[] {
+    return this.#status.debts.filter(({ action }) => action === 'refuse')
+  }
+
+  async begin(): Promise<void> {
+    this.#status.debts.push(...(await this.#owed(TOOL_STEPS)))
+    this.#atStart = totalsOf(this.#status.debts)
+  }
+
+  /** Resolves when the drain is finished, refused or timed out. Rejects if it is cancelled. */
+  async run(timeoutMs: number, routeWaitMs: number): Promise<void> {
+    const { clock } = this.#context.platform
+    const untilMs = clock.monotonicMs() + timeoutMs
+    let changedMs = clock.monotonicMs()
+    while (this.obstacles.length === 0) {
+      const { state, version } = this.#status
+      const awaitsRoutes = state === 'drained' && clock.monotonicMs() < changedMs + routeWaitMs
+      this.#showProgress(awaitsRoutes)
+      try {
+        await this.#round(!awaitsRoutes)
+      } catch (error) {
+        if (!(error instanceof ClientError)) throw error
+        this.#status.problems = [reasonOf(error)]
+      }
+      if (this.#status.state === 'active' && this.#status.version > version)
+        throw new CommandError(`addWritePerm has cancelled the drain of ${this.#name}`)
+      if (this.#isFinished || clock.monotonicMs() >= untilMs) return
+      if (this.#status.state === state) await pause(clock, ROUND_PAUSE_MS)
+      else changedMs = clock.monotonicMs()
+    }
+  }
+
+  async #round(mayAdvance: boolean): Promise<void> {
+    const [context, name] = [this.#context, this.#name]
+    const { caller, nameServers } = context.admin
+    const { state, version, targets } = this.#status
+    const due = TOOL_STEPS.filter(({ stage }) => isFenced(state) || stage === 'writable')
+    const problems: string[] = []
+    for (const step of due)
+      await step.move?.(context, name, targets).catch(error => problems.push(reasonOf(error)))
+    const debts = await this.#owed(due)
+    const fields = { version, advances: mayAdvance && debts.length + problems.length === 0 }
+    const status = await callLeader(context, name, address =>
+      caller.query(address, RequestCode.DRAIN_BROKER_GROUP, fields).catch(rethrow)
+    )
+    status.debts.push(...debts)
+    status.problems.push(...problems)
+    this.#status = status
+    if (status.state !== 'empty' || status.debts.length + status.problems.length > 0) return
+    // `removeBrokerGroup` reads the record there.
+    this.#isFinished = (await nameServers.membership()).records.get(name)?.state === 'empty'
+    if (!this.#isFinished && state === 'empty')
+      status.problems.push('the name servers have not recorded the end of the drain')
+  }
+
+  async #owed(steps: readonly ToolStep[]): Promise<Debt[]> {
+    const { targets } = this.#status
+    const debts: Debt[] = []
+    for (const step of steps) debts.push(...(await step.owed(this.#context, this.#name, targets)))
+    return debts.filter(({ count }) => count > 0)
+  }
+
+  /** Names each debt and problem when it appears, and shows how much is done. */
+  #showProgress(awaitsRoutes: boolean): void {
+    const { debts, problems } = this.#status
+    const lines = new Map(problems.map(problem => [problem, `Retrying: ${problem}`]))
+    for (const debt of debts) {
+      const verb = debt.action === 'move' ? 'To move' : 'Waiting for'
+      lines.set(`${debt.kind} ${debt.subject}`, `${verb} ${debtText(debt)}`)
+    }
+    for (const [key, line] of lines) if (!this.#shown.has(key)) this.#context.warn(line)
+    this.#shown = new Set(lines.keys())
+    const left = debts.reduce((sum, { count }) => sum + count, 0)
+    const atStart = [...this.#atStart.values()].reduce((sum, count) => sum + count, 0)
+    const text = awaitsRoutes ? "Waiting for producers' routes" : `Draining, ${left} left`
+    this.#context.progress(text, Math.max(0, atStart - left), Math.max(atStart, left))
+  }
+
+  report() {
+    const { state, debts, problems, moved, history, isTiered } = this.#status
+    const left = totalsOf(debts)
+    const kinds = new Set([...this.#atStart.keys(), ...moved.keys(), ...left.keys()])
+    return {
+      brokerName: this.#name,
+      state,
+      isFinished: this.#isFinished,
+      debts,
+      problems,
+      balance: [...kinds].map(kind => ({
+        kind,
+        atStart: this.#atStart.get(kind) ?? 0,
+        moved: moved.get(kind) ?? 0,
+        left: left.get(kind) ?? 0
+      })),
+      history: [...history].map(([topic, messages]) => ({ topic, messages })),
+      isTiered
+    }
+  }
+}

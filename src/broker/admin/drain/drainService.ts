@@ -1,0 +1,245 @@
+import { Mutex, pushTo, reasonOf } from '../../../platform/index.ts'
+import {
+  type Debt,
+  type DrainStatus,
+  groupRecordText,
+  isFenced,
+  RequestCode,
+  requestOf,
+  responseTo
+} from '../../../protocol/index.ts'
+import { advanceGroup } from '../../cluster/registration/clusterGroups.ts'
+import { ownRecord } from '../../cluster/registration/storedGroups.ts'
+import type { DrainStep } from '../../core/drain.ts'
+import type { Feature } from '../../core/feature.ts'
+import type { Handler, Handlers } from '../../core/handler.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import type { SendValidator } from '../../produce/validation/index.ts'
+import type { AdminContext } from '../context.ts'
+import { clusterStep, metadataStep } from './clusterStep.ts'
+import { BROADCAST, COPIED, QueuedStep, readersOf } from './queuedStep.ts'
+import { MOVED, Round } from './round.ts'
+
+/** Interval at which an empty group counts again if its log has grown, ms. */
+const RECOUNT_MS = 5_000
+/** Maximum number of subjects that a status names for one kind of debt, and for the history. */
+const SUBJECTS_MAX = 20
+
+interface Count {
+  readonly debts: Debt[]
+  readonly problems: string[]
+}
+
+/**
+ * Runs the rounds of `mqadmin drainBrokerGroup`, and advances the group's record:
+ *
+ *   active ──▶ drained ──▶ fenced ◀──▶ empty
+ *
+ * The first two changes need the `writable` steps to have no debts, the last one all steps.
+ */
+export class DrainService implements Feature<AdminContext> {
+  readonly #broker: AdminContext
+  readonly #validator: SendValidator
+  readonly #cluster: DrainStep
+  readonly #queued: QueuedStep
+  readonly #ofFeatures: () => readonly DrainStep[]
+  readonly #rounds = new Mutex()
+  readonly #recounts = new Mutex()
+  #watched: LeaderTerm | null = null
+  /** Number of applies that added messages, while they were watched. */
+  #arrivals = 0
+  /** End of the log at the last recount. */
+  #countedPosition = -1
+
+  constructor(broker: AdminContext, validator: SendValidator, steps: () => readonly DrainStep[]) {
+    this.#broker = broker
+    this.#validator = validator
+    this.#ofFeatures = steps
+    this.#cluster = clusterStep(broker)
+    this.#queued = new QueuedStep(broker, topic => steps().some(step => step.ownsTopic?.(topic)))
+  }
+
+  lead(term: LeaderTerm): void {
+    this.#applyFence(term)
+    term.periodic(RECOUNT_MS, async () => {
+      this.#applyFence(term)
+      await this.#recount(term).catch(() => {})
+    })
+  }
+
+  handlers(): Handlers<AdminContext> {
+    return {
+      GET_DRAIN_STATUS: async (request, _caller, broker) => {
+        const round = new Round(broker, broker.term)
+        const count = await this.#count(round, [this.#cluster, ...this.#steps()])
+        return responseTo(request, {}, this.#status(round, count))
+      },
+      DRAIN_BROKER_GROUP: async (request, _caller, { term }) => {
+        const { version, advances = false } = request.header
+        const status = await this.#rounds.run(() => this.#run(term, version, advances))
+        return responseTo(request, {}, status)
+      },
+      GET_TOPIC_READERS(request, _caller, broker) {
+        const readers = [...readersOf(broker, request.decodeBody().groups.keys())]
+        const groups = new Map(readers.map(([topic, names]) => [topic, [...names]]))
+        return responseTo(request, {}, { groups })
+      }
+    }
+  }
+
+  /** Makes an empty group count again before it confirms a write, such as an offset reset. */
+  readonly guarded = (handler: Handler): Handler => {
+    if (handler.receiver !== 'leader' || handler.effect !== 'writes') return handler
+    const handleFenced: Handler['handle'] = async (request, caller, broker) => {
+      const { term } = this.#broker
+      const reply = await handler.handle(request, caller, broker)
+      // The next leader counts too, and must not repeat the request.
+      await this.#recount(term).catch(() => {})
+      return reply
+    }
+    return {
+      ...handler,
+      handle: (request, caller, broker) =>
+        this.#validator.isFenced
+          ? handleFenced(request, caller, broker)
+          : handler.handle(request, caller, broker)
+    }
+  }
+
+  #steps(): DrainStep[] {
+    return [...this.#ofFeatures(), this.#queued, metadataStep]
+  }
+
+  /** Follows the record. Only a term that has seen the fence pays for a listener. */
+  #applyFence(term: LeaderTerm): void {
+    this.#validator.isFenced = isFenced(ownRecord(this.#broker).state)
+    if (!this.#validator.isFenced || this.#watched === term || !term.isActive) return
+    this.#watched = term
+    term.onApplied(({ arrivals, tables }) => {
+      if (tables.values) this.#applyFence(term)
+      if (arrivals.length === 0 || !this.#validator.isFenced) return
+      this.#arrivals += 1
+      if (this.#recounts.pending < 2) this.#recount(term).catch(() => {})
+    })
+  }
+
+  /** Runs one round, unless the record has changed since the command saw `version`. */
+  async #run(term: LeaderTerm, version: number, advances: boolean): Promise<DrainStatus> {
+    // A deposed leader must not copy what its successor has moved.
+    await term.barrier()
+    this.#applyFence(term)
+    await this.#recount(term)
+    const round = new Round(this.#broker, term)
+    const count = await this.#count(round, [this.#cluster])
+    const mayMove = round.version === version && round.state !== 'empty' && isSettled(count)
+    const due = this.#steps().filter(({ stage }) => round.isFenced || stage === 'writable')
+    if (mayMove && !round.isFenced) await this.#clearCancelled(term)
+    for (const step of mayMove ? due : []) {
+      round.nextStep()
+      await step.move?.(round).catch(error => count.problems.push(reasonOf(error)))
+    }
+    await term.barrier()
+    const arrivals = this.#arrivals
+    await this.#count(round, due, count)
+    if (mayMove && advances && isSettled(count)) await this.#advance(round, arrivals)
+    const later = this.#steps().filter(step => !due.includes(step))
+    await this.#count(round, later, count)
+    await this.#recount(term)
+    if (ownRecord(this.#broker).state === 'empty')
+      await this.#publish(round).catch(() => count.problems.push('no other group responds'))
+    return this.#status(round, count)
+  }
+
+  async #advance({ term, state, version }: Round, arrivals: number): Promise<void> {
+    await term.barrier()
+    // Steps count one after the other, and miss a message that passes from one to another.
+    if (state === 'fenced' && arrivals !== this.#arrivals) return
+    const next = state === 'active' ? 'drained' : state === 'drained' ? 'fenced' : 'empty'
+    await advanceGroup(term, version, next)
+    this.#applyFence(term)
+  }
+
+  /** Removes the offsets of a cancelled drain: their topics may have been replaced since. */
+  async #clearCancelled(term: LeaderTerm): Promise<void> {
+    const { tables } = this.#broker.store
+    for (const offsets of [COPIED, BROADCAST])
+      for (const key of [...offsets.keys(tables)]) await term.execute(offsets.put(key, null))
+  }
+
+  /** Revokes `empty` if the group has debts again. */
+  async #recount(term: LeaderTerm): Promise<void> {
+    const broker = this.#broker
+    if (ownRecord(broker).state !== 'empty') return
+    await this.#recounts.run(async () => {
+      await broker.store.offsets.awaitApplied()
+      const round = new Round(broker, term)
+      const { endPosition } = broker.store.lookups
+      if (round.state !== 'empty' || endPosition === this.#countedPosition) return
+      const count = await this.#count(round, this.#steps())
+      if (isSettled(count)) this.#countedPosition = endPosition
+      if (count.debts.length === 0) return
+      const { kind, subject } = count.debts[0]!
+      broker.logger.warn('LMQ3660: The drain is no longer finished', { kind, subject })
+      await advanceGroup(term, round.version, 'fenced')
+      await this.#publish(round).catch(() => {})
+    })
+  }
+
+  /** Resolves when another group has the record: it is needed after this one has stopped. */
+  async #publish(round: Round): Promise<void> {
+    const { brokerName } = this.#broker.config.settings
+    const fields = { brokerName, record: groupRecordText(ownRecord(this.#broker)) }
+    const send = (name: string) =>
+      round.request(name, requestOf(RequestCode.UPDATE_BROKER_GROUP, fields))
+    await Promise.any(round.targets.map(send))
+  }
+
+  async #count(
+    round: Round,
+    steps: readonly DrainStep[],
+    into: Count = { debts: [], problems: [] }
+  ): Promise<Count> {
+    for (const step of steps)
+      try {
+        for (const debt of await step.owed(round)) if (debt.count > 0) into.debts.push(debt)
+      } catch (error) {
+        into.problems.push(reasonOf(error))
+      }
+    round.term.throwIfEnded()
+    return into
+  }
+
+  #status({ targets }: Round, { debts, problems }: Count): DrainStatus {
+    const { tables } = this.#broker.store
+    const { state, version } = ownRecord(this.#broker)
+    const history = this.#queued.history().sort((a, b) => b[1] - a[1])
+    const others = history.splice(SUBJECTS_MAX).reduce((sum, [, count]) => sum + count, 0)
+    history.push(['', others])
+    return {
+      state,
+      version,
+      targets: [...targets],
+      debts: largest(debts),
+      problems: [...new Set(problems)],
+      moved: new Map(MOVED.entries(tables)),
+      history: new Map(history.filter(([, count]) => count > 0)),
+      isTiered: tables.tiered.isOn
+    }
+  }
+}
+
+function isSettled({ debts, problems }: Count): boolean {
+  return debts.length + problems.length === 0
+}
+
+/** Returns the largest debts of each kind and action, and the sum of the others. */
+function largest(debts: readonly Debt[]): Debt[] {
+  const byKind = new Map<string, Debt[]>()
+  for (const debt of debts) pushTo(byKind, `${debt.action} ${debt.kind}`, debt)
+  return [...byKind.values()].flatMap(all => {
+    const rest = all.sort((a, b) => b.count - a.count).splice(SUBJECTS_MAX)
+    if (rest.length === 0) return all
+    const count = rest.reduce((sum, debt) => sum + debt.count, 0)
+    return [...all, { ...rest[0]!, subject: `(${rest.length} more)`, count, reason: '' }]
+  })
+}

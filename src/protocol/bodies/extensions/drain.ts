@@ -1,0 +1,45 @@
+/** The drain of a broker group (docs/operating/scaling.md). */
+import { GROUP_STATES } from '../../groupRecords.ts'
+import { bean } from '../../json/bean.ts'
+import { boolean, enumeration, integer, list, mapOf, type Of, text } from '../../json/schema.ts'
+
+/** The kind of the debts that are conditions of a drain instead of data. */
+export const PRECONDITIONS = 'preconditions'
+
+/** Something that would be lost if the group were removed now. */
+export const Debt = bean('Debt', {
+  /** A plural, such as `dead letters`. */
+  kind: text(),
+  /** A topic, `topic@group`, or empty. */
+  subject: text(),
+  count: integer(),
+  /** With `refuse`, the drain cannot continue until an operator has acted. */
+  action: enumeration(['move', 'wait', 'refuse'], 'wait'),
+  /** The cause or the remedy; may be empty. */
+  reason: text()
+})
+export type Debt = Of<typeof Debt>
+
+/** The progress of a drain, as the leader of that group sees it. */
+export const DrainStatus = bean('DrainStatus', {
+  /** These two are those of the group's record. */
+  state: enumeration(GROUP_STATES, 'active'),
+  version: integer(),
+  /** The groups that take over. */
+  targets: list(text()),
+  /** The largest debts of each kind, and one for the sum of the others. */
+  debts: list(Debt),
+  /** Why a step could not count or move. The next round tries again. */
+  problems: list(text()),
+  /** Numbers that other groups have committed in all drains of this one, by kind. */
+  moved: mapOf(integer()),
+  /** Numbers of the messages that end with the group, by topic; '' for all smaller topics. */
+  history: mapOf(integer()),
+  /** Whether the history extends into tiered storage. */
+  isTiered: boolean()
+})
+export type DrainStatus = Of<typeof DrainStatus>
+
+/** Consumer groups by topic. In a request, the lists are empty. */
+export const TopicReaders = bean('TopicReaders', { groups: mapOf(list(text())) })
+export type TopicReaders = Of<typeof TopicReaders>
