@@ -5,7 +5,7 @@ import type { WritableStore } from '../store/index.ts'
 import type { AdminContext } from './admin/context.ts'
 import { Member } from './cluster/member.ts'
 import type { Migration } from './cluster/migration.ts'
-import { Registration } from './cluster/registration/index.ts'
+import { Placements, Registration } from './cluster/registration/index.ts'
 import { Sites } from './cluster/sites/index.ts'
 import { BufferedOffsets } from './cluster/slaves/index.ts'
 import type { LiveConfig } from './config/index.ts'
@@ -117,6 +117,7 @@ export class Broker implements AdminContext {
     this.topics = new TopicService(this, {
       owners: () => this.quotas.storage,
       audited: (topic, create) => this.audit.autoCreate('topics', topic, create),
+      placements: term => term.get(Placements),
       register: topic => this.registration.topicsChanged([topic])
     })
     this.groups = new GroupService(this, {

@@ -5,11 +5,13 @@ import { DrainService, movedMessages, pendingSteps } from './admin/drain/index.t
 import { brokerMetrics } from './admin/metrics/index.ts'
 import { pinnedLastValues, RelocationService } from './admin/relocation/index.ts'
 import { adminHandlers, adminMetadata } from './admin/requests/index.ts'
+import { removeTopic } from './admin/requests/topics.ts'
 import { Aborts, trackingHandlers } from './admin/tracking/index.ts'
 import { clusterSettings, MetadataExchange, metadataExchange } from './cluster/exchange/index.ts'
 import { initialState } from './cluster/initialState.ts'
 import type { FastPaths, Member } from './cluster/member.ts'
 import { clusterGroups } from './cluster/registration/clusterGroups.ts'
+import { Placements, topicPlacements } from './cluster/registration/placements.ts'
 import { routeUpdates } from './cluster/registration/routeUpdates.ts'
 import type { Sites } from './cluster/sites/index.ts'
 import { CompletionService } from './consume/completion/index.ts'
@@ -115,7 +117,13 @@ export function createFeatures(
     routeUpdates(broker),
     metadataExchange(broker),
     clusterSettings(broker),
-    clusterGroups(broker, (term, listing) => term.find(MetadataExchange)?.listed(listing)),
+    topicPlacements(broker, (term, topic, address) =>
+      removeTopic(term, topic, { address }, broker)
+    ),
+    clusterGroups(broker, (term, listing) => {
+      term.find(MetadataExchange)?.listed(listing)
+      void term.find(Placements)?.reconciliation.run()
+    }),
     requests(broker.sites.handlers()),
     // produce
     sending(sends, jobs.sendWithKey),

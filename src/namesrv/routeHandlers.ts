@@ -85,8 +85,9 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
     },
 
     DELETE_TOPIC_IN_NAMESRV(request) {
-      const { topic, clusterName = null } = request.header
-      table.deleteTopic(topic, clusterName === '' ? null : clusterName)
+      const { topic, clusterName = null, brokerName } = request.header
+      if (brokerName !== undefined) table.deleteQueues(topic, brokerName)
+      else table.deleteTopic(topic, clusterName === '' ? null : clusterName)
       log.info('Topic deleted', { topic, clusterName })
       return response(ResponseCode.SUCCESS)
     },

@@ -198,7 +198,7 @@ export class RouteTable {
       clusterName === null
         ? [...(this.topics.get(topic)?.keys() ?? [])]
         : (this.clusters.get(clusterName) ?? [])
-    for (const brokerName of brokerNames) this.#deleteQueues(topic, brokerName)
+    for (const brokerName of brokerNames) this.deleteQueues(topic, brokerName)
   }
 
   /** REGISTER_TOPIC_IN_NAMESRV. Returns false if a broker is unknown or the table is full. */
@@ -372,7 +372,7 @@ export class RouteTable {
     if (differs && table.size > 1 && this.#options.deleteMissingTopics()) {
       for (const topic of [...group.topics]) {
         if (table.has(topic)) continue
-        this.#deleteQueues(topic, brokerName)
+        this.deleteQueues(topic, brokerName)
         changed += 1
       }
     }
@@ -400,7 +400,7 @@ export class RouteTable {
     return true
   }
 
-  #deleteQueues(topic: string, brokerName: string): void {
+  deleteQueues(topic: string, brokerName: string): void {
     const byBroker = this.topics.get(topic)
     this.#queueDataBytes -= bytesOf(byBroker?.get(brokerName))
     if (byBroker?.delete(brokerName) !== true) return
@@ -425,7 +425,7 @@ export class RouteTable {
       if (member.brokerId === LEADER_ID) this.#leaderLeft(group)
       return
     }
-    for (const topic of [...group.topics]) this.#deleteQueues(topic, group.brokerName)
+    for (const topic of [...group.topics]) this.deleteQueues(topic, group.brokerName)
     this.groups.delete(group.brokerName)
     this.#leaveCluster(group)
     this.#options.groupsChanged?.(group.clusterName)

@@ -110,6 +110,7 @@ export {
 export {
   featureProblem,
   hasPriorities,
+  keepsOrder,
   kindConflict,
   TOPIC_KINDS,
   type TopicFeature,

@@ -292,3 +292,9 @@ export function featureProblem(topic: TopicKindSettings, feature: TopicFeature):
   if (cell.works) return null
   return `${topic.topicName} is ${title}, which does not support ${TOPIC_FEATURES[feature]}: ${cell.reason}`
 }
+
+/** Returns whether the topic's order depends on its list of queues, unlike a static topic's. */
+export function keepsOrder(topic: TopicKindSettings & { readonly order: boolean }): boolean {
+  if (HAS_MARK.static(topic)) return false
+  return topic.order || topicTypeOf(topic) === 'FIFO' || featureProblem(topic, 'spread') !== null
+}

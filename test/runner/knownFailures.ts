@@ -16,11 +16,6 @@ export interface KnownFailure {
 
 export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
-    suite: 'sim-groups',
-    title: 'a send does not create the topic of a group that is down in another',
-    cause: 'a group does not know the topics of the others, and creates any topic without a route'
-  },
-  {
     suite: 'client-faults',
     title: "kill: the killed leader's address responds before the broker is back",
     cause:

@@ -481,6 +481,11 @@ export const brokerCodes: LogCodes = {
     remedy:
       'Correct the setting that contradicts it. A broker with a read-only file applies it at each start.'
   },
+  LMQ3620: {
+    level: 'warn',
+    summary: 'A group that missed the deletion of a topic keeps it, because it is in use again.',
+    remedy: 'To delete its old and new messages, repeat `mqadmin deleteTopic` while all groups run.'
+  },
   LMQ3640: {
     level: 'warn',
     summary:

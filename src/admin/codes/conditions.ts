@@ -300,5 +300,11 @@ export const conditionsCodes: LogCodes = {
     level: 'warn',
     summary: 'Metadata of this group is missing or different at another (`metadataDiffers`).',
     remedy: 'Decide which is right, and set or delete it again with `mqadmin`.'
+  },
+  LMQ4065: {
+    level: 'warn',
+    summary: 'A topic of this group is of another kind at another group (`topicKindsDiffer`).',
+    remedy:
+      'Set its attributes with `mqadmin updateTopic -b`. If it is compacted in only one group, copy its values to a new topic.'
   }
 }

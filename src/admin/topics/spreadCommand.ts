@@ -1,12 +1,11 @@
 import { isRejection } from '../../client/index.ts'
 import {
   ConsumerOffsetSerializeWrapper,
-  featureProblem,
   GatewayTopic,
+  keepsOrder,
   RequestCode,
   ResponseCode,
-  type TopicConfig,
-  topicTypeOf
+  type TopicConfig
 } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError } from '../cli/errors.ts'
@@ -72,7 +71,7 @@ export async function* spreadTo(
       context.admin.topics.config(at, name)
     )
     if (mappingDetail !== undefined) yield* rebalanceStaticQueues(context, name, target)
-    else if (!keepsOrder(config)) {
+    else if (!keepsOrder({ ...config, attributes: Object.fromEntries(config.attributes) })) {
       if (!present.has(name)) {
         await callLeader(context, target, at => context.admin.topics.put(at, config))
         yield { type: 'topicCopied', name, queues: config.writeQueueNums, brokerName: target }
@@ -156,11 +155,4 @@ async function* rebalanceStaticQueues(context: CommandContext, topic: string, ta
   const hosts = new Set([...segmentsByQueue.values()].map(segments => segments.at(-1)!.bname))
   if (!hosts.has(target) && hosts.size < segmentsByQueue.size)
     yield* moveStaticQueues(context, topic, hosts.add(target))
-}
-
-/** Returns whether the topic declares that a key's messages stay in one queue. */
-function keepsOrder(config: TopicConfig): boolean {
-  const attributes = Object.fromEntries(config.attributes)
-  const topic = { topicName: config.topicName, attributes }
-  return config.order || topicTypeOf(topic) === 'FIFO' || featureProblem(topic, 'spread') !== null
 }

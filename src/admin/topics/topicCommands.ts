@@ -1,4 +1,4 @@
-import { groupsIn, isRejection, leaderAddress } from '../../client/index.ts'
+import { groupsIn, isMissing, isRejection, leaderAddress } from '../../client/index.ts'
 import { RequestCode, ResponseCode, TopicConfig, TopicSysFlag } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
@@ -110,7 +110,8 @@ export const deleteTopic = command({
   description: 'Delete a topic from the brokers of a cluster and from the name servers',
   options: { ...TOPIC, clusterName: required('c', 'name of the cluster') },
   async *run(context, { topic, clusterName }) {
-    if (!(await hasTopic(context, clusterName, topic)))
+    const groups = groupsIn(await context.admin.nameServers.membership(), clusterName)
+    if (!groups.some(isMissing) && !(await hasTopic(context, clusterName, topic)))
       throw new CommandError(`the cluster ${clusterName} has no topic ${topic}`)
     await context.admin.deleteTopic(clusterName, topic)
     yield { topic, clusterName }

@@ -1,4 +1,4 @@
-import { request, textsOf } from '../../protocol/index.ts'
+import { RequestCode, request, textsOf } from '../../protocol/index.ts'
 import { type Caller, succeeded } from '../cluster/caller.ts'
 import { ClientInstance } from '../cluster/instance.ts'
 import type { Requester } from '../cluster/requester.ts'
@@ -282,15 +282,25 @@ export class Admin {
   }
 
   /**
-   * Deletes the topic on all leaders of the cluster and on all name servers.
+   * Deletes the topic on all leaders of the cluster and on all name servers. A group that is not
+   * reached causes an error, and deletes the topic when it is back unless that is in use again.
    *
    * @throws {@link ClientError} as for `eachLeader` and `topics.delete`.
    */
   async deleteTopic(cluster: string, topic: string): Promise<void> {
-    const errors = await this.#atLeaders(cluster, address => this.topics.delete(address, topic))
+    const reached: string[] = []
+    const errors = await this.#atLeaders(cluster, async address => {
+      await this.topics.delete(address, topic)
+      reached.unshift(address)
+    })
     // A broker that rejects the deletion keeps the topic, which then still needs its route.
-    if (!errors.some(error => error instanceof ClientError && error.code === 'REFUSED'))
+    if (!errors.some(error => error instanceof ClientError && error.code === 'REFUSED')) {
+      if (errors.length > 0 && reached[0] !== undefined)
+        await this.caller
+          .request(reached[0], RequestCode.DELETE_TOPIC_IN_BROKER, { topic, forCluster: true })
+          .catch(error => errors.push(error))
       await this.nameServers.deleteTopic(topic, cluster).catch(error => errors.push(error))
+    }
     throwAll(errors)
   }
 

@@ -108,8 +108,10 @@ export class DeclaredTopics {
       const { newTopicQueues } = options
       const creation = { kind: kindOf(features), queues: queuesOf(features), newTopicQueues }
       found = await this.#describe(topic, template, creation)
+      const created = await routes.refresh(topic)
+      // The topic's own groups may have come back meanwhile.
+      if (found.size === 0) found = await this.#describe(topic, created, {})
       if (found.size === 0) throw missing(name, features)
-      await routes.refresh(topic)
     }
     for (const [brokerName, present] of features === NO_FEATURES ? [] : found) {
       const difference = differenceOf(features, present)

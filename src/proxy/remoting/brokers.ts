@@ -34,7 +34,7 @@ export class Brokers {
     )
   }
 
-  /** Returns the names of all broker groups, those with a leader first. Rejects if there is none. */
+  /** Returns the names of all groups, those with a leader first. Rejects if there is none. */
   async names(): Promise<string[]> {
     const names = [...(await this.#clusters.get('')).brokers.values()]
       .sort((a, b) => +b.addresses.has(LEADER_ID) - +a.addresses.has(LEADER_ID))

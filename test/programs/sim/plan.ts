@@ -163,8 +163,6 @@ export function drawPlan(
       tailCacheBytes: own.pick([1_024, 4_096]),
       readCacheBytes: own.pick([1_024, 16_384, 65_536])
     },
-    // A send would create the topic of a group that is down in another one (severalGroups.ts).
-    createsTopics: false,
     // Each group has faults of its own, so a shorter run has no fewer of them.
     faultyMs: (2 * plan.faultyMs) / (groups + 1),
     // Every group needs a sender. Together they send no more than to one group.

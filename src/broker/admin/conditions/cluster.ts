@@ -1,6 +1,7 @@
 import type { ClusterContext } from '../../cluster/context.ts'
 import { MetadataExchange, type Peer } from '../../cluster/exchange/index.ts'
 import { missingGroups } from '../../cluster/registration/clusterGroups.ts'
+import { Placements } from '../../cluster/registration/placements.ts'
 
 /** The conditions that concern the other groups of the cluster. */
 export const clusterConditions = [
@@ -39,6 +40,14 @@ export const clusterConditions = [
     says: 'Metadata of this group is missing or different at another',
     ofGroup: true,
     find: (broker: ClusterContext) => byPeer(broker, peer => peer.differences)
+  },
+  {
+    code: 'LMQ4065',
+    name: 'topicKindsDiffer',
+    severity: 'warning',
+    says: 'A topic of this group is of another kind at another group',
+    ofGroup: true,
+    find: ({ term }: ClusterContext) => term.find(Placements)?.differences().join(', ') || null
   }
 ] as const
 

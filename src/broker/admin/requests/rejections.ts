@@ -7,7 +7,7 @@ import {
   Version
 } from '../../../protocol/index.ts'
 import { UpgradeRequiredError } from '../../../store/index.ts'
-import { LimitReachedError } from '../../metadata/topics/index.ts'
+import { LimitReachedError, PlacementError } from '../../metadata/topics/index.ts'
 import { AttributeError } from './attributes.ts'
 
 /**
@@ -44,10 +44,11 @@ export function systemError(remark: string): RemotingCommand {
 }
 
 /**
- * Returns the response for a reached limit, an outdated member or a bad attribute. Rethrows other
- * errors.
+ * Returns the response for a reached limit, a placement, an outdated member or a bad attribute.
+ * Rethrows other errors.
  */
 export function changeFailed(error: unknown): RemotingCommand {
+  if (error instanceof PlacementError) return response(error.responseCode, error.message)
   if (
     error instanceof LimitReachedError ||
     error instanceof UpgradeRequiredError ||

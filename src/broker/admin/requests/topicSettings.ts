@@ -19,6 +19,7 @@ import {
   topicProblemText
 } from '../../../protocol/index.ts'
 import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
+import { Placements } from '../../cluster/registration/placements.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -145,21 +146,24 @@ export function topicSettingsOf(
 
 /**
  * Writes the topic to the log unless nothing changes (as 5.3). Rejects with LimitReachedError,
- * NotLeaderError, StoreError.
+ * PlacementError, NotLeaderError, StoreError.
  */
 export async function putTopic(
   term: LeaderTerm,
-  settings: TopicSettings,
+  requested: TopicSettings,
   caller: Caller,
   broker: ConsumeContext
 ): Promise<void> {
+  const placements = term.get(Placements)
+  const isNew = broker.topics.find(requested.topicName) === undefined
+  const settings = isNew ? await placements.admit(requested, false) : requested
   const present = broker.topics.find(settings.topicName)
   if (present === undefined) {
     if (broker.topics.isFull)
       throw new LimitReachedError(
         `topic[${settings.topicName}] was not created: maxTopics is ${broker.config.values.maxTopics}`
       )
-  } else if (sameTopic(present, settings)) return
+  } else if (sameTopic(present, settings)) return await placements.record(settings.topicName, true)
   await broker.topics.withMemory(settings, async () => {
     // A new queue of a static topic continues a logical queue: it keeps the offsets of the previous
     // segment.
@@ -179,6 +183,7 @@ export async function putTopic(
     perm: settings.perm,
     by: caller.address
   })
+  await placements.record(settings.topicName, true)
 }
 
 /** Raises the feature level to what a topic needs. Rejects like `FeatureLevel.require`. */

@@ -16,6 +16,7 @@ import {
   TopicStatsTable,
   topicProblemText
 } from '../../../protocol/index.ts'
+import { Placements } from '../../cluster/registration/placements.ts'
 import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -66,7 +67,7 @@ export function deletionRejection(
 export async function removeTopic(
   term: LeaderTerm,
   topic: string,
-  caller: Caller,
+  caller: Pick<Caller, 'address'>,
   broker: AdminContext
 ): Promise<void> {
   // The deletion records the groups that have offsets (R-P1), so pending commits are flushed first.
@@ -86,6 +87,7 @@ export async function removeTopic(
   await removePreSubscriptions(term, broker.store, awaited => awaited === topic)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeTopic(topic)
   if (changed) broker.logger.info('Topic deleted', { topic, by: caller.address })
+  await term.get(Placements).record(topic, true)
 }
 
 /** Deletes the retained messages that MQTT clients published to the topic. */
@@ -195,7 +197,9 @@ export const topicAdminHandlers: Handlers<AdminContext> = {
     const { topic } = request.header
     const rejection = deletionRejection(request, topic, broker)
     if (rejection !== null) return rejection
-    await removeTopic(broker.term, topic, caller, broker)
+    const { term } = broker
+    await removeTopic(term, topic, caller, broker)
+    if (request.header.forCluster === true) await term.get(Placements).deleteElsewhere(topic)
     return success()
   },
 

@@ -1,7 +1,6 @@
 import { Mutex, reasonOf } from '../../../platform/index.ts'
 import {
   ClusterInfo,
-  compareText,
   GROUP_RECORDS,
   type GroupRecord,
   type GroupState,
@@ -23,7 +22,7 @@ import {
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ClusterContext } from '../context.ts'
-import { ownRecord, recordedGroups, STORED_GROUPS } from './storedGroups.ts'
+import { otherGroups, ownRecord, recordedGroups, STORED_GROUPS } from './storedGroups.ts'
 
 /** Interval at which a leader compares its records with each name server, ms. */
 const SYNC_MS = 5_000
@@ -122,19 +121,13 @@ class GroupSync {
   missing(): string[] {
     const lists = [...this.#nameServers.values()].flatMap(({ listed }) => listed ?? [])
     if (lists.length === 0) return []
-    return [...recordedGroups(this.#broker)]
-      .filter(([name, { state }]) => state !== 'removed' && !lists.some(list => list.has(name)))
-      .map(([name]) => name)
-      .filter(name => name !== this.#broker.config.settings.brokerName)
-      .sort(compareText)
+    return otherGroups(this.#broker).filter(name => !lists.some(list => list.has(name)))
   }
 
-  /** Returns the cluster's groups, except those that the name server is known to miss. */
+  /** Returns the other groups, except those that the name server is known to miss. */
   peersAt(address: string): string[] {
     const listed = this.#nameServers.get(address)?.lastListed
-    return [...recordedGroups(this.#broker)]
-      .filter(([name, { state }]) => state !== 'removed' && listed?.has(name) !== false)
-      .map(([name]) => name)
+    return otherGroups(this.#broker).filter(name => listed?.has(name) !== false)
   }
 
   /** Commits an operator's change, which also replaces a record that the operator has not seen. */
@@ -265,7 +258,7 @@ export async function queryGroups(broker: ClusterContext, address: string): Prom
 }
 
 /** Resolves to the response's body; null if the namespace does not exist. */
-async function invoke(
+export async function invoke(
   { client, config }: ClusterContext,
   address: string,
   command: RemotingCommand

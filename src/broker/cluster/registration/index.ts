@@ -1,2 +1,3 @@
 export { assertUniqueBrokerName, listedLeaders } from './ownName.ts'
+export { Placements } from './placements.ts'
 export { Registration } from './registration.ts'

@@ -1,7 +1,7 @@
 import { type Clock, type Logger, reasonOf, type Timer } from '../../../platform/index.ts'
 import { KVTable, RequestCode } from '../../../protocol/index.ts'
 import type { RemotingClient } from '../../../remoting/index.ts'
-import type { Store } from '../../../store/index.ts'
+import type { Store, TopicSettings } from '../../../store/index.ts'
 import type { LiveConfig } from '../../config/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type NameServerHost, NameServerLink } from './nameServerLink.ts'
@@ -236,6 +236,17 @@ export class Registration {
     // A deposed leader leaves it to the next one, whose first registration has all topics.
     if (!this.#running || this.#requests.leaderTerm === null || !this.#isMember()) return
     await Promise.all(this.#nameServers.map(nameServer => nameServer.registerTopics(names)))
+  }
+
+  /** Like `topicsChanged`, for an ordered topic whose queues have changed at another group. */
+  placementChanged(topic: string): Promise<void> {
+    this.#requests.placementChanges += 1
+    return this.topicsChanged([topic])
+  }
+
+  /** Returns a topic's permissions as routes show them. */
+  permOf(topic: TopicSettings): number {
+    return this.#requests.permOf(topic)
   }
 
   /**

@@ -6,6 +6,7 @@ import {
   type FieldsOf,
   type GroupRecord,
   isDrained,
+  OTHER_QUEUES,
   OWN_VERSION,
   REGISTER_FRAME_BYTES_MAX,
   RegisterBrokerBody,
@@ -28,6 +29,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { mappingInfoOf } from '../../metadata/staticTopics/mapping.ts'
 import type { KnownLeader } from './leaderRelay.ts'
 import { STORED_GROUPS } from './storedGroups.ts'
+import { otherQueuesOf } from './storedPlacements.ts'
 
 const LEADER_ID = 0
 
@@ -61,13 +63,18 @@ export class RegistrationRequests {
   readonly #term: () => LeaderTerm
   readonly #address: string
   readonly #brokerId: () => number
-  readonly #texts = new WeakMap<TopicSettings, { perm: number; text: string }>()
+  readonly #texts = new WeakMap<
+    TopicSettings,
+    { perm: number; others: string | undefined; text: string }
+  >()
   readonly #isProvisional: () => boolean
   readonly #uptimeMs: (() => number) | undefined
   /** See `Registration.advertiseLeaderAddress`. */
   advertisesLeaderAddress: boolean = true
   /** See `Registration.cede`. */
   cedes: boolean = false
+  /** Counts the changes of `OTHER_QUEUES`, which the version of the topics does not show. */
+  placementChanges = 0
   #lastTable: Table | null = null
   #increments = 0
 
@@ -112,7 +119,7 @@ export class RegistrationRequests {
     const claimed = this.#isProvisional() ? 1 : term
     const { body, compressed, topics } = this.#table(this.cedes ? 0 : claimed)
     const fields = {
-      peers: peers.join(';') || this.#config.settings.brokerName,
+      peers: [this.#config.settings.brokerName, ...peers].join(';'),
       ...(cached?.body === body ? { tableId: cached.id } : {})
     }
     return { command: this.#register(brokerId, body, compressed, fields), brokerId, term, topics }
@@ -232,12 +239,17 @@ export class RegistrationRequests {
   #registerTopic(topic: TopicSettings): RemotingCommand {
     const { topicName, readQueueNums, writeQueueNums, topicSysFlag } = topic
     const { brokerName } = this.#config.settings
-    const perm = this.#permOf(topic)
+    const perm = this.permOf(topic)
     const queues = { brokerName, perm, readQueueNums, writeQueueNums, topicSysFlag }
     const body = TopicRouteData.encode(TopicRouteData.of({ queueDatas: [queues] }))
     const topicChanges = this.#topicChanges
+    const otherQueues = otherQueuesOf({ store: this.#store, config: this.#config }, topic)
     return signed(
-      requestOf(RequestCode.REGISTER_TOPIC_IN_NAMESRV, { topic: topicName, topicChanges }, body),
+      requestOf(
+        RequestCode.REGISTER_TOPIC_IN_NAMESRV,
+        { topic: topicName, topicChanges, otherQueues },
+        body
+      ),
       this.#config.settings.innerCredentials
     )
   }
@@ -248,7 +260,7 @@ export class RegistrationRequests {
     const { version } = this.#config
     const dataVersion = {
       // A changed permission changes the table that is sent, not the one in the log.
-      counter: this.#topicChanges + version.counter,
+      counter: this.#topicChanges + version.counter + this.placementChanges,
       timestamp: Math.max(topicsVersion.timestamp, version.counter > 0 ? version.timestampMs : 0),
       stateVersion: term
     }
@@ -288,7 +300,7 @@ export class RegistrationRequests {
       // Routes need no attributes, and name servers of 4.9 cannot read them in this form.
       topics.map(topic => [
         topic.topicName,
-        { ...topic, attributes: NO_ATTRIBUTES, perm: this.#permOf(topic) }
+        { ...topic, attributes: NO_ATTRIBUTES, perm: this.permOf(topic) }
       ])
     )
     const wrapper = TopicConfigSerializeWrapper.of({
@@ -318,7 +330,7 @@ export class RegistrationRequests {
   }
 
   /** Returns a topic's permissions, masked by `brokerPermission` and by `wipeWritePerm`. */
-  #permOf({ perm }: TopicSettings): number {
+  permOf({ perm }: TopicSettings): number {
     const permission = this.#permission
     const isFull = (permission & TopicPerm.read) !== 0 && (permission & TopicPerm.write) !== 0
     const allowed = isFull ? perm : perm & permission
@@ -327,12 +339,14 @@ export class RegistrationRequests {
 
   /** Returns a topic as JSON. Changed settings are a new object, so each is encoded once. */
   #textOf(topic: TopicSettings): string {
-    const perm = this.#permOf(topic)
+    const perm = this.permOf(topic)
     const known = this.#texts.get(topic)
-    if (known?.perm === perm) return known.text
+    const others = otherQueuesOf({ store: this.#store, config: this.#config }, topic)
+    if (known?.perm === perm && known.others === others) return known.text
     const attributes = new Map(Object.entries(topic.attributes ?? {}))
+    if (others !== undefined) attributes.set(OTHER_QUEUES, others)
     const text = registrationText(TopicConfig.of({ ...topic, attributes, perm }))
-    this.#texts.set(topic, { perm, text })
+    this.#texts.set(topic, { perm, others, text })
     return text
   }
 }

@@ -1,4 +1,4 @@
-import type { GroupRecord } from '../../../protocol/index.ts'
+import { compareText, type GroupRecord } from '../../../protocol/index.ts'
 import { jsonValues, ValueMap } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 
@@ -18,4 +18,12 @@ export function recordedGroups({
 export function ownRecord({ store, config }: Pick<CoreContext, 'store' | 'config'>): GroupRecord {
   const { brokerName, clusterName: cluster } = config.settings
   return STORED_GROUPS.get(store.tables, brokerName) ?? { version: 0, state: 'active', cluster }
+}
+
+/** Returns the names of the cluster's other groups, sorted. */
+export function otherGroups(broker: Pick<CoreContext, 'store' | 'config'>): string[] {
+  const { brokerName } = broker.config.settings
+  return [...recordedGroups(broker)]
+    .flatMap(([name, { state }]) => (state === 'removed' || name === brokerName ? [] : name))
+    .sort(compareText)
 }

@@ -189,9 +189,10 @@ export class ClusterMetadata {
       if (!this.kinds.has(kind) || !isValidVersion(version, store.storeClock.wallMs())) return
       const own = this.versionOf(kind, key) ?? UNVERSIONED
       const isKnown = this.#has(kind, key)
-      const wins = isKnown
-        ? isNewer(record, own)
-        : version > (HORIZONS.get(store.tables, kind) ?? 0)
+      const wins =
+        isKnown || (value !== null && this.kinds.get(kind)!.isDerived)
+          ? isNewer(record, own)
+          : version > (HORIZONS.get(store.tables, kind) ?? 0)
       if (!wins && !(isAgreed && own.version === 0)) return
       const { usedBytes, limitBytes } = platform.memory.shares.state
       if (!isKnown && value !== null && usedBytes >= limitBytes) throw new Error(STATE_FULL)

@@ -11,6 +11,8 @@ export interface MetadataKind {
   readonly name: string
   /** Whether a revived value would grant access. Such tombstones are kept for longer. */
   readonly grantsAccess?: true
+  /** Whether one group corrects each outdated value, which must reach it despite the horizon. */
+  readonly isDerived?: true
   /** Returns the keys that are records even without a version. */
   keys(): Iterable<string>
   /** Returns the value as text that is the same in every group; null if there is none. */

@@ -18,6 +18,7 @@ import {
   type TopicSettings
 } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
+import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, hostOf, OWNER_FACTOR, STATE_FULL } from '../../core/limits/index.ts'
 import type { AccountStorage } from '../../core/quotas/index.ts'
 import { isStatic, ownerOfWaiting, ownersOf } from '../staticTopics/mapping.ts'
@@ -41,6 +42,23 @@ type TopicOwners = Pick<AccountStorage, 'ownerOfTopic' | 'groupTopicsWith'>
  */
 export class LimitReachedError extends Error {
   readonly code = 'LMQ_LIMIT'
+}
+
+/** A topic is not created here because of its placement at other broker groups. */
+export class PlacementError extends Error {
+  readonly code = 'LMQ_PLACEMENT'
+  readonly responseCode: number
+
+  constructor(responseCode: number, message: string) {
+    super(message)
+    this.responseCode = responseCode
+  }
+}
+
+/** Returns the `Placements` of a term. */
+type PlacementsOf = (term: LeaderTerm) => {
+  admit(settings: TopicSettings, isAutomatic: boolean): Promise<TopicSettings>
+  record(topic: string): Promise<void>
 }
 
 /** Returns a topic with RocketMQ's defaults. */
@@ -85,6 +103,7 @@ export class TopicService {
   readonly #broker: Needs
   readonly #store: Store
   readonly #register: (topic: string) => Promise<void>
+  readonly #placements: PlacementsOf
   readonly #owners: () => TopicOwners | null
   readonly #audited: (topic: string, create: () => Promise<unknown>) => Promise<unknown>
   /** Creations in progress, so that a thousand senders to a new topic share one command. */
@@ -102,11 +121,13 @@ export class TopicService {
       audited: (topic: string, create: () => Promise<unknown>) => Promise<unknown>
       /** Resolves when the name servers know the topic or cannot be reached. */
       register: (topic: string) => Promise<void>
+      placements: PlacementsOf
     }
   ) {
     this.#broker = broker
     this.#store = broker.store
     this.#register = o.register
+    this.#placements = o.placements
     this.#owners = o.owners
     this.#audited = o.audited
     this.#creators = new TopicCreators(broker.store)
@@ -197,7 +218,7 @@ export class TopicService {
    * Resolves to the topic, created with these settings if it is missing. Name servers are notified
    * first, as in RocketMQ, so that the client finds its route. `client` is the address (ip:port)
    * for which it is created; null for the broker's own topics, to which `maxTopics` does not apply.
-   * Leader only: rejects with NotLeaderError, StoreError, LimitReachedError.
+   * Leader only: rejects with NotLeaderError, StoreError, LimitReachedError, PlacementError.
    */
   ensure(settings: TopicSettings, client: string | null = null): Promise<TopicSettings> {
     const name = settings.topicName
@@ -218,7 +239,7 @@ export class TopicService {
     if (problem !== null)
       return Promise.reject(new LimitReachedError(`topic[${name}] was not created: ${problem}`))
     if (owner !== null) this.#creators.add(name, owner)
-    const created = this.#create(settings)
+    const created = this.#create(settings, client !== null)
     this.#creating.set(name, created)
     return created
   }
@@ -268,20 +289,19 @@ export class TopicService {
     return this.#creators.total >= this.#broker.config.values.maxTopics
   }
 
-  async #create(settings: TopicSettings): Promise<TopicSettings> {
+  async #create(settings: TopicSettings, isForClient: boolean): Promise<TopicSettings> {
     const name = settings.topicName
     try {
       const { term } = this.#broker
-      await this.#memory.reserving(bytesOfTopic(settings), () =>
-        this.#audited(name, () =>
-          term.execute({ type: 'putTopic', topic: settings, ifAbsent: true })
-        )
-      )
+      await this.#memory.reserving(bytesOfTopic(settings), async () => {
+        const topic = isForClient ? await this.#placements(term).admit(settings, true) : settings
+        await this.#audited(name, () => term.execute({ type: 'putTopic', topic, ifAbsent: true }))
+      })
       const created = this.find(name)
       // The topic was deleted again in the same tick: the caller gets the requested settings, and
       // the next send recreates it.
       if (created === undefined) return settings
-      await this.#register(name)
+      await Promise.all([this.#register(name), isForClient && this.#placements(term).record(name)])
       this.#broker.logger.info('Topic created', {
         topic: name,
         queues: created.writeQueueNums,

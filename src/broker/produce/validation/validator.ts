@@ -18,7 +18,7 @@ import {
 import type { MessageInput, TopicSettings } from '../../../store/index.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import type { AccountUsage } from '../../core/quotas/index.ts'
-import { LimitReachedError, queueCount } from '../../metadata/topics/index.ts'
+import { LimitReachedError, PlacementError, queueCount } from '../../metadata/topics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { appendHalfPairs, groupOfHalf } from '../transaction/half.ts'
 import { CompactionValidator } from './compaction.ts'
@@ -165,7 +165,7 @@ export class SendValidator {
 
   /**
    * Creates the topic of a first message, or returns why not. `client` is the sender's address,
-   * ip:port. Rejects as `TopicService.ensure`, but not if a limit is reached.
+   * ip:port. Rejects as `TopicService.ensure`, but not for a limit or a placement.
    */
   async create(
     name: string,
@@ -186,6 +186,8 @@ export class SendValidator {
       )
       return created ?? noTopic(name)
     } catch (error) {
+      if (error instanceof PlacementError)
+        return { code: error.responseCode, remark: error.message }
       if (!(error instanceof LimitReachedError)) throw error
       return { code: ResponseCode.SYSTEM_ERROR, remark: error.message }
     }

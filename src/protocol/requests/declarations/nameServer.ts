@@ -46,7 +46,7 @@ export const nameServerRequests = {
     fields: { namespace: text },
     responseBody: bodies.KVTable
   }),
-  /** A name server sends it without fields to leaders when a broker group changes, comes or goes. */
+  /** A name server sends it without fields to leaders when a group changes, comes or goes. */
   PUT_KV_CONFIG: define(100, change, {
     fields: { namespace: optText, key: optText, value: text },
     permission: operators
@@ -89,8 +89,9 @@ export const nameServerRequests = {
     response: { wipeTopicCount: int }
   }),
   ADD_WRITE_PERM_OF_BROKER: define(327, change, { ...ofBroker, response: { addTopicCount: int } }),
+  /** `brokerName` is an extension: only the queues of that group are deleted. */
   DELETE_TOPIC_IN_NAMESRV: define(216, change, {
-    fields: { topic: text, clusterName: optText },
+    fields: { topic: text, clusterName: optText, brokerName: optText },
     permission: operators
   }),
   REGISTER_TOPIC_IN_NAMESRV: define(217, change, {

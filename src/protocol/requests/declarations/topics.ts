@@ -36,8 +36,9 @@ export const topicRequests = {
       more: (_, body) => [{ topics: body.topicConfigList.map(({ topicName }) => topicName) }]
     }
   }),
+  /** `forCluster` is an extension: the other groups delete the topic too, when they are back. */
   DELETE_TOPIC_IN_BROKER: define(215, ['leader', 'writes', 'errorCode'], {
-    ...ofTopic,
+    fields: { topic: text, forCluster: flag },
     permission: { actions: DELETE, topic: 'topic' }
   }),
   DELETE_TOPIC_IN_BROKER_LIST: define(5002, ['leader', 'writes', 'errorCode'], {

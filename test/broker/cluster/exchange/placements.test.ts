@@ -1,0 +1,153 @@
+// tier: thorough (simulates a cluster for each test)
+import t from 'tap'
+import {
+  DELETIONS,
+  PLACEMENTS
+} from '../../../../src/broker/cluster/registration/storedPlacements.ts'
+import type { Broker } from '../../../../src/broker/index.ts'
+import { newTopic } from '../../../../src/broker/metadata/topics/index.ts'
+import { Admin, connect, publishQueues, topic } from '../../../../src/client/index.ts'
+import { RequestCode, ResponseCode, request } from '../../../../src/protocol/index.ts'
+import { type SimulatedGroups, withGroups } from './simulatedGroups.ts'
+
+const ORDERED = {
+  Fixed: '-o true',
+  Fifo: '-a +message.type=FIFO',
+  Lite: '-a +message.type=LITE',
+  Keyed: '-a +order.by=KEY',
+  Compacted: '-a +cleanup.policy=COMPACTION'
+}
+
+const optionsOf = ({ cluster, client }: SimulatedGroups) => ({
+  nameServers: cluster.nameServerAddresses,
+  platform: client.platform
+})
+const placementsAt = ({ store }: Broker): string => [...PLACEMENTS.keys(store.tables)].sort().join()
+
+/** Sends as a producer that has found no route. Resolves to the response code. */
+async function send(admin: Admin, { address }: Broker, name: string): Promise<number> {
+  const fields = { a: 'P', b: name, c: 'TBW102', d: '1', e: '0', f: '0', g: '1', h: '0' }
+  const command = request(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('x'))
+  return (await admin.caller.invoke(address, command)).code
+}
+
+async function restartNameServers({ cluster }: SimulatedGroups): Promise<void> {
+  for (const machine of cluster.nameServers) {
+    machine.kill()
+    await cluster.startNameServer(machine.spawn(owner => cluster.network.of(owner)))
+  }
+  await cluster.scheduler.delay(100)
+}
+
+t.test(
+  'the topics of a missing group are not created in another, unlike new ones',
+  withGroups({}, async (t, c) => {
+    const admin = new Admin(optionsOf(c))
+    const a = await c.start('a')
+    await c.run('updateTopic -c C -t Plain')
+    await c.run(`updateTopic -c C -t Keyed ${ORDERED.Keyed}`)
+    t.equal(placementsAt(a), '', 'a single group keeps none')
+    const b = await c.start('b')
+    for (const broker of [a, b]) t.equal(await send(admin, broker, 'Both'), ResponseCode.SUCCESS)
+    await c.kill('a')
+    await restartNameServers(c)
+    t.equal(await send(admin, b, 'Plain'), ResponseCode.SERVICE_NOT_AVAILABLE)
+    t.match(await c.run(`updateTopic -b ${b.address} -t Plain`, 1), 'groups are missing (a)')
+    const mq = await connect({ ...optionsOf(c), retryWithinMs: 60_000 })
+    t.equal((await mq.send('New', 1)).queue.brokerName, 'b')
+    const declared = topic<number>('Keyed', { orderBy: 'key' })
+    const waiting = [mq.send('Plain', 1), mq.send(declared, 1, { shardingKey: 'k' })]
+    await c.pause(1_000)
+    await c.start('a')
+    for (const { queue } of await Promise.all(waiting)) t.equal(queue.brokerName, 'a')
+    t.equal(await send(admin, b, 'Plain'), ResponseCode.TOPIC_NOT_EXIST, 'a stale route')
+    t.equal(placementsAt(b), 'Both@a,Both@b,Keyed@a,New@b,Plain@a')
+  })
+)
+
+t.test(
+  'a topic keeps its kind in a further group',
+  withGroups({}, async (t, c) => {
+    const admin = new Admin(optionsOf(c))
+    await c.start('a')
+    for (const [name, how] of Object.entries(ORDERED))
+      await c.run(`updateTopic -c C -t ${name} ${how}`)
+    const b = await c.start('b')
+    for (const name of Object.keys(ORDERED))
+      t.equal(await send(admin, b, name), ResponseCode.TOPIC_NOT_EXIST, name)
+    for (const name of ['Lite', 'Keyed', 'Compacted'])
+      t.match(await c.run(`updateTopic -c C -t ${name}`, 1), 'at a: change it there')
+    await c.run('updateTopic -c C -t Fifo')
+    t.same(b.topics.find('Fifo')?.attributes, { 'message.type': 'FIFO' })
+    await b.term.execute({ type: 'putTopic', topic: newTopic('Compacted', 1) })
+    await c.pause(3_000)
+    t.match(await c.run('check', 1), /LMQ4065.*Compacted@/, 'as 0.4.0 may have left it')
+  })
+)
+
+t.test(
+  'routes stay whole at restarted name servers, and ordered ones without a group',
+  withGroups({}, async (t, c) => {
+    const admin = new Admin(optionsOf(c))
+    const a = await c.start('a')
+    await c.start('b')
+    const all = { Plain: '-p 6', ...ORDERED }
+    for (const [name, how] of Object.entries(all))
+      await c.run(`updateTopic -c C -t ${name} -r 1 -w 1 ${how}`)
+    const listOf = async (name: string) =>
+      publishQueues(await admin.route(name))
+        .map(queue => queue.brokerName)
+        .join('')
+    const lists = async () => (await Promise.all(Object.keys(all).map(listOf))).join()
+    const { network, nameServers } = c.cluster
+    for (const { ip } of nameServers) network.block(c.machine('b').ip, ip)
+    await restartNameServers(c)
+    await c.pause(5_000)
+    await t.rejects(listOf('Plain'), /not ready/)
+    for (const { ip } of nameServers) network.unblock(c.machine('b').ip, ip)
+    await c.pause(9_000)
+    t.equal(await lists(), 'ab,ab,ab,ab,ab,ab')
+    await c.kill('b')
+    t.equal(await lists(), 'a,ab,ab,ab,ab,ab')
+    await restartNameServers(c)
+    t.equal(await lists(), 'a,ab,ab,ab,ab,ab', 'nothing waits for a group that was missing')
+    const removal = { brokerName: 'b', record: '1 removed C' }
+    await admin.caller.request(a.address, RequestCode.UPDATE_BROKER_GROUP, removal)
+    await c.until(() => !placementsAt(a).includes('@b'))
+    t.equal(await lists(), 'a,a,a,a,a,a')
+  })
+)
+
+t.test(
+  'a group that was away deletes what its cluster has deleted, unless that is in use again',
+  withGroups({}, async (t, c) => {
+    const admin = new Admin(optionsOf(c))
+    let a = await c.start('a')
+    let b = await c.start('b')
+    const deleted = ['Gone', 'Again', 'Sent', 'Changed']
+    for (const name of [...deleted, 'AtOne']) await c.run(`updateTopic -c C -t ${name}`)
+    for (const name of ['Gone', 'Only']) await send(admin, b, name)
+    await c.pause(5_000)
+    await c.kill('b')
+    for (const name of [...deleted, 'Only']) await c.run(`deleteTopic -c C -t ${name}`, 1)
+    await admin.topics.delete(a.address, 'AtOne')
+    t.equal(await send(admin, a, 'Again'), ResponseCode.SUCCESS)
+    await c.kill('a')
+    await c.pause(5_000)
+    b = await c.start('b')
+    await send(admin, b, 'Sent')
+    await c.run(`updateTopic -b ${b.address} -t Changed`)
+    a = await c.start('a')
+    await c.until(() => DELETIONS.size(a.store.tables) === 0)
+    const left = 'Again@a,Again@b,AtOne@b,Changed@b,Sent@b'
+    t.equal(placementsAt(a), left)
+    t.equal(b.topics.find('Gone'), undefined)
+    await t.rejects(admin.route('Gone'), { responseCode: ResponseCode.TOPIC_NOT_EXIST })
+
+    await a.clusterMetadata.raiseHorizon(a.term, 'placement', 2)
+    const outdated = { kind: 'placement', key: 'Old@a', value: '{}', version: 1, origin: 'a' }
+    await b.clusterMetadata.merge(b.term, outdated)
+    t.not(placementsAt(b), left)
+    await c.until(() => placementsAt(b) === left)
+  })
+)
