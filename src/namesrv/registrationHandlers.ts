@@ -135,6 +135,8 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
         ? kvBody(context, ORDER_TOPIC_CONFIG)
         : null
       const topicChanges = table.topicChangesOf(brokerName, context.nowMs())
+      // RocketMQ's brokers get RocketMQ's fields only.
+      const tableId = header.topicChanges === undefined ? undefined : tableCache.idOf(header)
       const sent = responseTo(
         request,
         {
@@ -143,7 +145,7 @@ export function registrationHandlers(context: NameServerContext): NameServerHand
           haServerAddr,
           masterAddr,
           topicChanges,
-          tableId: tableCache.idOf(header)
+          tableId
         },
         body
       )
