@@ -234,6 +234,10 @@ t.test(
       )
     }
     const { body } = await operator.invoke(RequestCode.GET_AUDIT_TRAIL, { filter: 'night' })
-    t.match(AuditEvents.decode(body).events, [{ action: 'AUTH_DELETE_USER' }, { outcome: 'done' }])
+    // The deletion of a super user also renews the members' key.
+    const events = AuditEvents.decode(body).events.filter(
+      ({ resource }) => resource === 'User:night'
+    )
+    t.match(events, [{ action: 'AUTH_DELETE_USER' }, { outcome: 'done' }])
   }
 )
