@@ -10,8 +10,10 @@ import {
   parseOffsetMessageId,
   propertiesText,
   RequestCode,
-  ResponseCode
+  ResponseCode,
+  SystemTopic
 } from '../../src/protocol/index.ts'
+import { ADMIN, withGroups } from '../broker/cluster/exchange/simulatedGroups.ts'
 import {
   eventually,
   halt,
@@ -218,3 +220,42 @@ t.test('messages that broadcasting consumers have fetched are not copied', async
   t.match(await run(DRAIN), { status: 0 })
   t.equal(a.store.queues.maxOffset('T', 0), 0)
 })
+
+const SECURED = {
+  authenticationEnabled: 'true',
+  authorizationEnabled: 'true',
+  initAuthenticationUser: JSON.stringify({ username: ADMIN, password: ADMIN }),
+  innerClientAuthenticationCredentials: JSON.stringify({ accessKey: 'inner', secretKey: 'secret' }),
+  timerMaxDelaySec: '40000000'
+}
+
+t.test(
+  'a drain with accounts continues after both sides crash between copy and removal',
+  withGroups(SECURED, async (t, c) => {
+    await c.start('a')
+    const b = await c.start('b', { traceTopicEnable: 'true' })
+    await c.run('updateTopic -c C -t T')
+    const account = { accessKey: ADMIN, secretKey: ADMIN, platform: c.client.platform }
+    const mq = await connect(c.cluster.nameServerAddresses, account)
+    const send = () => mq.send('T', 1, { ...AT_B, delayMs: 400 * DAY_MS })
+    await Promise.all(Array.from({ length: 300 }, send))
+    await mq.send(SystemTopic.TRACE, 1)
+    const invoke = b.otherGroups.invoke.bind(b.otherGroups)
+    const copied = new Promise<void>(resolve => {
+      b.otherGroups.invoke = async (name, command, options) => {
+        const reply = await invoke(name, command, options)
+        if (command.code !== RequestCode.STORE_MOVED_MESSAGES) return reply
+        return await new Promise<never>(() => resolve())
+      }
+    })
+    const draining = c.run(DRAIN)
+    await copied
+    await Promise.all([c.kill('a'), c.kill('b')])
+    await c.start('b')
+    const a = await c.start('a')
+    t.match(await draining, /retries +300 +300 +0\ntraces +1 +1 +0/)
+    t.equal(a.store.tables.timers.count, 300)
+    await c.kill('b')
+    await t.resolves(c.run('removeBrokerGroup -b b'))
+  })
+)
