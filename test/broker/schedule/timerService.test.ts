@@ -397,6 +397,7 @@ function withoutMessage() {
         wallMs: () => clock.wallMs(),
         maxStoreTimeMs: () => clock.wallMs() + state.storeAheadMs
       },
+      tables: { values: () => new Map() },
       lookups: { query: async () => ({ messages: [], unreadable: state.unreadable }) },
       raft: {
         readIndex: async () => {
