@@ -197,7 +197,9 @@ t.test('the fence outlasts a restart, until addWritePerm', async t => {
   t.match(await run('drainBrokerGroup -b a'), { status: 1, text: 'last writable group' })
   await stop(b)
   const back = await start('b')
-  await t.rejects(send(back), { responseCode: ResponseCode.SERVICE_NOT_AVAILABLE })
+  t.match(await send(back).catch(error => error), {
+    responseCode: ResponseCode.SERVICE_NOT_AVAILABLE
+  })
   await run('addWritePerm -b b')
   await t.resolves(send(back))
   const draining = run('drainBrokerGroup -b b --routeWait 3600')
