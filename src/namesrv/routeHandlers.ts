@@ -125,7 +125,12 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       return responseTo(code, { addTopicCount: count })
     },
 
-    GET_BROKER_CLUSTER_INFO: request => responseTo(request, {}, clusterInfo(table)),
+    GET_BROKER_CLUSTER_INFO: request =>
+      responseTo(
+        request,
+        {},
+        { ...clusterInfo(table), ...(warmUp.awaitsGroups() && { partial: true }) }
+      ),
     GET_ALL_TOPIC_LIST_FROM_NAMESERVER: () =>
       list(config.values.enableAllTopicList, () => allTopics(table)),
     GET_TOPICS_BY_CLUSTER: ({ header }) =>

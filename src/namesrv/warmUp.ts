@@ -33,7 +33,7 @@ export class WarmUp {
   readonly #config: NamesrvConfig
   readonly #table: RouteTable
   /** The groups that were listed before the restart and are not back yet, by cluster. */
-  readonly #awaited = new Map<string, { names: Set<string>; untilMs: number }>()
+  readonly #awaited = new Map<string, { names: Set<string>; untilMs: number; relayed: boolean }>()
   readonly #hasAllGroups: () => boolean
   readonly #startedMs: number
   /** Monotonic time by which all leaders should have followed the first one, ms. */
@@ -59,27 +59,44 @@ export class WarmUp {
     if (nowMs >= this.#limitMs) return true
     const { topics, groups } = this.#table
     const hosts = [...(topics.get(topic)?.keys() ?? [])].map(name => groups.get(name)?.clusterName)
-    for (const [cluster, { names, untilMs }] of this.#awaited)
-      if (names.size > 0 && nowMs < untilMs && (hosts.length === 0 || hosts.includes(cluster)))
-        return false
+    if (this.awaitsGroups(hosts)) return false
     if (hosts.length > 0) return true
     const isSettled = this.#settledMs !== null && nowMs >= this.#settledMs
     return isSettled && (!this.#awaitsAllGroups || this.#hasAllGroups())
   }
 
+  /** Returns whether it waits for a group of these clusters; without any, of all clusters. */
+  awaitsGroups(clusters: readonly (string | undefined)[] = []): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    for (const [cluster, { names, untilMs }] of this.#awaited)
+      if (
+        names.size > 0 &&
+        nowMs < untilMs &&
+        (clusters.length === 0 || clusters.includes(cluster))
+      )
+        return true
+    return false
+  }
+
   /** Records a leader's registration. RocketMQ's brokers report neither uptime nor peers. */
   leaderRegistered(header: RequestOf<'REGISTER_BROKER'>['header']): void {
-    const { clusterName, brokerName, uptimeMs, peers = '' } = header
+    const { clusterName, brokerName, uptimeMs, peers = '', relayed = false } = header
     const nowMs = this.#clock.monotonicMs()
     const ownUptimeMs = nowMs - this.#startedMs
     // If the first leader started after this server, the whole cluster is starting.
     const isStarting = uptimeMs !== undefined && uptimeMs <= ownUptimeMs
     for (const { names } of this.#awaited.values()) names.delete(brokerName)
+    // The first leader decides. A follower does not know which groups were missing before.
+    const known = this.#awaited.get(clusterName)
     if (nowMs >= this.#limitMs) this.#awaited.clear()
-    else if (!isStarting && peers !== '' && !this.#awaited.has(clusterName)) {
+    else if (!isStarting && peers !== '' && known?.relayed !== false) {
       const named = peers.slice(0, PEERS_CHARACTERS_MAX).split(';')
       const names = new Set(named.filter(name => !this.#table.hasTopicsOf(name)))
-      this.#awaited.set(clusterName, { names, untilMs: nowMs + PEERS_MS })
+      this.#awaited.set(clusterName, {
+        names,
+        untilMs: known?.untilMs ?? nowMs + PEERS_MS,
+        relayed
+      })
     }
     if (this.#settledMs !== null) return
     this.#settledMs = isStarting ? nowMs : nowMs + SETTLING_MS

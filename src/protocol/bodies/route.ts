@@ -65,7 +65,9 @@ export type TopicRouteData = Of<typeof TopicRouteData>
 
 export const ClusterInfo = bean('ClusterInfo', {
   brokerAddrTable: mapOf(BrokerData),
-  clusterAddrTable: mapOf(list(text()))
+  clusterAddrTable: mapOf(list(text())),
+  /** An extension: the name server has restarted, and still waits for groups. */
+  partial: optional(boolean())
 })
 export type ClusterInfo = Of<typeof ClusterInfo>
 

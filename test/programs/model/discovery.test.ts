@@ -107,6 +107,21 @@ scenario(
   }
 )
 
+scenario(
+  'a restarted name server gives no partial route if a follower registers the first leader',
+  { members: 3, hasTwoGroups: true },
+  async e => {
+    await e.updateTopic('T', 1)
+    await e.pause(3_000)
+    setLinks(e, 'block', [await leaderIp(e), '10.0.0.15'], ['10.0.0.20'])
+    await e.cluster.startNameServer()
+    await e.pause(2_000)
+    expect(await listed(e, NAME_SERVER, 'T'), '1')
+    await e.pause(15_000)
+    expect(await listed(e, NAME_SERVER, 'T'), await leaderIp(e))
+  }
+)
+
 scenario('clients leave a name server that is not ready, or knows no broker', {}, async e => {
   await e.updateTopic('T', 1)
   await e.cluster.startNameServer(e.cluster.addMachine('ns2', 21))

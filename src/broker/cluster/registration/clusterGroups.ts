@@ -35,6 +35,8 @@ export interface GroupListing {
   readonly records: ReadonlyMap<string, GroupRecord>
   /** The address of each listed group's leader; undefined if it has none. */
   readonly leaders: ReadonlyMap<string, string | undefined>
+  /** Whether it has restarted, and still waits for groups. */
+  readonly isPartial: boolean
 }
 
 type OnListed = (term: LeaderTerm, listing: GroupListing) => void
@@ -96,7 +98,7 @@ export function advanceGroup(term: LeaderTerm, version: number, state: GroupStat
 interface NameServerState {
   /** The broker names that it lists; null if it did not respond. */
   listed: ReadonlySet<string> | null
-  /** The last such names that included this group, and so are not those after a restart. */
+  /** The last such names that were complete, unlike those just after its restart. */
   lastListed?: ReadonlySet<string>
   isBusy: boolean
   isDue: boolean
@@ -181,7 +183,6 @@ class GroupSync {
           })
         state.hasFailed = true
       }
-      if (state.listed?.has(config.settings.brokerName)) state.lastListed = state.listed
     }
     state.isBusy = false
   }
@@ -194,6 +195,8 @@ class GroupSync {
     })
     const theirs = listing.records
     state.listed = new Set(listing.leaders.keys())
+    if (!listing.isPartial && listing.leaders.get(this.#broker.config.settings.brokerName))
+      state.lastListed = state.listed
     await this.#writing.run(() => this.#merge(theirs))
     this.#onListed(this.#term, listing)
     const newer = [...recordedGroups(this.#broker)].filter(([name, record]) =>
@@ -252,9 +255,10 @@ export async function queryGroups(broker: ClusterContext, address: string): Prom
   const wallMs = broker.platform.clock.wallMs()
   const records = parseGroupRecords(body === null ? [] : KVTable.decode(body).table, wallMs)
   const info = await invoke(broker, address, requestOf(RequestCode.GET_BROKER_CLUSTER_INFO))
-  const groups = [...ClusterInfo.decode(info).brokerAddrTable]
+  const { brokerAddrTable, partial } = ClusterInfo.decode(info)
+  const groups = [...brokerAddrTable]
   const leaders = new Map(groups.map(([name, { brokerAddrs }]) => [name, brokerAddrs.get(0)]))
-  return { records, leaders }
+  return { records, leaders, isPartial: partial === true }
 }
 
 /** Resolves to the response's body; null if the namespace does not exist. */

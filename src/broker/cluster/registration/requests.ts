@@ -28,7 +28,7 @@ import { isJoining } from '../../core/clusterMetadata/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { mappingInfoOf } from '../../metadata/staticTopics/mapping.ts'
 import type { KnownLeader } from './leaderRelay.ts'
-import { STORED_GROUPS } from './storedGroups.ts'
+import { otherGroups, STORED_GROUPS } from './storedGroups.ts'
 import { otherQueuesOf } from './storedPlacements.ts'
 
 const LEADER_ID = 0
@@ -143,7 +143,9 @@ export class RegistrationRequests {
   /** Returns the leader's registration, with the topics as this follower has them. */
   relayed({ term, brokerAddr, haServerAddr }: KnownLeader): RemotingCommand {
     const { body, compressed } = this.#table(term)
-    return this.#register(LEADER_ID, body, compressed, { brokerAddr, haServerAddr, relayed: true })
+    const peers = otherGroups({ store: this.#store, config: this.#config }).join(';')
+    const fields = { brokerAddr, haServerAddr, relayed: true, peers } as const
+    return this.#register(LEADER_ID, body, compressed, fields)
   }
 
   /**

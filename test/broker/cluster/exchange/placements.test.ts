@@ -101,9 +101,11 @@ t.test(
     const lists = async () => (await Promise.all(Object.keys(all).map(listOf))).join()
     const { network, nameServers } = c.cluster
     for (const { ip } of nameServers) network.block(c.machine('b').ip, ip)
-    await restartNameServers(c)
-    await c.pause(5_000)
-    await t.rejects(listOf('Plain'), /not ready/)
+    for (const restart of ['first', 'second']) {
+      await restartNameServers(c)
+      await c.pause(2_500)
+      await t.rejects(listOf('Plain'), /not ready/, restart)
+    }
     for (const { ip } of nameServers) network.unblock(c.machine('b').ip, ip)
     await c.pause(9_000)
     t.equal(await lists(), 'ab,ab,ab,ab,ab,ab')
@@ -142,7 +144,7 @@ t.test(
     const left = 'Again@a,Again@b,AtOne@b,Changed@b,Sent@b'
     t.equal(placementsAt(a), left)
     t.equal(b.topics.find('Gone'), undefined)
-    await t.rejects(admin.route('Gone'), { responseCode: ResponseCode.TOPIC_NOT_EXIST })
+    await t.rejects(admin.route('Gone'), /No topic route/)
 
     await a.clusterMetadata.raiseHorizon(a.term, 'placement', 2)
     const outdated = { kind: 'placement', key: 'Old@a', value: '{}', version: 1, origin: 'a' }
