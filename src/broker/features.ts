@@ -1,7 +1,13 @@
 import type { MetricFamily } from '../platform/index.ts'
 import { ConditionLog } from './admin/conditions/index.ts'
 import type { AdminContext } from './admin/context.ts'
-import { DrainService, movedMessages, pendingSteps } from './admin/drain/index.ts'
+import {
+  adoption,
+  DrainService,
+  movedMessages,
+  pendingSteps,
+  TopicsStep
+} from './admin/drain/index.ts'
 import { brokerMetrics } from './admin/metrics/index.ts'
 import { pinnedLastValues, RelocationService } from './admin/relocation/index.ts'
 import { adminHandlers, adminMetadata } from './admin/requests/index.ts'
@@ -161,6 +167,8 @@ export function createFeatures(
     new RelocationService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
     { drain: pendingSteps(broker, timers) },
     movedMessages(broker),
+    new TopicsStep(broker),
+    adoption(broker),
     drains,
     new ConditionLog(broker),
     brokerMetrics(broker),

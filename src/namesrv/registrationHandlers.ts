@@ -9,6 +9,7 @@ import {
   ProtocolError,
   type RequestOf,
   ResponseCode,
+  ROUTE_REPEATS,
   response,
   responseTo,
   sameDataVersion
@@ -310,8 +311,16 @@ function readTables({ header, body, version }: RequestOf<'REGISTER_BROKER'>): Ta
       continue
     }
     const { perm, readQueueNums, topicSysFlag, writeQueueNums, attributes } = config
-    const others = attributes.get(OTHER_QUEUES)
-    const queues = { brokerName, perm, readQueueNums, topicSysFlag, writeQueueNums, others }
+    const [others, repeats] = [attributes.get(OTHER_QUEUES), attributes.get(ROUTE_REPEATS)]
+    const queues = {
+      brokerName,
+      perm,
+      readQueueNums,
+      topicSysFlag,
+      writeQueueNums,
+      others,
+      repeats
+    }
     const mapping = topicQueueMappingInfoMap?.get(topic)
     topics.set(topic, mapping === undefined ? queues : { ...queues, mapping })
   }

@@ -52,7 +52,7 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
 
   const listsEnabled = (): boolean => config.values.enableTopicList
 
-  const route = (topic: string, leadersOnly: boolean): RemotingCommand => {
+  const route = (topic: string, leadersOnly: boolean, canRepeat?: boolean): RemotingCommand => {
     // Clients keep their last route after this error.
     if (!warmUp.isReadyFor(topic)) return response(ResponseCode.SYSTEM_ERROR, NOT_READY)
     const body = routeOf(context, topic, {
@@ -63,16 +63,17 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       isDrained: brokerName => isDrained(groupRecord(context, brokerName)?.state),
       supportActingMaster: config.values.supportActingMaster
     })
-    if (body !== null) return responseTo(RequestCode.GET_ROUTEINFO_BY_TOPIC, {}, body)
+    if (body !== null)
+      return responseTo(RequestCode.GET_ROUTEINFO_BY_TOPIC, canRepeat ? { canRepeat } : {}, body)
     return response(ResponseCode.TOPIC_NOT_EXIST, `${NO_ROUTE}${topic}${NO_ROUTE_HINT}`)
   }
 
   return {
     GET_ROUTEINFO_BY_TOPIC(request) {
-      const { topic, leadersOnly = false } = request.header
+      const { topic, leadersOnly = false, canRepeat } = request.header
       if (!context.ready()) return response(ResponseCode.SYSTEM_ERROR, NOT_READY)
-      if (warmUp.isReadyFor(topic)) return route(topic, leadersOnly)
-      return warmUp.hold(topic).then(() => route(topic, leadersOnly))
+      if (warmUp.isReadyFor(topic)) return route(topic, leadersOnly, canRepeat)
+      return warmUp.hold(topic).then(() => route(topic, leadersOnly, canRepeat))
     },
 
     GET_BROKER_MEMBER_GROUP(request) {
@@ -101,7 +102,8 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       }
       const { queueDatas } = request.decodeBody()
       if (queueDatas.length === 0) return response(ResponseCode.SUCCESS)
-      const offers = queueDatas.map(queues => ({ ...queues, others: request.header.otherQueues }))
+      const { otherQueues: others, repeats } = request.header
+      const offers = queueDatas.map(queues => ({ ...queues, others, repeats }))
       const added = table.addTopic(topic, offers, request.header.topicChanges)
       log.info(added ? 'topic registered' : 'topic rejected: unknown broker, or too many topics', {
         topic

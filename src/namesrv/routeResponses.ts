@@ -3,6 +3,7 @@ import {
   ClusterInfo,
   compareText,
   parseOtherQueues,
+  parseRepeats,
   REPLACED_SUFFIX,
   RETRY_PREFIX,
   type TopicList,
@@ -44,6 +45,7 @@ export function routeOf(
   const all = [...registered, ...missing].sort((a, b) => compareText(a.brokerName, b.brokerName))
   const route = TopicRouteData.of()
   const writable: string[] = []
+  const replaced = all.map(({ repeats }) => parseRepeats(repeats).replaces)
   let lacksLeader = false
   for (const queues of all) {
     const { brokerName } = queues
@@ -54,7 +56,9 @@ export function routeOf(
     if (isReplaced && topic.startsWith(RETRY_PREFIX)) continue
     // A group that was drained while it was down registers before it learns of that.
     const perm = options.isDrained(brokerName) ? queues.perm & ~TopicPerm.write : queues.perm
-    if ((perm & TopicPerm.write) !== 0) writable.push(`${brokerName}:${queues.writeQueueNums}`)
+    const isWritable = (perm & TopicPerm.write) !== 0 && !replaced.includes(brokerName)
+    const places = isWritable ? parseRepeats(queues.repeats).count : 0
+    for (let n = 0; n < places; n++) writable.push(`${brokerName}:${queues.writeQueueNums}`)
     const data = group
       ? brokerData(group, group.leaderAddress)
       : BrokerData.of({ brokerName, cluster: table.groups.get(ordered!.brokerName)!.clusterName })
@@ -67,7 +71,10 @@ export function routeOf(
       data.brokerAddrs = new Map([[LEADER_ID, substitute], ...data.brokerAddrs])
     if (data.brokerAddrs.size === 0) continue
     route.brokerDatas.push(data)
-    route.queueDatas.push({ ...queues, perm })
+    const writeQueueNums = replaced.includes(brokerName) ? 0 : queues.writeQueueNums
+    route.queueDatas.push({ ...queues, perm, writeQueueNums })
+    for (let n = 1; n < places; n++)
+      route.queueDatas.push({ ...queues, perm: TopicPerm.write, readQueueNums: 0 })
     if (queues.mapping !== undefined) {
       route.topicQueueMappingByBroker ??= new Map()
       route.topicQueueMappingByBroker.set(brokerName, queues.mapping)

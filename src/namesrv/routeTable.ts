@@ -454,7 +454,9 @@ function leaderOf(group: BrokerGroup | undefined): {
 }
 
 function bytesOf(queues: TopicQueues | undefined): number {
-  return queues === undefined ? 0 : QUEUE_DATA_BYTES + (queues.others?.length ?? 0)
+  return queues === undefined
+    ? 0
+    : QUEUE_DATA_BYTES + (queues.others?.length ?? 0) + (queues.repeats?.length ?? 0)
 }
 
 function sameQueues(a: TopicQueues, b: TopicQueues): boolean {
@@ -463,6 +465,7 @@ function sameQueues(a: TopicQueues, b: TopicQueues): boolean {
     a.writeQueueNums === b.writeQueueNums &&
     a.perm === b.perm &&
     a.others === b.others &&
+    a.repeats === b.repeats &&
     a.topicSysFlag === b.topicSysFlag &&
     isDeepStrictEqual(a.mapping, b.mapping)
   )

@@ -13,6 +13,8 @@ export interface TopicQueues extends Readonly<QueueData> {
   readonly mapping?: TopicQueueMappingInfo
   /** `OTHER_QUEUES` of an ordered topic that other groups have too. */
   readonly others?: string | undefined
+  /** `ROUTE_REPEATS`. */
+  readonly repeats?: string | undefined
 }
 
 /** A validated REGISTER_BROKER (103). */

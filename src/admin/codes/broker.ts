@@ -332,7 +332,7 @@ export const brokerCodes: LogCodes = {
   LMQ3059: {
     level: 'warn',
     summary:
-      'A due message of a static topic could not be forwarded to the group that now leads its queue. It is stored in another queue, or retried.',
+      'A due message of a static or drained topic could not be forwarded to the group that now leads its queue. It is stored in another queue, or retried.',
     remedy: 'Check that the logged broker group is running and reachable.'
   },
   LMQ3060: {

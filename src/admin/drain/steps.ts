@@ -1,5 +1,6 @@
 import type { Debt } from '../../protocol/index.ts'
 import type { CommandContext } from '../cli/command.ts'
+import { staticQueues, staticSegments } from './staticSteps.ts'
 
 /** Like the broker's `DrainStep`, for work that spans several groups or the name servers. */
 export interface ToolStep {
@@ -9,4 +10,4 @@ export interface ToolStep {
 }
 
 /** In each round, these run before the broker's steps. */
-export const TOOL_STEPS: readonly ToolStep[] = []
+export const TOOL_STEPS: readonly ToolStep[] = [staticQueues, staticSegments]

@@ -9,19 +9,21 @@ import type { TopicChange } from './topicChanges.ts'
 /**
  * Removes the segments of moved queues whose messages have expired, so that their broker groups are
  * no longer needed. With `force`, also removes segments on groups that no name server knows.
+ * The segments of the group `drained` count as expired.
  */
 export async function* dropExpired(
   context: CommandContext,
   topic: string,
   configs: Configs,
-  force: boolean
+  force: boolean,
+  drained?: string
 ): AsyncGenerator<TopicChange> {
   const moved = [...leadingSegments(configs)].filter(([, segments]) => segments.length > 1)
   const older = new Set(moved.flatMap(([, segments]) => segments.slice(0, -1).map(s => s.bname)))
   const nonEmptyQueues = new Set<string>()
   const { brokers } = await context.admin.nameServers.clusters()
   for (const brokerName of older) {
-    if (!brokers.has(brokerName) && force) continue
+    if (brokerName === drained || (!brokers.has(brokerName) && force)) continue
     if (!brokers.has(brokerName))
       throw new CommandError(
         `no name server knows ${brokerName}, which may have messages of ${topic}: start it, or discard them with -fr true`
@@ -38,8 +40,9 @@ export async function* dropExpired(
       segment => segment === last || nonEmptyQueues.has(keyOf(topic, segment))
     )
     if (kept.length === segments.length) continue
-    for (const segment of segments)
-      if (!kept.includes(segment)) await migrateGroupOffsets(context, topic, segment, last)
+    // An offset in a later segment would skip the first one that stays.
+    for (const segment of segments.slice(0, segments.indexOf(kept[0]!)))
+      await migrateGroupOffsets(context, topic, segment, kept[0]!)
     configs.get(last.bname)!.mappingDetail.hostedQueues.set(queueId, kept)
     yield { type: 'segmentsRemoved', topic, queueId, count: segments.length - kept.length }
   }
@@ -54,14 +57,14 @@ function queueOf(topic: string, { bname, queueId }: Segment): MessageQueue {
 }
 
 /**
- * Sets an offset at the start of the last segment for groups that only had one in an expired
+ * Sets an offset at the start of the next segment for groups that only had one in an expired
  * segment. Otherwise they would count as new groups and might start at the end.
  */
 async function migrateGroupOffsets(
   context: CommandContext,
   topic: string,
   expired: Segment,
-  last: Segment
+  next: Segment
 ): Promise<void> {
   const { admin } = context
   const { brokers } = await admin.nameServers.clusters()
@@ -69,13 +72,13 @@ async function migrateGroupOffsets(
   const groups = await callLeader(context, expired.bname, address =>
     admin.topics.consumerGroups(address, topic)
   )
-  const key = keyOf(topic, last)
-  await callLeader(context, last.bname, async address => {
+  const key = keyOf(topic, next)
+  await callLeader(context, next.bname, async address => {
     for (const group of groups) {
       const { offsetTable } = await admin.offsets.consumeStats(address, group, topic)
       const row = offsetTable.find(([queue]) => queueKey(queue) === key)?.[1]
       if ((row?.consumerOffset ?? 0) === 0)
-        await admin.offsets.set(address, group, queueOf(topic, last), 0)
+        await admin.offsets.set(address, group, queueOf(topic, next), 0)
     }
   })
 }

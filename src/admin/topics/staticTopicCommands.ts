@@ -133,6 +133,30 @@ export async function* finishStaticChange(
   return leadingSegments(configs).size
 }
 
+/**
+ * Moves the queues of a draining group to the topic's other groups, or else to `targets`. With
+ * `drops`, also removes its segments, which must have been consumed.
+ */
+export async function* leaveStaticTopic(
+  context: CommandContext,
+  topic: string,
+  brokerName: string,
+  { targets, drops }: { targets: readonly string[]; drops: boolean }
+): AsyncGenerator<TopicChange> {
+  yield* finishStaticChange(context, topic)
+  const configs = await configsOf(context, topic, callLeader)
+  const hosts = new Set([...leadingSegments(configs).values()].map(all => all.at(-1)!.bname))
+  hosts.delete(brokerName)
+  if (drops) yield* dropExpired(context, topic, configs, false, brokerName)
+  const nowMs = context.platform.clock.wallMs()
+  const plan = planMoves(topic, configs, {
+    targets: hosts.size > 0 ? hosts : new Set(targets),
+    nowMs
+  })
+  await addRemainingGroups(context, plan)
+  yield* executePlan(context, plan, false)
+}
+
 async function* saveOldPlan(context: CommandContext, type: string, topic: string) {
   const configs = await configsOf(context, topic, callLeader)
   yield await savePlan(context, 'old', type, {

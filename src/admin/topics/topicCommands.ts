@@ -1,4 +1,10 @@
-import { groupsIn, isMissing, isRejection, leaderAddress } from '../../client/index.ts'
+import {
+  groupsIn,
+  isMissing,
+  isRejection,
+  leaderAddress,
+  orderedGroups
+} from '../../client/index.ts'
 import { RequestCode, ResponseCode, TopicConfig, TopicSysFlag } from '../../protocol/index.ts'
 import { type CommandContext, command } from '../cli/command.ts'
 import { CommandError, UsageError } from '../cli/errors.ts'
@@ -93,14 +99,19 @@ async function storeOrderConf(
       : [...brokers.values()]
           .filter(data => [...data.addresses.values()].includes(broker))
           .map(data => data.brokerName)
-  const queues = new Map<string, string>()
+
   const before =
     broker === null ? null : await admin.nameServers.kv(ORDER_NAMESPACE, config.topicName)
-  for (const part of (before ?? '').split(';').filter(each => each !== '')) {
-    queues.set(part.slice(0, part.lastIndexOf(':')), part.slice(part.lastIndexOf(':') + 1))
-  }
-  for (const name of names) queues.set(name, String(config.writeQueueNums))
-  const conf = [...queues].map(([name, count]) => `${name}:${count}`).join(';')
+  // After a drain, a group may be listed more than once.
+  const listed = orderedGroups(before ?? '')
+  for (const brokerName of names)
+    if (listed.every(each => each.brokerName !== brokerName)) listed.push({ brokerName, count: 0 })
+  const conf = listed
+    .map(
+      ({ brokerName: name, count }) =>
+        `${name}:${names.includes(name) ? config.writeQueueNums : count}`
+    )
+    .join(';')
   await admin.nameServers.putKv(ORDER_NAMESPACE, config.topicName, conf)
   return conf
 }

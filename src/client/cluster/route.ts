@@ -88,6 +88,7 @@ export function orderedGroups(orderConf: string): { brokerName: string; count: n
 
 /**
  * Returns the names of the writable broker groups in alphabetical order, with or without a leader.
+ * A group that has taken over the keys of another one appears in its place too.
  */
 export function publishGroups({ queues, logical, orderConf }: TopicRoute): string[] {
   if (orderConf && !logical)
@@ -97,9 +98,9 @@ export function publishGroups({ queues, logical, orderConf }: TopicRoute): strin
   const names = logical
     ? logical.groups.flatMap(group => group ?? [])
     : queues
-        .filter(({ perm }) => (perm & TopicPerm.write) !== 0)
+        .filter(({ perm, writeQueueNums }) => (perm & TopicPerm.write) !== 0 && writeQueueNums > 0)
         .map(({ brokerName }) => brokerName)
-  return [...new Set(names)].sort()
+  return (logical ? [...new Set(names)] : names).sort()
 }
 
 /** Returns the readable queues, including those of groups without a leader. */

@@ -357,12 +357,21 @@ export function selectedQueue(
   namespace: Namespace,
   select: (queues: readonly MessageQueue[]) => MessageQueue
 ): QueueChoice {
-  let chosen: QueueChoice | null = null
+  let chosen: MessageQueue | null = null
+  let first: readonly MessageQueue[] | null = null
   const choose: QueueChoice = (queues, avoidBroker) => {
-    chosen ??= fixedQueue(
-      namespace.fullQueue(select(queues.map(queue => namespace.plainQueue(queue))))
-    )
-    return chosen(queues, avoidBroker)
+    first ??= queues
+    chosen ??= namespace.fullQueue(select(queues.map(queue => namespace.plainQueue(queue))))
+    const { brokerName, queueId } = chosen
+    // The successor of a drained group takes its place in the list.
+    const isReplaced =
+      queues !== first &&
+      queues.length === first.length &&
+      queues.every(q => q.brokerName !== brokerName)
+    const at = isReplaced
+      ? first.findIndex(q => q.brokerName === brokerName && q.queueId === queueId)
+      : -1
+    return at < 0 ? fixedQueue(chosen)(queues, avoidBroker) : queues[at]!
   }
   choose.isFromAll = true
   return choose

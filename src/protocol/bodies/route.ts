@@ -27,19 +27,39 @@ export type QueueData = Of<typeof QueueData>
  */
 export const OTHER_QUEUES = 'ledgermq.otherQueues'
 
+/**
+ * An attribute in registrations only: `count`, or `count brokerName`. The group has taken over the
+ * keys of drained groups, and routes list its write queues `count` times, so that all keys keep
+ * their positions. The named group has no write queues in them.
+ */
+export const ROUTE_REPEATS = 'ledgermq.repeats'
+
+/** Parses the value of `ROUTE_REPEATS`. An invalid one counts as absent. */
+export function parseRepeats(text = ''): { count: number; replaces: string | undefined } {
+  const [, count = 1, replaces] = /^([1-9]\d{0,2})(?: (.+))?$/.exec(text) ?? []
+  return { count: Number(count), replaces }
+}
+
+type RepeatedQueues = QueueData & { readonly repeats?: string | undefined }
+
 /** Returns the value of `OTHER_QUEUES`. */
-export function otherQueuesText(all: readonly Omit<QueueData, 'topicSysFlag'>[]): string {
-  return all.map(q => `${q.brokerName}:${q.readQueueNums}:${q.writeQueueNums}:${q.perm}`).join(';')
+export function otherQueuesText(all: readonly Omit<RepeatedQueues, 'topicSysFlag'>[]): string {
+  return all
+    .map(
+      q =>
+        `${q.brokerName}:${q.readQueueNums}:${q.writeQueueNums}:${q.perm}${q.repeats ? `*${q.repeats}` : ''}`
+    )
+    .join(';')
 }
 
 /** Parses the value of `OTHER_QUEUES`, and skips its invalid parts. */
-export function parseOtherQueues(text: string): QueueData[] {
+export function parseOtherQueues(text: string): RepeatedQueues[] {
   return text.split(';').flatMap(part => {
-    const [, brokerName, read, write, perm] =
-      /^(.{1,255}):(\d{1,5}):(\d{1,5}):(\d)$/.exec(part) ?? []
+    const [, brokerName, read, write, perm, repeats] =
+      /^(.{1,255}):(\d{1,5}):(\d{1,5}):(\d)(?:\*(.+))?$/.exec(part) ?? []
     if (brokerName === undefined) return []
     const counts = { readQueueNums: Number(read), writeQueueNums: Number(write) }
-    return [{ brokerName, ...counts, perm: Number(perm), topicSysFlag: 0 }]
+    return [{ brokerName, ...counts, perm: Number(perm), topicSysFlag: 0, repeats }]
   })
 }
 

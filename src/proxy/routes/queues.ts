@@ -50,7 +50,8 @@ export function queuesOf(
 ): QueueDraft[] {
   const queues: QueueDraft[] = []
   const isFixed = route.orderConf !== null
-  const groups = new Map(route.queues.map(data => [data.brokerName, data]))
+  // Further entries of a group only repeat its write queues.
+  const groups = new Map(route.queues.toReversed().map(data => [data.brokerName, data]))
   for (const { brokerName, count } of orderedGroups(route.orderConf ?? ''))
     if (!groups.has(brokerName))
       groups.set(brokerName, { ...WRITE_ONLY, brokerName, writeQueueNums: count })

@@ -6,6 +6,7 @@
 import { ByteRange, findProperty, getBodyRange, TOMBSTONE } from '../../protocol/index.ts'
 import type { KeyValueChange, KeyValueStore } from '../database/keyValueStore.ts'
 import { PackedChanges } from '../database/packedChanges.ts'
+import type { TopicsView } from '../metadata/topics.ts'
 import { QuotaUsage, type QuotaUsageView } from '../state/quotaUsage.ts'
 import { StoredMessageView } from '../storedMessageView.ts'
 import { tagsHash } from '../tagsCode.ts'
@@ -186,10 +187,11 @@ export class CompactedTable implements CompactedView {
   }
 
   /** Called when a message of any topic was applied. Its properties must have been scanned. */
-  stored(topicName: string, message: StoredMessageView): void {
+  stored(topicName: string, message: StoredMessageView, settings?: TopicsView['topics']): void {
     const topic = this.#topics.get(topicName)
     if (topic === undefined || message.keysEnd === message.keysStart) return
-    const kind = isTombstone(message) ? 'tombstone' : 'value'
+    const tombstone = settings?.get(topicName)?.keepsTombstones ? 'keptTombstone' : 'tombstone'
+    const kind = isTombstone(message) ? tombstone : 'value'
     this.#record(topic, kind, message, message)
     if (kind === 'value') this.#recent.bytes += message.size
   }
@@ -235,7 +237,7 @@ export class CompactedTable implements CompactedView {
       size,
       tags: tagsHash(message),
       isCopy: kind === 'copy',
-      usesQuota: kind !== 'tombstone'
+      usesQuota: kind === 'value' || kind === 'copy'
     })
     recent.count += 1
     recent.firstPosition = Math.min(recent.firstPosition, position)

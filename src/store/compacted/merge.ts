@@ -22,7 +22,7 @@ import {
 const CHANGES_PER_TICK = 500
 /** The same for lookups in the filter. */
 const HASHES_PER_TICK = 8_192
-const KINDS = ['value', 'tombstone', 'copy', 'forget'] as const
+const KINDS = ['value', 'tombstone', 'keptTombstone', 'copy', 'forget'] as const
 const encodedLast = Buffer.alloc(LAST_BYTES)
 /** Last message · u8 kind · i64 from. */
 const encodedChange = Buffer.alloc(LAST_BYTES + 9)
@@ -156,6 +156,7 @@ function next(last: LastMessage | null, change: Buffer): LastMessage | null {
   const isTarget = last?.position === getInt64(change, LAST_BYTES + 1)
   switch (KINDS[change[LAST_BYTES]!]!) {
     case 'value':
+    case 'keptTombstone':
       return decodeLast(change)
     case 'tombstone':
       // No consumer needs to learn that a key without a value was deleted.

@@ -64,10 +64,11 @@ export const compactionTable = {
       compacted.create(topicName, topicsVersion.counter)
   },
   topicDeleted: ({ compacted }, topic) => compacted.remove(topic),
-  messageApplied({ compacted, waitingValues }, message, topic) {
+  messageApplied(tables, message, topic) {
+    const { compacted, waitingValues } = tables
     if (!compacted.isUsed) return
     if (topic === SystemTopic.SCHEDULE) waitingValues.begin(message, message.queueId + 1)
-    else compacted.stored(topic, message)
+    else compacted.stored(topic, message, tables.topics)
   },
   copyApplied({ compacted }, copy) {
     if (isLastCopy(copy)) compacted.relocated(copy)

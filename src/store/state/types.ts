@@ -6,6 +6,21 @@ export interface TopicSettings extends Omit<TopicConfig, 'attributes'> {
   attributes?: Record<string, string>
   /** Logical queues of a static topic. */
   mapping?: QueueMapping
+  /** Set if a compacted topic has got the keys of a drained group: they may have values there. */
+  keepsTombstones?: true
+  /** The value of `ROUTE_REPEATS`. */
+  repeats?: string | undefined
+  /** Set once a drain has moved this ordered topic. Its queues here accept no more messages. */
+  successor?: {
+    readonly brokerName: string
+    /** The topic's permission before the move. */
+    readonly perm: number
+    /** The end of the successor's log, and the time in ms, at the move. */
+    readonly position: number
+    readonly atMs: number
+    /** Whether the route is switched, and the last values are copied. */
+    readonly isFinished: boolean
+  }
 }
 
 /** RocketMQ's `SubscriptionGroupConfig`. Unknown fields of newer clients are kept as they are. */

@@ -20,6 +20,7 @@ import {
   type TopicSettings,
   ValueMap
 } from '../../../store/index.ts'
+import { liteGroupOf } from '../../consume/lite/index.ts'
 import { batchesOf, type Drain, type DrainStep, storedMessages } from '../../core/drain.ts'
 import { Yielder } from '../../core/largeResponses.ts'
 import { preSubscriptions } from '../../metadata/groups/index.ts'
@@ -128,14 +129,15 @@ export class QueuedStep implements DrainStep {
 
   async #lag(topic: string, group: string, yielder: Yielder): Promise<Debt[]> {
     const { store, modes, consumers } = this.#broker
-    const { keyOrder } = modes.forGroup(topic, group)
+    const mode = modes.forGroup(topic, group)
     const isRetry = topic.startsWith(RETRY_PREFIX)
     const next = (queue: QueueRef): number =>
       Math.max(store.queues.nextOffset({ ...queue, group }), this.#offset(COPIED, queue))
     const count =
-      keyOrder === undefined || isRetry
+      (mode.keyOrder ?? mode.subQueues) === undefined || isRetry
         ? this.#count(topic, next)
-        : await keyOrder.backlog(topic, group, yielder)
+        : ((await mode.keyOrder?.backlog(topic, group, yielder)) ??
+          (await mode.lag(topic, group, yielder)).messages)
     // A pop moves messages from one count to the other, so both are taken in the same tick.
     let leased = 0
     for (const queueId of store.queues.queueIds(topic))
@@ -233,6 +235,8 @@ export function readersOf(broker: AdminContext, topics: Iterable<string>): Reade
   }
   for (const key of [...store.tables.offsets.keys(), ...preSubscriptions(store)])
     add(...(key.split('@') as [string, string]))
+  // A lite group has no offsets in its parent.
+  for (const [name, settings] of store.tables.groups) add(liteGroupOf(settings)?.parent ?? '', name)
   for (const { name, subscriptions } of consumers.groups())
     for (const topic of subscriptions.keys()) add(topic, name)
   return readers

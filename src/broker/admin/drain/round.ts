@@ -80,6 +80,8 @@ export class Round implements Drain {
     const { topic, queueId } = queue
     const route = await this.route(topic)
     const settings = this.#broker.topics.find(topic)
+    const successor = settings?.successor?.brokerName ?? ''
+    if (this.targets.includes(successor)) return { brokerName: successor, queueId }
     const logical = route === null ? null : logicalQueuesOf(route)
     if (logical !== null && settings !== undefined && isStatic(settings)) {
       const owner = ownerOfWaiting(settings, this.#broker.config.settings.brokerName, queueId)

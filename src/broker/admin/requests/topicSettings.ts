@@ -14,6 +14,7 @@ import {
   response,
   TOPIC_TYPES,
   TopicConfig,
+  TopicPerm,
   TYPE_ATTRIBUTE,
   topicProblem,
   topicProblemText
@@ -137,11 +138,28 @@ export function topicSettingsOf(
   const settings = {
     ...others,
     ...(Object.keys(attributes).length === 0 ? {} : { attributes }),
-    ...(mapping === undefined ? {} : { mapping })
+    ...(mapping === undefined ? {} : { mapping }),
+    ...(present === undefined ? {} : drainMarksOf(present, requested))
   }
   const problem = kindProblem(settings, present, broker)
   if (problem !== null) throw new AttributeError(problem)
   return settings
+}
+
+/** Returns the results of drains that a change keeps. A moved topic can be made writable again. */
+function drainMarksOf(
+  { repeats, keepsTombstones, successor, perm, attributes }: TopicSettings,
+  requested: TopicConfig
+): Partial<TopicSettings> {
+  const kept = {
+    ...(repeats === undefined ? {} : { repeats }),
+    ...(keepsTombstones && { keepsTombstones })
+  }
+  if (successor === undefined) return kept
+  // The values of a compacted topic are outdated here.
+  const reopens =
+    successor.isFinished && !isCompacted(attributes) && (requested.perm & TopicPerm.write) !== 0
+  return reopens ? {} : { ...kept, successor, perm }
 }
 
 /**
@@ -210,9 +228,27 @@ async function initNewQueueOffsets(
   if (queues <= queueCount(present) && settings.readQueueNums <= present.readQueueNums) return
   // A group whose first commit is still pending is one of the topic's groups too.
   await store.offsets.awaitApplied()
+  await startAtFirstOffsets(
+    term,
+    store,
+    settings,
+    store.tables.groupsOf(topic),
+    present.readQueueNums
+  )
+}
+
+/** Commits the first offset wherever a group has none. Rejects like `LeaderTerm.execute`. */
+export async function startAtFirstOffsets(
+  term: LeaderTerm,
+  store: ConsumeContext['store'],
+  settings: TopicSettings,
+  groups: readonly string[],
+  firstQueueId = 0
+): Promise<void> {
+  const topic = settings.topicName
   const offsets: ConsumerOffset[] = []
-  for (const group of store.tables.groupsOf(topic))
-    for (let queueId = present.readQueueNums; queueId < queues; queueId++)
+  for (const group of groups)
+    for (let queueId = firstQueueId; queueId < queueCount(settings); queueId++)
       // A queue that was removed and added again keeps its offsets.
       if (store.tables.consumerOffset(group, topic, queueId) < 0)
         offsets.push({ group, topic, queueId, offset: store.queues.minOffset(topic, queueId) })
@@ -224,7 +260,10 @@ async function initNewQueueOffsets(
 }
 
 function sameTopic(a: TopicSettings, b: TopicSettings): boolean {
-  return topicBody(a).equals(topicBody(b)) && isDeepStrictEqual(a.mapping, b.mapping)
+  return (
+    topicBody(a).equals(topicBody(b)) &&
+    isDeepStrictEqual([a.mapping, a.repeats, a.successor], [b.mapping, b.repeats, b.successor])
+  )
 }
 
 function topicBody(settings: TopicSettings): Buffer {

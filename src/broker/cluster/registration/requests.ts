@@ -12,6 +12,7 @@ import {
   RegisterBrokerBody,
   type RemotingCommand,
   RequestCode,
+  ROUTE_REPEATS,
   registrationText,
   requestOf,
   signed,
@@ -249,7 +250,7 @@ export class RegistrationRequests {
     return signed(
       requestOf(
         RequestCode.REGISTER_TOPIC_IN_NAMESRV,
-        { topic: topicName, topicChanges, otherQueues },
+        { topic: topicName, topicChanges, otherQueues, repeats: topic.repeats },
         body
       ),
       this.#config.settings.innerCredentials
@@ -299,10 +300,14 @@ export class RegistrationRequests {
     topicQueueMappingInfoMap: Map<string, TopicQueueMappingInfo>
   ): Buffer {
     const topicConfigTable = new Map(
-      // Routes need no attributes, and name servers of 4.9 cannot read them in this form.
+      // Routes need no other attributes, and name servers of 4.9 cannot read them in this form.
       topics.map(topic => [
         topic.topicName,
-        { ...topic, attributes: NO_ATTRIBUTES, perm: this.permOf(topic) }
+        {
+          ...topic,
+          attributes: topic.repeats ? new Map([[ROUTE_REPEATS, topic.repeats]]) : NO_ATTRIBUTES,
+          perm: this.permOf(topic)
+        }
       ])
     )
     const wrapper = TopicConfigSerializeWrapper.of({
@@ -347,6 +352,7 @@ export class RegistrationRequests {
     if (known?.perm === perm && known.others === others) return known.text
     const attributes = new Map(Object.entries(topic.attributes ?? {}))
     if (others !== undefined) attributes.set(OTHER_QUEUES, others)
+    if (topic.repeats !== undefined) attributes.set(ROUTE_REPEATS, topic.repeats)
     const text = registrationText(TopicConfig.of({ ...topic, attributes, perm }))
     this.#texts.set(topic, { perm, others, text })
     return text

@@ -307,6 +307,7 @@ class GatewayRequest {
     if ('remark' in topic) return topic
     const { validator } = this.#path
     const { properties, bornHost, body } = message
+    if (this.#broker.topics.isDiverted(topic)) return MOVED
     // Remoting clients check this permission themselves.
     if ((topic.perm & TopicPerm.write) === 0) return forbidden(topic.topicName)
     // MQTT bodies may be empty.

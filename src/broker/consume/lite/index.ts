@@ -1,2 +1,3 @@
 export { liteGroupOf } from './liteGroup.ts'
 export { LiteService } from './liteService.ts'
+export { unclaimedLiteMessages } from './progress.ts'

@@ -221,6 +221,29 @@ export async function startOffsets(
   return offsets.filter(([name]) => store.tables.consumerOffset(group, name, 0) < 0)
 }
 
+/** Counts the messages of lite topics that no group reads yet, and that a subscriber would get. */
+export async function unclaimedLiteMessages(
+  parent: string,
+  names: readonly string[],
+  yielder: Yielder,
+  { store, groups }: Needs
+): Promise<number> {
+  if (names.some(group => liteGroupOf(groups.find(group))?.isWildcard)) return 0
+  const start = Math.min(...names.map(group => startPosition(store, parent, group)))
+  let count = 0
+  for (const queue of queuesOf(store, parent)) {
+    await yielder.step()
+    if (names.some(group => queue.readerOf(group) !== null)) continue
+    const position = Math.max(start, store.tables.visibility(queue.name).start)
+    count += store.queues.count(
+      queue.name,
+      0,
+      await store.lookups.offsetByPosition(queue.name, 0, position)
+    )
+  }
+  return count
+}
+
 /** Visits the lite topics that the group subscribes to or has read. */
 async function eachQueue(
   parent: string,

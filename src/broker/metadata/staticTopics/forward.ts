@@ -35,7 +35,7 @@ const FORWARDED_REMARK = 'passed on for generation '
  */
 export async function forwardToOwner(
   command: RemotingCommand,
-  { bname, gen }: Segment,
+  { bname, gen }: Pick<Segment, 'bname' | 'gen'>,
   broker: Pick<MetadataContext, 'otherGroups'>,
   options: InvokeOptions = {}
 ): Promise<RemotingCommand | null> {

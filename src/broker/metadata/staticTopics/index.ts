@@ -1,3 +1,4 @@
+export { forwardToOwner } from './forward.ts'
 export { FORWARDED_FROM, ForwardDeduplicator, forwardedMessageOf } from './lateArrivals.ts'
 export {
   isLogical,

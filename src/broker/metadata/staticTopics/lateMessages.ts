@@ -28,7 +28,7 @@ const STORED: readonly number[] = [
 ]
 
 /**
- * Forwards a delayed, timer or transactional message whose logical queue has moved meanwhile. If
+ * Forwards a delayed, timer or transactional message whose logical queue or topic has moved. If
  * the response is lost, or this leader fails before it records the message as done, it is sent
  * again, which the other group detects (lateArrivals.ts). So it follows the queue from one group to
  * the next: any of them may have stored it before the queue moved on or came back.
@@ -42,19 +42,21 @@ export async function forwardIfQueueMoved(
   pendingPosition: number,
   broker: Needs
 ): Promise<MessageInput | null> {
+  const { holds } = broker.topics
+  while (holds.get(message.topic)?.isSealed === true) await holds.get(message.topic)!.released
   if (!broker.topics.isQueueClosed(message.topic, message.queueId)) return message
   const topic = broker.topics.find(message.topic) as StaticTopic
   const { brokerName } = broker.config.settings
-  const owners = ownersOf(topic, brokerName)
-  const owner = owners.get(message.queueId)!
-  const group = owner.next!.bname
+  const owners = topic.successor === undefined ? ownersOf(topic, brokerName) : undefined
+  const owner = owners?.get(message.queueId) ?? { queueId: message.queueId, next: null }
+  const group = owner.next?.bname ?? topic.successor!.brokerName
   try {
     const send = sendOf(message, owner.queueId, `${brokerName}/${pendingPosition}`)
     const response = await broker.otherGroups.invoke(group, send, { repeatable: true, signs: true })
     if (response !== null && STORED.includes(response.code)) return null
     throw new Error(response?.remark ?? `code ${response?.code}`)
   } catch (error) {
-    const led = [...owners.values()].filter(({ next }) => next === null)
+    const led = [...(owners?.values() ?? [])].filter(({ next }) => next === null)
     const open = led.find(({ queueId }) => queueId === owner.queueId) ?? led[0]
     const fields = { topic: message.topic, queueId: owner.queueId, group, reason: reasonOf(error) }
     broker.logger.warn('LMQ3059: Failed to forward a message to its moved queue', fields)

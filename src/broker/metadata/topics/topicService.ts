@@ -22,6 +22,7 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { type FairLimit, hostOf, OWNER_FACTOR, STATE_FULL } from '../../core/limits/index.ts'
 import type { AccountStorage } from '../../core/quotas/index.ts'
 import { isStatic, ownerOfWaiting, ownersOf } from '../staticTopics/mapping.ts'
+import { SendHolds } from './sendHolds.ts'
 import { TopicCreators } from './topicCreators.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'term' | 'config' | 'logger' | 'limits'>
@@ -100,6 +101,7 @@ export function isLiteParent(topic: TopicSettings | undefined): boolean {
 
 /** The topics of this broker: read from the replicated table, created through the log. */
 export class TopicService {
+  readonly holds = new SendHolds()
   readonly #broker: Needs
   readonly #store: Store
   readonly #register: (topic: string) => Promise<void>
@@ -192,12 +194,15 @@ export class TopicService {
     return led[spread % led.length] ?? null
   }
 
-  /**
-   * Returns whether a static topic's queue here accepts no more messages, because its logical queue
-   * has moved.
-   */
+  /** Returns whether a drain holds the topic's sends, or has moved it. */
+  isDiverted(topic: TopicSettings): boolean {
+    return topic.successor !== undefined || (this.holds.size > 0 && this.holds.has(topic.topicName))
+  }
+
+  /** Returns whether a queue accepts no messages, because it or its logical queue is moving away. */
   isQueueClosed(topic: string, queueId: number): boolean {
     const settings = this.find(topic)
+    if (settings?.successor !== undefined || this.holds.get(topic)?.isSealed === true) return true
     if (settings === undefined || !isStatic(settings)) return false
     const owner = ownersOf(settings, this.#broker.config.settings.brokerName).get(queueId)
     return owner !== undefined && owner.next !== null

@@ -1,3 +1,4 @@
+import { settlesWithin } from '../../../platform/index.ts'
 import {
   decodeProperties,
   isOneway,
@@ -20,6 +21,7 @@ import { isRollingBack } from '../../core/migrationState.ts'
 import {
   ForwardDeduplicator,
   forwardedMessageOf,
+  forwardToOwner,
   isStatic,
   type SentTo,
   type StaticTopic,
@@ -27,7 +29,7 @@ import {
 } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { FailedMessages } from '../failed/index.ts'
-import { noTopic, type SendRejection } from '../validation/index.ts'
+import { FENCED, noTopic, type SendRejection } from '../validation/index.ts'
 import type { Append, SendTarget } from './batch.ts'
 import { putBatch } from './batch.ts'
 import type { SendPath } from './sendPath.ts'
@@ -46,6 +48,8 @@ type Needs = Pick<
 >
 
 const EMPTY = Buffer.alloc(0)
+/** A held send is rejected before its producer's default timeout of 3 s, ms. */
+const HELD_MS_MAX = 2_000
 
 /** Handles a send that has a deduplication key among its properties. Returns null for others. */
 export type KeyedSend = (request: RemotingCommand, caller: Caller) => HandlerResult
@@ -226,7 +230,29 @@ class GeneralSend {
     return this.#putLocally(topic)
   }
 
+  /** Waits while a drain holds the topic's sends, and follows the topic once it has moved. */
+  async #divert({ topicName, successor }: TopicSettings): Promise<RemotingCommand | null> {
+    const { topics, platform } = this.#broker
+    const request = this.#request
+    const hold = topics.holds.get(topicName)
+    if (hold !== undefined) {
+      if (await settlesWithin(platform.clock, HELD_MS_MAX, hold.released)) return await this.run()
+      // The producer of a one-way send would not learn of a rejection.
+      return isOneway(request) ? await this.run() : this.#rejected(FENCED)
+    }
+    // A transaction is ended, and a deduplication key recorded, where its producer has sent it.
+    const isHalf =
+      decodeProperties(this.#header.properties).get(MessageProperty.TRAN_MSG) === 'true'
+    if (isHalf || this.#append !== null) return this.#rejected(FENCED)
+    return await forwardToOwner(
+      request,
+      { bname: successor!.brokerName, gen: successor!.atMs },
+      this.#broker
+    )
+  }
+
   #putLocally(topic: TopicSettings): HandlerResult {
+    if (this.#broker.topics.isDiverted(topic)) return this.#divert(topic)
     const { queueId } = this.#header
     // The producer of a one-way send would not learn of the fence.
     const passesFence = isOneway(this.#request)
@@ -238,7 +264,12 @@ class GeneralSend {
   #finish(topic: TopicSettings, queueId: number, atOnce: boolean): HandlerResult {
     // The send may have waited since it was admitted.
     this.#term.throwIfEnded()
-    if (this.#isRepeat()) return this.#repeat(() => this.#finish(topic, queueId, atOnce))
+    if (this.#isRepeat())
+      return this.#repeat(() =>
+        atOnce
+          ? this.#finish(topic, queueId, atOnce)
+          : this.#putLocally(this.#broker.topics.find(topic.topicName) ?? topic)
+      )
     // RocketMQ would not get it any more. `WriteGate` cannot stop it: a closed gate also holds
     // commands, and the rollback records its own progress with those.
     if (isRollingBack(this.#broker.store)) throw this.#term.notLeader()

@@ -114,7 +114,7 @@ export class SendPath implements BatchSender {
     const topic = topics.find(header.topic)
     if (topic === undefined || topics.isBeingCreated(header.topic)) return false
     // Another group may lead the queue, and gets the whole request.
-    if (topic.mapping !== undefined) return false
+    if (topic.mapping !== undefined || topics.isDiverted(topic)) return false
     if (this.validator.rejection(topic, header.queueId, connection.remoteAddress) !== null)
       return false
     const { body } = frame

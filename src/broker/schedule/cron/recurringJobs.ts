@@ -324,7 +324,8 @@ export class RecurringJobs implements Feature<ScheduleContext> {
     const chosen = job.queueId < 0 ? platform.random.below(1_024) : job.queueId
     // Only the job's priority may select a higher queue there, not its sharding key.
     const queueId = topics.queueFor(topic, hasPriorities(topic) ? 0 : chosen)
-    if (queueId === null || (topic.perm & TopicPerm.write) === 0) return forbidden(job.topic)
+    if (queueId === null || ((topic.successor ?? topic).perm & TopicPerm.write) === 0)
+      return forbidden(job.topic)
     const head = { flag: 0, sysFlag: 0, bornTimestamp: atMs, reconsumeTimes: 0 }
     const usage = this.#usageOf(job)
     if (!validator.nameSender(accountOf(job) ?? '', usage)) return ILLEGAL

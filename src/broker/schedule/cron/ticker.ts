@@ -3,6 +3,7 @@ import { pushTo, reasonOf } from '../../../platform/index.ts'
 import { type MessageInput, QuotaUsage } from '../../../store/index.ts'
 import { AT_ONCE, type DueJob, DueQueue, DueWork, RETRY_MS } from '../../core/due/index.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+import { forwardIfQueueMoved } from '../../metadata/staticTopics/lateMessages.ts'
 import { markerName, markerRecord } from '../../produce/jobs/markers.ts'
 import type { SendRejection } from '../../produce/validation/index.ts'
 import type { ScheduleContext } from '../context.ts'
@@ -26,7 +27,15 @@ import { NO_TICK_LEFT, nextTickMs, ScheduleError } from './schedule.ts'
 
 type Needs = Pick<
   ScheduleContext,
-  'platform' | 'logger' | 'store' | 'topics' | 'stats' | 'storeHost' | 'gate'
+  | 'platform'
+  | 'logger'
+  | 'store'
+  | 'topics'
+  | 'stats'
+  | 'storeHost'
+  | 'gate'
+  | 'config'
+  | 'otherGroups'
 >
 
 /**
@@ -354,7 +363,8 @@ export class Ticker {
     messageOf: async change => {
       const { name } = change
       try {
-        const message = this.#tick(change)
+        const tick = this.#tick(change)
+        const message = tick === 'skip' ? tick : await forwardIfQueueMoved(tick, 0, this.#broker)
         this.#rejected.delete(name)
         return message
       } catch (error) {

@@ -1,7 +1,9 @@
 /** The drain of a broker group (docs/operating/scaling.md). */
+
 import { GROUP_STATES } from '../../groupRecords.ts'
 import { bean } from '../../json/bean.ts'
 import { boolean, enumeration, integer, list, mapOf, type Of, text } from '../../json/schema.ts'
+import { TopicConfig } from '../topics.ts'
 
 /** The kind of the debts that are conditions of a drain instead of data. */
 export const PRECONDITIONS = 'preconditions'
@@ -43,3 +45,10 @@ export type DrainStatus = Of<typeof DrainStatus>
 /** Consumer groups by topic. In a request, the lists are empty. */
 export const TopicReaders = bean('TopicReaders', { groups: mapOf(list(text())) })
 export type TopicReaders = Of<typeof TopicReaders>
+
+/** A topic of a draining group, with the consumer groups that read it, and those that may not. */
+export const TopicOffer = bean('TopicOffer', {
+  config: TopicConfig,
+  groups: list(text()),
+  forbiddenGroups: list(text())
+})

@@ -17,10 +17,12 @@ const ofBroker = { fields: { brokerName: text }, permission: operators }
 export const nameServerRequests = {
   /**
    * `leadersOnly` is an extension: id 0 is never another address than the leader's. While a group
-   * stays in the route without one, `orderTopicConf` lists the queues instead.
+   * stays in the route without one, `orderTopicConf` lists the queues instead. So is `canRepeat`,
+   * which a name server that supports `ROUTE_REPEATS` returns.
    */
   GET_ROUTEINFO_BY_TOPIC: define(105, [...read, 'routes'], {
-    fields: { topic: text, acceptStandardJsonOnly: flag, leadersOnly: flag },
+    fields: { topic: text, acceptStandardJsonOnly: flag, leadersOnly: flag, canRepeat: flag },
+    response: { canRepeat: flag },
     responseBody: bodies.TopicRouteData,
     permission: unrestricted,
     atProxy: { actions: ['Pub', 'Sub', 'Get'], topic: 'topic' }
@@ -95,7 +97,7 @@ export const nameServerRequests = {
     permission: operators
   }),
   REGISTER_TOPIC_IN_NAMESRV: define(217, change, {
-    fields: { topic: text, topicChanges: optLong, otherQueues: optText },
+    fields: { topic: text, topicChanges: optLong, otherQueues: optText, repeats: optText },
     body: bodies.TopicRouteData,
     permission: operators
   }),

@@ -1,8 +1,8 @@
 /** Requests that create, read and delete topics and consumer groups. */
 import * as bodies from '../../bodies/index.ts'
 import { define } from '../define.ts'
-import { flag, int, optInt, optText, text } from '../fields.ts'
-import { CREATE, DELETE, GET, LIST, UPDATE } from '../permission.ts'
+import { flag, int, long, optInt, optText, text } from '../fields.ts'
+import { CREATE, DELETE, GET, LIST, servers, UPDATE } from '../permission.ts'
 
 const settings = {
   ...{ topic: text, defaultTopic: optText, readQueueNums: int, writeQueueNums: int, perm: int },
@@ -37,6 +37,21 @@ export const topicRequests = {
     }
   }),
   /** `forCluster` is an extension: the other groups delete the topic too, when they are back. */
+  /**
+   * Takes over the topic of a draining group: read-only, unless it `opens`. `repeats` and
+   * `replaces` are the parts of `ROUTE_REPEATS`. `position` is the end of the log.
+   */
+  ADOPT_TOPIC: define(710_170, ['leader', 'writes', 'errorCode', 'repeatable'], {
+    fields: { topic: text, opens: flag, repeats: optInt, replaces: optText },
+    body: bodies.TopicOffer,
+    response: { position: long },
+    permission: servers
+  }),
+  /** Appends the last values of a compacted topic that was adopted at `position`. */
+  STORE_MOVED_VALUES: define(710_171, ['leader', 'writes', 'errorCode', 'countsAsInput'], {
+    fields: { topic: text, position: long },
+    permission: servers
+  }),
   DELETE_TOPIC_IN_BROKER: define(215, ['leader', 'writes', 'errorCode'], {
     fields: { topic: text, forCluster: flag },
     permission: { actions: DELETE, topic: 'topic' }

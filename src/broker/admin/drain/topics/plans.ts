@@ -1,0 +1,195 @@
+/** Decides where each topic of a draining group goes, and what it has to wait for. */
+import { forEachConcurrently } from '../../../../platform/index.ts'
+import {
+  compareText,
+  isCompacted,
+  isGatewayTopic,
+  keepsOrder,
+  type QueueData,
+  TopicPerm,
+  type TopicRouteData
+} from '../../../../protocol/index.ts'
+import type { TopicSettings } from '../../../../store/index.ts'
+import { unclaimedLiteMessages } from '../../../consume/lite/index.ts'
+import type { Drain } from '../../../core/drain.ts'
+import { Yielder } from '../../../core/largeResponses.ts'
+import type { AdminContext } from '../../context.ts'
+import { isCreatedOnDemand } from '../movedMessages.ts'
+import { readersOf } from '../queuedStep.ts'
+import { isWritable, routesAt } from './routes.ts'
+
+/** A topic that needs another group. */
+export interface Plan {
+  readonly topic: TopicSettings
+  readonly to: string
+  /** If false, the topic is only created there. */
+  readonly isOrdered: boolean
+  /** Its consumer groups. */
+  readonly groups: readonly string[]
+  /** Why it cannot move, with the remedy. */
+  readonly obstacle: string | null
+}
+
+/** Messages that must be consumed before their keys can move. */
+export interface Backlog {
+  /** Empty for lite topics without subscribers. */
+  readonly group: string
+  readonly messages: number
+  /** Store time of the oldest one, ms; 0 if no consumer has begun. */
+  readonly sinceMs: number
+}
+
+const GIVE_UP_ORDER =
+  'stop its producers until it is consumed, and make it read-only at this group (updateTopicPerm)'
+
+/** Plans the topics that have not moved. Rejects if a name server does not respond. */
+export async function plansOf(broker: AdminContext, drain: Drain): Promise<Plan[]> {
+  const topics = [...broker.store.tables.topics.values()].filter(
+    ({ topicName: name, successor }) =>
+      successor === undefined &&
+      !broker.topics.isSystem(name) &&
+      !isCreatedOnDemand(broker, name) &&
+      !isGatewayTopic(name)
+  )
+  const readers = readersOf(
+    broker,
+    topics.map(({ topicName }) => topicName)
+  )
+  const plans: Plan[] = []
+  await forEachConcurrently(topics, async topic => {
+    const plan = await planOf(broker, drain, topic, [...readers.get(topic.topicName)!])
+    if (plan !== null) plans.push(plan)
+  })
+  return plans.sort((a, b) => compareText(a.topic.topicName, b.topic.topicName))
+}
+
+async function planOf(
+  broker: AdminContext,
+  drain: Drain,
+  topic: TopicSettings,
+  groups: string[]
+): Promise<Plan | null> {
+  const name = topic.topicName
+  const hasValues = isCompacted(topic.attributes) && storedCount(broker, name) > 0
+  const isStatic = topic.mapping !== undefined
+  const isOrdered =
+    isStatic || keepsOrder(topic) || groups.some(group => isOrderly(broker, topic, group))
+  // Such topics stay together, because an atomic step needs both of its topics in one group.
+  const plan: Plan = { topic, groups, isOrdered, to: drain.targets[0]!, obstacle: null }
+  const isUnread =
+    isOrdered &&
+    !hasValues &&
+    storedCount(broker, name) > 0 &&
+    groups.length + broker.consumers.groupsOfTopic(name).length === 0
+  if (isUnread)
+    return {
+      ...plan,
+      obstacle:
+        'it has no consumer group, and copies would follow newer messages: consume it, or delete it'
+    }
+  if (isStatic) return null
+  const route = await drain.route(name)
+  const self = broker.config.settings.brokerName
+  if (!route?.queueDatas.some(({ brokerName }) => brokerName === self))
+    throw new Error(`the name servers do not list ${name} at ${self} yet`)
+  const isTarget = ({ brokerName }: QueueData): boolean => drain.targets.includes(brokerName)
+  const listed = route.queueDatas
+    .filter(isWritable)
+    .sort((a, b) => compareText(a.brokerName, b.brokerName))
+  const isReadOnly = (topic.perm & TopicPerm.write) === 0 || topic.writeQueueNums === 0
+  if (!isOrdered) return (isReadOnly ? route.queueDatas : listed).some(isTarget) ? null : plan
+  if (listed.every(({ brokerName }) => brokerName === self)) return plan
+  if (listed.some(({ brokerName }) => brokerName === self))
+    return { ...plan, ...(await neighbourOf(broker, drain, topic, route, listed)) }
+  if (!hasValues && !route.orderTopicConf?.split(';').some(part => part.startsWith(`${self}:`)))
+    return null
+  return {
+    ...plan,
+    obstacle:
+      'its keys have no place in the route while this group is read-only: use addWritePerm or updateTopicPerm first'
+  }
+}
+
+/** Clients sort a route by name, so only an adjacent group can take this one's place in it. */
+async function neighbourOf(
+  broker: AdminContext,
+  { targets }: Drain,
+  topic: TopicSettings,
+  route: TopicRouteData,
+  listed: readonly QueueData[]
+): Promise<{ to: string } | { obstacle: string }> {
+  const names = listed.map(({ brokerName }) => brokerName)
+  const self = broker.config.settings.brokerName
+  const neighbour = [listed[names.lastIndexOf(self) + 1], listed[names.indexOf(self) - 1]].find(
+    each => each?.writeQueueNums === topic.writeQueueNums && targets.includes(each.brokerName)
+  )
+  const remedy = isCompacted(topic.attributes)
+    ? 'copy it to a new topic, and delete it'
+    : GIVE_UP_ORDER
+  if (neighbour === undefined)
+    return {
+      obstacle: `no adjacent group in its route has ${topic.writeQueueNums} write queues too: ${remedy}`
+    }
+  if (
+    !route.orderTopicConf &&
+    !(await routesAt(broker, topic.topicName)).every(each => each.canRepeat)
+  )
+    return {
+      obstacle: `the name servers would move the keys of all groups: upgrade them, or ${remedy}`
+    }
+  return { to: neighbour.brokerName }
+}
+
+/** Returns whether a group consumes in order, which an ordinary topic does not declare. */
+function isOrderly(
+  { store, groups }: AdminContext,
+  { topicName: topic, readQueueNums }: TopicSettings,
+  group: string
+): boolean {
+  const { tables } = store
+  for (let queueId = 0; queueId < readQueueNums; queueId++) {
+    const queue = { group, topic, queueId }
+    // At time 0, the expired locks of a consumer that has crashed count too.
+    if (tables.lockOwner(group, queue, 0) !== null || tables.popOrder(queue) !== undefined)
+      return true
+  }
+  return groups.find(group)?.['consumeMessageOrderly'] === true
+}
+
+/** Resolves to the backlogs that hold an ordered topic back. Blocking retries are among them. */
+export async function backlogsOf(
+  broker: AdminContext,
+  { topic, groups }: Plan
+): Promise<Backlog[]> {
+  const { store, modes, consumers, platform } = broker
+  const name = topic.topicName
+  const yielder = new Yielder(platform.clock)
+  const liteGroups = groups.filter(group => modes.forGroup(name, group).subQueues !== undefined)
+  const backlogs: Backlog[] = []
+  for (const group of groups) {
+    // A stopped group finds the latest values at the successor.
+    if (isCompacted(topic.attributes) && consumers.find(group) === undefined) continue
+    if (!keepsOrder(topic) && !isOrderly(broker, topic, group)) continue
+    const mode = modes.forGroup(name, group)
+    const hasBegun =
+      (mode.keyOrder ?? mode.subQueues) !== undefined ||
+      store.tables.offsets.has(`${name}@${group}`)
+    const lag = hasBegun
+      ? await mode.lag(name, group, yielder)
+      : { messages: storedCount(broker, name), sinceMs: 0 }
+    backlogs.push({ ...lag, group })
+  }
+  if (liteGroups.length > 0)
+    backlogs.push({
+      group: '',
+      sinceMs: 0,
+      messages: await unclaimedLiteMessages(name, liteGroups, yielder, broker)
+    })
+  return backlogs.filter(({ messages }) => messages > 0)
+}
+
+function storedCount({ store: { queues } }: AdminContext, topic: string): number {
+  return queues
+    .queueIds(topic)
+    .reduce((sum, id) => sum + queues.count(topic, id, queues.minOffset(topic, id)), 0)
+}

@@ -1,0 +1,27 @@
+/** A pause in the sends to some topics. It is not in the log, so no crash can leave one behind. */
+export interface SendHold {
+  readonly released: Promise<void>
+  /** Whether it also stops the broker's own writes: due messages, commits and atomic steps. */
+  isSealed: boolean
+}
+
+/** The holds of a leader, by topic. */
+export class SendHolds extends Map<string, SendHold> {
+  /** Holds sends until `work` has ended. Rejects like `work`, or if a topic is held already. */
+  async during<T>(topics: readonly string[], work: (hold: SendHold) => Promise<T>): Promise<T> {
+    const held = topics.find(topic => this.has(topic))
+    if (held !== undefined) throw new Error(`${held} is being moved already`)
+    let release = (): void => {}
+    const released = new Promise<void>(resolve => {
+      release = resolve
+    })
+    const hold: SendHold = { released, isSealed: false }
+    for (const topic of topics) this.set(topic, hold)
+    try {
+      return await work(hold)
+    } finally {
+      for (const topic of topics) this.delete(topic)
+      release()
+    }
+  }
+}

@@ -1,0 +1,223 @@
+// tier: thorough (simulates a cluster for each test)
+import t from 'tap'
+import { storedMessages } from '../../src/broker/core/drain.ts'
+import type { Broker } from '../../src/broker/index.ts'
+import { publishQueues } from '../../src/client/cluster/route.ts'
+import { Admin, connect } from '../../src/client/index.ts'
+import { propertiesText, RequestCode } from '../../src/protocol/index.ts'
+import {
+  ADMIN,
+  type SimulatedGroups,
+  withGroups
+} from '../broker/cluster/exchange/simulatedGroups.ts'
+
+const DRAIN = 'drainBrokerGroup --routeWait 0 --timeout 40 -b'
+const ROUND = 'drainBrokerGroup --timeout 0 -b a'
+const SECURED = {
+  authenticationEnabled: 'true',
+  authorizationEnabled: 'true',
+  initAuthenticationUser: JSON.stringify({ username: ADMIN, password: ADMIN }),
+  innerClientAuthenticationCredentials: JSON.stringify({ accessKey: 'inner', secretKey: 'secret' })
+}
+
+function clientsOf(c: SimulatedGroups) {
+  const nameServers = c.cluster.nameServerAddresses
+  const options = { platform: c.client.platform, accessKey: ADMIN, secretKey: ADMIN }
+  const admin = new Admin({ ...options, nameServers })
+  return {
+    admin,
+    client: () => connect(nameServers, { ...options, onError() {} }),
+    /** Sends as a producer with an old route does. */
+    send({ address }: Broker, body: string, properties: Record<string, string> = {}) {
+      const head = { a: 'P', b: 'T', c: '', d: 1, e: 1, f: 0, g: 1, h: 0 }
+      const fields = { ...head, i: propertiesText(Object.entries(properties)) }
+      return admin.invoke(address, RequestCode.SEND_MESSAGE_V2, fields, Buffer.from(body))
+    },
+    queues: async (topic = 'T') =>
+      publishQueues(await admin.route(topic), true)
+        .map(each => each.brokerName + each.queueId)
+        .join(' ')
+  }
+}
+
+async function bodiesAt({ store }: Broker): Promise<string[]> {
+  const bodies: string[] = []
+  for await (const { body } of storedMessages(
+    store,
+    { topic: 'T', queueId: 1 },
+    0,
+    store.queues.maxOffset('T', 1)
+  ))
+    bodies.push(String(body))
+  return bodies
+}
+
+/** Runs `before` ahead of each request with this code that the broker sends to another group. */
+function intercept({ otherGroups }: Broker, code: number, before: () => Promise<unknown>): void {
+  const invoke = otherGroups.invoke.bind(otherGroups)
+  otherGroups.invoke = async (name, command, options) => {
+    if (command.code === code) await before()
+    return await invoke(name, command, options)
+  }
+}
+
+t.test(
+  'keys stay in order, and no send fails, while three groups become one',
+  withGroups({}, async (t, c) => {
+    const { client, queues } = clientsOf(c)
+    const keys = ['k1', 'k2', 'k3', 'k4', 'k5', 'k6']
+    const create = (line: string) => c.run(`updateTopic -c C -r 2 -w 2 -t ${line}`)
+    await c.start('a')
+    await create('Sole -o true')
+    await c.start('b')
+    await c.start('c')
+    for (const line of ['Undeclared', 'Keyed -a +order.by=KEY', 'Lite -a +message.type=LITE'])
+      await create(line)
+    await c.run('updateStaticTopic -c C -t Static -qn 3')
+    await c.run('updateSubGroup -c C -g Lite --attributes +lite.bind.topic=Lite')
+    const [producer, consumer] = [await client(), await client()]
+    const streams: { sent: number; handled: number }[] = []
+    const skips: string[] = []
+    const loops: Promise<void>[] = []
+    let isSending = true
+    for (const topic of ['Sole', 'Undeclared', 'Keyed', 'Lite', 'Static']) {
+      const mode = topic === 'Lite' ? { liteTopics: keys } : { orderly: true }
+      await consumer.consume(topic, { group: topic, ...mode }, async value => {
+        const [id, n] = value as [number, number]
+        await c.pause(100)
+        if (n > streams[id]!.handled + 1) skips.push(`${topic} ${value}`)
+        streams[id]!.handled = Math.max(streams[id]!.handled, n)
+      })
+      const produce = async (key: string): Promise<void> => {
+        const id = streams.push({ sent: 0, handled: 0 }) - 1
+        for (; isSending; await c.pause(1_000))
+          await producer.send(
+            topic,
+            [id, ++streams[id]!.sent],
+            topic === 'Lite' ? { liteTopic: key } : { shardingKey: key }
+          )
+      }
+      loops.push(...keys.map(produce))
+    }
+    await c.until(() => streams.every(({ handled }) => handled > 1))
+    await c.run(`${DRAIN} a`)
+    t.equal(await queues('Sole'), 'b0 b1')
+    t.equal(await queues('Undeclared'), 'b0 b1 b0 b1 c0 c1')
+    await c.kill('a')
+    await c.run('removeBrokerGroup -b a')
+    await c.run(`${DRAIN} b`)
+    await c.kill('b')
+    t.equal(await queues('Keyed'), 'c0 c1 c0 c1 c0 c1')
+    t.match(await c.run('updateOrderConf -m get -t Sole'), '[c:2]')
+    await c.pause(2_000)
+    isSending = false
+    await Promise.all(loops)
+    await c.until(() => streams.every(({ sent, handled }) => sent === handled))
+    t.strictSame(skips, [])
+  })
+)
+
+t.test(
+  'an ordered topic moves after its backlog, and all its later messages follow it',
+  withGroups(SECURED, async (t, c) => {
+    const { admin, client, send, queues } = clientsOf(c)
+    const a = await c.start('a')
+    await c.run('updateTopic -c C -t T -r 2 -w 2 -o true')
+    await c.run('updateTopic -c C -t Jobs -r 2 -w 2 -a +message.type=PRIORITY')
+    await send(a, 'first')
+    const b = await c.start('b')
+    t.match(await c.run(ROUND, 1), 'it has no consumer group')
+    t.notOk(b.topics.find('Jobs'), 'a refusal changes nothing')
+    await c.run('updateSubGroup -c C -g G')
+    const commit = (topic: string, offset: number) =>
+      admin.offsets.set(a.address, 'G', { topic, brokerName: 'a', queueId: 1 }, offset)
+    await commit('T', 0)
+    await commit('Jobs', 0)
+    let round = c.run(ROUND, 2)
+    await c.until(() => a.topics.holds.has('T'))
+    await send(a, 'released')
+    t.match(await round, /ordered messages +T@G/)
+    t.equal(await queues(), 'a0 a1')
+    t.equal(b.topics.find('Jobs')?.attributes?.['message.type'], 'PRIORITY')
+    t.equal(b.store.tables.consumerOffset('G', 'Jobs', 0), 0)
+
+    await c.pause(3_000)
+    await send(a, 'timer', { TIMER_DELAY_SEC: '5' })
+    const startDate = Math.round(c.client.platform.clock.wallMs()) + 7_000
+    await (await client()).every({ everyMs: 1_000 }, 'T', 7, { shardingKey: 'a', startDate })
+    round = c.run(ROUND, 2)
+    await c.until(() => a.topics.holds.has('T'))
+    const held = [send(a, 'held 1'), send(a, 'held 2')]
+    await c.pause(200)
+    await commit('T', 2)
+    await Promise.all([round, ...held])
+    await c.run('addWritePerm -b a')
+    await c.until(async () => (await bodiesAt(b)).length > 3)
+    t.equal(await queues(), 'b0 b1')
+    t.strictSame(await bodiesAt(a), ['first', 'released'])
+    t.strictSame((await bodiesAt(b)).slice(0, 4), ['held 1', 'held 2', 'timer', '7'])
+  })
+)
+
+for (const fatal of [1, 2])
+  t.test(
+    `a leader that dies at request ${fatal} of a switch finishes it without the command`,
+    withGroups({}, async (t, c) => {
+      const { send, queues } = clientsOf(c)
+      let a = await c.start('a')
+      const b = await c.start('b')
+      await c.start('c')
+      await c.run('updateTopic -c C -t T -r 2 -w 2 -a +order.by=KEY')
+      let requests = 0
+      intercept(a, RequestCode.ADOPT_TOPIC, async () => {
+        if (a.topics.find('T')?.successor !== undefined && ++requests >= fatal)
+          throw new Error('lost')
+      })
+      await c.run(ROUND, 2)
+      await c.kill('a')
+      t.equal(await queues(), `${fatal === 1 ? 'a0 a1' : 'b0 b1'} b0 b1 c0 c1`)
+      a = await c.start('a')
+      await send(a, 'late')
+      t.strictSame(await bodiesAt(b), ['late'])
+      await c.until(() => a.topics.find('T')?.successor?.isFinished === true)
+      await c.kill('b')
+      t.equal(await queues(), 'b0 b1 b0 b1 c0 c1', 'also while the successor is down')
+    })
+  )
+
+t.test(
+  'a copied value replaces neither a newer one nor a tombstone',
+  withGroups({}, async (t, c) => {
+    const { send } = clientsOf(c)
+    const [a, b] = [await c.start('a'), await c.start('b')]
+    await c.run('updateTopic -c C -t T -r 2 -w 2 -a +cleanup.policy=COMPACTION')
+    await send(b, 'oldest', { KEYS: 'kept' })
+    await c.pause(1_000)
+    await send(a, 'replaced', { KEYS: 'kept' })
+    for (const key of ['kept', 'changed', 'deleted']) await send(a, key, { KEYS: key })
+    intercept(a, RequestCode.STORE_MOVED_VALUES, async () => {
+      await send(a, 'new', { KEYS: 'changed' })
+      await send(b, 'tombstone', { KEYS: 'deleted', TOMBSTONE: 'true' })
+    })
+    t.match(await c.run(`${DRAIN} a`), /compacted keys +3 +3 +0/)
+    t.strictSame(await bodiesAt(b), ['oldest', 'new', 'tombstone', 'kept'])
+  })
+)
+
+t.test(
+  'a drain names unequal queue counts, and lite topics that nobody has read',
+  withGroups({}, async (t, c) => {
+    const { client } = clientsOf(c)
+    const [, b] = [await c.start('a'), await c.start('b')]
+    await c.run('updateTopic -c C -t T -r 2 -w 2 -a +message.type=LITE')
+    await c.run('updateSubGroup -c C -g G --attributes +lite.bind.topic=T')
+    const mq = await client()
+    for (let n = 0; n < 8; n++) await mq.send('T', n, { liteTopic: `chat${n}` })
+    await c.run(`updateTopic -b ${b.address} -t T -r 3 -w 3`)
+    t.match(await c.run(ROUND, 1), 'no adjacent group in its route has 2 write queues')
+    await c.run(`updateTopic -b ${b.address} -t T -r 2 -w 2`)
+    t.match(await c.run(ROUND, 2), /unread lite messages +T +\d +wait/)
+    await c.run('skipAccumulatedMessage -g G -t T')
+    await c.run(`${DRAIN} a`)
+  })
+)
