@@ -29,7 +29,7 @@ import {
 } from './teams.ts'
 
 const PAGE = 'docs/reference/permissions.md'
-/** Codes with which brokers prove themselves; memberProof.test.ts and metadata.test.ts have them. */
+/** Codes with which brokers prove themselves: see memberProof.test.ts and metadata.test.ts. */
 const OF_MEMBERS = [
   9_900,
   RequestCode.CHALLENGE,

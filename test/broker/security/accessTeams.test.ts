@@ -4,6 +4,7 @@ import { connect } from 'node:net'
 import t, { type Test } from 'tap'
 import { Gateways } from '../../../src/broker/consume/delivery/gateways.ts'
 import { newTopic } from '../../../src/broker/metadata/topics/index.ts'
+import type { AclChange } from '../../../src/broker/security/acl/index.ts'
 import {
   Enforcement,
   type RemotingCommand,
@@ -231,8 +232,11 @@ t.test('an address that leaves a white list loses its waiting pull', async t => 
   const broker = await startBroker(t, { aclEnable: 'true', rocketmqHome })
   await serving(broker)
   await broker.topics.ensure(newTopic('T', 1))
-  const list = (addresses: string[]) =>
-    broker.access!.change(broker.term, { type: 'putWhiteAddresses', addresses, file: '' })
+  const change = (change: AclChange) =>
+    broker.access!.change(change, async commands => {
+      for (const command of commands) await broker.term.execute(command)
+    })
+  const list = (addresses: string[]) => change({ type: 'putWhiteAddresses', addresses, file: '' })
   const wait = (user: string | null) =>
     new UserClient(t, broker.address, user).pull('T', 0, 0, { sysFlag: 2, suspendMs: 20_000 }).then(
       () => 'answered',
@@ -246,6 +250,6 @@ t.test('an address that leaves a white list loses its waiting pull', async t => 
   await list(['10.0.0.1'])
   t.equal(await byGlobalList, 'closed')
   t.equal(await Promise.race([byAccount, 'waiting']), 'waiting')
-  await broker.access!.change(broker.term, { type: 'deleteAccount', accessKey: 'trusted' })
+  await change({ type: 'deleteAccount', accessKey: 'trusted' })
   t.equal(await byAccount, 'closed')
 })
