@@ -6,6 +6,7 @@ import {
   TtlCache,
   withFailoverRetries
 } from '../client/parts.ts'
+import { withUptimeTimeout } from '../platform/index.ts'
 import {
   isCompacted,
   RequestCode,
@@ -19,6 +20,8 @@ import { noRoute } from './status.ts'
 
 /** How long broker responses are cached, ms. */
 const TTL_MS = 20_000
+/** Time after which the other groups of a topic are asked too, as the first may be down, ms. */
+const SLOW_MS = 500
 
 interface TopicKind {
   readonly type: TopicType
@@ -66,10 +69,17 @@ export class Metadata {
   async #fetchTopic(topic: string): Promise<TopicKind> {
     // The result is cached for all users.
     const { routes, caller } = this.#backend.actingFor(ITSELF)
-    const broker = (await routes.get(topic))?.brokers[0]
+    const [broker, ...others] = (await routes.get(topic))?.brokers ?? []
     if (broker === undefined) throw noRoute(topic)
-    const address = await this.#backend.replica(topic, broker.brokerName)
-    const { attributes } = await caller.query(address, RequestCode.GET_TOPIC_CONFIG, { topic })
+    const query = async ({ brokerName }: { brokerName: string }) => {
+      const address = await this.#backend.replica(topic, brokerName)
+      return await caller.query(address, RequestCode.GET_TOPIC_CONFIG, { topic })
+    }
+    const first = query(broker)
+    const { clock } = this.#backend.platform
+    const isUp = await withUptimeTimeout(clock, SLOW_MS, first).catch(() => false)
+    const queries = isUp ? [first] : [first, ...others.map(query)]
+    const { attributes } = await Promise.any(queries).catch(() => first)
     const type = attributes.get(TYPE_ATTRIBUTE) ?? 'NORMAL'
     return {
       type: TOPIC_TYPES.find(known => known === type) ?? 'UNSPECIFIED',

@@ -9,7 +9,7 @@ import { eventually, platform, TestClient } from '../broker/helpers.ts'
 import { Collector, startCluster, until } from '../client/cluster.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 import { register, startNameServer } from '../namesrv/helpers.ts'
-import { startProxy } from './rpcClient.ts'
+import { RpcClient, startProxy } from './rpcClient.ts'
 
 t.test('a client that only reaches the proxy sends, consumes, and is asked by brokers', async t => {
   const cluster = await startCluster(t, 1, {
@@ -91,7 +91,7 @@ t.test('a group that is down neither blocks the others nor is replaced by them',
     [config.settings.brokerName]: address
   }
   for (const [name, addr] of Object.entries(groups))
-    await register(peer, { id: 0, name, addr, topics: addr === address ? { T: {} } : {} })
+    await register(peer, { id: 0, name, addr, topics: { T: {} } })
   const proxy = await startProxy(t, `127.0.0.1:${server.port}`)
   const client = new TestClient(t, `127.0.0.1:${proxy.remotingPort}`)
   const heartbeat = { clientID: 'me', consumerDataSet: [{ groupName: 'G' }] }
@@ -104,6 +104,11 @@ t.test('a group that is down neither blocks the others nor is replaced by them',
   t.match(String(members), '"me"')
   const queue = { topic: 'T', queueId: 0, bname: 'gone' }
   t.match((await client.invoke(RequestCode.GET_MAX_OFFSET, queue)).remark, 'no broker of gone')
+  const grpc = new RpcClient(proxy.port, 'me')
+  t.teardown(() => grpc.close())
+  const endpoints = { scheme: 1, addresses: [{ host: '127.0.0.1', port: proxy.port }] }
+  const route = await grpc.call('QueryRoute', { topic: { name: 'T' }, endpoints })
+  t.equal(route.messageQueues.length, 12)
 })
 
 t.test('a new leader is found, and knows who is connected', async t => {

@@ -7,7 +7,7 @@ import {
   type TopicKind
 } from '../../protocol/index.ts'
 import { explainUnsupported } from '../admin/adminJobs.ts'
-import { withFailoverRetries } from '../cluster/failoverRetries.ts'
+import { isFailoverError, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import { type TopicRoute, withoutReplaced } from '../cluster/route.ts'
 import { ClientError, isRejection } from '../errors.ts'
 import type { ProducerParts } from '../send/producerParts.ts'
@@ -135,6 +135,7 @@ export class DeclaredTopics {
   ): Promise<Map<string, Description>> {
     const { instance } = this.#parts
     const found = new Map<string, Description>()
+    const outages: unknown[] = []
     const describeAt = async (source: string, bname: string): Promise<void> => {
       const request = async () =>
         instance.caller.request(await instance.leader(source, bname), RequestCode.DECLARE_TOPIC, {
@@ -145,11 +146,14 @@ export class DeclaredTopics {
       try {
         found.set(bname, (await this.#retrying(source, request)).header)
       } catch (error) {
-        if (!isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) explainUnsupported(error)
+        if (isFailoverError(error)) outages.push(error)
+        else if (!isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) explainUnsupported(error)
       }
     }
     const groups = withoutReplaced(route?.brokers ?? [])
     await Promise.all(groups.map(({ brokerName }) => describeAt(route!.topic, brokerName)))
+    // A group that is down can stay in the route, and the others can serve the topic without it.
+    if (found.size === 0 && outages.length > 0) throw outages[0]
     return found
   }
 

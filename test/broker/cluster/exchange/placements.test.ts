@@ -62,6 +62,12 @@ t.test(
     for (const { queue } of await Promise.all(waiting)) t.equal(queue.brokerName, 'a')
     t.equal(await send(admin, b, 'Plain'), ResponseCode.TOPIC_NOT_EXIST, 'a stale route')
     t.equal(placementsAt(b), 'Both@a,Both@b,Keyed@a,New@b,Plain@a')
+
+    c.cluster.network.powerLost(c.machine('a'))
+    c.machine('a').powerLoss()
+    const late = await connect(optionsOf(c))
+    const sent = await late.send(topic<number>('Late', { queues: 2 }), 1)
+    t.equal(sent.queue.brokerName, 'b', 'while a silent group is still in the routes')
   })
 )
 
