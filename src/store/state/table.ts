@@ -56,7 +56,7 @@ export interface CommandType<T, Body> {
    */
   apply(tables: T, body: Body, entry: EntryInfo): boolean | CommandResult
   /** The flag of `Applied.tables` that the command sets if it had an effect. */
-  readonly sets?: Exclude<keyof TablesChange, `${string}Topics`>
+  readonly sets?: Exclude<keyof TablesChange, `${string}Topics` | 'deletedGroups'>
   /** Adds to the lists of `Applied.tables` when it sets its flag. */
   report?(change: TablesChange, body: NoInfer<Body>): void
   /** Applies its effect on queues. A rebuild of the queues repeats it, without `apply`. */
