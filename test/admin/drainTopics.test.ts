@@ -221,3 +221,63 @@ t.test(
     await c.run(`${DRAIN} a`)
   })
 )
+
+t.test(
+  'an ordered topic stays until the jobs have finished whose steps send to it',
+  withGroups({}, async (t, c) => {
+    const { client, queues } = clientsOf(c)
+    await c.start('a')
+    for (const topic of ['Jobs', 'T -o true']) await c.run(`updateTopic -c C -r 1 -w 1 -t ${topic}`)
+    await c.start('b')
+    const mq = await client()
+    const received: unknown[] = []
+    let allowed = 1
+    await mq.consume('T', { group: 'G', orderly: true }, n => void received.push(n))
+    await mq.consume('Jobs', { group: 'W', retries: 0 }, async (value, job) => {
+      await c.until(() => Number(value) <= allowed)
+      await job.complete({ send: [{ topic: 'T', value, shardingKey: 'k' }] })
+    })
+    for (const n of [1, 2]) await mq.send('Jobs', n)
+    await c.until(() => received.length === 1)
+    t.match(await c.run(ROUND, 2), /ordered messages +Jobs@W/)
+    t.strictSame([await queues('Jobs'), await queues()], ['a0', 'a0'])
+    allowed = 2
+    await c.run(`${DRAIN} a`)
+    t.strictSame(received, [1, 2])
+  })
+)
+
+t.test(
+  "with RocketMQ's name servers, only a topic that spans groups is refused",
+  withGroups({}, async (t, c) => {
+    const { client } = await c.start('a')
+    await c.run('updateTopic -c C -t T -r 2 -w 2 -o true')
+    await c.start('b')
+    await c.run('updateTopic -c C -t Wide -a +order.by=KEY')
+    const invoke = client.invoke.bind(client)
+    client.invoke = (...call) => {
+      delete call[1].extFields?.['canRepeat']
+      return invoke(...call)
+    }
+    t.match(await c.run(ROUND, 1), /of Wide .*the name servers would move the keys/)
+    await c.run('deleteTopic -c C -t Wide')
+    await c.run(`${DRAIN} a`)
+    t.equal(await clientsOf(c).queues(), 'b0 b1')
+  })
+)
+
+t.test(
+  'a send that is repeated during the switch follows its queue',
+  withGroups({}, async (t, c) => {
+    const a = await c.start('a')
+    await c.run('updateTopic -c C -t T -r 2 -w 2 -o true')
+    const b = await c.start('b')
+    const mq = await clientsOf(c).client()
+    intercept(a, RequestCode.SEND_MESSAGE_V2, () => Promise.reject(new Error('lost')))
+    intercept(a, RequestCode.ADOPT_TOPIC, () => c.pause(500))
+    const round = c.run(ROUND, 2)
+    await c.until(() => a.topics.holds.has('T'))
+    await Promise.all([round, mq.send('T', 1, { shardingKey: 'a' })])
+    t.strictSame(await bodiesAt(b), ['1'])
+  })
+)

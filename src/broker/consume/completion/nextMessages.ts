@@ -76,6 +76,7 @@ export class NextMessages {
       const found =
         validator.find(name) ?? (await validator.create(name, requested, this.#caller.address))
       if ('remark' in found) return found
+      this.#broker.topics.holds.recordStep(this.#broker.topics.find(header.topic), found)
     }
     return this.#read()
   }

@@ -1,3 +1,6 @@
+import { keepsOrder } from '../../../protocol/index.ts'
+import type { TopicSettings } from '../../../store/index.ts'
+
 /** A pause in the sends to some topics. It is not in the log, so no crash can leave one behind. */
 export interface SendHold {
   readonly released: Promise<void>
@@ -7,6 +10,14 @@ export interface SendHold {
 
 /** The holds of a leader, by topic. */
 export class SendHolds extends Map<string, SendHold> {
+  /** Topics of the atomic steps that lead to ordered topics. They have to move together. */
+  readonly linked = new WeakSet<TopicSettings>()
+
+  /** Records an atomic step, which would fail if its topics were in different groups. */
+  recordStep(from: TopicSettings | undefined, to: TopicSettings): void {
+    if (from !== undefined && (keepsOrder(to) || this.linked.has(to))) this.linked.add(from).add(to)
+  }
+
   /** Holds sends until `work` has ended. Rejects like `work`, or if a topic is held already. */
   async during<T>(topics: readonly string[], work: (hold: SendHold) => Promise<T>): Promise<T> {
     const held = topics.find(topic => this.has(topic))

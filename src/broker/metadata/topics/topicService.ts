@@ -199,7 +199,7 @@ export class TopicService {
     return topic.successor !== undefined || (this.holds.size > 0 && this.holds.has(topic.topicName))
   }
 
-  /** Returns whether a queue accepts no messages, because it or its logical queue is moving away. */
+  /** Returns whether a queue accepts no messages, because it is moving to another group. */
   isQueueClosed(topic: string, queueId: number): boolean {
     const settings = this.find(topic)
     if (settings?.successor !== undefined || this.holds.get(topic)?.isSealed === true) return true

@@ -6,6 +6,7 @@ import {
   offsetIdOf,
   RETRY_PREFIX,
   type RemotingCommand,
+  RequestCode,
   ResponseCode,
   SendHeader,
   sendHeaderFromCommand,
@@ -240,10 +241,11 @@ class GeneralSend {
       // The producer of a one-way send would not learn of a rejection.
       return isOneway(request) ? await this.run() : this.#rejected(FENCED)
     }
-    // A transaction is ended, and a deduplication key recorded, where its producer has sent it.
+    // A transaction is ended where it was sent. A job's header is no longer the signed one.
     const isHalf =
       decodeProperties(this.#header.properties).get(MessageProperty.TRAN_MSG) === 'true'
-    if (isHalf || this.#append !== null) return this.#rejected(FENCED)
+    if (isHalf || this.#append !== null || request.code === RequestCode.SEND_JOB)
+      return this.#rejected(FENCED)
     return await forwardToOwner(
       request,
       { bname: successor!.brokerName, gen: successor!.atMs },

@@ -106,7 +106,7 @@ function adoptionProblem(
     : null
 }
 
-/** Stores the values whose keys have no newer message. No send can come between check and append. */
+/** Stores the values whose keys have no newer message. Sends wait until they are stored. */
 function storeValues(
   { store, topics, storeHost }: AdminContext,
   term: LeaderTerm,

@@ -1,4 +1,5 @@
 /** Decides where each topic of a draining group goes, and what it has to wait for. */
+
 import { forEachConcurrently } from '../../../../platform/index.ts'
 import {
   compareText,
@@ -13,6 +14,7 @@ import type { TopicSettings } from '../../../../store/index.ts'
 import { unclaimedLiteMessages } from '../../../consume/lite/index.ts'
 import type { Drain } from '../../../core/drain.ts'
 import { Yielder } from '../../../core/largeResponses.ts'
+import { retryTopicsOfPop } from '../../../metadata/topics/index.ts'
 import type { AdminContext } from '../../context.ts'
 import { isCreatedOnDemand } from '../movedMessages.ts'
 import { readersOf } from '../queuedStep.ts'
@@ -39,7 +41,7 @@ export interface Backlog {
   readonly sinceMs: number
 }
 
-const GIVE_UP_ORDER =
+const MANUAL_REMEDY =
   'stop its producers until it is consumed, and make it read-only at this group (updateTopicPerm)'
 
 /** Plans the topics that have not moved. Rejects if a name server does not respond. */
@@ -73,15 +75,12 @@ async function planOf(
   const hasValues = isCompacted(topic.attributes) && storedCount(broker, name) > 0
   const isStatic = topic.mapping !== undefined
   const isOrdered =
-    isStatic || keepsOrder(topic) || groups.some(group => isOrderly(broker, topic, group))
+    isStatic ||
+    isOrderedForAll(broker, topic) ||
+    groups.some(group => isOrderly(broker, topic, group))
   // Such topics stay together, because an atomic step needs both of its topics in one group.
   const plan: Plan = { topic, groups, isOrdered, to: drain.targets[0]!, obstacle: null }
-  const isUnread =
-    isOrdered &&
-    !hasValues &&
-    storedCount(broker, name) > 0 &&
-    groups.length + broker.consumers.groupsOfTopic(name).length === 0
-  if (isUnread)
+  if (isOrdered && isUnread(broker, plan))
     return {
       ...plan,
       obstacle:
@@ -125,7 +124,7 @@ async function neighbourOf(
   )
   const remedy = isCompacted(topic.attributes)
     ? 'copy it to a new topic, and delete it'
-    : GIVE_UP_ORDER
+    : MANUAL_REMEDY
   if (neighbour === undefined)
     return {
       obstacle: `no adjacent group in its route has ${topic.writeQueueNums} write queues too: ${remedy}`
@@ -138,6 +137,19 @@ async function neighbourOf(
       obstacle: `the name servers would move the keys of all groups: upgrade them, or ${remedy}`
     }
   return { to: neighbour.brokerName }
+}
+
+/** Returns whether a topic has messages for a future consumer group, which need their order. */
+export function isUnread(broker: AdminContext, { topic, groups }: Plan): boolean {
+  const { topicName, attributes } = topic
+  if (groups.length > 0 || isCompacted(attributes)) return false
+  return (
+    storedCount(broker, topicName) > 0 && broker.consumers.groupsOfTopic(topicName).length === 0
+  )
+}
+
+function isOrderedForAll({ topics }: AdminContext, topic: TopicSettings): boolean {
+  return keepsOrder(topic) || topics.holds.linked.has(topic)
 }
 
 /** Returns whether a group consumes in order, which an ordinary topic does not declare. */
@@ -167,13 +179,15 @@ export async function backlogsOf(
   const liteGroups = groups.filter(group => modes.forGroup(name, group).subQueues !== undefined)
   const backlogs: Backlog[] = []
   for (const group of groups) {
-    // A stopped group finds the latest values at the successor.
-    if (isCompacted(topic.attributes) && consumers.find(group) === undefined) continue
-    if (!keepsOrder(topic) && !isOrderly(broker, topic, group)) continue
+    if (!isOrderedForAll(broker, topic) && !isOrderly(broker, topic, group)) continue
     const mode = modes.forGroup(name, group)
-    const hasBegun =
-      (mode.keyOrder ?? mode.subQueues) !== undefined ||
-      store.tables.offsets.has(`${name}@${group}`)
+    const hasOffsets = (mode.keyOrder ?? mode.subQueues) === undefined
+    for (const retries of hasOffsets ? retryTopicsOfPop(name, group, broker) : [])
+      backlogs.push({ ...(await mode.lag(retries, group, yielder)), group })
+    // A stopped group finds the latest values at the successor.
+    const isStopped = consumers.find(group) === undefined && store.tables.pops.usage.of(group) === 0
+    if (isStopped && isCompacted(topic.attributes)) continue
+    const hasBegun = !hasOffsets || store.tables.offsets.has(`${name}@${group}`)
     const lag = hasBegun
       ? await mode.lag(name, group, yielder)
       : { messages: storedCount(broker, name), sinceMs: 0 }

@@ -21,7 +21,7 @@ import { topicConfigOf } from '../../requests/topicSettings.ts'
 import { encodeMoved } from '../movedMessages.ts'
 import { readersOf } from '../queuedStep.ts'
 import { Round } from '../round.ts'
-import { backlogsOf, type Plan, plansOf } from './plans.ts'
+import { backlogsOf, isUnread, type Plan, plansOf } from './plans.ts'
 import { awaitRoutes, isWritable, replaceInOrderConf, routesAt } from './routes.ts'
 
 const TOPICS = 'topics'
@@ -103,7 +103,8 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
           subject,
           count,
           action: 'wait',
-          reason: 'their keys move when they are consumed, or after skipAccumulatedMessage'
+          reason:
+            'their keys move after them: let consumers catch up, or use skipAccumulatedMessage'
         })
       }
     }
@@ -231,10 +232,14 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     )
     const consumed: Plan[] = []
     for (const plan of plans) {
-      const groups = [...readers.get(plan.topic.topicName)!]
-      if ((await backlogsOf(broker, { ...plan, groups })).length === 0) consumed.push(plan)
+      const now = { ...plan, groups: [...readers.get(plan.topic.topicName)!] }
+      if (!isUnread(broker, now) && (await backlogsOf(broker, now)).length === 0)
+        consumed.push(plan)
     }
-    return consumed.filter(({ topic }) => broker.topics.find(topic.topicName) === topic)
+    const ready = consumed.filter(({ topic }) => broker.topics.find(topic.topicName) === topic)
+    const isLinked = ({ topic }: Plan): boolean => broker.topics.holds.linked.has(topic)
+    const areLinkedReady = ready.filter(isLinked).length === plans.filter(isLinked).length
+    return ready.filter(plan => areLinkedReady || !isLinked(plan))
   }
 
   #unfinished(): TopicSettings[] {
@@ -279,12 +284,12 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
       broker.config.settings.brokerName,
       topic.successor!.brokerName
     ]
-    const placesOf = (group: string, queues: readonly QueueData[]): number =>
+    const countOf = (group: string, queues: readonly QueueData[]): number =>
       queues.filter(each => each.brokerName === group && isWritable(each)).length
     const plan = { topic, to, groups }
     const repeats = parseRepeats(topic.repeats).count
     const routes = await routesAt(broker, name)
-    const old = routes.find(({ queueDatas }) => placesOf(self, queueDatas) > 0)?.queueDatas
+    const old = routes.find(({ queueDatas }) => countOf(self, queueDatas) > 0)?.queueDatas
     if (
       old !== undefined &&
       isWritable({ ...topic, brokerName: self }) &&
@@ -294,10 +299,10 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
         throw new Error(`${to} is missing from the route of ${name}`)
       await this.#offer(drain, plan, {
         opens: true,
-        repeats: repeats + placesOf(to, old),
+        repeats: repeats + countOf(to, old),
         replaces: self
       })
-      await awaitRoutes(broker, name, queues => placesOf(self, queues) === 0)
+      await awaitRoutes(broker, name, queues => countOf(self, queues) === 0)
     }
     await replaceInOrderConf(broker, name, to)
     // A reader of both groups could apply an old value after its replacement.
