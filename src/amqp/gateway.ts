@@ -182,7 +182,7 @@ export class AmqpGateway {
         const { routes } = this.#engine.backend
         if (routes.known(message.topic) === null) routes.refreshSoon(message.topic)
         const { storage, spread } = storages.locate(message.topic, message.spread)
-        storage.send({ ...message, spread }, [], waiter, identity)
+        storage.send({ ...message, spread, hash: message.spread }, [], waiter, identity)
         if (storage.isFull) storages.pauseUntilStored(socket, storage)
       },
       transact: async ({ quota }, brokerName, together) => {
@@ -191,8 +191,7 @@ export class AmqpGateway {
             quota?.sends.admit(topic, 1, body.length + properties.length) ?? []
         )
         if (waiting.length > 0) await Promise.all(waiting)
-        const storage = brokerName === null ? storages.home : storages.of(brokerName)
-        return await storage.transact(together)
+        return await storages.transact(brokerName, together)
       },
       groupOf: feed => this.#groups.get(feed) ?? null,
       queue: (topic, user) =>

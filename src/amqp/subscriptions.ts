@@ -2,18 +2,16 @@ import { isRejection } from '../client/index.ts'
 import { ITSELF } from '../client/parts.ts'
 import type { Feed, GatewayStorage, Member, SubscriptionStart } from '../gateway/index.ts'
 import { type Clock, type Logger, reasonOf, type Timer } from '../platform/index.ts'
-import { GATEWAY_SPACE, type GatewayEvent, ResponseCode } from '../protocol/index.ts'
+import {
+  type GatewayEvent,
+  JMS_DURABLE_SPACE,
+  JMS_SHARED_SPACE,
+  ResponseCode
+} from '../protocol/index.ts'
 import { OVER_QUOTA, UNAUTHORIZED } from './access.ts'
 import { subscriptionGroup } from './addresses.ts'
 import { LinkError } from './linkError.ts'
 
-/** Namespace of the durable subscriptions, by their key. */
-const SPACE = `${GATEWAY_SPACE}jms-subscriptions`
-/**
- * Namespace of the non-durable shared subscriptions. By group, topic and gateway, it stores the
- * wall-clock times until which the gateway has consumers and at which they began, ms.
- */
-const SHARED_SPACE = `${GATEWAY_SPACE}jms-shared`
 /** How long another gateway may take over from one that crashed or stopped, ms. */
 const LEASE_MS = 120_000
 const RENEW_MS = 30_000
@@ -103,7 +101,7 @@ export class Subscriptions {
 
   /** Returns the subscription's definition, or null if there is no such subscription. */
   async find(key: string): Promise<Stored | null> {
-    const value = await this.#host.home.read(SPACE, key)
+    const value = await this.#host.home.read(JMS_DURABLE_SPACE, key)
     return value === undefined ? null : parse(value)
   }
 
@@ -187,11 +185,12 @@ export class Subscriptions {
   async #checkQuota(user: string): Promise<void> {
     const { home } = this.#host
     let length = 0
-    await home.readAll(SPACE, (key, value) => {
+    await home.readAll(JMS_DURABLE_SPACE, (key, value) => {
       if ((parse(value).user ?? '') === user) length += Buffer.byteLength(key + value)
     })
     // An empty change refreshes the free space, because others may have freed space.
-    if (length >= home.freeLength) await home.change({ space: SPACE, key: '', account: user })
+    if (length >= home.freeLength)
+      await home.change({ space: JMS_DURABLE_SPACE, key: '', account: user })
     if (length >= home.freeLength)
       throw new LinkError('the quota for durable subscriptions is exhausted: remove some', {
         condition: OVER_QUOTA
@@ -206,7 +205,7 @@ export class Subscriptions {
 
   async #store(key: string, stored: Stored, event: GatewayEvent): Promise<void> {
     await this.#host.home.change({
-      space: SPACE,
+      space: JMS_DURABLE_SPACE,
       key,
       account: stored.user ?? '',
       event,
@@ -238,7 +237,7 @@ export class Subscriptions {
     this.#leases.delete(used)
     if (this.#isClosed) return
     const ending = this.#host.home
-      .change({ space: SHARED_SPACE, key: this.#keyOf(used), account: user })
+      .change({ space: JMS_SHARED_SPACE, key: this.#keyOf(used), account: user })
       .then(() => this.#deleteIfUnused(used, user))
       .catch((error: unknown) => {
         // Its next consumer deletes the group first.
@@ -261,7 +260,7 @@ export class Subscriptions {
     if (lease === undefined) return
     const value = `${this.#host.clock.wallMs() + LEASE_MS} ${lease.sinceMs}`
     await this.#host.home.change({
-      space: SHARED_SPACE,
+      space: JMS_SHARED_SPACE,
       key: this.#keyOf(used),
       value,
       account: lease.user
@@ -279,14 +278,14 @@ export class Subscriptions {
     const [group, topic] = used.split(' ') as [string, string]
     const begins: number[] = []
     const expiredKeys: string[] = []
-    await home.readAll(SHARED_SPACE, (key, value) => {
+    await home.readAll(JMS_SHARED_SPACE, (key, value) => {
       if (key === own) return
       const [untilMs = 0, sinceMs = nowMs] = value.split(' ').map(Number)
       if (untilMs < nowMs) expiredKeys.push(key)
       else if (key.startsWith(`${group} `)) begins.push(sinceMs)
     })
     await Promise.all(
-      expiredKeys.map(key => home.change({ space: SHARED_SPACE, key, account: ITSELF }))
+      expiredKeys.map(key => home.change({ space: JMS_SHARED_SPACE, key, account: ITSELF }))
     )
     if (begins.length > 0) return Math.min(...begins)
     try {
@@ -308,7 +307,12 @@ export class Subscriptions {
   async remove(key: string, found: Stored, user: string): Promise<void> {
     const known = await this.find(key)
     if (known === null || known.user !== found.user) return
-    await this.#host.home.change({ space: SPACE, key, account: user, event: 'DELETE_SUBSCRIPTION' })
+    await this.#host.home.change({
+      space: JMS_DURABLE_SPACE,
+      key,
+      account: user,
+      event: 'DELETE_SUBSCRIPTION'
+    })
     await this.#host.deleteGroup({ group: groupOf(key, known), user }, known.topic)
   }
 }

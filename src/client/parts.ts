@@ -5,6 +5,7 @@
 
 export { onlyCluster } from './admin/adminNameServer.ts'
 export { AnyBroker } from './admin/anyBroker.ts'
+export { GATEWAY_HOMES, GatewayHome, GroupValues, type Home } from './admin/gatewayHome.ts'
 export {
   DETAILED_STATES,
   type DetailedState,
@@ -22,6 +23,8 @@ export { LEADER_ID, publishGroups, subscribeQueues } from './cluster/route.ts'
 export { servingGroup } from './consume/callbacks.ts'
 export { runningInfoBody } from './consume/runningInfo.ts'
 export { unpackBody } from './message/compression.ts'
+export { LevelTree, matches } from './message/levelTree.ts'
+export * from './message/mqttTopics.ts'
 export { plainBody, type ReceivedMessage, readMessages } from './message/received.ts'
 export {
   accepts,

@@ -106,6 +106,10 @@ export class Engine {
     this.#storages = await GatewayStorages.open(this.backend, this.#topic, (account, topic, ms) =>
       this.admission.quotaOf(account)?.sends.throttle(topic, ms)
     )
+    this.#storages.groups.onGone(brokerName => {
+      this.routes.removeGroup(brokerName)
+      this.pops.removeGroup(brokerName)
+    })
     return this.#storages
   }
 
@@ -128,7 +132,7 @@ export class Engine {
     const store = (signed: string): void => {
       const born = { bornTimestamp: Math.round(clock.wallMs()), bornHost: NO_HOST }
       const message = { topic, spread: 0, ...born, properties, body: Buffer.from(signed) }
-      this.#storages?.home.send({ ...message, account: ITSELF }, [], null)
+      this.#storages?.locate(topic, 0).storage.send({ ...message, account: ITSELF }, [], null)
     }
     const { secretKey: secret = '', previousSecretKey: previousSecret } = this.#settings
     return new GatewayNotices({ id, topic, secret, previousSecret, clock, store })

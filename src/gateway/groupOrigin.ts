@@ -104,6 +104,7 @@ export class GroupOrigin implements Origin, LeaseHolder {
 
   open(add: (part: OriginPart) => void): Promise<void> {
     const { topic } = this.#membership
+    const states = new Map<string, PopState>()
     this.#followed = this.#routes.follow(topic, async added => {
       const { brokerNames } = added
       await this.#prepare(added).catch((error: unknown) => {
@@ -112,9 +113,16 @@ export class GroupOrigin implements Origin, LeaseHolder {
       })
       for (const brokerName of brokerNames) {
         const popState = { targets: [{ topic, brokerName }], width: 1, checkMs: 0 }
-        add({ read: demand => this.#read(popState, demand) })
+        states.set(brokerName, popState)
+        add({
+          read: demand =>
+            states.get(brokerName) === popState
+              ? this.#read(popState, demand)
+              : Promise.resolve(null)
+        })
       }
     })
+    this.#followed.onRemoved = brokerName => void states.delete(brokerName)
     return this.#followed.opened
   }
 

@@ -45,13 +45,14 @@ export type { Item, Origin, OriginPart } from './origin.ts'
 export { Peers, type Positions } from './peers.ts'
 export { GatewayPops, type Member } from './pops.ts'
 export { pullAgain, ReadingOrigin, Tails } from './readingOrigin.ts'
+export type { StoreRejection } from './rejections.ts'
 export { type Added, type FollowedTopic, Routes } from './routes.ts'
 export { gatewaySettingsSchema, parseSettings, portSetting } from './settings.ts'
 export {
   type AtomicBatch,
   type DedupMode,
   GatewayStorage,
-  type StoreRejection,
+  type LocatedMessage,
   type StoreWaiter
 } from './storage.ts'
 export { GatewayStorages } from './storages.ts'

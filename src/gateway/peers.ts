@@ -31,6 +31,8 @@ interface GatewayCheckpoint {
   readonly heir?: string
   /** See `PeersHost`; missing from gateways of 0.4.0. */
   readonly expiryMaxSeconds?: number | undefined
+  /** See `PeersHost`. */
+  readonly unread?: readonly string[] | undefined
 }
 
 interface Heartbeat extends GatewayCheckpoint {
@@ -52,6 +54,8 @@ export interface PeersHost {
   readonly expiryMaxSeconds?: number
   /** Stores all changed sessions, and resolves to the positions from before the save. */
   checkpoint(): Promise<Positions>
+  /** Returns the broker groups that clients without stored positions still need, for a drain. */
+  unread?(): readonly string[]
   /** Takes over all sessions of a dead gateway. */
   adopt(gateway: string): Promise<void>
   /** Called when the others have declared this gateway dead and taken over its sessions. */
@@ -186,7 +190,8 @@ export class Peers {
     const version = this.#version === 0 ? '' : String(this.#version)
     this.#version += 1
     const { space, storages, expiryMaxSeconds } = this.#host
-    const reported: GatewayCheckpoint = { round, atMs, positions, expiryMaxSeconds }
+    const unread = this.#host.unread?.()
+    const reported: GatewayCheckpoint = { round, atMs, positions, expiryMaxSeconds, unread }
     const value = `${this.#version}${end} ${JSON.stringify(reported)}`
     const conflict = await storages.home.change({
       space,

@@ -253,6 +253,11 @@ export class GatewayPops {
     this.#holders.delete(holder)
   }
 
+  /** Ends the heartbeats to a broker group that is gone. */
+  removeGroup(brokerName: string): void {
+    this.#poppedGroups.delete(brokerName)
+  }
+
   #report(): void {
     if (this.#holders.size === 0) {
       this.#endReports()

@@ -10,7 +10,7 @@ import {
   tagSubscription
 } from '../client/parts.ts'
 import { pushTo } from '../platform/index.ts'
-import { GATEWAY_GROUP, ResponseCode, SystemTopic } from '../protocol/index.ts'
+import { GATEWAY_GROUP, isDrainCopy, ResponseCode, SystemTopic } from '../protocol/index.ts'
 import type { Origin, OriginPart } from './origin.ts'
 import type { FollowedTopic, Routes } from './routes.ts'
 import { startOffsetOf, Tail } from './tail.ts'
@@ -43,7 +43,7 @@ interface ReadingParts {
 export class ReadingOrigin implements Origin {
   readonly #parts: ReadingParts
   readonly #subscription: Subscription
-  readonly #readers: Reader[] = []
+  readonly #readers = new Set<Reader>()
   #followed: FollowedTopic | null = null
 
   constructor(parts: ReadingParts, subscription: Subscription) {
@@ -59,10 +59,18 @@ export class ReadingOrigin implements Origin {
       const offsets = await Promise.all(queues.map(queue => startOffsetOf(backend, queue, sinceMs)))
       for (const [at, queue] of queues.entries()) {
         const reader = { queue, subscription, tag, offset: offsets[at]! }
-        this.#readers.push(reader)
-        add({ read: ({ waits, reserve }) => tails.read(reader, waits, reserve) })
+        this.#readers.add(reader)
+        add({
+          read: ({ waits, reserve }) =>
+            this.#readers.has(reader) ? tails.read(reader, waits, reserve) : Promise.resolve(null)
+        })
       }
     })
+    this.#followed.onRemoved = brokerName => {
+      for (const reader of this.#readers)
+        if (reader.queue.brokerName === brokerName && this.#readers.delete(reader))
+          tails.leave(reader)
+    }
     return this.#followed.opened
   }
 
@@ -74,6 +82,10 @@ export class ReadingOrigin implements Origin {
     this.#followed?.close()
     for (const reader of this.#readers) this.#parts.tails.leave(reader)
   }
+}
+
+function isOriginal({ topic, bornTimestamp, properties }: ReceivedMessage): boolean {
+  return !isDrainCopy(topic, bornTimestamp, properties)
 }
 
 /** Implements `Origin.reread` for a message that was pulled with this value of `leaps`. */
@@ -131,7 +143,7 @@ export class Tails {
       const result = await known.tail.readOld(offset, reader.subscription, reserve?.())
       if (result === null) throw new Error(`no messages of ${queue.topic} at offset ${offset}`)
       reader.offset = result.nextOffset
-      return result.messages
+      return result.messages.filter(isOriginal)
     }
     waits?.()
     const waiting = known ?? {
@@ -177,6 +189,7 @@ export class Tails {
       }
     }
     for (const message of messages) {
+      if (!isOriginal(message)) continue
       offer(message, ALL)
       if (message.tag !== null && message.tag !== ALL) offer(message, message.tag)
     }

@@ -74,6 +74,11 @@ export class Routes {
     for (const each of this.#followed.get(topic) ?? []) void each.lookUp()
   }
 
+  /** Ends all reads from a broker group that is gone. */
+  removeGroup(brokerName: string): void {
+    for (const all of this.#followed.values()) for (const each of all) each.removeGroup(brokerName)
+  }
+
   async #pollMissing(): Promise<void> {
     const { routes, logger, closed } = this.#backend
     if (closed) return this.#poll.cancel()
@@ -100,7 +105,11 @@ export class FollowedTopic {
   readonly opened: Promise<void>
   /** Broker groups that were passed to `found`. */
   readonly brokerNames = new Set<string>()
-  readonly #queues = new Set<string>()
+  /** Called when one of them is gone. If it returns, it is passed to `found` again. */
+  onRemoved: (brokerName: string) => void = () => {}
+  readonly #queues = new Map<string, MessageQueue>()
+  /** Wall-clock times at which groups were removed, ms. Their older messages were delivered. */
+  readonly #removedMs = new Map<string, number>()
   readonly #backend: Backend
   readonly #topic: string
   readonly #found: OnAdded
@@ -167,6 +176,14 @@ export class FollowedTopic {
     if (this.#state === 'missing' || this.exists) this.#adopt(route, this.sinceMs).catch(() => {})
   }
 
+  removeGroup(brokerName: string): void {
+    if (!this.brokerNames.delete(brokerName)) return
+    for (const [key, queue] of this.#queues)
+      if (queue.brokerName === brokerName) this.#queues.delete(key)
+    this.#removedMs.set(brokerName, this.#backend.platform.clock.wallMs())
+    this.onRemoved(brokerName)
+  }
+
   close(): void {
     this.#state = 'closed'
     this.#unregister()
@@ -189,9 +206,14 @@ export class FollowedTopic {
     const queues = subscribeQueues(route).filter(queue => !this.#queues.has(queueKey(queue)))
     const brokerNames = subscribeGroups(route).filter(name => !this.brokerNames.has(name))
     if (queues.length + brokerNames.length === 0) return Promise.resolve()
-    for (const queue of queues) this.#queues.add(queueKey(queue))
+    for (const queue of queues) this.#queues.set(queueKey(queue), queue)
     for (const name of brokerNames) this.brokerNames.add(name)
-    const added = { queues, brokerNames, sinceMs }
+    const times = queues.map(({ brokerName }) => this.#removedMs.get(brokerName) ?? sinceMs ?? 0)
+    const added = {
+      queues,
+      brokerNames,
+      sinceMs: sinceMs && times.length > 0 ? Math.min(...times) : sinceMs
+    }
     const attempt = this.#found(added)
     this.#adopted = Promise.all([this.#adopted, this.#retry(attempt, added)])
     return attempt
@@ -200,7 +222,12 @@ export class FollowedTopic {
   async #retry(first: Promise<void>, added: Added): Promise<void> {
     const { logger, platform } = this.#backend
     const isClosed = (): boolean => this.#state === 'closed' || this.#backend.closed
-    for (let attempt = first; ; attempt = this.#found(added))
+    const remaining = (): Added => ({
+      ...added,
+      queues: added.queues.filter(queue => this.#queues.get(queueKey(queue)) === queue),
+      brokerNames: added.brokerNames.filter(name => this.brokerNames.has(name))
+    })
+    for (let attempt = first; ; attempt = this.#found(remaining()))
       try {
         return await attempt
       } catch (error) {

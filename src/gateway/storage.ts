@@ -18,6 +18,7 @@ import {
   SystemTopic
 } from '../protocol/index.ts'
 import { PlannedChanges } from './plannedChanges.ts'
+import { FOREIGN, GONE, type StoreRejection, TOO_LARGE } from './rejections.ts'
 
 /** Bytes of messages and changes in one request, unless a single one is larger. */
 const REQUEST_BYTES = 1024 * 1024
@@ -39,22 +40,6 @@ const RETRY_MS = 50
 /** Interval between log lines about a broker group that fails to store, ms. */
 const LOG_INTERVAL_MS = 10_000
 
-/** Reason why brokers rejected a message. */
-export interface StoreRejection {
-  readonly code: number
-  readonly reason: string
-}
-
-const TOO_LARGE: StoreRejection = {
-  code: ResponseCode.MESSAGE_ILLEGAL,
-  reason: 'the message is too large'
-}
-
-const FOREIGN: StoreRejection = {
-  code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED,
-  reason: "the brokers are RocketMQ's own, which store nothing for gateways"
-}
-
 /**
  * Receives the outcome of a message. Implement it with a class rather than a closure per message.
  */
@@ -70,8 +55,24 @@ export interface StoreWaiter {
  */
 export type DedupMode = 'new' | 'repeated' | null
 
+/** A message that goes to another broker group if its topic has left the chosen one. */
+export interface LocatedMessage extends GatewayMessage {
+  /** The argument of `GatewayStorages.locate`. Default: `spread`. */
+  readonly hash?: number
+  /** Returns the changes that are stored with it in the other group. */
+  readonly relocated?: ((to: GatewayStorage) => readonly GatewayChange[]) | undefined
+}
+
+/** Tells a storage where its requests go when broker groups change. */
+export interface Placement {
+  isGone(brokerName: string): boolean
+  locate(topic: string, hash: number): { readonly storage: GatewayStorage; readonly spread: number }
+  /** Called before a failed request is repeated. Never rejects. */
+  failed(hasMoved: boolean): Promise<void>
+}
+
 interface PendingSend {
-  readonly message: GatewayMessage | null
+  readonly message: LocatedMessage | null
   readonly changes: readonly GatewayChange[]
   readonly waiter: StoreWaiter | null
   readonly identity: DedupMode
@@ -106,7 +107,9 @@ interface PendingChange {
  * wait indefinitely while the group has no leader.
  */
 export class GatewayStorage {
-  readonly brokerName: string
+  /** Changes only for `GatewayStorages.home`. */
+  brokerName: string
+  placement: Placement | null = null
   readonly #gateway: string
   readonly #backend: Backend
   #sending: (PendingSend | Transaction)[] = []
@@ -184,7 +187,7 @@ export class GatewayStorage {
    * message for changes that must stay in order with those of messages.
    */
   send(
-    message: GatewayMessage | null,
+    message: LocatedMessage | null,
     changes: readonly GatewayChange[],
     waiter: StoreWaiter | null,
     identity: DedupMode = null
@@ -238,12 +241,12 @@ export class GatewayStorage {
     return this.#planned.admits(account, plannedLength)
   }
 
-  /** Removes a value, or only a certain version of it. Repeated calls cost nothing. */
-  remove(space: string, key: string, account: string, version?: string): void {
+  /** Removes a value if its version is below `before`. Repeated calls cost nothing. */
+  remove(space: string, key: string, account: string, before: number): void {
     const fullKey = `${space}\0${key}`
     if (this.#removing.has(fullKey)) return
     this.#removing.add(fullKey)
-    void this.change({ space, key, version, account }).then(() => this.#removing.delete(fullKey))
+    void this.change({ space, key, before, account }).then(() => this.#removing.delete(fullKey))
   }
 
   /** Resolves to a value; undefined if there is none. */
@@ -325,7 +328,7 @@ export class GatewayStorage {
   async #readPart(query: Partial<GatewayQuery>): Promise<GatewayValues> {
     const body = GatewayQuery.encode(GatewayQuery.of(query))
     const response = await this.#request(RequestCode.GATEWAY_READ, () => body)
-    if (this.isForeign) return GatewayValues.of()
+    if (response !== null && 'reason' in response) return GatewayValues.of()
     return readBody(GatewayValues, response, this.brokerName)
   }
 
@@ -380,12 +383,17 @@ export class GatewayStorage {
       : body.length > BODY_BYTES_MAX
         ? { refused: messages.map((_, at) => ({ at, ...TOO_LARGE })) }
         : await this.#store(isLate => (isLate ? encode(true) : body), messages.length)
-    if (refused.length > 0) this.#logRejection(messages[refused[0]!.at]!.topic, refused[0]!.reason)
+    const moved: PendingSend[] = []
     const rejections = new Map(refused.map(rejection => [messages[rejection.at], rejection]))
     for (const sending of part) {
-      this.#release(sending)
       const { message, waiter } = sending
       const rejection = message === null ? undefined : rejections.get(message)
+      if (rejection?.code === GONE.code && this.placement !== null) {
+        moved.push(sending)
+        continue
+      }
+      this.#release(sending)
+      if (rejection !== undefined) this.#logRejection(message!.topic, rejection.reason)
       try {
         if (rejection === undefined) waiter?.stored()
         else waiter?.rejected(rejection)
@@ -397,6 +405,39 @@ export class GatewayStorage {
         })
       }
     }
+    if (moved.length > 0) await this.#relocate(moved, this.placement!)
+  }
+
+  /** Passes rejected messages to their topics' present groups, and the later ones behind them. */
+  async #relocate(rejected: readonly PendingSend[], placement: Placement): Promise<void> {
+    const { routes, platform } = this.#backend
+    const topics = new Set(rejected.map(({ message }) => message!.topic))
+    this.#sending.unshift(...rejected)
+    await Promise.allSettled(
+      Array.from(topics, topic =>
+        routes.refresh(topic).finally(() => this.#passOn(topic, placement))
+      )
+    )
+    if (!rejected.some(each => each === this.#sending[0])) return
+    this.#failed('its queues have moved, and no other broker group has the topic')
+    await pause(platform.clock, RETRY_MS)
+    // A new topic is created at the home, whose move an idle gateway has not noticed.
+    await placement.failed(true)
+  }
+
+  #passOn(topic: string, placement: Placement): void {
+    const kept = this.#sending.splice(0).filter(sending => {
+      if ('acks' in sending || sending.message?.topic !== topic) return true
+      const { message } = sending
+      const { storage, spread } = placement.locate(topic, message.hash ?? message.spread)
+      if (storage === this) return true
+      this.#release(sending)
+      const changes = message.relocated?.(storage) ?? sending.changes
+      storage.#add({ ...sending, message: { ...message, spread }, changes })
+      return false
+    })
+    // `relocated` may have added changes, which are newer.
+    this.#sending = kept.concat(this.#sending)
   }
 
   #takePart(): PendingSend[] {
@@ -450,10 +491,10 @@ export class GatewayStorage {
 
   async #store(bodyOf: (isLate: boolean) => Buffer, messages: number): Promise<GatewayStored> {
     const response = await this.#request(RequestCode.GATEWAY_STORE, bodyOf)
-    if (this.isForeign)
+    if (response !== null && 'reason' in response)
       return GatewayStored.of({
-        refused: Array.from({ length: messages }, (_, at) => ({ at, ...FOREIGN })),
-        rolledBack: FOREIGN.reason
+        refused: Array.from({ length: messages }, (_, at) => ({ at, ...response })),
+        rolledBack: response.reason
       })
     const stored = readBody(GatewayStored, response, this.brokerName)
     this.freeLength = stored.free ?? (stored.full ? 0 : Number.POSITIVE_INFINITY)
@@ -462,16 +503,17 @@ export class GatewayStorage {
   }
 
   /**
-   * Retries a request until the group's leader has executed it, or does not support it. `bodyOf`
-   * returns the body for the first attempt or a later one.
+   * Retries a request until the group's leader has executed it, or resolves to the reason why it
+   * never will. `bodyOf` returns the body for the first attempt or a later one.
    */
   async #request(
     code: CodeOf<'GATEWAY_READ' | 'GATEWAY_STORE'>,
     bodyOf: (isLate: boolean) => Buffer
-  ): Promise<Buffer | null> {
+  ): Promise<Buffer | null | StoreRejection> {
     // Each message and change names its own user.
     const { caller, routes, platform } = this.#backend.actingFor(ITSELF)
     for (let isLate = false; ; isLate = true) {
+      if (this.placement?.isGone(this.brokerName)) return GONE
       try {
         const address = await this.#backend.leader(ROUTE_TOPIC, this.brokerName)
         const call = { body: bodyOf(isLate), timeoutMs: CALL_TIMEOUT_MS }
@@ -484,11 +526,12 @@ export class GatewayStorage {
         const { responseCode = null } = error instanceof ClientError ? error : {}
         if (responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
           this.#isForeign = true
-          return null
+          return FOREIGN
         }
         this.#failed(error)
         await pause(platform.clock, RETRY_MS)
         await routes.refresh(ROUTE_TOPIC).catch(() => null)
+        await this.placement?.failed(responseCode === GONE.code)
       }
     }
   }

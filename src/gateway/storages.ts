@@ -8,16 +8,19 @@ import {
 } from '../client/index.ts'
 import {
   type Backend,
+  GatewayHome,
   ITSELF,
   LEADER_ID,
   pause,
   publishGroups,
   waitAtMost
 } from '../client/parts.ts'
-import type { Timer } from '../platform/index.ts'
+import { reasonOf, type Timer } from '../platform/index.ts'
 import { ResponseCode, SystemTopic } from '../protocol/index.ts'
+import { BrokerGroups } from './brokerGroups.ts'
 import { type Pausable, PauseCause } from './memory/pauses.ts'
-import { GatewayStorage } from './storage.ts'
+import type { StoreRejection } from './rejections.ts'
+import { type AtomicBatch, GatewayStorage, type Placement } from './storage.ts'
 
 const ROUTE_POLL_MS = 100
 /** Number of polls for a first broker between two warnings. */
@@ -25,38 +28,56 @@ const POLLS_PER_WARNING = 100
 /** Every broker group has it. */
 const ROUTE_TOPIC = SystemTopic.SELF_TEST
 const HOME_QUEUES = 4
-/** Namespace of the name servers' configuration with each gateway type's home group, by topic. */
-const HOMES = 'LEDGERMQ_GATEWAYS'
 /** Timeout for a broker group to report whether it supports gateways, ms. */
 const PROBE_WITHIN_MS = 1_000
 /**
  * Interval at which RocketMQ brokers are probed again, because LedgerMQ brokers may replace them.
  */
 const PROBE_INTERVAL_MS = 10_000
+/** Time after which a gateway finishes a move of its home, because `mqadmin` may have died, ms. */
+const MOVE_WITHIN_MS = 5_000
 
 /** Called when brokers throttle an account's sends to a topic for this many ms. */
 export type OnThrottled = (account: string, topic: string, ms: number) => void
 
 /** Storage of a gateway in the logs of all broker groups. */
 export class GatewayStorages {
-  /**
-   * Storage on the broker group that hosts the gateways' own topic. It holds the state that all
-   * gateways share.
-   */
+  /** The state that all gateways share. It follows a move, so send no messages to it. */
   readonly home: GatewayStorage
+  readonly groups: BrokerGroups
+  readonly #homes: GatewayHome
+  #findingHome: Promise<void> | null = null
+  readonly #placement: Placement = {
+    isGone: brokerName => this.groups.isGone(brokerName),
+    locate: (topic, hash) => this.locate(topic, hash),
+    failed: async hasMoved => {
+      void this.groups.refresh()
+      if (hasMoved || this.groups.isGone(this.home.brokerName)) await this.#followHome()
+    }
+  }
   readonly #backend: Backend
   readonly #used = new Map<string, GatewayStorage>()
-  readonly #byRoute = new WeakMap<TopicRoute, readonly GatewayStorage[]>()
+  #byRoute = new WeakMap<TopicRoute, readonly GatewayStorage[]>()
   readonly #onSlowed: OnThrottled
   readonly #probing: Timer
   /** Connections that are paused for backpressure, because brokers store too slowly. */
   readonly #paused = new Map<Pausable, GatewayStorage>()
 
-  private constructor(backend: Backend, home: string, onSlowed: OnThrottled) {
+  private constructor(backend: Backend, topic: string, home: string, onSlowed: OnThrottled) {
     this.#onSlowed = onSlowed
     this.#backend = backend
-    this.home = this.of(home)
+    this.#homes = new GatewayHome(backend.actingFor(ITSELF), topic)
+    this.home = new GatewayStorage(backend, home, backend.clientId, () => {})
+    // Its requests wait for the next home: an empty response would end sessions.
+    this.home.placement = { ...this.#placement, isGone: () => false }
+    this.of(home)
+    this.groups = new BrokerGroups(backend)
+    this.groups.onGone(brokerName => {
+      this.#byRoute = new WeakMap()
+      if (brokerName === this.home.brokerName) void this.#followHome()
+    })
     this.#probing = backend.platform.clock.every(PROBE_INTERVAL_MS, () => {
+      void this.groups.refresh()
       for (const storage of this.#used.values()) if (storage.isForeign) void this.#probe(storage)
     })
   }
@@ -68,12 +89,43 @@ export class GatewayStorages {
     onSlowed: OnThrottled = () => {}
   ): Promise<GatewayStorages> {
     const { routes } = backend
-    const storages = new GatewayStorages(backend, await waitForHome(backend, topic), onSlowed)
+    const storages = new GatewayStorages(
+      backend,
+      topic,
+      await waitForHome(backend, topic),
+      onSlowed
+    )
     routes.watch(ROUTE_TOPIC)
     await routes.refresh(ROUTE_TOPIC)
+    await waitAtMost(backend.platform.clock, PROBE_WITHIN_MS, storages.groups.refresh())
     const probed = Promise.all([...storages.all()].map(storage => storages.#probe(storage)))
     await waitAtMost(backend.platform.clock, PROBE_WITHIN_MS, probed)
     return storages
+  }
+
+  #followHome(): Promise<void> {
+    this.#findingHome ??= this.#findHome()
+      .catch(error => this.#backend.logger.debug('No home was found', { reason: reasonOf(error) }))
+      .finally(() => {
+        this.#findingHome = null
+      })
+    return this.#findingHome
+  }
+
+  async #findHome(): Promise<void> {
+    const { platform, routes, logger } = this.#backend
+    const former = this.home.brokerName
+    const start = this.groups.isGone(former) ? await this.#homes.recorded() : former
+    if (start === null || this.groups.isGone(start)) return
+    const untilMs = platform.clock.monotonicMs() + MOVE_WITHIN_MS
+    let home = await this.#homes.find(start)
+    for (; home.successor !== ''; home = await this.#homes.find(start))
+      if (platform.clock.monotonicMs() < untilMs) await pause(platform.clock, ROUTE_POLL_MS)
+      else await this.#homes.finish(home)
+    if (home.brokerName === former) return
+    this.home.brokerName = home.brokerName
+    logger.info("The gateways' state has moved", { from: former, to: home.brokerName })
+    routes.refreshAll()
   }
 
   async #probe(storage: GatewayStorage): Promise<void> {
@@ -83,7 +135,12 @@ export class GatewayStorages {
 
   /** Number of broker groups in use. */
   get size(): number {
-    return this.#used.size
+    return Math.max(1, this.#present().length)
+  }
+
+  /** Omits groups that are gone. Their storages stay, with the sequence numbers for a return. */
+  #present(): GatewayStorage[] {
+    return [...this.#used.values()].filter(({ brokerName }) => !this.groups.isGone(brokerName))
   }
 
   /** Returns the storage of a broker group. */
@@ -93,6 +150,7 @@ export class GatewayStorages {
       const { clientId } = this.#backend
       storage = new GatewayStorage(this.#backend, brokerName, clientId, () => this.#onStored())
       storage.onSlowed = this.#onSlowed
+      storage.placement = this.#placement
       this.#used.set(brokerName, storage)
     }
     return storage
@@ -109,8 +167,27 @@ export class GatewayStorages {
   ): { readonly storage: GatewayStorage; readonly spread: number } {
     const storages = this.#forSending(topic)
     const { length } = storages
-    if (length === 0) return { storage: this.home, spread }
+    if (length === 0) return { storage: this.of(this.home.brokerName), spread }
     return { storage: storages[spread % length]!, spread: Math.trunc(spread / length) }
+  }
+
+  /**
+   * Stores a transaction in the group of its acknowledgements, if it has any. If that group no
+   * longer takes its messages, stores only those, elsewhere. See `GatewayStorage.transact`.
+   */
+  async transact(brokerName: string | null, batch: AtomicBatch): Promise<StoreRejection | null> {
+    const { routes, platform } = this.#backend
+    const topics = [...new Set(batch.messages.map(({ topic }) => topic))]
+    const choose = (): GatewayStorage => {
+      const home = this.of(this.home.brokerName)
+      const hosts = topics.map(topic => this.#forSending(topic)).filter(each => each.length > 0)
+      return [home, ...hosts.flat()].find(one => hosts.every(each => each.includes(one))) ?? home
+    }
+    const rejection = await (brokerName === null ? choose() : this.of(brokerName)).transact(batch)
+    if (rejection?.code !== ResponseCode.NOT_LEADER_FOR_QUEUE) return rejection
+    await pause(platform.clock, ROUTE_POLL_MS)
+    await Promise.allSettled([this.#followHome(), ...topics.map(topic => routes.refresh(topic))])
+    return await choose().transact({ ...batch, acks: [] })
   }
 
   #forSending(topic: string): readonly GatewayStorage[] {
@@ -118,7 +195,9 @@ export class GatewayStorages {
     if (route === null) return []
     let storages = this.#byRoute.get(route)
     if (storages === undefined) {
-      storages = publishGroups(route).map(name => this.of(name))
+      storages = publishGroups(route)
+        .filter(name => !this.groups.isGone(name))
+        .map(name => this.of(name))
       this.#byRoute.set(route, storages)
     }
     return storages.some(({ isForeign }) => isForeign)
@@ -138,7 +217,7 @@ export class GatewayStorages {
    */
   all(): Iterable<GatewayStorage> {
     for (const { brokerName } of this.#backend.routes.brokers([ROUTE_TOPIC])) this.of(brokerName)
-    return this.#used.values()
+    return this.#present()
   }
 
   /** Stops reading from a connection until the storage is no longer full. */
@@ -167,6 +246,7 @@ export class GatewayStorages {
 
   close(): void {
     this.#probing.cancel()
+    this.home.close()
     for (const storage of this.#used.values()) storage.close()
   }
 }
@@ -193,14 +273,15 @@ async function waitForHome(backend: Backend, topicName: string): Promise<string>
 async function homeOf(backend: Backend, topicName: string): Promise<string> {
   const { routes, platform, logger } = backend
   const nameServers = new NameServerAdmin(backend.actingFor(ITSELF))
+  const homes = new GatewayHome(backend.actingFor(ITSELF), topicName)
   for (let polls = 0; ; polls++) {
-    const recorded = await nameServers.kv(HOMES, topicName)
+    const recorded = await homes.recorded()
     const route = await routes.refresh(topicName)
     const present = route?.queues.map(({ brokerName }) => brokerName) ?? []
     if (recorded !== null && present.includes(recorded)) return recorded
     const [first] = present
     if (recorded === null && first !== undefined) {
-      await nameServers.putKv(HOMES, topicName, first)
+      await homes.record(first)
       return first
     }
     const home = recorded ?? (await firstGroup(backend, nameServers))
@@ -217,7 +298,7 @@ async function homeOf(backend: Backend, topicName: string): Promise<string> {
             problem
           }
         )
-    } else if (recorded === null) await nameServers.putKv(HOMES, topicName, home!)
+    } else if (recorded === null) await homes.record(home!)
     await pause(platform.clock, ROUTE_POLL_MS)
   }
 }

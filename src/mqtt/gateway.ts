@@ -20,6 +20,7 @@ import { Access } from './access.ts'
 import { MqttConnection, OutputFlusher } from './connection.ts'
 import type { GatewayContext } from './context.ts'
 import { ProtocolHandler } from './conversation.ts'
+import { DrainOrder } from './delivery/drainOrder.ts'
 import { ReadTopics } from './delivery/readTopics.ts'
 import { Router } from './delivery/router.ts'
 import { SharedSubscriptions } from './delivery/sharedSubscriptions.ts'
@@ -162,7 +163,6 @@ export class MqttGateway {
     const { backend, check, routes } = this.#engine
     const { settings, platform, logger } = this.#options
     const access = new Access(check, platform.clock)
-    const router = new Router(access)
     const sharedSubscriptions = new SharedSubscriptions(this.#engine, storages.home)
     const created = (topic: string): void => {
       readTopics.created(topic)
@@ -198,6 +198,7 @@ export class MqttGateway {
       missed: (source, offset, message, shouldDeliver, full) =>
         router.missed(source, offset, message, shouldDeliver, full)
     })
+    const router: Router = new Router(access, new DrainOrder(storages, readTopics, platform.clock))
     const publisher = new Publisher({
       backend,
       storages,

@@ -3,17 +3,15 @@ import type { Backend } from '../client/parts.ts'
 import type {
   GatewayStorage,
   GatewayStorages,
+  LocatedMessage,
   StoreRejection,
   StoreWaiter
 } from '../gateway/index.ts'
 import { BoundedMap } from '../platform/index.ts'
-import { GATEWAY_SPACE, type GatewayChange, retainedSpace } from '../protocol/index.ts'
+import { type GatewayChange, retainedSpace } from '../protocol/index.ts'
 import { rocketTopicOf, spreadOf } from './names.ts'
 import { storedProperties } from './packets/message.ts'
 import { retainedChange } from './retained.ts'
-
-/** Namespace of the QoS 2 messages that clients have not released, by client id. */
-export const RECEIVED_SPACE = `${GATEWAY_SPACE}received`
 
 /** A PUBLISH packet with its full topic, or a will. */
 export type Publication = Pick<
@@ -41,6 +39,11 @@ export interface Destination {
 
 export function destinationOf(topic: string): Destination {
   return { rocketTopic: rocketTopicOf(topic), hash: spreadOf(topic) }
+}
+
+export interface PublishWaiter extends StoreWaiter {
+  /** See `LocatedMessage.relocated`. */
+  relocated(to: GatewayStorage): readonly GatewayChange[]
 }
 
 export interface PublisherHost {
@@ -87,34 +90,48 @@ export class Publisher {
     destination: Destination,
     origin: Origin,
     changes: readonly GatewayChange[],
-    waiter: StoreWaiter | null
+    waiter: PublishWaiter | null
   ): void {
     const { topic, payload } = publication
     const { rocketTopic } = destination
     const { storage, spread } = this.locate(destination)
-    const message = {
+    const message: LocatedMessage = {
       topic: rocketTopic,
       spread,
       bornTimestamp: Math.round(this.#host.backend.platform.clock.wallMs()),
       bornHost: origin.host,
       properties: storedProperties(topic, rocketTopic, origin, publication),
       body: typeof payload === 'string' ? Buffer.from(payload) : payload,
-      account: origin.account
+      account: origin.account,
+      hash: destination.hash,
+      relocated:
+        publication.retain || publication.qos === 2
+          ? to => this.#withRetained(publication, message, to, waiter?.relocated(to) ?? [])
+          : undefined
     }
-    const all = publication.retain
-      ? [...changes, retainedChange(topic, rocketTopic, message)]
-      : changes
+    const all = this.#withRetained(publication, message, storage, changes)
     const isMissing = this.#missing.has(rocketTopic)
     storage.send(
       message,
       all,
       isMissing ? new TopicCreationWaiter(this, rocketTopic, waiter) : waiter
     )
-    if (!publication.retain) return
+  }
+
+  /** Adds the change that retains a message in `storage`, if it is to be retained. */
+  #withRetained(
+    { topic, retain }: Publication,
+    message: LocatedMessage,
+    storage: GatewayStorage,
+    changes: readonly GatewayChange[]
+  ): readonly GatewayChange[] {
+    if (!retain) return changes
     // The previous retained message may be on another broker group, from before the topic's groups
     // changed.
-    for (const other of this.#host.storages.hosting(rocketTopic))
-      if (other !== storage) other.remove(retainedSpace(rocketTopic), topic, origin.account)
+    for (const other of this.#host.storages.hosting(message.topic))
+      if (other !== storage)
+        other.remove(retainedSpace(message.topic), topic, message.account, message.bornTimestamp)
+    return [...changes, retainedChange(topic, message.topic, message)]
   }
 
   /** Records that the topic now exists. */

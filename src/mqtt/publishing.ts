@@ -1,12 +1,7 @@
 import type { IPublishPacket, QoS } from 'mqtt-packet'
-import {
-  type GatewayStorage,
-  PauseCause,
-  type StoreRejection,
-  type StoreWaiter
-} from '../gateway/index.ts'
+import { type GatewayStorage, PauseCause, type StoreRejection } from '../gateway/index.ts'
 import { LogOnce } from '../platform/index.ts'
-import type { GatewayChange } from '../protocol/index.ts'
+import { type GatewayChange, RECEIVED_SPACE } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
 import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
@@ -15,7 +10,7 @@ import { isTopicName, LOGGED_LENGTH, unsupportedReason } from './names.ts'
 import { areStorable } from './packets/message.ts'
 import { idsText } from './packets/packetIds.ts'
 import { Reason, reasonOfRejection } from './packets/reasons.ts'
-import { type Destination, destinationOf, type Origin, RECEIVED_SPACE } from './publisher.ts'
+import { type Destination, destinationOf, type Origin, type PublishWaiter } from './publisher.ts'
 import type { MqttSession } from './sessions/session.ts'
 
 /** Memory of a topic alias without its topic, bytes. */
@@ -148,7 +143,7 @@ export class Publishing {
     packet: IPublishPacket,
     to: Destination,
     changes: readonly GatewayChange[],
-    waiter: StoreWaiter | null
+    waiter: PublishWaiter | null
   ): void {
     this.#origin.after = this.#recentTopics.next(packet.topic, to.rocketTopic)
     this.#gateway.publisher.publish(packet, to, this.#origin, changes, waiter)
@@ -177,6 +172,18 @@ export class Publishing {
     // The client may have reconnected by now, and may have resent the message on the new
     // connection.
     session.link?.confirm(id, qos)
+  }
+
+  /** Moves the marker of a QoS 2 message to another broker group. Returns the changes for that. */
+  relocated(id: number, storage: GatewayStorage): readonly GatewayChange[] {
+    const { session } = this.#connected
+    const former = session.received.get(id)?.storage
+    if (former === undefined || session.isOver) return []
+    session.received.set(id, { storage, isStored: false })
+    if (!session.isDurable) return []
+    // Later changes for the former group have listed this identifier.
+    former.send(null, [unreleasedIdsChange(session, former)], null)
+    return [unreleasedIdsChange(session, storage)]
   }
 
   rejected(id: number, qos: QoS, reason: Reason): void {
@@ -246,7 +253,7 @@ function unreleasedIdsChange(
   }
 }
 
-class Confirmation implements StoreWaiter {
+class Confirmation implements PublishWaiter {
   readonly #publishing: Publishing
   readonly #id: number
   readonly #qos: QoS
@@ -259,6 +266,10 @@ class Confirmation implements StoreWaiter {
 
   stored(): void {
     this.#publishing.stored(this.#id, this.#qos)
+  }
+
+  relocated(to: GatewayStorage): readonly GatewayChange[] {
+    return this.#qos === 2 ? this.#publishing.relocated(this.#id, to) : []
   }
 
   rejected(rejection: StoreRejection): void {

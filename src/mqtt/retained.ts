@@ -1,4 +1,4 @@
-import { ITSELF } from '../client/parts.ts'
+import { ITSELF, matches } from '../client/parts.ts'
 import type { GatewayStorages } from '../gateway/index.ts'
 import {
   decodeProperties,
@@ -6,7 +6,6 @@ import {
   type GatewayValues,
   retainedSpace
 } from '../protocol/index.ts'
-import { matches } from './delivery/levelTree.ts'
 import { isTopicName, spreadOf } from './names.ts'
 import { type MqttMessage, Name, readMessage } from './packets/message.ts'
 
@@ -43,7 +42,7 @@ export function retainedChange(
 export class Retained {
   readonly rocketTopic: string
   /** Broker groups that may have some. Up to date as long as the topic's queues are read. */
-  readonly groups: string[] = []
+  groups: string[] = []
   readonly #space: string
   readonly #storages: GatewayStorages
   /** The time before which no message expires, by broker group; ms since 1970. */
@@ -65,6 +64,14 @@ export class Retained {
     if (values.length > 0) this.published(brokerName, 0)
   }
 
+  /** Drops a broker group that is gone. Its drain may have copied messages to any other. */
+  removeGroup(brokerName: string): void {
+    this.#expiryMs.delete(brokerName)
+    if (!this.groups.includes(brokerName)) return
+    this.groups = []
+    for (const name of this.#expiryMs.keys()) this.published(name, 0)
+  }
+
   knows(brokerName: string): boolean {
     return this.#expiryMs.has(brokerName)
   }
@@ -77,7 +84,9 @@ export class Retained {
 
   /** Resolves to the message of an MQTT topic; null if there is none. */
   async get(topic: string): Promise<MqttMessage | null> {
-    const values = await Promise.all(this.groups.map(name => this.#read(name, topic)))
+    const { groups } = this
+    const values = await Promise.all(groups.map(name => this.#read(name, topic)))
+    if (groups !== this.groups) return await this.get(topic)
     const [newest] = values.sort((a, b) => bornMsOf(b) - bornMsOf(a))
     return newest === undefined ? null : this.decode(newest)
   }

@@ -1,12 +1,11 @@
 import type { ISubscribePacket, ISubscription, IUnsubscribePacket } from 'mqtt-packet'
 import { isRejection } from '../client/index.ts'
-import { waitAtMost } from '../client/parts.ts'
+import { beginsWithWildcard, waitAtMost } from '../client/parts.ts'
 import { reasonOf } from '../platform/index.ts'
 import { ResponseCode } from '../protocol/index.ts'
 import type { Connected } from './connecting.ts'
 import type { MqttConnection } from './connection.ts'
 import type { GatewayContext } from './context.ts'
-import { beginsWithWildcard } from './delivery/readTopics.ts'
 import { RetainedScans } from './delivery/retainedScans.ts'
 import type { Subscription } from './delivery/subscription.ts'
 import {

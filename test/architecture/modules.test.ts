@@ -49,6 +49,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 const SECOND_ENTRY_POINTS: Record<string, string | undefined> = {
   migration: join('src', 'store', 'parts.ts'),
   tiered: join('src', 'store', 'parts.ts'),
+  admin: join('src', 'client', 'parts.ts'),
   gateway: join('src', 'client', 'parts.ts'),
   proxy: join('src', 'client', 'parts.ts'),
   mqtt: join('src', 'client', 'parts.ts'),

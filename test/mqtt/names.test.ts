@@ -1,7 +1,7 @@
 // tier: default
 import t from 'tap'
 import { filterSeek } from '../../src/broker/consume/gateways/filterSeek.ts'
-import { LevelTree, matches } from '../../src/mqtt/delivery/levelTree.ts'
+import { LevelTree, matches } from '../../src/client/message/levelTree.ts'
 import {
   GATEWAY_TOPIC,
   isSupported,

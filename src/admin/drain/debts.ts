@@ -2,6 +2,13 @@ import { type BrokerData, ClientError, leaderAddress } from '../../client/index.
 import { type Debt, PRECONDITIONS, RequestCode } from '../../protocol/index.ts'
 import type { CommandContext } from '../cli/command.ts'
 
+/** Like the broker's `DrainStep`, for work that spans several groups or the name servers. */
+export interface ToolStep {
+  readonly stage: 'writable' | 'fenced'
+  owed(context: CommandContext, brokerName: string, targets: readonly string[]): Promise<Debt[]>
+  move?(context: CommandContext, brokerName: string, targets: readonly string[]): Promise<void>
+}
+
 /** Sums debts by kind. */
 export function totalsOf(debts: readonly Debt[]): Map<string, number> {
   const totals = new Map<string, number>()

@@ -13,8 +13,8 @@ import { flag, integer, required, value } from '../cli/options.ts'
 import { brokersNamed } from '../cluster/brokerNames.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { table, textOf } from '../text/format.ts'
-import { totalsOf } from './debts.ts'
-import { TOOL_STEPS, type ToolStep } from './steps.ts'
+import { type ToolStep, totalsOf } from './debts.ts'
+import { TOOL_STEPS } from './steps.ts'
 
 /** Clients poll their routes every 30 s, and RocketMQ's Go client repeats no rejected send. */
 const ROUTE_WAIT_SECONDS = 35
@@ -101,6 +101,8 @@ class GroupDrain {
   readonly #name: string
   #status: DrainStatus
   #atStart: ReadonlyMap<string, number> = new Map()
+  /** Kinds that `TOOL_STEPS` move, of which the broker keeps no balance. */
+  #movedHere: readonly string[] = []
   #isFinished = false
   /** The lines of the last round, without their numbers. */
   #shown: ReadonlySet<string> = new Set()
@@ -116,7 +118,9 @@ class GroupDrain {
   }
 
   async begin(): Promise<void> {
-    this.#status.debts.push(...(await this.#owed(TOOL_STEPS)))
+    const debts = await this.#owed(TOOL_STEPS)
+    this.#movedHere = debts.flatMap(({ kind, action }) => (action === 'move' ? kind : []))
+    this.#status.debts.push(...debts)
     this.#atStart = totalsOf(this.#status.debts)
   }
 
@@ -160,6 +164,9 @@ class GroupDrain {
     status.problems.push(...problems)
     this.#status = status
     if (status.state !== 'empty' || status.debts.length + status.problems.length > 0) return
+    // A timer may have fired between the two counts.
+    if (state !== 'empty') status.debts.push(...(await this.#owed(due)))
+    if (status.debts.length > 0) return
     // `removeBrokerGroup` reads the record there.
     this.#isFinished = (await nameServers.membership()).records.get(name)?.state === 'empty'
     if (!this.#isFinished && state === 'empty')
@@ -192,6 +199,8 @@ class GroupDrain {
   report() {
     const { state, debts, problems, moved, history, isTiered } = this.#status
     const left = totalsOf(debts)
+    for (const kind of this.#movedHere)
+      moved.set(kind, Math.max(0, this.#atStart.get(kind)! - (left.get(kind) ?? 0)))
     const kinds = new Set([...this.#atStart.keys(), ...moved.keys(), ...left.keys()])
     return {
       brokerName: this.#name,

@@ -4,7 +4,9 @@ import type { CommandContext } from '../cli/command.ts'
 import { callLeader } from '../cluster/leaders.ts'
 import { configsOf, leaveStaticTopic } from '../topics/staticTopicCommands.ts'
 import { isConsistent, leadingSegments } from '../topics/staticTopics.ts'
-import type { ToolStep } from './steps.ts'
+import type { ToolStep } from './debts.ts'
+import { gatewayMessages } from './gatewayMessages.ts'
+import { retainedMessages } from './gatewayState.ts'
 
 /** Remaps the queues that the group leads. */
 export const staticQueues: ToolStep = {
@@ -27,6 +29,8 @@ export const staticSegments: ToolStep = {
       context.admin.caller.query(address, RequestCode.GET_DRAIN_STATUS)
     )
     if (debts.length + problems.length > 0) return
+    for (const step of [retainedMessages, gatewayMessages])
+      if ((await step.owed(context, name, targets)).some(({ count }) => count > 0)) return
     for (const { subject } of owed)
       for await (const _ of leaveStaticTopic(context, subject, name, { targets, drops: true }));
   }

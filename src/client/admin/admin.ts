@@ -86,23 +86,24 @@ export class Admin {
   /** @internal */
   readonly caller: Caller
   readonly #client: ClientInstance
-  readonly #instance: Requester
+  /** @internal */
+  readonly requester: Requester
 
   constructor(options: ClientOptions) {
     const { [SHARED]: shared, onBehalfOf = '' } = options as SharingOptions
     this.#client = shared ?? clientOf(options)
-    this.#instance = shared?.actingFor(onBehalfOf) ?? this.#client
-    this.caller = this.#instance.caller
-    this.nameServers = new NameServerAdmin(this.#instance)
-    this.brokers = new BrokerAdmin(this.#instance)
-    this.topics = new TopicAdmin(this.#instance)
-    this.offsets = new OffsetAdmin(this.#instance)
-    this.messages = new MessageAdmin(this.#instance)
-    this.jobs = new JobAdmin(this.#instance)
-    this.access = new AccessAdmin(this.#instance)
-    this.tracking = new TrackingAdmin(this.#instance)
-    this.auth = new AuthAdmin(this.#instance)
-    this.quotas = new QuotaAdmin(this.#instance)
+    this.requester = shared?.actingFor(onBehalfOf) ?? this.#client
+    this.caller = this.requester.caller
+    this.nameServers = new NameServerAdmin(this.requester)
+    this.brokers = new BrokerAdmin(this.requester)
+    this.topics = new TopicAdmin(this.requester)
+    this.offsets = new OffsetAdmin(this.requester)
+    this.messages = new MessageAdmin(this.requester)
+    this.jobs = new JobAdmin(this.requester)
+    this.access = new AccessAdmin(this.requester)
+    this.tracking = new TrackingAdmin(this.requester)
+    this.auth = new AuthAdmin(this.requester)
+    this.quotas = new QuotaAdmin(this.requester)
   }
 
   /**
@@ -174,7 +175,7 @@ export class Admin {
    * @internal
    */
   async *eachGroup(cluster: string, timeoutMs = ELECTION_MS): AsyncGenerator<BrokerData, void> {
-    const { clock } = this.#instance.platform
+    const { clock } = this.requester.platform
     const reached = new Set<string>()
     const startMs = clock.monotonicMs()
     for (;;) {
@@ -271,9 +272,9 @@ export class Admin {
    * creation.
    */
   async #waitForRoute(topic: string): Promise<void> {
-    const { clock } = this.#instance.platform
+    const { clock } = this.requester.platform
     const deadlineMs = clock.monotonicMs() + ADMIN_TIMEOUT_MS
-    while ((await this.#instance.routes.refresh(topic)) === null) {
+    while ((await this.requester.routes.refresh(topic)) === null) {
       if (clock.monotonicMs() >= deadlineMs) {
         throw new ClientError('NO_ROUTE', `no route exists for the new topic ${topic} yet`)
       }

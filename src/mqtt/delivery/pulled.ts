@@ -5,6 +5,7 @@
 import { type PulledReader, unpackBody } from '../../client/parts.ts'
 import {
   ByteRange,
+  DRAINED_FROM,
   decodeProperties,
   getBodyRange,
   getBornTimestamp,
@@ -13,6 +14,7 @@ import {
   getQueueOffset,
   getSysFlag,
   getTotalSize,
+  isDrainCopy,
   isStoredMessage,
   MessageProperty,
   PropertyFinder,
@@ -23,7 +25,12 @@ import { EAGER_PROPERTIES, Name, ReadMessage } from '../packets/message.ts'
 /** Memory of a message besides its stored size, bytes. */
 export const MESSAGE_BYTES = 512
 
-const found = new PropertyFinder([...EAGER_PROPERTIES, Name.after, MessageProperty.RETRY_TOPIC])
+const found = new PropertyFinder([
+  ...EAGER_PROPERTIES,
+  Name.after,
+  MessageProperty.RETRY_TOPIC,
+  DRAINED_FROM
+])
 const range = new ByteRange()
 /** Only one decompressed payload is cached, because a response can expand a thousandfold. */
 let lastUnpacked: { readonly message: PulledMessage; readonly payload: Buffer } | null = null
@@ -37,6 +44,8 @@ export class PulledMessage extends ReadMessage {
   readonly storeSizeBytes: number
   /** RocketMQ topics in which it may have predecessors, separated by commas; see `Merge`. */
   readonly after: string | undefined
+  /** See `DRAINED_FROM`. */
+  readonly isCopy: boolean
   #bytes: Buffer
   #at: number
   #payload: Buffer | null = null
@@ -50,6 +59,7 @@ export class PulledMessage extends ReadMessage {
     this.commitLogOffset = getPhysicalOffset(bytes, at)
     this.storeSizeBytes = getTotalSize(bytes, at)
     this.after = found.get(Name.after)
+    this.isCopy = isDrainCopy(rocketTopic, this.bornMs, found)
     this.#bytes = bytes
     this.#at = at
   }

@@ -24,7 +24,7 @@ export class ReadTopic<Reader> {
   readonly topic: string
   readonly retained: Retained
   readonly followed: FollowedTopic
-  readonly sources: Source<Reader>[] = []
+  sources: Source<Reader>[] = []
   readonly #host: ReadTopicHost<Reader>
   readonly #groupLogOf: (brokerName: string) => GroupLog<Reader>
   /** Number of filters that need it, excluding those that begin with a wildcard. */
@@ -48,6 +48,11 @@ export class ReadTopic<Reader> {
     this.retained = new Retained(topic, host.storages)
     this.#host = host
     this.followed = host.routes.follow(topic, added => this.#read(added), createdMs)
+    this.followed.onRemoved = brokerName => {
+      for (const source of this.sources) if (source.queue.brokerName === brokerName) source.close()
+      this.sources = this.sources.filter(({ isClosed }) => !isClosed)
+      this.retained.removeGroup(brokerName)
+    }
   }
 
   /** Resolves to the queues of one broker group, even if the topic was just created. */

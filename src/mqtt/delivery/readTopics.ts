@@ -1,8 +1,8 @@
 import { NameServerAdmin } from '../../client/index.ts'
-import { ITSELF } from '../../client/parts.ts'
+import { beginsWithWildcard, ITSELF } from '../../client/parts.ts'
 import { type Logger, PeriodicTask, reasonOf, type Timer } from '../../platform/index.ts'
 import { replyTopic } from '../../protocol/index.ts'
-import { firstLevelOf, rocketTopicOf } from '../names.ts'
+import { rocketTopicOf } from '../names.ts'
 import type { MqttMessage } from '../packets/message.ts'
 import type { Retained } from '../retained.ts'
 import { CatchUp } from './catchUp.ts'
@@ -57,6 +57,7 @@ export class ReadTopics<Reader> {
     this.#quiet = new QuietFilters(memory.shares.state.limitBytes / 8)
     this.updates = new RetainedUpdates<Reader>(memory.shares.state.limitBytes / 16)
     this.#polledMs = clock.wallMs()
+    host.storages.groups.onGone(brokerName => this.#groupLogs.delete(brokerName))
     this.#timers = [
       new PeriodicTask(clock, () => this.#poll()).every(POLL_MS),
       clock.every(SWEEP_MS, () => this.#sweep())
@@ -102,6 +103,20 @@ export class ReadTopics<Reader> {
     const { queue } = source
     this.updates.arrived(source, message.topic)
     this.#byName.get(queue.topic)?.retained.published(queue.brokerName, message.expiresMs)
+  }
+
+  isGone(brokerName: string): boolean {
+    return this.#host.storages.groups.isGone(brokerName)
+  }
+
+  /** Resolves when the filter's topics are read in all groups of their present routes. */
+  async refreshed(filter: string): Promise<void> {
+    const { routes } = this.#host.backend
+    await Promise.allSettled(
+      Array.from(this.of(filter), read =>
+        routes.refresh(read.topic).then(() => read.followed.ready())
+      )
+    )
   }
 
   retainedOf(filter: string): Retained[] {
@@ -299,9 +314,4 @@ export class ReadTopics<Reader> {
       this.#host.backend.logger.warn('LMQ6205: Topics could not be listed, retrying', { reason })
     }
   }
-}
-
-export function beginsWithWildcard(filter: string): boolean {
-  const first = firstLevelOf(filter)
-  return first === '+' || first === '#'
 }

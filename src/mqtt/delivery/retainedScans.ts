@@ -1,6 +1,6 @@
+import { matches } from '../../client/parts.ts'
 import type { Logger } from '../../platform/index.ts'
 import { PAGE_BYTES, type Retained } from '../retained.ts'
-import { matches } from './levelTree.ts'
 import type { Outbox } from './outbox.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -51,6 +51,8 @@ interface Topics {
     isPending(reader: object, topic: string, sequence: number): boolean
   }
   retainedOf(filter: string): Retained[]
+  isGone(brokerName: string): boolean
+  refreshed(filter: string): Promise<void>
   caughtUpAt(topic: string, brokerName: string): Promise<void>
 }
 
@@ -85,26 +87,39 @@ export class RetainedScans {
   async add(filters: ReadonlySet<string>): Promise<void> {
     this.#remove(({ position }) => filters.has(position.filter))
     const first = this.#scans.length
-    for (const filter of filters)
-      for (const brokerName of new Set(
-        this.#topics.retainedOf(filter).flatMap(each => each.groups)
-      ))
-        this.#scans.push({
-          position: { filter, brokerName, topic: '' },
-          since: this.#topics.updates.sequence,
-          isStarted: false,
-          prefetched: null
-        })
+    for (const filter of filters) this.#begin(filter, this.#topics.updates.sequence, false)
     const { link } = this.#session
     const prefetch = async (scan: Scan): Promise<void> => {
       const page = await this.#read(scan.position)
       const held = this.#scans.reduce((sum, { prefetched }) => sum + (prefetched?.length ?? 0), 0)
       const isUsable = link !== null && link === this.#session.link && !scan.isStarted
       if (!isUsable || held + page.length > 2 * PAGE_BYTES) return
+      if (this.#topics.isGone(scan.position.brokerName)) return
       if (page.next === null && page.length === 0) this.#remove(each => each === scan)
       else scan.prefetched = page
     }
     await Promise.allSettled(this.#scans.slice(first, PREFETCHED_MAX).map(prefetch))
+  }
+
+  #begin(filter: string, since: number, isStarted: boolean): void {
+    for (const brokerName of new Set(this.#topics.retainedOf(filter).flatMap(each => each.groups)))
+      if (!this.#topics.isGone(brokerName))
+        this.#scans.push({
+          position: { filter, brokerName, topic: '' },
+          since,
+          isStarted,
+          prefetched: null
+        })
+  }
+
+  /** Reads all groups again, because the values of one that is gone may be in any of them. */
+  async #restart(scan: Scan): Promise<void> {
+    const { filter } = scan.position
+    await this.#topics.refreshed(filter)
+    if (!this.#scans.includes(scan)) return
+    const outdated = this.#scans.filter(({ position }) => position.filter === filter)
+    this.#begin(filter, scan.since, true)
+    this.#remove(each => outdated.includes(each))
   }
 
   start(): void {
@@ -136,7 +151,8 @@ export class RetainedScans {
       const { filter, brokerName } = scan.position
       if (!scan.isStarted || this.#reading.includes(brokerName)) continue
       // A restored scan waits for a group that is absent from the routes.
-      if (!this.#topics.retainedOf(filter).some(each => each.knows(brokerName))) continue
+      const isKnown = this.#topics.retainedOf(filter).some(each => each.knows(brokerName))
+      if (!isKnown && !this.#topics.isGone(brokerName)) continue
       this.#reading.push(brokerName)
       void this.#sendPage(scan)
         .catch((error: unknown) => {
@@ -157,6 +173,7 @@ export class RetainedScans {
     const { position } = scan
     const { values, next } = scan.prefetched ?? (await this.#readLater(scan))
     scan.prefetched = null
+    if (this.#topics.isGone(position.brokerName)) return await this.#restart(scan)
     const subscription = session.subscriptions.get(position.filter)
     if (subscription === undefined) return this.unsubscribed(position.filter)
     if (session.link !== link || !this.#scans.includes(scan)) return

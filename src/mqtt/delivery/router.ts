@@ -1,6 +1,7 @@
+import { LevelTree } from '../../client/parts.ts'
 import type { MqttMessage } from '../packets/message.ts'
 import type { MqttSession } from '../sessions/session.ts'
-import { LevelTree } from './levelTree.ts'
+import type { DrainOrder } from './drainOrder.ts'
 import type { Grant } from './outbox.ts'
 import type { Source } from './source.ts'
 import { joinGrants, type Subscription } from './subscription.ts'
@@ -52,8 +53,10 @@ class Subscribers extends Map<MqttSession, Subscription> {
 export class Router {
   readonly #filters = new LevelTree<Subscribers>()
   readonly #access: ReadAccess
+  readonly #order: DrainOrder | undefined
 
-  constructor(access: ReadAccess) {
+  constructor(access: ReadAccess, order?: DrainOrder) {
+    this.#order = order
     this.#access = access
   }
 
@@ -114,6 +117,7 @@ export class Router {
     const { topic } = source.queue
     const may = this.#access.known(session, topic)
     session.changed()
+    if (this.#order?.delays(session, source)) return false
     if (may === null) void this.#access.check(session, topic).then(() => source.resume(session))
     return may === null ? false : !may || session.offer(source, offset, message, grant)
   }

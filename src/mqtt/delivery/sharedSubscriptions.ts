@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
 import type { ReceivedMessage } from '../../client/index.ts'
-import { plainBody } from '../../client/parts.ts'
+import { matches, plainBody } from '../../client/parts.ts'
 import {
   type Consumer,
   type Engine,
@@ -12,7 +12,6 @@ import { groupProblem, SHARED_SUBSCRIPTIONS_NAMESPACE } from '../../protocol/ind
 import { mqttTopicOf, rocketTopicOf } from '../names.ts'
 import { readMessage } from '../packets/message.ts'
 import type { MqttSession } from '../sessions/session.ts'
-import { matches } from './levelTree.ts'
 import type { Subscription } from './subscription.ts'
 
 /** Maximum number of unacknowledged messages per shared subscription on this gateway. */

@@ -135,6 +135,10 @@ export class Source<Reader> extends Tail<PulledMessage> {
     return this.#lagging.size > 0
   }
 
+  get lateReaders(): Iterable<Reader> {
+    return this.#lagging.keys()
+  }
+
   isLate(reader: Reader): boolean {
     return this.#lagging.size > 0 && this.#lagging.has(reader)
   }
@@ -264,11 +268,13 @@ export class Source<Reader> extends Tail<PulledMessage> {
   pass(stored: PulledMessage): void {
     if (this.isClosed) return
     this.position = stored.queueOffset + 1
+    if (stored.isCopy) return
     this.#runAndLogErrors(() => this.#host.arrived(this, stored.queueOffset, stored))
   }
 
   /** Delivers a message to the lagging readers that wait for it and that `isServed` selects. */
   passMissed(stored: PulledMessage, isServed: (reader: Reader) => boolean): void {
+    if (stored.isCopy) return
     const at = stored.queueOffset
     const { catchUp } = this.#groupLog
     const shouldDeliver = (reader: Reader): boolean => {

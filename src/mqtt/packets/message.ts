@@ -1,5 +1,6 @@
 import type { IPublishPacket, QoS, UserProperties } from 'mqtt-packet'
 import {
+  DRAINED_FROM,
   FIRST_POSITION,
   MessageProperty,
   ORIGIN_MQTT_TOPIC,
@@ -60,6 +61,7 @@ const RESERVED_PROPERTIES: ReadonlySet<string> = new Set([
   ...Object.values(MessageProperty),
   ORIGIN_MQTT_TOPIC,
   FIRST_POSITION,
+  DRAINED_FROM,
   '__BORNHOST',
   'BORN_TIMESTAMP',
   'TRACE_CONTEXT'

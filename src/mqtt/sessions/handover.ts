@@ -16,6 +16,8 @@ const RELEASE_WITHIN_MS = 1_500
 const RELEASE_MAX_MS = 7_000
 /** The first and the longest interval at which this gateway polls for the release. */
 const RELEASE_POLL_MS = { first: 20, longest: 200 }
+/** Time for which a gateway may be unaware of a new queue: the interval of its route polls, ms. */
+const ROUTE_AGE_MS = 30_000
 
 interface HandoverHost {
   readonly backend: Backend
@@ -63,9 +65,10 @@ export function withLastCheckpoint(
 ): SessionRecord {
   const { owner, round, positions, late } = record
   const newer = gateways.positionsOf(owner, round)
-  // Its former gateway knew all queues of that time.
   const sinceMs =
-    record.sinceMs ?? record.evicted?.sinceMs ?? gateways.timeOf(owner) ?? record.leftMs ?? nowMs
+    record.sinceMs ??
+    record.evicted?.sinceMs ??
+    (gateways.timeOf(owner) ?? record.leftMs ?? nowMs) - ROUTE_AGE_MS
   // A gateway that has claimed the session may have received more since its eviction.
   const evicted = owner === '' ? record.evicted : undefined
   // Give the session a position of its own in every queue: this gateway may be further ahead.
@@ -88,4 +91,21 @@ export function evictionOf(
     for (const { followed } of readTopics.of(filter))
       sinceMs = Math.min(sinceMs, Math.floor(followed.sinceMs))
   return { gateway, sequence, sinceMs, hasReceived: session.received.size + session.releasing > 0 }
+}
+
+/** Returns the broker groups that have messages for sessions whose positions are not stored. */
+export function unreadGroups(
+  readTopics: ReadTopics<MqttSession>,
+  sessions: Iterable<MqttSession>
+): string[] {
+  const names = new Set<string>()
+  for (const session of sessions)
+    if (!session.isDurable && session.hasOutbox)
+      for (const { source } of session.outbox.backlog)
+        if (source) names.add(source.queue.brokerName)
+  for (const { sources } of readTopics.all)
+    for (const source of sources)
+      for (const { isDurable } of source.lateReaders)
+        if (!isDurable) names.add(source.queue.brokerName)
+  return [...names]
 }

@@ -1,5 +1,6 @@
+import { beginsWithWildcard } from '../../client/parts.ts'
 import type { Delivery, Outbox } from '../delivery/outbox.ts'
-import { beginsWithWildcard, type ReadTopics } from '../delivery/readTopics.ts'
+import type { ReadTopics } from '../delivery/readTopics.ts'
 import type { Source } from '../delivery/source.ts'
 import type { Subscription } from '../delivery/subscription.ts'
 import { rocketTopicOf } from '../names.ts'
@@ -56,7 +57,7 @@ export class ParkedState<Session extends Resumed<Session>> {
   /** Keeps the offset in an absent queue, if a subscription needs that. */
   keepOffset(key: string, offset: number): void {
     const topic = topicOfKey(key)
-    if (!this.#needs(topic)) return
+    if (!this.#needs(topic) || this.#readTopics.isGone(key.split(' ')[1]!)) return
     this.offsets.set(key, offset)
     this.#topics.add(topic)
   }

@@ -1,11 +1,11 @@
 import type { GatewayStorages } from '../../gateway/index.ts'
+import { RECEIVED_SPACE } from '../../protocol/index.ts'
 import type { ReadTopics } from '../delivery/readTopics.ts'
 import { RetainedScans } from '../delivery/retainedScans.ts'
 import type { Router } from '../delivery/router.ts'
 import type { Source } from '../delivery/source.ts'
 import type { Subscription } from '../delivery/subscription.ts'
 import { readIds } from '../packets/packetIds.ts'
-import { RECEIVED_SPACE } from '../publisher.ts'
 import { deliveryAt, ParkedState } from './parked.ts'
 import type { MqttSession } from './session.ts'
 import type { SessionRecord } from './sessionRecord.ts'
@@ -56,12 +56,20 @@ export async function restore(
     for (const id of readIds(marks)) session.received.set(id, { storage, isStored: true })
   }
   const offsets = new Map<Source<MqttSession>, number>()
+  // A group that was removed and added again meanwhile may have a new log, with other offsets.
+  const rejoinedMs = ({ queue }: Source<MqttSession>): number =>
+    storages.groups.rejoinedMs(queue.brokerName)
+  const hasRejoined = (source: Source<MqttSession>): boolean =>
+    rejoinedMs(source) > (record.leftMs ?? sinceMs)
   // More queues may appear while the brokers are being queried.
   for (;;) {
     const unknown: Source<MqttSession>[] = []
     for (const source of sourcesOf(readTopics, session)) {
       const known = offsets.get(source) ?? record.late[source.key]
-      if (known === undefined || (known > source.position && !offsets.has(source)))
+      if (
+        known === undefined ||
+        ((known > source.position || hasRejoined(source)) && !offsets.has(source))
+      )
         unknown.push(source)
       else offsets.set(source, known)
     }
@@ -71,7 +79,8 @@ export async function restore(
         const stored = record.late[source.key]
         const offset =
           stored === undefined ? source.offsetAt(sinceMs) : source.validateOffset(stored)
-        offsets.set(source, await offset)
+        const isNew = hasRejoined(source) && (await source.offsetAt(rejoinedMs(source))) === 0
+        offsets.set(source, isNew ? 0 : await offset)
       })
     )
   }

@@ -1,14 +1,11 @@
 import type { GatewayStorages, Peers } from '../../gateway/index.ts'
-import { GATEWAY_SPACE, javaHash } from '../../protocol/index.ts'
+import { javaHash, RECEIVED_SPACE, SESSIONS_SPACE } from '../../protocol/index.ts'
 import type { ReadTopics } from '../delivery/readTopics.ts'
-import { RECEIVED_SPACE } from '../publisher.ts'
 import { recordOf } from './recordOf.ts'
 import { sourcesOf } from './restore.ts'
 import type { MqttSession } from './session.ts'
 import { SessionQuota } from './sessionQuota.ts'
 import type { Eviction, SessionRecord } from './sessionRecord.ts'
-
-const SESSIONS_SPACE = `${GATEWAY_SPACE}sessions`
 
 export interface SessionLogHost {
   readonly storages: GatewayStorages

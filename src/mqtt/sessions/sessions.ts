@@ -1,7 +1,7 @@
 import type { Backend } from '../../client/parts.ts'
 import { type GatewayStorages, Peers, type Positions } from '../../gateway/index.ts'
 import { KeyedMutex, PeriodicTask, type Timer } from '../../platform/index.ts'
-import { GATEWAY_SPACE } from '../../protocol/index.ts'
+import { HEARTBEATS_SPACE } from '../../protocol/index.ts'
 import type { Access } from '../access.ts'
 import type { ReadTopics } from '../delivery/readTopics.ts'
 import type { Router } from '../delivery/router.ts'
@@ -13,7 +13,7 @@ import type { MqttMessage } from '../packets/message.ts'
 import { Reason } from '../packets/reasons.ts'
 import type { Publisher } from '../publisher.ts'
 import { eventOf } from './audit.ts'
-import { awaitRelease, evictionOf, withLastCheckpoint } from './handover.ts'
+import { awaitRelease, evictionOf, unreadGroups, withLastCheckpoint } from './handover.ts'
 import { ReleasedSessions, SWEEP_MS } from './releasedSessions.ts'
 import { restore, sourcesOf } from './restore.ts'
 import { MqttSession, type SessionHost, type SessionLink, type SessionRequest } from './session.ts'
@@ -78,11 +78,12 @@ export class Sessions implements SessionHost {
   constructor(host: SessionsHost) {
     this.#host = host
     this.gateways = new Peers({
-      space: `${GATEWAY_SPACE}gateways`,
+      space: HEARTBEATS_SPACE,
       backend: host.backend,
       storages: host.storages,
       expiryMaxSeconds: host.expiryMaxSeconds,
       checkpoint: () => this.#checkpoint(),
+      unread: () => unreadGroups(host.readTopics, this.#sessions.values()),
       adopt: gateway => this.#released.scan(gateway),
       lost: () => {
         for (const session of [...this.#sessions.values()]) this.#dropTakenOver(session)

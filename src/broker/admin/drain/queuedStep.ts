@@ -6,6 +6,7 @@ import {
   GATEWAY_GROUP,
   isGatewayTopic,
   isHoldingTopic,
+  markDrainCopy,
   PRECONDITIONS,
   RETRY_PREFIX,
   RequestCode,
@@ -31,6 +32,7 @@ import { copyToDestinations, isCreatedOnDemand } from './movedMessages.ts'
 export const COPIED = new ValueMap('drainCopied', NUMBER_VALUES)
 /** The same, up to which all connected broadcasting consumers had fetched them. */
 export const BROADCAST = new ValueMap('drainBroadcast', NUMBER_VALUES)
+const UNCONSUMED = 'unconsumed messages'
 const TOPICS_PER_REQUEST = 1_000
 
 type Readers = Map<string, Set<string>>
@@ -110,7 +112,7 @@ export class QueuedStep implements DrainStep {
     const names = store.queues.topics().filter(topic => {
       const settings = topics.find(topic)
       if (isHoldingTopic(topic)) return topic === SystemTopic.TRANS_CHECK_MAX_TIME
-      return settings !== undefined && !isGatewayTopic(topic) && !this.#isOwned(settings)
+      return settings !== undefined && !this.#isOwned(settings)
     })
     const readers = readersOf(this.#broker, names)
     // A group that has been offline since this one got the topic is known only to the others.
@@ -157,11 +159,12 @@ export class QueuedStep implements DrainStep {
   #movedKind(topic: string, groups: ReadonlySet<string>): string | null {
     const broker = this.#broker
     if (topic.startsWith(DLQ_PREFIX)) return 'dead letters'
-    if (groups.size > 0 || this.#broadcasting(topic).length > 0) return null
+    if (groups.size > 0 || isGatewayTopic(topic) || this.#broadcasting(topic).length > 0)
+      return null
     if (topic === SystemTopic.TRANS_CHECK_MAX_TIME) return 'abandoned transactions'
     if (topic === broker.config.values.msgTraceTopicName) return 'traces'
     const isKept = !broker.topics.isSystem(topic) || isCreatedOnDemand(broker, topic)
-    return isKept ? 'unconsumed messages' : null
+    return isKept ? UNCONSUMED : null
   }
 
   #firstToMove(queue: QueueRef): number {
@@ -182,6 +185,7 @@ export class QueuedStep implements DrainStep {
       const { value: batch = [] } = await batchesOf(
         storedMessages(store, queue, offset, end)
       ).next()
+      if (kind === UNCONSUMED) batch.forEach(markDrainCopy)
       await copyToDestinations(this.#broker, drain, kind, batch)
       offset = batch.length === 0 ? end : batch.at(-1)!.queueOffset + 1
       const commands: Command[] = [

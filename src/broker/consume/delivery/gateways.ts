@@ -55,6 +55,11 @@ export class Gateways {
     term.onEnd(() => this.#heartbeats.clear())
   }
 
+  /** Gives all gateways the time to find this group, to which their sessions are moving. */
+  restartTimeouts(): void {
+    this.#startedMs = this.#broker.platform.clock.monotonicMs()
+  }
+
   /** Records a heartbeat of the gateway. */
   recordHeartbeat(gateway: number, connection: Connection, stops = false): void {
     if (!this.#broker.term.isActive) return
@@ -68,7 +73,7 @@ export class Gateways {
    * the time: a mistake would disconnect all its clients.
    */
   isDead(gateway: number): boolean {
-    const atMs = this.#heartbeats.get(gateway)?.atMs ?? this.#startedMs
+    const atMs = Math.max(this.#heartbeats.get(gateway)?.atMs ?? 0, this.#startedMs)
     // Using the time of the last check excludes a stall of this node that has just ended.
     return this.#broker.term.isActive && this.#lastCheckMs - atMs >= SILENT_MS
   }

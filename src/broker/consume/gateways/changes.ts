@@ -63,7 +63,7 @@ export async function applyChanges(
       result.left = changes.length - at
       break
     }
-    const { space, key, version, account, plannedLength } = requested
+    const { space, key, version, before, account, plannedLength } = requested
     if (plannedLength !== undefined) {
       const rejection = commandRejection(account, plannedLength, broker)
       if (rejection !== null) result.refused.push(rejectionEntry(at, rejection))
@@ -73,6 +73,7 @@ export async function applyChanges(
     const value = changed.has(changeKey) ? changed.get(changeKey) : stored[at]
     // Already stored: the response to the first attempt was lost.
     if (value === requested.value) continue
+    if (before !== undefined && value !== undefined && Number(versionOf(value)) >= before) continue
     if (version === undefined || version === versionOf(value)) {
       const failed = (error: unknown): void => {
         // Retrying the request would not help, and would block all later changes.

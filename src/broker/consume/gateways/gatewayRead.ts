@@ -4,6 +4,7 @@ import {
   GATEWAY_SPACE,
   GatewayQuery,
   GatewayValues,
+  RETAINED_SPACES,
   RequestCode,
   ResponseCode,
   response,
@@ -16,7 +17,7 @@ import { filterSeek } from './filterSeek.ts'
 import type { GatewayPops } from './pops.ts'
 import { gatewayValues, READ_BYTES_MAX } from './quotas.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
-import { readValues } from './values.ts'
+import { homeRejection, readValues } from './values.ts'
 
 /** A value that is read exists as a record, as text, as JSON, and in the response. */
 const COPIES = 4
@@ -30,6 +31,8 @@ export const gatewayRead = (pops: GatewayPops): Handlers<ConsumeContext> => ({
       return response(ResponseCode.NO_PERMISSION, `gateways only read values in ${GATEWAY_SPACE}…`)
     await untilLogApplied(broker)
     const { store, platform } = broker
+    const rejection = query.epoch === undefined ? homeRejection(store.tables, [query]) : null
+    if (rejection !== null) return rejection
     const respond = (found: Partial<GatewayValues>) => {
       const dead = gateways.filter(name => pops.gateways.isDead(crc32(name)))
       const result = GatewayValues.of({ ...found, dead, term: store.raft.term })
@@ -41,6 +44,10 @@ export const gatewayRead = (pops: GatewayPops): Handlers<ConsumeContext> => ({
     if (!isOnDisk(space))
       return respondWith(pageOf(gatewayValues(space).encoded(store.tables), after, bytes))
     const { diskValues } = store.tables
+    if (space === RETAINED_SPACES) {
+      const topics = Array.from(diskValues.retainedUsage.owners(), topic => [topic, ''] as const)
+      return respondWith(pageOf(new Map(topics), after, bytes))
+    }
     const seek = filter === undefined ? undefined : filterSeek(filter)
     // A gateway reads keys in one request at a time, but several pages at once.
     return await platform.memory.shares.deliveries.run(

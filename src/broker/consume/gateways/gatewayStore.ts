@@ -33,6 +33,7 @@ import { storeOnce } from '../../core/due/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { SendPath } from '../../produce/send/index.ts'
 import {
+  FENCED,
   forbidden,
   ILLEGAL,
   IN_CHOSEN_QUEUE,
@@ -45,7 +46,7 @@ import type { GatewayPops } from './pops.ts'
 import { type GatewayQuotas, sessionCapacity } from './quotas.ts'
 import { Senders } from './senders.ts'
 import { untilLogApplied } from './untilLogApplied.ts'
-import { untilWritable } from './values.ts'
+import { homeRejection, untilWritable } from './values.ts'
 
 type Needs = Pick<
   ConsumeContext,
@@ -76,6 +77,7 @@ const KEYS = Buffer.from(MessageProperty.KEYS)
 
 const REDELIVERED = 'a message that the transaction acknowledges was redelivered'
 
+/** Gateways send such a message again, to the group that a new route names. */
 const MOVED: SendRejection = {
   code: ResponseCode.NOT_LEADER_FOR_QUEUE,
   remark: 'the queues of the topic have moved to other broker groups'
@@ -99,6 +101,8 @@ export function gatewayStore(
   const sending = new KeyedMutex()
   /** Two gateways may have the same message, so the second must see what the first stored. */
   const mutex = new KeyedMutex()
+  /** Resolves when the running exclusive request has ended. */
+  let exclusive: Promise<void> | null = null
   return {
     async GATEWAY_STORE(request, { address, connection }, broker) {
       const { head, messages } = decodeGatewayStore(request.body)
@@ -111,11 +115,27 @@ export function gatewayStore(
       let result: RemotingCommand | null = null
       if (messages.length === 0 && head.acks.length === 0) {
         const { term } = broker
-        await mutex.run('changes', async () => {
-          result = await applyChanges(term, broker, head.changes, { account: signer, address })
+        const apply = async (): Promise<void> => {
+          result =
+            homeRejection(broker.store.tables, head.changes, head.epoch) ??
+            (await applyChanges(term, broker, head.changes, { account: signer, address }))
+          if (head.epoch !== undefined) pops.gateways.restartTimeouts()
+        }
+        await mutex.run('changes', () => {
+          if (head.isExclusive !== true) return apply()
+          const applied = sending
+            .settled()
+            .then(() => untilLogApplied(broker))
+            .then(apply)
+          const end = (): void => {
+            exclusive = null
+          }
+          exclusive = applied.then(end, end)
+          return applied
         })
         return result
       }
+      while (exclusive !== null) await exclusive
       const run = async (): Promise<void> => {
         result = await new GatewayRequest(path, pops, quotas, broker, address, signer).run(
           head,
@@ -196,7 +216,9 @@ class GatewayRequest {
     for (const [at, message] of messages.entries()) {
       if (stored.has(at)) continue
       const topic = topics.get(message.topic)!
-      const input = overQuota.has(at) ? FULL : this.#inputOf(message, topic, senders)
+      const input = overQuota.has(at)
+        ? FULL
+        : this.#inputOf(message, topic, senders, acks.length > 0)
       if ('remark' in input) {
         result.refused.push(rejectionEntry(at, input))
         rejected.add(at)
@@ -302,7 +324,8 @@ class GatewayRequest {
   #inputOf(
     message: GatewayMessage,
     topic: TopicSettings | SendRejection,
-    senders: Senders | null
+    senders: Senders | null,
+    passesFence: boolean
   ): MessageInput | SendRejection {
     if ('remark' in topic) return topic
     const { validator } = this.#path
@@ -322,9 +345,10 @@ class GatewayRequest {
     const usage = senders?.usageOf(message) ?? null
     if (!validator.nameSender(this.#signer, usage)) return ILLEGAL
     const input =
-      validator.rejection(topic, queueId, this.#address) ??
+      validator.rejection(topic, queueId, this.#address, passesFence) ??
       validator.check(topic, queueId, false, WITHOUT_RATES, usage) ??
       validator.copiedInput(topic, head, bornHost, body)
+    if (input === FENCED) return MOVED
     return usage === null ? input : senders!.count(usage, topic, input)
   }
 }

@@ -52,3 +52,26 @@ export const TopicOffer = bean('TopicOffer', {
   groups: list(text()),
   forbiddenGroups: list(text())
 })
+
+/**
+ * Property of a drain's copy of a message. Subscribers without a consumer group skip it, because
+ * they get the original. It has the topic and born time, so it is void in a forwarded message.
+ */
+export const DRAINED_FROM = 'DRAINED_FROM'
+
+export function markDrainCopy(message: {
+  topic: string
+  bornTimestamp: number
+  properties: Map<string, string>
+}): void {
+  message.properties.set(DRAINED_FROM, `${message.topic} ${message.bornTimestamp}`)
+}
+
+export function isDrainCopy(
+  topic: string,
+  bornTimestamp: number,
+  properties: Pick<ReadonlyMap<string, string>, 'get'>
+): boolean {
+  const mark = properties.get(DRAINED_FROM)
+  return mark !== undefined && mark === `${topic} ${bornTimestamp}`
+}

@@ -14,14 +14,48 @@ import {
 import { ProtocolError } from '../../errors.ts'
 import { bean } from '../../json/bean.ts'
 import { boolean, integer, list, type Of, optional, text } from '../../json/schema.ts'
+import { GatewayTopic } from '../../names.ts'
 import { BatchAck } from '../pop.ts'
 
 /** Prefix of the namespaces that gateways may read and change. */
 export const GATEWAY_SPACE = 'gateway:'
-/** Prefix of the namespaces with retained messages. */
+/** Prefix of the namespaces with retained messages. Reading the prefix lists their topics. */
 export const RETAINED_SPACES = `${GATEWAY_SPACE}retained:`
 /** Namespace with the time at which each shared subscription of MQTT began, by consumer group. */
 export const SHARED_SUBSCRIPTIONS_NAMESPACE = `${GATEWAY_SPACE}shares`
+/** Namespace of the MQTT sessions, by client id. */
+export const SESSIONS_SPACE = `${GATEWAY_SPACE}sessions`
+/** Namespace of the MQTT gateways' heartbeats. */
+export const HEARTBEATS_SPACE = `${GATEWAY_SPACE}gateways`
+/** Namespace of the QoS 2 messages that clients have not released, by client id. */
+export const RECEIVED_SPACE = `${GATEWAY_SPACE}received`
+/** Namespace of the durable JMS subscriptions, by their key. */
+export const JMS_DURABLE_SPACE = `${GATEWAY_SPACE}jms-subscriptions`
+/**
+ * Namespace of the non-durable shared JMS subscriptions. By group, topic and gateway, it stores the
+ * wall-clock times until which the gateway has consumers and at which they began, ms.
+ */
+export const JMS_SHARED_SPACE = `${GATEWAY_SPACE}jms-shared`
+/** The namespaces that only one broker group serves, the *home*, by the topic of their protocol. */
+export const HOME_SPACES: Readonly<Record<string, readonly string[]>> = {
+  [GatewayTopic.MQTT]: [SESSIONS_SPACE, SHARED_SUBSCRIPTIONS_NAMESPACE, HEARTBEATS_SPACE],
+  [GatewayTopic.JMS]: [JMS_DURABLE_SPACE, JMS_SHARED_SPACE]
+}
+/** Namespace of a group's `HomeRecord`s, by the same topics. */
+export const HOMES_SPACE = `${GATEWAY_SPACE}homes`
+
+/** The last move of a home from or to a broker group. */
+export interface HomeRecord {
+  /** Increases with each move; 0 before the first. */
+  readonly epoch: number
+  /** The group to which it moves; empty if this one serves gateways. */
+  readonly successor: string
+}
+
+export function parseHomeRecord(value = '0 '): HomeRecord {
+  return { epoch: Number.parseInt(value, 10), successor: value.slice(value.indexOf(' ') + 1) }
+}
+
 /**
  * Returns the namespace of the retained messages that MQTT clients published to a RocketMQ topic.
  */
@@ -63,6 +97,8 @@ export const GatewayChange = bean('GatewayChange', {
    * requests without messages.
    */
   version: optional(text()),
+  /** Skips the change if the current version is at least this number. Restricted like `version`. */
+  before: optional(integer()),
   /** Index of a message that must be stored for the change to apply. */
   message: optional(integer()),
   /** The user for whom it is made, who pays for it; empty for a gateway's own state. */
@@ -94,6 +130,10 @@ export const GatewayHead = bean('GatewayHead', {
   isTransaction: boolean(),
   /** Whether the gateway is about to release all messages that it has popped. */
   isStopping: boolean(),
+  /** The move of a home whose values the changes copy. */
+  epoch: optional(integer()),
+  /** Whether messages wait for the changes, so that their conditions also hold against those. */
+  isExclusive: optional(boolean()),
   /** The accounts that sent the messages, each from an index on. Derived from the messages. */
   accounts: list(bean('GatewayAccount', { from: integer(), account: text() }))
 })
@@ -132,6 +172,8 @@ export const GatewayQuery = bean('GatewayQuestion', {
   filter: optional(text()),
   /** Size at which a page should end, if less than the broker's limit. */
   pageBytes: optional(integer()),
+  /** Set to read a home that is being moved. */
+  epoch: optional(integer()),
   /** Names of gateways, as in `GatewayHead`. The response lists the dead ones among them. */
   gateways: list(text())
 })

@@ -1,0 +1,207 @@
+/** The steps that move the values of the MQTT and JMS gateways. */
+import {
+  GATEWAY_HOMES,
+  GatewayHome,
+  GroupValues,
+  type Home,
+  publishGroups,
+  spreadOf
+} from '../../client/parts.ts'
+import {
+  type Debt,
+  GatewayTopic,
+  HEARTBEATS_SPACE,
+  JMS_DURABLE_SPACE,
+  RETAINED_SPACES,
+  RequestCode,
+  retainedSpace,
+  SESSIONS_SPACE
+} from '../../protocol/index.ts'
+import type { CommandContext } from '../cli/command.ts'
+import { callLeader } from '../cluster/leaders.ts'
+import type { ToolStep } from './debts.ts'
+
+const PROTOCOLS = [
+  { topic: GatewayTopic.MQTT, space: SESSIONS_SPACE, kind: 'MQTT sessions' },
+  { topic: GatewayTopic.JMS, space: JMS_DURABLE_SPACE, kind: 'JMS subscriptions' }
+]
+
+/** The fields of `GatewayCheckpoint` (src/gateway/peers.ts) that a drain needs. */
+export interface Heartbeat {
+  readonly round: number
+  readonly atMs?: number
+  readonly positions: Readonly<Record<string, number>>
+  /** Missing from gateways of 0.4.0. */
+  readonly unread?: readonly string[]
+  readonly isAlive: boolean
+}
+
+/** Returns the JSON that follows the version of a gateway's value. */
+export function parseValue<T>(value: string): T {
+  return JSON.parse(value.slice(value.indexOf(' '))) as T
+}
+
+export async function heartbeatsAt(home: GroupValues): Promise<Map<string, Heartbeat>> {
+  const found = new Map<string, Heartbeat>()
+  for await (const page of home.pages(HEARTBEATS_SPACE))
+    for (const { key, value } of page) {
+      const gateways = [key.slice(0, key.lastIndexOf(' '))]
+      const { dead } = await home.query({ space: HEARTBEATS_SPACE, keys: [''], gateways })
+      // A stop or a takeover adds a suffix to the version.
+      found.set(key, {
+        ...parseValue<Heartbeat>(value),
+        isAlive: dead.length === 0 && /^\d+ /.test(value)
+      })
+    }
+  return found
+}
+
+/** Resolves to the home of a protocol's gateways; null if none has ever run. */
+export async function findHome({ admin }: CommandContext, topic: string): Promise<Home | null> {
+  const homes = new GatewayHome(admin.requester, topic)
+  const start =
+    (await homes.recorded()) ?? (await admin.requester.routes.refresh(topic))?.queues[0]?.brokerName
+  return start === undefined ? null : await homes.find(start)
+}
+
+/** Resolves to whether a name server would send a starting gateway to this group. */
+async function isRecorded(
+  { admin }: CommandContext,
+  key: string,
+  brokerName: string
+): Promise<boolean> {
+  for (const at of admin.nameServers.addresses) {
+    const { header } = await admin.caller.call(at, RequestCode.GET_KV_CONFIG, {
+      namespace: GATEWAY_HOMES,
+      key
+    })
+    if (header.value === brokerName) return true
+  }
+  return false
+}
+
+/** Moves the sessions and subscriptions, if the group is their home. */
+export const gatewayHomes: ToolStep = {
+  stage: 'writable',
+  async owed(context, brokerName) {
+    const debts: Debt[] = []
+    for (const { topic: subject, space, kind } of PROTOCOLS) {
+      const home = await findHome(context, subject)
+      if (home === null) continue
+      const values = new GroupValues(context.admin.requester, home.brokerName, home.epoch)
+      const reason = 'it cannot follow a drain: upgrade it'
+      for (const [name, { isAlive, unread }] of space === SESSIONS_SPACE
+        ? await heartbeatsAt(values)
+        : [])
+        if (isAlive && unread === undefined)
+          debts.push({ kind: 'MQTT gateways', subject: name, count: 1, action: 'refuse', reason })
+      const isHome = home.brokerName === brokerName || home.successor === brokerName
+      if (!isHome && !(await isRecorded(context, subject, brokerName))) continue
+      let count = 0
+      if (isHome) for await (const page of values.pages(space)) count += page.length
+      const debt = { subject, action: 'move', reason: '' } as const
+      debts.push({ ...debt, kind: 'gateway homes', count: 1 }, { ...debt, kind, count })
+    }
+    return debts
+  },
+  async move(context, brokerName, targets) {
+    const { requester, topics } = context.admin
+    for (const { topic } of PROTOCOLS) {
+      const homes = new GatewayHome(requester, topic)
+      let home = await findHome(context, topic)
+      if (home === null) continue
+      if (home.brokerName === brokerName && home.successor === '') {
+        // Without a record, a starting gateway could choose the other group that has the topic.
+        await homes.record(brokerName)
+        const target = targets[0]!
+        const config = (await callLeader(context, brokerName, at => topics.all(at))).get(topic)
+        if (config && !(await callLeader(context, target, at => topics.all(at))).has(topic))
+          await callLeader(context, target, at => topics.put(at, config))
+        await homes.fence(home, target)
+        home = await homes.find(brokerName)
+      }
+      if (home.successor !== '') await homes.finish(home)
+      if (await isRecorded(context, topic, brokerName))
+        await homes.record(home.successor || home.brokerName)
+    }
+  }
+}
+
+/** Topics that a run has copied behind the fence. They get no more retained messages. */
+const copiedTopics = new WeakMap<CommandContext, Set<string>>()
+
+/**
+ * Counts a topic's retained messages that other groups lack, and copies them if `copies`. The
+ * originals stay, because gateways read them until the group is gone.
+ */
+async function uncopied(
+  { admin: { requester } }: CommandContext,
+  brokerName: string,
+  targets: readonly string[],
+  topic: string,
+  copies: boolean
+): Promise<number> {
+  const source = new GroupValues(requester, brokerName)
+  const space = retainedSpace(topic)
+  let count = 0
+  for await (const page of source.pages(space)) {
+    if (page.length === 0) break
+    const route = await requester.routes.refresh(topic)
+    const hosts = (route === null ? [] : publishGroups(route)).filter(name =>
+      targets.includes(name)
+    )
+    if (hosts.length === 0 && copies)
+      throw new Error(`${topic} has retained messages, but is writable at no other broker group`)
+    if (hosts.length === 0) count += page.length
+    for (const [at, name] of hosts.entries()) {
+      const target = new GroupValues(requester, name)
+      // A version is the time of publication.
+      const own = page
+        .filter(({ key }) => spreadOf(key) % hosts.length === at)
+        .map(entry => ({ space, ...entry, before: Number.parseInt(entry.value, 10) }))
+      const present = await target.versions(space, own)
+      const missing = own.filter(({ key, before }) => Number(present.get(key) ?? -1) < before)
+      count += missing.length
+      if (!copies) continue
+      await target.change(missing)
+      // A client may have deleted some since the page was read.
+      const kept = await source.versions(space, missing)
+      await target.change(
+        missing.flatMap(({ key, before }) =>
+          kept.has(key) ? [] : { space, key, version: String(before) }
+        )
+      )
+    }
+  }
+  return count
+}
+
+async function topicsToCopy(context: CommandContext, brokerName: string): Promise<string[]> {
+  const topics: string[] = []
+  for await (const page of new GroupValues(context.admin.requester, brokerName).pages(
+    RETAINED_SPACES
+  ))
+    for (const { key } of page) topics.push(key)
+  return topics.filter(topic => !copiedTopics.get(context)?.has(`${brokerName} ${topic}`))
+}
+
+export const retainedMessages: ToolStep = {
+  stage: 'fenced',
+  async owed(context, brokerName, targets) {
+    const debts: Debt[] = []
+    for (const subject of await topicsToCopy(context, brokerName)) {
+      const count = await uncopied(context, brokerName, targets, subject, false)
+      debts.push({ kind: 'retained messages', subject, count, action: 'move', reason: '' })
+    }
+    return debts
+  },
+  async move(context, brokerName, targets) {
+    for (const topic of await topicsToCopy(context, brokerName)) {
+      await uncopied(context, brokerName, targets, topic, true)
+      copiedTopics.set(
+        context,
+        (copiedTopics.get(context) ?? new Set<string>()).add(`${brokerName} ${topic}`)
+      )
+    }
+  }
+}
