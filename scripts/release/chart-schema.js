@@ -130,6 +130,7 @@ const group = named(
     // Renamed. templates/checks.yaml rejects it with the new name.
     oneEachNode: yesOrNo,
     spreadTopics: yesOrNo,
+    drain: yesOrNo,
     service: object(metadata)
   })
 )

@@ -75,8 +75,10 @@ brokers:
   secretConfig: {}
   # true: never schedule two members on one node, even if a pod then stays pending.
   onePerNode: false
-  # A new group copies the users and topics of the cluster's other groups, and gets queues of static topics.
+  # A new group copies the topics of the cluster's other groups, and gets queues of static topics.
   spreadTopics: true
+  # true: the upgrade drains this group, so that the next one may remove it. extraGroups do not inherit this.
+  drain: false
 
 # ---- More parts. Each also takes the keys of "For all pods" and of README.md, "Each part" ----
 

@@ -53,7 +53,7 @@ export function apiOfPod(timeoutMs: number): KubernetesApi {
 function urlOf(resource: string): string {
   const { KUBERNETES_SERVICE_HOST: host = '', KUBERNETES_SERVICE_PORT: port } = process.env
   const server = `https://${host.includes(':') ? `[${host}]` : host}:${port}`
-  const api = /^(statefulsets|deployments)\//.test(resource) ? 'apis/apps/v1' : 'api/v1'
+  const api = /^(statefulsets|deployments)\b/.test(resource) ? 'apis/apps/v1' : 'api/v1'
   return `${server}/${api}/namespaces/${accountFile('namespace')}/${resource}`
 }
 

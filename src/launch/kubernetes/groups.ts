@@ -17,10 +17,7 @@ import {
   waitFor
 } from './hook.ts'
 
-/**
- * KV namespace on the name servers that lists the groups to which topics and users were already
- * spread.
- */
+/** KV namespace on the name servers that lists the groups to which topics were already spread. */
 const SPREAD = 'LEDGERMQ_SPREAD'
 const QUEUES = 8
 const TEST_TOPIC = 'LEDGERMQ_TEST'
@@ -133,7 +130,7 @@ export async function ensureTopic(
     throw new Error(`the topic ${name} exists: set its static to ${!isStatic}`)
   if (isStatic) {
     // An earlier Job may have been killed. The queues of a paused group would count as missing.
-    const isPaused = plan.groups.some(({ members }) => members === 0)
+    const isPaused = plan.groups.some(({ members, drains }) => members === 0 && drains !== true)
     const finished = isPaused ? null : await logChanges(context, finishStaticChange(context, name))
     const present = finished ?? mapping?.totalQueues
     const total = queues ?? present ?? QUEUES

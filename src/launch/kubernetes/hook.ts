@@ -36,8 +36,10 @@ export interface DesiredGroup {
   readonly members: number
   /** `host:port` of the leader's Service. */
   readonly address: string
-  /** Whether a new group receives the topics and users of the cluster's other groups. */
+  /** Whether a new group receives the topics of the cluster's other groups. */
   readonly spreads: boolean
+  /** Whether it is drained, so that a later release may remove it. */
+  readonly drains?: boolean
 }
 
 export interface DesiredTopic {
@@ -60,6 +62,8 @@ export interface DesiredUser {
 
 /** The state that the chart's values describe, written by `ledgermq.plan` of its templates. */
 export interface Plan {
+  /** Label selector of the release's objects. */
+  readonly selector: string
   /** Secret that gets random passwords if it is missing; empty for none. */
   readonly credentials: string
   /** Longest wait for ready pods before an upgrade, s; 0 skips it. */

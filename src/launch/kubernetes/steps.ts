@@ -9,6 +9,7 @@ import {
 import { reasonOf } from '../../platform/index.ts'
 import type { KubernetesApi } from './api.ts'
 import { validateConfigs } from './configs.ts'
+import { assertDrained, cancelDrains, drain, removeStopped } from './drains.ts'
 import { ensureTopic, ensureUser, healthyGroups, roundTrips, spreadOnce } from './groups.ts'
 import { type Hook, type Plan, waitFor } from './hook.ts'
 import {
@@ -44,8 +45,8 @@ export function chartSteps(api: KubernetesApi): Command[] {
     })
   return [
     step('prepare', 'Validate settings, generate passwords, and expand volumes', prepare),
-    step('revert', 'Let the StatefulSets accept an older release, ready or not', alignWorkloads),
-    step('finish', 'Wait for healthy groups, then create their users and topics', finish),
+    step('revert', 'Let the StatefulSets accept an older release, ready or not', revert),
+    step('finish', 'Wait for healthy groups, create users and topics, and drain groups', finish),
     step('test', 'Send a message to each group, and read it back', test),
     command({
       name: 'address',
@@ -63,12 +64,18 @@ async function prepare(hook: Hook): Promise<void> {
   const { sets, healthySeconds } = hook.plan
   await validateConfigs(hook.context)
   for (const set of sets) await assertNoShrink(hook, set)
+  await assertDrained(hook)
   await ensureCredentials(hook)
   for (const set of healthySeconds === 0 ? [] : sets)
     await waitFor(hook, healthySeconds, () => updateBlocker(hook, set)).catch(error => {
       const advice = 'Nothing was changed. To upgrade nevertheless, set hooks.healthySeconds=0'
       throw new Error(`${reasonOf(error)}. ${advice}`, { cause: error })
     })
+  await alignWorkloads(hook)
+}
+
+async function revert(hook: Hook): Promise<void> {
+  await assertDrained(hook)
   await alignWorkloads(hook)
 }
 
@@ -102,11 +109,15 @@ async function finish(hook: Hook): Promise<void> {
   const { context, plan } = hook
   for (const { name } of plan.sets)
     await waitFor(hook, plan.timeoutSeconds, () => rolloutBlocker(hook, name))
-  const groups = await healthyGroups(hook, plan.timeoutSeconds)
-  if (groups.length === 0) return
+  const running = await healthyGroups(hook, plan.timeoutSeconds)
+  if (running.length === 0) return
+  const { cluster } = running[0]!
+  await removeStopped(hook, cluster)
+  const groups = running.filter(({ drains }) => drains !== true)
+  await cancelDrains(hook, groups)
   for (const group of groups) if (group.spreads) await spreadOnce(hook, group)
   // Proxies and gateways may query any group about a user, including a group of another release.
-  const all = await context.admin.nameServers.clusterBrokers(groups[0]!.cluster)
+  const all = await context.admin.nameServers.clusterBrokers(cluster)
   for (const [index, user] of plan.users.entries()) {
     const password = context.io.env[`PASSWORD_${index}`]?.trim() ?? ''
     if (password === '') throw new Error(`the password of the user ${user.name} is empty`)
@@ -114,6 +125,9 @@ async function finish(hook: Hook): Promise<void> {
       await callLeader(context, brokerName, at => ensureUser(context, at, user, password))
     context.note('The user %s is up to date%n', user.name)
   }
+  // A topic that only a draining group has must move first, or it would be created a second time.
+  for (const group of running) if (group.drains === true) await drain(hook, group)
+  if (groups.length === 0) return
   const brokerNames = groups.map(({ brokerName }) => brokerName)
   for (const topic of plan.topics) {
     await ensureTopic(hook, brokerNames, topic)
@@ -124,7 +138,10 @@ async function finish(hook: Hook): Promise<void> {
 async function test(hook: Hook): Promise<void> {
   const groups = await healthyGroups(hook, TEST_SECONDS)
   if (groups.length === 0) throw new Error('no group runs: brokers.replicas is 0')
-  await roundTrips(hook, groups)
+  await roundTrips(
+    hook,
+    groups.filter(({ drains }) => drains !== true)
+  )
 }
 
 async function addressOf(

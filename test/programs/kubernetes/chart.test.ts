@@ -237,6 +237,25 @@ t.test("a group's own values override those for all groups", needs('helm'), asyn
   t.notOk(template.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution)
 })
 
+t.test('a drain applies to one group, and hooks can list all groups', needs('helm'), async t => {
+  const { get, broker } = render({
+    brokers: { drain: true },
+    extraGroups: { b: {}, c: { drain: true } }
+  })
+  const { env } = get('Job', '-revert')['spec'].template.spec.containers[0]
+  const plan = JSON.parse(env.find(({ name }: Manifest) => name === 'LEDGERMQ_PLAN').value)
+  t.strictSame(
+    plan.groups.map(({ drains }: Manifest) => drains),
+    [true, false, true]
+  )
+  const labels = Object.fromEntries(plan.selector.split(',').map((each: string) => each.split('=')))
+  t.hasStrict(get('StatefulSet', '-b')['metadata'].labels, labels)
+  t.strictSame(broker, render({}).broker, 'no pod restarts')
+  const ended = { brokers: { drain: true, replicas: 0 }, extraGroups: { b: { replicas: 3 } } }
+  const { spec } = render(merged(EVERY_PART, ended)).get('CronJob', '-backup')
+  t.match(spec.jobTemplate.spec.template.spec.containers, [{ name: 'backup-b' }])
+})
+
 t.test('the longest release name yields valid and distinct names', needs('helm'), async t => {
   const more = { extraGroups: { longest: { replicas: 16 } }, externalAccess: { enabled: true } }
   const values = merged(
@@ -256,7 +275,11 @@ t.test("Roles name their objects, and hooks keep the API's authority", needs('he
   const rules = all.flatMap(({ kind, rules }) => (kind === 'Role' ? rules : []))
   t.strictSame(
     rules.filter(({ resourceNames }) => !resourceNames?.length),
-    [{ apiGroups: [''], resources: ['pods'], verbs: ['list'] }]
+    [
+      ['', 'pods'],
+      ['apps', 'statefulsets'],
+      ['', 'pods']
+    ].map(([group, kind]) => ({ apiGroups: [group], resources: [kind], verbs: ['list'] }))
   )
   const { env } = get('Job', '-prepare')['spec'].template.spec.containers[0]
   t.match(env.findLast(({ name }: Manifest) => name === extraEnv[0]!.name).value, /serviceaccount/)
@@ -270,6 +293,8 @@ t.test('mistakes in values are rejected, and the message names them', needs('hel
     [{ extraGroups: { proxy: {} } }, /extraGroups/],
     [{ proxies: { ingress: { enabled: true } } }, /needs a host/],
     [{ brokers: { oneEachNode: true } }, /use onePerNode/],
+    [{ brokers: { drain: true }, hooks: { enabled: false } }, /drain needs hooks/],
+    [{ brokers: { drain: true, replicas: 0 }, extraGroups: { b: {} } }, /extraGroups.b.replicas/],
     [{ tls: { existingSecret: 'mine' } }, /tls.enabled=true/],
     [{ auth: { enabled: true }, hooks: { enabled: false } }, /A hook makes the passwords/],
     [{ monitoring: { prometheusRule: { enabled: true, without: ['X'] } } }, /no alert X/]

@@ -11,6 +11,7 @@ import {
   planMoves,
   planQueues
 } from '../../../src/admin/topics/staticTopics.ts'
+import { recordedGroups } from '../../../src/broker/cluster/registration/storedGroups.ts'
 import { Admin, Producer } from '../../../src/client/index.ts'
 import type { KubernetesApi } from '../../../src/launch/kubernetes/api.ts'
 import type { DesiredSet, Plan } from '../../../src/launch/kubernetes/hook.ts'
@@ -18,7 +19,7 @@ import { chartSteps } from '../../../src/launch/kubernetes/steps.ts'
 import { Kubernetes } from '../../../src/launch/kubernetes.ts'
 import type { Platform } from '../../../src/platform/index.ts'
 import { DEFAULT_PULL_LIMITS } from '../../../src/store/read/reader.ts'
-import { platform, serving, startBroker } from '../../broker/helpers.ts'
+import { halt, platform, serving, startBroker } from '../../broker/helpers.ts'
 import { TIMEOUT_MS } from '../../client/cluster.ts'
 import { startNameServer } from '../../namesrv/helpers.ts'
 import { type Manifest, until } from './controlPlane.ts'
@@ -71,6 +72,10 @@ class Objects implements KubernetesApi {
   }
 
   async find<T>(resource: string): Promise<T | null> {
+    if (resource.includes('?')) {
+      const listed = [...this.all].filter(([key]) => key.startsWith(`${resource.split('?')[0]}/`))
+      return structuredClone({ items: listed.map(([, object]) => object) }) as T
+    }
     const found = structuredClone(this.all.get(resource) ?? null)
     this.#growing.get(resource)?.()
     this.#growing.delete(resource)
@@ -82,7 +87,8 @@ class Objects implements KubernetesApi {
     if (isClaim && !this.canExpand)
       throw new Error('403 the storageclass that provisions the pvc must support resize')
     this.changes.push(`patch ${resource}`)
-    const claim = Object.assign(this.all.get(resource)!, change)
+    const metadata = { ...this.all.get(resource)!['metadata'], ...(change as Manifest)['metadata'] }
+    const claim = Object.assign(this.all.get(resource)!, change, { metadata })
     if (!isClaim) return
     this.#growing.set(resource, () => {
       claim['status'].capacity = claim['spec'].resources.requests
@@ -105,7 +111,7 @@ class Objects implements KubernetesApi {
 /** Runs a step or a command of mqadmin. Resolves to its output, or rejects with its error. */
 async function run(line: string, api: Objects, given: Partial<Plan>, env = {}): Promise<string> {
   const empty = { credentials: '', sets: [], deployments: [], groups: [], topics: [], users: [] }
-  const plan: Plan = { ...empty, healthySeconds: 1e-6, timeoutSeconds: 600, ...given }
+  const plan: Plan = { ...empty, selector: '', healthySeconds: 1e-6, timeoutSeconds: 600, ...given }
   let out = ''
   const write = (text: string): void => {
     out += text
@@ -250,6 +256,55 @@ t.test('a pod that is down stops an upgrade, unless that may repair it', async t
   await t.resolves(prepare([0, 1, 2]), 'no pod runs')
   await t.resolves(prepare([2], { sets: expected('1Gi', 2) }), 'the pod is to go')
   await t.resolves(prepare([2], { healthySeconds: 0 }))
+})
+
+t.test('a release removes a group only after its drain, and can cancel that', async t => {
+  const { server } = await startNameServer(t)
+  const namesrvAddr = `127.0.0.1:${server.port}`
+  const api = new Objects('1Gi')
+  const start = async (name: string) => {
+    const broker = await startBroker(t, { brokerName: name, namesrvAddr })
+    await serving(broker)
+    const labels = { 'app.kubernetes.io/component': `broker-${name}` }
+    api.all.set(`statefulsets/${name}`, { metadata: { name, labels } })
+    return [{ name, members: 1, address: broker.address, spreads: false }, broker] as const
+  }
+  const [a] = await start('a')
+  const [b, broker] = await start('b')
+  const admin = new Admin({ nameServers: namesrvAddr, callTimeoutMs: TIMEOUT_MS })
+  t.teardown(() => admin.close())
+  const step = (line: string, ...groups: Plan['groups']) =>
+    run(line, api, { groups }, { NAMESRV_ADDR: namesrvAddr })
+  const reaches = (state: string) =>
+    until(
+      state,
+      async () => (await admin.nameServers.membership()).records.get('b')?.state === state
+    )
+  const draining = { ...b, drains: true }
+  const drain = async () => {
+    // The hook's own drain would wait for the routes of clients.
+    await step('drainBrokerGroup -b b --routeWait 0')
+    await step('finish', a, draining)
+  }
+  await reaches('active')
+  await until('b knows a', async () => recordedGroups(broker).has('a'))
+  for (const line of ['prepare', 'revert']) await t.rejects(step(line, a), /group b would take/)
+  await t.rejects(step('prepare', a, { ...draining, members: 0 }), /group b would take/)
+  await t.resolves(step('prepare', a, { ...b, members: 0 }), 'a group may pause')
+
+  await drain()
+  await t.rejects(step('finish', { ...a, drains: true }, draining), /-b a .* has not finished/)
+  await t.rejects(step('prepare', b), /group a would take/)
+  await step('finish', a, b)
+  await reaches('active')
+  await t.rejects(step('prepare', a), /group b would take/)
+
+  await drain()
+  for (const line of ['prepare', 'revert']) await t.resolves(step(line, a))
+  await halt(broker)
+  await until('b is gone', async () => !(await admin.nameServers.clusters()).brokers.has('b'))
+  await step('finish', a)
+  await t.resolves(reaches('removed'))
 })
 
 t.test('passwords are made once, and differ', async t => {

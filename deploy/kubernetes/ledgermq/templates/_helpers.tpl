@@ -36,7 +36,7 @@ metadata:
 {{- $groups := list (merge (dict "name" $name "component" "broker" "suffix" "") .Values.brokers) -}}
 {{- range $key, $own := .Values.extraGroups -}}
 {{- $suffix := printf "-%s" $key -}}
-{{- $group := mergeOverwrite (deepCopy $.Values.brokers) ($own | default dict) -}}
+{{- $group := mergeOverwrite (omit (deepCopy $.Values.brokers) "drain") ($own | default dict) -}}
 {{- $_ := set $group "ownConfig" (get ($own | default dict) "config") -}}
 {{- $_ = set $group "config" $.Values.brokers.config -}}
 {{- $groups = append $groups (mergeOverwrite $group (dict "name" (print $name $suffix) "component" (print "broker" $suffix) "suffix" $suffix)) -}}

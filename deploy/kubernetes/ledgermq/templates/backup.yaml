@@ -3,10 +3,12 @@
 {{- $containers := list }}
 {{- /* By the leaders' Services, because the cluster may have groups of other releases. */}}
 {{- range include "ledgermq.groups" . | fromJsonArray }}
+{{- if or .replicas (not .drain) }}
 {{- $command := list "mqadmin" "backup" "-b" (printf "%s.%s.svc:10911" .name $.Release.Namespace) "-d" $own.destination }}
 {{- with $own.keepDays }}{{ $command = concat $command (list "--keepDays" (toString .)) }}{{ end }}
 {{- with $own.keepLast }}{{ $command = concat $command (list "--keepLast" (toString .)) }}{{ end }}
 {{- $containers = append $containers (merge (dict "name" (print "backup" .suffix) "command" $command) (include "ledgermq.s3" $own.s3 | fromYaml)) }}
+{{- end }}
 {{- end }}
 {{- $env := list }}
 {{- if .Values.auth.enabled }}{{ $env = include "ledgermq.accounts" (list . "TOOLS") | fromYamlArray }}{{ end }}

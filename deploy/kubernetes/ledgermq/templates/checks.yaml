@@ -30,3 +30,11 @@
 {{- fail (printf "users: %s is an account of auth, whose Secret has its password" .name) }}
 {{- end }}
 {{- end }}
+{{- range include "ledgermq.groups" . | fromJsonArray }}
+{{- if and .drain (not $values.hooks.enabled) }}{{ fail "drain needs hooks.enabled=true" }}{{ end }}
+{{- end }}
+{{- range $key, $own := $values.extraGroups }}
+{{- if and $values.brokers.drain (not $values.brokers.replicas) (not (hasKey ($own | default dict) "replicas")) }}
+{{- fail (printf "Set extraGroups.%s.replicas: the group would inherit 0 from the drained one, and stop" $key) }}
+{{- end }}
+{{- end }}

@@ -9,7 +9,7 @@
 {{- range include "ledgermq.groups" . | fromJsonArray -}}
 {{- $sets = append $sets (dict "name" .name "replicas" .replicas "isReplicated" true "claim" (include "ledgermq.claim" (list "store" .storage) | fromYaml)) -}}
 {{- $spreads := and .spreadTopics (not (empty (or .suffix $values.nameServers.external))) (not $values.restore.enabled) -}}
-{{- $groups = append $groups (dict "name" .name "members" .replicas "address" (printf "%s.%s.svc:10911" .name $.Release.Namespace) "spreads" $spreads) -}}
+{{- $groups = append $groups (dict "name" .name "members" .replicas "address" (printf "%s.%s.svc:10911" .name $.Release.Namespace) "spreads" $spreads "drains" (not (empty .drain))) -}}
 {{- end -}}
 {{- $deployments := list -}}
 {{- range include "ledgermq.deployments" . | fromJsonArray -}}
@@ -18,7 +18,8 @@
 {{- end -}}
 {{- end -}}
 {{- $credentials := ternary (include "ledgermq.credentials" .) "" (empty $values.auth.existingSecret) -}}
-{{- merge (dict "credentials" $credentials "sets" $sets "deployments" $deployments "groups" $groups "topics" $values.topics "users" $values.users) (pick $values.hooks "healthySeconds" "timeoutSeconds") | toJson }}
+{{- $selector := printf "app.kubernetes.io/name=%s,app.kubernetes.io/instance=%s" .Chart.Name .Release.Name -}}
+{{- merge (dict "selector" $selector "credentials" $credentials "sets" $sets "deployments" $deployments "groups" $groups "topics" $values.topics "users" $values.users) (pick $values.hooks "healthySeconds" "timeoutSeconds") | toJson }}
 {{- end }}
 
 {{- /* The configuration files that `prepare` validates, as JSON: src/launch/kubernetes/configs.ts. */}}
@@ -98,6 +99,9 @@ rules:
     resources: [pods]
     resourceNames: {{ toJson $pods }}
     verbs: [get, delete]
+  # The values do not name the groups that they remove.
+  - { apiGroups: [apps], resources: [statefulsets], verbs: [list] }
+  - { apiGroups: [''], resources: [pods], verbs: [list] }
   {{- with $plan.deployments }}
   - apiGroups: [apps]
     resources: [deployments]
