@@ -3,7 +3,7 @@ import type { QuarantinedStore } from '../../protocol/index.ts'
 import type { MetadataContext } from '../metadata/context.ts'
 import type { SecurityContext } from '../security/context.ts'
 import type { CopiedMaster } from './copiedMaster.ts'
-import type { Registration } from './registration/index.ts'
+import type { Registration } from './registration/registration.ts'
 
 /** This broker's state in failovers between sites. */
 export interface SiteState {
