@@ -64,6 +64,7 @@ type Needs = Pick<
   | 'store'
   | 'term'
   | 'topics'
+  | 'otherGroups'
   | 'limits'
   | 'quotas'
   | 'stats'
