@@ -1,7 +1,9 @@
 import {
   isDrained,
+  LanguageCode,
   type RemotingCommand,
   RequestCode,
+  type RequestOf,
   ResponseCode,
   response,
   responseTo,
@@ -52,11 +54,13 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
 
   const listsEnabled = (): boolean => config.values.enableTopicList
 
-  const route = (topic: string, leadersOnly: boolean, canRepeat?: boolean): RemotingCommand => {
+  const route = ({ header, language }: RequestOf<'GET_ROUTEINFO_BY_TOPIC'>): RemotingCommand => {
+    const { topic, leadersOnly = false, canRepeat = false } = header
     // Clients keep their last route after this error.
     if (!warmUp.isReadyFor(topic)) return response(ResponseCode.SYSTEM_ERROR, NOT_READY)
     const body = routeOf(context, topic, {
       leadersOnly,
+      needsAddresses: canRepeat || language === LanguageCode.GO,
       orderTopicConf: config.values.orderMessageEnable
         ? context.kv.get(ORDER_TOPIC_CONFIG, topic)
         : null,
@@ -70,10 +74,10 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
 
   return {
     GET_ROUTEINFO_BY_TOPIC(request) {
-      const { topic, leadersOnly = false, canRepeat } = request.header
+      const { topic } = request.header
       if (!context.ready()) return response(ResponseCode.SYSTEM_ERROR, NOT_READY)
-      if (warmUp.isReadyFor(topic)) return route(topic, leadersOnly, canRepeat)
-      return warmUp.hold(topic).then(() => route(topic, leadersOnly, canRepeat))
+      if (warmUp.isReadyFor(topic)) return route(request)
+      return warmUp.hold(topic).then(() => route(request))
     },
 
     GET_BROKER_MEMBER_GROUP(request) {

@@ -26,13 +26,16 @@ const NO_ADDRESS = '0.0.0.0:9'
 /**
  * Returns null if no broker has the topic. Clients map keys to positions in the list of queues.
  * Java and Go omit a group without id 0 from it, and Go does not sort it. The groups are therefore
- * sorted, and keep an id 0 during an election, or always if the topic is ordered.
+ * sorted, and a follower is id 0 during an election. An ordered topic's group without one stays in
+ * `orderTopicConf`: consumers and tools query every listed address, and would fail at a dead one.
  */
 export function routeOf(
   context: NameServerContext,
   topic: string,
   options: {
     leadersOnly: boolean
+    /** Whether the caller ignores `orderTopicConf`, so that it needs such an address. */
+    needsAddresses: boolean
     orderTopicConf: string | null
     supportActingMaster: boolean
     isDrained(brokerName: string): boolean
@@ -46,7 +49,7 @@ export function routeOf(
   const route = TopicRouteData.of()
   const writable: string[] = []
   const replaced = all.map(({ repeats }) => parseRepeats(repeats).replaces)
-  let lacksLeader = false
+  let needsList = false
   for (const queues of all) {
     const { brokerName } = queues
     const group = table.groups.get(brokerName)
@@ -63,16 +66,18 @@ export function routeOf(
       ? brokerData(group, group.leaderAddress)
       : BrokerData.of({ brokerName, cluster: table.groups.get(ordered!.brokerName)!.clusterName })
     if (group && options.supportActingMaster) putActingMaster(group, queues, data)
-    const substitute = data.brokerAddrs.has(LEADER_ID)
-      ? undefined
-      : substituteOf(context, brokerName, ordered !== undefined)
-    lacksLeader ||= substitute !== undefined
-    if (substitute !== undefined && !options.leadersOnly)
-      data.brokerAddrs = new Map([[LEADER_ID, substitute], ...data.brokerAddrs])
+    if (!data.brokerAddrs.has(LEADER_ID)) {
+      let substitute = forwarderOf(context, brokerName, ordered !== undefined)
+      const stays = substitute !== undefined || (ordered !== undefined && isWritable)
+      if (stays && options.needsAddresses) substitute ??= deadAddressOf(context, brokerName)
+      if (substitute === undefined || options.leadersOnly) needsList ||= stays
+      else data.brokerAddrs = new Map([[LEADER_ID, substitute], ...data.brokerAddrs])
+    }
     if (data.brokerAddrs.size === 0) continue
     route.brokerDatas.push(data)
     const writeQueueNums = replaced.includes(brokerName) ? 0 : queues.writeQueueNums
-    route.queueDatas.push({ ...queues, perm, writeQueueNums })
+    // The members of a consumer group must divide the same queues, whatever their languages.
+    route.queueDatas.push({ ...queues, perm: group ? perm : TopicPerm.write, writeQueueNums })
     for (let n = 1; n < places; n++)
       route.queueDatas.push({ ...queues, perm: TopicPerm.write, readQueueNums: 0 })
     if (queues.mapping !== undefined) {
@@ -85,7 +90,7 @@ export function routeOf(
   }
   if (route.brokerDatas.length === 0) return null
   if (options.orderTopicConf !== null) route.orderTopicConf = options.orderTopicConf
-  else if (lacksLeader && options.leadersOnly) route.orderTopicConf = writable.join(';')
+  else if (needsList) route.orderTopicConf = writable.join(';')
   return route
 }
 
@@ -101,8 +106,8 @@ function missingQueues(context: NameServerContext, registered: TopicQueues[]): T
   )
 }
 
-/** Returns id 0 for a group without a leader; undefined if producers should leave the group. */
-function substituteOf(
+/** Returns the follower that takes the sends of a group without a leader, if any should. */
+function forwarderOf(
   { table, holders, nowMs }: NameServerContext,
   brokerName: string,
   isOrdered: boolean
@@ -113,12 +118,13 @@ function substituteOf(
   const [follower] = [...(group?.members.values() ?? [])]
     .filter(({ forwards }) => forwards)
     .sort((a, b) => +(a.brokerAddr === former) - +(b.brokerAddr === former) || b.seenMs - a.seenMs)
-  if (!isOrdered) {
-    const isElecting = nowMs() - (group?.leaderlessSinceMs ?? nowMs()) < ELECTION_MS
-    // With one group no key can move, and a producer without queues asks again at each send.
-    return isElecting && table.groups.size > 1 ? follower?.brokerAddr : undefined
-  }
-  if (follower !== undefined) return follower.brokerAddr
+  const isElecting = nowMs() - (group?.leaderlessSinceMs ?? nowMs()) < ELECTION_MS
+  // With one group no key can move, and a producer without queues asks again at each send.
+  return isOrdered || (isElecting && table.groups.size > 1) ? follower?.brokerAddr : undefined
+}
+
+function deadAddressOf({ table, holders }: NameServerContext, brokerName: string): string {
+  const former = holders.addressOf(brokerName)
   // Another group that has taken over the address would store this group's keys.
   const members = [...table.groups.values()].flatMap(each => [...each.members.values()])
   return former === undefined || members.some(each => each.brokerAddr === former)

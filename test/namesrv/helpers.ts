@@ -92,11 +92,11 @@ export function invoke(
   peer: RawPeer,
   code: number,
   fields: Record<string, string> | null = null,
-  body: Buffer | string | null = null
+  body: Buffer | string | null = null,
+  language?: number
 ): Promise<RemotingCommand> {
   const command = request(code, fields, typeof body === 'string' ? Buffer.from(body) : body)
-  command.opaque = opaque++
-  return peer.invoke(command)
+  return peer.invoke({ ...command, opaque: opaque++, language: language ?? command.language })
 }
 
 export interface BrokerClaim {

@@ -2,8 +2,8 @@
 /** The list of queues that each client derives from a route, while groups elect or are down. */
 import t, { type Test } from 'tap'
 import { readTopicRoute } from '../../src/client/cluster/bodies.ts'
-import { leaderAddress, publishQueues } from '../../src/client/index.ts'
-import { GROUP_RECORDS, OTHER_QUEUES, RequestCode } from '../../src/protocol/index.ts'
+import { leaderAddress, publishQueues, subscribeQueues } from '../../src/client/index.ts'
+import { GROUP_RECORDS, LanguageCode, OTHER_QUEUES, RequestCode } from '../../src/protocol/index.ts'
 import { endpointsAt, queuesOf } from '../../src/proxy/routes/queues.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { invoke, register, startNameServer } from './helpers.ts'
@@ -20,14 +20,21 @@ async function start(t: Test) {
   }
   const leave = (brokerName: string, brokerAddr: string) =>
     invoke(peer, RequestCode.UNREGISTER_BROKER, { brokerName, brokerAddr })
-  const route = async (topic: string, leadersOnly: boolean) => {
+  const route = async (
+    topic: string,
+    leadersOnly: boolean,
+    language: number = LanguageCode.JAVA
+  ) => {
     const fields = { topic, leadersOnly: String(leadersOnly) }
-    const { body } = await invoke(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, fields)
+    const { body } = await invoke(peer, RequestCode.GET_ROUTEINFO_BY_TOPIC, fields, null, language)
     return readTopicRoute(topic, body, '')
   }
-  /** Returns where Java and Go send, and the groups in the lists of our client and of gRPC's. */
+  /** Returns where Go sends, and the groups in the lists of our client and of gRPC's. */
   const lists = async (topic: string): Promise<string> => {
-    const [theirs, ours] = [await route(topic, false), await route(topic, true)]
+    const [theirs, ours] = [await route(topic, false, LanguageCode.GO), await route(topic, true)]
+    const java = await route(topic, false)
+    t.same(publishQueues(java, java.orderConf !== null), publishQueues(theirs), 'as Java does')
+    for (const other of [java, ours]) t.same(subscribeQueues(other), subscribeQueues(theirs))
     const resource = { name: topic, resourceNamespace: '' }
     return [
       theirs.brokers.flatMap(broker => leaderAddress(broker) ?? []),
@@ -73,4 +80,16 @@ t.test('an ordered topic keeps the queues of a missing group until that is remov
   const record = { namespace: GROUP_RECORDS, key: 'a', value: '1 removed C' }
   await invoke(peer, RequestCode.PUT_KV_CONFIG, record)
   t.equal(await lists('Ordered'), 'b:1 b b')
+})
+
+t.test("Java's consumers and tools get no dead address for an ordered topic", async t => {
+  const { join, leave, route, lists } = await start(t)
+  const addresses = async () =>
+    (await route('Ordered', false)).brokers.flatMap(broker => [...broker.addresses]).join(' ')
+  t.equal(await addresses(), '0,b:1')
+  await join('a', 0, 'a:1')
+  await join('a', 1, 'a:2', { slave: 'true' })
+  await leave('a', 'a:1')
+  t.equal(await addresses(), '1,a:2 0,b:1', 'so that they read from the slave')
+  t.equal(await lists('Ordered'), 'a:1,b:1 a,b a,b')
 })

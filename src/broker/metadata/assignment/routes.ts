@@ -83,7 +83,7 @@ export async function queryRoute(
   let isUnknown = false
   for (const address of config.settings.nameServers) {
     try {
-      const command = requestOf(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic })
+      const command = requestOf(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic, canRepeat: true })
       const response = await client.invoke(address, command, timeoutMs)
       isUnknown ||= response.code === ResponseCode.TOPIC_NOT_EXIST
       if (response.code !== ResponseCode.SUCCESS) continue

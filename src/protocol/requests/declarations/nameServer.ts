@@ -18,7 +18,8 @@ export const nameServerRequests = {
   /**
    * `leadersOnly` is an extension: id 0 is never another address than the leader's. While a group
    * stays in the route without one, `orderTopicConf` lists the queues instead. So is `canRepeat`,
-   * which a name server that supports `ROUTE_REPEATS` returns.
+   * which a name server that supports `ROUTE_REPEATS` returns. With it, `queueDatas` has every
+   * write queue, also those of an ordered topic's missing groups.
    */
   GET_ROUTEINFO_BY_TOPIC: define(105, [...read, 'routes'], {
     fields: { topic: text, acceptStandardJsonOnly: flag, leadersOnly: flag, canRepeat: flag },

@@ -101,7 +101,7 @@ t.test(
     for (const [name, how] of Object.entries(all))
       await c.run(`updateTopic -c C -t ${name} -r 1 -w 1 ${how}`)
     const listOf = async (name: string) =>
-      publishQueues(await admin.route(name))
+      publishQueues(await admin.route(name), true)
         .map(queue => queue.brokerName)
         .join('')
     const lists = async () => (await Promise.all(Object.keys(all).map(listOf))).join()
@@ -117,6 +117,7 @@ t.test(
     t.equal(await lists(), 'ab,ab,ab,ab,ab,ab')
     await c.kill('b')
     t.equal(await lists(), 'a,ab,ab,ab,ab,ab')
+    t.same(await admin.topicBrokers('Fifo'), [a.address], 'tools query only running groups')
     await restartNameServers(c)
     t.equal(await lists(), 'a,ab,ab,ab,ab,ab', 'nothing waits for a group that was missing')
     const removal = { brokerName: 'b', record: '1 removed C' }
