@@ -23,6 +23,14 @@ const PEERS_CHARACTERS_MAX = 8_192
 const POLL_MS = 20
 const HELD_REQUESTS_MAX = 10_000
 
+interface Awaited {
+  readonly names: Set<string>
+  /** Monotonic times of the cluster's first registration, and of the end of the wait, ms. */
+  readonly sinceMs: number
+  readonly untilMs: number
+  readonly isFinal: boolean
+}
+
 /**
  * The time after a name server's start in which a missing topic may belong to a broker that has
  * not registered yet. It ends soon after the first leader has, or after `waitSecondsForService`.
@@ -33,11 +41,13 @@ export class WarmUp {
   readonly #config: NamesrvConfig
   readonly #table: RouteTable
   /** The groups that were listed before the restart and are not back yet, by cluster. */
-  readonly #awaited = new Map<string, { names: Set<string>; untilMs: number; relayed: boolean }>()
+  readonly #awaited = new Map<string, Awaited>()
   readonly #hasAllGroups: () => boolean
   readonly #startedMs: number
   /** Monotonic time by which all leaders should have followed the first one, ms. */
   #settledMs: number | null = null
+  /** Monotonic time up to which a request waits for registrations, ms. */
+  #heldUntilMs: number
   #awaitsAllGroups = false
   #held = 0
 
@@ -47,6 +57,7 @@ export class WarmUp {
     this.#config = config
     this.#hasAllGroups = hasAllGroups
     this.#startedMs = clock.monotonicMs()
+    this.#heldUntilMs = this.#startedMs + SETTLING_MS
   }
 
   get #limitMs(): number {
@@ -83,23 +94,27 @@ export class WarmUp {
     const { clusterName, brokerName, uptimeMs, peers = '', relayed = false } = header
     const nowMs = this.#clock.monotonicMs()
     const ownUptimeMs = nowMs - this.#startedMs
-    // If the first leader started after this server, the whole cluster is starting.
+    // If the first leader started after this server, the whole cluster may be starting.
     const isStarting = uptimeMs !== undefined && uptimeMs <= ownUptimeMs
+    const isFirst = this.#settledMs === null
+    this.#settledMs ??= isStarting ? nowMs : nowMs + SETTLING_MS
+    if (isFirst) this.#heldUntilMs = nowMs + SETTLING_MS
     for (const { names } of this.#awaited.values()) names.delete(brokerName)
-    // The first leader decides. A follower does not know which groups were missing before.
+    // The first running leader decides. Others do not know which groups were missing before.
     const known = this.#awaited.get(clusterName)
     if (nowMs >= this.#limitMs) this.#awaited.clear()
-    else if (!isStarting && peers !== '' && known?.relayed !== false) {
+    else if (peers !== '' && (known === undefined || (!known.isFinal && !isStarting))) {
       const named = peers.slice(0, PEERS_CHARACTERS_MAX).split(';')
-      const names = new Set(named.filter(name => !this.#table.hasTopicsOf(name)))
+      const sinceMs = known?.sinceMs ?? nowMs
       this.#awaited.set(clusterName, {
-        names,
-        untilMs: known?.untilMs ?? nowMs + PEERS_MS,
-        relayed
+        names: new Set(named.filter(name => !this.#table.hasTopicsOf(name))),
+        sinceMs,
+        // A cluster that starts without one of its groups delays requests, and fails none.
+        untilMs: isStarting ? this.#heldUntilMs : sinceMs + PEERS_MS,
+        isFinal: !isStarting && !relayed
       })
     }
-    if (this.#settledMs !== null) return
-    this.#settledMs = isStarting ? nowMs : nowMs + SETTLING_MS
+    if (!isFirst) return
     this.#awaitsAllGroups = uptimeMs !== undefined && !isStarting && ownUptimeMs > UNNOTICED_MS
   }
 
@@ -109,7 +124,7 @@ export class WarmUp {
    */
   async hold(topic: string): Promise<void> {
     if (this.#held >= HELD_REQUESTS_MAX) return
-    const untilMs = this.#settledMs ?? this.#startedMs + SETTLING_MS
+    const untilMs = this.#heldUntilMs
     this.#held += 1
     while (!this.isReadyFor(topic) && this.#clock.monotonicMs() < untilMs)
       await pause(this.#clock, POLL_MS)

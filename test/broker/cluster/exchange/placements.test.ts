@@ -160,3 +160,20 @@ t.test(
     await c.until(() => placementsAt(b) === left)
   })
 )
+
+t.test(
+  'restarted name servers wait briefly for the groups that a restarted leader names',
+  withGroups({}, async (t, c) => {
+    const admin = new Admin(optionsOf(c))
+    await c.start('a')
+    await c.start('b')
+    await c.run('updateTopic -c C -t T')
+    for (const isBack of [true, false]) {
+      for (const name of ['a', 'b']) await c.kill(name)
+      await restartNameServers(c)
+      await c.start('a')
+      const [{ brokers }] = await Promise.all([admin.route('T'), isBack && c.start('b')])
+      t.equal(brokers.length, isBack ? 2 : 1)
+    }
+  })
+)
