@@ -51,20 +51,31 @@ export const updateTopic = command({
         (options.unit ? TopicSysFlag.unit : 0) | (options.hasUnitSub ? TopicSysFlag.unitSub : 0),
       attributes: parseAttributes(options.attributes)
     })
+    const skipped: string[] = []
     yield* atEach(context, context.targets(options), async function* (brokerAddr) {
-      await context.admin.topics.put(brokerAddr, config)
-      yield { type: 'topic' as const, brokerAddr, ...config }
+      try {
+        await context.admin.topics.put(brokerAddr, config)
+        yield { type: 'topic' as const, brokerAddr, ...config }
+      } catch (error) {
+        // The fixed list of `-o` would name the skipped group.
+        const maySkip = options.brokerAddr === null && !order
+        if (!maySkip || !isRejection(error, ResponseCode.TOPIC_NOT_EXIST)) throw error
+        skipped.push(brokerAddr)
+      }
     })
+    for (const brokerAddr of skipped) yield { type: 'skipped' as const, brokerAddr }
     if (order)
       yield {
         type: 'orderConf' as const,
         orderConf: await storeOrderConf(context, options, config)
       }
   },
-  text: (result, { brokerAddr }) =>
-    result.type === 'topic'
-      ? `create topic to ${result.brokerAddr} success.\n`
-      : `set ${brokerAddr === null ? 'cluster' : 'broker'} orderConf. isOrder=true, orderConf=[${result.orderConf}]`,
+  text(result, { brokerAddr }) {
+    if (result.type === 'topic') return `create topic to ${result.brokerAddr} success.\n`
+    if (result.type === 'skipped')
+      return `topic is not created at ${result.brokerAddr}: more queues would break its order.\n`
+    return `set ${brokerAddr === null ? 'cluster' : 'broker'} orderConf. isOrder=true, orderConf=[${result.orderConf}]`
+  },
   foot: (_, first) => (first?.type === 'topic' ? topicConfigText(first) : '')
 })
 

@@ -147,8 +147,10 @@ export class Placements {
     // A command that changes the kind in all groups may reach this one first.
     const isChange = first.kind === undefined && topicKindOf(topic) !== 'compacted'
     if (isChange || alike(topic) !== undefined) return topic
+    // After TOPIC_NOT_EXIST, `updateTopic -c` skips the group.
+    const stays = first.queues !== undefined && topicKindOf(topic) === 'ordinary'
     throw new PlacementError(
-      ResponseCode.SYSTEM_ERROR,
+      stays ? ResponseCode.TOPIC_NOT_EXIST : ResponseCode.SYSTEM_ERROR,
       `${found}: change it there with -b. To add queues here, which moves its keys, create it with ${mark}`
     )
   }

@@ -75,14 +75,17 @@ t.test(
   'a topic keeps its kind in a further group',
   withGroups({}, async (t, c) => {
     const admin = new Admin(optionsOf(c))
-    await c.start('a')
+    const a = await c.start('a')
     for (const [name, how] of Object.entries(ORDERED))
       await c.run(`updateTopic -c C -t ${name} ${how}`)
     const b = await c.start('b')
     for (const name of Object.keys(ORDERED))
       t.equal(await send(admin, b, name), ResponseCode.TOPIC_NOT_EXIST, name)
-    for (const name of ['Lite', 'Keyed', 'Compacted'])
-      t.match(await c.run(`updateTopic -c C -t ${name}`, 1), 'at a: change it there')
+    for (const name of ['Lite', 'Keyed', 'Compacted']) {
+      t.match(await c.run(`updateTopic -b ${b.address} -t ${name}`, 1), 'at a: change it there')
+      t.match(await c.run(`updateTopic -c C -t ${name} -p 4`), `not created at ${b.address}`)
+      t.same([a.topics.find(name)?.perm, b.topics.find(name)], [4, undefined])
+    }
     await c.run('updateTopic -c C -t Fifo')
     t.same(b.topics.find('Fifo')?.attributes, { 'message.type': 'FIFO' })
     await b.term.execute({ type: 'putTopic', topic: newTopic('Compacted', 1) })
