@@ -102,6 +102,16 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
     await Promise.all(Array.from(this.peers.values(), peer => peer.pushed()))
   }
 
+  fetchedPosition(): number | null {
+    let position = this.broker.store.lookups.endPosition
+    for (const { failure, unstored, comparedPosition } of this.#members()) {
+      if (failure instanceof NoExchangeError && failure.needsUpgrade) continue
+      if (failure !== null || unstored !== null || comparedPosition === null) return null
+      position = Math.min(position, comparedPosition)
+    }
+    return position
+  }
+
   /** Notes the leaders that a name server lists, and compares with the new ones. */
   listed({ leaders }: GroupListing): void {
     if (this.broker.clusterMetadata.isJoining) void this.#joining?.run()

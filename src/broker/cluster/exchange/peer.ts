@@ -54,6 +54,8 @@ export class Peer {
   mergedVersion = 0
   /** `Buckets.changes` at the start of the last complete comparison. */
   comparedChanges = -1
+  /** The end of this group's log at that time; null before the first one, or if one is late. */
+  comparedPosition: number | null = null
   readonly #host: PeerHost
   readonly #comparisons = new Map<number, Comparison>()
   readonly #comparing = new Mutex()
@@ -110,6 +112,7 @@ export class Peer {
 
   /** Merges the group's records, in a comparison that begins after this call. Never rejects. */
   compare(): Promise<void> {
+    if (this.#comparing.pending > 0) this.comparedPosition = null
     if (this.#comparing.pending > 1) return this.#comparing.settled()
     return this.#comparing.run(() => this.#compare())
   }
@@ -140,6 +143,7 @@ export class Peer {
     try {
       const version = broker.clusterMetadata.highestVersion(term)
       const { changes } = buckets
+      const { endPosition } = broker.store.lookups
       const ours = await buckets.digests()
       const outdated = new Map([...this.#comparisons].filter(([at, was]) => was.ours !== ours[at]))
       const digests = ours.map((digest, at) => {
@@ -159,6 +163,7 @@ export class Peer {
       else if (unstored === null && ![...this.#comparisons.values()].some(each => each.isBehind))
         this.mergedVersion = version
       this.comparedChanges = offer === undefined ? changes : -1
+      this.comparedPosition = endPosition
       this.isJoining = isJoining
       this.unstored = unstored
       this.failure = null

@@ -8,10 +8,12 @@ import {
 } from '../../../platform/index.ts'
 import {
   keepsOrder,
+  MessageProperty,
   otherQueuesText,
   RequestCode,
   ResponseCode,
   requestOf,
+  SystemTopic,
   TOPIC_KINDS,
   type TopicKind,
   TYPE_ATTRIBUTE,
@@ -20,6 +22,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { TopicSettings } from '../../../store/index.ts'
 import { type MetadataKind, valueKind } from '../../core/clusterMetadata/index.ts'
+import { storedMessages } from '../../core/drain.ts'
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import { PlacementError } from '../../metadata/topics/index.ts'
@@ -27,6 +30,7 @@ import type { ClusterContext } from '../context.ts'
 import { type GroupListing, invoke, queryGroups } from './clusterGroups.ts'
 import { otherGroups, recordedGroups } from './storedGroups.ts'
 import {
+  AWAY_POSITION,
   DELETIONS,
   otherPlacements,
   PLACEMENTS,
@@ -77,6 +81,8 @@ export class Placements {
   readonly #remove: RemoveTopic
   /** Monotonic time at which a topic was last not created because its groups were missing, ms. */
   readonly #rejectedMs = new BoundedMap<string, number>(REJECTED_TOPICS_MAX)
+  /** Messages before this log position are older than any deletion that is yet to arrive. */
+  #awayPosition: number
   #changes = 0
   /** The versions of all that the last reconciliation has read. */
   #reconciled = ''
@@ -87,7 +93,10 @@ export class Placements {
     this.#broker = broker
     this.#term = term
     this.#remove = remove
+    const { tables, lookups } = broker.store
+    this.#awayPosition = AWAY_POSITION.get(tables, '') ?? lookups.endPosition
     // The next run repeats what a busy log has prevented.
+    this.#recordAway(otherGroups(broker).length > 0).catch(() => {})
     this.reconciliation = term.periodic(RECONCILE_MS, () => this.#reconcile().catch(() => {}))
   }
 
@@ -235,6 +244,7 @@ export class Placements {
   /** Covers all that no request has recorded: a failover, an upgrade, a restore, a new group. */
   async #reconcile(): Promise<void> {
     if (!this.#isShared) return
+    await this.#applyDeletions()
     const { store, config, platform } = this.#broker
     const { tables } = store
     const { brokerName, permission } = config.settings
@@ -245,11 +255,8 @@ export class Placements {
     const work: (() => Promise<void>)[] = []
     const differing: string[] = []
     let compared = 0
-    for (const key of [...DELETIONS.keys(tables)]) {
-      const [topic, group] = parsePlacementKey(key)
-      if (group === brokerName) await this.#applyDeletion(topic, key)
-      else if (isRemoved(group)) work.push(() => this.#clear(DELETION, key))
-    }
+    for (const key of DELETIONS.keys(tables))
+      if (isRemoved(parsePlacementKey(key)[1])) work.push(() => this.#clear(DELETION, key))
     for (const [key, text] of PLACEMENTS.encoded(tables)) {
       const [topic, group] = parsePlacementKey(key)
       if (group === brokerName && text !== this.#textOf(topic)) work.push(() => this.record(topic))
@@ -266,24 +273,38 @@ export class Placements {
     this.#reconciled = state
   }
 
-  /** Deletes the topic, unless it was changed, created again or sent to after its deletion. */
+  /** Applies the deletions that this group has missed, and records up to where it knows all. */
+  async #applyDeletions(): Promise<void> {
+    const { store, clusterMetadata, config, topics } = this.#broker
+    const fetched = clusterMetadata.peers?.fetchedPosition() ?? null
+    for (const key of [...DELETIONS.keys(store.tables)]) {
+      const [topic, group] = parsePlacementKey(key)
+      if (group !== config.settings.brokerName) continue
+      // No send may be acknowledged between the check and the deletion.
+      await topics.holds.during([topic], hold => {
+        hold.isSealed = true
+        return this.#applyDeletion(topic, key)
+      })
+    }
+    this.#awayPosition = Math.max(this.#awayPosition, fetched ?? 0)
+    await this.#recordAway(fetched === null)
+  }
+
+  async #recordAway(isAway: boolean): Promise<void> {
+    if (isAway !== AWAY_POSITION.has(this.#broker.store.tables, ''))
+      await this.#term.execute(AWAY_POSITION.put('', isAway ? this.#awayPosition : null))
+  }
+
+  /** Deletes the topic, unless it may have been changed or sent to after its deletion. */
   async #applyDeletion(topic: string, key: string): Promise<void> {
     const { store, clusterMetadata, config, topics } = this.#broker
     const { brokerName, clusterName, nameServers } = config.settings
-    const { queues, lookups, tables } = store
-    const ends = () => queues.queueIds(topic).map(id => [id, queues.maxOffset(topic, id)] as const)
-    const before = ends()
-    let lastMs = 0
-    for (const [id, end] of before)
-      if (end > queues.minOffset(topic, id))
-        lastMs = Math.max(lastMs, await lookups.storeTimeAt(topic, id, end - 1))
+    const [version, atMs = 0] = DELETIONS.get(store.tables, key) ?? []
     await this.#term.barrier()
-    const deletion = DELETIONS.get(tables, key)
-    if (deletion === undefined) return
-    const [version, atMs] = deletion
-    const isSame = clusterMetadata.versionOf(PLACEMENT, key)?.version === version
+    const isInUse = await this.#wasSentTo(topic, atMs)
+    if (!DELETIONS.has(store.tables, key)) return
     if (topics.find(topic) !== undefined) {
-      if (!isSame || lastMs >= atMs || ends().join() !== before.join())
+      if (isInUse || clusterMetadata.versionOf(PLACEMENT, key)?.version !== version)
         return await this.#keep(topic, brokerName)
       await this.#remove(this.#term, topic, 'its cluster')
     }
@@ -294,6 +315,27 @@ export class Placements {
         () => {}
       )
     await this.#clear(DELETION, key)
+  }
+
+  /**
+   * Resolves to whether the topic has a message, even a pending one, from while this group was
+   * away. A message from after `atMs` counts too: a leader may crash before it notices a partition.
+   */
+  async #wasSentTo(target: string, atMs: number): Promise<boolean> {
+    const { store } = this.#broker
+    const { queues, lookups } = store
+    for (const topic of [target, SystemTopic.TIMER, SystemTopic.SCHEDULE, SystemTopic.TRANS_HALF])
+      for (const queueId of queues.queueIds(topic)) {
+        const end = queues.maxOffset(topic, queueId)
+        const first = Math.min(
+          await lookups.offsetByPosition(topic, queueId, this.#awayPosition),
+          await lookups.offsetByTime(topic, queueId, atMs, 'lower')
+        )
+        if (topic === target && first < end) return true
+        for await (const { properties } of storedMessages(store, { topic, queueId }, first, end))
+          if (properties.get(MessageProperty.REAL_TOPIC) === target) return true
+      }
+    return false
   }
 
   async #keep(topic: string, brokerName: string): Promise<void> {

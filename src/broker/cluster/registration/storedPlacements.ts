@@ -1,5 +1,11 @@
 import { keepsOrder, type TopicKind, type TopicType } from '../../../protocol/index.ts'
-import { jsonValues, numberLists, type TopicSettings, ValueMap } from '../../../store/index.ts'
+import {
+  jsonValues,
+  NUMBER_VALUES,
+  numberLists,
+  type TopicSettings,
+  ValueMap
+} from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
 import { otherGroups } from './storedGroups.ts'
 
@@ -21,6 +27,9 @@ export const DELETIONS = new ValueMap(
   'topicDeletions',
   numberLists<[version: number, atMs: number]>()
 )
+
+/** Has the key '' while this group may lack deletions: the log position from which it may. */
+export const AWAY_POSITION = new ValueMap('awayPosition', NUMBER_VALUES)
 
 export function placementKey(topic: string, brokerName: string): string {
   return `${topic}@${brokerName}`

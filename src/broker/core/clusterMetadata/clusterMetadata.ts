@@ -41,6 +41,11 @@ export interface MetadataPeers {
   rescan(kind: string): void
   /** Resolves when the responsive groups have the changes of this one. Never rejects. */
   pushed(): Promise<void>
+  /**
+   * Returns a position of this group's log: it has all changes that the others had made when the
+   * log ended there. Returns null unless the last comparison with each of them has succeeded.
+   */
+  fetchedPosition(): number | null
 }
 
 type Change = (old: string | null) => string | null | undefined

@@ -25,8 +25,8 @@ const optionsOf = ({ cluster, client }: SimulatedGroups) => ({
 const placementsAt = ({ store }: Broker): string => [...PLACEMENTS.keys(store.tables)].sort().join()
 
 /** Sends as a producer that has found no route. Resolves to the response code. */
-async function send(admin: Admin, { address }: Broker, name: string): Promise<number> {
-  const fields = { a: 'P', b: name, c: 'TBW102', d: '1', e: '0', f: '0', g: '1', h: '0' }
+async function send(admin: Admin, { address }: Broker, name: string, i = ''): Promise<number> {
+  const fields = { a: 'P', b: name, c: 'TBW102', d: '1', e: '0', f: '0', g: '1', h: '0', i }
   const command = request(RequestCode.SEND_MESSAGE_V2, fields, Buffer.from('x'))
   return (await admin.caller.invoke(address, command)).code
 }
@@ -180,3 +180,47 @@ t.test(
     }
   })
 )
+
+for (const fault of ['crash', 'partition'])
+  t.test(
+    `no clock makes a group delete what it has accepted after a ${fault}`,
+    withGroups({}, async (t, c) => {
+      const admin = new Admin(optionsOf(c))
+      const { network } = c.cluster
+      const properties = {
+        Delayed: 'DELAY\x0118\x02',
+        Half: 'TRAN_MSG\x01true\x02PGROUP\x01P\x02',
+        Plain: '',
+        Timer: 'TIMER_DELAY_SEC\x013600\x02'
+      }
+      const names = ['Gone', ...Object.keys(properties)]
+      const a = await c.start('a')
+      let b = await c.start('b')
+      for (const name of names) await c.run(`updateTopic -c C -t ${name}`)
+      for (const each of Object.values(properties)) await send(admin, b, 'Gone', each)
+      await c.pause(7_000)
+      const [ipA, ipB] = [c.machine('a').ip, c.machine('b').ip]
+      network.block(ipA, ipB)
+      network.block(ipB, ipA)
+      if (fault === 'crash') await c.kill('b')
+      for (const name of names) {
+        const key = `${name}@b`
+        const { version } = a.clusterMetadata.versionOf('placement', key)!
+        const { value } = DELETIONS.put(key, [version, a.store.storeClock.wallMs() + 3_600_000])
+        await a.clusterMetadata.record(a.term, 'topicDeletion', key, () => value)
+      }
+      if (fault === 'crash') b = await c.start('b')
+      for (const [name, each] of Object.entries(properties))
+        t.equal(await send(admin, b, name, each), ResponseCode.SUCCESS)
+      if (fault === 'partition') await c.pause(12_000)
+      await c.kill('b')
+      network.unblock(ipA, ipB)
+      network.unblock(ipB, ipA)
+      b = await c.start('b')
+      await c.until(() => DELETIONS.size(a.store.tables) === 0)
+      t.same(
+        names.filter(name => b.topics.find(name) === undefined),
+        ['Gone']
+      )
+    })
+  )
