@@ -41,6 +41,7 @@ export async function putGroupRecord(
   const { kv } = context
   const known = groupRecord(context, brokerName)
   if (known !== undefined && supersedes(known, record)) return
+  if (record.state === 'removed' && known?.state !== 'removed') context.holders.release(brokerName)
   const saved = kv.put(GROUP_RECORDS, brokerName, groupRecordText(record))
   notifyLeaders(context, record.cluster)
   await saved

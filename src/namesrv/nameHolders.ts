@@ -32,6 +32,11 @@ export class NameHolders {
     return this.#holders.get(brokerName)?.address
   }
 
+  /** Frees the name of a removed group for a new one. */
+  release(brokerName: string): void {
+    this.#holders.delete(brokerName)
+  }
+
   /** Records an accepted registration. */
   accepted({ brokerName, brokerAddr, brokerId, logId }: Registration): void {
     if (brokerId !== LEADER_ID) return
