@@ -1,5 +1,5 @@
 import { RequestCode } from '../../protocol/index.ts'
-import { withFailoverRetries } from '../cluster/failoverRetries.ts'
+import { isFailoverError, withFailoverRetries } from '../cluster/failoverRetries.ts'
 import type { Requester } from '../cluster/requester.ts'
 import { badArgument } from '../errors.ts'
 
@@ -18,11 +18,21 @@ export async function recallMessage(
 ): Promise<string> {
   const { group, topic, recallHandle, withinMs } = recall
   const brokerName = brokerOf(recallHandle)
-  return withFailoverRetries(instance, topic, withinMs, async () => {
-    const address = await instance.leader(topic, brokerName)
-    const fields = { producerGroup: group, topic, recallHandle, bname: brokerName }
+  const recallAt = async (bname: string): Promise<string> => {
+    const address = await instance.leader(topic, bname)
+    const fields = { producerGroup: group, topic, recallHandle, bname }
     const response = await instance.caller.request(address, RequestCode.RECALL_MESSAGE, fields)
     return response.header.msgId
+  }
+  return withFailoverRetries(instance, topic, withinMs, async () => {
+    try {
+      return await recallAt(brokerName)
+    } catch (error) {
+      const listed = isFailoverError(error) ? (await instance.routes.get(topic))?.brokers : []
+      if (!listed?.length || listed.some(each => each.brokerName === brokerName)) throw error
+      // A drain may have moved the message. Otherwise its group is down, and may return.
+      return await recallAt(listed[0]!.brokerName).catch(() => Promise.reject(error))
+    }
   })
 }
 

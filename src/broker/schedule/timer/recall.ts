@@ -1,5 +1,6 @@
 import { mayUseMessage, type Sender } from '../../../access/index.ts'
 import {
+  type GroupState,
   MessageProperty,
   type RemotingCommand,
   RequestCode,
@@ -23,6 +24,8 @@ import type { TimerService } from './timerService.ts'
 const UNAVAILABLE = 'recall failed, broker service not available'
 const INVALID_TIMESTAMP = 'recall failed, timestamp invalid'
 const MOVED = 'recall failed, the message is not in this broker group: cancel it by its id'
+/** Marks a recall from another group, as its remark: the client has signed its fields. */
+const PASSED_ON = 'passed on'
 
 /** Has the key '' once a drain has moved timers to other groups, even if it was cancelled. */
 const MOVED_TIMERS = new ValueMap('movedTimers', FLAG_VALUES)
@@ -92,14 +95,19 @@ async function recall(
       isLeaderConfirmed = true
       continue
     }
-    if (waiting.length === 0 && !isOwn) return illegal(MOVED)
+    if (waiting.length === 0 && !isOwn) {
+      // Clients send the handle of a group that is gone to any other.
+      const passes =
+        request.remark !== PASSED_ON && isGone(recordedGroups(broker).get(handle.brokerName)?.state)
+      return (passes ? await recallElsewhere(request, broker) : null) ?? illegal(MOVED)
+    }
     // A message that is not found may have been delivered and trimmed.
     const recalled =
       waiting.length === 0
         ? !mayHaveBeenDue(broker.store.storeClock, handle.dueMs)
         : await timers.recall(waiting, moves, !isOwn && hasMoved())
-    const failure = recalled && isOwn && hasMoved() && (await recallElsewhere(request, broker))
-    if (failure) return failure
+    const elsewhere = recalled && isOwn && hasMoved() && (await recallElsewhere(request, broker))
+    if (elsewhere) return elsewhere
     if (recalled === false) return illegal(INVALID_TIMESTAMP)
     if (recalled) return responseTo(RequestCode.RECALL_MESSAGE, { msgId: handle.uniqueKey })
   }
@@ -107,21 +115,27 @@ async function recall(
 
 /**
  * Passes a recall to the groups that may have the message now. Resolves to null if it is pending in
- * none of them, or else to the rejection. Rejects if one of them does not respond.
+ * none of them, or else to the response. Rejects if one of them does not respond.
  */
 async function recallElsewhere(
   request: RemotingCommand,
   broker: ScheduleContext
 ): Promise<RemotingCommand | null> {
-  const absent: number[] = [ResponseCode.SUCCESS, ResponseCode.TOPIC_NOT_EXIST]
+  const passed = { ...request, remark: PASSED_ON }
+  let recalled: RemotingCommand | null = null
   for (const [name, { state }] of recordedGroups(broker)) {
-    if (name === broker.config.settings.brokerName || state === 'removed' || state === 'empty')
+    if (name === broker.config.settings.brokerName || isGone(state)) continue
+    const reply = await broker.otherGroups.invoke(name, passed, { repeatable: true })
+    if (reply === null || reply.code === ResponseCode.TOPIC_NOT_EXIST || reply.remark === MOVED)
       continue
-    const reply = await broker.otherGroups.invoke(name, request, { repeatable: true })
-    if (reply !== null && !absent.includes(reply.code) && reply.remark !== MOVED)
-      return response(reply.code, reply.remark)
+    if (reply.code !== ResponseCode.SUCCESS) return response(reply.code, reply.remark)
+    recalled = { ...response(reply.code), extFields: reply.extFields }
   }
-  return null
+  return recalled
+}
+
+function isGone(state: GroupState | undefined): boolean {
+  return state === 'empty' || state === 'removed'
 }
 
 function checked(
