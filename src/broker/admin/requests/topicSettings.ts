@@ -21,6 +21,7 @@ import {
 } from '../../../protocol/index.ts'
 import type { ConsumerOffset, TopicSettings } from '../../../store/index.ts'
 import { Placements } from '../../cluster/registration/placements.ts'
+import { ownRecord } from '../../cluster/registration/storedGroups.ts'
 import type { ConsumeContext } from '../../consume/context.ts'
 import type { Caller } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -139,7 +140,7 @@ export function topicSettingsOf(
     ...others,
     ...(Object.keys(attributes).length === 0 ? {} : { attributes }),
     ...(mapping === undefined ? {} : { mapping }),
-    ...(present === undefined ? {} : drainMarksOf(present, requested))
+    ...(present === undefined ? {} : drainMarksOf(present, requested, broker))
   }
   const problem = kindProblem(settings, present, broker)
   if (problem !== null) throw new AttributeError(problem)
@@ -149,7 +150,8 @@ export function topicSettingsOf(
 /** Returns the results of drains that a change keeps. A moved topic can be made writable again. */
 function drainMarksOf(
   { repeats, keepsTombstones, successor, perm, attributes }: TopicSettings,
-  requested: TopicConfig
+  requested: TopicConfig,
+  broker: ConsumeContext
 ): Partial<TopicSettings> {
   const kept = {
     ...(repeats === undefined ? {} : { repeats }),
@@ -159,7 +161,8 @@ function drainMarksOf(
   // The values of a compacted topic are outdated here.
   const reopens =
     successor.isFinished && !isCompacted(attributes) && (requested.perm & TopicPerm.write) !== 0
-  return reopens ? {} : { ...kept, successor, perm }
+  // `updateTopic -c` also reaches a draining group, which has to go on forwarding.
+  return reopens && ownRecord(broker).state === 'active' ? {} : { ...kept, successor, perm }
 }
 
 /**
