@@ -61,7 +61,9 @@ export const drainBrokerGroup = command({
     ]
     if (isFinished)
       lines.push(`${brokerName} owes nothing. Stop it, and run removeBrokerGroup -b ${brokerName}`)
-    else lines.push(dryRun ? 'Nothing was changed.' : 'The drain is not finished: repeat it.')
+    else if (dryRun) lines.push('Nothing was changed.')
+    else if (debts.every(({ action }) => action !== 'refuse'))
+      lines.push('The drain is not finished: repeat it.')
     const owed = DEBTS.of(debts, each => [
       each.kind,
       each.subject,

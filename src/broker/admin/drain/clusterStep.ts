@@ -45,7 +45,7 @@ export const metadataStep: DrainStep = {
 }
 
 async function probe({ otherGroups }: AdminContext, name: string): Promise<Debt[]> {
-  const command = requestOf(RequestCode.GET_TOPIC_READERS, {}, { groups: new Map() })
+  const command = requestOf(RequestCode.EXCHANGE_TOPIC_READERS, {}, { groups: new Map() })
   try {
     const { code, remark } = (await otherGroups.invoke(name, command, { signs: true }))!
     if (code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)

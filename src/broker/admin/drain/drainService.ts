@@ -5,7 +5,9 @@ import {
   groupRecordText,
   isFenced,
   RequestCode,
+  ResponseCode,
   requestOf,
+  response,
   responseTo
 } from '../../../protocol/index.ts'
 import { advanceGroup } from '../../cluster/registration/clusterGroups.ts'
@@ -17,7 +19,8 @@ import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { SendValidator } from '../../produce/validation/index.ts'
 import type { AdminContext } from '../context.ts'
 import { clusterStep, metadataStep } from './clusterStep.ts'
-import { BROADCAST, COPIED, QueuedStep, readersOf } from './queuedStep.ts'
+import { BROADCAST, COPIED, FILTERED, QueuedStep } from './queuedStep.ts'
+import { adoptReaders, readersOf, readersStep } from './readers.ts'
 import { MOVED, Round } from './round.ts'
 
 /** Interval at which an empty group counts again if its log has grown, ms. */
@@ -41,11 +44,14 @@ export class DrainService implements Feature<AdminContext> {
   readonly #broker: AdminContext
   readonly #validator: SendValidator
   readonly #cluster: DrainStep
+  readonly #readers: DrainStep
   readonly #queued: QueuedStep
   readonly #ofFeatures: () => readonly DrainStep[]
   readonly #rounds = new Mutex()
   readonly #recounts = new Mutex()
   #watched: LeaderTerm | null = null
+  /** Whether the group is about to become read-only. */
+  #isLeaving = false
   /** Number of applies that added messages, while they were watched. */
   #arrivals = 0
   /** End of the log at the last recount. */
@@ -56,6 +62,7 @@ export class DrainService implements Feature<AdminContext> {
     this.#validator = validator
     this.#ofFeatures = steps
     this.#cluster = clusterStep(broker)
+    this.#readers = readersStep(broker)
     this.#queued = new QueuedStep(broker, topic => steps().some(step => step.ownsTopic?.(topic)))
   }
 
@@ -79,8 +86,12 @@ export class DrainService implements Feature<AdminContext> {
         const status = await this.#rounds.run(() => this.#run(term, version, advances))
         return responseTo(request, {}, status)
       },
-      GET_TOPIC_READERS(request, _caller, broker) {
-        const readers = [...readersOf(broker, request.decodeBody().groups.keys())]
+      EXCHANGE_TOPIC_READERS: async (request, _caller, broker) => {
+        if (this.#isLeaving || ownRecord(broker).state !== 'active')
+          return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'it is being drained too')
+        const theirs = request.decodeBody().groups
+        await adoptReaders(broker, theirs)
+        const readers = [...readersOf(broker, theirs.keys())]
         const groups = new Map(readers.map(([topic, names]) => [topic, [...names]]))
         return responseTo(request, {}, { groups })
       }
@@ -107,12 +118,14 @@ export class DrainService implements Feature<AdminContext> {
   }
 
   #steps(): DrainStep[] {
-    return [...this.#ofFeatures(), this.#queued, metadataStep]
+    return [this.#readers, ...this.#ofFeatures(), this.#queued, metadataStep]
   }
 
   /** Follows the record. Only a term that has seen the fence pays for a listener. */
   #applyFence(term: LeaderTerm): void {
-    this.#validator.isFenced = isFenced(ownRecord(this.#broker).state)
+    const { state } = ownRecord(this.#broker)
+    this.#validator.isFenced = isFenced(state)
+    this.#validator.isEmpty = state === 'empty'
     if (!this.#validator.isFenced || this.#watched === term || !term.isActive) return
     this.#watched = term
     term.onApplied(({ arrivals, tables }) => {
@@ -150,19 +163,27 @@ export class DrainService implements Feature<AdminContext> {
     return this.#status(round, count)
   }
 
-  async #advance({ term, state, version }: Round, arrivals: number): Promise<void> {
+  async #advance(round: Round, arrivals: number): Promise<void> {
+    const { term, state, version } = round
     await term.barrier()
     // Steps count one after the other, and miss a message that passes from one to another.
     if (state === 'fenced' && arrivals !== this.#arrivals) return
     const next = state === 'active' ? 'drained' : state === 'drained' ? 'fenced' : 'empty'
-    await advanceGroup(term, version, next)
+    // Of two groups that leave at once, at least one sees the other, so a writable one remains.
+    this.#isLeaving = true
+    try {
+      if (state !== 'active' || isSettled(await this.#count(round, [this.#cluster])))
+        await advanceGroup(term, version, next)
+    } finally {
+      this.#isLeaving = false
+    }
     this.#applyFence(term)
   }
 
   /** Removes the offsets of a cancelled drain: their topics may have been replaced since. */
   async #clearCancelled(term: LeaderTerm): Promise<void> {
     const { tables } = this.#broker.store
-    for (const offsets of [COPIED, BROADCAST])
+    for (const offsets of [COPIED, BROADCAST, FILTERED])
       for (const key of [...offsets.keys(tables)]) await term.execute(offsets.put(key, null))
   }
 

@@ -1,6 +1,7 @@
 /** Both sides of STORE_MOVED_MESSAGES, with which a draining group hands over its messages. */
 import { Mutex, pushTo } from '../../../platform/index.ts'
 import {
+  DRAINED_FROM,
   decodeStoredMessages,
   encodeHost,
   encodeProperties,
@@ -9,6 +10,7 @@ import {
   isHoldingTopic,
   MessageProperty,
   MessageSysFlag,
+  PROPERTIES_BYTES_MAX,
   poppedTopicOf,
   putPhysicalOffset,
   type RemotingCommand,
@@ -87,6 +89,8 @@ export function encodeMoved(messages: readonly StoredMessage[]): Buffer {
   const parts = messages.map(message => {
     const properties = new Map(message.properties)
     properties.delete(MessageProperty.INNER_MULTI_QUEUE_OFFSET)
+    // Without its mark, a copy is at worst a duplicate.
+    if (encodeProperties(properties).length > PROPERTIES_BYTES_MAX) properties.delete(DRAINED_FROM)
     const fields = {
       ...message,
       topicBytes: Buffer.from(message.topic),

@@ -1,41 +1,44 @@
 import { reasonOf } from '../../../platform/index.ts'
 import {
-  BUILT_IN_GROUPS,
   type Debt,
   DLQ_PREFIX,
-  GATEWAY_GROUP,
   isGatewayTopic,
   isHoldingTopic,
+  liteTopicOf,
   markDrainCopy,
   PRECONDITIONS,
   RETRY_PREFIX,
-  RequestCode,
-  requestOf,
-  SystemTopic,
-  TopicReaders
+  SystemTopic
 } from '../../../protocol/index.ts'
 import {
   type Command,
   NUMBER_VALUES,
+  numberLists,
   type QueueRef,
+  STRANDED,
   type TopicSettings,
   ValueMap
 } from '../../../store/index.ts'
-import { liteGroupOf } from '../../consume/lite/index.ts'
 import { batchesOf, type Drain, type DrainStep, storedMessages } from '../../core/drain.ts'
 import { Yielder } from '../../core/largeResponses.ts'
-import { preSubscriptions } from '../../metadata/groups/index.ts'
 import type { AdminContext } from '../context.ts'
 import { copyToDestinations, isCreatedOnDemand } from './movedMessages.ts'
+import {
+  exchangeReaders,
+  isAwaited,
+  isBroadcasting,
+  isOfTool,
+  type Readers,
+  readersOf
+} from './readers.ts'
 
 /** Offsets up to which queues were copied to other groups, by `topic@queueId`. */
 export const COPIED = new ValueMap('drainCopied', NUMBER_VALUES)
 /** The same, up to which all connected broadcasting consumers had fetched them. */
 export const BROADCAST = new ValueMap('drainBroadcast', NUMBER_VALUES)
+/** Ranges of offsets in which a consumer's filter passes nothing, by `topic@queueId@group`. */
+export const FILTERED = new ValueMap('drainFiltered', numberLists<[from: number, to: number]>())
 const UNCONSUMED = 'unconsumed messages'
-const TOPICS_PER_REQUEST = 1_000
-
-type Readers = Map<string, Set<string>>
 
 /**
  * The drain's step for messages in queues. It waits for their consumer groups, because a copy would
@@ -78,7 +81,9 @@ export class QueuedStep implements DrainStep {
         debts.push({ kind: 'lag', subject: `${topic}@${group}`, count, action: 'wait', reason })
       }
     }
-    return debts
+    const count = STRANDED.size(this.#broker.store.tables)
+    debts.push({ kind: 'due retries', subject: '', count, action: 'wait', reason: '' })
+    return debts.concat(await this.#lightLag(yielder))
   }
 
   async move(drain: Drain): Promise<void> {
@@ -91,6 +96,7 @@ export class QueuedStep implements DrainStep {
       for (const queueId of queues.queueIds(topic)) {
         const queue = { topic, queueId }
         if (kind !== null) await this.#moveQueue(drain, kind, queue)
+        for (const group of groups) await this.#skipFiltered(drain, queue, group)
         const fetched = Math.min(...broadcasting.map(group => this.#fetchedOffset(queue, group)))
         if (broadcasting.length > 0 && fetched > this.#offset(BROADCAST, queue))
           await drain.term.execute(BROADCAST.put(keyOf(queue), fetched))
@@ -117,42 +123,99 @@ export class QueuedStep implements DrainStep {
     const readers = readersOf(this.#broker, names)
     // A group that has been offline since this one got the topic is known only to the others.
     for (const target of others)
-      for (let at = 0; at < names.length; at += TOPICS_PER_REQUEST) {
-        const page = names.slice(at, at + TOPICS_PER_REQUEST)
-        const groups = new Map(page.map((topic): [string, string[]] => [topic, []]))
-        const command = requestOf(RequestCode.GET_TOPIC_READERS, {}, { groups })
-        const { body } = await drain.request(target, command)
-        for (const [topic, known] of TopicReaders.decode(body).groups)
-          for (const group of known)
-            if (!isBroadcasting(this.#broker, group)) readers.get(topic)?.add(group)
-      }
+      for (const [topic, known] of await exchangeReaders(
+        drain,
+        target,
+        names.map(name => [name, []])
+      ))
+        for (const group of known)
+          if (!isBroadcasting(this.#broker, group)) readers.get(topic)?.add(group)
     return readers
   }
 
   async #lag(topic: string, group: string, yielder: Yielder): Promise<Debt[]> {
-    const { store, modes, consumers } = this.#broker
+    const { store, modes } = this.#broker
     const mode = modes.forGroup(topic, group)
     const isRetry = topic.startsWith(RETRY_PREFIX)
-    const next = (queue: QueueRef): number =>
-      Math.max(store.queues.nextOffset({ ...queue, group }), this.#offset(COPIED, queue))
     const count =
       (mode.keyOrder ?? mode.subQueues) === undefined || isRetry
-        ? this.#count(topic, next)
+        ? this.#count(topic, queue => this.#nextOffset(queue, group))
         : ((await mode.keyOrder?.backlog(topic, group, yielder)) ??
           (await mode.lag(topic, group, yielder)).messages)
     // A pop moves messages from one count to the other, so both are taken in the same tick.
     let leased = 0
     for (const queueId of store.queues.queueIds(topic))
       leased += store.tables.pops.inFlight({ group, topic, queueId })
-    const reason =
-      consumers.find(group) === undefined
-        ? 'no consumer is registered: start one, or use skipAccumulatedMessage or deleteSubGroup'
-        : ''
+    const reason = this.#waitReason(topic, group)
     const debt = { subject: `${topic}@${group}`, action: 'wait' } as const
     return [
       { ...debt, kind: isRetry ? 'due retries' : 'lag', count, reason },
       { ...debt, kind: 'leases', count: leased, reason: 'until they are acknowledged or expire' }
     ]
+  }
+
+  #waitReason(topic: string, group: string): string {
+    const { consumers, groups, forbidden } = this.#broker
+    if (groups.find(group)?.consumeEnable === false || forbidden.isForbidden(group, topic))
+      return 'the group is paused, or forbidden to read it'
+    return consumers.find(group)?.subscriptions.has(topic)
+      ? ''
+      : 'no consumer is registered: start one, or use skipAccumulatedMessage or deleteSubGroup'
+  }
+
+  /** Counts the lag in light message queues, by group. Lite topics count with their parent. */
+  async #lightLag(yielder: Yielder): Promise<Debt[]> {
+    const { tables, queues } = this.#broker.store
+    const debts = new Map<string, Debt>()
+    for (const { name: topic } of tables.light.all()) {
+      await yielder.step()
+      for (const group of liteTopicOf(topic) === null ? tables.light.groupsOf(topic) : []) {
+        const queue = { group, topic, queueId: 0 }
+        const lag =
+          Math.max(0, queues.count(topic, 0, queues.nextOffset(queue))) +
+          tables.pops.inFlight(queue)
+        if (lag === 0 || !isAwaited(this.#broker, topic, group)) continue
+        const count = lag + (debts.get(group)?.count ?? 0)
+        const reason = `some are in ${topic}: consume them, or use deleteSubGroup`
+        debts.set(group, { kind: 'lag', subject: `%LMQ%*@${group}`, count, action: 'wait', reason })
+      }
+    }
+    return [...debts.values()]
+  }
+
+  #nextOffset(queue: QueueRef, group: string): number {
+    const { tables, queues } = this.#broker.store
+    const next = Math.max(queues.nextOffset({ ...queue, group }), this.#offset(COPIED, queue))
+    const [from, to] = FILTERED.get(tables, `${keyOf(queue)}@${group}`) ?? [0, 0]
+    return next >= from && next < to ? to : next
+  }
+
+  /**
+   * Records the last messages of a queue that a waiting consumer does not get. A lite pull consumer
+   * commits only the offsets of messages that it has received, so they would remain its lag.
+   */
+  async #skipFiltered(drain: Drain, queue: QueueRef, group: string): Promise<void> {
+    const { store, holds } = this.#broker
+    const [pull, another] = holds.waitingAt(queue, group)
+    if (pull === undefined || another !== undefined) return
+    const request = {
+      ...queue,
+      group,
+      tagHashes: pull.tagHashes,
+      filter: pull.filter,
+      maxMessages: 1
+    }
+    const from = store.queues.nextOffset({ ...queue, group })
+    const first = this.#nextOffset(queue, group)
+    let offset = first
+    while (offset < store.queues.maxOffset(queue.topic, queue.queueId) && drain.hasTime()) {
+      const reading = store.reader.pull({ ...request, offset })
+      const { chunks, nextBeginOffset } = reading instanceof Promise ? await reading : reading
+      if (chunks.length > 0 || nextBeginOffset <= offset) break
+      offset = nextBeginOffset
+    }
+    if (offset > first)
+      await drain.term.execute(FILTERED.put(`${keyOf(queue)}@${group}`, [from, offset]))
   }
 
   /** Returns the kind of the topic's messages if they move; otherwise null. */
@@ -208,8 +271,8 @@ export class QueuedStep implements DrainStep {
   #fetchedOffset(queue: QueueRef, group: string): number {
     const { store, consumers, holds } = this.#broker
     const end = store.queues.maxOffset(queue.topic, queue.queueId)
-    const isFetched =
-      holds.connectionsAt(queue, group) >= (consumers.find(group)?.members.size ?? 1)
+    const connections = new Set(holds.waitingAt(queue, group).map(pull => pull.connection))
+    const isFetched = connections.size >= (consumers.find(group)?.members.size ?? 1)
     return isFetched ? end : this.#offset(BROADCAST, queue)
   }
 
@@ -228,36 +291,10 @@ export class QueuedStep implements DrainStep {
   }
 }
 
-/** Returns the clustering groups that this broker knows as consumers of each topic. */
-export function readersOf(broker: AdminContext, topics: Iterable<string>): Readers {
-  const { store, consumers, groups } = broker
-  const readers: Readers = new Map(Array.from(topics, topic => [topic, new Set<string>()]))
-  const add = (topic: string, group: string): void => {
-    // A deleted group may keep its offsets.
-    if (groups.find(group) === undefined || group === deadLetterGroup(topic)) return
-    if (!isOfTool(group) && !isBroadcasting(broker, group)) readers.get(topic)?.add(group)
-  }
-  for (const key of [...store.tables.offsets.keys(), ...preSubscriptions(store)])
-    add(...(key.split('@') as [string, string]))
-  // A lite group has no offsets in its parent.
-  for (const [name, settings] of store.tables.groups) add(liteGroupOf(settings)?.parent ?? '', name)
-  for (const { name, subscriptions } of consumers.groups())
-    for (const topic of subscriptions.keys()) add(topic, name)
-  return readers
-}
-
-function isBroadcasting({ consumers }: AdminContext, group: string): boolean {
-  return consumers.find(group)?.messageModel === 'BROADCASTING'
-}
-
 function deadLetterGroup(topic: string): string | null {
   return topic.startsWith(DLQ_PREFIX) ? topic.slice(DLQ_PREFIX.length) : null
 }
 
 function keyOf({ topic, queueId }: QueueRef): string {
   return `${topic}@${queueId}`
-}
-
-function isOfTool(group: string): boolean {
-  return group === GATEWAY_GROUP || BUILT_IN_GROUPS.includes(group)
 }

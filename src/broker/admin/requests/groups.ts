@@ -231,6 +231,12 @@ async function deleteGroup(
   if (changed) broker.logger.info('Subscription group deleted', { group, cleanOffsets, by })
 }
 
+/** Returns whether a group is known to be deleted. An evicted one returns to its offsets. */
+export function isDeletedGroup({ groups, clusterMetadata }: AdminContext, name: string): boolean {
+  if (groups.find(name) !== undefined) return false
+  return !groups.mayBeCreated(name) || clusterMetadata.versionOf(KIND, name) !== undefined
+}
+
 /** The bit for reading in RocketMQ's table of forbidden operations. */
 const READ_BIT = 4
 

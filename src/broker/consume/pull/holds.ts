@@ -64,11 +64,10 @@ export class PullHolds {
     return this.#polls.size
   }
 
-  /** Counts the connections of a group that wait at the end of a queue. */
-  connectionsAt({ topic, queueId }: QueueRef, group: string): number {
+  /** Returns the pulls of a group that wait at the end of a queue. */
+  waitingAt({ topic, queueId }: QueueRef, group: string): Pull[] {
     const pulls = [...(this.#topics.get(topic)?.get(queueId) ?? [])]
-    const idle = pulls.filter(pull => pull.group === group && !pull.unchecked)
-    return new Set(idle.map(pull => pull.connection).filter(({ closed }) => !closed)).size
+    return pulls.filter(pull => pull.group === group && !pull.unchecked && !pull.connection.closed)
   }
 
   start(rerun: RerunPull): void {

@@ -57,12 +57,20 @@ export class PreSubscriber {
     })
   }
 
-  /** Records those of a group's topics that do not exist. Rejects like `LeaderTerm.execute`. */
-  async record(term: LeaderTerm, group: string, topics: readonly string[]): Promise<void> {
+  /**
+   * Records those of a group's topics that do not exist, or all if it has read them at another
+   * broker group. Rejects like `LeaderTerm.execute`.
+   */
+  async record(
+    term: LeaderTerm,
+    group: string,
+    topics: readonly string[],
+    hasRead = false
+  ): Promise<void> {
     const store = this.#store
     const missing = topics.filter(
       topic =>
-        !store.tables.topics.has(topic) &&
+        (hasRead || !store.tables.topics.has(topic)) &&
         !topic.startsWith(RETRY_PREFIX) &&
         topicProblem(topic) === null &&
         !isPreSubscribed(store, group, topic)

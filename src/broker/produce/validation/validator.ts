@@ -95,6 +95,8 @@ export class SendValidator {
   bodyBytes = 0
   /** Whether the group's drain rejects new messages. The leader copies it from the log. */
   isFenced: boolean = false
+  /** Whether the drain is finished. Retries are rejected too: the group may stop at any time. */
+  isEmpty: boolean = false
   /** Result of `check`, valid until the next one. */
   readonly target: {
     /**
@@ -204,7 +206,8 @@ export class SendValidator {
     client: string,
     passesFence?: boolean
   ): SendRejection | null {
-    if (this.isFenced && passesFence !== true && !isGroupTopic(topic.topicName)) return FENCED
+    if (this.isFenced && passesFence !== true && (this.isEmpty || !isGroupTopic(topic.topicName)))
+      return FENCED
     const { values, settings } = this.#broker.config
     const fromMs = values.startAcceptSendRequestTimeStamp
     if (fromMs > 0 && this.#broker.platform.clock.wallMs() < fromMs)

@@ -42,7 +42,7 @@ export const DrainStatus = bean('DrainStatus', {
 })
 export type DrainStatus = Of<typeof DrainStatus>
 
-/** Consumer groups by topic. In a request, the lists are empty. */
+/** Consumer groups by topic. */
 export const TopicReaders = bean('TopicReaders', { groups: mapOf(list(text())) })
 export type TopicReaders = Of<typeof TopicReaders>
 

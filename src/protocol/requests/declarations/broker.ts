@@ -255,8 +255,8 @@ export const brokerRequests = {
     fields: { nextAtMs: long },
     permission: servers
   }),
-  /** Lists the consumer groups for which a draining group has to wait. */
-  GET_TOPIC_READERS: define(710_164, ['leader', 'reads', 'errorCode', 'repeatable'], {
+  /** Adopts the consumer groups of a draining group, and lists those for which it has to wait. */
+  EXCHANGE_TOPIC_READERS: define(710_164, [...write, 'repeatable'], {
     body: bodies.TopicReaders,
     responseBody: bodies.TopicReaders,
     permission: servers

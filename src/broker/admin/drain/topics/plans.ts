@@ -17,7 +17,7 @@ import { Yielder } from '../../../core/largeResponses.ts'
 import { retryTopicsOfPop } from '../../../metadata/topics/index.ts'
 import type { AdminContext } from '../../context.ts'
 import { isCreatedOnDemand } from '../movedMessages.ts'
-import { readersOf } from '../queuedStep.ts'
+import { readersOf } from '../readers.ts'
 import { isWritable, routesAt } from './routes.ts'
 
 /** A topic that needs another group. */
@@ -84,7 +84,7 @@ async function planOf(
     return {
       ...plan,
       obstacle:
-        'it has no consumer group, and copies would follow newer messages: consume it, or delete it'
+        'it has no consumer group, and copies would follow newer messages: consume it, delete it, or give up its messages with updateSubGroup and skipAccumulatedMessage'
     }
   if (isStatic) return null
   const route = await drain.route(name)
