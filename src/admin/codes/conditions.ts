@@ -294,7 +294,7 @@ export const conditionsCodes: LogCodes = {
     summary:
       'Changes of users and other metadata at another group do not reach this one (`metadataNotShared`).',
     remedy:
-      'Give all groups the same access control and `innerClientAuthenticationCredentials`, or raise the limit that the finding names.'
+      'Give all groups the same access control and `innerClientAuthenticationCredentials`, or remove the cause that the finding names.'
   },
   LMQ4062: {
     level: 'warn',

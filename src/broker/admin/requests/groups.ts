@@ -172,16 +172,34 @@ export function groupKind(broker: AdminContext): MetadataKind {
         if (!isSystemGroup(name) && isShared(name)) yield name
     },
     read: name => (isShared(name) ? canonicalJson(groups.find(name)) : null),
-    write(name, value, commit, term) {
-      // Its consumers would create it again, but without the messages that they have in flight.
-      const isInUse = groups.mayBeCreated(name) && store.tables.pops.usage.of(name) > 0
-      if (value === null && !isInUse)
+    async write(name, value, commit, term) {
+      // Pending pops count as use.
+      if (value === null) await term.barrier()
+      if (value === null && !outlivesDeletion(name, broker))
         return deleteGroup({ term, commit, by: 'another group' }, name, false, broker)
       const group = value === null ? newGroup(name) : (JSON.parse(value) as GroupSettings)
       const put = () => commit([{ type: 'putGroup', group }])
       return groups.find(name) === undefined ? groups.withCapacity(name, put) : put()
     }
   }
+}
+
+/**
+ * Returns whether a group that was deleted elsewhere stays as an automatic one, because it is in
+ * use. Throws if it cannot, and would lose messages: only a request to this group may discard them.
+ */
+function outlivesDeletion(name: string, { groups, store, consumers }: AdminContext): boolean {
+  const { tables } = store
+  const isLite = liteGroupOf(groups.find(name)) !== null
+  const hasMessages =
+    tables.pops.usage.of(name) > 0 ||
+    tables.groupsWithOrders().has(name) ||
+    (isLite && [...tables.light.all()].some(queue => queue.readerOf(name) !== null))
+  const hasClients =
+    consumers.find(name) !== undefined || tables.hasLocks(name, store.raft.timeMs())
+  if (groups.mayBeCreated(name) && !isLite) return hasMessages || hasClients
+  if (hasMessages) throw new Error('it has unfinished messages here: repeat deleteSubGroup with -c')
+  return false
 }
 
 export function removeGroup(

@@ -4,7 +4,7 @@ import { syncMetadata } from '../../../../src/broker/cluster/exchange/index.ts'
 import { QUOTAS } from '../../../../src/broker/core/quotas/index.ts'
 import type { Broker } from '../../../../src/broker/index.ts'
 import { userCommands } from '../../../../src/broker/security/auth/index.ts'
-import { loadYaml, RequestCode, response } from '../../../../src/protocol/index.ts'
+import { loadYaml, RequestCode, requestOf, response } from '../../../../src/protocol/index.ts'
 import { REQUEST_MODES } from '../../../../src/store/index.ts'
 import { ADMIN, withGroups } from './simulatedGroups.ts'
 
@@ -245,7 +245,7 @@ t.test(
     await c.run('createUser -c C -u shop -p first')
     await c.run('updateSubGroup -c C -g Old')
     await c.kill('b')
-    await c.run('removeBrokerGroup -b b')
+    await c.run('removeBrokerGroup -b b --force')
     await c.run('deleteUser -c C -u shop')
     await c.run('deleteSubGroup -c C -g Old')
     const counts: number[] = []
@@ -281,6 +281,36 @@ t.test(
     await c.until(() => usersOf(b) === 'shop')
   })
 )
+
+for (const autoCreateSubscriptionGroup of ['true', 'false'])
+  t.test(
+    `a deletion elsewhere discards no keyed messages (automatic: ${autoCreateSubscriptionGroup})`,
+    withGroups({ autoCreateSubscriptionGroup }, async (t, c) => {
+      const [a, b] = await Promise.all([c.start('a'), c.start('b')])
+      await c.run(`updateTopic -b ${b.address} -t T -a +order.by=KEY`)
+      await c.run('updateSubGroup -c C -g G')
+      await c.run('sendMessage -t T -p first -k key')
+      const pop = requestOf(RequestCode.POP_MESSAGE, {
+        consumerGroup: 'G',
+        topic: 'T',
+        queueId: -1,
+        maxMsgNums: 1,
+        invisibleTime: 600_000,
+        pollTime: 0,
+        bornTime: Math.round(b.platform.clock.wallMs()),
+        initMode: 0,
+        order: true
+      })
+      t.equal((await a.client.invoke(b.address, pop, 3_000)).code, 0)
+      await c.run(`deleteSubGroup -b ${a.address} -g G`)
+      await c.pause(COMPARED_MS)
+      t.equal(b.store.tables.keyed.find('T', 'G')?.keys.size, 1)
+      if (autoCreateSubscriptionGroup === 'false')
+        t.match(await c.run('check', 1), /consumerGroup G: it has unfinished messages/)
+      await c.run('deleteSubGroup -c C -g G')
+      t.equal(b.groups.find('G'), undefined)
+    })
+  )
 
 // The import takes real time.
 await loadYaml()
