@@ -7,12 +7,19 @@ import type { Registration } from './registration/registration.ts'
 
 /** This broker's state in failovers between sites. */
 export interface SiteState {
+  /** Whether this broker may accept writes if it leads. */
+  readonly mayWrite: boolean
   /** Why the `siteWitness` lease has expired, which blocks writes; null if it has not. */
   readonly leaseProblem: string | null
   /** Whether this broker is empty, and has to join the other site as a slave. */
   readonly follows: boolean
   /** See `RestoredStore`. */
-  readonly restored: { readonly awaitsMembers: boolean }
+  readonly restored: {
+    readonly awaitsMembers: boolean
+    readonly isOutdated: boolean
+    readonly onUpdated: Set<() => void>
+    markUpdated(): Promise<void>
+  }
   /** Returns the quarantined stores that are still on the disk. */
   quarantinedStores(): Promise<QuarantinedStore[]>
 }

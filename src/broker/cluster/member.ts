@@ -106,6 +106,7 @@ export class Member {
     this.#features = features
     this.#fastPaths = fastPaths
     gate.onEnforcementRequested(() => this.#routeFrames())
+    this.#sites.restored.onUpdated.add(() => this.#routeFrames())
     this.#routeFrames()
     this.#dispatcher.install(handlers, this.#forwarder)
     server.onClose(connection => {
@@ -189,9 +190,10 @@ export class Member {
   /** Lets sends and pulls bypass the dispatcher, unless it rejects or forwards all requests. */
   #routeFrames(): void {
     const { server, gate } = this.#broker
-    const { rejectionReason, forwardToMaster } = this.#dispatcher
+    const { rejectionReason, forwardToMaster, awaitsUsers } = this.#dispatcher
     // Only the dispatcher reads the fields with which a proxy requests access checks.
-    const isFast = rejectionReason === null && forwardToMaster === null && !gate.hasDemands
+    const isFast =
+      rejectionReason === null && forwardToMaster === null && !gate.hasDemands && !awaitsUsers
     const { send, job, pull } = isFast ? this.#fastPaths : NO_FAST_PATHS
     server.handleFrame(RequestCode.SEND_MESSAGE, send)
     server.handleFrame(RequestCode.SEND_MESSAGE_V2, send)

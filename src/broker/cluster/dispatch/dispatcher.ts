@@ -22,6 +22,10 @@ import { LimitReachedError } from '../../metadata/topics/index.ts'
 import type { ClusterContext } from '../context.ts'
 import { type Forwarder, MemberHandshakes } from '../forward/index.ts'
 
+/** Time after which a request stops waiting for the users of a restored store, ms. */
+const USERS_WAIT_MS = 5_000
+const AWAITS_USERS = 'this restored broker serves clients once it has the users of another group'
+
 /** Passes requests to their handlers, on this node or at the leader. */
 export class Dispatcher {
   readonly #broker: ClusterContext
@@ -55,7 +59,7 @@ export class Dispatcher {
         handler.code,
         this.#timed(
           handler.code,
-          this.#checked((request, connection) =>
+          this.#checked(handler, (request, connection) =>
             this.#dispatch(
               handler,
               request,
@@ -117,10 +121,30 @@ export class Dispatcher {
     }
   }
 
+  /** Whether requests wait, because they would be checked against the users of a backup. */
+  get awaitsUsers(): boolean {
+    const { sites, gate } = this.#broker
+    return gate.isOn && sites.restored.isOutdated && this.forwardToMaster === null
+  }
+
+  /** Resolves when `awaitsUsers` has ended, or after USERS_WAIT_MS. */
+  #waitForUsers(): Promise<void> {
+    const { sites, platform } = this.#broker
+    return new Promise(resolve => {
+      const resume = (): void => {
+        timer.cancel()
+        sites.restored.onUpdated.delete(resume)
+        resolve()
+      }
+      const timer = platform.clock.after(USERS_WAIT_MS, resume)
+      sites.restored.onUpdated.add(resume)
+    })
+  }
+
   /** Checks permissions. A proxy may require the check even if access control is off. */
-  #checked(handle: RequestHandler): RequestHandler {
-    const { gate } = this.#broker
-    return (request, connection) =>
+  #checked(handler: Handler, handle: RequestHandler): RequestHandler {
+    const { gate, sites } = this.#broker
+    const check: RequestHandler = (request, connection) =>
       gate.throttled(
         request,
         connection,
@@ -129,6 +153,15 @@ export class Dispatcher {
           this.#connectionRejection(request, connection) ??
           handle(request, connection)
       )
+    if (!sites.restored.isOutdated || handler.servedAfterRemoval === true) return check
+    return (request, connection) => {
+      if (!this.awaitsUsers || this.#confirmsRestore(handler)) return check(request, connection)
+      return this.#waitForUsers().then(() =>
+        this.awaitsUsers
+          ? response(ResponseCode.SERVICE_NOT_AVAILABLE, AWAITS_USERS)
+          : check(request, connection)
+      )
+    }
   }
 
   /** Counts the connection for its account, or closes it if the account has too many. */

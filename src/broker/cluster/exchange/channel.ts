@@ -73,9 +73,12 @@ export class Channel {
     to: { readonly name: string; readonly address: string | null; secret: string | null },
     request: ExchangeRequest
   ): Promise<ExchangeResponse> {
-    const { client, config, platform, registration, clusterMetadata } = this.#broker
+    const { client, config, platform, registration, clusterMetadata, sites } = this.#broker
     const { address } = to
-    const isListed = !clusterMetadata.isJoining && registration.conflictingAddress === null
+    const isListed =
+      !clusterMetadata.isJoining &&
+      !sites.restored.isOutdated &&
+      registration.conflictingAddress === null
     const sent: ReceivedRequest = {
       ...request,
       brokerName: config.settings.brokerName,

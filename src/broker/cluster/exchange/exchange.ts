@@ -31,6 +31,8 @@ import { MERGING_MAX, PAGE_BYTES, Peer, type PeerHost } from './peer.ts'
 const COMPARE_MS = 5_000
 /** How long a new group waits for the other name servers once one has responded, ms. */
 const NAME_SERVERS_WAIT_MS = 500
+/** Interval at which a restored group tries to reach the others, ms. */
+const UPDATE_MS = 500
 /** Time after which `syncMetadata` reports a group as busy, ms. */
 const SYNC_WAIT_MS = 2_000
 
@@ -51,6 +53,11 @@ export function metadataExchange(broker: ClusterContext): Feature {
       term.onEnd(() => {
         broker.clusterMetadata.peers = null
       })
+    },
+    roleChanged({ leaderId, selfId }) {
+      // A follower has the users of its leader.
+      if (broker.sites.restored.isOutdated && leaderId !== null && leaderId !== selfId)
+        broker.sites.restored.markUpdated().catch(() => {})
     },
     handlers: () => ({
       SYNC_CLUSTER_METADATA: async request =>
@@ -82,6 +89,13 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
     this.buckets = new Buckets(broker.clusterMetadata, term, broker.platform.clock)
     // The next run repeats what a busy log has prevented.
     term.periodic(COMPARE_MS, () => this.#maintain().catch(() => {}))
+    if (!broker.sites.restored.isOutdated) return
+    broker.logger.info('The restored store asks the other groups for the cluster metadata')
+    const updating: PeriodicTask = term.periodic(UPDATE_MS, async () => {
+      await this.#updateRestored().catch(() => {})
+      if (!broker.sites.restored.isOutdated) updating.cancel()
+    })
+    void updating.run()
   }
 
   exist(): boolean {
@@ -210,6 +224,18 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
     )
     for (const [kind, version] of sources.flatMap(({ horizons }) => Object.entries(horizons)))
       await clusterMetadata.raiseHorizon(this.term, kind, version)
+  }
+
+  /** Merges the changes since the backup. Without a running group, the backup is all there is. */
+  async #updateRestored(): Promise<void> {
+    const { sites } = this.broker
+    const running = (await this.#findPeers()).filter(({ address }) => address !== null)
+    if (running.length > 0 && !sites.mayWrite) return
+    await Promise.all(running.map(peer => peer.compare()))
+    const hasSource = running.some(({ failure, isJoining }) => failure === null && !isJoining)
+    const isFinal = ({ failure }: Peer) => failure === null || failure instanceof NoExchangeError
+    if (!hasSource && !running.every(isFinal)) return
+    await sites.restored.markUpdated()
   }
 
   /** Asks the name servers for the other groups, which the log of a new one may not list yet. */

@@ -24,6 +24,8 @@ const PROVISIONAL_MS = 3_600_000
  *                                                     └─ its group has a leader ──▶ quarantined
  */
 export class RestoredStore {
+  /** Called when `isOutdated` becomes false. */
+  readonly onUpdated = new Set<() => void>()
   readonly #broker: Needs
   readonly #file: SiteFile
   readonly #otherLogs: () => readonly string[]
@@ -41,6 +43,17 @@ export class RestoredStore {
     this.#otherLogs = otherLogs
     this.#invoke = invoke
     this.#beganMs = broker.platform.clock.monotonicMs()
+  }
+
+  /** Whether the store is from any restore, and may have users that its cluster has deleted. */
+  get isOutdated(): boolean {
+    return this.#file.content.isOutdated
+  }
+
+  /** Ends `isOutdated`. Rejects if that cannot be saved. */
+  async markUpdated(): Promise<void> {
+    await this.#file.change({ isOutdated: false })
+    for (const listener of this.onUpdated) listener()
   }
 
   /** Whether the store would still yield to its group. */

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { type Disk, type Logger, type Platform, reasonOf } from '../../../platform/index.ts'
+import { type Disk, type Logger, Mutex, type Platform, reasonOf } from '../../../platform/index.ts'
 import {
   isSlaveId,
   RaftStatusBody,
@@ -32,6 +32,7 @@ interface OpenOptions extends Pick<StoreOptions, 'openState'> {
 export class SiteFile {
   readonly #platform: Platform
   readonly #path: string
+  readonly #writing = new Mutex()
   #content = SiteFileBody.of()
 
   private constructor({ settings, platform }: OpenOptions) {
@@ -70,10 +71,12 @@ export class SiteFile {
   }
 
   /** Resolves when the change is on the disk. */
-  async change(change: Partial<SiteFileBody>): Promise<void> {
-    const content = { ...this.#content, ...change }
-    await this.#platform.disk.writeFileAtomic(this.#path, SiteFileBody.encode(content))
-    this.#content = content
+  change(change: Partial<SiteFileBody>): Promise<void> {
+    return this.#writing.run(async () => {
+      const content = { ...this.#content, ...change }
+      await this.#platform.disk.writeFileAtomic(this.#path, SiteFileBody.encode(content))
+      this.#content = content
+    })
   }
 
   async #takeOver(
@@ -121,10 +124,12 @@ export async function recordRestore(
 ): Promise<void> {
   const path = join(directory, NAME)
   const exists = await disk.exists(path)
-  if (!exists && restored.restoredIndex === 0) return
   const before = exists ? SiteFileBody.decode(await disk.readFile(path)) : SiteFileBody.of()
   await disk.makeDirectory(directory)
-  await disk.writeFileAtomic(path, SiteFileBody.encode({ ...before, ...restored }))
+  await disk.writeFileAtomic(
+    path,
+    SiteFileBody.encode({ ...before, ...restored, isOutdated: true })
+  )
 }
 
 /**

@@ -79,7 +79,9 @@ const siteFileFields = {
   /**
    * Expected number of members of the restored group; 0 if unknown, 1 if no others are expected.
    */
-  restoredMembers: integer()
+  restoredMembers: integer(),
+  /** Whether the store is from a backup, and has not asked the other groups for changes yet. */
+  isOutdated: boolean()
 }
 /** Content of a broker's file `sites.json`. @internal */
 export interface SiteFileBody extends BeanOf<typeof siteFileFields> {}

@@ -2,9 +2,15 @@
 import t from 'tap'
 import { syncMetadata } from '../../../../src/broker/cluster/exchange/index.ts'
 import { QUOTAS } from '../../../../src/broker/core/quotas/index.ts'
-import type { Broker } from '../../../../src/broker/index.ts'
+import { type Broker, recordRestore } from '../../../../src/broker/index.ts'
 import { userCommands } from '../../../../src/broker/security/auth/index.ts'
-import { loadYaml, RequestCode, requestOf, response } from '../../../../src/protocol/index.ts'
+import {
+  loadYaml,
+  RequestCode,
+  requestOf,
+  response,
+  signed
+} from '../../../../src/protocol/index.ts'
 import { REQUEST_MODES } from '../../../../src/store/index.ts'
 import { ADMIN, withGroups } from './simulatedGroups.ts'
 
@@ -311,6 +317,30 @@ for (const autoCreateSubscriptionGroup of ['true', 'false'])
       t.equal(b.groups.find('G'), undefined)
     })
   )
+
+t.test(
+  'a restored group admits no deleted user while another is slow, and serves if none runs',
+  withGroups(SECURED, async (t, c) => {
+    const [a, { address }] = await Promise.all([c.start('a'), c.start('b')])
+    const restore = async () => {
+      const { disk } = c.machine('b').process!.platform
+      await recordRestore(disk, '/store', { restoredIndex: 0, restoredMembers: 1 })
+      await c.kill('b')
+    }
+    await c.run('createUser -c C -u former -p first -t Super')
+    await restore()
+    await c.run(`deleteUser -b ${a.address} -u former`)
+    c.cluster.scheduler.stall(c.machine('a').process!, 8_000)
+    const { client } = await c.start('b')
+    const account = { accessKey: 'former', secretKey: 'first' }
+    const ask = () =>
+      client.invoke(address, signed(requestOf(RequestCode.GET_ALL_TOPIC_CONFIG), account), 20_000)
+    t.strictSame([(await ask()).code, (await ask()).code], [14, 16])
+    await Promise.all([restore(), c.kill('a')])
+    await c.start('b')
+    await c.run(`listUser -b ${address}`)
+  })
+)
 
 // The import takes real time.
 await loadYaml()
