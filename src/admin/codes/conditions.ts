@@ -287,7 +287,7 @@ export const conditionsCodes: LogCodes = {
     summary:
       'A new group serves no topics until it has the metadata of its cluster (`metadataAwaited`).',
     remedy:
-      'Start another group of the cluster. If all are gone for good, run `mqadmin removeBrokerGroup` for each.'
+      'Start another group of the cluster, with the same access control and `innerClientAuthenticationCredentials`. If all are gone for good, run `mqadmin removeBrokerGroup` for each.'
   },
   LMQ4061: {
     level: 'warn',

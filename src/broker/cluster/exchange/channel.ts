@@ -1,5 +1,6 @@
-import { createHmac } from 'node:crypto'
+import { pbkdf2Sync } from 'node:crypto'
 import { PasswordGuesses } from '../../../access/index.ts'
+import { BoundedMap, getOrInsert } from '../../../platform/index.ts'
 import {
   type RemotingCommand,
   RequestCode,
@@ -52,6 +53,13 @@ const TIMEOUT_MS = 30_000
 /** Has the length of a key's id. A real id would let anybody test guessed passwords. */
 const KEY_ID = 'metadata-v01'
 const NONCE_BYTES = 12
+const KEY_BYTES = 32
+/** Slows down guessing by whoever registers as a group, and thus gets a request. About 10 ms. */
+const KEY_ITERATIONS = 50_000
+/** Number of 4.x admins whose passwords are tried. */
+const ADMINS_MAX = 4
+/** Derived keys, by cluster and secret. A broker has up to three secrets for each account. */
+const keys = new BoundedMap<string, Buffer>(8 * ADMINS_MAX)
 const NO_SECRET =
   'no shared secret: give all groups the same access control and innerClientAuthenticationCredentials'
 
@@ -59,9 +67,12 @@ const NO_SECRET =
 export class Channel {
   readonly #broker: ClusterContext
   readonly #guesses: PasswordGuesses
+  /** Time of day at which the configuration was read, ms. */
+  readonly #startedMs: number
 
   constructor(broker: ClusterContext) {
     this.#broker = broker
+    this.#startedMs = broker.platform.clock.wallMs()
     this.#guesses = new PasswordGuesses(broker.platform.clock)
   }
 
@@ -112,7 +123,7 @@ export class Channel {
     handle: (request: ReceivedRequest) => Promise<ExchangeResponse>
   ): Promise<RemotingCommand> {
     const { config, server } = this.#broker
-    // A member that lags may lack the secret, which a new group would take for final.
+    // A member that lags may lack the secret, which a restored group would take for final.
     this.#broker.term.throwIfEnded()
     const check = async (isChecked: boolean): Promise<RemotingCommand> => {
       if (!isChecked) return response(ResponseCode.SYSTEM_BUSY, 'too many wrong secrets')
@@ -134,30 +145,46 @@ export class Channel {
     )
   }
 
-  /**
-   * Returns the valid secrets. The configured password may be revoked, or newer than the log of a
-   * group that was away, so it serves only to fetch records, unless the account has it too.
-   */
+  /** Returns the valid secrets. Without an inner account, other super users take its place. */
   #secrets(revealsRecords: boolean): string[] {
-    const { gate, config, clusterMetadata } = this.#broker
+    const { gate, config, access } = this.#broker
     if (!gate.knowsUsers) return ['']
-    const inner = config.settings.innerCredentials
-    const account = inner === null ? undefined : gate.account(inner.accessKey)
-    const valid = account?.isSuper && account.enabled ? account : undefined
-    const usesFile = !revealsRecords || (account === undefined && clusterMetadata.isJoining)
-    const secrets = new Set([
-      valid?.secretKey,
-      valid?.previous?.secretKey,
-      usesFile ? inner?.secretKey : undefined,
-      config.values.raftSecret,
-      config.values.raftPreviousSecret
-    ])
-    return [...secrets].flatMap(secret => secret || [])
+    const { innerCredentials: inner, initialUsers } = config.settings
+    const names = inner
+      ? [inner.accessKey]
+      : (access?.names().sort() ?? initialUsers.map(({ username }) => username))
+    const passwords = names
+      .flatMap(name => gate.account(name) ?? [])
+      .filter(({ isSuper, enabled }) => isSuper && enabled)
+      .slice(0, ADMINS_MAX)
+      .flatMap(({ secretKey, previous }) => [secretKey, previous?.secretKey])
+    const { raftSecret, raftPreviousSecret } = config.values
+    const all = [...passwords, this.#configured(revealsRecords), raftSecret, raftPreviousSecret]
+    return [...new Set(all)].flatMap(secret => secret || [])
+  }
+
+  /**
+   * Returns the password in the file, if the log may lack it: the group is new, or has missed a
+   * rotation. It may be revoked instead, so it only fetches, and only until the account changes.
+   */
+  #configured(revealsRecords: boolean): string | undefined {
+    const { gate, config, access, clusterMetadata } = this.#broker
+    const { innerCredentials, initialUsers } = config.settings
+    const user = initialUsers.at(-1)
+    if (user === undefined) return undefined
+    const { username, password } = user
+    if (clusterMetadata.isJoining)
+      return revealsRecords && gate.account(username) !== undefined ? undefined : password
+    if (revealsRecords || innerCredentials === null) return undefined
+    const changed = clusterMetadata.versionOf(access === null ? 'user' : 'account', username)
+    return (changed?.version ?? 0) < this.#startedMs ? password : undefined
   }
 
   #keyOf(secret: string): Buffer {
-    const { clusterName } = this.#broker.config.settings
-    return createHmac('sha256', secret).update(`ledgermq metadata ${clusterName}`).digest()
+    const salt = `ledgermq metadata ${this.#broker.config.settings.clusterName}`
+    return getOrInsert(keys, `${salt}\n${secret}`, () =>
+      pbkdf2Sync(secret, salt, secret === '' ? 1 : KEY_ITERATIONS, KEY_BYTES, 'sha256')
+    )
   }
 
   #encrypt(secret: string, boundTo: string, content: object): Buffer {

@@ -213,7 +213,8 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
     const sources = peers.filter(({ failure, isJoining }) => failure === null && !isJoining)
     for (const { name, failure, unstored } of peers) {
       if (failure === null && unstored !== null) throw new Error(unstored)
-      if (sources.length === 0 && failure !== null && !(failure instanceof NoExchangeError))
+      const sharesNothing = failure instanceof NoExchangeError && failure.needsUpgrade
+      if (sources.length === 0 && failure !== null && !sharesNothing)
         throw new Error(`${name}: ${reasonOf(failure)}`)
     }
     if (sources.length === 0) return

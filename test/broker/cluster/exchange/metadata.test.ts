@@ -225,8 +225,14 @@ t.test(
     for (const { address } of others) await c.run(`createUser -b ${address} -u evil -p first`)
     await c.pause(COMPARED_MS)
     t.strictSame([a, ...others].map(usersOf), ['shop', 'evil', 'evil', 'evil', 'evil'])
-    t.match(await c.run('check -c C', 1), /LMQ4061.*no shared secret/)
-    t.match(await c.run('spreadTopics -b d', 1), /lacks the users inner, shop/)
+    const report = await c.run('check -c C', 2)
+    for (const part of [/LMQ4060.*no shared secret/, /LMQ4061.*no shared secret/])
+      t.match(report, part)
+    for (const name of 'bcd') await c.run(`topicRoute -t ${name}`, 1)
+    t.match(await c.run('spreadTopics -b d', 1), /lacks the metadata/)
+    await c.kill('b')
+    const corrected = await c.start('b')
+    await c.until(() => usersOf(corrected).includes('shop'))
   })
 )
 
@@ -342,12 +348,40 @@ t.test(
   })
 )
 
+const alternatives: Record<string, string>[] = [
+  { innerClientAuthenticationCredentials: '' },
+  { raftSecret: 'shared by all groups' }
+]
+for (const settings of alternatives)
+  t.test(
+    `groups exchange without a common inner account: ${JSON.stringify(settings)}`,
+    withGroups(SECURED, async (t, c) => {
+      await c.start('a', settings)
+      await c.run('createUser -c C -u shop -p first')
+      const b = await c.start('b', { ...inner('other'), ...settings })
+      t.equal(usersOf(b), 'shop')
+      await c.run(`updateUser -c C -u ${ADMIN} -p changed`)
+      t.match(await syncMetadata(b.term), { groups: [{ problem: /^$/ }] })
+    })
+  )
+
+t.test(
+  "the brokers' revoked password injects no user, although it is still in the file",
+  withGroups(SECURED, async (t, c) => {
+    const [a, b] = await Promise.all([c.start('a'), c.start('b')])
+    await c.run(`updateUser -b ${a.address} -u inner -p rotated`)
+    await c.run(`createUser -b ${b.address} -u evil -p first`)
+    await c.pause(COMPARED_MS)
+    t.equal(usersOf(a), '')
+  })
+)
+
 // The import takes real time.
 await loadYaml()
 
 t.test(
   'accounts of 4.x are shared like users',
-  withGroups({ aclEnable: 'true', raftSecret: 'shared by all groups' }, async (t, c) => {
+  withGroups({ aclEnable: 'true' }, async (t, c) => {
     const entry = (name: string) => `  - {accessKey: ${name}, secretKey: ${name}, admin: true}\n`
     const file = `accounts:\n${entry(ADMIN)}${entry('departed')}`
     await c.start('a', {}, file)
