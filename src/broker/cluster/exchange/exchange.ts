@@ -21,7 +21,12 @@ import {
 import type { Feature } from '../../core/feature.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
 import type { ClusterContext } from '../context.ts'
-import { type GroupListing, queryGroups } from '../registration/clusterGroups.ts'
+import {
+  type GroupListing,
+  missingGroups,
+  queryGroups,
+  syncGroups
+} from '../registration/clusterGroups.ts'
 import { recordedGroups } from '../registration/storedGroups.ts'
 import { Buckets, digestOf, idOf } from './buckets.ts'
 import { Channel, type ExchangeResponse, NoExchangeError, type ReceivedRequest } from './channel.ts'
@@ -127,14 +132,16 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
   }
 
   /** Notes the leaders that a name server lists, and compares with the new ones. */
-  listed({ leaders }: GroupListing): void {
-    if (this.broker.clusterMetadata.isJoining) void this.#joining?.run()
-    else
-      for (const peer of this.#members()) {
-        const before = peer.address
-        peer.listedAddress = leaders.get(peer.name) ?? peer.listedAddress
-        if (peer.address !== before) void peer.compare()
-      }
+  listed({ leaders, isPartial }: GroupListing): void {
+    if (this.broker.clusterMetadata.isJoining) return void this.#joining?.run()
+    const missing = isPartial ? [] : missingGroups(this.broker)
+    for (const peer of this.#members()) {
+      const before = peer.address
+      peer.listedAddress = leaders.get(peer.name) ?? peer.listedAddress
+      // Its address may go to another installation with the same names, such as a test copy.
+      if (missing.includes(peer.name)) [peer.listedAddress, peer.ownAddress] = [null, null]
+      if (peer.address !== before) void peer.compare()
+    }
   }
 
   async sync(): Promise<ClusterMetadataStatus> {
@@ -263,6 +270,7 @@ export class MetadataExchange implements MetadataPeers, PeerHost {
   /** Compares at once with a group that is back, or whose change may have ended a difference. */
   #heard({ brokerName, address, records }: ReceivedRequest): void {
     if (address === null) return
+    if (missingGroups(this.broker).includes(brokerName)) return void syncGroups(this.broker)
     const peer = this.#peer(brokerName)
     const isNew = peer.ownAddress !== address
     peer.ownAddress = address

@@ -87,6 +87,11 @@ export function missingGroups({ term }: ClusterContext): string[] {
   return term.find(GroupSync)?.missing() ?? []
 }
 
+/** Starts to compare the list of groups with the name servers. */
+export function syncGroups({ term }: ClusterContext): void {
+  term.find(GroupSync)?.syncAll()
+}
+
 /**
  * Changes this group's state, unless its record no longer has this version. Rejects like
  * `LeaderTerm.execute`.

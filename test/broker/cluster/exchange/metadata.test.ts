@@ -376,6 +376,20 @@ t.test(
   })
 )
 
+t.test(
+  'a test copy at the address of a missing group exchanges nothing with the cluster',
+  withGroups({}, async (t, c) => {
+    const [a] = await Promise.all([c.start('a'), c.start('b')])
+    await c.kill('b')
+    await c.pause(COMPARED_MS)
+    const copy = await c.start('b', { namesrvAddr: '' })
+    await c.run(`createUser -b ${a.address} -u shop -p first`)
+    await c.run(`createUser -b ${copy.address} -u trial -p first`)
+    await c.pause(COMPARED_MS)
+    t.strictSame([a, copy].map(usersOf), ['shop', 'trial'])
+  })
+)
+
 // The import takes real time.
 await loadYaml()
 
