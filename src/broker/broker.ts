@@ -125,7 +125,7 @@ export class Broker implements AdminContext {
       hasClients: group =>
         this.consumers.find(group) !== undefined || this.#features.isPopping(group)
     })
-    this.forbidden = new ForbiddenReads(store)
+    this.forbidden = new ForbiddenReads(this)
     this.#bufferedOffsets = BufferedOffsets.of({ ...parts, members: this.members })
     this.offsets = new OffsetService(
       this,

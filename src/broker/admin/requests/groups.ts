@@ -202,7 +202,7 @@ function outlivesDeletion(name: string, { groups, store, consumers }: AdminConte
   return false
 }
 
-export function removeGroup(
+export async function removeGroup(
   term: LeaderTerm,
   group: string,
   cleanRequested: boolean,
@@ -210,9 +210,10 @@ export function removeGroup(
   broker: AdminContext
 ): Promise<void> {
   const record = { kind: KIND, key: group, deletes: true }
-  return broker.clusterMetadata.changeWith(term, record, commit =>
+  await broker.clusterMetadata.changeWith(term, record, commit =>
     deleteGroup({ term, commit, by: caller.address }, group, cleanRequested, broker)
   )
+  await broker.forbidden.remove(term, { group })
 }
 
 async function deleteGroup(
@@ -243,7 +244,6 @@ async function deleteGroup(
   const sharedSubscriptions = gatewayValues(SHARED_SUBSCRIPTIONS_NAMESPACE)
   if (sharedSubscriptions.has(broker.store.tables, group))
     await term.execute(sharedSubscriptions.put(group, null))
-  await broker.forbidden.remove(term, { group })
   await removePreSubscriptions(term, broker.store, (_, waiting) => waiting === group)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeGroup(group)
   if (changed) broker.logger.info('Subscription group deleted', { group, cleanOffsets, by })

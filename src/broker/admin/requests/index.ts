@@ -44,5 +44,5 @@ export const adminHandlers: Handlers<AdminContext> = {
 
 /** Returns the kinds of cluster metadata that these requests change. */
 export function adminMetadata(broker: AdminContext): MetadataKind[] {
-  return [...authKinds(broker), ...accountKinds(broker), groupKind(broker)]
+  return [...authKinds(broker), ...accountKinds(broker), groupKind(broker), broker.forbidden.kind]
 }

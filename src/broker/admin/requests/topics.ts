@@ -17,6 +17,7 @@ import {
   topicProblemText
 } from '../../../protocol/index.ts'
 import { Placements } from '../../cluster/registration/placements.ts'
+import { otherPlacements } from '../../cluster/registration/storedPlacements.ts'
 import { gatewayValues } from '../../consume/gateways/quotas.ts'
 import type { Caller, Handlers } from '../../core/handler.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
@@ -83,7 +84,7 @@ export async function removeTopic(
   await deleteRetained(term, topic, broker)
   broker.resets.remove(term, { topic })
   await removeDeliveryRecords(term, broker.store, { topic })
-  await broker.forbidden.remove(term, { topic })
+  if (otherPlacements(broker, topic).size === 0) await broker.forbidden.remove(term, { topic })
   await removePreSubscriptions(term, broker.store, awaited => awaited === topic)
   if (broker.config.values.autoDeleteUnusedStats) broker.stats.removeTopic(topic)
   if (changed) broker.logger.info('Topic deleted', { topic, by: caller.address })

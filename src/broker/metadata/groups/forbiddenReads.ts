@@ -1,16 +1,24 @@
 import { pushTo } from '../../../platform/index.ts'
 import { FLAG_VALUES, type Store, ValueMap } from '../../../store/index.ts'
+import { type MetadataKind, valueKind } from '../../core/clusterMetadata/index.ts'
+import type { CoreContext } from '../../core/context.ts'
 import type { LeaderTerm } from '../../core/leaderTerm.ts'
+
+type Needs = Pick<CoreContext, 'store' | 'clusterMetadata'>
 
 /** By `keyOf`. */
 const BANS = new ValueMap('forbiddenReads', FLAG_VALUES)
 
-/** Topics that an operator forbade groups to read (353, 5.3). They are in the log. */
+/** Topics that an operator forbade groups to read (353, 5.3). They are cluster metadata. */
 export class ForbiddenReads {
+  readonly kind: MetadataKind
+  readonly #broker: Needs
   readonly #store: Store
 
-  constructor(store: Store) {
-    this.#store = store
+  constructor(broker: Needs) {
+    this.#broker = broker
+    this.#store = broker.store
+    this.kind = valueKind('forbiddenRead', broker.store, BANS)
   }
 
   isForbidden(group: string, topic: string): boolean {
@@ -30,9 +38,9 @@ export class ForbiddenReads {
 
   /** Sets or removes a ban. Resolves when it is committed. Rejects as `LeaderTerm.execute`. */
   async set(term: LeaderTerm, group: string, topic: string, forbidden: boolean): Promise<void> {
-    if (this.isForbidden(group, topic) === forbidden) return
     const key = keyOf(group, topic)
-    await term.execute(BANS.put(key, forbidden ? true : null))
+    const { value } = BANS.put(key, forbidden ? true : null)
+    await this.#broker.clusterMetadata.change(term, this.kind.name, key, () => value)
   }
 
   /** Removes the bans of a deleted group or topic. */

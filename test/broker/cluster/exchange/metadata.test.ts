@@ -390,6 +390,22 @@ t.test(
   })
 )
 
+t.test(
+  'a forbidden topic stays forbidden at a new group, until no group has it',
+  withGroups({}, async (t, c) => {
+    const a = await c.start('a')
+    await c.run('updateTopic -c C -t T')
+    await a.forbidden.set(a.term, 'G', 'T', true)
+    const b = await c.start('b')
+    await c.run('spreadTopics -b b')
+    const deletion = requestOf(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' })
+    await b.client.invoke(a.address, deletion, 3_000)
+    t.ok(b.forbidden.isForbidden('G', 'T'))
+    await c.run('deleteTopic -c C -t T')
+    t.notOk([a, b].some(({ forbidden }) => forbidden.isForbidden('G', 'T')))
+  })
+)
+
 // The import takes real time.
 await loadYaml()
 
