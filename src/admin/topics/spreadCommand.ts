@@ -54,6 +54,7 @@ export async function* spreadTo(
     const { problem = 'its version shares no metadata' } =
       metadata.groups.find(({ brokerName }) => brokerName === source) ?? {}
     if (problem !== '') await requireUsers(context, source, target, problem)
+    await noteSettings(context, source, target)
     for (const [name] of await callLeader(context, source, at => context.admin.topics.groups(at)))
       groups.add(name)
     for (const config of await callLeader(context, source, at => userTopics(context, at, false)))
@@ -147,6 +148,20 @@ async function requireUsers(
     source,
     problem
   )
+}
+
+/** Names the numbers and switches that differ. Files and RocketMQ's mqadmin set them by broker. */
+async function noteSettings(context: CommandContext, source: string, target: string) {
+  const settingsOf = (name: string) =>
+    callLeader(context, name, at => context.admin.brokers.config(at))
+  const own = await settingsOf(target)
+  for (const [key, value] of await settingsOf(source))
+    if (
+      (own.get(key) ?? value) !== value &&
+      /^(-?\d+|true|false)$/.test(value) &&
+      !/Port$|Id$/.test(key)
+    )
+      context.note('%s is %s at %s, but %s at %s%n', key, value, source, own.get(key)!, target)
 }
 
 async function* rebalanceStaticQueues(context: CommandContext, topic: string, target: string) {

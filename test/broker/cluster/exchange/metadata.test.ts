@@ -135,6 +135,7 @@ t.test(
     await c.run('updateBrokerConfig -c C -k maxTopics -v 900')
     const hours = ({ config }: Broker) => config.values.fileReservedTime
     t.strictSame([a, b].map(hours), [500, 7])
+    t.equal(await c.run('spreadTopics -b b'), 'fileReservedTime is 500 at a, but 7 at b\n')
     await c.kill('b')
     const { appliedClusterSettings } = b.config.values
     t.equal(hours(await c.start('b', { fileReservedTime: '7', appliedClusterSettings })), 7)
