@@ -171,6 +171,7 @@ t.test(
       await send(a, { TRAN_MSG: 'true', PGROUP: 'P', UNIQ_KEY: 'A' })
       for (let bytes = 32_767; a.store.queues.maxOffset('T', 0) === 0; bytes -= 4)
         await send(a, { long: 'x'.repeat(bytes) }).catch(() => {})
+      t.match(await c.run(`${DRAIN} a --dryRun`), /History .*: none/)
       await c.run(`${DRAIN} a`)
       for (const topic of ['T', SystemTopic.TRANS_CHECK_MAX_TIME])
         t.equal(b.store.queues.maxOffset(topic, 0), 1, topic)

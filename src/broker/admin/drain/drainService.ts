@@ -22,6 +22,7 @@ import { clusterStep, metadataStep } from './clusterStep.ts'
 import { BROADCAST, COPIED, FILTERED, QueuedStep } from './queuedStep.ts'
 import { adoptReaders, readersOf, readersStep } from './readers.ts'
 import { MOVED, Round } from './round.ts'
+import { TOPICS } from './topics/topicsStep.ts'
 
 /** Interval at which an empty group counts again if its log has grown, ms. */
 const RECOUNT_MS = 5_000
@@ -233,7 +234,11 @@ export class DrainService implements Feature<AdminContext> {
   #status({ targets }: Round, { debts, problems }: Count): DrainStatus {
     const { tables } = this.#broker.store
     const { state, version } = ownRecord(this.#broker)
-    const history = this.#queued.history().sort((a, b) => b[1] - a[1])
+    const ending = new Map(this.#queued.history())
+    for (const { kind, subject, count, action } of debts)
+      if (action === 'move' && kind !== TOPICS && ending.has(subject))
+        ending.set(subject, Math.max(0, ending.get(subject)! - count))
+    const history = [...ending].sort((a, b) => b[1] - a[1])
     const others = history.splice(SUBJECTS_MAX).reduce((sum, [, count]) => sum + count, 0)
     history.push(['', others])
     return {

@@ -24,7 +24,7 @@ import { Round } from '../round.ts'
 import { backlogsOf, isUnread, type Plan, plansOf } from './plans.ts'
 import { awaitRoutes, isWritable, replaceInOrderConf, routesAt } from './routes.ts'
 
-const TOPICS = 'topics'
+export const TOPICS = 'topics'
 const KEYS = 'compacted keys'
 /** The first hold is shorter than a send can wait. Each one that fails doubles the next, ms. */
 const HOLD_MS = 1_500
