@@ -169,7 +169,7 @@ export class QueuedStep implements DrainStep {
     const debts = new Map<string, Debt>()
     for (const { name: topic } of tables.light.all()) {
       await yielder.step()
-      for (const group of liteTopicOf(topic) === null ? tables.light.groupsOf(topic) : []) {
+      for (const group of liteTopicOf(topic) === null ? tables.groupsOf(topic) : []) {
         const queue = { group, topic, queueId: 0 }
         const lag =
           Math.max(0, queues.count(topic, 0, queues.nextOffset(queue))) +
