@@ -130,6 +130,11 @@ t.test(
   withGroups({}, async (t, c) => {
     const brokers = [await c.start('a'), await c.start('b')]
     await c.run(TOPIC)
+    // With slow disks, each group decides before it has the record of the other.
+    for (const { term } of brokers) {
+      const execute = term.execute.bind(term)
+      term.execute = (...call) => c.pause(200).then(() => execute(...call))
+    }
     await Promise.allSettled([c.run(`${DRAIN} a`), c.run(`${DRAIN} b`)])
     t.strictSame(brokers.map(each => ownRecord(each).state).sort(), ['active', 'empty'])
   })
