@@ -16,6 +16,7 @@ import { ORDER_TOPIC_CONFIG } from './kvTable.ts'
 import {
   allTopics,
   clusterInfo,
+  hasStaleReports,
   routeOf,
   systemTopics,
   topicsOfCluster,
@@ -67,8 +68,8 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       isDrained: brokerName => isDrained(groupRecord(context, brokerName)?.state),
       supportActingMaster: config.values.supportActingMaster
     })
-    if (body !== null)
-      return responseTo(RequestCode.GET_ROUTEINFO_BY_TOPIC, canRepeat ? { canRepeat } : {}, body)
+    const fields = canRepeat ? { canRepeat, hasStaleReports: hasStaleReports(context, topic) } : {}
+    if (body !== null) return responseTo(RequestCode.GET_ROUTEINFO_BY_TOPIC, fields, body)
     return response(ResponseCode.TOPIC_NOT_EXIST, `${NO_ROUTE}${topic}${NO_ROUTE_HINT}`)
   }
 

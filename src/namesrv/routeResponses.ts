@@ -94,6 +94,19 @@ export function routeOf(
   return route
 }
 
+/** Returns whether a group may report outdated write queues for another one that goes down. */
+export function hasStaleReports(context: NameServerContext, topic: string): boolean {
+  const byName = context.table.topics.get(topic)
+  const registered = [...(byName?.values() ?? [])]
+  const writes = ({ perm, repeats = '1' }: TopicQueues): string | null =>
+    (perm & TopicPerm.write) === 0 ? null : repeats
+  // The reports of a missing group are unknown.
+  if (missingQueues(context, registered).some(each => writes(each) !== null)) return true
+  return registered
+    .flatMap(({ others }) => parseOtherQueues(others ?? ''))
+    .some(report => writes(report) !== writes(byName?.get(report.brokerName) ?? report))
+}
+
 /** Returns the queues of an ordered topic at groups that are down, as the others report them. */
 function missingQueues(context: NameServerContext, registered: TopicQueues[]): TopicQueues[] {
   const reported = registered.flatMap(({ others }) => parseOtherQueues(others ?? ''))

@@ -186,6 +186,26 @@ for (const fatal of [1, 2])
   )
 
 t.test(
+  'no key moves if the successor dies before a third group has learned of the switch',
+  withGroups({}, async (t, c) => {
+    const a = await c.start('a')
+    await c.start('b')
+    await c.start('c')
+    await c.run('updateTopic -c C -t T -r 2 -w 2 -a +order.by=KEY')
+    intercept(a, RequestCode.ADOPT_TOPIC, async () => {
+      for (const name of ['a', 'b']) c.cluster.network.block(c.machine(name).ip, c.machine('c').ip)
+    })
+    const round = c.run(ROUND, 2)
+    await c.until(() => a.topics.find('T')?.successor !== undefined)
+    await c.pause(10_000)
+    await c.kill('b')
+    t.match(await clientsOf(c).queues(), /^(a0 a1|b0 b1) b0 b1 c0 c1$/)
+    c.cluster.network.unblock(c.machine('a').ip, c.machine('c').ip)
+    await round
+  })
+)
+
+t.test(
   'a copied value replaces neither a newer one nor a tombstone',
   withGroups({}, async (t, c) => {
     const { send } = clientsOf(c)

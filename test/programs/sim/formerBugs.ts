@@ -133,5 +133,10 @@ export const FORMER_BUGS: readonly Mutant[] = [
       'dueMs <= storeClock.maxStoreTimeMs()',
       'dueMs <= storeClock.wallMs()'
     ]
-  )
+  ),
+  undone('P23', 'a drain switches a route before all groups know', 'admin/drainTopics', [
+    'broker/admin/drain/topics/routes',
+    '!each.hasStaleReports && ',
+    ''
+  ])
 ]

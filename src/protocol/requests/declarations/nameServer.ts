@@ -20,10 +20,11 @@ export const nameServerRequests = {
    * stays in the route without one, `orderTopicConf` lists the queues instead. So is `canRepeat`,
    * which a name server that supports `ROUTE_REPEATS` returns. With it, `queueDatas` has every
    * write queue, also those of an ordered topic's missing groups.
+   * `hasStaleReports` is set while some `OTHER_QUEUES` may be outdated.
    */
   GET_ROUTEINFO_BY_TOPIC: define(105, [...read, 'routes'], {
     fields: { topic: text, acceptStandardJsonOnly: flag, leadersOnly: flag, canRepeat: flag },
-    response: { canRepeat: flag },
+    response: { canRepeat: flag, hasStaleReports: flag },
     responseBody: bodies.TopicRouteData,
     permission: unrestricted,
     atProxy: { actions: ['Pub', 'Sub', 'Get'], topic: 'topic' }

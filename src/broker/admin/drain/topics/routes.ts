@@ -20,6 +20,8 @@ const POLLS_MAX = 40
 export interface ServedRoute extends TopicRouteData {
   /** Whether the name server supports `ROUTE_REPEATS`. */
   readonly canRepeat: boolean
+  /** Whether the outage of a group could bring back its former queues. */
+  readonly hasStaleReports: boolean
 }
 
 export function isWritable({ perm, writeQueueNums }: QueueData): boolean {
@@ -32,25 +34,24 @@ export function routesAt(broker: AdminContext, topic: string): Promise<ServedRou
   return Promise.all(
     broker.config.settings.nameServers.map(async address => {
       const reply = await call(broker, address, requestOf(code, { topic, canRepeat: true }))
-      return {
-        ...TopicRouteData.decode(reply.body),
-        canRepeat: responseHeader(code, reply).canRepeat === true
-      }
+      const { canRepeat = false, hasStaleReports = false } = responseHeader(code, reply)
+      return { ...TopicRouteData.decode(reply.body), canRepeat, hasStaleReports }
     })
   )
 }
 
-/** Resolves when the queues of all routes pass the test. Rejects if they do not soon. */
+/** Resolves when all routes pass the test, whichever group fails. Rejects if they do not soon. */
 export async function awaitRoutes(
   broker: AdminContext,
   topic: string,
   test: (queues: QueueData[]) => boolean
 ): Promise<void> {
   for (let polls = 0; polls < POLLS_MAX; polls++) {
-    if ((await routesAt(broker, topic)).every(({ queueDatas }) => test(queueDatas))) return
+    const routes = await routesAt(broker, topic)
+    if (routes.every(each => !each.hasStaleReports && test(each.queueDatas))) return
     await pause(broker.platform.clock, POLL_MS)
   }
-  throw new Error(`a name server does not have the new route of ${topic} yet`)
+  throw new Error(`a name server or group does not have the new route of ${topic} yet`)
 }
 
 /** Puts another group in the places of this one, if the topic has a fixed list of queues. */

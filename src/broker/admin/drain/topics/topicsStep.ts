@@ -12,6 +12,7 @@ import {
   TopicPerm
 } from '../../../../protocol/index.ts'
 import type { TopicSettings } from '../../../../store/index.ts'
+import { Placements } from '../../../cluster/registration/index.ts'
 import { batchesOf, type Drain, type DrainStep } from '../../../core/drain.ts'
 import type { Feature } from '../../../core/feature.ts'
 import type { LeaderTerm } from '../../../core/leaderTerm.ts'
@@ -290,11 +291,9 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     const repeats = parseRepeats(topic.repeats).count
     const routes = await routesAt(broker, name)
     const old = routes.find(({ queueDatas }) => countOf(self, queueDatas) > 0)?.queueDatas
-    if (
-      old !== undefined &&
-      isWritable({ ...topic, brokerName: self }) &&
-      routes.every(each => each.canRepeat)
-    ) {
+    const isReplaced =
+      isWritable({ ...topic, brokerName: self }) && routes.every(each => each.canRepeat)
+    if (isReplaced && old !== undefined) {
       if (!old.some(({ brokerName }) => brokerName === to))
         throw new Error(`${to} is missing from the route of ${name}`)
       await this.#offer(drain, plan, {
@@ -302,12 +301,13 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
         repeats: repeats + countOf(to, old),
         replaces: self
       })
-      await awaitRoutes(broker, name, queues => countOf(self, queues) === 0)
     }
+    if (isReplaced) await awaitRoutes(broker, name, queues => countOf(self, queues) === 0)
     await replaceInOrderConf(broker, name, to)
     // A reader of both groups could apply an old value after its replacement.
     const perm = isCompacted(topic.attributes) ? 0 : topic.perm & ~TopicPerm.write
     if (perm !== topic.perm) await this.#change(drain.term, topic, { perm })
+    await drain.term.get(Placements).record(name)
     await broker.registration.topicsChanged([name])
     await awaitRoutes(broker, name, queues =>
       queues.every(each => each.brokerName !== self || (each.perm & TopicPerm.write) === 0)
