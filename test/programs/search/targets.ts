@@ -29,7 +29,7 @@ function marksOf(counts: Iterable<readonly [string, number]>): string[] {
   return [...counts].filter(([, count]) => count > 0).map(([name]) => name)
 }
 
-function cluster(name: string, share: number, faults: readonly 'bucket'[]): Target {
+function cluster(name: string, share: number, faults: readonly ('bucket' | 'scaling')[]): Target {
   return {
     name,
     share,
@@ -75,6 +75,7 @@ export const TARGETS: readonly Target[] = [
   },
   cluster('cluster', 4, []),
   cluster('bucket', 1, ['bucket']),
+  cluster('scaling', 2, ['scaling']),
   {
     name: 'forks',
     share: 1,

@@ -12,7 +12,7 @@ const IN_ELECTION = /^(Started an election|Became leader|Leader is ready)/
 const WAS_OPENED = /^Opened the log$/
 /** Faults that are triggered by such a line, not by a timer. */
 const BY_LINES: readonly FaultKind[] = ['killInElection', 'rotAtStart']
-/** Faults of what all groups share. Only the first group injects them, which keeps their rates. */
+/** Faults of what all groups share. */
 const SHARED: readonly FaultKind[] = [
   'stallClient',
   'clocksJump',
@@ -47,6 +47,8 @@ export class Faults {
   readonly #operator: Operator
   #wiped = false
   #on = true
+  /** Number of calls of `start`. Timers of an earlier period do nothing. */
+  #period = 0
 
   /** `only`: ids of those that happen; null: all. */
   constructor(group: SimGroup, random: SeededRandom, only: ReadonlySet<string> | null) {
@@ -59,14 +61,18 @@ export class Faults {
     this.#operator = new Operator(group, (delayMs, run) => this.#later(delayMs, run))
   }
 
-  start(): void {
-    const { plan, log, suffix, brokers } = this.#group
+  /** Begins a period of faults. One group at a time `injectsShared`, which keeps their rates. */
+  start(injectsShared = this.#group.suffix === ''): void {
+    const { plan, log, brokers } = this.#group
+    this.#on = true
+    this.#period += 1
     for (const [kind, meanMs] of plan.faults) {
-      if (suffix !== '' && SHARED.includes(kind)) continue
-      // Nearly full disks have a phase of their own (redundancy.ts).
-      if (!BY_LINES.includes(kind) && kind !== 'nearlyFull') this.#plan(kind, meanMs)
+      if (!injectsShared && SHARED.includes(kind)) continue
+      // Scaling and nearly full disks (redundancy.ts) have phases of their own.
+      if (!BY_LINES.includes(kind) && kind !== 'nearlyFull' && kind !== 'scaling')
+        this.#plan(kind, meanMs)
     }
-    if (!BY_LINES.some(kind => plan.faults.has(kind))) return
+    if (this.#period > 1 || !BY_LINES.some(kind => plan.faults.has(kind))) return
     const rots = plan.faults.has('rotAtStart')
     const kills = plan.faults.has('killInElection')
     log.listeners.push((name, message) => {
@@ -152,7 +158,8 @@ export class Faults {
 
   #plan(kind: FaultKind, meanMs: number): void {
     // All groups lose power at the same times, as in one data center.
-    const waits = this.#root.fork(kind === 'powerLossAll' ? kind : kind + this.#group.suffix)
+    const name = kind === 'powerLossAll' ? kind : kind + this.#group.suffix
+    const waits = this.#root.fork(this.#period === 1 ? name : `${name} ${this.#period}`)
     const next = (): void =>
       this.#later(waits.waitMs(meanMs), () => {
         this.#happen(kind)
@@ -162,8 +169,9 @@ export class Faults {
   }
 
   #later(delayMs: number, run: () => void): void {
+    const period = this.#period
     this.#group.scheduler.after(delayMs, null, 'sim', () => {
-      if (this.#on) run()
+      if (this.#on && period === this.#period) run()
     })
   }
 

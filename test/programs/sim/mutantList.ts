@@ -53,6 +53,11 @@ function keyOrder(id: string, bug: string, file: string, from: string, to: strin
   return one(id, bug, 'test', file, from, to, { test: 'programs/sim/keyOrder.test.js' })
 }
 
+/** Returns a bug for the runs that add and remove groups. `file` is below broker, without `.js`. */
+function scaling(id: string, bug: string, file: string, from: string, to: string): Mutant {
+  return one(id, bug, 'cluster', `broker/${file}.js`, from, to, { with: ['scaling'] })
+}
+
 /** Returns a bug of the core for a scenario of the exhaustive check. */
 function exhaustive(id: string, bug: string, scenario: string, edit: Edit): Mutant {
   const edits = [{ ...edit, file: `${CORE}/${edit.file}` }]
@@ -1206,6 +1211,27 @@ export const MUTANTS: readonly Mutant[] = [
     FIND_SEND,
     'this.#machine.sends.find(id)',
     { with: ['cut', 'slowDisk'] }
+  ),
+  scaling(
+    'SC1',
+    'a drained group takes its scheduled messages and retries with it',
+    'admin/drain/pendingSteps',
+    'return [scheduled, transactions]',
+    'return [transactions]'
+  ),
+  scaling(
+    'SC2',
+    'a drained group takes its dead letters with it',
+    'admin/drain/queuedStep',
+    "return 'dead letters'",
+    'return null'
+  ),
+  scaling(
+    'SC3',
+    'a send creates the ordered topic of a group that is down at another',
+    'cluster/registration/placements',
+    'const others = otherPlacements(this.#broker, name)',
+    'const others = new Map()'
   ),
   ...FORMER_BUGS
 ]

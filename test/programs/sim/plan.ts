@@ -51,6 +51,7 @@ export const FAULTS = [
   'foreignFile',
   'noNameServer',
   'bucket',
+  'scaling',
   ...SURROUNDING_FAULTS
 ] as const
 export type FaultKind = (typeof FAULTS)[number]
@@ -117,6 +118,7 @@ const LATER_FAULTS: readonly FaultKind[] = [
   'foreignFile',
   'noNameServer',
   'bucket',
+  'scaling',
   ...SURROUNDING_FAULTS
 ]
 /** Faults that remove acknowledged entries from a disk. */
@@ -153,6 +155,8 @@ export function drawPlan(
   const plan = drawForOneGroup(seed, random, expected)
   const own = random.fork('groups')
   const several = own.pick([2, 2, 3])
+  if (expected.faults.includes('scaling'))
+    return withScaling(plan, Math.max(2, expected.groups ?? several))
   const groups = expected.groups ?? (seed % 2 === 0 ? several : 1)
   if (groups === 1) return plan
   const senders = Math.max(plan.senders, groups)
@@ -267,6 +271,20 @@ function withTieredStorage(plan: Plan, faults: Map<FaultKind, number>, random: S
   }
 }
 
+/** Returns the plan for `--with scaling`, without the faults that may delete messages. */
+function withScaling(plan: Plan, groups: number): Plan {
+  const faults = new Map(plan.faults).set('scaling', 0)
+  for (const kind of ['trim', 'smallDisk', 'foreignFile', 'nearlyFull', 'clocksJump'] as const)
+    faults.delete(kind)
+  if (!plan.syncFlush) faults.delete('powerLossAll')
+  // Each group has faults in each step. At the usual rates, no step would make progress under them.
+  for (const [kind, meanMs] of faults) faults.set(kind, meanMs * groups)
+  const faultyMs = plan.faultyMs / groups
+  // Idle members would otherwise cause a large part of the events.
+  const raftTimings = { tickMs: 100, heartbeatMs: 300 }
+  return { ...plan, groups, faults, faultyMs, raftTimings, reservedMs: null }
+}
+
 /** Whether the log may lose its beginning in this run. */
 export function mayTrim({ reservedMs, faults }: Plan): boolean {
   return (
@@ -312,7 +330,7 @@ export function describePlan(plan: Plan): string {
   const rounded = Object.entries(rest).map(
     ([key, value]) => `${key}=${typeof value === 'number' ? Number(value.toPrecision(4)) : value}`
   )
-  return `${rounded.join(' ')} ${raftTimings === null ? '' : 'storm '}faults=${kinds.join(',') || 'none'}`
+  return `${rounded.join(' ')} ${raftTimings === STORM_TIMINGS ? 'storm ' : ''}faults=${kinds.join(',') || 'none'}`
 }
 
 /**

@@ -12,6 +12,7 @@ import { describePlan, drawPlan, NOTHING_EXPECTED, type Plan, type RunOptions } 
 import { PopClients } from './pops.ts'
 import { Redundancy } from './redundancy.ts'
 import { RESEND_SEEDS_FROM, RESEND_TOPIC, Resends } from './resends.ts'
+import { Scaling } from './scaling/scenario.ts'
 import { EventSequence } from './scenario.ts'
 import { Steps } from './steps.ts'
 import { TimedClient } from './timers.ts'
@@ -73,6 +74,19 @@ export interface RunResult {
   readonly lines: readonly string[]
 }
 
+/** The part of a result that a scenario's clients and faults have counted. */
+export interface Figures
+  extends Pick<RunResult, 'happened' | 'senders' | 'acknowledged' | 'duplicates'>,
+    Partial<Pick<RunResult, 'groups' | 'trimmed' | 'gone' | 'registerReads'>> {
+  readonly counted: readonly ({ counts: ReadonlyMap<string, number> } | null)[]
+}
+
+/** The clients, faults and checks of a run. */
+export interface Scenario {
+  run(): Promise<void>
+  figures(): Figures
+}
+
 /** Parts left out of a run; the rest stays the same. */
 export interface RunCut {
   /** Faults end so soon, ms. */
@@ -96,6 +110,60 @@ export async function runSeed(
   const clusterRandom = random.fork('cluster')
   const cluster = new SimCluster(plan, clusterRandom)
   const groups = cluster.brokerMachines.map((_, at) => new SimGroup(cluster, at, clusterRandom))
+  const scenario = plan.faults.has('scaling')
+    ? new Scaling(groups, random, cut)
+    : withFixedGroups(groups, random, cut)
+  const { scheduler } = cluster
+  const rejected = (error: unknown): void => {
+    cluster.violation(`a rejection that nobody handled: ${describe(error)}`)
+  }
+  const release = guardGlobals(what => cluster.violation(what))
+  process.on('unhandledRejection', rejected)
+  let countdown = CHECK_EVERY_EVENTS
+  scheduler.afterEvent = () => {
+    if (--countdown > 0) return
+    countdown = CHECK_EVERY_EVENTS
+    for (const { checker } of groups) checker.look()
+  }
+  scheduler.after(0, null, 'sim', () => {
+    scenario.run().then(
+      () => scheduler.stop(),
+      (error: unknown) => {
+        if (cluster.violations.length === 0) cluster.violation(describe(error))
+      }
+    )
+  })
+  try {
+    const ended = await scheduler.run(Number.MAX_SAFE_INTEGER)
+    if (ended !== 'stopped') cluster.violation(`the run came to nothing: ${ended}`)
+  } finally {
+    process.off('unhandledRejection', rejected)
+    release()
+  }
+  const { counted, ...figures } = scenario.figures()
+  return {
+    seed,
+    plan: describePlan(plan),
+    violations: cluster.violations,
+    traceHash: scheduler.traceHash,
+    events: scheduler.events,
+    virtualMs: scheduler.nowMs,
+    ...{ groups: [], trimmed: 0, gone: 0, registerReads: 0 },
+    ...figures,
+    faults: added(counted),
+    warnings: [...cluster.log.warnings.keys()],
+    faultyMs: plan.faultyMs,
+    committedEntries: sum(groups, ({ checker }) => checker.committedCount),
+    statesCompared: sum(groups, ({ checker }) => checker.statesCompared),
+    elections: sum(groups, ({ checker }) => checker.electionsWon),
+    fatals: cluster.fatals,
+    lines: cluster.log.lines
+  }
+}
+
+function withFixedGroups(groups: readonly SimGroup[], random: SeededRandom, cut: RunCut): Scenario {
+  const { cluster, plan } = groups[0]!
+  const { seed } = plan
   const workload = new Workload(cluster, groups, random.fork('workload'), cut.senders)
   const faultRandom = random.fork('faults')
   const checks = workload.histories.map(history => {
@@ -160,18 +228,6 @@ export async function runSeed(
     hasLight ? 'light' : '',
     hasKeys ? 'keys' : ''
   ]
-  const { scheduler } = cluster
-  const rejected = (error: unknown): void => {
-    cluster.violation(`a rejection that nobody handled: ${describe(error)}`)
-  }
-  const release = guardGlobals(what => cluster.violation(what))
-  process.on('unhandledRejection', rejected)
-  let countdown = CHECK_EVERY_EVENTS
-  scheduler.afterEvent = () => {
-    if (--countdown > 0) return
-    countdown = CHECK_EVERY_EVENTS
-    for (const { checker } of groups) checker.look()
-  }
   const offlineRandom = random.fork('aside')
   const mayStayDown = !plan.faults.has('members') && !plan.faults.has('wipe')
   const offline =
@@ -185,39 +241,16 @@ export async function runSeed(
     { pops, steps, timed, light, keys, jobs, resends, lasting },
     offline
   )
-  scheduler.after(0, null, 'sim', () => {
-    story.tell().then(
-      () => scheduler.stop(),
-      (error: unknown) => {
-        if (cluster.violations.length === 0) cluster.violation(describe(error))
-      }
-    )
-  })
-  try {
-    const ended = await scheduler.run(Number.MAX_SAFE_INTEGER)
-    if (ended !== 'stopped') cluster.violation(`the run came to nothing: ${ended}`)
-  } finally {
-    process.off('unhandledRejection', rejected)
-    release()
-  }
-  return {
-    seed,
-    plan: describePlan(plan),
-    violations: cluster.violations,
-    traceHash: scheduler.traceHash,
-    events: scheduler.events,
-    virtualMs: scheduler.nowMs,
-    faults: added([
+  const figures = (): Figures => ({
+    counted: [
       steps,
       light,
       jobs,
       lasting,
       ...checks.flatMap(each => [each, each.faults, each.redundancy])
-    ]),
-    warnings: [...cluster.log.warnings.keys()],
+    ],
     happened: checks.flatMap(({ faults }) => faults.happened),
     senders: [...workload.senderNames, ...others.filter(name => name !== '')],
-    faultyMs: plan.faultyMs,
     groups: workload.histories.map(({ group, acknowledged, delivered, reread }) => ({
       name: group.name,
       acknowledged: acknowledged.length,
@@ -229,22 +262,16 @@ export async function runSeed(
     duplicates: sum(checks, ({ duplicates }) => duplicates),
     trimmed: sum(checks, ({ trimmed }) => trimmed.length),
     gone: sum(checks, ({ gone }) => gone),
-    committedEntries: sum(groups, ({ checker }) => checker.committedCount),
-    statesCompared: sum(groups, ({ checker }) => checker.statesCompared),
-    elections: sum(groups, ({ checker }) => checker.electionsWon),
-    registerReads: workload.registerReads,
-    fatals: cluster.fatals,
-    lines: cluster.log.lines
-  }
+    registerReads: workload.registerReads
+  })
+  return { run: () => story.tell(), figures }
 }
 
 function sum<T>(items: readonly T[], count: (item: T) => number): number {
   return items.reduce((total, item) => total + count(item), 0)
 }
 
-function added(
-  parts: readonly ({ counts: ReadonlyMap<string, number> } | null)[]
-): Record<string, number> {
+function added(parts: Figures['counted']): Record<string, number> {
   const totals: Record<string, number> = {}
   for (const part of parts)
     for (const [name, count] of part?.counts ?? []) totals[name] = (totals[name] ?? 0) + count

@@ -59,8 +59,9 @@ export class SeedBatch {
   constructor(options: SeedBatchOptions) {
     this.#o = options
     this.#nextSeed = options.firstSeed
-    // A search for the first failure does not ask for coverage.
-    this.#countedRuns = options.first ? 0 : ALL_SEEN_FROM_RUNS[options.depth]
+    // A search for the first failure does not ask for coverage, and scaling omits some faults.
+    const isPartial = options.first || options.wanted.faults.includes('scaling')
+    this.#countedRuns = isPartial ? 0 : ALL_SEEN_FROM_RUNS[options.depth]
   }
 
   /** Returns true if all checks passed and, for a long batch, coverage is complete. */
