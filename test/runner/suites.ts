@@ -79,6 +79,8 @@ const SIMULATIONS: Suite[] = [
       commit(0.25, '--seeds 49..49 --first'),
       night(1, '--seeds 2000000001..2000000002 --first'),
       commit(0.5, '--seeds 1..2 --with bucket --first'),
+      commit(0.5, '--seeds 1..1 --with scaling'),
+      night(8, '--seeds 2000000001..2000000040 --with scaling'),
       night(5, '--seeds 3..24'),
       night(2, '--seeds 10000001..10000008'),
       night(3, '--seeds 1500000001..1500000008'),
@@ -325,6 +327,7 @@ const COMPATIBILITY: Suite[] = [
         30,
         '--only kill,kill-all,machine,machine-poll,quorum,disks,restart,quota --slack 30000'
       ),
+      night(10, '--only scaling'),
       // A consumer that misses the crash stalls for about 30 s, which is more than the slack.
       night(30, '--plain --slack 17000'),
       night(4, '--plain --address haproxy --only kill-all,machine --clients java5'),

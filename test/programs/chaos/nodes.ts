@@ -26,7 +26,8 @@ import {
   portOf,
   RAFT_PORT,
   SECOND_BROKERS,
-  type System
+  type System,
+  THIRD_BROKERS
 } from './systems.ts'
 
 const exec = promisify(execFile)
@@ -82,20 +83,23 @@ export class Nodes {
 
   /**
    * Starts all nodes with empty disks. `smallDisks`: brokers get some that can be filled.
-   * `encrypted`: TLS between the members of a plain cluster.
+   * `encrypted`: TLS between the members of a plain cluster. `scales`: only the first of three
+   * groups starts.
    */
   async open({
     episode,
     smallDisks,
-    encrypted
+    encrypted,
+    scales
   }: {
     episode: number
     smallDisks: boolean
     encrypted: boolean
+    scales?: boolean | undefined
   }): Promise<{ nameServers: string; brokers: Record<string, string> }> {
     // In this order, the first group has the addresses of the files in deploy/ha.
     const members = [...BROKERS, ...SECOND_BROKERS]
-    const names = [...members, ...NAME_SERVERS]
+    const names = [...members, ...NAME_SERVERS, ...(scales ? THIRD_BROKERS : [])]
     if (this.#nodes.size === 0) await this.#makeNodes(names)
     this.#positions = new Map()
     for (const node of this.#nodes.values()) {
@@ -122,7 +126,7 @@ export class Nodes {
       this.#mounted.push(store)
     }
     await Promise.all(NAME_SERVERS.map(name => this.start(name)))
-    await Promise.all(members.map(name => this.start(name)))
+    await Promise.all((scales ? BROKERS : members).map(name => this.start(name)))
     const brokers = BROKERS.map(name => [`${this.links.address(name)}:${portOf(name)}`, name])
     return { nameServers: nameServerList(this.#positions), brokers: Object.fromEntries(brokers) }
   }

@@ -17,7 +17,8 @@ import {
   CLUSTER,
   FIRST_GROUP,
   nameServerFile,
-  SECOND_GROUP
+  SECOND_GROUP,
+  THIRD_GROUP
 } from '../production/definition.ts'
 import { IS_PRODUCTION, localized, SERVER_ENV } from '../production/environment.ts'
 import { HARNESS_ADDRESS } from './links.ts'
@@ -30,6 +31,13 @@ export const BROKERS: readonly string[] = Array.from(
 )
 /** The members of the second group, which only the production cluster has. */
 export const SECOND_BROKERS = IS_PRODUCTION ? [0, 1, 2].map(n => `n${BROKERS.length + n}`) : []
+/** The members of a third group, which only a run that adds groups has. */
+export const THIRD_BROKERS = [3, 4, 5].map(n => `n${BROKERS.length + n}`)
+export const MEMBERS_BY_GROUP = new Map<string, readonly string[]>([
+  [FIRST_GROUP, BROKERS],
+  [SECOND_GROUP, SECOND_BROKERS],
+  [THIRD_GROUP, THIRD_BROKERS]
+])
 export const NAME_SERVERS = ['ns0', 'ns1'] as const
 const BROKER_PORT = 10_911
 export const RAFT_PORT = 40_911
@@ -111,9 +119,7 @@ function brokerConfig(
   more: Readonly<Record<string, string | number>>
 ): string {
   const { store, address } = positions.get(node)!
-  const [group, members] = BROKERS.includes(node)
-    ? [FIRST_GROUP, BROKERS]
-    : [SECOND_GROUP, SECOND_BROKERS]
+  const [group, members] = [...MEMBERS_BY_GROUP].find(([, ids]) => ids.includes(node))!
   const peers = members.map(id => `${id}-${positions.get(id)?.address}:${RAFT_PORT}`)
   const entries = {
     brokerClusterName: CLUSTER,

@@ -29,6 +29,8 @@ export interface ClusterOptions {
   readonly settings: readonly string[]
   /** The program that gives the first group's leader a virtual address. */
   readonly balancer?: Balancer | undefined
+  /** Whether the run adds groups. Only the first one is started then. */
+  readonly scales?: boolean | undefined
   /** Returns the folder of the LedgerMQ version with which a node starts. */
   readonly versionOf?: (node: string) => string
 }
@@ -57,7 +59,12 @@ export class Cluster {
   static async open(options: ClusterOptions): Promise<Cluster> {
     const system = await openSystem(options.system, 'SYNC_FLUSH', SEGMENT_BYTES)
     const nodes = new Nodes(withOptions(system, options), options.directory)
-    const { nameServers } = await nodes.open({ episode: 1, smallDisks: false, encrypted: false })
+    const { nameServers } = await nodes.open({
+      episode: 1,
+      smallDisks: false,
+      encrypted: false,
+      scales: options.scales
+    })
     const { balancer, directory } = options
     for (const [name, [program, ...args]] of balancer
       ? balancerCommands(balancer, directory, BROKERS)

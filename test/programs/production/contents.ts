@@ -19,8 +19,10 @@ import { APPLICATION, asOperator, IS_PRODUCTION, platform, runAsOperator } from 
 export const SMALL_CACHES = { tailCacheBytes: 4 * 2 ** 20, tieredStoreCacheBytes: 16 * 2 ** 20 }
 /** The second team of docs/operating/quotas.md, which owns the backlog. */
 const NEIGHBOUR = { accessKey: 'cards', secretKey: 'password-of-cards' }
-const GROUPS = [FIRST_GROUP, SECOND_GROUP]
 const TOPICS = Array.from({ length: 100 }, (_, n) => `Cards${n}`)
+const BACKLOG = { groups: [FIRST_GROUP, SECOND_GROUP], topics: TOPICS }
+/** The backlog of a run that begins with one group. It is small, because each step visits it. */
+export const BEFORE_SCALING = { groups: [FIRST_GROUP], topics: TOPICS.slice(0, 5) }
 const QUEUES = 4
 /** Each queue has one message, and those of a group exceed its caches by a tenth. */
 const BODY_BYTES = Math.ceil(
@@ -30,18 +32,27 @@ const BODY_BYTES = Math.ceil(
 const TIMEOUT_MS = 60_000
 
 /** Sets up a new cluster. `resources` are those that the load may use, such as `Topic:Orders`. */
-export async function populate(nameServers: string, resources: readonly string[]): Promise<void> {
+export async function populate(
+  nameServers: string,
+  resources: readonly string[],
+  backlog = BACKLOG
+): Promise<void> {
   const admin = new Admin({ nameServers, ...asOperator })
-  await until('both groups', async () => (await admin.leaders(CLUSTER)).length === GROUPS.length)
+  await until(
+    'all groups',
+    async () => (await admin.leaders(CLUSTER)).length === backlog.groups.length
+  )
   // One first: a leader creates the operator after it has registered, and delays repeated failures.
   await createInAllGroups(admin, TOPICS[0]!, QUEUES)
-  await Promise.all(TOPICS.slice(1).map(topic => createInAllGroups(admin, topic, QUEUES)))
+  await Promise.all(backlog.topics.slice(1).map(topic => createInAllGroups(admin, topic, QUEUES)))
   await admin.close()
   await runAsOperator(accountCommands(nameServers, resources))
   const client = { nameServers, platform, ...NEIGHBOUR, retryWithinMs: TIMEOUT_MS }
   const producer = new Producer({ ...client, group: 'cards', compressFromBytes: 2 * BODY_BYTES })
   await producer.start()
-  await eachQueue(queue => producer.send({ topic: queue.topic, body: bodyOf(queue) }, { queue }))
+  await eachQueue(backlog, queue =>
+    producer.send({ topic: queue.topic, body: bodyOf(queue) }, { queue })
+  )
   await producer.close()
 }
 
@@ -49,10 +60,26 @@ export async function populate(nameServers: string, resources: readonly string[]
 export async function checkBacklog(nameServers: string): Promise<void> {
   const reader = new QueueReader({ nameServers, platform, ...NEIGHBOUR, group: 'cards-audit' })
   await reader.start()
-  await eachQueue(async queue => {
+  await eachQueue(BACKLOG, async queue => {
     // Retried: a read of damaged data fails until it is repaired.
     const { messages } = await until(nameOf(queue), () => reader.fetch(queue, 0))
     assert.ok(messages[0]?.body.equals(bodyOf(queue)), `${nameOf(queue)} has lost its backlog`)
+  }).finally(() => reader.close())
+}
+
+/** Like `checkBacklog`, after a drain has moved the first group's backlog to any other queues. */
+export async function checkMovedBacklog(nameServers: string): Promise<void> {
+  const reader = new QueueReader({ nameServers, platform, ...NEIGHBOUR, group: 'cards-audit' })
+  await reader.start()
+  await eachQueue(BEFORE_SCALING, async origin => {
+    const expected = bodyOf(origin)
+    for (const queue of await reader.queues(origin.topic))
+      for (let offset = 0, end = await reader.maxOffset(queue); offset < end; ) {
+        const page = await until(nameOf(queue), () => reader.fetch(queue, offset))
+        if (page.messages.some(({ body }) => body.equals(expected))) return
+        offset = page.nextOffset
+      }
+    assert.fail(`${nameOf(origin)} has lost its backlog`)
   }).finally(() => reader.close())
 }
 
@@ -71,7 +98,9 @@ export async function createInAllGroups(
 ): Promise<void> {
   await until(topic, async () => {
     await admin.createTopic(CLUSTER, topic, { queues, attributes })
-    return !IS_PRODUCTION || (await admin.route(topic)).brokers.length === GROUPS.length
+    if (!IS_PRODUCTION) return true
+    const groups = await admin.nameServers.clusterBrokers(CLUSTER)
+    return (await admin.route(topic)).brokers.length === groups.length
   })
 }
 
@@ -109,11 +138,14 @@ function accountCommands(nameServers: string, resources: readonly string[]): str
   ].join('\n')
 }
 
-async function eachQueue(visit: (queue: MessageQueue) => Promise<unknown>): Promise<void> {
-  for (const topic of TOPICS) {
+async function eachQueue(
+  { groups, topics }: typeof BACKLOG,
+  visit: (queue: MessageQueue) => Promise<unknown>
+): Promise<void> {
+  for (const topic of topics) {
     const inGroup = (brokerName: string) =>
       Array.from({ length: QUEUES }, (_, queueId) => visit({ topic, brokerName, queueId }))
-    await Promise.all(GROUPS.flatMap(inGroup))
+    await Promise.all(groups.flatMap(inGroup))
   }
 }
 

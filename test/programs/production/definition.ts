@@ -7,7 +7,7 @@ import { parse } from 'yaml'
 import { Page } from '../operating/pages.ts'
 
 export const CLUSTER = 'DefaultCluster'
-export const [FIRST_GROUP, SECOND_GROUP] = ['broker-a', 'broker-b']
+export const [FIRST_GROUP, SECOND_GROUP, THIRD_GROUP] = ['broker-a', 'broker-b', 'broker-c']
 export const OPERATOR = { accessKey: 'admin', secretKey: 'password-of-admin' }
 /** The super user of brokers, proxies and gateways. */
 export const INNER = { accessKey: 'inner', secretKey: 'password-of-inner' }

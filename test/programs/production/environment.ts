@@ -26,7 +26,7 @@ export const IS_PRODUCTION = HOME !== ''
 export const CGROUP = process.env['LEDGERMQ_PRODUCTION_CGROUP'] || null
 export const PLAIN_HELP = 'use one group without TLS, accounts, a backlog or memory limits'
 /** The most members and machines of a run. */
-const [MEMBERS, MACHINES] = [8, 10]
+const [MEMBERS, MACHINES] = [9, 11]
 
 /** The account of all loads. */
 export const APPLICATION = USER

@@ -5,7 +5,7 @@
  *
  * Every fifth message is refused once: `concurrent` fails after a second, and `seeking` seeks back
  * to it. `batching` sends three at a time. The environment has NAMESRV_ADDR, PROXY_ADDR, and
- * optionally ACCESS_KEY, SECRET_KEY and ROUTE_POLL_MS.
+ * optionally ACCESS_KEY, SECRET_KEY, ROUTE_POLL_MS, and PAUSE_MS in place of the 200 ms.
  */
 import { execFile } from 'node:child_process'
 import process from 'node:process'
@@ -27,7 +27,8 @@ export const KINDS = {
   seeking: 'seeking',
   pop: 'POP',
   transactional: 'transactional',
-  batching: 'auto-batching'
+  batching: 'auto-batching',
+  keyed: 'worker, ordered by key'
 } as const
 export type Kind = keyof typeof KINDS
 
@@ -51,8 +52,13 @@ export function topicOf(client: Client, kind: string): string {
   return `${client.name}_${kind}`
 }
 
+export function isOrdered(kind: Kind): boolean {
+  return kind === 'orderly' || kind === 'keyed'
+}
+
+/** Returns the kinds of RocketMQ's clients, except these. */
 function without(...lacking: Kind[]): Kind[] {
-  return (Object.keys(KINDS) as Kind[]).filter(kind => !lacking.includes(kind))
+  return (Object.keys(KINDS) as Kind[]).filter(kind => kind !== 'keyed' && !lacking.includes(kind))
 }
 
 function java(version: string, kinds: Kind[]): Client {
@@ -94,7 +100,7 @@ export const CLIENTS: readonly Client[] = [
   {
     name: 'own',
     title: "LedgerMQ's",
-    kinds: without('seeking'),
+    kinds: [...without('seeking'), 'keyed'],
     command: () => [process.execPath, 'build/test/programs/interop/faults/ownClient.js']
   }
 ]

@@ -4,6 +4,7 @@ import { pause } from '../../chaos/topics.ts'
 import type { Cluster } from '../../lastingFaults/cluster.ts'
 import { APPLICATION } from '../../production/environment.ts'
 import { checkCrash } from './crashChecks.ts'
+import { scaleOutAndIn } from './scaling.ts'
 
 export interface Fault {
   readonly name: string
@@ -11,6 +12,8 @@ export interface Fault {
   /** Whether RocketMQ runs in place of LedgerMQ. */
   readonly isRocketMq?: true
   readonly needsAccounts?: true
+  /** Whether the production cluster begins with one group, which the run replaces. */
+  readonly scales?: true
   /** Interval at which the Java remoting clients poll routes. Only they run. */
   readonly routePollMs?: number
   /** Goal for the time after which consumers get messages again. */
@@ -123,5 +126,6 @@ export const FAULTS: readonly Fault[] = [
       }
       await set({})
     }
-  }
+  },
+  { name: 'scaling', title: '1 → 3 → 1 groups', scales: true, inject: scaleOutAndIn }
 ]

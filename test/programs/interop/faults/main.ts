@@ -12,7 +12,7 @@ import { isInside, missingNamespaces } from '../../chaos/isolation.ts'
 import { CONTROLLER_VERSION, rocketMqClassPath } from '../../chaos/systems.ts'
 import { buildTools } from '../../lastingFaults/cluster.ts'
 import { PLAIN_HELP, runOnCluster } from '../../production/environment.ts'
-import { CLIENTS, type Client, KINDS, type Kind, topicOf } from './clients.ts'
+import { CLIENTS, type Client, isOrdered, KINDS, type Kind, topicOf } from './clients.ts'
 import { FAULTS, type Fault } from './faults.ts'
 import { measure, type Outcome } from './measure.ts'
 import { recordCells } from './table.ts'
@@ -47,9 +47,9 @@ const options = new Command('client-faults')
     directory?: string
   }>()
 
-// RocketMQ has no setting for a virtual address.
+// RocketMQ has no setting for a virtual address, and a plain cluster has only one group.
 const faults = selected(FAULTS, options.only).filter(
-  fault => !(fault.isRocketMq && options.address)
+  fault => !(fault.isRocketMq && options.address) && !(fault.scales && options.plain)
 )
 const clients = selected(CLIENTS, options.clients)
 
@@ -63,7 +63,10 @@ function selected<T extends { name: string }>(all: readonly T[], names: string):
   })
 }
 
-function clientsOf({ routePollMs }: Fault): Client[] {
+function clientsOf({ routePollMs, scales }: Fault): Client[] {
+  // A seeking application assigns its queues once, so it would miss those of a new group.
+  if (scales)
+    return clients.map(each => ({ ...each, kinds: each.kinds.filter(kind => kind !== 'seeking') }))
   return clients.filter(({ name }) => routePollMs === undefined || name.startsWith('java'))
 }
 
@@ -122,7 +125,7 @@ async function report(
   for (const client of clientsOf(fault)) {
     for (const kind of client.kinds) {
       const figures = cells[topicOf(client, kind)]!
-      const isIntact = figures.lost === 0 && (kind !== 'orderly' || figures.reordered === 0)
+      const isIntact = figures.lost === 0 && (!isOrdered(kind) || figures.reordered === 0)
       print(`${title}: ${client.title}, ${KINDS[kind]}`, fault.isRocketMq || isIntact)
       console.log(`# ${Object.entries(figures).flat().join(' ')}`)
     }
@@ -139,6 +142,6 @@ async function report(
 
 function waitedMs(client: Client, kind: Kind, figures: Figures): number {
   // A single message waits for its lease or transaction check if the crash takes a request along.
-  const mayWait = client.needsProxy || kind === 'pop' || kind === 'transactional'
+  const mayWait = client.needsProxy || ['pop', 'keyed', 'transactional'].includes(kind)
   return mayWait ? figures.stallMs : figures.deliveryMs
 }

@@ -16,7 +16,9 @@ import {
 import { pause, QUEUES } from '../../chaos/topics.ts'
 import { Cluster, type ClusterOptions } from '../../lastingFaults/cluster.ts'
 import {
+  BEFORE_SCALING,
   checkBacklog,
+  checkMovedBacklog,
   createInAllGroups,
   createInFirstGroup,
   populate
@@ -24,7 +26,7 @@ import {
 import { brokerLines, CLUSTER, INNER, OPERATOR } from '../../production/definition.ts'
 import { APPLICATION, IS_PRODUCTION, SERVER_ENV } from '../../production/environment.ts'
 import { checkMemory, spawnServer } from '../../production/servers.ts'
-import { type Client, type Kind, topicOf } from './clients.ts'
+import { type Client, isOrdered, type Kind, topicOf } from './clients.ts'
 import type { Fault } from './faults.ts'
 import { type Figures, Tally } from './tally.ts'
 
@@ -54,19 +56,20 @@ export async function measure(
   options: Pick<ClusterOptions, 'tools' | 'directory' | 'balancer'>
 ): Promise<Outcome> {
   const { directory } = options
+  const { scales } = fault
   const system = fault.isRocketMq ? 'controller' : 'ledgermq'
   const addsAccounts = fault.needsAccounts && !IS_PRODUCTION
   const settings = [...TRANSACTION_CHECKS, ...(addsAccounts ? brokerLines(/^\w*auth/i) : [])]
   const operator = addsAccounts && { operator: OPERATOR }
-  const cluster = await Cluster.open({ ...options, system, settings, ...operator })
+  const cluster = await Cluster.open({ ...options, system, settings, scales, ...operator })
   const resources = clients.flatMap(each =>
     ['Topic', 'Group'].map(type => `${type}:${topicOf(each, '*')}`)
   )
-  if (IS_PRODUCTION) await populate(cluster.nameServers, resources)
+  if (IS_PRODUCTION) await populate(cluster.nameServers, resources, scales && BEFORE_SCALING)
   const tallies = new Map<string, Tally>()
   for (const client of clients) {
     for (const kind of client.kinds) {
-      await cluster.until('the topics', () => createTopic(cluster, client, kind))
+      await cluster.until('the topics', () => createTopic(cluster, fault, client, kind))
       tallies.set(topicOf(client, kind), new Tally())
     }
   }
@@ -104,14 +107,19 @@ export async function measure(
     [...tallies].map(([topic, each]) => [topic, each.figures(fromMs, toMs)])
   )
   for (const program of programs) process.kill(-program.removeAllListeners('exit').pid!, 'SIGKILL')
-  if (IS_PRODUCTION) await checkBacklog(cluster.nameServers)
+  if (IS_PRODUCTION) await (scales ? checkMovedBacklog : checkBacklog)(cluster.nameServers)
   // They concern the members' own addresses.
   const checks = (options.balancer === undefined && (await fault.check?.(cluster))) || {}
   await cluster.nodes.close()
   return { cells, checks }
 }
 
-async function createTopic(cluster: Cluster, client: Client, kind: Kind): Promise<true> {
+async function createTopic(
+  cluster: Cluster,
+  { scales }: Fault,
+  client: Client,
+  kind: Kind
+): Promise<true> {
   const { admin } = cluster
   const topic = topicOf(client, kind)
   for await (const leader of admin.eachLeader(CLUSTER)) {
@@ -126,12 +134,15 @@ async function createTopic(cluster: Cluster, client: Client, kind: Kind): Promis
       writeQueueNums: 1
     })
   }
-  const attributes = client.needsProxy ? { '+message.type': MESSAGE_TYPES[kind] ?? 'NORMAL' } : {}
+  // Only a topic that declares its order keeps it when groups come and go.
+  const hasType = client.needsProxy || (scales && kind === 'orderly')
+  const attributes: Record<string, string> = kind === 'keyed' ? { '+order.by': 'KEY' } : {}
+  if (hasType) attributes['+message.type'] = MESSAGE_TYPES[kind] ?? 'NORMAL'
   // An orderly application has one key, which must be in the group that the fault disturbs.
-  const create = kind === 'orderly' ? createInFirstGroup : createInAllGroups
+  const create = isOrdered(kind) ? createInFirstGroup : createInAllGroups
   await create(admin, topic, QUEUES, attributes)
   const mode = { topic, consumerGroup: topic, mode: 'POP', popShareQueueNum: 0 } as const
-  for (const node of kind === 'pop' ? [...BROKERS, ...SECOND_BROKERS] : [])
+  for (const node of kind === 'pop' ? [...BROKERS, ...(scales ? [] : SECOND_BROKERS)] : [])
     await admin.brokers.setRequestMode(cluster.address(node), mode)
   return true
 }
@@ -197,6 +208,8 @@ function startClient(
       HOME: directory,
       NAMESRV_ADDR: nameServers,
       PROXY_ADDR: '127.0.0.1:8081',
+      // Nine brokers leave a small machine little time for messages.
+      PAUSE_MS: fault.scales && '2000',
       ROUTE_POLL_MS: fault.routePollMs?.toString(),
       ...(hasAccounts(fault) && {
         ACCESS_KEY: APPLICATION.accessKey,

@@ -4,7 +4,7 @@ import { Producer, PushConsumer, TransactionProducer } from '../../../../src/cli
 import { pause } from '../../chaos/topics.ts'
 import { platform } from '../../production/environment.ts'
 
-const PAUSE_MS = 200
+const PAUSE_MS = Number(process.env['PAUSE_MS'] ?? 200)
 const REFUSED_EVERY = 5
 const REFUSAL_MS = 1000
 const BATCH_MESSAGES = 3
@@ -28,8 +28,8 @@ async function consume(kind: string, topic: string): Promise<void> {
     ...cluster,
     group: topic,
     consumeFrom: 'first',
-    orderly: kind === 'orderly',
-    isWorker: kind === 'pop',
+    orderly: kind === 'orderly' || kind === 'keyed',
+    isWorker: kind === 'pop' || kind === 'keyed',
     async listener([message]) {
       const number = Number(message!.body.toString())
       const isRefused =
@@ -58,8 +58,9 @@ async function sender(kind: string, topic: string): Promise<Send> {
   }
   const producer = new Producer({ ...options, batching: kind === 'batching' })
   await producer.start()
-  const target = kind === 'orderly' ? { queue: (await producer.queues(topic))[0]! } : {}
-  return body => producer.send({ topic, body }, target)
+  if (kind !== 'orderly' && kind !== 'keyed') return body => producer.send({ topic, body })
+  return body =>
+    producer.send({ topic, body, shardingKey: 'all' }, { selectQueue: queues => queues[0]! })
 }
 
 async function sendAll(kind: string, send: Send): Promise<never> {

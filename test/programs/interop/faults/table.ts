@@ -51,7 +51,8 @@ function tableOf(setup: Setup): string {
     return `${sum(1)} of ${sum(0) + sum(1)}`
   })
   const head = ['client', ...faults.map(({ title }) => title)]
-  return table(head, [...rows, ['failed sends', ...sums]])
+  const measured = rows.filter(([, ...cells]) => cells.some(cell => cell !== ''))
+  return table(head, [...measured, ['failed sends', ...sums]])
 }
 
 function textOf(cell: Cell | undefined): string {

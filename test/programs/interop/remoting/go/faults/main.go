@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	pause        = 200 * time.Millisecond
 	refusedEvery = 5
 	refusal      = time.Second
 )
 
 var (
+	pause       = 200 * time.Millisecond
 	nameServers = strings.Split(os.Getenv("NAMESRV_ADDR"), ";")
 	account     = primitive.Credentials{AccessKey: os.Getenv("ACCESS_KEY"), SecretKey: os.Getenv("SECRET_KEY")}
 )
@@ -36,6 +36,9 @@ type application struct {
 
 func main() {
 	rlog.SetLogLevel("warn")
+	if ms, err := strconv.Atoi(os.Getenv("PAUSE_MS")); err == nil {
+		pause = time.Duration(ms) * time.Millisecond
+	}
 	for _, kind := range strings.Split(os.Args[2], ",") {
 		a := &application{kind: kind, topic: os.Args[1] + kind, stored: func(primitive.MessageQueue) {}}
 		a.consume()

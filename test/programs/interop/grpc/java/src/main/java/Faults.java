@@ -21,7 +21,7 @@ import org.apache.rocketmq.client.apis.producer.TransactionResolution;
 /** The applications that test/programs/interop/faults/clients.ts describes. */
 public final class Faults {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
-    private static final int PAUSE_MS = 200;
+    private static final int PAUSE_MS = Integer.parseInt(System.getenv().getOrDefault("PAUSE_MS", "200"));
     private static final int REFUSED_EVERY = 5;
     private static final int REFUSAL_MS = 1_000;
 
