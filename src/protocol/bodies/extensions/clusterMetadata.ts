@@ -6,7 +6,7 @@ const PeerStatus: Bean<{ brokerName: string; hasAll: boolean; problem: string }>
   { brokerName: text(), hasAll: boolean(), problem: text() }
 )
 
-const statusFields = {
+const syncStatusFields = {
   /** Whether the group is new, and has not taken over the cluster's metadata yet. */
   isJoining: boolean(),
   /**
@@ -16,9 +16,9 @@ const statusFields = {
   groups: list(PeerStatus)
 }
 /** The result of an exchange of cluster metadata. */
-export interface ClusterMetadataStatus extends BeanOf<typeof statusFields> {}
+export interface ClusterMetadataStatus extends BeanOf<typeof syncStatusFields> {}
 /** @internal */
 export const ClusterMetadataStatus: Bean<ClusterMetadataStatus> = bean(
   'ClusterMetadataStatus',
-  statusFields
+  syncStatusFields
 )
