@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { getOrInsert } from '../platform/index.ts'
-import { type DataVersion, sameDataVersion, TopicPerm } from '../protocol/index.ts'
+import { type DataVersion, NO_REPEATS, sameDataVersion, TopicPerm } from '../protocol/index.ts'
 import type { Connection } from '../remoting/index.ts'
 import {
   type BrokerGroup,
@@ -185,7 +185,8 @@ export class RouteTable {
     for (const topic of offered) {
       const byBroker = this.topics.get(topic)
       const queues = byBroker?.get(brokerName)
-      if (byBroker === undefined || queues === undefined) continue
+      // Queues that a drain has moved stay closed, or their keys would return to them.
+      if (byBroker === undefined || queues === undefined || queues.repeats === NO_REPEATS) continue
       count += 1
       byBroker.set(brokerName, { ...queues, perm: change(queues.perm) })
     }

@@ -159,6 +159,22 @@ t.test(
   })
 )
 
+// Found by seed 2000001001 with scaling.
+t.test(
+  'a cancelled drain does not reopen moved queues, even before the leader registers again',
+  withGroups({}, async (t, c) => {
+    const { queues } = clientsOf(c)
+    const a = await c.start('a')
+    await c.start('b')
+    await c.run('updateTopic -c C -t T -r 2 -w 2 -a +order.by=KEY')
+    await c.run(`${DRAIN} a`)
+    const invoke = a.client.invoke.bind(a.client)
+    a.client.invoke = (...args) => c.pause(2_000).then(() => invoke(...args))
+    await c.run('addWritePerm -b a')
+    t.equal(await queues(), 'b0 b1 b0 b1')
+  })
+)
+
 for (const fatal of [1, 2])
   t.test(
     `a leader that dies at request ${fatal} of a switch finishes it without the command`,

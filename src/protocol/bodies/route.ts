@@ -33,10 +33,12 @@ export const OTHER_QUEUES = 'ledgermq.otherQueues'
  * their positions. The named group has no write queues in them.
  */
 export const ROUTE_REPEATS = 'ledgermq.repeats'
+/** `ROUTE_REPEATS` of a group that has handed its keys over. */
+export const NO_REPEATS = '0'
 
 /** Parses the value of `ROUTE_REPEATS`. An invalid one counts as absent. */
 export function parseRepeats(text = ''): { count: number; replaces: string | undefined } {
-  const [, count = 1, replaces] = /^([1-9]\d{0,2})(?: (.+))?$/.exec(text) ?? []
+  const [, count = 1, replaces] = /^(\d{1,3})(?: (.+))?$/.exec(text) ?? []
   return { count: Number(count), replaces }
 }
 

@@ -6,6 +6,7 @@ import {
   type FieldsOf,
   type GroupRecord,
   isDrained,
+  NO_REPEATS,
   OTHER_QUEUES,
   OWN_VERSION,
   REGISTER_FRAME_BYTES_MAX,
@@ -352,7 +353,9 @@ export class RegistrationRequests {
     if (known?.perm === perm && known.others === others) return known.text
     const attributes = new Map(Object.entries(topic.attributes ?? {}))
     if (others !== undefined) attributes.set(OTHER_QUEUES, others)
-    if (topic.repeats !== undefined) attributes.set(ROUTE_REPEATS, topic.repeats)
+    const hasMoved = topic.successor !== undefined && (topic.perm & TopicPerm.write) === 0
+    const repeats = hasMoved ? NO_REPEATS : topic.repeats
+    if (repeats !== undefined) attributes.set(ROUTE_REPEATS, repeats)
     const text = registrationText(TopicConfig.of({ ...topic, attributes, perm }))
     this.#texts.set(topic, { perm, others, text })
     return text
