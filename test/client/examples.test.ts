@@ -103,7 +103,7 @@ const SIDE_BY_SIDE: readonly Expected[] = [
 ]
 
 // Eighteen programs; a busy machine takes its time to start each.
-const LIMIT_MS = 480_000
+const LIMIT_MS = 900_000
 t.setTimeout(LIMIT_MS)
 
 t.test('the examples run and print the expected output', { timeout: LIMIT_MS }, async t => {

@@ -9,9 +9,6 @@ import { freePort } from '../helpers/freePorts.ts'
 import { thorough } from '../helpers/needs.ts'
 import { bin, mqadmin, Program, responses, runProgram } from './programs.ts'
 
-// Many processes one after the other, on a machine that may be slow.
-t.setTimeout(480_000)
-
 t.test('a container starts, adds, removes and stops brokers', async t => {
   const home = t.testdir()
   const ports: Record<string, number> = {}

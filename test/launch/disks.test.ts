@@ -13,8 +13,6 @@ import { bin, type Ended, runProgram } from './programs.ts'
  * slept through acknowledged sends, one has a disk that may not be believed, and these two start without the one that has everything.
  */
 
-t.setTimeout(480_000)
-
 /** Longer than two nodes need to elect one of them. */
 const WATCHED_MS = 1500
 const SMALL = 'mappedFileSizeCommitLog=1048576'

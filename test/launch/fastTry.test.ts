@@ -30,9 +30,6 @@ function fastTry(t: Test, offset: number | string, ...argv: string[]): Promise<E
   return runProgram(t, script, argv, { env: { PORT_OFFSET: String(offset) } })
 }
 
-// Many processes one after the other, on a machine that may be slow.
-t.setTimeout(480_000)
-
 t.test('the life of a cluster', async t => {
   const state = `/tmp/rmqstore-${OFFSET}`
   const namesrv = `127.0.0.1:${9876 + OFFSET}`

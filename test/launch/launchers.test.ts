@@ -8,9 +8,6 @@ import { shutdown } from '../../src/launch/shutdown.ts'
 import { thorough } from '../helpers/needs.ts'
 import { bin, root, runProgram } from './programs.ts'
 
-// Many processes one after the other, on a machine that may be slow.
-t.setTimeout(480_000)
-
 t.test('a folder with a space in its name, commands behind symbolic links', async t => {
   const home = join(t.testdir(), 'my mq')
   mkdirSync(join(home, 'build'), { recursive: true })

@@ -5,8 +5,6 @@ import process from 'node:process'
 import t, { type Test } from 'tap'
 import { Program } from './programs.ts'
 
-t.setTimeout(480_000)
-
 const src = new URL('../../src', import.meta.url).href
 
 /** A server whose start is this, as a process of its own. `fail`, `logger`, `open`, `spawnSync` and `stopped` are at hand. */

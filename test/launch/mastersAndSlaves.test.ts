@@ -6,8 +6,6 @@ import { root, runProgram } from './programs.ts'
 
 const OFFSET = await freePortOffset()
 
-t.setTimeout(480_000)
-
 t.test("the files of RocketMQ's courses: two masters and two slaves", async t => {
   const fastTry = async (...argv: string[]): Promise<string> => {
     const env = { PORT_OFFSET: String(OFFSET) }

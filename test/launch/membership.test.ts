@@ -10,8 +10,6 @@ import { bin, Program, mqadmin as runMqadmin } from './programs.ts'
 
 /** Growing and shrinking a group as an operator does it: processes of bin, and mqadmin. */
 
-t.setTimeout(480_000)
-
 const GROUP = 'RaftNode00'
 const CLUSTER = 'RaftCluster'
 const TOPIC = 'Grows'

@@ -7,9 +7,6 @@ import { thorough } from '../helpers/needs.ts'
 import { MqttClient } from '../mqtt/mqttClient.ts'
 import { bin, Program, runProgram } from './programs.ts'
 
-// Many processes one after the other, on a machine that may be slow.
-t.setTimeout(480_000)
-
 t.test("a device's delivery guarantees survive its gateway and the broker", async t => {
   const root = t.testdir()
   const nameServerPort = await freePort()

@@ -10,9 +10,6 @@ import { serving, startBroker } from '../broker/helpers.ts'
 import { freePort } from '../helpers/freePorts.ts'
 import { needs } from '../helpers/needs.ts'
 
-// promtool works for seconds on a slow machine.
-t.setTimeout(480_000)
-
 const run = promisify(execFile)
 const RULES = 'deploy/prometheus/ledgermq.rules.yml'
 const BOARD = 'deploy/prometheus/grafana.json'

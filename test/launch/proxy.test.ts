@@ -12,9 +12,6 @@ import { thorough } from '../helpers/needs.ts'
 import { RpcClient } from '../proxy/rpcClient.ts'
 import { bin, mqadmin, Program, runProgram } from './programs.ts'
 
-// Many processes one after the other, on a machine that may be slow.
-t.setTimeout(480_000)
-
 t.test('a proxy as a process', async t => {
   const root = t.testdir()
   const nameServerPort = await freePort()

@@ -18,8 +18,6 @@ import t from 'tap'
 import { freePort } from '../helpers/freePorts.ts'
 import { Program, root, runProgram, writeFile } from './programs.ts'
 
-t.setTimeout(480_000)
-
 /** Options of `unshare` for mounts that nobody else sees. */
 const NAMESPACES = ['--user', '--map-root-user', '--mount']
 const noNamespaces =

@@ -45,9 +45,6 @@ function routed(topic: string, namesrv: string): Promise<boolean> {
   )
 }
 
-// Many processes one after the other, on a machine that may be slow.
-t.setTimeout(480_000)
-
 t.test('mqnamesrv', async t => {
   t.test('boots with the words of the original and ends gracefully at SIGTERM', async t => {
     const { program, port, file } = await startNamesrv(t)

@@ -19,9 +19,6 @@ import { thorough } from '../helpers/needs.ts'
 import { BrokerGroup, TOPIC } from './brokerGroup.ts'
 import { bin, Program } from './programs.ts'
 
-// Several processes, on a machine that may be slow.
-t.setTimeout(480_000)
-
 const { clock, network } = createRealPlatform()
 
 function remotingClient(t: Test): RemotingClient {

@@ -8,7 +8,7 @@ import { compile, installPacked, link } from './install.ts'
 const TSC = resolve('node_modules/typescript/bin/tsc')
 const CLIENT_BYTES_MAX = 600_000
 // Six programs and three compilers; a busy machine takes its time to start each.
-const LIMIT_MS = 480_000
+const LIMIT_MS = 900_000
 t.setTimeout(LIMIT_MS)
 
 t.test(

@@ -22,8 +22,6 @@ import { readAll } from './onCluster.ts'
 
 const HOUR_MS = 3_600_000
 
-t.setTimeout(180_000)
-
 async function offload(broker: Broker, body: string): Promise<void> {
   await until(() => broker.member.acceptsWrites())
   await send(broker.store, message('T', 0, body))

@@ -5,8 +5,6 @@ import { PullSysFlag, ResponseCode } from '../../../src/protocol/index.ts'
 import { litePull, readCounting, SparkQuery, seek } from '../../helpers/javaReaders.ts'
 import { Forking, named } from './forking.ts'
 
-t.setTimeout(300_000)
-
 const OLD = named('old', 5)
 const LOST = named('lost', 3)
 const NEW = named('new', 6)

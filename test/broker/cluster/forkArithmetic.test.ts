@@ -18,8 +18,6 @@ import { type JavaQueue, litePull, readCounting, seek } from '../../helpers/java
 import { TestClient, until } from '../helpers.ts'
 import { Forking, named } from './forking.ts'
 
-t.setTimeout(300_000)
-
 const OLD = named('old', 5)
 const LOST = named('lost', 3)
 const NEW = named('new', 6)

@@ -7,8 +7,6 @@ import { halt, memberSettings, newDirectory, serving, startBroker, until } from 
 import { caughtUp } from './masterAndSlave.ts'
 import { SLAVE, TwoSites } from './twoSites.ts'
 
-t.setTimeout(180_000)
-
 t.test('only a slave of the group, with a store, makes a member step down', async t => {
   const sites = await TwoSites.start(t, 1)
   const master = sites.of('n0')

@@ -7,8 +7,6 @@ import { SLAVE, TwoSites } from './twoSites.ts'
 
 const FIRST = ['n0', 'n1', 'n2']
 
-t.setTimeout(300_000)
-
 t.test('three members and a slave in another site', async t => {
   const sites = await TwoSites.start(t, 3, () => ({
     mappedFileSizeCommitLog: '1048576',

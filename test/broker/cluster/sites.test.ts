@@ -9,8 +9,6 @@ import { serving, startBroker, TestClient, until } from '../helpers.ts'
 import { caughtUp } from './masterAndSlave.ts'
 import { SLAVE, TwoSites } from './twoSites.ts'
 
-t.setTimeout(180_000)
-
 t.test('a site that is cut off stops before the other one writes, and leads again', async t => {
   const sites = await TwoSites.start(t, 1, siteWitness => ({ siteWitness, forwardHoldMillis: '0' }))
   const found = async (id: string): Promise<string> => JSON.stringify(await findings(sites.of(id)))
