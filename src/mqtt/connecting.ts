@@ -54,6 +54,8 @@ export async function connect(
     return reject(Reason.CLIENT_ID_INVALID)
   if (properties.receiveMaximum === 0 || properties.maximumPacketSize === 0)
     return reject(Reason.PROTOCOL_ERROR)
+  // The client is silent until its CONNACK, however long the brokers take.
+  connection.setIdleTimeout(Number.POSITIVE_INFINITY)
   const account = await access.login(clientId, packet as User, address)
   if (account === null) return reject(Reason.BAD_USER)
   const will = willOf(packet, account.claimant)
@@ -104,7 +106,7 @@ export async function connect(
     return client
   })
   if (outcome !== Reason.SUCCESS) return reject(outcome)
-  connection.silenceMs = keepAlive === 0 ? Number.POSITIVE_INFINITY : keepAlive * 1_500
+  connection.setIdleTimeout(keepAlive === 0 ? Number.POSITIVE_INFINITY : keepAlive * 1_500)
   return connected
 }
 

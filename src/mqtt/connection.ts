@@ -97,8 +97,7 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
   #sharedBytes = 0
   /** Monotonic time of the last packet, ms. */
   #lastPacketMs: number
-  /** Idle timeout, ms; infinite for a client without keep alive. */
-  silenceMs: number = CONNECT_WITHIN_MS
+  #idleTimeoutMs: number = CONNECT_WITHIN_MS
 
   constructor(
     socket: Socket,
@@ -222,11 +221,17 @@ export class MqttConnection implements PacketReceiver, ReceiveBuffer {
     this.close(error instanceof PacketTooLargeError ? Reason.PACKET_TOO_LARGE : Reason.MALFORMED)
   }
 
+  /** Restarts the idle timeout with this length in ms, which may be infinite. */
+  setIdleTimeout(ms: number): void {
+    this.#idleTimeoutMs = ms
+    this.#lastPacketMs = this.#clock.monotonicMs()
+  }
+
   /** Closes the connection if the client was silent for too long. */
   check(nowMs: number): void {
     // A paused connection cannot receive pings.
     if (this.#reading !== 'on') return
-    if (nowMs - this.#lastPacketMs > this.silenceMs) this.close(Reason.KEEP_ALIVE_TIMEOUT)
+    if (nowMs - this.#lastPacketMs > this.#idleTimeoutMs) this.close(Reason.KEEP_ALIVE_TIMEOUT)
   }
 
   /** Stops reading, which slows the client down. */

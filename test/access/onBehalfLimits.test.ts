@@ -5,6 +5,7 @@ import t, { type Test } from 'tap'
 import { Descriptor, type Typed, types } from '../../src/amqp/library.ts'
 import { Congestion } from '../../src/broker/produce/send/congestion.ts'
 import { GatewayStorage } from '../../src/gateway/index.ts'
+import { MqttConnection } from '../../src/mqtt/connection.ts'
 import {
   type AuditEvent,
   encodeGatewayStore,
@@ -81,6 +82,34 @@ t.test('concurrent MQTT clients cannot all rely on the same rest of a quota', as
   const filters = Array.from({ length: 15 }, (_, at) => `filters/${at}/${large.slice(0, 4_000)}`)
   await forty(at => clients[at]!.client.subscribe(...filters).catch(() => null))
   t.ok(ledger.of('filters') < 600_000, `${ledger.of('filters')} bytes of 2.4 MB`)
+})
+
+t.test('an MQTT client that waits for a slow broker does not count as silent', async t => {
+  const { port } = await startMqtt(t, cluster.nameServer, OWN)
+  await team('patient', { storedBytes: 100_000 })
+  const connections: MqttConnection[] = []
+  const { start } = MqttConnection.prototype
+  t.capture(MqttConnection.prototype, 'start', function (this: MqttConnection, handler) {
+    connections.push(this)
+    start.call(this, handler)
+  })
+  const { prototype } = GatewayStorage
+  const { admits } = prototype
+  const asked = t.capture(
+    prototype,
+    'admits',
+    function (this: GatewayStorage, ...args: Parameters<typeof admits>) {
+      connections[0]!.check(Number.MAX_VALUE)
+      return admits.apply(this, args)
+    }
+  )
+  const { reasonCode } = await new MqttClient(t, port).connect({
+    username: 'patient',
+    password: Buffer.from(secretOf('patient')),
+    properties: { sessionExpiryInterval: 60 }
+  })
+  t.equal(reasonCode, 0)
+  t.ok(asked.calls.length > 0)
 })
 
 t.test("the gateways' own topics belong to no user", async t => {
