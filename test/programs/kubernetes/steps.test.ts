@@ -73,7 +73,12 @@ class Objects implements KubernetesApi {
 
   async find<T>(resource: string): Promise<T | null> {
     if (resource.includes('?')) {
-      const listed = [...this.all].filter(([key]) => key.startsWith(`${resource.split('?')[0]}/`))
+      const [kind, selector = ''] = decodeURIComponent(resource).split('?labelSelector=')
+      const [label = '', value] = selector.split('=')
+      const listed = [...this.all].filter(
+        ([key, object]) =>
+          key.startsWith(`${kind}/`) && object['metadata']?.labels?.[label] === value
+      )
       return structuredClone({ items: listed.map(([, object]) => object) }) as T
     }
     const found = structuredClone(this.all.get(resource) ?? null)
@@ -233,7 +238,7 @@ t.test('a leader that cannot label its pod advertises its own address meanwhile'
   t.teardown(() => kubernetes.stop())
   kubernetes.start()
   await t.resolves(routesTo(broker.address))
-  api.all.set('pods/mq-0', podOf(true))
+  api.all.set('pods/mq-0', { ...podOf(true), metadata: { name: 'mq-0' } })
   await t.resolves(routesTo(leaderAddress))
 })
 
