@@ -5,7 +5,7 @@ import {
   adoption,
   DrainService,
   movedMessages,
-  pendingSteps,
+  scheduledStep,
   TopicsStep
 } from './admin/drain/index.ts'
 import { brokerMetrics } from './admin/metrics/index.ts'
@@ -165,7 +165,7 @@ export function createFeatures(
     new Aborts(broker),
     { pinned: pinnedLastValues(broker) },
     new RelocationService(broker, () => all.flatMap(({ pinned }) => pinned ?? [])),
-    { drain: pendingSteps(broker, timers) },
+    { drain: [scheduledStep(broker, timers)] },
     movedMessages(broker),
     new TopicsStep(broker),
     adoption(broker),

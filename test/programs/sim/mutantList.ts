@@ -1215,9 +1215,9 @@ export const MUTANTS: readonly Mutant[] = [
   scaling(
     'SC1',
     'a drained group takes its scheduled messages and retries with it',
-    'admin/drain/pendingSteps',
-    'return [scheduled, transactions]',
-    'return [transactions]'
+    'features',
+    '[scheduledStep(broker, timers)]',
+    '[]'
   ),
   scaling(
     'SC2',

@@ -1,5 +1,5 @@
 export { DrainService } from './drainService.ts'
 export { movedMessages } from './movedMessages.ts'
-export { pendingSteps } from './pendingSteps.ts'
+export { scheduledStep } from './scheduledStep.ts'
 export { adoption } from './topics/adoption.ts'
 export { TopicsStep } from './topics/topicsStep.ts'

@@ -7,13 +7,13 @@ import {
   settlesWithin
 } from '../../../platform/index.ts'
 import {
+  HOLDING_TOPICS,
   keepsOrder,
   MessageProperty,
   otherQueuesText,
   RequestCode,
   ResponseCode,
   requestOf,
-  SystemTopic,
   TOPIC_KINDS,
   type TopicKind,
   TYPE_ATTRIBUTE,
@@ -324,7 +324,7 @@ export class Placements {
   async #wasSentTo(target: string, atMs: number): Promise<boolean> {
     const { store } = this.#broker
     const { queues, lookups } = store
-    for (const topic of [target, SystemTopic.TIMER, SystemTopic.SCHEDULE, SystemTopic.TRANS_HALF])
+    for (const topic of [target, ...HOLDING_TOPICS])
       for (const queueId of queues.queueIds(topic)) {
         const end = queues.maxOffset(topic, queueId)
         const first = Math.min(

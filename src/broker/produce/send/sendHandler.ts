@@ -30,7 +30,7 @@ import {
 } from '../../metadata/staticTopics/index.ts'
 import type { ProduceContext } from '../context.ts'
 import { FailedMessages } from '../failed/index.ts'
-import { FENCED, noTopic, type SendRejection } from '../validation/index.ts'
+import { FENCED, isForwardable, noTopic, type SendRejection } from '../validation/index.ts'
 import type { Append, SendTarget } from './batch.ts'
 import { putBatch } from './batch.ts'
 import type { SendPath } from './sendPath.ts'
@@ -241,10 +241,12 @@ class GeneralSend {
       // The producer of a one-way send would not learn of a rejection.
       return isOneway(request) ? await this.run() : this.#rejected(FENCED)
     }
-    // A transaction is ended where it was sent. A job's header is no longer the signed one.
-    const isHalf =
-      decodeProperties(this.#header.properties).get(MessageProperty.TRAN_MSG) === 'true'
-    if (isHalf || this.#append !== null || request.code === RequestCode.SEND_JOB)
+    // A job's header is no longer the signed one.
+    if (
+      !isForwardable(this.#header.properties) ||
+      this.#append !== null ||
+      request.code === RequestCode.SEND_JOB
+    )
       return this.#rejected(FENCED)
     return await forwardToOwner(
       request,

@@ -1,5 +1,6 @@
 export { compactedBytesFree, compactedBytesMax } from './compaction.ts'
 export { LmqNamer } from './lightQueues.ts'
+export { isForwardable } from './messageType.ts'
 export { encodePair, PropertyScan } from './propertyScan.ts'
 export { BUSY, FENCED, forbidden, ILLEGAL, type SendRejection } from './rejection.ts'
 export {

@@ -1,5 +1,6 @@
 import {
   ByteRange,
+  decodeProperties,
   findProperty,
   MessageProperty,
   type MessageType,
@@ -43,4 +44,9 @@ export function typeProblem(
   if (actual === expected) return null
   if (actual === 'PRIORITY' && expected === 'NORMAL' && !isPriorityExplicit) return null
   return `TopicMessageType validate failed, the expected type is ${expected}, but actual type is ${actual}`
+}
+
+/** Returns whether another group may store a send. A transaction is ended where it was sent. */
+export function isForwardable(properties: Parameters<typeof decodeProperties>[0]): boolean {
+  return decodeProperties(properties).get(MessageProperty.TRAN_MSG) !== 'true'
 }

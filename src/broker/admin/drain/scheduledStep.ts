@@ -1,4 +1,4 @@
-/** The drain's steps for messages that are in no consumer's queue yet. */
+/** The drain's step for messages that are in no consumer's queue yet. */
 import {
   type Debt,
   decodeProperties,
@@ -19,10 +19,10 @@ import { copyToDestinations } from './movedMessages.ts'
 const SCHEDULED = 'scheduled messages and retries'
 const TIMERS_PER_CLAIM = 256
 
-/** Returns the steps for timers, delay levels and transactions. */
-export function pendingSteps(broker: AdminContext, timers: TimerService): DrainStep[] {
+/** Returns the step for timers and delay levels. */
+export function scheduledStep(broker: AdminContext, timers: TimerService): DrainStep {
   const { store } = broker
-  const scheduled: DrainStep = {
+  return {
     stage: 'fenced',
     async owed(): Promise<Debt[]> {
       const count = store.tables.timers.count + delayedCount(store)
@@ -40,16 +40,6 @@ export function pendingSteps(broker: AdminContext, timers: TimerService): DrainS
       }
     }
   }
-  // A producer ends a transaction by its position in this log.
-  const transactions: DrainStep = {
-    stage: 'fenced',
-    async owed(): Promise<Debt[]> {
-      const count = store.tables.transactions.size
-      const reason = 'a producer of their group must commit them or roll them back'
-      return [{ kind: 'open transactions', subject: '', count, action: 'wait', reason }]
-    }
-  }
-  return [scheduled, transactions]
 }
 
 /** Moves as many of the claimed timers as fit into a batch. */
