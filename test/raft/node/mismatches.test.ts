@@ -45,7 +45,8 @@ t.test('settings that each leader needs alike are compared when members meet', a
 })
 
 t.test('of two processes with one identity the younger is rejected', async t => {
-  const cluster = await Cluster.of(t, 3)
+  // Ports are reused, and a node of another test with this group's name would count as a copy.
+  const cluster = await Cluster.of(t, 3, { group: 'copied' })
   await cluster.start()
   const leader = await cluster.leader()
   const [original, third] = cluster.followersOf(leader) as [TestNode, TestNode]
@@ -63,7 +64,9 @@ t.test('of two processes with one identity the younger is rejected', async t => 
   await until(() => leader.logged(sentence) && third.logged(sentence), 'the rejection')
   await until(() => copy.logged(sentence), 'the copy to hear of it')
   await new Promise(resolve => setTimeout(resolve, 1_500))
-  t.equal(linesOf(leader, /Lost connection/), breaks, 'the original keeps its connections')
+  t.equal(linesOf(leader, /Lost connection/), breaks, 'the original keeps its connections', {
+    logs: cluster.nodes.map(node => node.lines)
+  })
   t.equal(linesOf(leader, /an older process/), 1, 'it is said once')
 
   // A restarted node may hear the copy first.
@@ -76,7 +79,7 @@ t.test('of two processes with one identity the younger is rejected', async t => 
 })
 
 t.test('a member of another group with the same id harms no connection', async t => {
-  const cluster = await Cluster.of(t, 3)
+  const cluster = await Cluster.of(t, 3, { group: 'own' })
   await cluster.start()
   const leader = await cluster.leader()
   const member = cluster.followersOf(leader)[0]!
