@@ -31,13 +31,13 @@ async function start(t: Test) {
   }
   /** Returns where Go sends, and the groups in the lists of our client and of gRPC's. */
   const lists = async (topic: string): Promise<string> => {
-    const [theirs, ours] = [await route(topic, false, LanguageCode.GO), await route(topic, true)]
+    const [go, ours] = [await route(topic, false, LanguageCode.GO), await route(topic, true)]
     const java = await route(topic, false)
-    t.same(publishQueues(java, java.orderConf !== null), publishQueues(theirs), 'as Java does')
-    for (const other of [java, ours]) t.same(subscribeQueues(other), subscribeQueues(theirs))
+    t.same(publishQueues(java, java.orderConf !== null), publishQueues(go), 'as Java does')
+    for (const other of [java, ours]) t.same(subscribeQueues(other), subscribeQueues(go))
     const resource = { name: topic, resourceNamespace: '' }
     return [
-      theirs.brokers.flatMap(broker => leaderAddress(broker) ?? []),
+      go.brokers.flatMap(broker => leaderAddress(broker) ?? []),
       publishQueues(ours, ours.orderConf !== null).map(({ brokerName }) => brokerName),
       queuesOf(ours, resource, 'NORMAL', () => endpointsAt('p', 1)).map(each => each.broker?.name)
     ].join(' ')

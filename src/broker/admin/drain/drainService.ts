@@ -90,9 +90,9 @@ export class DrainService implements Feature<AdminContext> {
       EXCHANGE_TOPIC_READERS: async (request, _caller, broker) => {
         if (this.#isLeaving || ownRecord(broker).state !== 'active')
           return response(ResponseCode.SERVICE_NOT_AVAILABLE, 'it is being drained too')
-        const theirs = request.decodeBody().groups
-        await adoptReaders(broker, theirs)
-        const readers = [...readersOf(broker, theirs.keys())]
+        const offered = request.decodeBody().groups
+        await adoptReaders(broker, offered)
+        const readers = [...readersOf(broker, offered.keys())]
         const groups = new Map(readers.map(([topic, names]) => [topic, [...names]]))
         return responseTo(request, {}, { groups })
       }
@@ -170,7 +170,7 @@ export class DrainService implements Feature<AdminContext> {
     // Steps count one after the other, and miss a message that passes from one to another.
     if (state === 'fenced' && arrivals !== this.#arrivals) return
     const next = state === 'active' ? 'drained' : state === 'drained' ? 'fenced' : 'empty'
-    // Of two groups that leave at once, at least one sees the other, so a writable one remains.
+    // At least one of two groups that leave at once sees the other, so a writable one remains.
     this.#isLeaving = true
     try {
       if (state !== 'active' || isSettled(await this.#count(round, [this.#cluster])))

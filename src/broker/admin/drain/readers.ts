@@ -69,13 +69,13 @@ export async function exchangeReaders(
   target: string,
   own: readonly TopicGroups[]
 ): Promise<TopicGroups[]> {
-  const theirs: TopicGroups[] = []
+  const remote: TopicGroups[] = []
   for (let at = 0; at < own.length; at += TOPICS_PER_REQUEST) {
     const groups = new Map(own.slice(at, at + TOPICS_PER_REQUEST))
     const command = requestOf(RequestCode.EXCHANGE_TOPIC_READERS, {}, { groups })
-    theirs.push(...TopicReaders.decode((await drain.request(target, command)).body).groups)
+    remote.push(...TopicReaders.decode((await drain.request(target, command)).body).groups)
   }
-  return theirs
+  return remote
 }
 
 /**

@@ -27,9 +27,9 @@ export interface PeerHost {
 
 /** A bucket that differs although it was merged. It is fetched again when either digest changes. */
 interface Comparison {
-  readonly theirs: string
+  readonly remoteDigest: string
   /** null if it has to be merged again. */
-  readonly ours: string | null
+  readonly localDigest: string | null
   /** Whether the other group has yet to merge a record. */
   readonly isBehind: boolean
   /** Ids of some records that neither group merges. */
@@ -144,11 +144,13 @@ export class Peer {
       const version = broker.clusterMetadata.highestVersion(term)
       const { changes } = buckets
       const { endPosition } = broker.store.lookups
-      const ours = await buckets.digests()
-      const outdated = new Map([...this.#comparisons].filter(([at, was]) => was.ours !== ours[at]))
-      const digests = ours.map((digest, at) => {
+      const localDigest = await buckets.digests()
+      const outdated = new Map(
+        [...this.#comparisons].filter(([at, was]) => was.localDigest !== localDigest[at])
+      )
+      const digests = localDigest.map((digest, at) => {
         if (offer !== undefined) return ''
-        return outdated.has(at) ? digest : (this.#comparisons.get(at)?.theirs ?? digest)
+        return outdated.has(at) ? digest : (this.#comparisons.get(at)?.remoteDigest ?? digest)
       })
       let unstored: string | null = null
       let page = await this.#send({ digest: digestOf(digests) })
@@ -188,22 +190,25 @@ export class Peer {
     }
     const all = page.buckets.flatMap(({ records }) => records)
     await forEachConcurrently(all, merge, MERGING_MAX)
-    for (const { at, digest: theirs, records } of page.buckets) {
-      const ours = records.some(record => failures.has(record)) ? null : buckets.digest(at)
-      if (ours === theirs) this.#comparisons.delete(at)
-      else this.#comparisons.set(at, { theirs, ours, ...this.#contrast(at, records) })
+    for (const { at, digest: remoteDigest, records } of page.buckets) {
+      const localDigest = records.some(record => failures.has(record)) ? null : buckets.digest(at)
+      if (localDigest === remoteDigest) this.#comparisons.delete(at)
+      else this.#comparisons.set(at, { remoteDigest, localDigest, ...this.#contrast(at, records) })
     }
     return [...failures.values()][0] ?? null
   }
 
   /** Finds the records of this group that the other one lacks. That one reports the reverse. */
-  #contrast(at: number, records: MetadataRecord[]): Omit<Comparison, 'theirs' | 'ours'> {
+  #contrast(
+    at: number,
+    records: MetadataRecord[]
+  ): Omit<Comparison, 'remoteDigest' | 'localDigest'> {
     const { buckets } = this.#host
-    const theirs = new Map(records.map(record => [idOf(record), record]))
+    const remote = new Map(records.map(record => [idOf(record), record]))
     const differences: string[] = []
     let isBehind = false
     for (const own of buckets.records(at)) {
-      const other = theirs.get(idOf(own))
+      const other = remote.get(idOf(own))
       if (other === undefined ? !this.#isOld(own) : isNewer(own, other)) isBehind = true
       else if (own.value === null || (other !== undefined && isNewer(other, own))) continue
       else if (other === undefined || buckets.textOf(other) !== buckets.textOf(own))

@@ -198,14 +198,14 @@ class GroupSync {
       state.listed = null
       throw error
     })
-    const theirs = listing.records
+    const remote = listing.records
     state.listed = new Set(listing.leaders.keys())
     if (!listing.isPartial && listing.leaders.get(this.#broker.config.settings.brokerName))
       state.lastListed = state.listed
-    await this.#writing.run(() => this.#merge(theirs))
+    await this.#writing.run(() => this.#merge(remote))
     this.#onListed(this.#term, listing)
     const newer = [...recordedGroups(this.#broker)].filter(([name, record]) =>
-      supersedes(record, theirs.get(name))
+      supersedes(record, remote.get(name))
     )
     for (const [key, record] of newer) {
       const value = groupRecordText(record)

@@ -24,7 +24,7 @@ export const BUSY: SendRejection = {
   remark: '[PC_SYNCHRONIZED]broker busy, start flow control for a while'
 }
 
-/** Clients repeat a send with this code at another broker group. */
+/** Java retries a send with this code at another group, unless it selects the queue. */
 export const FENCED: SendRejection = {
   code: ResponseCode.SERVICE_NOT_AVAILABLE,
   remark: 'this broker group is being drained: refresh the route, and send to another one'

@@ -179,7 +179,7 @@ export class TopicsStep implements DrainStep, Feature<AdminContext> {
     this.#nextHoldMs = untilMs + 2 * holdMs
     await topics.holds.during(names, async hold => {
       const positions = new Map<Plan, number>()
-      // Of two groups that hand a topic to each other, at least one sees the other's hold.
+      // At least one of two groups that hand a topic to each other sees the other's hold.
       await forEachConcurrently(
         plans,
         async plan => void positions.set(plan, await this.#offer(drain, plan, {}))
