@@ -3,9 +3,9 @@
  * package's interface.
  */
 
-export { onlyCluster } from './admin/adminNameServer.ts'
 export { AnyBroker } from './admin/anyBroker.ts'
 export { GATEWAY_HOMES, GatewayHome, GroupValues, type Home } from './admin/gatewayHome.ts'
+export { serveOneCluster } from './admin/servedCluster.ts'
 export {
   DETAILED_STATES,
   type DetailedState,

@@ -1,4 +1,12 @@
-import { AnyBroker, type Backend, ClientInstance, ITSELF, resolveOptions } from '../client/parts.ts'
+import {
+  AnyBroker,
+  type Backend,
+  ClientInstance,
+  GatewayHome,
+  ITSELF,
+  resolveOptions,
+  serveOneCluster
+} from '../client/parts.ts'
 import {
   clientConnectionsMax,
   endOfTick,
@@ -70,6 +78,11 @@ export class Engine {
       accessKey === undefined || secretKey === undefined ? {} : { accessKey, secretKey }
     const options = resolveOptions({ nameServers, platform, logger, ...account })
     const backend = new ClientInstance(options, { producerGroups: [], consumer: null })
+    serveOneCluster(backend, {
+      name: settings.rocketMQClusterName,
+      hasAccessControl: accessKey !== undefined,
+      home: () => new GatewayHome(backend, topic).recorded()
+    })
     this.backend = backend
     this.#client = backend
     this.check =

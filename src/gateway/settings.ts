@@ -8,6 +8,8 @@ export const portSetting = z.coerce.number().int().min(0).max(65_535)
 export const gatewaySettingsSchema = z.object({
   /** Name servers, separated by ";". The option `-n` takes precedence. Default: `NAMESRV_ADDR`. */
   namesrvAddr: z.string().optional(),
+  /** The cluster to serve, if several share the name servers. Default: that of the own account. */
+  rocketMQClusterName: z.string().optional(),
   /** Address to listen on; empty for all. */
   bindAddress: z.string().default(''),
   /** The gateway's own account, if brokers require one; clients are then authenticated too. */

@@ -63,10 +63,10 @@ export class GatewayStorages {
   /** Connections that are paused for backpressure, because brokers store too slowly. */
   readonly #paused = new Map<Pausable, GatewayStorage>()
 
-  private constructor(backend: Backend, topic: string, home: string, onSlowed: OnThrottled) {
+  private constructor(backend: Backend, homes: GatewayHome, home: string, onSlowed: OnThrottled) {
     this.#onSlowed = onSlowed
     this.#backend = backend
-    this.#homes = new GatewayHome(backend.actingFor(ITSELF), topic)
+    this.#homes = homes
     this.home = new GatewayStorage(backend, home, backend.clientId, () => {})
     // Its requests wait for the next home: an empty response would end sessions.
     this.home.placement = { ...this.#placement, isGone: () => false }
@@ -89,12 +89,8 @@ export class GatewayStorages {
     onSlowed: OnThrottled = () => {}
   ): Promise<GatewayStorages> {
     const { routes } = backend
-    const storages = new GatewayStorages(
-      backend,
-      topic,
-      await waitForHome(backend, topic),
-      onSlowed
-    )
+    const home = await waitForHome(backend, topic)
+    const storages = new GatewayStorages(backend, await homesOf(backend, topic), home, onSlowed)
     routes.watch(ROUTE_TOPIC)
     await routes.refresh(ROUTE_TOPIC)
     await waitAtMost(backend.platform.clock, PROBE_WITHIN_MS, storages.groups.refresh())
@@ -252,6 +248,10 @@ export class GatewayStorages {
 }
 
 /** Waits for servers that start together with the gateway, as under Kubernetes or Compose. */
+async function homesOf(backend: Backend, topic: string): Promise<GatewayHome> {
+  return new GatewayHome(backend.actingFor(ITSELF), topic, await backend.nameServers.cluster())
+}
+
 async function waitForHome(backend: Backend, topicName: string): Promise<string> {
   for (let polls = 0; ; polls++) {
     try {
@@ -273,7 +273,7 @@ async function waitForHome(backend: Backend, topicName: string): Promise<string>
 async function homeOf(backend: Backend, topicName: string): Promise<string> {
   const { routes, platform, logger } = backend
   const nameServers = new NameServerAdmin(backend.actingFor(ITSELF))
-  const homes = new GatewayHome(backend.actingFor(ITSELF), topicName)
+  const homes = await homesOf(backend, topicName)
   for (let polls = 0; ; polls++) {
     const recorded = await homes.recorded()
     const route = await routes.refresh(topicName)

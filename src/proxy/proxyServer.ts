@@ -1,4 +1,4 @@
-import { AnyBroker, ClientInstance, resolveOptions } from '../client/parts.ts'
+import { AnyBroker, ClientInstance, resolveOptions, serveOneCluster } from '../client/parts.ts'
 import { AccessCheck, Admission, reportMemory } from '../gateway/index.ts'
 import {
   type Logger,
@@ -81,12 +81,13 @@ export class ProxyServer {
     const resolved = resolveOptions({ nameServers, platform, logger, ...credentials })
     const backend = new ClientInstance(resolved, { producerGroups: [], consumer: null })
     this.#client = backend
-    const brokers = new AnyBroker(backend, settings.rocketMQClusterName)
+    const brokers = new AnyBroker(backend)
     this.#brokers = brokers
     const metadata = new Metadata(backend, brokers)
     this.#check = new AccessCheck(brokers, platform.clock, enforcementFieldsOf(settings))
     const hasAccessControl =
       credentials !== undefined || settings.authenticationEnabled || settings.authorizationEnabled
+    serveOneCluster(backend, { name: settings.rocketMQClusterName, hasAccessControl })
     if (settings.authorizationEnabled && !settings.authenticationEnabled)
       logger.warn(
         'LMQ6003: authorizationEnabled without authenticationEnabled: clients can claim to be any user'
@@ -173,6 +174,8 @@ export class ProxyServer {
   /** Rejects with the system error if it cannot listen (EADDRINUSE, EACCES …). */
   async start(): Promise<void> {
     const admission = this.#admission
+    // Choose now, so that a cluster that starts later causes no doubt.
+    this.#client.nameServers.cluster().catch(() => {})
     await this.#server.start({
       admission,
       logger: this.#options.logger,

@@ -18,7 +18,7 @@ const yesOrNo = z.union([z.boolean(), z.stringbool()])
 const schema = z.object({
   /** Name servers, separated by ";". The option `-n` and `NAMESRV_ADDR` take precedence. */
   namesrvAddr: z.string().optional(),
-  /** The cluster to serve. If the name servers do not know it, all their clusters are served. */
+  /** The cluster to serve, if several share the name servers. Default: that of the own account. */
   rocketMQClusterName: z.string().optional(),
   /**
    * The proxy's own account, if brokers require one; clients are then authenticated too. JSON as

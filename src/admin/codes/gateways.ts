@@ -169,6 +169,13 @@ export const gatewaysCodes: LogCodes = {
       'A gateway closed a connection that stalled in a large message while others waited for its memory.',
     remedy: 'The client reconnects. If this recurs, give the gateway more memory.'
   },
+  LMQ6130: {
+    level: 'warn',
+    summary:
+      'A proxy or gateway with access control serves no clients, because it cannot determine its cluster.',
+    remedy:
+      "Set `rocketMQClusterName` in its file. Otherwise check that its cluster is running and accepts the server's account."
+  },
   LMQ6201: {
     level: 'warn',
     summary: 'Handling an MQTT packet failed, and the connection was closed.',

@@ -12,20 +12,6 @@ export interface Clusters {
   readonly brokers: ReadonlyMap<string, BrokerData>
 }
 
-/**
- * Returns only the broker groups of one cluster, because name servers may serve several. If the
- * cluster is unknown, returns all groups: a RocketMQ configuration file may name a cluster that
- * does not exist here.
- */
-export function onlyCluster(found: Clusters, cluster: string | undefined): Clusters {
-  const names = cluster === undefined ? undefined : found.clusters.get(cluster)
-  if (cluster === undefined || names === undefined) return found
-  return {
-    clusters: new Map([[cluster, names]]),
-    brokers: new Map([...found.brokers].filter(([name]) => names.includes(name)))
-  }
-}
-
 /** Requests to name servers: reads go to one of them, changes to all. */
 export class NameServerAdmin {
   readonly #instance: Requester

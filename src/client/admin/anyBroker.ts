@@ -3,7 +3,7 @@ import type { CallOptions, ResponseOf } from '../cluster/caller.ts'
 import type { Requester } from '../cluster/requester.ts'
 import { ClientError } from '../errors.ts'
 import { TtlCache } from '../ttlCache.ts'
-import { NameServerAdmin, onlyCluster } from './adminNameServer.ts'
+import { NameServerAdmin } from './adminNameServer.ts'
 
 /** How long the list of brokers is cached, ms. */
 const TTL_MS = 20_000
@@ -12,11 +12,8 @@ const TTL_MS = 20_000
 export class AnyBroker {
   readonly #backend: Requester
   readonly #addresses: TtlCache<string[]>
-  readonly #cluster: string | undefined
 
-  /** If the name servers know `cluster`, only its brokers are queried. */
-  constructor(backend: Requester, cluster?: string) {
-    this.#cluster = cluster
+  constructor(backend: Requester) {
     this.#backend = backend
     this.#addresses = new TtlCache(backend.platform.clock, TTL_MS, () => this.#find())
   }
@@ -47,8 +44,7 @@ export class AnyBroker {
   }
 
   async #find(): Promise<string[]> {
-    const clusters = await new NameServerAdmin(this.#backend).clusters()
-    const { brokers } = onlyCluster(clusters, this.#cluster)
+    const { brokers } = await new NameServerAdmin(this.#backend).clusters()
     // Leaders first: followers may lack the newest data.
     const addresses = [...brokers.values()]
       .flatMap(broker => [...broker.addresses])

@@ -100,20 +100,35 @@ export interface Home extends HomeRecord {
 export class GatewayHome {
   readonly #requester: Requester
   readonly #topic: string
+  readonly #cluster: string | null
 
-  /** `topic` is the protocol's own topic. */
-  constructor(requester: Requester, topic: string) {
+  /** `topic` is the protocol's own topic. `cluster` is the one that the gateways serve. */
+  constructor(requester: Requester, topic: string, cluster: string | null = null) {
+    this.#cluster = cluster
     this.#requester = requester
     this.#topic = topic
   }
 
   /** Resolves to the group that a name server records, which may be a former home; else null. */
-  recorded(): Promise<string | null> {
-    return new NameServerAdmin(this.#requester).kv(GATEWAY_HOMES, this.#topic)
+  async recorded(): Promise<string | null> {
+    return await new NameServerAdmin(this.#requester).kv(GATEWAY_HOMES, await this.key())
   }
 
-  record(brokerName: string): Promise<void> {
-    return new NameServerAdmin(this.#requester).putKv(GATEWAY_HOMES, this.#topic, brokerName)
+  async record(brokerName: string): Promise<void> {
+    await new NameServerAdmin(this.#requester).putKv(GATEWAY_HOMES, await this.key(), brokerName)
+  }
+
+  /** Resolves to the record's key: the topic, or `topic@cluster` if another cluster was first. */
+  async key(): Promise<string> {
+    if (this.#cluster === null) return this.#topic
+    const nameServers = new NameServerAdmin(this.#requester)
+    const qualified = `${this.#topic}@${this.#cluster}`
+    if ((await nameServers.kv(GATEWAY_HOMES, qualified)) !== null) return qualified
+    const first = await nameServers.kv(GATEWAY_HOMES, this.#topic)
+    if (first === null) return this.#topic
+    const { brokers, records } = await nameServers.membership()
+    const cluster = (brokers.get(first) ?? records.get(first))?.cluster ?? this.#cluster
+    return cluster === this.#cluster ? this.#topic : qualified
   }
 
   /** Follows the finished moves from a present or former home. */

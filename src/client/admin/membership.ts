@@ -44,7 +44,7 @@ export async function readMembership(
     return { address: at, groups, records: await recordsAt(instance, at) }
   }
   if (from !== undefined) return merge(await Promise.all(from.map(at => listingAt(at))))
-  const { address, command } = await nameServers.request(code)
+  const { address, command } = await nameServers.request(code, undefined, { allClusters: true })
   const listings = [await listingAt(address, command.decodeBody())]
   const first = merge(listings)
   const isLed = [...first.brokers.values()].every(({ addresses }) => addresses.has(LEADER_ID))

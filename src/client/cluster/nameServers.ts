@@ -6,12 +6,13 @@ import {
   type RemotingCommand,
   RequestCode,
   ResponseCode,
+  response as responseOf,
   TopicRouteData
 } from '../../protocol/index.ts'
 import { ClientError, throwAll } from '../errors.ts'
 import type { ResolvedOptions } from '../options.ts'
 import { readBody } from './bodies.ts'
-import type { Caller, CallOptions, ResponseOf } from './caller.ts'
+import { type Caller, type CallOptions, type ResponseOf, typedResponse } from './caller.ts'
 import { LEADER_ID } from './route.ts'
 
 /** Time for which a usable response waits for a better one from another name server, ms. */
@@ -30,15 +31,52 @@ interface Rating {
   readonly isComplete: boolean
 }
 
+/** Returns the broker groups in a successful response; null if its kind lists none. */
+function groupsOf(code: number, { address, command }: NameServerResponse) {
+  if (code === RequestCode.GET_ROUTEINFO_BY_TOPIC)
+    return readBody(TopicRouteData, command.body, address).brokerDatas
+  if (code !== RequestCode.GET_BROKER_CLUSTER_INFO) return null
+  return [...readBody(ClusterInfo, command.body, address).brokerAddrTable.values()]
+}
+
+/** Returns a route or a list of brokers without the groups of other clusters. */
+function withinCluster(code: number, command: RemotingCommand, cluster: string): RemotingCommand {
+  const withBody = (body: Buffer) => responseOf(command.code, null, command.extFields, body)
+  if (code === RequestCode.GET_BROKER_CLUSTER_INFO) {
+    const info = ClusterInfo.decode(command.body)
+    const groups = [...info.brokerAddrTable].filter(([, group]) => group.cluster === cluster)
+    const clusterAddrTable = new Map([...info.clusterAddrTable].filter(([key]) => key === cluster))
+    return withBody(
+      ClusterInfo.encode({ ...info, brokerAddrTable: new Map(groups), clusterAddrTable })
+    )
+  }
+  const route = TopicRouteData.decode(command.body)
+  const brokerDatas = route.brokerDatas.filter(group => group.cluster === cluster)
+  if (brokerDatas.length === 0)
+    return responseOf(ResponseCode.TOPIC_NOT_EXIST, `the cluster ${cluster} has no such topic`)
+  // Queues of a group that is down have no broker data, and stay.
+  const isKept = (name: string | undefined): boolean =>
+    route.brokerDatas.every(group => group.brokerName !== name || group.cluster === cluster)
+  const { orderTopicConf: order, topicQueueMappingByBroker: mappings } = route
+  return withBody(
+    TopicRouteData.encode({
+      ...route,
+      brokerDatas,
+      queueDatas: route.queueDatas.filter(({ brokerName }) => isKept(brokerName)),
+      orderTopicConf:
+        order
+          ?.split(';')
+          .filter(part => isKept(part.split(':')[0]))
+          .join(';') || undefined,
+      topicQueueMappingByBroker: mappings && new Map([...mappings].filter(([name]) => isKept(name)))
+    })
+  )
+}
+
 function rate(code: number, { address, command }: NameServerResponse, expected?: Expected): Rating {
   if (command.code !== ResponseCode.SUCCESS)
     return { score: command.code === ResponseCode.SYSTEM_ERROR ? -1 : 0, isComplete: false }
-  const groups =
-    code === RequestCode.GET_ROUTEINFO_BY_TOPIC
-      ? readBody(TopicRouteData, command.body, address).brokerDatas
-      : code === RequestCode.GET_BROKER_CLUSTER_INFO
-        ? [...readBody(ClusterInfo, command.body, address).brokerAddrTable.values()]
-        : null
+  const groups = groupsOf(code, { address, command })
   if (groups === null) return { score: 1, isComplete: true }
   const absent = new Set(expected?.brokerNames)
   let leaders = 0
@@ -63,6 +101,7 @@ export class NameServers {
    * Name servers whose last request failed or was late, and whether a request to each is pending.
    */
   readonly #late = new Map<string, boolean>()
+  #cluster: (() => Promise<string | null>) | null = null
   #current: number
   #hasResponded: boolean = false
 
@@ -79,20 +118,48 @@ export class NameServers {
   call<C extends RequestCode, F extends FieldsOf<C>>(
     code: C,
     fields?: Checked<C, F>,
-    options?: CallOptions<C> & { expected?: Expected }
+    options?: CallOptions<C> & { expected?: Expected; allClusters?: boolean }
   ): Promise<NameServerResponse<ResponseOf<C>>> {
-    return this.#best(
+    const best = this.#best(
       code,
       address => this.#caller.call<C, F>(address, code, fields, options),
       options?.expected
     )
+    if (this.#cluster === null || options?.allClusters === true) return best
+    return this.#restricted(code, best).then(({ address, command }) => ({
+      address,
+      command: typedResponse(code, command, address)
+    }))
   }
 
   /** Forwards another client's request unchanged. */
   forward(request: RemotingCommand, timeoutMs: number): Promise<NameServerResponse> {
-    return this.#best(request.code, address =>
+    const best = this.#best(request.code, address =>
       this.#caller.forward(address, { ...request }, timeoutMs)
     )
+    return this.#restricted(request.code, best)
+  }
+
+  /** Makes routes and lists of brokers show only one cluster, or all while that is null. */
+  restrict(cluster: () => Promise<string | null>): void {
+    this.#cluster = cluster
+  }
+
+  /** Resolves to the cluster of `restrict`, or null. Rejects while it is in doubt. */
+  async cluster(): Promise<string | null> {
+    return (await this.#cluster?.()) ?? null
+  }
+
+  async #restricted(
+    code: number,
+    pending: Promise<NameServerResponse>
+  ): Promise<NameServerResponse> {
+    const found = await pending
+    if (this.#cluster === null || found.command.code !== ResponseCode.SUCCESS) return found
+    const groups = groupsOf(code, found) ?? []
+    const cluster = groups.length === 0 ? null : await this.#cluster()
+    if (cluster === null || groups.every(group => group.cluster === cluster)) return found
+    return { ...found, command: withinCluster(code, found.command, cluster) }
   }
 
   async #best<T extends RemotingCommand>(
@@ -162,7 +229,7 @@ export class NameServers {
   async request<C extends RequestCode, F extends FieldsOf<C>>(
     code: C,
     fields?: Checked<C, F>,
-    options?: CallOptions<C>
+    options?: CallOptions<C> & { allClusters?: boolean }
   ): Promise<NameServerResponse<ResponseOf<C>>> {
     const response = await this.call<C, F>(code, fields, options)
     if (response.command.code !== 0) {

@@ -1,5 +1,5 @@
 import { anyAddress, type Clusters, NameServerAdmin } from '../../client/index.ts'
-import { type Backend, ITSELF, LEADER_ID, onlyCluster, TtlCache } from '../../client/parts.ts'
+import { type Backend, ITSELF, LEADER_ID, TtlCache } from '../../client/parts.ts'
 import { withUptimeTimeout } from '../../platform/index.ts'
 import {
   declarations,
@@ -23,15 +23,12 @@ export class Brokers {
   readonly #client: RemotingClient
   readonly #clusters: TtlCache<Clusters>
 
-  /** `cluster`: the only one to serve, if the name servers know it. */
-  constructor(backend: Backend, client: RemotingClient, cluster: string | undefined) {
+  constructor(backend: Backend, client: RemotingClient) {
     this.#backend = backend
     this.#client = client
     backend.routes.leaderWatch.clients.add(client)
     const admin = new NameServerAdmin(backend.actingFor(ITSELF))
-    this.#clusters = new TtlCache(backend.platform.clock, TTL_MS, async () =>
-      onlyCluster(await admin.clusters(), cluster)
-    )
+    this.#clusters = new TtlCache(backend.platform.clock, TTL_MS, () => admin.clusters())
   }
 
   /** Returns the names of all groups, those with a leader first. Rejects if there is none. */

@@ -83,7 +83,7 @@ export class RemotingProxy {
         connectionsMax: Math.floor(limits.connectionsMax * CONNECTIONS_FRACTION)
       }
     })
-    const brokers = new Brokers(backend, this.#client, settings.rocketMQClusterName)
+    const brokers = new Brokers(backend, this.#client)
     this.#server.onConnection(connection => {
       connection.attachment = new BrokerRelay(connection, brokers, settings)
     })

@@ -1,0 +1,53 @@
+// tier: default
+import t from 'tap'
+import { Admin } from '../../src/client/index.ts'
+import { Code } from '../../src/proxy/wire/index.ts'
+import { startCluster } from '../client/cluster.ts'
+import { RpcClient, startProxy } from '../proxy/rpcClient.ts'
+import { CHECKS, keysOf, secretOf, twoTeams } from './twoTeams.ts'
+
+// The open cluster is the first by registration and by name.
+const open = await startCluster(t, 1, { brokerClusterName: 'Alpha', brokerName: '0' })
+await open.settled()
+await open.topic('A', 1)
+await open.admin.nameServers.putKv('LEDGERMQ_GATEWAYS', 'MQTT_GATEWAY', '0')
+const namesrvAddr = open.nameServer
+const account = { innerClientAuthenticationCredentials: JSON.stringify(keysOf('boss')) }
+const teams = await twoTeams(t, { ...CHECKS, namesrvAddr }, account)
+
+async function sendTo(client: RpcClient, name: string) {
+  const message = { topic: { name }, body: Buffer.from('x'), systemProperties: { messageId: 'M' } }
+  return (await client.call('SendMessage', { messages: [message] })).status?.code
+}
+
+async function aliceAtNewProxy(settings: object = {}): Promise<RpcClient> {
+  const { port } = await startProxy(t, namesrvAddr, { ...account, ...settings })
+  const client = new RpcClient(port, 'alice')
+  t.teardown(() => client.close())
+  client.sign('alice', secretOf('alice'))
+  return client
+}
+
+t.test('an open cluster does not decide about the clients of a secured one', async t => {
+  t.not((await teams.mqtt(t, 'nobody')).reasonCode, 0)
+  t.equal((await teams.mqtt(t, 'alice')).reasonCode, 0)
+  await t.rejects(teams.amqp(t, 'nobody'))
+  t.equal(await sendTo(teams.grpc(t, 'nobody'), 'B'), Code.UNAUTHORIZED)
+  t.equal(await sendTo(teams.grpc(t, 'bob'), 'B'), Code.OK)
+})
+
+t.test('a topic of both clusters has only the queues of the served one', async t => {
+  const nameServers = `127.0.0.1:${teams.proxy.remotingPort}`
+  const admin = new Admin({ nameServers, ...keysOf('alice') })
+  t.teardown(() => admin.close())
+  const { queues, brokers } = await admin.route('A')
+  t.strictSame([queues.length, brokers.map(({ cluster }) => cluster)], [1, ['C']])
+})
+
+t.test('a proxy serves nobody while its cluster is in doubt or absent', async t => {
+  const names = { brokerClusterName: 'Beta', brokerName: '1' }
+  await (await startCluster(t, 1, { ...CHECKS, ...names, namesrvAddr })).settled()
+  t.not(await sendTo(await aliceAtNewProxy(), 'A'), Code.OK)
+  t.not(await sendTo(await aliceAtNewProxy({ rocketMQClusterName: 'Absent' }), 'A'), Code.OK)
+  t.equal(await sendTo(await aliceAtNewProxy({ rocketMQClusterName: 'C' }), 'A'), Code.OK)
+})
