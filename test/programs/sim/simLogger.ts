@@ -1,6 +1,7 @@
 import type { LogFields, Logger } from '../../../src/platform/index.ts'
 
-const LINES_MAX = 400
+/** Enough to reach back beyond a wait that failed after minutes. */
+const LINES_MAX = 20_000
 
 /** The last lines of all processes, for the report of a failing run. */
 export class LogRecorder {

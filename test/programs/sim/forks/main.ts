@@ -26,7 +26,8 @@ let seed = first
 for (; seed <= last && !(values.first && failures > 0); seed++) {
   const { plan, violation, counts, traceHash, lines } = await runForks(seed, kinds)
   for (const [name, count] of counts) totals.set(name, (totals.get(name) ?? 0) + count)
-  if (first === last) console.log([...lines, JSON.stringify(plan), traceHash].join('\n'))
+  if (first === last)
+    console.log([...lines.slice(-800), JSON.stringify(plan), traceHash].join('\n'))
   if (violation === null) continue
   failures += 1
   console.log(`seed ${seed} FAILED (${plan.forks.join(', ')})\n  ${violation.split('\n')[0]}`)
