@@ -132,12 +132,11 @@ export function routeHandlers(context: NameServerContext): NameServerHandlers {
       return responseTo(code, { addTopicCount: count })
     },
 
-    GET_BROKER_CLUSTER_INFO: request =>
-      responseTo(
-        request,
-        {},
-        { ...clusterInfo(table), ...(warmUp.awaitsGroups() && { partial: true }) }
-      ),
+    GET_BROKER_CLUSTER_INFO: request => {
+      const awaitedGroups = warmUp.awaitedGroups()
+      const extension = awaitedGroups.size > 0 && { awaitedGroups }
+      return responseTo(request, {}, { ...clusterInfo(table), ...extension })
+    },
     GET_ALL_TOPIC_LIST_FROM_NAMESERVER: () =>
       list(config.values.enableAllTopicList, () => allTopics(table)),
     GET_TOPICS_BY_CLUSTER: ({ header }) =>

@@ -70,23 +70,20 @@ export class WarmUp {
     if (nowMs >= this.#limitMs) return true
     const { topics, groups } = this.#table
     const hosts = [...(topics.get(topic)?.keys() ?? [])].map(name => groups.get(name)?.clusterName)
-    if (this.awaitsGroups(hosts)) return false
+    for (const cluster of this.awaitedGroups().values())
+      if (hosts.length === 0 || hosts.includes(cluster)) return false
     if (hosts.length > 0) return true
     const isSettled = this.#settledMs !== null && nowMs >= this.#settledMs
     return isSettled && (!this.#awaitsAllGroups || this.#hasAllGroups())
   }
 
-  /** Returns whether it waits for a group of these clusters; without any, of all clusters. */
-  awaitsGroups(clusters: readonly (string | undefined)[] = []): boolean {
+  /** Returns the cluster of each group that it waits for, by broker name. */
+  awaitedGroups(): Map<string, string> {
     const nowMs = this.#clock.monotonicMs()
+    const groups = new Map<string, string>()
     for (const [cluster, { names, untilMs }] of this.#awaited)
-      if (
-        names.size > 0 &&
-        nowMs < untilMs &&
-        (clusters.length === 0 || clusters.includes(cluster))
-      )
-        return true
-    return false
+      if (nowMs < untilMs) for (const name of names) groups.set(name, cluster)
+    return groups
   }
 
   /** Records a leader's registration. RocketMQ's brokers report neither uptime nor peers. */

@@ -1,5 +1,6 @@
 // tier: default
 import t from 'tap'
+import { Admin, groupsIn, isMissing } from '../../src/client/index.ts'
 import { GROUP_RECORDS, RequestCode } from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
 import { invoke, register, seen, startNameServer } from './helpers.ts'
@@ -49,3 +50,15 @@ for (const isBack of [true, false])
     t.match(await seen(peer, 'C'), '0=a:1')
     t.equal(await seen(peer, 'New'), 'code 17')
   })
+
+// Seed 2000001019 with scaling: `updateTopic -c` reported success for one of two groups.
+t.test('commands miss an awaited group before the name server has its record', async t => {
+  const settings = { waitSecondsForService: '45' }
+  const { server, connect } = await startNameServer(t, { clock: new FakeClock(), settings })
+  const fields = { uptimeMs: '99000', peers: 'b' }
+  await register(await connect(), { id: 0, name: 'a', addr: 'a:1', cluster: 'C', fields })
+  const admin = new Admin({ nameServers: `127.0.0.1:${server.port}` })
+  t.teardown(() => admin.close())
+  const missing = groupsIn(await admin.nameServers.membership(), 'C').filter(isMissing)
+  t.match(missing, [{ brokerName: 'b' }])
+})

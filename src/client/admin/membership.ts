@@ -25,6 +25,8 @@ export interface Membership {
 interface Listing {
   readonly address: string
   readonly groups: readonly BrokerData[]
+  /** Clusters by broker name. A restarted name server knows these before it has their records. */
+  readonly awaited: ReadonlyMap<string, string>
   readonly records: ReadonlyMap<string, GroupRecord>
 }
 
@@ -41,7 +43,8 @@ export async function readMembership(
   const listingAt = async (at: string, known?: ClusterInfo): Promise<Listing> => {
     const info = known ?? (await caller.query(at, code))
     const groups = [...info.brokerAddrTable.values()].map(brokerDataOf)
-    return { address: at, groups, records: await recordsAt(instance, at) }
+    const awaited = info.awaitedGroups ?? new Map()
+    return { address: at, groups, awaited, records: await recordsAt(instance, at) }
   }
   if (from !== undefined) return merge(await Promise.all(from.map(at => listingAt(at))))
   const { address, command } = await nameServers.request(code, undefined, { allClusters: true })
@@ -78,8 +81,10 @@ function merge(listings: readonly Listing[]): Membership {
     for (const [name, record] of listing.records)
       if (supersedes(record, records.get(name))) records.set(name, record)
   }
-  for (const [brokerName, { cluster, state }] of records)
-    if (state !== 'removed' && !brokers.has(brokerName))
+  const expected = new Map(listings.flatMap(({ awaited }) => [...awaited]))
+  for (const [brokerName, { cluster }] of records) expected.set(brokerName, cluster)
+  for (const [brokerName, cluster] of expected)
+    if (records.get(brokerName)?.state !== 'removed' && !brokers.has(brokerName))
       brokers.set(brokerName, { cluster, brokerName, addresses: new Map() })
   const clusters = new Map<string, string[]>()
   for (const { cluster, brokerName } of brokers.values())

@@ -88,8 +88,8 @@ export type TopicRouteData = Of<typeof TopicRouteData>
 export const ClusterInfo = bean('ClusterInfo', {
   brokerAddrTable: mapOf(BrokerData),
   clusterAddrTable: mapOf(list(text())),
-  /** An extension: the name server has restarted, and still waits for groups. */
-  partial: optional(boolean())
+  /** An extension: the cluster of each group for which a restarted name server still waits. */
+  awaitedGroups: optional(mapOf(text()))
 })
 export type ClusterInfo = Of<typeof ClusterInfo>
 

@@ -260,10 +260,10 @@ export async function queryGroups(broker: ClusterContext, address: string): Prom
   const wallMs = broker.platform.clock.wallMs()
   const records = parseGroupRecords(body === null ? [] : KVTable.decode(body).table, wallMs)
   const info = await invoke(broker, address, requestOf(RequestCode.GET_BROKER_CLUSTER_INFO))
-  const { brokerAddrTable, partial } = ClusterInfo.decode(info)
+  const { brokerAddrTable, awaitedGroups } = ClusterInfo.decode(info)
   const groups = [...brokerAddrTable]
   const leaders = new Map(groups.map(([name, { brokerAddrs }]) => [name, brokerAddrs.get(0)]))
-  return { records, leaders, isPartial: partial === true }
+  return { records, leaders, isPartial: Boolean(awaitedGroups) }
 }
 
 /** Resolves to the response's body; null if the namespace does not exist. */
