@@ -1,5 +1,7 @@
 // tier: default
 import t from 'tap'
+import type { CommandContext } from '../../src/admin/cli/command.ts'
+import { findHome } from '../../src/admin/drain/gatewayState.ts'
 import { Admin } from '../../src/client/index.ts'
 import { Code } from '../../src/proxy/wire/index.ts'
 import { startCluster } from '../client/cluster.ts'
@@ -42,6 +44,14 @@ t.test('a topic of both clusters has only the queues of the served one', async t
   t.teardown(() => admin.close())
   const { queues, brokers } = await admin.route('A')
   t.strictSame([queues.length, brokers.map(({ cluster }) => cluster)], [1, ['C']])
+})
+
+t.test("a drain finds the gateways' home in the cluster of its group", async t => {
+  const context = { admin: teams.admin } as CommandContext
+  for (const group of [open, teams.cluster]) {
+    const { brokerName } = group.leader().config.values
+    t.equal((await findHome(context, 'MQTT_GATEWAY', brokerName))?.brokerName, brokerName)
+  }
 })
 
 t.test('a proxy serves nobody while its cluster is in doubt or absent', async t => {

@@ -81,7 +81,7 @@ export const gatewayMessages: ToolStep = {
   async owed(context, brokerName) {
     const count = new Count(context, brokerName)
     for (const topic of Object.values(GatewayTopic)) {
-      const home = await findHome(context, topic)
+      const home = await findHome(context, topic, brokerName)
       if (home === null) continue
       const values = new GroupValues(context.admin.requester, home.brokerName, home.epoch)
       await (topic === GatewayTopic.MQTT ? count.mqtt(values) : count.jms(values))

@@ -56,9 +56,25 @@ export async function heartbeatsAt(home: GroupValues): Promise<Map<string, Heart
   return found
 }
 
-/** Resolves to the home of a protocol's gateways; null if none has ever run. */
-export async function findHome({ admin }: CommandContext, topic: string): Promise<Home | null> {
-  const homes = new GatewayHome(admin.requester, topic)
+/** Resolves to the record for a group's cluster, or that of gateways which serve all clusters. */
+async function homesOf(
+  { admin }: CommandContext,
+  topic: string,
+  brokerName: string
+): Promise<GatewayHome> {
+  const cluster = (await admin.nameServers.membership()).brokers.get(brokerName)?.cluster
+  const homes = new GatewayHome(admin.requester, topic, cluster)
+  return (await homes.recorded()) === null ? new GatewayHome(admin.requester, topic) : homes
+}
+
+/** Resolves to the home of a protocol's gateways that serve a group; null if none has ever run. */
+export async function findHome(
+  context: CommandContext,
+  topic: string,
+  brokerName: string
+): Promise<Home | null> {
+  const { admin } = context
+  const homes = await homesOf(context, topic, brokerName)
   const start =
     (await homes.recorded()) ?? (await admin.requester.routes.refresh(topic))?.queues[0]?.brokerName
   return start === undefined ? null : await homes.find(start)
@@ -66,10 +82,12 @@ export async function findHome({ admin }: CommandContext, topic: string): Promis
 
 /** Resolves to whether a name server would send a starting gateway to this group. */
 async function isRecorded(
-  { admin }: CommandContext,
-  key: string,
+  context: CommandContext,
+  topic: string,
   brokerName: string
 ): Promise<boolean> {
+  const { admin } = context
+  const key = await (await homesOf(context, topic, brokerName)).key()
   for (const at of admin.nameServers.addresses) {
     const { header } = await admin.caller.call(at, RequestCode.GET_KV_CONFIG, {
       namespace: GATEWAY_HOMES,
@@ -86,7 +104,7 @@ export const gatewayHomes: ToolStep = {
   async owed(context, brokerName) {
     const debts: Debt[] = []
     for (const { topic: subject, space, kind } of PROTOCOLS) {
-      const home = await findHome(context, subject)
+      const home = await findHome(context, subject, brokerName)
       if (home === null) continue
       const values = new GroupValues(context.admin.requester, home.brokerName, home.epoch)
       const reason = 'it cannot follow a drain: upgrade it'
@@ -105,10 +123,10 @@ export const gatewayHomes: ToolStep = {
     return debts
   },
   async move(context, brokerName, targets) {
-    const { requester, topics } = context.admin
+    const { topics } = context.admin
     for (const { topic } of PROTOCOLS) {
-      const homes = new GatewayHome(requester, topic)
-      let home = await findHome(context, topic)
+      const homes = await homesOf(context, topic, brokerName)
+      let home = await findHome(context, topic, brokerName)
       if (home === null) continue
       if (home.brokerName === brokerName && home.successor === '') {
         // Without a record, a starting gateway could choose the other group that has the topic.
