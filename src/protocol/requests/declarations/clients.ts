@@ -139,7 +139,8 @@ export const clientRequests = {
   GET_CONSUMER_CONNECTION_LIST: define(203, ['member', 'reads', 'errorCode'], {
     fields: ofGroup,
     responseBody: bodies.ConsumerConnection,
-    permission: inspects
+    // Members compare their subscriptions with it.
+    permission: { ...inspects, actions: READ }
   }),
   GET_PRODUCER_CONNECTION_LIST: define(204, ['member', 'reads', 'errorCode'], {
     fields: { producerGroup: text },
