@@ -32,6 +32,9 @@ export interface Host {
   readonly remoteHostBytes: Buffer
 }
 
+/** Stands for a client whose address is unknown. It gets what is allowed from some address. */
+export const ANY_HOST: Host = { remoteHost: 'any address', remoteHostBytes: Buffer.alloc(0) }
+
 export interface AccountOptions {
   readonly name: string
   readonly secretKey: string
@@ -65,8 +68,9 @@ export class Account {
   /** Whether it may publish or subscribe to any topic at all. */
   readonly isClient: boolean
   readonly isTrustedFrom: (host: Buffer) => boolean
+  /** Whether its policies name addresses. */
+  readonly dependsOnHost: boolean
   readonly #policies: Policies | null
-  readonly #dependsOnHost: boolean
   readonly #cache = new Map<string, DecisionCache>()
 
   constructor(o: AccountOptions) {
@@ -81,7 +85,7 @@ export class Account {
     this.#policies = o.policies
     this.isClient = o.isSuper || (o.policies !== null && isForClients(o.policies))
     const { custom = [], byDefault = [] } = o.policies ?? {}
-    this.#dependsOnHost = [...custom, ...byDefault].some(({ from }) => from.length > 0)
+    this.dependsOnHost = [...custom, ...byDefault].some(({ from }) => from.length > 0)
   }
 
   /** Returns the account as a client with this password has it; undefined if that is invalid. */
@@ -99,7 +103,7 @@ export class Account {
    * is the cache key: a lookup then needs no parsing and no allocation.
    */
   decide(type: ResourceType, name: string, actions: readonly Action[], host: Host): Decision {
-    const names = this.#namesOf(type, actions, this.#dependsOnHost ? host.remoteHost : '')
+    const names = this.#namesOf(type, actions, this.dependsOnHost ? host.remoteHost : '')
     const known = names.get(name)
     if (known !== undefined) return known
     if (name.length > NAME_CHARACTERS_MAX) {

@@ -4,19 +4,25 @@ import {
   type Action,
   Enforcement,
   isSignedWith,
+  ON_BEHALF_OF,
+  READ,
   type RemotingCommand,
+  RequestCode,
   request as rawRequest,
   response,
   type SignedValues,
+  Strictness,
   UPDATE,
+  USER_DENIED,
   userNamedIn
 } from '../protocol/index.ts'
-import type { Account, Decision } from './account.ts'
+import { type Account, ANY_HOST, type Decision, type Host } from './account.ts'
 import type { HandlerResult } from './audit/trail.ts'
 import type { GateOptions } from './gateOptions.ts'
 import type { AccessRequirement, Resource, ResourceType } from './model.ts'
 import { needsOf } from './needs.ts'
 import { provenAccount, type SecretVerifier } from './proof.ts'
+import { appliesToClient, isForMessages, topicNeed } from './resources.ts'
 import type { Rules } from './rules.ts'
 import { has, nameIn, type Origin, type Sender, senderOf } from './sender.ts'
 
@@ -40,6 +46,12 @@ export class AccessGate {
   /** Whether requests are checked at all. */
   get isOn(): boolean {
     return this.#o.unsigned !== null || this.#o.exemptCodes !== null || this.#isEnforcementRequested
+  }
+
+  /** The `Strictness` in effect, without the demands of proxies. */
+  get strictness(): number {
+    const policies = this.#o.exemptCodes === null ? Strictness.OPEN : Strictness.AUTHORIZES
+    return this.knowsUsers ? Strictness.AUTHENTICATES + policies : policies
   }
 
   /** Whether a proxy demands checks that this server does not perform on its own. */
@@ -82,6 +94,79 @@ export class AccessGate {
     origin: Origin,
     proof: SecretVerifier = isSignedWith,
     rules: Rules = this.#o.rules
+  ): RemotingCommand | null {
+    const rejection = this.#signerRejection(request, origin, proof, rules)
+    if (rejection !== null || !this.isOn || userNamedIn(request) === '') return rejection
+    const rule = rules.get(request.code)
+    if (rule === undefined || rule.cleansUp === true || !isForMessages(rule.actions)) return null
+    let needs: readonly AccessRequirement[]
+    try {
+      needs = needsOf(request, rules, this.#o.cluster)
+    } catch {
+      // A request whose names are missing or unreadable may concern any topic.
+      needs = [topicNeed('*', rule.actions)]
+    }
+    return this.clientRejection(senderOf(request, origin), needs)
+  }
+
+  /**
+   * Returns the response if the user for whom an operator acts lacks one of these permissions, else
+   * null. Their use is not recorded: a revocation must not close a connection that users share.
+   */
+  clientRejection(
+    sender: Sender,
+    needs: readonly AccessRequirement[],
+    isSecret = false
+  ): RemotingCommand | null {
+    for (const need of needs) {
+      const reason = this.#clientProblem(sender, need)
+      if (reason === null) continue
+      const { resource } = need
+      const remark = isSecret ? `no permission to access ${resource.type}:${SECRET_NAME}` : reason
+      return this.#rejected(sender, sender.origin, reason, {
+        resource,
+        remark: remark + USER_DENIED
+      })
+    }
+    return null
+  }
+
+  /** Returns whether the user's permissions can differ by address. */
+  dependsOnHost(user: string): boolean {
+    const account = this.account(user)
+    return account?.dependsOnHost === true || this.#isWhitelisted(account, ANY_HOST.remoteHostBytes)
+  }
+
+  #isWhitelisted(account: Account | undefined, host: Buffer): boolean {
+    return this.#o.accounts.trusts(host) || account?.isTrustedFrom(host) === true
+  }
+
+  #clientProblem(sender: Sender, need: AccessRequirement): string | null {
+    const { client, code } = sender
+    if (client === undefined || !appliesToClient(need)) return null
+    const { name, host, isAccount } = client
+    const { resource, actions } = need
+    const { words } = this.#o
+    const account = this.account(name)
+    // The codes of the server's access query, to which `authorizationWhitelist` applies.
+    const queried = actions.includes('Pub') ? RequestCode.SEND_MESSAGE : RequestCode.PULL_MESSAGE
+    if (!this.#requiresPolicy(queried) || this.#isWhitelisted(account, host.remoteHostBytes))
+      return null
+    if (!this.allows(sender, this.operating[0]!)) return null
+    if (account === undefined) return isAccount ? words.unknownSubject(name) : null
+    if (!account.enabled) return words.disabled(name)
+    const decision = this.#decide(account, resource.type, resource.name, actions, host)
+    if (decision.outcome === 'allow') return null
+    // The console shows everything to operators, who could grant it to themselves.
+    const isOperator = account.decide('Cluster', this.#o.cluster, UPDATE, host).outcome === 'allow'
+    return isOperator && !isAccount ? null : words.noPermission(decision, host.remoteHost, code)
+  }
+
+  #signerRejection(
+    request: RemotingCommand,
+    origin: Origin,
+    proof: SecretVerifier,
+    rules: Rules
   ): RemotingCommand | null {
     const { code } = request
     const { cluster, unsigned, accounts } = this.#o
@@ -156,6 +241,14 @@ export class AccessGate {
     const rule = rules.get(code)
     // Retry topics, dead-letter topics and light message queues belong to another resource.
     if (rule === undefined || rule.more !== undefined || topic.startsWith('%')) return false
+    if (signed.onBehalfOf !== '' && this.#o.exemptCodes !== null) {
+      const client = group === null ? accounts.find(signed.onBehalfOf) : undefined
+      if (
+        client?.enabled !== true ||
+        client.decide('Topic', topic, rule.actions, ANY_HOST).outcome !== 'allow'
+      )
+        return false
+    }
     const { guesses } = this.#o
     if (guesses?.allows(signed.accessKey, origin) === false) return false
     let account = accounts.find(signed.accessKey) ?? null
@@ -218,7 +311,7 @@ export class AccessGate {
     type: ResourceType,
     name: string,
     actions: readonly Action[],
-    origin: Origin
+    origin: Host
   ): Decision {
     const owner = type === 'Group' ? this.#o.ownerOfGroup?.(name) : undefined
     return account.decide(type, owner ?? name, actions, origin)
@@ -241,7 +334,10 @@ export class AccessGate {
     needs: readonly AccessRequirement[],
     isSecret: boolean = false
   ): RemotingCommand | null {
-    return this.#missingPermission(sender, needs, isSecret, sender)
+    return (
+      this.#missingPermission(sender, needs, isSecret, sender) ??
+      this.clientRejection(sender, needs, isSecret)
+    )
   }
 
   #missingPermission(
@@ -270,7 +366,10 @@ export class AccessGate {
   }
 
   /** Returns whether the sender has this permission now. Logs and records nothing. */
-  allows(sender: Sender, { resource, actions }: AccessRequirement): boolean {
+  allows(sender: Sender, need: AccessRequirement): boolean {
+    const { resource, actions } = need
+    // Searches leave out what the user for whom they are made may not read.
+    if (actions === READ && this.#clientProblem(sender, need) !== null) return false
     const account = this.#accountOf(sender)
     if (account === null) return true
     if (account?.enabled !== true) return false
@@ -344,7 +443,12 @@ export class AccessGate {
     const isNamed = resource !== undefined && resource.type !== 'Cluster'
     this.#o.denied?.({
       request:
-        'user' in subject ? rawRequest(code, { [AccessField.ACCESS_KEY]: subject.user }) : subject,
+        'user' in subject
+          ? rawRequest(code, {
+              [AccessField.ACCESS_KEY]: subject.user,
+              ...(subject.client && { [ON_BEHALF_OF]: subject.client.name })
+            })
+          : subject,
       origin,
       resource: isNamed ? `${resource.type}:${resource.name}` : null,
       reason,

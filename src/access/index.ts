@@ -1,4 +1,4 @@
-export { Account, type AccountOptions, type Decision } from './account.ts'
+export { Account, type AccountOptions, ANY_HOST, type Decision } from './account.ts'
 export { type Attempt, auditingOf, shortened } from './audit/describe.ts'
 export {
   AUDIT_STREAMS,

@@ -42,7 +42,7 @@ function compile({ resource, actions, sourceIps, decision }: PolicyEntryInfo): E
 
 /**
  * Returns the decision of the most specific entry; among equally specific entries, deny wins. Any
- * one of `actions` suffices. Returns null if no entry matches.
+ * one of `actions` suffices. Returns null if no entry matches. An empty `host` is `ANY_HOST`.
  */
 export function decide(
   policies: Policies | undefined,
@@ -53,7 +53,8 @@ export function decide(
   const fits = (entry: Entry): boolean =>
     matchesResource(entry.resource, resource) &&
     (entry.actions.includes('All') || actions.some(action => entry.actions.includes(action))) &&
-    (entry.from.length === 0 || entry.from.some(range => isInRange(host, range)))
+    (entry.from.length === 0 ||
+      (host.length === 0 ? entry.allows : entry.from.some(range => isInRange(host, range))))
   let found = policies?.custom.filter(fits) ?? []
   if (found.length === 0) found = policies?.byDefault.filter(fits) ?? []
   const [first] = found.sort(

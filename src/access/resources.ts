@@ -2,12 +2,16 @@ import {
   type Action,
   DLQ_PREFIX,
   dlqTopic,
+  GatewayTopic,
   liteTopicOf,
   RETRY_PREFIX,
   retryTopic,
   SUB
 } from '../protocol/index.ts'
 import type { AccessRequirement } from './model.ts'
+
+/** Groups of JMS destinations and of MQTT's shared subscriptions, also in names of retry topics. */
+const GATEWAY_GROUP = /^JMS-|-[0-9a-f]{16}(_|$)/
 
 /**
  * Returns the permission required for a topic. Retry topics belong to their group, whose consumers
@@ -61,4 +65,17 @@ export function redeliveryNeeds(group: string, topic: string): AccessRequirement
 /** Returns the group that owns this dead-letter topic, or null for any other topic. */
 export function groupOfDeadLetters(topic: string): string | null {
   return topic.startsWith(DLQ_PREFIX) ? topic.slice(DLQ_PREFIX.length) : null
+}
+
+/**
+ * Returns whether the user for whom a server acts needs this permission too: those for messages.
+ * Gateways own their groups and temporary destinations, whose names no policy can foresee.
+ */
+export function appliesToClient({ resource: { type, name }, actions }: AccessRequirement): boolean {
+  if (!isForMessages(actions)) return false
+  return type === 'Group' ? !GATEWAY_GROUP.test(name) : name !== GatewayTopic.JMS
+}
+
+export function isForMessages(actions: readonly Action[]): boolean {
+  return actions.includes('Pub') || actions.includes('Sub')
 }

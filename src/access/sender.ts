@@ -1,5 +1,11 @@
-import { AccessField, Enforcement, type RemotingCommand } from '../protocol/index.ts'
-import type { Host } from './account.ts'
+import {
+  AccessField,
+  Enforcement,
+  IS_ACCOUNT,
+  type RemotingCommand,
+  userNamedIn
+} from '../protocol/index.ts'
+import { ANY_HOST, type Host } from './account.ts'
 
 /** The address of a client, as its connection reports it. */
 export interface Origin extends Host {
@@ -19,10 +25,21 @@ export interface Sender {
   readonly code: number
   /** Whether the sender's proxy demands that its policies are enforced. */
   readonly isRequired?: boolean
+  readonly client?: NamedClient | undefined
+}
+
+/** The user for whom a proxy, gateway or console acts. */
+export interface NamedClient {
+  readonly name: string
+  /** False if it may be unknown to brokers, as the console's own users are. */
+  readonly isAccount: boolean
+  readonly host: Host
 }
 
 export function senderOf(request: RemotingCommand, origin: Origin): Sender {
+  const name = userNamedIn(request)
   return {
+    client: name === '' ? undefined : { name, isAccount: has(request, IS_ACCOUNT), host: ANY_HOST },
     user: nameIn(request),
     origin,
     code: request.code,

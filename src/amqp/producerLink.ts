@@ -1,7 +1,7 @@
 import type { StoreRejection, StoreWaiter } from '../gateway/index.ts'
 import { reasonOf } from '../platform/index.ts'
-import { ResponseCode } from '../protocol/index.ts'
-import { OVER_QUOTA } from './access.ts'
+import { ResponseCode, USER_DENIED } from '../protocol/index.ts'
+import { OVER_QUOTA, UNAUTHORIZED } from './access.ts'
 import { type Address, addressOf } from './addresses.ts'
 import type { GatewayContext } from './context.ts'
 import type { FrameSocket } from './frames.ts'
@@ -155,7 +155,7 @@ export class ProducerLink {
 
   rejected(delivery: Delivery, { code, reason }: StoreRejection): void {
     const condition = code === ResponseCode.FLOW_CONTROL ? OVER_QUOTA : 'amqp:precondition-failed'
-    this.#reject(delivery, null, condition, reason)
+    this.#reject(delivery, null, reason.includes(USER_DENIED) ? UNAUTHORIZED : condition, reason)
   }
 
   #failed(delivery: Delivery, transaction: Transaction | null, error: unknown): void {

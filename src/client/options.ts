@@ -88,6 +88,8 @@ export interface ResolvedOptions {
   readonly credentials: Credentials | null
   /** The user that all requests name; empty for none. */
   readonly user: string
+  /** Whether named users must be accounts of the brokers, as those of a proxy or gateway. */
+  readonly actsForAccounts?: boolean
   /** Also passes warnings and errors to `onError`. */
   readonly logger: Logger
   /** The same without `onError`. */

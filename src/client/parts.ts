@@ -5,7 +5,8 @@
 
 export { AnyBroker } from './admin/anyBroker.ts'
 export { GATEWAY_HOMES, GatewayHome, GroupValues, type Home } from './admin/gatewayHome.ts'
-export { serveOneCluster } from './admin/servedCluster.ts'
+export { groupsIn } from './admin/membership.ts'
+export { serveOneCluster, strictnessAt } from './admin/servedCluster.ts'
 export {
   DETAILED_STATES,
   type DetailedState,

@@ -1,16 +1,12 @@
 import { type ProtocolPermission, protocolPermissions } from '../access/index.ts'
-import { type AnyBroker, TtlCache } from '../client/parts.ts'
+import { type Backend, TtlCache } from '../client/parts.ts'
 import { BoundedMap, type Clock, PeriodicTask, type Timer } from '../platform/index.ts'
-import {
-  AccessQuery,
-  type AccessUpdates,
-  type QuotaLimits,
-  RequestCode
-} from '../protocol/index.ts'
+import { AccessQuery, type QuotaLimits } from '../protocol/index.ts'
+import { Authorizers } from './authorizers.ts'
 
 /** How long a permission is cached if no change is reported, ms. */
 const TTL_MS = 20_000
-/** Interval at which a broker is polled for changed users, ms. */
+/** Interval at which each broker group is polled for changed users, ms. */
 const POLL_MS = 250
 /** Number of clients whose permissions are rechecked concurrently. */
 const REVIEWS_MAX = 500
@@ -48,29 +44,28 @@ export interface AccessWatcher {
  * but its own. While no broker responds, earlier decisions remain valid.
  */
 export class AccessCheck {
-  readonly #brokers: AnyBroker
+  readonly #brokers: Authorizers
   readonly #clock: Clock
   readonly #demands: Readonly<Record<string, string>>
   readonly #responses: TtlCache<string | null>
   readonly #watchers = new Map<string, Set<AccessWatcher>>()
   readonly #quotas = new BoundedMap<string, QuotaLimits>(QUOTAS_MAX)
   readonly #pendingReviews = new Set<AccessWatcher>()
-  /** The last known change. Null before the first response. */
-  #known: Pick<AccessUpdates, 'epoch' | 'count'> | null = null
   #pollTimer: Timer | null = null
   #changes = 0
-  readonly #poll: PeriodicTask
   readonly #reviews: PeriodicTask
   #isClosed: boolean = false
 
   /** `demands` contains fields of `Demand`, for checks that the brokers do not make by default. */
-  constructor(brokers: AnyBroker, clock: Clock, demands: Readonly<Record<string, string>> = {}) {
-    this.#brokers = brokers
+  constructor(
+    backend: Backend,
+    hasAccount: boolean,
+    demands: Readonly<Record<string, string>> = {}
+  ) {
+    const { clock } = backend.platform
+    this.#brokers = new Authorizers(backend, hasAccount, users => this.#invalidate(users))
     this.#clock = clock
     this.#demands = demands
-    this.#poll = new PeriodicTask(clock, async () => {
-      await this.#request(null).catch(() => null)
-    })
     this.#reviews = new PeriodicTask(clock, () => this.#review())
     this.#responses = new TtlCache(clock, TTL_MS, query => this.#decide(query))
   }
@@ -137,31 +132,17 @@ export class AccessCheck {
 
   async #decide(query: string): Promise<string | null> {
     if (!this.#isClosed) this.#pollTimer ??= this.#clock.every(POLL_MS, () => this.#onPollTimer())
-    const rejection = await this.#request(Buffer.from(query))
+    const body = Buffer.from(query)
+    const { accessKey, code, fields } = AccessQuery.decode(body)
+    // A gateway reads a queue once for all subscribers, so no later request names this user.
+    const isShared = code === protocolPermissions.read.code && !fields.has('consumerGroup')
+    const verdict = await this.#brokers.decide(body, fields.get('topic') ?? '', isShared)
+    const { refusal = null, quotas } = verdict
     // Do not cache rejections, because brokers report no changes for a user that did not exist.
-    if (rejection !== null) this.#responses.evict(query)
-    return rejection
-  }
-
-  /** Sends an optional query, and applies the updates that come with each response. */
-  async #request(body: Buffer | null): Promise<string | null> {
-    const since = this.#known?.count ?? 0
-    const response = await this.#brokers.request(RequestCode.CHECK_ACCESS, { since }, { body })
-    this.#applyUpdates(response.decodeBody())
-    const { quotas } = response.header
-    if (body !== null && quotas !== undefined) {
-      const { accessKey } = AccessQuery.decode(body)
-      if (quotas === '{}') this.#quotas.delete(accessKey)
-      else this.#quotas.set(accessKey, JSON.parse(quotas) as QuotaLimits)
-    }
-    return response.header.refusal ?? null
-  }
-
-  #applyUpdates({ epoch, count, users }: AccessUpdates): void {
-    const known = this.#known
-    if (known?.epoch === epoch && count <= known.count) return
-    this.#known = { epoch, count }
-    this.#invalidate(known?.epoch === epoch ? users : null)
+    if (refusal !== null) this.#responses.evict(query)
+    if (quotas === '{}') this.#quotas.delete(accessKey)
+    else if (quotas !== undefined) this.#quotas.set(accessKey, JSON.parse(quotas) as QuotaLimits)
+    return refusal
   }
 
   /** Invalidates the decisions about these users, or about all if null. */
@@ -175,7 +156,7 @@ export class AccessCheck {
 
   #onPollTimer(): void {
     if (this.#pendingReviews.size > 0) void this.#reviews.run()
-    void this.#poll.run()
+    this.#brokers.poll()
   }
 
   async #review(): Promise<void> {

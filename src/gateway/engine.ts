@@ -1,5 +1,4 @@
 import {
-  AnyBroker,
   type Backend,
   ClientInstance,
   GatewayHome,
@@ -77,7 +76,10 @@ export class Engine {
     const account =
       accessKey === undefined || secretKey === undefined ? {} : { accessKey, secretKey }
     const options = resolveOptions({ nameServers, platform, logger, ...account })
-    const backend = new ClientInstance(options, { producerGroups: [], consumer: null })
+    const backend = new ClientInstance(
+      { ...options, actsForAccounts: true },
+      { producerGroups: [], consumer: null }
+    )
     serveOneCluster(backend, {
       name: settings.rocketMQClusterName,
       hasAccessControl: accessKey !== undefined,
@@ -85,8 +87,7 @@ export class Engine {
     })
     this.backend = backend
     this.#client = backend
-    this.check =
-      accessKey === undefined ? null : new AccessCheck(new AnyBroker(backend), platform.clock)
+    this.check = accessKey === undefined ? null : new AccessCheck(backend, true)
     this.routes = new Routes(backend)
     this.pops = new GatewayPops(backend)
     this.tails = new Tails(backend)

@@ -78,13 +78,16 @@ export class ProxyServer {
     this.#options = options
     this.#limits = serverLimitsOn(platform)
     const credentials = settings.innerClientAuthenticationCredentials
-    const resolved = resolveOptions({ nameServers, platform, logger, ...credentials })
+    const resolved = {
+      ...resolveOptions({ nameServers, platform, logger, ...credentials }),
+      actsForAccounts: credentials !== undefined
+    }
     const backend = new ClientInstance(resolved, { producerGroups: [], consumer: null })
     this.#client = backend
     const brokers = new AnyBroker(backend)
     this.#brokers = brokers
     const metadata = new Metadata(backend, brokers)
-    this.#check = new AccessCheck(brokers, platform.clock, enforcementFieldsOf(settings))
+    this.#check = new AccessCheck(backend, credentials !== undefined, enforcementFieldsOf(settings))
     const hasAccessControl =
       credentials !== undefined || settings.authenticationEnabled || settings.authorizationEnabled
     serveOneCluster(backend, { name: settings.rocketMQClusterName, hasAccessControl })

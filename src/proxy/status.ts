@@ -1,6 +1,6 @@
 import { ClientError } from '../client/index.ts'
 import { reasonOf } from '../platform/index.ts'
-import { ResponseCode } from '../protocol/index.ts'
+import { ResponseCode, USER_DENIED } from '../protocol/index.ts'
 import { Code, codeName, type Draft, type Status } from './wire/index.ts'
 
 /** An error that becomes the status of a response. */
@@ -68,6 +68,8 @@ export function failureStatus(error: unknown): StatusDraft {
 }
 
 function codeOf(error: ClientError): Code {
+  // The status must not depend on whether the proxy or the broker sees a revocation first.
+  if (error.message.includes(USER_DENIED)) return Code.UNAUTHORIZED
   switch (error.code) {
     case 'REFUSED':
       return BY_RESPONSE.get(error.responseCode ?? -1) ?? Code.INTERNAL_SERVER_ERROR

@@ -1,7 +1,7 @@
 // tier: default
 import t from 'tap'
 import { typedResponse } from '../../src/client/cluster/caller.ts'
-import type { AnyBroker } from '../../src/client/parts.ts'
+import type { Backend } from '../../src/client/parts.ts'
 import { AccessCheck, GrantedPermissions } from '../../src/gateway/index.ts'
 import { AccessUpdates, RequestCode, response } from '../../src/protocol/index.ts'
 import { FakeClock } from '../helpers/fakeClock.ts'
@@ -19,7 +19,16 @@ async function fixture(updates: AccessUpdates) {
     const body = AccessUpdates.encode(broker.changes)
     return typedResponse(RequestCode.CHECK_ACCESS, response(0, null, fields, body), 'broker')
   }
-  const check = new AccessCheck({ request: invoke } as unknown as AnyBroker, clock)
+  const group = { cluster: 'C', brokerName: 'a', brokerAddrs: new Map([[0, 'broker']]) }
+  const command = { decodeBody: () => ({ brokerAddrTable: new Map([['a', group]]) }) }
+  const backend = {
+    platform: { clock },
+    actingFor: (): unknown => backend,
+    routes: { onChange() {}, get: async () => null },
+    nameServers: { request: async () => ({ command }), cluster: async () => 'C' },
+    caller: { request: invoke, call: async () => response(1), query: async () => new Map() }
+  }
+  const check = new AccessCheck(backend as unknown as Backend, true)
   const lost: string[] = []
   await new GrantedPermissions(check, claimant, reason => lost.push(reason)).rejection(SEND)
   const pass = async (ms: number): Promise<void> => {

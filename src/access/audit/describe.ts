@@ -5,6 +5,7 @@ import {
   CancelList,
   declarations,
   fieldText,
+  IS_ACCOUNT,
   ON_BEHALF_OF,
   operators,
   RaftResponseBody,
@@ -33,7 +34,7 @@ export const REASON_MAX = 1_000
 /** Names of fields and settings whose values are secrets, or parts of a message. */
 const REDACTED_NAMES =
   /secret(?!sKeyPath|Required)|password|credential|token|AuthenticationUser|.AccessKey|^properties$/i
-const IDENTITY: readonly string[] = [...Object.values(AccessField), ON_BEHALF_OF]
+const IDENTITY: readonly string[] = [...Object.values(AccessField), ON_BEHALF_OF, IS_ACCOUNT]
 
 /**
  * Returns when a request with this rule is recorded. A rule without `audit` is recorded unless the

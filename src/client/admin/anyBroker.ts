@@ -8,7 +8,7 @@ import { NameServerAdmin } from './adminNameServer.ts'
 /** How long the list of brokers is cached, ms. */
 const TTL_MS = 20_000
 
-/** Queries any broker for data that all of them have: consumer groups and accounts. */
+/** Queries any broker for data that all of them have, such as consumer groups. */
 export class AnyBroker {
   readonly #backend: Requester
   readonly #addresses: TtlCache<string[]>

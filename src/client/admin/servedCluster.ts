@@ -1,5 +1,5 @@
 /** Confines a proxy or gateway to one of the clusters that share its name servers. */
-import { compareText, RequestCode } from '../../protocol/index.ts'
+import { compareText, RequestCode, Strictness } from '../../protocol/index.ts'
 import type { Requester } from '../cluster/requester.ts'
 import { ClientError } from '../errors.ts'
 import { TtlCache } from '../ttlCache.ts'
@@ -16,11 +16,13 @@ export interface ClusterChoice {
   readonly home?: () => Promise<string | null>
 }
 
-/** Ranks a broker's settings: 0 if it checks nothing, 3 if it authenticates and authorizes. */
-export function strictnessOf(config: ReadonlyMap<string, string>): number {
+/** Resolves to the `Strictness` of the settings of any broker. Rejects with a ClientError. */
+export async function strictnessAt({ caller }: Requester, address: string): Promise<number> {
+  const config = await caller.query(address, RequestCode.GET_BROKER_CONFIG)
   const isOn = (key: string): boolean => config.get(key) === 'true'
-  if (isOn('authenticationEnabled')) return isOn('authorizationEnabled') ? 3 : 2
-  return isOn('aclEnable') ? 3 : Number(isOn('authorizationEnabled'))
+  const policies = isOn('authorizationEnabled') ? Strictness.AUTHORIZES : Strictness.OPEN
+  if (isOn('authenticationEnabled')) return Strictness.AUTHENTICATES + policies
+  return isOn('aclEnable') ? Strictness.FULL : policies
 }
 
 /**
@@ -50,7 +52,7 @@ export function serveOneCluster(client: Requester, choice: ClusterChoice): void 
 
 /** Resolves to the only cluster, or the one that checks the client's account; null in doubt. */
 async function choose(
-  { caller }: Requester,
+  client: Requester,
   membership: Membership,
   { home }: ClusterChoice
 ): Promise<string | null> {
@@ -60,10 +62,8 @@ async function choose(
   if (former === undefined) return null
   const names = [...clusters.keys()].sort(compareText)
   if (names.length <= 1) return names[0] ?? null
-  const isSecuredAt = async (address: string): Promise<boolean> => {
-    const response = await caller.request(address, RequestCode.GET_BROKER_CONFIG)
-    return strictnessOf(response.decodeBody()) > 0
-  }
+  const isSecuredAt = async (address: string): Promise<boolean> =>
+    (await strictnessAt(client, address)) > Strictness.OPEN
   const stateOf = async (cluster: string): Promise<'secured' | 'open' | 'unknown'> => {
     const groups = await Promise.all(
       groupsIn(membership, cluster).map(({ addresses }) =>

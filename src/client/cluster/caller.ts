@@ -4,6 +4,7 @@ import {
   type Credentials,
   declarations,
   type FieldsOf,
+  IS_ACCOUNT,
   ON_BEHALF_OF,
   type RemotingCommand,
   type RequestCode,
@@ -189,6 +190,7 @@ export class Caller {
     if (this.user !== '') {
       command.extFields ??= {}
       command.extFields[ON_BEHALF_OF] = this.user
+      if (this.#options.actsForAccounts === true) command.extFields[IS_ACCOUNT] = 'true'
     }
     if (this.#credentials !== null) signRequest(command, this.#credentials)
   }

@@ -50,6 +50,8 @@ export interface Rule<Name extends string = string, Input extends unknown[] = [R
   readonly text?: string
   /** Whether the cluster's reply topic is open to the clients of all topics. */
   readonly replies?: true
+  /** Whether a server may send it for a user who has lost the permission, to end its work. */
+  readonly cleansUp?: true
   /** Whether not even an account is needed. */
   readonly open?: true
   /**

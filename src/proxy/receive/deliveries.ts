@@ -1,6 +1,7 @@
 import {
   type Backend,
   changeInvisibleTime,
+  ITSELF,
   isNotInFlight,
   type PopLeases,
   withFailoverRetries
@@ -113,7 +114,7 @@ export class Deliveries {
    * topic's message, which the group could then read in its dead-letter queue.
    */
   async checkPosition(
-    { group, topic, user }: Owner,
+    { group, topic }: Owner,
     { brokerName, commitLogOffset }: Receipt
   ): Promise<void> {
     if (commitLogOffset === null) return
@@ -121,7 +122,7 @@ export class Deliveries {
       const address = await this.#backend.leader(topic, brokerName)
       const fields = { offset: commitLogOffset }
       return this.#backend
-        .actingFor(user)
+        .actingFor(ITSELF)
         .caller.request(address, RequestCode.VIEW_MESSAGE_BY_ID, fields)
     })
     const found = body === null ? '' : decodeStoredMessage(body).topic

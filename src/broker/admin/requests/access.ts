@@ -182,7 +182,7 @@ export const checkAccess: Handlers<SecurityContext> = {
         rejection !== null
           ? { refusal: rejection.remark ?? 'permission denied' }
           : usage && { quotas: JSON.stringify(usage.finiteLimits) }
-      return responseTo(request, fields ?? {}, updates)
+      return responseTo(request, { ...fields, strictness: broker.gate.strictness }, updates)
     }
     const rejection = query && rejectionOf(query, senderOf(request, connection), broker)
     return rejection instanceof Promise ? rejection.then(respond) : respond(rejection)

@@ -29,6 +29,7 @@ import {
   type TopicSettings,
   ValueMap
 } from '../../../store/index.ts'
+import { clientOf } from '../../core/caller.ts'
 import { storeOnce } from '../../core/due/index.ts'
 import type { Handlers } from '../../core/handler.ts'
 import type { SendPath } from '../../produce/send/index.ts'
@@ -42,6 +43,7 @@ import {
 } from '../../produce/validation/index.ts'
 import type { ConsumeContext } from '../context.ts'
 import { applyChanges, charge, commandOf, rejectionEntry } from './changes.ts'
+import { deniedMessages } from './deniedMessages.ts'
 import type { GatewayPops } from './pops.ts'
 import { type GatewayQuotas, sessionCapacity } from './quotas.ts'
 import { Senders } from './senders.ts'
@@ -104,7 +106,8 @@ export function gatewayStore(
   /** Resolves when the running exclusive request has ended. */
   let exclusive: Promise<void> | null = null
   return {
-    async GATEWAY_STORE(request, { address, connection }, broker) {
+    async GATEWAY_STORE(request, caller, broker) {
+      const { address, connection } = caller
       const { head, messages } = decodeGatewayStore(request.body)
       const signer = broker.gate.signerOf(request)
       pops.gateways.recordHeartbeat(crc32(head.gateway), connection, head.isStopping)
@@ -139,7 +142,8 @@ export function gatewayStore(
       const run = async (): Promise<void> => {
         result = await new GatewayRequest(path, pops, quotas, broker, address, signer).run(
           head,
-          messages
+          messages,
+          deniedMessages(broker.gate, clientOf(request, caller), messages)
         )
       }
       await sending.run(head.gateway, () =>
@@ -195,12 +199,14 @@ class GatewayRequest {
 
   async run(
     { gateway, sequence, changes, acks, isTransaction, repeated }: GatewayHead,
-    messages: readonly GatewayMessage[]
+    messages: readonly GatewayMessage[],
+    denied: ReadonlyMap<GatewayMessage, SendRejection>
   ): Promise<RemotingCommand> {
     const broker = this.#broker
     const { term } = broker
     const overQuota = await this.#quotas.rejectedMessages(changes)
-    const topics = await this.#topics(messages)
+    const hasDenied = denied.size > 0
+    const topics = await this.#topics(hasDenied ? messages.filter(m => !denied.has(m)) : messages)
     const isStored = (): boolean => storedRequest(broker.store.tables, gateway).sequence >= sequence
     const stored = await this.#stored(isStored() ? [] : repeated, messages)
     this.#path.repeats.counts.send_id += isStored() ? messages.length : stored.size
@@ -215,7 +221,7 @@ class GatewayRequest {
     const senders = isStored() ? null : new Senders(broker.quotas, this.#path.congestion)
     for (const [at, message] of messages.entries()) {
       if (stored.has(at)) continue
-      const topic = topics.get(message.topic)!
+      const topic = (hasDenied && denied.get(message)) || topics.get(message.topic)!
       const input = overQuota.has(at)
         ? FULL
         : this.#inputOf(message, topic, senders, acks.length > 0)

@@ -61,9 +61,10 @@ function expand(address: string): string[] {
   return [...before, ...new Array<string>(missing).fill('0'), ...after]
 }
 
-/** Returns whether a host matches; `host` has 8 or 20 bytes, address and port. */
+/** Returns whether a host matches; `host` has 8 or 20 bytes, or none for `ANY_HOST`. */
 export function isListed(host: Buffer, rule: AddressRule): boolean {
   if (rule === 'all') return true
+  if (host.length === 0) return rule.length > 0
   const isV4 = host.length === IPV4_HOST_BYTES
   const partOf = (at: number): number => (isV4 ? host[at]! : host.readUInt16BE(at * 2))
   return rule.some(

@@ -41,3 +41,6 @@ export const Enforcement = {
   AUTHENTICATION: '__authenticate',
   AUTHORIZATION: '__authorize'
 } as const
+
+/** Ranks what a broker checks. */
+export const Strictness = { OPEN: 0, AUTHORIZES: 1, AUTHENTICATES: 2, FULL: 3 } as const

@@ -134,7 +134,7 @@ export const brokerRequests = {
   CHECK_ACCESS: define(710_005, ['member', 'reads', 'errorCode'], {
     fields: { since: optInt, client: optText, demands: flag },
     body: bodies.AccessQuery,
-    response: { refusal: optText, quotas: optText },
+    response: { refusal: optText, quotas: optText, strictness: optInt },
     responseBody: bodies.AccessUpdates,
     permission: clusterGet
   }),

@@ -69,7 +69,7 @@ export const clientRequests = {
     ],
     {
       fields: { clientID: optText, producerGroup: optText, consumerGroup: optText },
-      permission: { actions: SUB, group: 'consumerGroup?' }
+      permission: { actions: SUB, group: 'consumerGroup?', cleansUp: true }
     }
   ),
   CHECK_CLIENT_CONFIG: define(46, ['member', 'reads', 'errorCode', 'anyGroup'], {
@@ -172,6 +172,7 @@ export const clientRequests = {
       body: bodies.LiteSubscriptionCtlRequestBody,
       permission: {
         actions: SUB,
+        cleansUp: true,
         text: 'groups and topics in the body',
         more: (_, body) =>
           body.subscriptionSet.map(({ group, topic }) => ({ group, topics: [topic] }))

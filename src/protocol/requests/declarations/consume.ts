@@ -41,6 +41,7 @@ const lease = { popTime: long, invisibleTime: long, reviveQid: int }
 const receipt = { ...ofQueue, offset: long, extraInfo: text, liteTopic: optText }
 const byHandle = {
   actions: SUB,
+  cleansUp: true as const,
   text: 'topic and group',
   more: ({ consumerGroup, topic }: { consumerGroup: string; topic: string }): Named[] => [
     { group: consumerGroup, topics: [topic], byHandle: true }
@@ -107,6 +108,7 @@ export const consumeRequests = {
       permission: {
         actions: SUB,
         text: 'groups and topics in the body',
+        cleansUp: true,
         more: (_, { acks }) => acks.flatMap(byHandle.more)
       }
     }

@@ -1,0 +1,104 @@
+// tier: default
+/** The broker authorizes the user whom a server names, whatever that server has decided. */
+import t from 'tap'
+import {
+  type AuditEvent,
+  encodeGatewayStore,
+  encodeHost,
+  GatewayHead,
+  GatewayStored,
+  IS_ACCOUNT,
+  ON_BEHALF_OF,
+  RequestCode,
+  ResponseCode,
+  Strictness
+} from '../../src/protocol/index.ts'
+import { grant, makeTeams, UserClient, withUsers } from '../broker/security/teams.ts'
+import { startCluster } from '../client/cluster.ts'
+
+const { SUCCESS, NO_PERMISSION } = ResponseCode
+const events: AuditEvent[] = []
+const cluster = await startCluster(t, 1, withUsers, {
+  auditFiles: (_, line) => void events.push(JSON.parse(line))
+})
+const broker = await cluster.settled()
+await makeTeams(broker)
+await grant(broker, 'branch')
+const subject = 'User:branch'
+const entries = [
+  { resource: 'Topic:Orders', actions: ['Pub'], sourceIps: ['10.0.0.1'], decision: 'Allow' }
+]
+await broker.auth.putAcl(subject, { subject, policies: [{ policyType: 'Custom', entries }] })
+const server = new UserClient(t, broker.address, 'operator')
+
+async function codesFor(users: string[], code: number, fields: object, isAccount = true) {
+  const codes = []
+  for (const user of users) {
+    const named = { ...fields, [ON_BEHALF_OF]: user, ...(isAccount && { [IS_ACCOUNT]: 'true' }) }
+    codes.push((await server.invoke(code, named, Buffer.from('m'))).code)
+  }
+  return codes
+}
+
+t.test('a send or read needs the permission of the named user', async t => {
+  const { offset } = await server.put('Orders', 'm')
+  const queue = { consumerGroup: 'shop', topic: 'Orders', queueId: 0 }
+  const pull = { queueOffset: 0, maxMsgNums: 1, sysFlag: 4, suspendTimeoutMillis: 0 }
+  const subscription = { subscription: '*', subVersion: 0, commitOffset: 0 }
+  const users = ['shop', 'bank', 'deleted']
+  for (const [code, fields] of [
+    [RequestCode.SEND_MESSAGE_V2, server.sendFields('Orders')],
+    [RequestCode.PULL_MESSAGE, { ...queue, ...pull, ...subscription }],
+    [RequestCode.VIEW_MESSAGE_BY_ID, { offset }]
+  ] as const) {
+    t.strictSame(await codesFor(users, code, fields), [SUCCESS, NO_PERMISSION, NO_PERMISSION])
+    const ofConsole = await codesFor(users, code, fields, false)
+    t.strictSame(ofConsole, [SUCCESS, NO_PERMISSION, SUCCESS], 'the console has its own users')
+  }
+  t.match(
+    events.find(({ outcome }) => outcome === 'denied'),
+    { account: 'operator', onBehalfOf: 'bank' }
+  )
+})
+
+t.test("a server's own address does not count, and it ends a deleted user's work", async t => {
+  const fields = server.sendFields('Orders')
+  t.strictSame(await codesFor(['branch'], RequestCode.SEND_MESSAGE_V2, fields), [SUCCESS])
+  const leaving = { clientID: 'c', consumerGroup: 'shop' }
+  t.strictSame(await codesFor(['deleted'], RequestCode.UNREGISTER_CLIENT, leaving), [SUCCESS])
+})
+
+t.test('each message of a batch needs the permission of its user at its address', async t => {
+  const rows = [
+    ['shop', 'Orders', '10.0.0.2', true],
+    ['bank', 'Orders', '10.0.0.2', false],
+    ['shop', 'Orders', '10.0.0.2', true],
+    ['shop', 'Missing', '10.0.0.2', false],
+    ['deleted', 'Orders', '10.0.0.2', false],
+    ['branch', 'Orders', '10.0.0.1', true],
+    ['branch', 'Orders', '10.0.0.2', false],
+    ['branch', 'Orders', '0.0.0.0', true]
+  ] as const
+  const parts = { spread: 0, bornTimestamp: 1, properties: Buffer.alloc(0), body: Buffer.from('m') }
+  const messages = rows.map(([account, topic, address]) => ({
+    ...parts,
+    account,
+    topic,
+    bornHost: encodeHost(address, 0)
+  }))
+  const batch = encodeGatewayStore(GatewayHead.of({ gateway: 'g', sequence: 1 }), messages)
+  const before = broker.store.queues.maxOffset('Orders', 0)
+  const { body } = await server.invoke(RequestCode.GATEWAY_STORE, {}, batch)
+  t.strictSame(
+    GatewayStored.decode(body).refused.map(({ at, code }) => [at, code]),
+    rows.flatMap((row, at) => (row[3] ? [] : [[at, NO_PERMISSION]]))
+  )
+  t.equal(broker.store.queues.maxOffset('Orders', 0), before + 4)
+  t.equal(broker.topics.find('Missing'), undefined)
+})
+
+t.test('a broker reports the checks in effect, not those after its next start', async t => {
+  broker.config.update([['authorizationEnabled', 'false']])
+  const { extFields } = await server.invoke(RequestCode.CHECK_ACCESS, {})
+  t.equal(extFields?.['strictness'], String(Strictness.FULL))
+})
