@@ -17,6 +17,7 @@ import {
   type TlsSettings
 } from '../../src/platform/index.ts'
 import { makeCertificate } from '../../src/platform/tls/certificate.ts'
+import { Encryption } from '../../src/platform/tls/encryption.ts'
 import { useQuickKeys } from '../helpers/quickKeys.ts'
 import { RecordingLogger } from '../helpers/recordingLogger.ts'
 
@@ -305,3 +306,65 @@ t.test('a server whose files are missing rejects TLS clients and serves the othe
   t.match(closed[0], /tls.server/)
   t.same(await invoke(networkOf(), port, hello), hello)
 })
+
+for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const)
+  t.test(
+    `a session of ${maxVersion} resumes, but only while its certificate is trusted`,
+    async t => {
+      useQuickKeys(t)
+      const [friend, other] = [await makeCertificate(), await makeCertificate({ name: 'other' })]
+      const trustCertPath = join(t.testdir({ ca: friend.cert }), 'ca')
+      const server = { ...(await identity(t, 'server')), trustCertPath, verifiesPeer: true }
+      const encryption = new Encryption({
+        ...TLS_DEFAULTS,
+        testMode: false,
+        clientCertificate: 'require',
+        server
+      })
+      const listener = createServer({ pauseOnConnect: true })
+      await once(listener.listen(0, '127.0.0.1'), 'listening')
+      t.after(() => listener.close())
+      const { port } = listener.address() as AddressInfo
+      let session: Buffer | undefined
+      let nowMs = 0
+      t.capture(performance, 'now', () => nowMs)
+      const handshake = async (own: object): Promise<string> => {
+        // The files are read again.
+        nowMs += 1000
+        const client = connect({
+          host: '127.0.0.1',
+          port,
+          maxVersion,
+          session,
+          rejectUnauthorized: false,
+          ...own
+        })
+        client.on('error', () => {}).resume()
+        const ticket = session ?? once(client, 'session').then(([first]) => first as Buffer)
+        const [plain] = await once(listener, 'connection')
+        const outcome = await encryption
+          .accept(plain, () => Buffer.alloc(0))
+          .then(
+            secure => (secure.isSessionReused() ? 'resumed' : 'new'),
+            (error: Error) => error.message
+          )
+        session = await ticket
+        plain.destroy()
+        client.destroy()
+        return outcome
+      }
+      for (const [own, reason] of [
+        [{}, /missing/],
+        [other, /not trusted/]
+      ] as const) {
+        t.match([await handshake(own), await handshake({})], [reason, reason], 'stays rejected')
+        session = undefined
+      }
+      t.strictSame([await handshake(friend), await handshake({})], ['new', 'resumed'])
+      const later = t.capture(Date, 'now', () => Date.parse('2200-01-01'))
+      t.match(await handshake({}), /EXPIRED/)
+      later.restore()
+      writeFileSync(trustCertPath, other.cert)
+      t.match(await handshake(friend), /not trusted/)
+    }
+  )

@@ -1,11 +1,25 @@
 import type { Socket } from 'node:net'
-import type { TLSSocket } from 'node:tls'
+import type { SecureContext, SecureContextOptions, Server, TLSSocket } from 'node:tls'
 import { type Logger, silentLogger } from '../logger.ts'
 import { inheritClient } from '../sockets/proxyProtocol.ts'
 import type { TlsSettings } from './tls.ts'
 import { FileIdentity, SelfSignedIdentity, type TlsIdentity } from './tlsIdentity.ts'
 
 const HANDSHAKE_TIMEOUT_MS = 10_000
+/** Time after which a server gets new keys for its session tickets, ms. */
+const TICKET_KEYS_MS = 3_600_000
+
+let nodeTls: typeof import('node:tls') | undefined
+
+interface Handshake {
+  resolve(secure: TLSSocket): void
+  reject(error: Error): void
+}
+
+/** Returns the connection below TLS, for which Node.js has no public property. */
+export function plainSocketOf(secure: Socket): Socket {
+  return (secure as unknown as { _parent: Socket })._parent
+}
 
 /** @throws Error that describes the problem with a server's files. */
 export async function checkTls({ testMode, server }: TlsSettings): Promise<void> {
@@ -21,24 +35,35 @@ export class Encryption {
   readonly #server: TlsIdentity
   readonly #client: TlsIdentity
   readonly #protocols: readonly string[]
+  /** Called with the server's key and certificates when they are first used, and after a change. */
+  onIdentity: (identity: SecureContextOptions) => void = () => {}
+  #accepting: { identity: SecureContextOptions; server: Server; untilMs: number } | null = null
+  #connecting: { identity: SecureContextOptions | null; context: SecureContext } | null = null
+  /** By the connection below TLS. */
+  readonly #handshakes = new WeakMap<Socket, Handshake>()
 
-  /** `protocols` are offered by ALPN; none for RocketMQ's own. `logger` reports unusable files. */
+  /**
+   * `protocols` are offered by ALPN; none for RocketMQ's own. `logger` reports unusable files.
+   * `inherited` is another process's identity, for test mode and while the files are unusable.
+   */
   constructor(
     settings: TlsSettings,
     protocols: readonly string[] = [],
-    logger: Logger = silentLogger
+    logger: Logger = silentLogger,
+    inherited: SecureContextOptions | null = null
   ) {
     this.settings = settings
     this.#protocols = protocols
-    this.#server = settings.testMode
-      ? SelfSignedIdentity.fallbackFor(settings.server)
-      : new FileIdentity(settings.server, 'server', logger)
+    if (!settings.testMode)
+      this.#server = new FileIdentity(settings.server, 'server', logger, inherited)
+    else if (inherited === null) this.#server = SelfSignedIdentity.fallbackFor(settings.server)
+    else this.#server = { current: async () => inherited }
     this.#client = new FileIdentity(settings.client, 'client', logger)
   }
 
   /** Logs if the server's files have become unusable. Test mode has none, and loads nothing. */
   checkFiles(): void {
-    if (!this.settings.testMode) this.#server.current().catch(() => {})
+    if (!this.settings.testMode) this.#currentServer().catch(() => {})
   }
 
   /**
@@ -46,50 +71,73 @@ export class Encryption {
    * paused.
    */
   async accept(plain: Socket, received: () => Buffer): Promise<TLSSocket> {
-    const { testMode, clientCertificate, server } = this.settings
-    const requestsCert = !testMode && clientCertificate !== 'none'
-    const identity = await this.#server.current()
-    const { createServer } = await import('node:tls')
+    const server = await this.#currentServer()
     if (plain.destroyed) throw new Error('closed during the TLS handshake')
     plain.unshift(received())
-    return new Promise((resolve, reject) => {
-      // A server for this connection only, without a port: in a shared one the connection could not
-      // be identified.
-      const one = createServer({
-        ...identity,
-        ...(this.#protocols.length === 0 ? {} : { ALPNProtocols: [...this.#protocols] }),
-        handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
-        requestCert: requestsCert,
-        rejectUnauthorized: false
-      })
-      one.once('tlsClientError', reject)
-      one.once('secureConnection', secure => {
-        inheritClient(secure, plain)
-        const hasPeerCertificate = secure.getPeerX509Certificate() !== undefined
-        const isAccepted = hasPeerCertificate
-          ? secure.authorized || !server.verifiesPeer
-          : clientCertificate !== 'require'
-        if (!requestsCert || isAccepted) resolve(secure)
-        else
-          reject(
-            new Error(
-              hasPeerCertificate
-                ? `the client certificate is not trusted: ${secure.authorizationError}`
-                : 'the client certificate is missing'
-            )
-          )
-      })
-      one.emit('connection', plain)
+    const secure = await new Promise<TLSSocket>((resolve, reject) => {
+      this.#handshakes.set(plain, { resolve, reject })
+      server.emit('connection', plain)
     })
+    this.#handshakes.delete(plain)
+    inheritClient(secure, plain)
+    if (this.#requestsCertificate) this.#verifyClient(secure)
+    return secure
+  }
+
+  get #requestsCertificate(): boolean {
+    return !this.settings.testMode && this.settings.clientCertificate !== 'none'
+  }
+
+  /**
+   * Returns a server without a port. A session resumes only at the server that began it, so none
+   * outlives a change of the trusted authorities.
+   */
+  async #currentServer(): Promise<Server> {
+    nodeTls ??= await import('node:tls')
+    const identity = await this.#server.current()
+    const known = this.#accepting
+    if (known?.identity === identity && performance.now() < known.untilMs) return known.server
+    const server = nodeTls.createServer({
+      ...identity,
+      ...(this.#protocols.length === 0 ? {} : { ALPNProtocols: [...this.#protocols] }),
+      handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
+      requestCert: this.#requestsCertificate,
+      rejectUnauthorized: false
+    })
+    const handshakeOf = (secure: TLSSocket): Handshake | undefined =>
+      this.#handshakes.get(plainSocketOf(secure))
+    server.on('secureConnection', secure => handshakeOf(secure)?.resolve(secure))
+    server.on('tlsClientError', (error, secure) => handshakeOf(secure)?.reject(error))
+    this.#accepting = { identity, server, untilMs: performance.now() + TICKET_KEYS_MS }
+    if (known?.identity !== identity) this.onIdentity(identity)
+    return server
+  }
+
+  /** Throws unless the settings accept the client's certificate, or its absence. */
+  #verifyClient(secure: TLSSocket): void {
+    const { clientCertificate, server } = this.settings
+    const certificate = secure.getPeerX509Certificate()
+    if (certificate === undefined) {
+      if (clientCertificate === 'require') throw new Error('the client certificate is missing')
+    } else if (server.verifiesPeer) {
+      if (!secure.authorized)
+        throw new Error(`the client certificate is not trusted: ${secure.authorizationError}`)
+      // A resumed session has the result of its first handshake.
+      if (Date.parse(certificate.validTo) < Date.now())
+        throw new Error('the client certificate is not trusted: CERT_HAS_EXPIRED')
+    }
   }
 
   /** Resolves at once; the socket emits `secureConnect` after the handshake. */
   async connect(plain: Socket): Promise<TLSSocket> {
     const { testMode, client } = this.settings
-    const identity = testMode ? {} : await this.#client.current()
-    const { connect } = await import('node:tls')
-    return connect({
+    nodeTls ??= await import('node:tls')
+    const identity = testMode ? null : await this.#client.current()
+    if (this.#connecting === null || this.#connecting.identity !== identity)
+      this.#connecting = { identity, context: nodeTls.createSecureContext({ ...identity }) }
+    return nodeTls.connect({
       ...identity,
+      secureContext: this.#connecting.context,
       socket: plain,
       rejectUnauthorized: !testMode && client.verifiesPeer,
       // As in RocketMQ, the certificate's issuer is verified but not its name, because brokers are

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import type { SecureContextOptions } from 'node:tls'
+import { isDeepStrictEqual } from 'node:util'
 import type { Logger } from '../logger.ts'
 import { reasonOf } from '../logging/reasonOf.ts'
 import type { TlsFiles } from './tls.ts'
@@ -8,7 +9,10 @@ const RECHECK_MS = 500
 
 /** Key and certificates for a new connection; read again when the files have changed. */
 export interface TlsIdentity {
-  /** Rejects if a file cannot be read or used, and there are no earlier ones. */
+  /**
+   * Resolves to PEM texts, in the same object until one of them changes. Rejects if a file cannot
+   * be read or used, and there are no earlier ones.
+   */
   current(): Promise<SecureContextOptions>
 }
 
@@ -35,14 +39,20 @@ export class FileIdentity implements TlsIdentity {
   readonly #files: TlsFiles
   readonly #side: 'server' | 'client'
   readonly #logger: Logger
-  #lastValid: SecureContextOptions | null = null
+  #lastValid: SecureContextOptions | null
   #checkedMs = Number.NEGATIVE_INFINITY
   /** Start time of the check whose result applies. An earlier check may finish after it. */
   #knownMs = Number.NEGATIVE_INFINITY
   /** Reason why the current files cannot be used; empty if they can. */
   #problem = ''
 
-  constructor(files: TlsFiles, side: 'server' | 'client', logger: Logger) {
+  constructor(
+    files: TlsFiles,
+    side: 'server' | 'client',
+    logger: Logger,
+    lastValid: SecureContextOptions | null = null
+  ) {
+    this.#lastValid = lastValid
     this.#files = files
     this.#side = side
     this.#logger = logger
@@ -54,8 +64,9 @@ export class FileIdentity implements TlsIdentity {
     this.#checkedMs = nowMs
     try {
       const read = await this.#read()
-      await this.#check(read)
-      if (this.#lastValid === null || nowMs >= this.#knownMs) this.#lastValid = read
+      const isNew = (): boolean => !isDeepStrictEqual(read, this.#lastValid)
+      if (isNew()) await this.#check(read)
+      if (this.#lastValid === null || (nowMs >= this.#knownMs && isNew())) this.#lastValid = read
       this.#report('', nowMs)
     } catch (error) {
       this.#report(reasonOf(error), nowMs)
@@ -92,10 +103,10 @@ export class FileIdentity implements TlsIdentity {
         'set tls.server.keyPath and tls.server.certPath, or tls.test.mode.enable=true'
       )
     const options: SecureContextOptions = {}
-    if (keyPath !== null) options.key = await readFile(keyPath)
+    if (keyPath !== null) options.key = await readFile(keyPath, 'utf8')
     if (keyPassword !== null) options.passphrase = keyPassword
-    if (certPath !== null) options.cert = await readFile(certPath)
-    if (verifiesPeer && trustCertPath !== null) options.ca = await readFile(trustCertPath)
+    if (certPath !== null) options.cert = await readFile(certPath, 'utf8')
+    if (verifiesPeer && trustCertPath !== null) options.ca = await readFile(trustCertPath, 'utf8')
     return options
   }
 
