@@ -2,6 +2,7 @@ export { handleProbe } from './admin/probes.ts'
 export { Broker } from './broker.ts'
 export type { ClusterContext } from './cluster/context.ts'
 export type { CopyStatus, MemberQuery, StepResult } from './cluster/copiedMaster.ts'
+export { relayKeysOf } from './cluster/forward/index.ts'
 export * from './cluster/migration.ts'
 export { recordRestore } from './cluster/sites/index.ts'
 export {

@@ -18,18 +18,31 @@ export function challengeOf(response: RemotingCommand): string {
   return responseHeader(RequestCode.CHALLENGE, response).__LMQ_NUMBER ?? ''
 }
 
-export function introductionRequest(proof: string, client: RelayedClient | null): RemotingCommand {
+export function introductionRequest(
+  proof: string,
+  client: RelayedClient | null,
+  relayProof?: string
+): RemotingCommand {
   const address = { __LMQ_HOST: client?.host, __LMQ_PORT: client?.port.toString() }
-  return requestOf(RequestCode.INTRODUCTION, { __LMQ_PROOF: proof, ...address })
+  return requestOf(RequestCode.INTRODUCTION, {
+    __LMQ_PROOF: proof,
+    __LMQ_RELAY_PROOF: relayProof,
+    ...address
+  })
 }
 
-/** Returns the proof, and the client; null for a member's own connection. */
+/** Returns the proofs, and the client; null for a member's own connection. */
 export function parseIntroduction(request: RemotingCommand): {
   proof: string
+  relayProof: string
   client: RelayedClient | null
 } {
   const { header } = typedRequest(RequestCode.INTRODUCTION, request)
-  const { __LMQ_PROOF: proof = '', __LMQ_HOST: host } = header
+  const { __LMQ_PROOF: proof = '', __LMQ_RELAY_PROOF: relayProof = '', __LMQ_HOST: host } = header
   const port = Number(header.__LMQ_PORT)
-  return { proof, client: host === undefined || !Number.isInteger(port) ? null : { host, port } }
+  return {
+    proof,
+    relayProof,
+    client: host === undefined || !Number.isInteger(port) ? null : { host, port }
+  }
 }

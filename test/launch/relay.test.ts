@@ -1,7 +1,9 @@
-// tier: default
+// tier: default; needs: disk
+import { createPrivateKey } from 'node:crypto'
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import net from 'node:net'
-import { connect as connectWithTls } from 'node:tls'
+import { type ConnectionOptions, connect as connectWithTls } from 'node:tls'
 import t, { type Test } from 'tap'
 import { SupervisorRelay } from '../../src/launch/supervisor/relay.ts'
 import {
@@ -12,6 +14,9 @@ import {
   type TlsSettings,
   trustLoadBalancers
 } from '../../src/platform/index.ts'
+import type { Endpoints } from '../../src/platform/process/supervision.ts'
+import { makeCertificate } from '../../src/platform/tls/certificate.ts'
+import { Encryption } from '../../src/platform/tls/encryption.ts'
 import {
   decodeCommand,
   encodeCommand,
@@ -27,6 +32,7 @@ import {
   response
 } from '../../src/protocol/index.ts'
 import { RemotingServer } from '../../src/remoting/index.ts'
+import { useQuickKeys } from '../helpers/quickKeys.ts'
 
 const KEY = 'secret'
 const POPS = [
@@ -36,6 +42,7 @@ const POPS = [
   'TAKE_PERMITS',
   'TAKE_SLOTS'
 ] as const
+const ENFORCING: TlsSettings = { ...TLS_DEFAULTS, mode: 'enforcing', connects: true }
 const { clock } = createRealPlatform()
 
 /**
@@ -96,7 +103,7 @@ class Client {
     socket: net.Socket,
     accepted: net.Socket,
     members: readonly string[],
-    tls: TlsSettings | null
+    encryption: Encryption
   ) {
     this.socket = socket
     this.accepted = accepted
@@ -114,17 +121,19 @@ class Client {
     this.ended = new Promise(resolve => {
       end = resolve
     })
-    this.relay = new SupervisorRelay(
-      accepted,
-      () => ({ members, key: KEY, tls }),
-      () => end()
-    )
+    this.relay = new SupervisorRelay(accepted, {
+      fallbacks: () => ({ members, key: KEY, relayKey: '', tls: encryption.settings }),
+      encryption: async () => encryption,
+      ended: () => end()
+    })
   }
 
+  /** With `secure`, the client uses TLS. */
   static async connect(
     t: Test,
     members: readonly string[],
-    tls: TlsSettings | null = null
+    tls: TlsSettings | Encryption = TLS_DEFAULTS,
+    secure?: ConnectionOptions
   ): Promise<Client> {
     const server = net.createServer({ pauseOnConnect: true })
     const accepted = new Promise<net.Socket>(resolve => server.once('connection', resolve))
@@ -136,7 +145,12 @@ class Client {
       peer.destroy()
       server.close()
     })
-    return new Client(socket, peer, members, tls)
+    return new Client(
+      secure ? connectWithTls({ socket, rejectUnauthorized: false, ...secure }) : socket,
+      peer,
+      members,
+      tls instanceof Encryption ? tls : new Encryption(tls)
+    )
   }
 
   send(code: number, opaque: number, fields: Record<string, string> = {}): void {
@@ -155,9 +169,9 @@ class Client {
   }
 
   /** The broker is back. Resolves to what it gets. */
-  handOver(): Promise<{ client: net.Socket; received: Buffer }> {
+  handOver(): Promise<{ client: net.Socket; received: Buffer; decrypted: Endpoints | undefined }> {
     return new Promise(resolve => {
-      this.relay.handOver((client, received) => resolve({ client, received }))
+      this.relay.handOver((client, received, decrypted) => resolve({ client, received, decrypted }))
     })
   }
 }
@@ -248,11 +262,11 @@ for (const name of POPS)
     await handedOver
   })
 
-t.test('a client without a word, or with a TLS handshake, waits for the broker', async t => {
+t.test('a silent client, or a TLS handshake without members, waits for the broker', async t => {
   const member = await startMember(t)
   const silent = await Client.connect(t, [member.address])
   t.equal((await silent.handOver()).received.length, 0)
-  const encrypted = await Client.connect(t, [member.address])
+  const encrypted = await Client.connect(t, [])
   const hello = Buffer.from([0x16, 3, 1, 0, 1, 1])
   encrypted.socket.write(hello)
   while (encrypted.accepted.bytesRead < hello.length) await new Promise(setImmediate)
@@ -339,4 +353,90 @@ t.test('a client loses its connection if no member takes it in time', async t =>
   client.send(RequestCode.HEART_BEAT, 1)
   await client.closed
   await client.ended
+})
+
+t.test('a TLS consumer keeps its session through a restart and a second crash', async t => {
+  const [member, broker] = [await startMember(t, { tls: ENFORCING }), await startMember(t)]
+  // The member shows that the link is encrypted even in permissive mode.
+  const client = await Client.connect(t, [member.address], TLS_DEFAULTS, {})
+  const { remoteAddress, remotePort, localPort } = client.accepted
+  client.language = LanguageCode.JAVA
+  const pull = async (opaque: number): Promise<string | null> => {
+    client.send(RequestCode.PULL_MESSAGE, opaque)
+    client.send(RequestCode.HEART_BEAT, 0)
+    return (await client.answer()).remark
+  }
+  const code = ResponseCode.PULL_RETRY_IMMEDIATELY
+  t.equal(await pull(1), `${remoteAddress}:${remotePort}`)
+  const { client: local, decrypted } = await client.handOver()
+  t.match(decrypted, { remoteAddress, remotePort, localPort })
+  t.match(await client.answer(), { opaque: 1, code })
+  const link = net.connect(Number(broker.address.split(':')[1]), '127.0.0.1')
+  local.pipe(link).pipe(local)
+  t.equal(await pull(2), `127.0.0.1:${link.localPort}`)
+  client.relay.cancelHandOver()
+  local.resetAndDestroy()
+  link.destroy()
+  t.match(await client.answer(), { opaque: 2, code })
+  t.equal(await pull(3), `${remoteAddress}:${remotePort}`)
+})
+
+t.test('an idle TLS client leaves the supervisor once the broker is back', async t => {
+  const encryption = new Encryption(ENFORCING)
+  const accepts = t.capture(encryption, 'accept', encryption.accept)
+  const client = await Client.connect(t, ['127.0.0.1:1'], encryption, {})
+  await once(client.socket, 'secureConnect')
+  const { client: local } = await client.handOver()
+  const [{ returned }] = accepts() as unknown as [{ returned: Promise<net.Socket> }]
+  const secure = await returned
+  t.ok(secure.timeout)
+  secure.emit('timeout')
+  await Promise.all([client.ended, once(local.resume(), 'close')])
+})
+
+t.test('a client that the TLS mode forbids, or that all members refuse, is reset', async t => {
+  // No wait ends by its timeout.
+  t.capture(performance, 'now', () => 0)
+  t.capture(globalThis, 'setTimeout', () => ({ unref() {} }) as NodeJS.Timeout)
+  const member = net.createServer(() => t.fail('relayed'))
+  await once(member.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => member.close())
+  const members = [`127.0.0.1:${(member.address() as net.AddressInfo).port}`]
+  for (const client of [
+    await Client.connect(t, members, ENFORCING),
+    await Client.connect(t, members, { ...TLS_DEFAULTS, mode: 'disabled' }, {}),
+    await Client.connect(t, members, { ...ENFORCING, testMode: false }, {}),
+    await Client.connect(t, ['127.0.0.1:1'], ENFORCING, {})
+  ]) {
+    client.send(RequestCode.HEART_BEAT, 1)
+    await t.rejects(client.answer(), /the connection ended/)
+    await client.ended
+  }
+})
+
+t.test("the relay demands client certificates, and follows the broker's files", async t => {
+  useQuickKeys(t)
+  const [old, renewed] = [await makeCertificate(), await makeCertificate({ name: 'renewed' })]
+  const directory = t.testdir({ cert: renewed.cert, key: old.key })
+  const [keyPath, certPath] = [`${directory}/key`, `${directory}/cert`]
+  const server = {
+    keyPath,
+    certPath,
+    trustCertPath: certPath,
+    keyPassword: 'word',
+    verifiesPeer: true
+  }
+  const tls: TlsSettings = { ...ENFORCING, testMode: false, clientCertificate: 'require', server }
+  const { address } = await startMember(t)
+  const isServed = async (identity: ConnectionOptions): Promise<boolean> => {
+    const encryption = new Encryption(tls, [], silentLogger, { ...old, ca: old.cert })
+    const client = await Client.connect(t, [address], encryption, identity)
+    client.send(RequestCode.HEART_BEAT, 1)
+    return client.answer().then(Boolean, () => false)
+  }
+  const served = (): Promise<boolean[]> => Promise.all([{}, old, renewed].map(isServed))
+  t.strictSame(await served(), [false, true, false], 'the files do not match yet')
+  const encrypted = { type: 'pkcs8', format: 'pem', cipher: 'aes256', passphrase: 'word' } as const
+  writeFileSync(keyPath, createPrivateKey(renewed.key).export(encrypted))
+  t.strictSame(await served(), [false, false, true])
 })

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import t, { type Test } from 'tap'
 import { brokerOf } from '../../src/launch/processList.ts'
-import { createRealPlatform, silentLogger } from '../../src/platform/index.ts'
+import { createRealPlatform, silentLogger, TLS_DEFAULTS } from '../../src/platform/index.ts'
 import {
   LanguageCode,
   PullSysFlag,
@@ -19,10 +19,14 @@ import { thorough } from '../helpers/needs.ts'
 import { BrokerGroup, TOPIC } from './brokerGroup.ts'
 import { bin, Program } from './programs.ts'
 
-const { clock, network } = createRealPlatform()
-
-function remotingClient(t: Test): RemotingClient {
-  const client = new RemotingClient({ clock, network, logger: silentLogger })
+function remotingClient(t: Test, usesTls = false): RemotingClient {
+  const { clock, network } = createRealPlatform({ ...TLS_DEFAULTS, connects: usesTls })
+  const client = new RemotingClient({
+    clock,
+    network,
+    logger: silentLogger,
+    connectTimeoutMs: 60_000
+  })
   t.after(() => client.close())
   return client
 }
@@ -109,6 +113,9 @@ t.test('a single broker', async t => {
     t.match(await proxy.invoke(address, naming, 60_000), { code: 0 })
     const proxied = pull(proxy).catch(error => error)
     await roundTrip(proxy)
+    const secure = remotingClient(t, true)
+    const encrypted = pull(secure).catch(error => error)
+    await roundTrip(secure)
     const held = pull()
     await roundTrip(consumer)
     // The supervisor has its copy when it has handed over a later connection.
@@ -118,6 +125,7 @@ t.test('a single broker', async t => {
       code: ResponseCode.PULL_RETRY_IMMEDIATELY,
       extFields: { nextBeginOffset: '1' }
     })
+    t.match(await encrypted, { message: /SSL routines/ }, 'a TLS client closes by itself')
     t.match(await proxied, { code: 'LMQ_CONNECTION_CLOSED' }, 'a proxy must name its client again')
     await program.says(/(Restarted after a crash[\s\S]*){2} boot success/)
     const next = pull()

@@ -16,18 +16,6 @@ export interface KnownFailure {
 
 export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
-    suite: 'client-faults',
-    title: "kill: the killed leader's address responds before the broker is back",
-    cause:
-      'The supervisor cannot complete a TLS handshake, so sends fail until the restart or a route poll.'
-  },
-  {
-    suite: 'client-faults',
-    title: 'kill: an open pull gets a response',
-    cause:
-      "The supervisor keeps no TLS connection, so Go's consumers, and sometimes Java's, wait for 30 s."
-  },
-  {
     suite: 'migration',
     title: "the check says that the new members need RocketMQ's certificate",
     cause:

@@ -321,7 +321,7 @@ const COMPATIBILITY: Suite[] = [
     steps: [
       // gRPC's simple consumer waits 5 s at each queue of a group that has no messages.
       commit(3, '--only kill --clients java5,go,grpc --slack 30000'),
-      // With TLS, the goals allow for a pull that times out. Here they do not.
+      // With TLS, Go's goal allows for a pull that times out. Here it does not.
       commit(1.5, '--plain --only kill --clients java5,go --slack 17000'),
       night(
         30,

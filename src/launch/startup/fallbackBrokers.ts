@@ -1,4 +1,4 @@
-import { type Broker, memberKeyOf } from '../../broker/index.ts'
+import { type Broker, memberKeyOf, relayKeysOf } from '../../broker/index.ts'
 import type {
   Clock,
   FallbackBrokers,
@@ -28,7 +28,7 @@ export function reportFallbackBrokers(broker: Broker, clock: Clock, supervisor: 
   const poll = (): void => {
     const fallbacks = fallbackBrokersOf(broker, tls)
     const text = JSON.stringify(fallbacks)
-    if (text !== reported) supervisor.send({ type: 'standIns', standIns: fallbacks })
+    if (text !== reported) supervisor.send({ type: 'fallbacks', fallbacks })
     reported = text
   }
   const starting: Timer = clock.every(STARTING_POLL_MS, () => {
@@ -40,18 +40,16 @@ export function reportFallbackBrokers(broker: Broker, clock: Clock, supervisor: 
   })
 }
 
-/**
- * Returns the leader first, then the other voters to which this member is connected; none if
- * clients use TLS, because only this broker can continue their handshakes.
- */
-function fallbackBrokersOf({ store, secrets }: Broker, tls: TlsSettings): FallbackBrokers {
-  if (tls.mode === 'enforcing') return { members: [], key: '', tls: null }
+/** Returns the leader first, then the other voters to which this member is connected. */
+function fallbackBrokersOf(broker: Broker, tls: TlsSettings): FallbackBrokers {
+  const { store, secrets } = broker
   const { selfId, leaderId, members } = store.raft.status()
   const others = members
     .filter(({ id, role, connected }) => id !== selfId && role === 'voter' && connected)
     .sort((a, b) => Number(b.id === leaderId) - Number(a.id === leaderId))
   const addresses = others.map(({ brokerAddress }) => brokerAddress).filter(text => text !== '')
-  return { members: addresses, key: memberKeyOf(secrets), tls: tls.connects ? tls : null }
+  const [relayKey = ''] = relayKeysOf(broker)
+  return { members: addresses, key: memberKeyOf(secrets), relayKey, tls }
 }
 
 /**

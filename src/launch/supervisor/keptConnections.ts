@@ -8,14 +8,19 @@ import {
 import { loadStreamPositions } from '../../platform/sockets/streamPositions.ts'
 import { decodeCommand } from '../../protocol/frames/commandCodec.ts'
 import { FrameReader } from '../../protocol/frames/frame.ts'
-import { setReading } from './relay.ts'
+import { loadProtocol, setReading } from './relay.ts'
+
+/** No TLS record begins with these bytes. */
+const INVALID_RECORD = Buffer.alloc(8)
+/** Time for a client to close its connection after them, before it is reset, ms. */
+const CLOSE_MS = 1_000
 
 /**
  * Copies of the connections on which RocketMQ's clients poll one broker process. After a reset,
  * they would wait 30 s for their open pulls: Go's client always, and Java's in a race.
  */
 export class KeptConnections {
-  readonly #connections = new Map<number, { client: net.Socket; position: number }>()
+  readonly #connections = new Map<number, { client: net.Socket; position: number | null }>()
   /** The file with the broker's records; null if it cannot be read. */
   #records: number | null = null
 
@@ -29,8 +34,8 @@ export class KeptConnections {
     }
   }
 
-  /** Keeps a connection whose record is at `position`. */
-  add(id: number, position: number, client: net.Socket): void {
+  /** Keeps a connection whose record is at `position`; null if it uses TLS. */
+  add(id: number, position: number | null, client: net.Socket): void {
     client.on('error', () => {})
     setReading(client, false)
     if (this.#records === null) client.destroy()
@@ -50,11 +55,14 @@ export class KeptConnections {
     const records = this.#records
     if (records === null) return
     const memory = Buffer.alloc(RECORD_BYTES)
+    for (const { client, position } of this.#connections.values())
+      if (position === null) failTls(client)
     // Loaded when a broker has died, to keep this process small.
     const positionsOf = this.#connections.size === 0 ? null : await loadStreamPositions()
     for (const [id, { client, position }] of this.#connections) {
+      if (position === null) continue
       try {
-        const { responsesAfterCrash } = await import('./openRequests.ts')
+        const { responsesAfterCrash } = await loadProtocol()
         readSync(records, memory, 0, RECORD_BYTES, position)
         const positions = positionsOf?.(client)
         const state = positions && readConnectionRecord(memory, id, positions)
@@ -76,6 +84,15 @@ export class KeptConnections {
     }
     closeSync(records)
   }
+}
+
+/**
+ * Makes a TLS client close its connection by itself. Only then does Java's client always fail its
+ * open requests at once (`NettyConnectManageHandler.close`).
+ */
+function failTls(client: net.Socket): void {
+  client.write(INVALID_RECORD)
+  setTimeout(() => client.destroy(), CLOSE_MS)
 }
 
 /** Omits the requests that are still in `input`, because the relay forwards them. */

@@ -1,8 +1,10 @@
 import net from 'node:net'
 import process from 'node:process'
+import type { SecureContextOptions } from 'node:tls'
 import { type Logger, silentLogger } from '../../platform/logger.ts'
 import { LogOnce } from '../../platform/logging/logOnce.ts'
 import type {
+  Endpoints,
   FallbackBrokers,
   FromBroker,
   FromSupervisor
@@ -13,9 +15,11 @@ import {
   limitConnectionsByAddress,
   trustLoadBalancers
 } from '../../platform/sockets/connectionsByAddress.ts'
+import type { Encryption } from '../../platform/tls/encryption.ts'
+import { TLS_DEFAULTS } from '../../platform/tls/tls.ts'
 import { parseHostText } from '../../protocol/hosts.ts'
 import { KeptConnections } from './keptConnections.ts'
-import { SupervisorRelay } from './relay.ts'
+import { loadProtocol, SupervisorRelay } from './relay.ts'
 
 const BACKLOG = 4096
 const NOTHING = Buffer.alloc(0)
@@ -50,7 +54,9 @@ export class Ports {
   readonly #handOffs = new Map<number, HandOff>()
   #kept: KeptConnections | null = null
   readonly #send: Send
-  #fallbacks: FallbackBrokers = { members: [], key: '', tls: null }
+  #fallbacks: FallbackBrokers = { members: [], key: '', relayKey: '', tls: TLS_DEFAULTS }
+  #identity: SecureContextOptions | null = null
+  #encryption: Promise<Encryption> | null = null
   /**
    * Whether new connections go to the broker: from its first start, and again once it is ready
    * after a restart.
@@ -63,6 +69,7 @@ export class Ports {
    */
   readonly #logger: Logger = {
     ...silentLogger,
+    error: (message, fields) => process.stderr.write(`${message} ${JSON.stringify(fields)}\n`),
     warn: (message, fields) => {
       if (this.#rejection.isFirst()) process.stderr.write(`${message} ${JSON.stringify(fields)}\n`)
     }
@@ -103,10 +110,13 @@ export class Ports {
       case 'unshared':
         this.#kept?.delete(message.id)
         break
-      case 'standIns':
-        this.#fallbacks = message.standIns
+      case 'identity':
+        this.#identity = message.identity
+        break
+      case 'fallbacks':
+        this.#fallbacks = message.fallbacks
         // A relay must not wait for a DNS server.
-        for (const member of message.standIns.members) {
+        for (const member of message.fallbacks.members) {
           const host = parseHostText(member)?.address
           if (host !== undefined) addressOf(host).catch(() => {})
         }
@@ -120,7 +130,7 @@ export class Ports {
       case 'ready':
         this.#isReady = true
         for (const [relay, port] of [...this.#relays])
-          relay.handOver((client, received) => this.#handOff(port, client, received))
+          relay.handOver(this.#handOff.bind(this, port))
         break
       default: // The message is for `BrokerProcess`.
     }
@@ -130,6 +140,8 @@ export class Ports {
   brokerEnded(): void {
     this.#isReady = false
     this.#rejection.reset()
+    this.#encryption = null
+    for (const relay of this.#relays.keys()) relay.cancelHandOver()
     for (const port of this.#ports.values()) port.listener = null
     for (const { client, port, isUnread } of this.#handOffs.values()) {
       if (isUnread) this.#relay(client, port)
@@ -142,6 +154,16 @@ export class Ports {
       else this.#relay(client, port)
     })
     this.#kept = null
+    // The code loads during the election. A relay handles a failure.
+    if (this.hasFallbackBrokers) loadProtocol().catch(() => {})
+  }
+
+  /** Loads TLS for the first connection that needs it, to keep this process small. */
+  #loadEncryption(): Promise<Encryption> {
+    this.#encryption ??= import('../../platform/tls/encryption.ts').then(
+      ({ Encryption }) => new Encryption(this.#fallbacks.tls, [], this.#logger, this.#identity)
+    )
+    return this.#encryption
   }
 
   #listen({ id, port, host }: Extract<FromBroker, { type: 'listen' }>): void {
@@ -183,25 +205,26 @@ export class Ports {
   #relay(client: net.Socket, port: HeldPort): void {
     port.relayed.admit(client)
     if (client.destroyed) return
-    const relay = new SupervisorRelay(
-      client,
-      () => this.#fallbacks,
-      () => this.#relays.delete(relay)
-    )
+    const relay: SupervisorRelay = new SupervisorRelay(client, {
+      fallbacks: () => this.#fallbacks,
+      encryption: () => this.#loadEncryption(),
+      ended: () => this.#relays.delete(relay)
+    })
     this.#relays.set(relay, port)
-    if (this.#isReady) relay.handOver((_, received) => this.#handOff(port, client, received))
+    if (this.#isReady) relay.handOver(this.#handOff.bind(this, port))
   }
 
-  #handOff(port: HeldPort, client: net.Socket, received: Buffer): void {
+  #handOff(port: HeldPort, client: net.Socket, received: Buffer, decrypted?: Endpoints): void {
     const { listener } = port
     if (listener === null) {
       client.resetAndDestroy()
       return
     }
     const connection = ++this.#lastConnection
-    this.#handOffs.set(connection, { client, port, isUnread: received.length === 0 })
+    const isUnread = received.length === 0 && decrypted === undefined
+    this.#handOffs.set(connection, { client, port, isUnread })
     const text = received.toString('base64')
-    this.#send({ type: 'connection', connection, listener, received: text }, client)
+    this.#send({ type: 'connection', connection, listener, received: text, decrypted }, client)
   }
 }
 

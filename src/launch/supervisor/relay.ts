@@ -1,9 +1,9 @@
 import type net from 'node:net'
-import type { FallbackBrokers } from '../../platform/process/supervision.ts'
+import type { Endpoints, FallbackBrokers } from '../../platform/process/supervision.ts'
 import { connectTo } from '../../platform/real/realLookup.ts'
 import { isLoadBalancer } from '../../platform/sockets/connectionsByAddress.ts'
 import { parseProxyHeader, setClient } from '../../platform/sockets/proxyProtocol.ts'
-import type { TlsSettings } from '../../platform/tls/tls.ts'
+import type { Encryption } from '../../platform/tls/encryption.ts'
 import {
   CommandFlag,
   OWN_LANGUAGE,
@@ -16,13 +16,12 @@ import { FRAME_PREFIX_BYTES, type Frame, FrameReader } from '../../protocol/fram
 import { parseHostText } from '../../protocol/hosts.ts'
 import { pullAgain } from '../../protocol/pullAgain.ts'
 import { memberRequests } from '../../protocol/requests/declarations/members.ts'
-import type { Deferrable } from '../../protocol/requests/deferral.ts'
-import type { Declaration } from '../../protocol/requests/define.ts'
 import { ResponseCode } from '../../protocol/responseCodes.ts'
+import { socketPair } from './socketPair.ts'
 
 /**
- * Timeout for a member to accept a connection, ms. It doubles on each timeout, because all members
- * may be busy.
+ * Timeout for each step of a connection to a member, ms. It doubles on each timeout, because all
+ * members may be busy.
  */
 const CONNECT_TIMEOUT_MS = 500
 const CONNECT_TIMEOUT_MS_MAX = 4_000
@@ -32,13 +31,37 @@ const RECONNECT_PAUSE_MS = 100
 const WAIT_MS = 10_000
 /** Time after which a client no longer waits for a response that may be withheld, ms. */
 const SILENCE_MS = 30_000
+/**
+ * Idle time after which a TLS client is sent back to the broker, ms. It is below the interval of
+ * heartbeats, and no multiple of the 5 s in which clients send other periodic requests.
+ */
+const IDLE_MS = 13_000
 /** Start of the header of the first frame from another supervisor. */
 const RELAY_HEADER_PREFIX = `{"code":${memberRequests.CHALLENGE.code},`
 /** First byte of a TLS handshake; no frame begins with it. */
 const TLS_HANDSHAKE = 0x16
 
-/** Receives a client's connection together with the bytes already read from it. */
-export type HandOff = (client: net.Socket, received: Buffer) => void
+/**
+ * Receives a client's connection together with the bytes already read from it. With `decrypted`,
+ * it is a local connection that carries the frames of that TLS client.
+ */
+export type HandOff = (client: net.Socket, received: Buffer, decrypted?: Endpoints) => void
+
+export interface RelayOwner {
+  fallbacks(): FallbackBrokers
+  encryption(): Promise<Encryption>
+  /** Called once, when the relay is finished. */
+  ended(): void
+}
+
+/** Set before any member is dialed. */
+let protocol: typeof import('./protocol.ts')
+
+/** Loads the code that is needed only when a broker has died, which keeps this process small. */
+export async function loadProtocol(): Promise<typeof protocol> {
+  protocol = await import('./protocol.ts')
+  return protocol
+}
 
 /**
  * One client's connection while the broker is down: its frames are relayed to another member.
@@ -47,12 +70,14 @@ export type HandOff = (client: net.Socket, received: Buffer) => void
  *      └──── handOver() ─────────┴─────────────────────▶ handed over ◀───── none pending ──┘
  *
  * Once the broker is back, no further request is read. The broker takes the connection over when
- * those in flight have completed, so that the client notices nothing.
+ * those in flight have completed, so that the client notices nothing. A TLS session cannot move to
+ * another process, so its frames are relayed to the broker from then on, until it is idle.
  */
 export class SupervisorRelay {
-  readonly #client: net.Socket
-  readonly #fallbacks: () => FallbackBrokers
-  readonly #ended: () => void
+  readonly #plain: net.Socket
+  /** `#plain`, or the TLS socket above it. */
+  #client: net.Socket
+  readonly #owner: RelayOwner
   readonly #requests = new FrameReader()
   readonly #responses = new FrameReader()
   /** Pending requests by `opaque`. */
@@ -61,29 +86,28 @@ export class SupervisorRelay {
   readonly #expiries = new Map<number, number>()
   /** A load balancer's header, or its beginning. The broker reads it again when it takes over. */
   #proxyHeader = Buffer.alloc(0)
-  /** Known once a member has been dialed. */
-  #declarations: ReadonlyMap<number, Declaration> | undefined
-  #bindsClient: ((command: RemotingCommand) => boolean) | undefined
-  #responsesAfterCrash: ((open: RemotingCommand[]) => Buffer) | undefined
-  #mayGetNoResponse: ((request: Deferrable) => boolean) | undefined
   /** Whether one of RocketMQ's clients polls on the connection, which a reset would stall. */
   #isKept: boolean = false
   /** Whether a proxy has named its client. Any other broker would authorize the proxy's address. */
   #isBound: boolean = false
   #untilMs = 0
+  /** Whether the client is reset as soon as all members have refused it. */
+  #failsFast: boolean = false
   #connectTimeoutMs = CONNECT_TIMEOUT_MS
   #member: net.Socket | null = null
   #timer: NodeJS.Timeout | undefined
   #isRelaying: boolean = false
-  /** Whether responses of this relay's own are being written, which delays a handover. */
-  #isWriting: boolean = false
+  /** Whether the frames go to the supervisor's own broker. */
+  #isAtBroker: boolean = false
+  /** Whether a handshake, or a write of this relay's own responses, delays a handover. */
+  #isBusy: boolean = false
   #handOff: HandOff | null = null
 
-  /** `client` is paused. `ended` is called once, when the relay is finished. */
-  constructor(client: net.Socket, fallbacks: () => FallbackBrokers, ended: () => void) {
+  /** `client` is paused. */
+  constructor(client: net.Socket, owner: RelayOwner) {
+    this.#plain = client
     this.#client = client
-    this.#fallbacks = fallbacks
-    this.#ended = ended
+    this.#owner = owner
     client.once('close', this.#closed)
     client.once(
       'data',
@@ -96,6 +120,16 @@ export class SupervisorRelay {
   handOver(handOff: HandOff): void {
     this.#handOff = handOff
     this.#drain()
+  }
+
+  /** Keeps relaying, because the broker has ended again. */
+  cancelHandOver(): void {
+    if (this.#handOff !== null && this.#isRelaying) this.#client.resume()
+    this.#handOff = null
+  }
+
+  get #isEncrypted(): boolean {
+    return this.#client !== this.#plain
   }
 
   readonly #onProxyHeader = (chunk: Buffer): void => {
@@ -114,21 +148,40 @@ export class SupervisorRelay {
   }
 
   readonly #onFirstData = (chunk: Buffer): void => {
+    const { members, tls } = this.#owner.fallbacks()
+    const isTls = chunk[0] === TLS_HANDSHAKE
+    if (tls.mode === (isTls ? 'disabled' : 'enforcing')) throw new Error('forbidden by the mode')
+    // Without other members, the handshake waits for the broker like a request.
+    if (isTls && members.length > 0) this.#acceptTls(chunk).catch(this.#reset)
+    else this.#onFirstFrame(chunk)
+  }
+
+  async #acceptTls(hello: Buffer): Promise<void> {
+    this.#plain.pause()
+    this.#isBusy = true
+    const encryption = await this.#owner.encryption()
+    this.#client = await encryption.accept(this.#plain, () => hello)
+    this.#isBusy = false
+    this.#failsFast = true
+    this.#client.on('error', this.#reset).once('data', this.#guarded(this.#onFirstFrame))
+    this.#drain()
+  }
+
+  readonly #onFirstFrame = (chunk: Buffer): void => {
     this.#client.pause()
     this.#requests.push(chunk)
     // Two supervisors could otherwise relay a connection back and forth forever.
     const header = chunk.subarray(FRAME_PREFIX_BYTES)
     if (header.indexOf(RELAY_HEADER_PREFIX) === 0) throw new Error('relayed already')
     this.#untilMs = performance.now() + WAIT_MS
-    // Only the broker itself can complete a TLS handshake.
-    if (chunk[0] !== TLS_HANDSHAKE) this.#connectToFallback(0)
+    this.#connectToFallback(0)
   }
 
   #connectToFallback(attempt: number): void {
-    const fallbacks = this.#fallbacks()
+    const fallbacks = this.#owner.fallbacks()
     const address = fallbacks.members[attempt]
     if (address === undefined) {
-      if (performance.now() > this.#untilMs) this.#client.resetAndDestroy()
+      if (this.#failsFast || performance.now() > this.#untilMs) this.#reset()
       else this.#timer = setTimeout(() => this.#connectToFallback(0), RECONNECT_PAUSE_MS)
       return
     }
@@ -137,48 +190,70 @@ export class SupervisorRelay {
     this.#member = member
     member.on('error', () => {})
     const next = (): void => {
-      clearTimeout(this.#timer)
       member.off('close', next).destroy()
-      if (this.#member === member) this.#connectToFallback(attempt + 1)
+      if (this.#member !== member) return
+      this.#disconnectMember()
+      this.#responses.takeRest()
+      this.#connectToFallback(attempt + 1)
     }
-    this.#timer = setTimeout(() => {
-      this.#connectTimeoutMs = Math.min(CONNECT_TIMEOUT_MS_MAX, 2 * this.#connectTimeoutMs)
-      next()
-    }, this.#connectTimeoutMs)
-    member.once('close', next)
-    this.#introduce(member, address, fallbacks).then(accepted => {
+    const startTimeout = (): void => {
       if (this.#member !== member) return
       clearTimeout(this.#timer)
-      member.off('close', next)
-      this.#relay(accepted)
-    }, next)
+      this.#timer = setTimeout(() => {
+        this.#connectTimeoutMs = Math.min(CONNECT_TIMEOUT_MS_MAX, 2 * this.#connectTimeoutMs)
+        this.#failsFast = false
+        next()
+      }, this.#connectTimeoutMs)
+    }
+    member.once('close', next)
+    this.#introduce(member, address, startTimeout)
+      .then(accepted => {
+        if (this.#member !== member) return
+        clearTimeout(this.#timer)
+        member.off('close', next)
+        this.#relay(accepted)
+      }, next)
+      .catch(this.#reset)
   }
 
   /** Resolves when the member at `address` has accepted the client, and rejects otherwise. */
-  async #introduce(
-    plain: net.Socket,
-    address: string,
-    { key, tls }: FallbackBrokers
-  ): Promise<net.Socket> {
-    // Loaded when a broker has died, to keep this process small.
-    const { membershipProof } = await import('../../protocol/membershipProof.ts')
-    const { challengeOf, introductionRequest } = await import('../../protocol/introduction.ts')
-    const { declarations, RequestCode } = await import('../../protocol/requests/registry.ts')
-    this.#declarations = declarations
-    const { fieldText } = await import('../../protocol/requests/commands.ts')
-    this.#bindsClient = command =>
-      command.code === RequestCode.CHECK_ACCESS && fieldText(command, 'client') !== undefined
-    this.#responsesAfterCrash = (await import('./openRequests.ts')).responsesAfterCrash
-    this.#mayGetNoResponse = (await import('../../protocol/requests/deferral.ts')).mayGetNoResponse
-    const member = tls === null ? plain : await encrypted(plain, tls)
+  async #introduce(plain: net.Socket, address: string, onStep: () => void): Promise<net.Socket> {
+    const { challengeOf, introductionRequest, membershipProof } = await loadProtocol()
+    const { key, relayKey, tls } = this.#owner.fallbacks()
+    // Members that forward in plaintext may have no client certificate.
+    const encrypts = tls.connects || (this.#isEncrypted && tls.clientCertificate !== 'require')
+    const member: net.Socket = encrypts
+      ? await (await this.#owner.encryption()).connect(plain)
+      : plain
+    member.on('error', () => plain.destroy()).once('secureConnect', onStep)
+    onStep()
     const { remoteAddress = '', remotePort = 0 } = this.#client
     const client = { host: remoteAddress, port: remotePort }
     const number = challengeOf(await this.#invoke(member, request(memberRequests.CHALLENGE.code)))
-    await this.#invoke(
-      member,
-      introductionRequest(membershipProof(key, address, number, client), client)
-    )
+    onStep()
+    const proofOf = (each: string): string => membershipProof(each, address, number, client)
+    await this.#invoke(member, introductionRequest(proofOf(key), client, proofOf(relayKey)))
     return member
+  }
+
+  /** Continues a TLS client's connection at the broker. */
+  async #connectToBroker(handOff: HandOff): Promise<void> {
+    const client = this.#client
+    this.#isAtBroker = true
+    await loadProtocol()
+    const [member, brokerEnd] = await socketPair()
+    if (client.destroyed) {
+      member.destroy()
+      brokerEnd.destroy()
+      return
+    }
+    const { remoteAddress, remotePort, localAddress, localPort } = client
+    handOff(brokerEnd, Buffer.alloc(0), { remoteAddress, remotePort, localAddress, localPort })
+    client.setTimeout(IDLE_MS).removeAllListeners('timeout')
+    client.on('timeout', () => {
+      if (this.#isAtBroker && this.#pending.size + this.#requests.pendingBytes === 0) this.#end()
+    })
+    this.#relay(member)
   }
 
   /** Resolves to the response; rejects if it is an error response. */
@@ -199,7 +274,12 @@ export class SupervisorRelay {
     const client = this.#client
     this.#member = member
     this.#isRelaying = true
-    member.once('close', () => this.#memberClosed())
+    this.#failsFast = false
+    member.once('close', hadError => {
+      // A broker that stops in order ends its clients' connections in order.
+      if (this.#isAtBroker && !hadError) this.#end()
+      else this.#memberClosed()
+    })
     member.on('data', this.#guarded(this.#responded))
     member.on('drain', () => this.#resumeClient())
     client.on('data', this.#guarded(this.#onRequestData))
@@ -210,26 +290,33 @@ export class SupervisorRelay {
 
   /** Continues at another member, or makes the client retry its requests on a new connection. */
   #memberClosed(): void {
-    const client = this.#client
     if (!this.#isKept || this.#isBound) {
-      client.resetAndDestroy()
+      this.#reset()
       return
     }
+    // A client that no longer polls, and that the members therefore drop, loses its connection.
+    this.#isKept = false
+    this.#leaveMember(protocol.responsesAfterCrash([...this.#pending.values()]))
+  }
+
+  /** Ends the pending requests with `responses`, and continues at the broker or a member. */
+  #leaveMember(responses: Buffer): void {
     this.#disconnectMember()
     this.#responses.takeRest()
-    client.pause().removeAllListeners('data').removeAllListeners('drain')
-    const responses = this.#responsesAfterCrash!([...this.#pending.values()])
+    this.#client.pause().removeAllListeners('data').removeAllListeners('drain')
     this.#pending.clear()
     this.#expiries.clear()
-    this.#isWriting = true
-    client.write(responses, error => {
-      if (error) return
-      this.#isWriting = false
-      // A client that no longer polls, and that the members therefore drop, loses its connection.
-      this.#isKept = false
-      this.#isRelaying = false
+    this.#isRelaying = false
+    this.#isBusy = true
+    this.#client.write(responses, error => {
+      if (error || this.#client.destroyed) return
+      this.#isBusy = false
       this.#untilMs = performance.now() + WAIT_MS
-      this.#timer = setTimeout(() => this.#connectToFallback(0), RECONNECT_PAUSE_MS)
+      this.#timer = setTimeout(() => {
+        this.#isAtBroker = false
+        if (this.#handOff === null) this.#connectToFallback(0)
+        else this.#drain()
+      }, RECONNECT_PAUSE_MS)
       this.#drain()
     })
   }
@@ -245,7 +332,7 @@ export class SupervisorRelay {
       try {
         take(chunk)
       } catch {
-        this.#client.resetAndDestroy()
+        this.#reset()
       }
     }
   }
@@ -260,12 +347,12 @@ export class SupervisorRelay {
     for (let frame = this.#requests.next(); frame !== null; frame = this.#requests.next()) {
       const command = decodeCommand(frame)
       const { code, opaque, flag, extFields, language } = command
-      const effect = this.#declarations?.get(code)?.effect
+      const effect = protocol.declarations.get(code)?.effect
       this.#isKept ||= language !== OWN_LANGUAGE && (effect === 'pulls' || effect === 'polls')
-      this.#isBound ||= this.#bindsClient!(command)
+      this.#isBound ||= protocol.bindsClient(command)
       if ((flag & (CommandFlag.response | CommandFlag.oneway)) === 0) {
         this.#pending.set(opaque, { ...response(code, null, extFields), opaque, language })
-        if (this.#mayGetNoResponse!({ code, language }))
+        if (protocol.mayGetNoResponse({ code, language }))
           this.#expiries.set(opaque, performance.now() + SILENCE_MS)
       }
       if (this.#member?.write(bytesOf(frame)) === false) this.#client.pause()
@@ -296,20 +383,17 @@ export class SupervisorRelay {
    */
   #drain(): void {
     const handOff = this.#handOff
-    if (handOff === null || this.#isWriting || this.#client.destroyed) return
+    if (handOff === null || this.#isBusy || this.#isAtBroker || this.#client.destroyed) return
     if (!this.#isRelaying) {
       this.#finish(handOff)
       return
     }
     const waiting = [...this.#pending.values()]
-    const effects = waiting.map(({ code }) => this.#declarations?.get(code)?.effect)
+    const effects = waiting.map(({ code }) => protocol.declarations.get(code)?.effect)
     // The client is served during a wait that may be long.
     if (!effects.includes('polls') && this.#expiries.size === 0) this.#client.pause()
     if (effects.some(effect => effect !== 'pulls') || this.#responses.pendingBytes > 0) return
-    const retryResponses = waiting.flatMap(pull => encodeCommand(pullAgain(pull)))
-    this.#client.pause()
-    this.#disconnectMember()
-    this.#client.write(Buffer.concat(retryResponses), () => this.#finish(handOff))
+    this.#leaveMember(Buffer.concat(waiting.flatMap(pull => encodeCommand(pullAgain(pull)))))
   }
 
   #disconnectMember(): void {
@@ -323,12 +407,18 @@ export class SupervisorRelay {
     const client = this.#client
     if (client.destroyed) return
     if (this.#isBound) {
-      // A reset could discard the last responses.
-      client.removeAllListeners('data').resume().end()
+      this.#end()
       return
     }
     this.#disconnectMember()
-    client.off('close', this.#closed).removeAllListeners('data').removeAllListeners('drain')
+    client.removeAllListeners('data')
+    if (this.#isEncrypted) {
+      client.pause()
+      this.#responses.takeRest()
+      this.#connectToBroker(handOff).catch(this.#reset)
+      return
+    }
+    client.off('close', this.#closed)
     const unread = client.read() as Buffer | null
     setReading(client, false)
     const received = Buffer.concat([
@@ -336,20 +426,28 @@ export class SupervisorRelay {
       this.#requests.takeRest(),
       unread ?? Buffer.alloc(0)
     ])
-    this.#ended()
+    this.#owner.ended()
     handOff(client, received)
+  }
+
+  /** Ends the connection in order: a reset could discard the last responses. */
+  #end(): void {
+    this.#disconnectMember()
+    this.#isBusy = true
+    this.#client.removeAllListeners('data').resume().end()
+    this.#timer = setTimeout(() => this.#plain.destroy(), SILENCE_MS)
+  }
+
+  readonly #reset = (): void => {
+    // A connection whose end is being sent cannot be reset.
+    if (this.#client.writableEnded) this.#plain.destroy()
+    else this.#plain.resetAndDestroy()
   }
 
   readonly #closed = (): void => {
     this.#disconnectMember()
-    this.#ended()
+    this.#owner.ended()
   }
-}
-
-async function encrypted(plain: net.Socket, tls: TlsSettings): Promise<net.Socket> {
-  const { Encryption } = await import('../../platform/tls/encryption.ts')
-  const secure = await new Encryption(tls).connect(plain)
-  return secure.on('error', () => {})
 }
 
 /** Starts or stops reading. A paused socket would still take bytes away from the broker. */

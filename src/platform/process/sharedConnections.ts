@@ -5,10 +5,13 @@ import { loadStreamPositions } from '../sockets/streamPositions.ts'
 import type { Supervisor } from './supervision.ts'
 import { systemFunction } from './systemFunction.ts'
 
-/** Gives the supervisor a copy of the socket until it closes. Returns null if that fails. */
+/**
+ * Gives the supervisor a copy of the socket until it closes. Returns null if that fails, and
+ * without a `receiver`, for which it keeps no record.
+ */
 export type ShareConnection = (
   socket: net.Socket,
-  receiver: ReceiveBuffer
+  receiver: ReceiveBuffer | null
 ) => ConnectionRecord | null
 
 /** The memory grows in these steps, up to one record for each connection. */
@@ -52,20 +55,27 @@ async function load(supervisor: Supervisor): Promise<ShareConnection | null> {
       free.push({ position: fileBytes + at, memory: Buffer.from(mapping, at, RECORD_BYTES) })
     fileBytes += MAPPING_BYTES
   }
+  const sendCopy = (socket: net.Socket, id: number, position: number | null): void => {
+    supervisor.send({ type: 'shared', id, position }, socket)
+    socket.once('close', () => supervisor.send({ type: 'unshared', id }))
+  }
   return (socket, receiver) => {
     const positions = positionsOf(socket)
     if (positions === null) return null
+    if (receiver === null) {
+      sendCopy(socket, ++lastId, null)
+      return null
+    }
     if (free.length === 0) grow()
     const space = free.pop()
     if (space === undefined) return null
     const id = ++lastId
     const record = new ConnectionRecord(space.memory, id, positions, receiver)
-    supervisor.send({ type: 'shared', id, position: space.position }, socket)
     socket.once('close', () => {
       record.close()
       free.push(space)
-      supervisor.send({ type: 'unshared', id })
     })
+    sendCopy(socket, id, space.position)
     return record
   }
 }

@@ -4,6 +4,7 @@
  * starts with every broker and imports few modules.
  */
 import type net from 'node:net'
+import type { SecureContextOptions } from 'node:tls'
 import type { TlsSettings } from '../tls/tls.ts'
 import { systemFunction } from './systemFunction.ts'
 
@@ -27,9 +28,17 @@ export interface FallbackBrokers {
   readonly members: readonly string[]
   /** The group's key, with which the supervisor introduces a client to them. */
   readonly key: string
-  /** Settings for connections to them; null if they are not encrypted. */
-  readonly tls: TlsSettings | null
+  /** The key that they still accept if `key` is renewed meanwhile; '' if there is none. */
+  readonly relayKey: string
+  /** The broker's settings, which also apply to the clients of its supervisor. */
+  readonly tls: TlsSettings
 }
+
+/** The addresses of a client's connection whose TLS ends in the supervisor. */
+export type Endpoints = Pick<
+  net.Socket,
+  'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'
+>
 
 export type FromBroker =
   | { type: 'listen'; id: number; port: number; host: string | undefined }
@@ -38,8 +47,8 @@ export type FromBroker =
   | { type: 'taken'; connection: number }
   /** The file with a `ConnectionRecord` for each shared connection. */
   | { type: 'records'; path: string }
-  /** Sent with a socket that should outlive the broker. Its record is at `position`. */
-  | { type: 'shared'; id: number; position: number }
+  /** Sent with a socket that should outlive the broker. Its record is at `position`, if any. */
+  | { type: 'shared'; id: number; position: number | null }
   | { type: 'unshared'; id: number }
   /** From now on, signals must be forwarded as messages. */
   | { type: 'obedient' }
@@ -47,7 +56,9 @@ export type FromBroker =
   | { type: 'ending' }
   /** The broker serves clients as well as any other member. */
   | { type: 'ready' }
-  | { type: 'standIns'; standIns: FallbackBrokers }
+  | { type: 'fallbacks'; fallbacks: FallbackBrokers }
+  /** The key and certificates with which the broker accepts TLS. */
+  | { type: 'identity'; identity: SecureContextOptions }
   /** The per-address connection limit, which also applies while the broker is down. */
   | { type: 'addressLimit'; max: number; exempt: readonly string[] }
   /** The addresses that may use the PROXY protocol. */
@@ -56,12 +67,21 @@ export type FromBroker =
 export type FromSupervisor =
   | { type: 'listening'; id: number; port: number }
   | { type: 'refused'; id: number; message: string; code: string | undefined; port: number }
-  /** Sent with a socket. `received` is the Base64 of the bytes already read from it. */
-  | { type: 'connection'; connection: number; listener: number; received: string }
+  /**
+   * Sent with a socket. `received` is the Base64 of the bytes already read from it. With
+   * `decrypted`, it leads to the supervisor, which has accepted that client's TLS.
+   */
+  | {
+      type: 'connection'
+      connection: number
+      listener: number
+      received: string
+      decrypted: Endpoints | undefined
+    }
   /** `count`: how many of these the supervisor has received. */
   | { type: 'signal'; signal: NodeJS.Signals; count: number }
 
-export type TakeSocket = (socket: net.Socket, received: Buffer) => void
+export type TakeSocket = (socket: net.Socket, received: Buffer, isDecrypted: boolean) => void
 
 interface Pending {
   resolve(port: number): void
@@ -126,8 +146,14 @@ export class Supervisor {
       case 'connection':
         this.send({ type: 'taken', connection: message.connection })
         // Undefined if its client has reset it meanwhile.
-        if (socket !== undefined)
-          this.#listeners.get(message.listener)?.(socket, Buffer.from(message.received, 'base64'))
+        if (socket === undefined) break
+        for (const [name, value] of Object.entries(message.decrypted ?? {}))
+          Object.defineProperty(socket, name, { value })
+        this.#listeners.get(message.listener)?.(
+          socket,
+          Buffer.from(message.received, 'base64'),
+          message.decrypted !== undefined
+        )
         break
       case 'listening':
         this.#settled(message.id)?.resolve(message.port)

@@ -5,7 +5,7 @@ import type { Timer } from '../clock.ts'
 import type { Logger } from '../logger.ts'
 import type { ConnectOptions, Listener, ListenOptions, Network, Socket } from '../network.ts'
 import { prepareSharedConnections } from '../process/sharedConnections.ts'
-import { findSupervisor, type Supervisor } from '../process/supervision.ts'
+import { findSupervisor, type Supervisor, type TakeSocket } from '../process/supervision.ts'
 import { ConnectionsByAddress, isLoadBalancer } from '../sockets/connectionsByAddress.ts'
 import { prepareLingerReset } from '../sockets/lingerReset.ts'
 import { openPort, watchTlsFiles } from '../sockets/openPort.ts'
@@ -54,11 +54,12 @@ async function listenOnce(
       })
   }
   if (supervisor !== null) {
-    const take = (socket: net.Socket, received: Buffer): void => {
+    const take: TakeSocket = (socket, received, isDecrypted) => {
       connections.admit(socket)
       if (socket.destroyed) return
       listening(socket)
-      accept(socket, received)
+      if (isDecrypted) onConnection(new RealSocket(socket, null))
+      else accept(socket, received)
     }
     return listenViaSupervisor(supervisor, options, offered, take)
   }
@@ -77,8 +78,10 @@ async function listenViaSupervisor(
   supervisor: Supervisor,
   { port, host }: ListenOptions,
   offered: Encryption | null,
-  take: (socket: net.Socket, received: Buffer) => void
+  take: TakeSocket
 ): Promise<Listener> {
+  if (offered !== null)
+    offered.onIdentity = identity => supervisor.send({ type: 'identity', identity })
   const listening = await supervisor.listen(port, host, take)
   const ended = offered === null ? () => {} : watchTlsFiles(offered)
   return {

@@ -5,7 +5,7 @@ import type { ConnectionRecord } from '../sockets/connectionRecord.ts'
 import { readInto, readsDirectly, replaceReceiveBuffer } from '../sockets/readInto.ts'
 import { fill, type ReceiveBuffer } from '../sockets/receiveBuffer.ts'
 import { sentBytesOf } from '../sockets/sentBytes.ts'
-import type { Encryption } from '../tls/encryption.ts'
+import { type Encryption, plainSocketOf } from '../tls/encryption.ts'
 
 /**
  * First byte of a TLS connection. No RocketMQ frame begins with it, because it would have 352 MB.
@@ -32,7 +32,7 @@ export class RealSocket implements Socket {
   /** Bytes that another process has read before. */
   readonly #received: Buffer
   readonly #waitsForTls: boolean
-  readonly #share: ShareConnection | null
+  #share: ShareConnection | null
   #error: Error | null = null
   #receiveBuffer: ReceiveBuffer | null = null
   #onConnect = nothing
@@ -137,8 +137,13 @@ export class RealSocket implements Socket {
 
   share(): ConnectionRecord | null {
     const socket = this.#socket
-    // The keys of a TLS session die with this process.
-    if (this.#share === null || 'encrypted' in socket) return null
+    if (this.#share === null) return null
+    if ('encrypted' in socket) {
+      // The keys of a TLS session die with this process, so the supervisor can only end it.
+      this.#share(plainSocketOf(socket), null)
+      this.#share = null
+      return null
+    }
     if (socket.writableLength > 0 || !readsDirectly(socket)) return null
     const record = this.#share(socket, this.#receiveBuffer!)
     if (record === null) return null

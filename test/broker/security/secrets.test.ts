@@ -1,7 +1,8 @@
 // tier: thorough (starts many brokers)
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { type Broker, memberKeyOf } from '../../../src/broker/index.ts'
+import { renewKeys } from '../../../src/broker/core/members/keys.ts'
+import { type Broker, memberKeyOf, relayKeysOf } from '../../../src/broker/index.ts'
 import { Admin, Producer } from '../../../src/client/index.ts'
 import { GatewayNotices } from '../../../src/gateway/notices.ts'
 import {
@@ -14,6 +15,7 @@ import {
   challengeOf,
   introductionRequest,
   membershipProof,
+  type RelayedClient,
   RequestCode,
   ResponseCode,
   request
@@ -333,5 +335,44 @@ t.test(
     )
     await Promise.all(brokers.map(halt))
     t.notOk(contains(base[0]!['storePathRootDir']!, 'a password that no store has'))
+  }
+)
+
+t.test(
+  "a supervisor relays with a retired key only if it has a secret of the members' files",
+  async t => {
+    for (const files of [
+      { secretsKeyPath: keyFile(FIRST_KEY) },
+      { raftSecret: 'a secret of the members' },
+      {}
+    ] as Settings[]) {
+      const broker = await startBroker(t, { ...withUsers, ...files })
+      const { address, secrets } = broker
+      await serving(broker)
+      await until(() => memberKeyOf(secrets) !== '')
+      const [key, [relayKey]] = [memberKeyOf(secrets), relayKeysOf(broker)]
+      // The retired key stays, as it does while a member is away.
+      const put = secrets.put.bind(secrets)
+      secrets.put = async (...args) => (args[3] === null ? undefined : put(...args))
+      await renewKeys(broker.term, secrets, platform.random)
+      const isAdmitted = async (second: string, client: RelayedClient | null): Promise<boolean> => {
+        const link = new TestClient(t, address).remoting.open(address)
+        const number = challengeOf(await link.invoke(request(RequestCode.CHALLENGE), 30_000))
+        const [proof, relayProof] = [key, second].map(each =>
+          membershipProof(each, address, number, client)
+        )
+        return (
+          (await link.invoke(introductionRequest(proof!, client, relayProof), 30_000)).code ===
+          ResponseCode.SUCCESS
+        )
+      }
+      const client = { host: '203.0.113.7', port: 4000 }
+      t.equal(await isAdmitted(relayKey ?? '', client), Object.keys(files).length > 0)
+      t.notOk(await isAdmitted(relayKey ?? '', null), 'it is no member')
+      t.notOk(
+        await isAdmitted(membershipProof('', 'relay', key, null), client),
+        'from the log alone'
+      )
+    }
   }
 )

@@ -43,8 +43,7 @@ export class Dispatcher {
   constructor(broker: ClusterContext, acceptsNewWrites: () => boolean) {
     this.#broker = broker
     this.#acceptsNewWrites = acceptsNewWrites
-    const { secrets, platform, address } = broker
-    this.#handshakes = new MemberHandshakes(secrets, platform.random, address)
+    this.#handshakes = new MemberHandshakes(broker)
   }
 
   /** Registers the handlers with the server. Throws if a code has two. */

@@ -1,2 +1,2 @@
 export { Forwarder } from './forwarder.ts'
-export { MemberHandshakes } from './memberHandshakes.ts'
+export { MemberHandshakes, relayKeysOf } from './memberHandshakes.ts'

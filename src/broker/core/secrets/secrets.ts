@@ -47,6 +47,11 @@ export class Secrets {
     return [...this.#file.keys.keys()]
   }
 
+  /** The keys in this member's file, in its order, as hexadecimal text. */
+  get fileKeys(): string[] {
+    return [...this.#file.keys.values()].map(key => key.toString('hex'))
+  }
+
   /** Id of the key that encrypts new secrets; '' if they are stored in clear. */
   get activeKeyId(): string {
     return ENCRYPTION.get(this.store.tables, ACTIVE) ?? ''

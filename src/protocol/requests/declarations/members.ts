@@ -15,9 +15,14 @@ export const memberRequests = {
   CHALLENGE: define(9_902, ['peer', 'changes'], { response: { __LMQ_NUMBER: optText } }),
   /**
    * Proves that the sender knows the group's key, without containing it. A supervisor that relays a
-   * client also reports the client's address.
+   * client also reports the client's address, and has a second proof for a key that is outdated.
    */
   INTRODUCTION: define(9_901, ['peer', 'changes'], {
-    fields: { __LMQ_PROOF: optText, __LMQ_HOST: optText, __LMQ_PORT: optText }
+    fields: {
+      __LMQ_PROOF: optText,
+      __LMQ_RELAY_PROOF: optText,
+      __LMQ_HOST: optText,
+      __LMQ_PORT: optText
+    }
   })
 }

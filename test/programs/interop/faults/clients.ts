@@ -40,6 +40,8 @@ export interface Client {
   readonly needsProxy?: true
   /** Whether it can wait 30 s for the open pulls of a connection that was reset. */
   readonly missesResets?: true
+  /** Whether it has no TLS. It ignores the end of its tunnel, so a kill costs it its open pulls. */
+  readonly needsTunnel?: true
   install?(): Promise<unknown>
   command(): string[]
 }
@@ -80,6 +82,7 @@ export const CLIENTS: readonly Client[] = [
     title: 'Go v2.1.2',
     kinds: without('pop', 'batching'),
     missesResets: true,
+    needsTunnel: true,
     install: () =>
       promisify(execFile)('go', ['build', '-buildvcs=false', '-o', GO_PROGRAM, './faults'], {
         cwd: 'test/programs/interop/remoting/go'

@@ -18,6 +18,7 @@ import { createInAllGroups } from '../../production/contents.ts'
 import { FIRST_GROUP, OPERATOR } from '../../production/definition.ts'
 import { IS_PRODUCTION, platform } from '../../production/environment.ts'
 
+const RESPONDED = 'responded'
 const TOPIC = 'Crash'
 /** As long as an election on slow disks. */
 const ELECTION_MS = 5000
@@ -40,7 +41,7 @@ export async function checkCrash(cluster: Cluster): Promise<Record<string, boole
   const pull = consumer(RequestCode.PULL_MESSAGE, LONG_POLL)
   // The supervisor has its copy of a connection when it has handed over a later one.
   for (const responds of [consumer, connectionTo(address, TIMEOUT_MS)])
-    if (!(await responds(RequestCode.GET_BROKER_RUNTIME_INFO)))
+    if ((await responds(RequestCode.GET_BROKER_RUNTIME_INFO)) !== RESPONDED)
       throw new Error(`${leader} does not respond before the crash`)
 
   await writeFile(nodes.holdFile(leader), '')
@@ -53,16 +54,26 @@ export async function checkCrash(cluster: Cluster): Promise<Record<string, boole
   }
   nodes.signal(follower, 'SIGCONT')
   await cluster.until('another leader', async () => (await cluster.members())[0] !== leader)
-  const isRelayed = await connectionTo(address, RESPONSE_MS)(RequestCode.GET_BROKER_RUNTIME_INFO)
+  const relayed = connectionTo(address, RESPONSE_MS)
+  const during = await relayed(RequestCode.GET_BROKER_RUNTIME_INFO)
+  const relayedPull = relayed(RequestCode.PULL_MESSAGE, LONG_POLL, TIMEOUT_MS)
+  await relayed(RequestCode.GET_BROKER_RUNTIME_INFO)
   await rm(nodes.holdFile(leader))
+  // The keys of a TLS session die with the broker. Java repeats its pulls after such an error.
+  const [ending, expected] = IS_PRODUCTION
+    ? ['ends with a TLS error, not with a reset', 'SSL routines']
+    : ['gets a response', RESPONDED]
   return {
     ...routes,
-    "the killed leader's address responds before the broker is back": isRelayed,
-    'an open pull gets a response': await pull
+    "the killed leader's address responds before the broker is back": during === RESPONDED,
+    [`an open pull ${ending}`]: (await pull).includes(expected),
+    'a relayed connection outlasts the restart':
+      (await relayedPull) === RESPONDED &&
+      (await relayed(RequestCode.GET_BROKER_RUNTIME_INFO, {}, TIMEOUT_MS)) === RESPONDED
   }
 }
 
-/** Returns a function that sends a request as Go's client, and resolves to whether it got a response. */
+/** Returns a function that sends a request as Go's client, and resolves to RESPONDED or an error. */
 function connectionTo(address: string, timeoutMs: number) {
   const { clock, network } = platform
   const client = new RemotingClient({
@@ -71,13 +82,14 @@ function connectionTo(address: string, timeoutMs: number) {
     logger: silentLogger,
     connectTimeoutMs: timeoutMs
   })
-  return (code: number, fields: Record<string, string> = {}): Promise<boolean> => {
+  return (
+    code: number,
+    fields: Record<string, string> = {},
+    waitMs = timeoutMs
+  ): Promise<string> => {
     const command = { ...request(code, { ...fields }), language: LanguageCode.GO }
     signRequest(command, OPERATOR)
-    return client.invoke(address, command, timeoutMs).then(
-      () => true,
-      () => false
-    )
+    return client.invoke(address, command, waitMs).then(() => RESPONDED, String)
   }
 }
 

@@ -18,7 +18,7 @@ import { measure, type Outcome } from './measure.ts'
 import { recordCells } from './table.ts'
 import type { Figures } from './tally.ts'
 
-/** Delay after a pull that gets no response. With TLS, a case of `crashChecks.ts` reports that. */
+/** Delay after a pull that gets no response. */
 const PULL_TIMEOUT_MS = 33_000
 
 const namesOf = (all: readonly { name: string }[]): string => all.map(({ name }) => name).join()
@@ -131,7 +131,8 @@ async function report(
     }
     if (fault.deliveryMsMax === undefined) continue
     // Times are cases of their own, so that a known delay never excuses a loss.
-    const keepsPulls = !client.missesResets || (plain && options.address === undefined)
+    const isNotified = (plain || !client.needsTunnel) && options.address === undefined
+    const keepsPulls = !client.missesResets || isNotified
     const goalMs = fault.deliveryMsMax + (keepsPulls ? 0 : PULL_TIMEOUT_MS)
     checks[`${client.title} gets messages again in time`] = client.kinds.every(
       kind => waitedMs(client, kind, cells[topicOf(client, kind)]!) <= goalMs + options.slack
