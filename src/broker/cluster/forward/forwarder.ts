@@ -6,7 +6,13 @@ import {
   type Stalls,
   type Timer
 } from '../../../platform/index.ts'
-import { isOneway, type RemotingCommand, ResponseCode, response } from '../../../protocol/index.ts'
+import {
+  isOneway,
+  type RemotingCommand,
+  RequestCode,
+  ResponseCode,
+  response
+} from '../../../protocol/index.ts'
 import {
   fieldBytes,
   RemotingError,
@@ -20,6 +26,7 @@ import type { Caller, Handler } from '../../core/handler.ts'
 import type { FairLimit } from '../../core/limits/index.ts'
 import { isNotLeaderResponse, wrapForwarded } from '../../core/members/mark.ts'
 import { offsetWithoutLeader } from '../../metadata/offsets/index.ts'
+import { isWritableElsewhere } from '../registration/storedPlacements.ts'
 
 type Needs = Pick<
   CoreContext,
@@ -124,6 +131,8 @@ export class Forwarder {
   #pollMsMax = Number.POSITIVE_INFINITY
   /** Monotonic time at which a request last waited for the switch of a rollback, ms. */
   #pausedMs = Number.NEGATIVE_INFINITY
+  /** Monotonic time since which this member has known no leader, ms; null while it knows one. */
+  #leaderlessSinceMs: number | null = null
 
   constructor(
     broker: Needs,
@@ -194,6 +203,7 @@ export class Forwarder {
 
   /** Sends held requests if a leader is known now. */
   roleChanged(): void {
+    this.#trackLeader()
     if (this.#isPumpScheduled || this.#held.length === 0) return
     this.#isPumpScheduled = true
     this.#broker.platform.clock.atTickEnd(() => {
@@ -311,9 +321,30 @@ export class Forwarder {
     return false
   }
 
+  /** Returns for how long this member has known no leader, ms. */
+  #trackLeader(): number {
+    const { store, platform } = this.#broker
+    const nowMs = platform.clock.monotonicMs()
+    this.#leaderlessSinceMs =
+      store.raft.leaderId === null ? (this.#leaderlessSinceMs ?? nowMs) : null
+    return nowMs - (this.#leaderlessSinceMs ?? nowMs)
+  }
+
+  /**
+   * Returns whether the election is overdue, and the request is a send that its client can retry at
+   * another group. Routes still list this group, so each such send would wait in vain.
+   */
+  #shouldRetryElsewhere({ request, handler }: ForwardedRequest): boolean {
+    if (this.#trackLeader() < this.#broker.config.values.forwardHoldMillis) return false
+    if (!handler.countsAsInput || isOneway(request)) return false
+    const topic = request.extFields?.[request.code === RequestCode.SEND_MESSAGE ? 'topic' : 'b']
+    return topic !== undefined && isWritableElsewhere(this.#broker, topic)
+  }
+
   #hold(item: ForwardedRequest): void {
     if (
       this.#stopped ||
+      this.#shouldRetryElsewhere(item) ||
       this.#hasExpired(item, this.#broker.platform.clock.monotonicMs()) ||
       !this.#requestLimit.admits(item.owner) ||
       !this.#byteLimit.admits(item.owner, item.bytes)

@@ -1,4 +1,4 @@
-import { keepsOrder, type TopicKind, type TopicType } from '../../../protocol/index.ts'
+import { isDrained, keepsOrder, type TopicKind, type TopicType } from '../../../protocol/index.ts'
 import {
   jsonValues,
   NUMBER_VALUES,
@@ -7,7 +7,7 @@ import {
   ValueMap
 } from '../../../store/index.ts'
 import type { CoreContext } from '../../core/context.ts'
-import { otherGroups } from './storedGroups.ts'
+import { otherGroups, STORED_GROUPS } from './storedGroups.ts'
 
 type Needs = Pick<CoreContext, 'store' | 'config'>
 
@@ -50,6 +50,15 @@ export function otherPlacements(broker: Needs, topic: string): Map<string, Place
     if (placement !== undefined && !DELETIONS.has(tables, key)) found.set(name, placement)
   }
   return found
+}
+
+/** Returns whether the topic is ordinary and unordered at another group that is not drained. */
+export function isWritableElsewhere(broker: Needs, topic: string): boolean {
+  return [...otherPlacements(broker, topic)].some(
+    ([name, { kind, queues }]) =>
+      (kind ?? queues) === undefined &&
+      !isDrained(STORED_GROUPS.get(broker.store.tables, name)?.state)
+  )
 }
 
 /** Returns `OTHER_QUEUES`; undefined unless the topic is ordered, and other groups have it too. */

@@ -224,3 +224,31 @@ for (const fault of ['crash', 'partition'])
       )
     })
   )
+
+t.test(
+  'a group without a majority holds only the sends that no other group can take',
+  withGroups({}, async (t, c) => {
+    const admin = new Admin(optionsOf(c))
+    await c.start('a')
+    const dLegerPeers = `n0-${c.machine('b').ip}:40911;n1-${c.machine('c').ip}:40911`
+    const group = { brokerName: 'b', enableDLegerCommitLog: 'true', dLegerGroup: 'b', dLegerPeers }
+    const startSecond = () => c.start('c', { ...group, dLegerSelfId: 'n1' })
+    const [b] = await Promise.all([c.start('b', { ...group, dLegerSelfId: 'n0' }), startSecond()])
+    await c.run('updateTopic -c C -t Plain')
+    await c.run(`updateTopic -c C -t Fifo ${ORDERED.Fifo}`)
+    await c.run(`updateTopic -b ${b.address} -t Only`)
+    const { scheduler } = c.cluster
+    const heldSeconds = async (name: string): Promise<number> => {
+      const beganMs = scheduler.nowMs
+      t.equal(await send(admin, b, name), ResponseCode.SERVICE_NOT_AVAILABLE)
+      return Math.round((scheduler.nowMs - beganMs) / 1_000)
+    }
+    for (const outage of ['first', 'second']) {
+      await c.kill('c')
+      await c.until(() => b.store.raft.leaderId === null)
+      t.equal(await heldSeconds('Plain'), 2, `an election may end the ${outage} outage`)
+      t.same(await Promise.all(['Plain', 'Fifo', 'Only'].map(heldSeconds)), [0, 2, 2])
+      await startSecond()
+    }
+  })
+)

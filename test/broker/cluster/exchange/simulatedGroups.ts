@@ -59,7 +59,12 @@ export class SimulatedGroups {
       adapters: { openState: directory => machine.state.open(directory) }
     })
     await broker.start()
-    await this.until(() => broker.term.isActive && broker.topics.find(brokerName) !== undefined)
+    const hasLeader = () =>
+      broker.term.isActive ||
+      (broker.store.raft.leaderId ?? config.settings.selfId) !== config.settings.selfId
+    await this.until(
+      () => hasLeader() && broker.topics.find(config.settings.brokerName) !== undefined
+    )
     await this.pause(500)
     return broker
   }
